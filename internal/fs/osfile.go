@@ -1,6 +1,7 @@
 package fs
 
 import (
+	"io"
 	iofs "io/fs"
 	"os"
 	"syscall"
@@ -61,16 +62,12 @@ func (o *osFile) Zero(off, n int64) error {
 // Truncate implements File.
 func (o *osFile) Truncate(size int64) error { return Passing(o.f.Truncate(size)) }
 
-// Size implements File.
+// Size implements File. It seeks to the end, which disturbs nothing, as all reads and writes name
+// their offset. After a stat(2) Linux gives the next write an exact modification time (since 6.13),
+// so the flush of that write would have to write the inode, too.
 func (o *osFile) Size() (int64, error) {
-	info, err := o.f.Stat()
-	if err != nil && o.raw.Control(func(uintptr) {}) != nil {
-		err = o.failed("stat", iofs.ErrClosed) // which not every system says
-	}
-	if err != nil {
-		return 0, Passing(err)
-	}
-	return info.Size(), nil
+	size, err := o.f.Seek(0, io.SeekEnd)
+	return size, Passing(err)
 }
 
 // Close implements io.Closer.
