@@ -85,6 +85,18 @@ func (l *Ledger) Provision() (more bool, err error) {
 	return more, errors.Join(err, cleanupError(discarding))
 }
 
+// NeedsProvision reports whether Provision has something to do after a flush. Asking costs less
+// than waking another goroutine for nothing. Any goroutine; it does not block.
+func (l *Ledger) NeedsProvision() bool {
+	if l.shortage.space.Load() != nil || l.wanted() > l.space.end.Load() {
+		return true
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	n := len(l.idx.segs)
+	return n > 1 && !l.idx.segs[n-2].sidecar || len(l.removedSegments)+len(l.oldLedgers) > 0
+}
+
 // cleanupError is an error of housekeeping. The log takes data whatever its cause, so it doesn't
 // wrap ErrNoSpace.
 func cleanupError(err error) error {

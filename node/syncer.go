@@ -132,13 +132,16 @@ func (s *syncer) reportDurable(w *syncWork) {
 		s.node.send(r, u.messages)
 	}
 	blocked := w.done < len(w.batches)
-	r.writeBlocked.Store(blocked)
+	wasBlocked := r.writeBlocked.Swap(blocked)
 	if blocked {
 		r.writes.putBack(w.batches[w.done:])
 		r.diskFull.Store(true) // the ticker has the provisioner try again
 		return
 	}
-	s.node.provisioner.work.add(r)
+	// The provisioner also tells the others when a lack of space is over.
+	if wasBlocked || r.diskFull.Load() || r.lacksSpace.Load() || r.ledger.NeedsProvision() {
+		s.node.provisioner.work.add(r)
+	}
 }
 
 // flushTogether makes the batches of all groups durable, with one flush of the node's journal if
