@@ -30,8 +30,11 @@ func (r *replica) ticksAfter(since raft.Monotonic, ticks int) raft.Monotonic {
 // runTimers does what is due. The core dates each event by the last time that it was told. So it is
 // told the time at its Deadline, and at least once a tick while there are events. now was read
 // after the last call of the core.
+//
+// A leader's Deadline has passed as soon as a peer does not know the commit index. While proposals
+// are queued, their append will tell the peer, so no heartbeat is sent for it before the tick.
 func (r *replica) runTimers(now raft.Monotonic) {
-	if now >= r.core.Deadline() || now >= r.ticksAfter(r.tickedAt, 1) {
+	if now >= r.ticksAfter(r.tickedAt, 1) || now >= r.core.Deadline() && r.proposals.empty() {
 		r.core.Tick(now)
 		r.tickedAt = now
 	}
