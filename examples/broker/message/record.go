@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 )
@@ -62,7 +63,7 @@ func (m *Message) Append(dst []byte) ([]byte, error) {
 	}
 	size := smallestRecord + len(m.Body) + len(m.Topic) + len(m.Properties)
 	be := binary.BigEndian
-	dst = be.AppendUint32(dst, uint32(size))
+	dst = be.AppendUint32(slices.Grow(dst, size), uint32(size))
 	dst = be.AppendUint32(dst, magic)
 	dst = be.AppendUint32(dst, crc32.ChecksumIEEE(m.Body)&0x7fffffff)
 	dst = be.AppendUint32(dst, uint32(m.Queue))

@@ -23,11 +23,11 @@ func (c *Command) appendBinary(dst []byte) []byte {
 	dst = append(dst, c.Remark...)
 	size := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
-	for k, v := range c.Fields {
-		dst = binary.BigEndian.AppendUint16(dst, uint16(len(k)))
-		dst = append(dst, k...)
-		dst = binary.BigEndian.AppendUint32(dst, uint32(len(v)))
-		dst = append(dst, v...)
+	for _, f := range c.fields {
+		dst = binary.BigEndian.AppendUint16(dst, uint16(len(f.name)))
+		dst = append(dst, f.name...)
+		dst = binary.BigEndian.AppendUint32(dst, uint32(len(f.value)))
+		dst = append(dst, f.value...)
 	}
 	binary.BigEndian.PutUint32(dst[size:], uint32(len(dst)-size-4))
 	return dst
@@ -39,13 +39,12 @@ func (c *Command) decodeBinary(b []byte) error {
 	in.number(3) // language and version
 	c.opaque, c.flag = int32(in.number(4)), int32(in.number(4))
 	c.Remark = string(in.bytes(in.number(4)))
-	fields := input{b: in.bytes(in.number(4))}
-	c.Fields = map[string]string{}
-	for len(fields.b) > 0 && !fields.short {
-		key := string(fields.bytes(fields.number(2)))
-		c.Fields[key] = string(fields.bytes(fields.number(4)))
+	list := input{b: in.bytes(in.number(4))}
+	for len(list.b) > 0 && !list.short {
+		name := string(list.bytes(list.number(2)))
+		c.fields = append(c.fields, field{name, string(list.bytes(list.number(4)))})
 	}
-	if in.short || fields.short {
+	if in.short || list.short {
 		return errors.New("it ends too early")
 	}
 	return nil

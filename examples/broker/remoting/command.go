@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strconv"
 )
 
 // maxFrameBytes is what the official clients take at most.
@@ -22,10 +21,9 @@ const (
 type Command struct {
 	Code   Code
 	Remark string
-	// Fields are the arguments or results. Unknown ones are ignored by everybody.
-	Fields map[string]string
 	Body   []byte
 
+	fields fields
 	// opaque tells which request an answer belongs to.
 	opaque int32
 	flag   int32
@@ -35,54 +33,21 @@ type Command struct {
 
 // Answer makes an answer with a code and a reason, which a successful one does not need.
 func Answer(code Code, remark string) *Command {
-	return &Command{Code: code, Remark: remark, Fields: map[string]string{}}
+	return &Command{Code: code, Remark: remark}
 }
 
 // OneWay tells whether nobody waits for an answer.
 func (c *Command) OneWay() bool { return c.flag&flagOneWay != 0 }
 
-// Get gives a field, under the first of its names that is there. Newer clients shorten the names of
-// some requests to a letter.
-func (c *Command) Get(names ...string) string {
-	for _, n := range names {
-		if v, ok := c.Fields[n]; ok {
-			return v
-		}
-	}
-	return ""
-}
-
-// Int is Get for a number, 0 where there is none.
-func (c *Command) Int(names ...string) int64 {
-	n, _ := strconv.ParseInt(c.Get(names...), 10, 64)
-	return n
-}
-
-// Set sets a field.
-func (c *Command) Set(name string, value any) *Command {
-	if c.Fields == nil {
-		c.Fields = map[string]string{}
-	}
-	switch v := value.(type) {
-	case string:
-		c.Fields[name] = v
-	case int64:
-		c.Fields[name] = strconv.FormatInt(v, 10)
-	default:
-		c.Fields[name] = fmt.Sprint(value)
-	}
-	return c
-}
-
 // jsonHeader is a header as it travels by default. Clients want extFields in every answer.
 type jsonHeader struct {
-	Code     Code              `json:"code"`
-	Language string            `json:"language"`
-	Version  int               `json:"version"`
-	Opaque   int32             `json:"opaque"`
-	Flag     int32             `json:"flag"`
-	Remark   string            `json:"remark"`
-	Fields   map[string]string `json:"extFields"`
+	Code     Code   `json:"code"`
+	Language string `json:"language"`
+	Version  int    `json:"version"`
+	Opaque   int32  `json:"opaque"`
+	Flag     int32  `json:"flag"`
+	Remark   string `json:"remark"`
+	Fields   fields `json:"extFields"`
 }
 
 // protocolVersion is that of RocketMQ 5.3.3, as which the broker acts. Its number is in the table
@@ -100,7 +65,7 @@ func (c *Command) append(dst []byte) ([]byte, error) {
 		codec = 1
 		dst = c.appendBinary(dst)
 	} else {
-		header := jsonHeader{c.Code, "GO", protocolVersion, c.opaque, c.flag, c.Remark, c.Fields}
+		header := jsonHeader{c.Code, "GO", protocolVersion, c.opaque, c.flag, c.Remark, c.fields}
 		dst = header.append(dst)
 	}
 	header := len(dst) - begin - 8
@@ -153,6 +118,6 @@ func (c *Command) decodeJSON(b []byte) error {
 			return err
 		}
 	}
-	c.Code, c.opaque, c.flag, c.Remark, c.Fields = h.Code, h.Opaque, h.Flag, h.Remark, h.Fields
+	c.Code, c.opaque, c.flag, c.Remark, c.fields = h.Code, h.Opaque, h.Flag, h.Remark, h.Fields
 	return nil
 }

@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -35,8 +36,10 @@ func readHeader(text string) (h jsonHeader, ok bool) {
 		case "remark":
 			h.Remark = r.string()
 		case "extFields":
-			h.Fields = make(map[string]string, 16)
-			r.object(func(name string) { h.Fields[name] = r.string() })
+			h.Fields = slices.Grow(h.Fields, min(usualFields, strings.Count(text[r.at:], ":")))
+			r.object(func(name string) { h.Fields = append(h.Fields, field{name, r.string()}) })
+		case "serializeTypeCurrentRPC": // the Java client says that this is JSON
+			r.string()
 		default:
 			r.ok = false
 		}
@@ -132,14 +135,12 @@ func (h *jsonHeader) append(dst []byte) []byte {
 	number(`,"flag":`, int64(h.Flag))
 	dst = appendString(append(dst, `,"remark":`...), h.Remark)
 	dst = append(dst, `,"extFields":{`...)
-	first := true
-	for name, value := range h.Fields {
-		if !first {
+	for i, f := range h.Fields {
+		if i > 0 {
 			dst = append(dst, ',')
 		}
-		first = false
-		dst = append(appendString(dst, name), ':')
-		dst = appendString(dst, value)
+		dst = append(appendString(dst, f.name), ':')
+		dst = appendString(dst, f.value)
 	}
 	return append(dst, '}', '}')
 }

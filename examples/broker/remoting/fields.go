@@ -1,0 +1,71 @@
+package remoting
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+)
+
+// fields are the arguments or results of a command. Unknown ones are ignored by everybody. They are
+// so few that a list is faster than a map. Where a name is there twice, the later one counts.
+type fields []field
+
+type field struct{ name, value string }
+
+// usualFields is how many fields a send or a pull has, about.
+const usualFields = 14
+
+// UnmarshalJSON reads an object of strings.
+func (f *fields) UnmarshalJSON(b []byte) error {
+	var all map[string]string
+	err := json.Unmarshal(b, &all)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		*f = append(*f, field{name, all[name]})
+	}
+	return err
+}
+
+// Get gives a field, under the first of its names that is there. Newer clients shorten the names of
+// some requests to a letter.
+func (c *Command) Get(names ...string) string {
+	for _, name := range names {
+		for _, f := range slices.Backward(c.fields) {
+			if f.name == name {
+				return f.value
+			}
+		}
+	}
+	return ""
+}
+
+// Int is Get for a number, 0 where there is none.
+func (c *Command) Int(names ...string) int64 {
+	text := c.Get(names...)
+	if text == "" {
+		return 0
+	}
+	n, _ := strconv.ParseInt(text, 10, 64)
+	return n
+}
+
+// Set sets a field.
+func (c *Command) Set(name string, value any) *Command {
+	f := field{name: name}
+	switch v := value.(type) {
+	case string:
+		f.value = v
+	case int:
+		f.value = strconv.Itoa(v)
+	case int64:
+		f.value = strconv.FormatInt(v, 10)
+	default:
+		f.value = fmt.Sprint(value)
+	}
+	if c.fields == nil {
+		c.fields = make(fields, 0, 4)
+	}
+	c.fields = append(slices.DeleteFunc(c.fields, func(old field) bool { return old.name == name }), f)
+	return c
+}
