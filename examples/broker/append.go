@@ -15,33 +15,38 @@ import (
 // repeat the message then.
 const appendTime = 3 * time.Second
 
-// append stores messages, in their order, and notes in them where they are. It is how everything
-// gets into the log: new messages, delayed ones, and those that a consumer gives back. copied is
-// false when a slave should have them, too, and none has.
-func (m *master) append(ctx context.Context, ack node.Ack, messages ...*message.Message) (copied bool, err error) {
-	a := &arrival{messages: messages, ack: ack, stored: make(chan error, 1)}
+// appendAsync has messages stored, in their order, and notes in them where they are. It is how
+// everything gets into the log: new messages, delayed ones, and those that a consumer gives back.
+// It does not block. stored is called once, with the outcome, and must not block either.
+func (m *master) appendAsync(ack node.Ack, messages []*message.Message, stored func(error)) {
+	if ack != node.AckLeader && m.copies.missing() {
+		stored(errNoSlave)
+		return
+	}
+	a := &arrival{messages: messages, ack: ack, stored: stored}
 	for _, msg := range messages {
 		msg.Stored, msg.StoreHost = time.Now(), m.host
 		record, err := msg.Append(nil)
 		if err != nil {
-			return false, err
+			stored(err)
+			return
 		}
 		a.records, a.bytes = append(a.records, record), a.bytes+len(record)
 	}
 	if err := m.arrivals.add(a); err != nil {
-		return false, err
+		stored(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, appendTime)
-	defer cancel()
+}
+
+// append is appendAsync with a wait for the outcome.
+func (m *master) append(ctx context.Context, ack node.Ack, messages ...*message.Message) error {
+	stored := make(chan error, 1)
+	m.appendAsync(ack, messages, func(err error) { stored <- err })
 	select {
-	case err := <-a.stored:
-		if err != nil {
-			return false, err
-		}
-		m.stored.count.Add(int64(len(messages)))
-		return ack == node.AckLeader || m.copies.await(ctx, a.last), nil
+	case err := <-stored:
+		return err
 	case <-ctx.Done():
-		return false, fmt.Errorf("%w: %w", node.ErrUncertain, ctx.Err())
+		return fmt.Errorf("%w: %w", node.ErrUncertain, ctx.Err())
 	}
 }
 

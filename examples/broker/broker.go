@@ -108,7 +108,7 @@ func openWithPage(c config.Config, page string, log *slog.Logger) (_ *Broker, er
 	}
 	b.settings, b.groups = newSettings(b.store), newGroups()
 	close(b.opened)
-	b.port, err = remoting.Listen(net.JoinHostPort(c.Bind, strconv.Itoa(c.Port)), b.handle, b.groups.disconnected, log)
+	b.port, err = remoting.Listen(net.JoinHostPort(c.Bind, strconv.Itoa(c.Port)), b.service(), log)
 	if err != nil {
 		return nil, err
 	}

@@ -163,7 +163,7 @@ func (c *client) sendOnce(ctx context.Context, topic string, body []byte, proper
 	request.Set("producerGroup", "example").Set("topic", topic).Set("defaultTopic", inheritedTopic).Set("defaultTopicQueueNums", defaultQueues).
 		Set("queueId", queue).Set("bornTimestamp", time.Now().UnixMilli()).Set("properties", properties)
 	answer, err := c.ask(ctx, address, request)
-	if err != nil && (answer == nil || answer.Code != remoting.SlaveNotAvailable) {
+	if err != nil {
 		return sent{}, err
 	}
 	return sent{answer.Get("msgId"), answer.Int("queueId"), answer.Int("queueOffset")}, nil

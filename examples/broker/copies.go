@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -12,13 +13,17 @@ import (
 const (
 	// lookInterval is how often a master looks how far its slaves are, while a sender waits for them.
 	lookInterval = time.Millisecond
+	// idleLookInterval is how often it looks otherwise, to know whether it has a slave.
+	idleLookInterval = 50 * time.Millisecond
 	// slaveTime is for how long a slave may say nothing. Then nobody waits for it.
 	slaveTime = time.Second
 )
 
+var errNoSlave = errors.New("this master has brokerRole=SYNC_MASTER and no slave answers; start one, or change the role to ASYNC_MASTER")
+
 // copies has senders wait for the slaves of a master that is always one (brokerRole=SYNC_MASTER).
 // The slaves have no vote, so the log itself does not wait for them. A slave that is gone holds
-// nobody up, and senders are told.
+// nobody up. Without any slave sends fail: RocketMQ's answer 11 would count as a success in clients.
 type copies struct {
 	messages *node.Group
 	// needed: there is something to wait for at all.
@@ -32,10 +37,19 @@ type copies struct {
 	moved  chan struct{}
 	// furthest is the last entry that any slave has.
 	furthest node.Index
+	// alone: no slave has been heard lately.
+	alone bool
 }
 
 func newCopies(messages *node.Group, c config.Config) *copies {
 	return &copies{messages: messages, needed: c.Role == config.Master && c.Synchronous, wanted: make(chan struct{}, 1), moved: make(chan struct{})}
+}
+
+// missing reports whether a slave is needed, and none is there.
+func (c *copies) missing() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.alone
 }
 
 // await blocks until the slaves have an entry, or ctx is done. It is false when no slave has the
@@ -61,11 +75,12 @@ func (c *copies) await(ctx context.Context, entry node.Index) bool {
 	return true
 }
 
-// run looks after the slaves while somebody waits, until ctx is done.
+// run looks after the slaves until ctx is done.
 func (c *copies) run(ctx context.Context) {
 	for c.needed && ctx.Err() == nil {
 		select {
 		case <-c.wanted:
+		case <-time.After(idleLookInterval):
 		case <-ctx.Done():
 			return
 		}
@@ -78,16 +93,16 @@ func (c *copies) run(ctx context.Context) {
 
 // look notes how far the slaves are that can be heard.
 func (c *copies) look(s node.Status) {
-	copied, furthest := s.Commit, node.Index(0)
+	copied, furthest, alone := s.Commit, node.Index(0), true
 	for _, slave := range s.Peers {
 		furthest = max(furthest, slave.Match)
 		if s.Now.Sub(slave.Heard) < slaveTime {
-			copied = min(copied, slave.Match)
+			copied, alone = min(copied, slave.Match), false
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.copied, c.furthest = copied, furthest
+	c.copied, c.furthest, c.alone = copied, furthest, alone
 	close(c.moved)
 	c.moved = make(chan struct{})
 }

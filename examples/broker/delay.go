@@ -80,7 +80,7 @@ func (m *master) deliverDue(ctx context.Context, queue topics.Queue, key string)
 		msg.Properties = msg.Properties.With(message.DelayLevel, "").With(message.RealTopic, "").With(message.RealQueue, "")
 		due = append(due, &msg)
 	}
-	if _, err := m.append(ctx, node.AckQuorum, due...); err != nil {
+	if err := m.append(ctx, node.AckQuorum, due...); err != nil {
 		return err
 	}
 	m.progress.set(key, places[len(due)-1].Offset+1)

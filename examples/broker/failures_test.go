@@ -103,18 +103,29 @@ func withSlave(t *testing.T, role string) (*cluster, *one) {
 	return c, &one{t, c.brokers[0], c.client()}
 }
 
-// TestASyncMasterSaysThatNoSlaveHasAMessage: the message is stored all the same.
-func TestASyncMasterSaysThatNoSlaveHasAMessage(t *testing.T) {
+// TestASyncMasterNeedsASlave: no send succeeds without one. Once the master knows that the slave is
+// gone, it stores nothing more.
+func TestASyncMasterNeedsASlave(t *testing.T) {
 	t.Parallel()
 	c, o := withSlave(t, "SYNC_MASTER")
-	require.Eventually(t, func() bool {
+	sent := func() bool {
 		_, err := o.ask(remoting.SendMessage, "both", "topic", "orders")
 		return err == nil
-	}, 20*time.Second, 5*time.Millisecond)
+	}
+	require.Eventually(t, sent, 20*time.Second, 5*time.Millisecond)
 	c.stop(1, 2)
 	answer, err := o.ask(remoting.SendMessage, "master", "topic", "orders")
-	require.ErrorContains(t, err, "answers 11: no slave has")
-	require.NotEmpty(t, answer.Get("msgId"))
+	require.ErrorContains(t, err, "no slave")
+	require.Contains(t, []remoting.Code{remoting.SystemError, remoting.NotAvailable}, answer.Code, "clients repeat these")
+
+	require.Eventually(t, o.broker.master.Load().copies.missing, 20*time.Second, 5*time.Millisecond)
+	before := o.broker.messages.Ledger().Last()
+	_, err = o.ask(remoting.SendMessage, "nobody", "topic", "orders")
+	require.ErrorContains(t, err, "answers 14: this master has brokerRole=SYNC_MASTER")
+	require.Equal(t, before, o.broker.messages.Ledger().Last())
+
+	c.start(1, 2)
+	require.Eventually(t, sent, 20*time.Second, 5*time.Millisecond)
 }
 
 // TestAPromotedSlaveGivesNoOffsetTwice: a consumer that got more from the lost master than the

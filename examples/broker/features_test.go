@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // one is a broker that is alone, and its client.
@@ -210,4 +211,32 @@ func TestOffsetsSurviveATrim(t *testing.T) {
 		cancel()
 	})
 	require.NoError(t, err)
+}
+
+// TestSendsOfAConnectionKeepTheirOrder: one-way sends wait for nothing, and ask for different
+// acknowledgements.
+func TestSendsOfAConnectionKeepTheirOrder(t *testing.T) {
+	t.Parallel()
+	o := startOne(t)
+	o.must(remoting.CreateTopic, "", "topic", "orders")
+	conn, err := remoting.Dial(t.Context(), o.broker.address, nil)
+	require.NoError(t, err)
+	defer conn.Close()
+	var want []string
+	for i := range 500 {
+		want = append(want, fmt.Sprint(i))
+		properties := message.Properties("").With(message.Wait, fmt.Sprint(i%3 == 0))
+		require.NoError(t, conn.Tell((&remoting.Command{Code: remoting.SendMessage, Body: []byte(want[i])}).Set("topic", "orders").Set("properties", properties)))
+	}
+	require.Equal(t, want, pullAll(t, o.client, o.broker.address, "orders", len(want)))
+}
+
+func TestABatchHasTheStrongestAcknowledgementOfItsMessages(t *testing.T) {
+	t.Parallel()
+	ascending := []node.Ack{node.AckLeader, node.AckQuorum, node.AckAll}
+	for i, a := range ascending {
+		for j, b := range ascending {
+			require.Equal(t, ascending[max(i, j)], ackOf([]*arrival{{ack: a}, {ack: b}}))
+		}
+	}
 }

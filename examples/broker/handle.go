@@ -53,6 +53,11 @@ var onMaster = map[remoting.Code]func(*master, request) *remoting.Command{
 	addSlave:                         (*master).addSlave,
 }
 
+// service is how the broker serves its ports.
+func (b *Broker) service() remoting.Service {
+	return remoting.Service{Start: b.startSend, Handle: b.handle, Closed: b.groups.disconnected}
+}
+
 func (b *Broker) handle(ctx context.Context, from *remoting.Conn, command *remoting.Command) *remoting.Command {
 	r := request{command, from, ctx}
 	if do := anywhere[command.Code]; do != nil {
@@ -84,7 +89,7 @@ func refusal(err error) *remoting.Command {
 		code = remoting.SystemBusy
 	case errors.Is(err, node.ErrTooLarge), errors.Is(err, message.ErrTooLong):
 		code = remoting.Illegal
-	case errors.Is(err, node.ErrNotLeader), errors.Is(err, node.ErrDiskFull), errors.Is(err, node.ErrClosed), errors.Is(err, node.ErrNotAdmitted):
+	case errors.Is(err, node.ErrNotLeader), errors.Is(err, node.ErrDiskFull), errors.Is(err, node.ErrClosed), errors.Is(err, node.ErrNotAdmitted), errors.Is(err, errNoSlave):
 		code = remoting.NotAvailable
 	case errors.Is(err, kv.ErrNotFound):
 		code = remoting.QueryNotFound

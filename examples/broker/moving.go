@@ -28,7 +28,7 @@ func (m *master) listen(ctx context.Context) {
 			pause(ctx, 100*time.Millisecond)
 			continue
 		}
-		server := remoting.Serve(listener, m.Broker.handle, m.groups.disconnected, m.log)
+		server := remoting.Serve(listener, m.service(), m.log)
 		m.moving.Store(&address)
 		m.registrar.update()
 		<-ctx.Done()

@@ -53,7 +53,7 @@ func (m *master) sendBack(r request) *remoting.Command {
 		msg.Properties = msg.Properties.With(message.DelayLevel, strconv.FormatInt(level, 10))
 		postpone(&msg)
 	}
-	if _, err := m.append(r.ctx, m.ack, &msg); err != nil {
+	if err := m.append(r.ctx, m.ack, &msg); err != nil {
 		return refusal(err)
 	}
 	return done()

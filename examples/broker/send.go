@@ -19,19 +19,73 @@ import (
 // inTransaction are the bits of a message's system flag that say what it is in a transaction.
 const inTransaction = 4 | 8
 
-// send stores a message, or a batch of them. The fields have letters for names in newer requests.
+// startSend takes a send to a topic that is there. That is most requests, so they get no goroutine,
+// and the messages of a connection are stored in the order in which they came.
+func (b *Broker) startSend(from *remoting.Conn, c *remoting.Command) (taken bool) {
+	m := b.master.Load()
+	if m == nil || c.Code != remoting.SendMessage && c.Code != remoting.SendMessageV2 && c.Code != remoting.SendBatchMessage {
+		return false
+	}
+	settings, known := m.settings.topic(c.Get("topic", "b"))
+	if known {
+		m.sendTo(settings, request{Command: c, from: from}, func(answer *remoting.Command) { from.Finish(c, answer) })
+	}
+	return known
+}
+
+// send is for the first message of a topic, which has to wait until the topic is made.
 func (m *master) send(r request) *remoting.Command {
-	topic := r.Get("topic", "b")
-	settings, refused := m.topicFor(r.ctx, topic, int(r.Int("defaultTopicQueueNums", "d")))
+	settings, refused := m.topicFor(r.ctx, r.Get("topic", "b"), int(r.Int("defaultTopicQueueNums", "d")))
 	if refused != nil {
 		return refused
+	}
+	answered := make(chan *remoting.Command, 1)
+	m.sendTo(settings, r, func(answer *remoting.Command) { answered <- answer })
+	return <-answered
+}
+
+// sendTo has a message stored, or a batch of them, and does not block. reply is called once.
+func (m *master) sendTo(topic namesrv.Topic, r request, reply func(*remoting.Command)) {
+	messages, refused := m.messagesOf(topic, r)
+	if refused != nil {
+		reply(refused)
+		return
+	}
+	ack, queue := m.ack, messages[0].Queue
+	if message.Properties(r.Get("properties", "i")).Get(message.Wait) == "false" {
+		ack = node.AckLeader // the producer would rather lose a message than wait
+	}
+	for _, msg := range messages {
+		if group, ok := strings.CutPrefix(topic.Name, retryPrefix); ok && int64(msg.Reconsumed) >= maxReconsumed(r) {
+			msg.Topic, msg.Queue, msg.Properties = dlqPrefix+group, 0, msg.Properties.With(message.DelayLevel, "")
+		}
+		postpone(msg)
+	}
+	m.appendAsync(ack, messages, func(err error) {
+		if err != nil {
+			reply(refusal(err))
+			return
+		}
+		ids := make([]string, len(messages))
+		for i, msg := range messages {
+			ids[i] = message.ID(m.host, msg.Position)
+		}
+		reply(done().Set("msgId", strings.Join(ids, ",")).Set("queueId", int(queue)).Set("queueOffset", messages[0].Offset))
+	})
+}
+
+// messagesOf reads the messages of a send. The fields have letters for names in newer requests.
+func (m *master) messagesOf(settings namesrv.Topic, r request) ([]*message.Message, *remoting.Command) {
+	topic := settings.Name
+	if settings.Perm&permWrite == 0 {
+		return nil, remoting.Answer(remoting.NoPermission, "topic "+topic+" takes no messages")
 	}
 	queue := r.Int("queueId", "e")
 	if queue < 0 {
 		queue = rand.Int64N(int64(settings.Write))
 	}
 	if queue >= int64(settings.Write) {
-		return remoting.Answer(remoting.Illegal, fmt.Sprintf("topic %s has %d queues, and no queue %d", topic, settings.Write, queue))
+		return nil, remoting.Answer(remoting.Illegal, fmt.Sprintf("topic %s has %d queues, and no queue %d", topic, settings.Write, queue))
 	}
 	first := message.Message{
 		Topic: topic, Queue: int32(queue), Flag: int32(r.Int("flag", "h")), SysFlag: int32(r.Int("sysFlag", "f")), Born: time.UnixMilli(r.Int("bornTimestamp", "g")),
@@ -41,35 +95,15 @@ func (m *master) send(r request) *remoting.Command {
 	if r.Code == remoting.SendBatchMessage || r.Get("batch", "m") == "true" {
 		var err error
 		if messages, err = splitBatch(first); err != nil {
-			return remoting.Answer(remoting.Illegal, err.Error())
+			return nil, remoting.Answer(remoting.Illegal, err.Error())
 		}
 	}
 	for _, msg := range messages {
 		if refused := m.refuses(msg); refused != nil {
-			return refused
+			return nil, refused
 		}
-		if group, ok := strings.CutPrefix(topic, retryPrefix); ok && int64(msg.Reconsumed) >= maxReconsumed(r) {
-			msg.Topic, msg.Queue, msg.Properties = dlqPrefix+group, 0, msg.Properties.With(message.DelayLevel, "")
-		}
-		postpone(msg)
 	}
-	ack := m.ack
-	if first.Properties.Get(message.Wait) == "false" {
-		ack = node.AckLeader // the producer would rather lose a message than wait
-	}
-	copied, err := m.append(r.ctx, ack, messages...)
-	if err != nil {
-		return refusal(err)
-	}
-	var ids []string
-	for _, msg := range messages {
-		ids = append(ids, message.ID(m.host, msg.Position))
-	}
-	answer := done()
-	if !copied {
-		answer = remoting.Answer(remoting.SlaveNotAvailable, "no slave has the message, only the master")
-	}
-	return answer.Set("msgId", strings.Join(ids, ",")).Set("queueId", queue).Set("queueOffset", messages[0].Offset)
+	return messages, nil
 }
 
 // splitBatch gives the messages of a batch: each has a body, a flag and properties of its own.
@@ -120,9 +154,6 @@ func (m *master) topicFor(ctx context.Context, name string, queues int) (namesrv
 			return t, refusal(err)
 		}
 		m.log.Info("a topic was made by its first message", "topic", name, "queues", n)
-	}
-	if t.Perm&permWrite == 0 {
-		return t, remoting.Answer(remoting.NoPermission, "topic "+name+" takes no messages")
 	}
 	return t, nil
 }

@@ -42,7 +42,7 @@ type Server struct {
 func Open(address string, log *slog.Logger) (*Server, error) {
 	s := &Server{log: log, brokers: map[*remoting.Conn]Registration{}, lost: map[string]time.Time{}, changed: make(chan struct{})}
 	var err error
-	s.port, err = remoting.Listen(address, s.handle, s.forget, log)
+	s.port, err = remoting.Listen(address, remoting.Service{Handle: s.handle, Closed: s.forget}, log)
 	return s, err
 }
 

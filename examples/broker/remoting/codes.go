@@ -44,7 +44,6 @@ const (
 	SystemError         Code = 1
 	SystemBusy          Code = 2
 	NotSupported        Code = 3
-	SlaveNotAvailable   Code = 11 // the message counts as sent
 	Illegal             Code = 13
 	NotAvailable        Code = 14
 	NoPermission        Code = 16

@@ -29,10 +29,21 @@ var ErrDisconnected = errors.New("the connection is closed")
 // time, so one that waits holds no other up. ctx ends with the connection.
 type Handler func(ctx context.Context, from *Conn, request *Command) *Command
 
+// Service is what a side does with the requests that come.
+type Service struct {
+	// Start is offered each request first, in the order in which they came, and must not block. If it
+	// takes one, somebody has to call Finish for it. May be nil.
+	Start func(from *Conn, request *Command) (taken bool)
+	// Handle gets the other requests; nil refuses them.
+	Handle Handler
+	// Closed is told of each connection of a Server that has ended, after its last request. May be nil.
+	Closed func(*Conn)
+}
+
 // Conn is a connection, on either side.
 type Conn struct {
-	conn   net.Conn
-	handle Handler
+	conn    net.Conn
+	service Service
 	// ctx ends when the connection is closed.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -54,18 +65,19 @@ func Dial(ctx context.Context, address string, handle Handler) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := newConn(context.Background(), conn, handle)
+	c := newConn(context.Background(), conn, Service{Handle: handle})
 	go func() { _ = c.serve(0) }()
 	return c, nil
 }
 
-func newConn(ctx context.Context, conn net.Conn, handle Handler) *Conn {
-	if handle == nil {
-		handle = func(context.Context, *Conn, *Command) *Command {
+func newConn(ctx context.Context, conn net.Conn, service Service) *Conn {
+	if service.Handle == nil {
+		service.Handle = func(context.Context, *Conn, *Command) *Command {
 			return Answer(NotSupported, "nothing can be asked here")
 		}
 	}
-	c := &Conn{conn: conn, handle: handle, calls: map[int32]chan *Command{}, lowered: make(chan struct{}, 1), out: newFrameWriter()}
+	c := &Conn{conn: conn, service: service, calls: map[int32]chan *Command{}, lowered: make(chan struct{}, 1)}
+	c.out = newFrameWriter(c)
 	c.ctx, c.cancel = context.WithCancel(ctx)
 	return c
 }
@@ -116,7 +128,10 @@ func (c *Conn) Tell(request *Command) error {
 	return c.write(request)
 }
 
-func (c *Conn) write(command *Command) error { return c.out.write(c, command) }
+func (c *Conn) write(command *Command) error {
+	c.out.awaitRoom()
+	return c.out.queue(command)
+}
 
 // serve reads until the connection ends, and waits for its handlers. idle is for how long nothing
 // may come, 0 for ever. The error is nil when it was closed here.
@@ -142,21 +157,32 @@ func (c *Conn) serve(idle time.Duration) error {
 		if !c.admit(requestCost + len(command.Body)) {
 			return nil
 		}
-		c.requests.Go(func() { c.serveRequest(command) })
+		c.requests.Add(1)
+		if c.service.Start != nil && c.service.Start(c, command) {
+			c.out.awaitRoom() // Finish can't wait for it
+			continue
+		}
+		go func() {
+			answer := c.service.Handle(c.ctx, c, command)
+			c.out.awaitRoom()
+			c.Finish(command, answer)
+		}()
 	}
 }
 
-func (c *Conn) serveRequest(request *Command) {
+// Finish ends a request that Service.Start has taken; answer may be nil for none. It does not block.
+func (c *Conn) Finish(request, answer *Command) {
+	defer c.requests.Done()
 	defer c.admit(-requestCost - len(request.Body))
-	answer := c.handle(c.ctx, c, request)
 	if request.OneWay() || answer == nil {
 		return
 	}
-	answer.opaque, answer.flag, answer.binary = request.opaque, flagAnswer, request.binary
-	if err := c.write(answer); err != nil && !errors.Is(err, ErrDisconnected) {
-		refusal := Answer(SystemError, err.Error())
-		refusal.opaque, refusal.flag, refusal.binary = request.opaque, flagAnswer, request.binary
-		_ = c.write(refusal)
+	reply := func(answer *Command) error {
+		answer.opaque, answer.flag, answer.binary = request.opaque, flagAnswer, request.binary
+		return c.out.queue(answer)
+	}
+	if err := reply(answer); err != nil && !errors.Is(err, ErrDisconnected) {
+		_ = reply(Answer(SystemError, err.Error()))
 	}
 }
 

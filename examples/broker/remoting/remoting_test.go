@@ -18,7 +18,7 @@ import (
 
 func listen(t *testing.T, handle remoting.Handler, closed func(*remoting.Conn)) string {
 	t.Helper()
-	s, err := remoting.Listen("127.0.0.1:0", handle, closed, slog.New(slog.DiscardHandler))
+	s, err := remoting.Listen("127.0.0.1:0", remoting.Service{Handle: handle, Closed: closed}, slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	t.Cleanup(s.Close)
 	return s.Addr().String()

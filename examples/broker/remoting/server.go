@@ -16,10 +16,8 @@ const maxConnections = 4096
 // Server takes connections at an address.
 type Server struct {
 	listener net.Listener
-	handle   Handler
-	// closed is told of each connection that has ended, after its last handler. May be nil.
-	closed func(*Conn)
-	log    *slog.Logger
+	service  Service
+	log      *slog.Logger
 
 	ctx   context.Context
 	stop  context.CancelFunc
@@ -29,19 +27,18 @@ type Server struct {
 	conns map[*Conn]struct{}
 }
 
-// Listen opens a port and serves it. closed is told of each connection that has ended, when its
-// handlers have returned; it may be nil.
-func Listen(address string, handle Handler, closed func(*Conn), log *slog.Logger) (*Server, error) {
+// Listen opens a port and serves it.
+func Listen(address string, service Service, log *slog.Logger) (*Server, error) {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	return Serve(l, handle, closed, log), nil
+	return Serve(l, service, log), nil
 }
 
 // Serve is Listen on a port that is open already.
-func Serve(l net.Listener, handle Handler, closed func(*Conn), log *slog.Logger) *Server {
-	s := &Server{listener: l, handle: handle, closed: closed, log: log, conns: map[*Conn]struct{}{}}
+func Serve(l net.Listener, service Service, log *slog.Logger) *Server {
+	s := &Server{listener: l, service: service, log: log, conns: map[*Conn]struct{}{}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.loops.Go(s.accept)
 	return s
@@ -76,7 +73,7 @@ func (s *Server) accept() {
 			}
 			continue
 		}
-		c := newConn(s.ctx, conn, s.handle)
+		c := newConn(s.ctx, conn, s.service)
 		if !s.add(c) {
 			s.log.Warn("a connection was refused: there are too many", "from", conn.RemoteAddr(), "limit", maxConnections)
 			c.Close()
@@ -106,7 +103,7 @@ func (s *Server) serve(c *Conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
 	s.mu.Unlock()
-	if s.closed != nil {
-		s.closed(c)
+	if s.service.Closed != nil {
+		s.service.Closed(c)
 	}
 }

@@ -2,93 +2,101 @@ package remoting
 
 import (
 	"fmt"
-	"net"
+	"runtime"
 	"sync"
 	"time"
 )
 
-const (
-	// maxUnwritten is how much may wait for a connection. Past it writers wait, so that a client that
-	// reads slowly gets no more than it takes.
-	maxUnwritten = 1 << 20
-	// keptBuffer is how large a buffer may be that is kept for later frames.
-	keptBuffer = 8 << 10
-)
+// maxUnwritten is how much may wait for a connection. Past it writers wait, so that a client that
+// reads slowly gets no more than it takes.
+const maxUnwritten = 1 << 20
+
+// frameBuffers hold frames until they are written. An idle connection has none.
+var frameBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // frameWriter writes frames to a connection. Those that come while one is being written go together
 // after it: clients have one connection for all of their producers.
 type frameWriter struct {
+	conn *Conn
+
 	mu sync.Mutex
 	// room is signalled when there is less to write, or failed is set.
 	room *sync.Cond
-	// waiting are the frames that nobody writes yet, spare is a buffer for the next ones.
-	waiting, spare []byte
+	// waiting are the frames that nobody writes yet; nil when there are none.
+	waiting *[]byte
 	// writing: a goroutine is at it, and will look for more.
 	writing bool
 	failed  error
 }
 
-func newFrameWriter() *frameWriter {
-	w := &frameWriter{}
+func newFrameWriter(c *Conn) *frameWriter {
+	w := &frameWriter{conn: c}
 	w.room = sync.NewCond(&w.mu)
 	return w
 }
 
-// write queues a command, and writes it unless somebody else is going to. Where that fails the
-// connection is closed.
-func (w *frameWriter) write(c *Conn, command *Command) error {
+// awaitRoom blocks while too much waits to be written.
+func (w *frameWriter) awaitRoom() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for len(w.waiting) > maxUnwritten && w.failed == nil {
+	for w.waiting != nil && len(*w.waiting) > maxUnwritten && w.failed == nil {
 		w.room.Wait()
 	}
+}
+
+// queue has a command written, and does not block. Where writing fails the connection is closed.
+func (w *frameWriter) queue(command *Command) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if w.failed != nil {
 		return w.failed
 	}
-	frames, err := command.append(w.waiting)
+	if w.waiting == nil {
+		w.waiting = frameBuffers.Get().(*[]byte)
+	}
+	frames, err := command.append(*w.waiting)
 	if err != nil {
 		return err
 	}
-	w.waiting = frames
-	if w.writing {
-		return nil
+	*w.waiting = frames
+	if !w.writing {
+		w.writing = true
+		go w.run()
 	}
-	w.writing = true
-	w.flush(c.conn, c.Close)
-	if len(w.waiting) == 0 || w.failed != nil {
-		w.writing = false
-		return w.failed
-	}
-	go w.finish(c) // the caller has other things to do than to write for everybody
 	return nil
 }
 
-// finish writes until nothing waits.
-func (w *frameWriter) finish(c *Conn) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for len(w.waiting) > 0 && w.failed == nil {
-		w.flush(c.conn, c.Close)
+// run writes until nothing waits.
+func (w *frameWriter) run() {
+	for {
+		runtime.Gosched() // other goroutines are often about to add frames, and a write costs more
+		frames := w.take()
+		if frames == nil {
+			return
+		}
+		_ = w.conn.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
+		if _, err := w.conn.conn.Write(*frames); err != nil {
+			w.fail(err)
+		}
+		*frames = (*frames)[:0]
+		frameBuffers.Put(frames)
 	}
-	w.writing = false
 }
 
-// flush writes what waits. REQUIRES: the mutex, which it gives back meanwhile, and writing.
-func (w *frameWriter) flush(to net.Conn, broken func()) {
-	frames := w.waiting
-	w.waiting, w.spare = w.spare[:0], nil
-	w.mu.Unlock()
-	_ = to.SetWriteDeadline(time.Now().Add(writeTimeout))
-	_, err := to.Write(frames)
-	if err != nil {
-		broken() // a part of a frame may have left
-	}
+// take gives what waits. After nil the goroutine has to end.
+func (w *frameWriter) take() *[]byte {
 	w.mu.Lock()
-	if err != nil {
-		w.failed = fmt.Errorf("%w: %w", ErrDisconnected, err)
-	}
-	if cap(frames) <= keptBuffer {
-		w.spare = frames
-	}
+	defer w.mu.Unlock()
+	frames := w.waiting
+	w.waiting, w.writing = nil, frames != nil
 	w.room.Broadcast()
+	return frames
+}
+
+// fail closes the connection, as a part of a frame may have left.
+func (w *frameWriter) fail(err error) {
+	w.conn.Close()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.waiting, w.failed = nil, fmt.Errorf("%w: %w", ErrDisconnected, err)
 }
