@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
+	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/ledger/topics"
 )
 
@@ -93,6 +94,26 @@ func TestANewGroupMissesNothingOfANewQueue(t *testing.T) {
 	for queue := range 2 {
 		require.Equal(t, "0", o.must(remoting.QueryConsumerOffset, "", "consumerGroup", "g", "topic", "orders", "queueId", queue).Get("offset"))
 	}
+}
+
+// TestANewGroupKeepsWhereItBegan: it began at the end of the queue, and it and the master die before
+// it has committed an offset.
+func TestANewGroupKeepsWhereItBegan(t *testing.T) {
+	t.Parallel()
+	o := startOne(t)
+	o.must(remoting.SendMessage, "old", "topic", "orders")
+	query := []any{"consumerGroup", "g", "topic", "orders", "setZeroIfNotFound", "false"}
+	answer, _ := o.ask(remoting.QueryConsumerOffset, "", query...)
+	require.Equal(t, remoting.QueryNotFound, answer.Code)
+	_, err := o.ask(remoting.PullMessage, "", "consumerGroup", "g", "topic", "orders", "queueOffset", 1)
+	require.ErrorContains(t, err, "no message came")
+
+	saved, err := savedNumber(t.Context(), o.broker.store, offsetKey("g", topics.Queue{Topic: "orders"}), kv.Linearizable)
+	require.NoError(t, err)
+	require.EqualValues(t, 1, saved)
+	o.must(remoting.SendMessage, "new", "topic", "orders")
+	o.must(remoting.PullMessage, "", "consumerGroup", "g", "topic", "orders", "queueOffset", 0)
+	require.Equal(t, "1", o.must(remoting.QueryConsumerOffset, "", query...).Get("offset"), "later pulls commit nothing unasked")
 }
 
 // withSlave starts a master in a role and its slave, and waits until the slave copies it.

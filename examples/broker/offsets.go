@@ -25,6 +25,19 @@ func (m *master) updateOffset(r request) *remoting.Command {
 	return done()
 }
 
+// notePull notes what a pull says of its group's offset. A new group begins where it first pulls.
+// That is saved before it gets a message: if it asked again after a crash, it would begin at the
+// new end of the queue, and skip what came meanwhile.
+func (m *master) notePull(r request, key string) error {
+	if err := m.progress.setIfMissing(r.ctx, key, r.Int("queueOffset")); err != nil {
+		return err
+	}
+	if r.Int("sysFlag")&pullCommits != 0 {
+		m.progress.set(key, r.Int("commitOffset"))
+	}
+	return nil
+}
+
 // queryOffset tells where a consumer group goes on in a queue. A group that is told "not found"
 // begins at the end of the queue, and skips what is there: only who knows for sure may say so.
 func (b *Broker) queryOffset(r request) *remoting.Command {

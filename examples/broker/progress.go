@@ -75,6 +75,26 @@ func (p *progress) set(key string, n int64) {
 	}
 }
 
+// setIfMissing saves a number now, if get has said that there is none and none was set since.
+func (p *progress) setIfMissing(ctx context.Context, key string, n int64) error {
+	p.mu.Lock()
+	missing := p.missing[key]
+	if missing {
+		p.unsaved[key] = n
+	}
+	p.mu.Unlock()
+	if !missing {
+		return nil
+	}
+	if err := p.save(ctx); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.missing, key)
+	return nil
+}
+
 // get gives a number, or kv.ErrNotFound.
 func (p *progress) get(ctx context.Context, key string) (int64, error) {
 	p.mu.Lock()

@@ -36,8 +36,10 @@ func (b *Broker) pull(r request) *remoting.Command {
 		return refused
 	}
 	offset, flag := r.Int("queueOffset"), r.Int("sysFlag")
-	if m := b.master.Load(); m != nil && flag&pullCommits != 0 {
-		m.progress.set(offsetKey(group, queue), r.Int("commitOffset"))
+	if m := b.master.Load(); m != nil {
+		if err := m.notePull(r, offsetKey(group, queue)); err != nil {
+			return refusal(err)
+		}
 	}
 	wait := time.Duration(0)
 	if flag&pullWaits != 0 {
