@@ -118,6 +118,7 @@ func openWithPage(c config.Config, page string, log *slog.Logger) (_ *Broker, er
 	b.loops.Go(func() { b.registrar.run(ctx) })
 	b.loops.Go(func() { b.measure(ctx) })
 	b.loops.Go(func() { b.followRole(ctx) })
+	b.loops.Go(func() { b.stopWithStore(ctx) })
 	if c.Role == config.Slave {
 		b.loops.Go(func() { b.joinMaster(ctx) })
 	}

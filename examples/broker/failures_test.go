@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -51,6 +52,18 @@ func TestAMasterThatIsCutOffMovesNoConsumer(t *testing.T) {
 	answer, err := o.ask(remoting.PullMessage, "", "topic", "%RETRY%g", "queueOffset", 7)
 	require.ErrorContains(t, err, "no message came")
 	require.EqualValues(t, 7, answer.Int("nextBeginOffset"))
+}
+
+// TestAMasterWhoseStoreFailsIsReplaced: its log is healthy.
+func TestAMasterWhoseStoreFailsIsReplaced(t *testing.T) {
+	t.Parallel()
+	c := three(t)
+	first := c.brokers[c.master()]
+	require.Error(t, first.store.Group().Fail(errors.New("a damaged table")))
+	require.Eventually(t, func() bool { return first.master.Load() == nil }, 20*time.Second, 5*time.Millisecond)
+	o := &one{t, c.brokers[c.master()], c.client()}
+	require.NotSame(t, first, o.broker)
+	o.must(remoting.SendMessage, "x", "topic", "orders")
 }
 
 // TestLargeDelayedMessages: more is due at once than fits into a batch of the log.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -39,6 +40,19 @@ func (b *Broker) followRole(ctx context.Context) {
 		} else {
 			b.registrar.update()
 		}
+	}
+}
+
+// stopWithStore stops this broker's replica of the log when that of the store has failed. A master
+// can save no offset without its store, so another broker has to take over.
+func (b *Broker) stopWithStore(ctx context.Context) {
+	var role node.RoleState
+	var err error
+	for err == nil {
+		role, err = b.store.Group().AwaitRole(ctx, role.Seq)
+	}
+	if ctx.Err() == nil && !errors.Is(err, kv.ErrClosed) {
+		_ = b.messages.Fail(fmt.Errorf("the store beside the log has stopped: %w", err)) // followRole reports it
 	}
 }
 
