@@ -60,13 +60,15 @@ type diskCursor struct {
 	at   readStart
 	rf   *readFile
 	scan scanner
+	// hold is the segment that a holding reader is in, or nil.
+	hold *hold
 }
 
 // seek moves the cursor so that next gives entry i. It fails with errStale when the entry is in
 // memory. REQUIRES: the ledger's mutex is not held.
 func (c *diskCursor) seek(i raft.Index) error {
 	c.l.mu.Lock()
-	x := &c.l.idx
+	x := c.index()
 	if i <= x.base.ID.Index {
 		defer c.l.mu.Unlock()
 		return x.compacted()
@@ -112,7 +114,7 @@ func (c *diskCursor) enter() error {
 func (c *diskCursor) stale() bool {
 	c.l.mu.Lock()
 	defer c.l.mu.Unlock()
-	return c.l.idx.changed(&c.at)
+	return c.index().changed(&c.at)
 }
 
 // confirm checks that a record that was read is the one that the log has at its index; as records
@@ -120,7 +122,7 @@ func (c *diskCursor) stale() bool {
 // older entries that they were to replace are still there, and intact.
 func (c *diskCursor) confirm(r *Record) error {
 	c.l.mu.Lock()
-	x := &c.l.idx
+	x := c.index()
 	changed := x.changed(&c.at)
 	term, _ := x.termAt(r.ID.Index)
 	c.l.mu.Unlock()
@@ -169,7 +171,7 @@ func (c *diskCursor) next(move bool) (Record, error) {
 func (c *diskCursor) advance() error {
 	next := c.at.tip.ID.Index + 1
 	c.l.mu.Lock()
-	x := &c.l.idx
+	x := c.index()
 	if x.changed(&c.at) || next > x.lastOnDisk() {
 		c.l.mu.Unlock()
 		return errStale

@@ -13,7 +13,8 @@
 //     Flush, Idle, Trim, CommitReset.
 //   - the provisioner, one goroutine, prepares zero-filled space ahead of need, and does the
 //     housekeeping: sidecars, removal and recycling of segments (Provision).
-//   - readers, any number on any goroutine: Records, Reader, Record, RecordAt, ReadAt, BaseAt.
+//   - readers, any number on any goroutine: Records, Reader, HoldingReader, Record, RecordAt,
+//     ReadAt, BaseAt.
 //
 // What they share is the index: where the log begins and ends, which entry is where, and the tail
 // in memory. A mutex guards it, which nobody holds while touching a file. The provisioner's own

@@ -85,7 +85,7 @@ type DiskSpace struct {
 	// Free is what an unprivileged user can still take, Total that and what is in use.
 	Free, Total uint64
 	// Leaving is what segment files take that are no longer part of the log: they are about to be
-	// removed, or a reader has them open.
+	// removed, or a reader holds them.
 	Leaving uint64
 }
 
@@ -93,6 +93,11 @@ type DiskSpace struct {
 func (l *Ledger) DiskSpace() (DiskSpace, error) {
 	l.mu.Lock()
 	leaving := slices.Clone(l.removedSegments)
+	for _, h := range l.holds {
+		if h.trimmed != nil && h.id.epoch == l.idx.epoch {
+			leaving = append(leaving, h.id)
+		}
+	}
 	l.mu.Unlock()
 	for _, d := range l.files.held() {
 		if !slices.Contains(leaving, d) {

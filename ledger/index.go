@@ -143,11 +143,11 @@ func (x *index) thinAt(n int) {
 func clip[T any](s []T) []T { return s[:len(s):len(s)] }
 
 // rebase moves the base up to b, which lies in the log, and gives up the segments before the one
-// that begins there. It returns their numbers.
-func (x *index) rebase(b raft.Base) []uint64 {
-	var gone []uint64
+// that begins there. It returns them.
+func (x *index) rebase(b raft.Base) []*segment {
+	var gone []*segment
 	for len(x.segs) > 0 && x.segs[0].first.Index <= b.ID.Index {
-		gone = append(gone, x.segs[0].number)
+		gone = append(gone, x.segs[0])
 		x.segs = x.segs[1:]
 	}
 	x.segs = append([]*segment(nil), x.segs...)

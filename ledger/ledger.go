@@ -30,6 +30,8 @@ type Ledger struct {
 	// removedSegments are segment files that are no longer part of the log, for the provisioner to
 	// recycle or remove.
 	removedSegments []segmentID
+	// holds are the segments that holding readers are in.
+	holds map[segmentID]*hold
 	// oldLedgers are the epochs of ledger directories that are no longer part of the log, for the
 	// provisioner to remove.
 	oldLedgers []uint32

@@ -43,7 +43,7 @@ func Open(o Options) (*Ledger, error) {
 		return nil, &FormatError{Path: names.ledger(g.ledgerEpoch), What: fmt.Sprintf("entries of format %d are in force, and this program knows them up to format %d", f, o.Format)}
 	}
 	l := &Ledger{opts: o, names: names, segmentSize: o.SegmentSize, idx: r.idx, group: g,
-		files: fileCache{fs: o.FS, names: names}}
+		holds: map[segmentID]*hold{}, files: fileCache{fs: o.FS, names: names}}
 	if err := l.makeDurable(r); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}

@@ -14,6 +14,7 @@ func TestEveryOrder(t *testing.T) {
 	t.Parallel()
 	interleave.Test(t,
 		interleave.Case{Name: "an entry is read while its segment is removed and used again", Switches: 1, Try: readWhileTrimmed},
+		interleave.Case{Name: "a segment is held while it is removed and used again", Switches: 1, Try: holdWhileTrimmed},
 		interleave.Case{Name: "an entry is read while it is replaced", Switches: 1, Try: readWhileReplaced},
 		interleave.Case{Name: "an entry is read while memory lets it go", Switches: 1, Try: readWhileEvicted},
 	)
@@ -37,6 +38,28 @@ func readWhileTrimmed(t *testing.T, together func(...func())) {
 		require.NoError(t, err)
 		require.True(t, moved)
 		r.provision()
+		r.append(1, 4, 15_000)
+		r.flush()
+	})
+	r.check()
+}
+
+// holdWhileTrimmed: a holding reader gets all of its segment, or nothing of it.
+func holdWhileTrimmed(t *testing.T, together func(...func())) {
+	r := newRig(t)
+	r.append(1, 14, 15_000)
+	r.evict()
+	r.provision()
+	together(func() {
+		rd := r.l.HoldingReader(2)
+		defer rd.Close()
+		if _, err := rd.Next(2); err != nil {
+			require.ErrorAs(t, err, new(*CompactedError))
+			return
+		}
+		requireEntries(t, rd, 3, 4)
+	}, func() {
+		r.trim(10)
 		r.append(1, 4, 15_000)
 		r.flush()
 	})

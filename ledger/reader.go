@@ -9,14 +9,16 @@ import (
 )
 
 // Reader reads the log in order. It follows the tail: at its limit it gives io.EOF, and goes on
-// when the limit has risen. While it reads from a segment file, that file is not recycled. One
-// goroutine at a time.
+// when the limit has risen. While it reads from a segment file, that file is not recycled. A trim
+// overtakes it at once, unless it is a HoldingReader. One goroutine at a time.
 type Reader struct {
 	l    *Ledger
 	next raft.Index
 	disk diskCursor
 	runs [][]byte
 	one  [1]Record
+	// holding: see HoldingReader.
+	holding bool
 }
 
 // Reader gives a reader whose first record is entry from. It is to be closed. Any goroutine.
@@ -28,11 +30,24 @@ func (l *Ledger) Reader(from raft.Index) *Reader {
 func (r *Reader) Index() raft.Index { return r.next }
 
 // Seek makes entry i the next to be read.
-func (r *Reader) Seek(i raft.Index) { r.next = i }
+func (r *Reader) Seek(i raft.Index) {
+	r.next = i
+	if r.holding {
+		r.disk.close()
+		r.l.mu.Lock()
+		defer r.l.mu.Unlock()
+		r.disk.holdEntry(i)
+	}
+}
 
 // Close gives back what the reader holds.
 func (r *Reader) Close() error {
 	r.disk.close()
+	if r.holding {
+		r.l.mu.Lock()
+		defer r.l.mu.Unlock()
+		r.disk.releaseHold()
+	}
 	return nil
 }
 
@@ -54,11 +69,17 @@ func (r *Reader) Next(limit raft.Index) (Record, error) {
 func (r *Reader) Batch(limit raft.Index, maxBytes int, recs []Record) ([]Record, error) {
 	return retryStale(func() ([]Record, error) {
 		r.l.mu.Lock()
-		x := &r.l.idx
-		stop := min(limit, x.tip.ID.Index)
+		stop := limit
+		if r.holding {
+			stop = min(stop, r.disk.holdEntry(r.next))
+		}
+		x := r.disk.index()
+		stop = min(stop, x.tip.ID.Index)
 		if r.next <= x.base.ID.Index {
-			defer r.l.mu.Unlock()
-			return recs, x.compacted()
+			err := x.compacted()
+			r.l.mu.Unlock()
+			r.disk.close() // its file has gone, and takes space while it is open
+			return recs, err
 		}
 		if r.next > stop {
 			r.l.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 // Trim removes whole segments below entry keepFrom and reports the new base, for
 // raft.Core.Compacted, or false when there is no whole segment to remove, or the entry that says
 // who the members are is not below keepFrom. The new base is made durable first; readers get a
-// *CompactedError from then on. The files themselves go, or are recycled, with Provision.
+// *CompactedError from then on, except in a segment that they hold (HoldingReader). The files
+// themselves go, or are recycled, with Provision.
 //
 // REQUIRES: keepFrom is at most one above the commit index. The segment with the last durable entry
 // always stays.
@@ -41,8 +42,8 @@ func (l *Ledger) Trim(keepFrom raft.Index) (raft.Base, bool, error) {
 		return b, false, err
 	}
 	l.mu.Lock()
-	for _, number := range l.idx.rebase(b) {
-		l.removedSegments = append(l.removedSegments, segmentID{epoch: l.idx.epoch, number: number})
+	for _, s := range l.idx.rebase(b) {
+		l.discard(s)
 	}
 	l.mu.Unlock()
 	l.opts.Logger.Info("log trimmed", "group", uint64(l.opts.Identity.Group), "first", uint64(b.ID.Index)+1)

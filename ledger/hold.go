@@ -1,0 +1,98 @@
+package ledger
+
+import "github.com/ledgerkv/ledgerkv/raft"
+
+// hold is a segment whose file is neither removed nor recycled, as holding readers are in it. Its
+// fields are guarded by the ledger's mutex.
+type hold struct {
+	id      segmentID
+	readers int
+	// trimmed is an index of this segment alone, as it was when a trim took it out of the log; nil
+	// until then. Its entries are committed and on the disk, so it never changes.
+	trimmed *index
+}
+
+// HoldingReader is Reader for those who must not lose a segment while they read it. The reader
+// holds one segment: that of entry from, and then that of the entry it last read or sought. If a
+// trim takes this segment out of the log, the reader can still read all of it. It gets a
+// *CompactedError when it goes on to another segment that has gone, or when a snapshot has replaced
+// the whole log (CommitReset).
+//
+// A holding reader delays no trim, and keeps at most one segment file on the disk. That file goes
+// with the first Provision after the last reader has left it, or after the next Open. A batch ends
+// with its segment. The reader is to be closed. Any goroutine.
+func (l *Ledger) HoldingReader(from raft.Index) *Reader {
+	r := l.Reader(from)
+	r.holding = true
+	r.Seek(from)
+	return r
+}
+
+// index is where the cursor finds entries: in the ledger's index, or in that of the trimmed segment
+// which it holds. REQUIRES: the mutex.
+func (c *diskCursor) index() *index {
+	if h := c.hold; h != nil && h.trimmed != nil && h.id.epoch == c.l.idx.epoch {
+		return h.trimmed
+	}
+	return &c.l.idx
+}
+
+// holdEntry moves the hold to the segment of entry i, and gives that segment's last entry. For an
+// entry that has gone nothing is held; for one that is yet to come, nothing that was trimmed. The
+// result is 0 in both cases. REQUIRES: the mutex.
+func (c *diskCursor) holdEntry(i raft.Index) raft.Index {
+	x := &c.l.idx
+	if held := c.index(); held != x {
+		if held.first() <= i && i <= held.tip.ID.Index {
+			return held.tip.ID.Index
+		}
+		c.releaseHold()
+	}
+	if i < x.first() {
+		c.releaseHold()
+	}
+	if i < x.first() || i > x.tip.ID.Index {
+		return 0
+	}
+	s := x.segmentFor(i)
+	if id := (segmentID{epoch: x.epoch, number: s.number}); c.hold == nil || c.hold.id != id {
+		c.releaseHold()
+		if c.l.holds[id] == nil {
+			c.l.holds[id] = &hold{id: id}
+		}
+		c.hold = c.l.holds[id]
+		c.hold.readers++
+	}
+	return s.tip.ID.Index
+}
+
+// releaseHold ends the cursor's hold, if it has one. The last reader of a trimmed segment hands it
+// to the provisioner. REQUIRES: the mutex.
+func (c *diskCursor) releaseHold() {
+	h := c.hold
+	if h == nil {
+		return
+	}
+	c.hold = nil
+	if h.readers--; h.readers > 0 {
+		return
+	}
+	delete(c.l.holds, h.id)
+	if h.trimmed != nil {
+		c.l.removedSegments = append(c.l.removedSegments, h.id)
+	}
+}
+
+// discard hands a segment that a trim has taken out of the log to the readers that hold it, or else
+// to the provisioner. REQUIRES: the mutex.
+func (l *Ledger) discard(s *segment) {
+	x := &l.idx
+	id := segmentID{epoch: x.epoch, number: s.number}
+	h := l.holds[id]
+	if h == nil {
+		l.removedSegments = append(l.removedSegments, id)
+		return
+	}
+	h.trimmed = &index{epoch: x.epoch, truncations: x.truncations, tip: s.tip, segs: []*segment{s}}
+	h.trimmed.base.ID.Index = s.first.Index - 1
+}
