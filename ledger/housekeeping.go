@@ -38,6 +38,13 @@ func (l *Ledger) writeSidecar() (done bool, err error) {
 	return true, nil
 }
 
+// oldestLacksSidecar reports whether the first segment is sealed and has no sidecar.
+func (l *Ledger) oldestLacksSidecar() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.idx.segs) > 1 && !l.idx.segs[0].sidecar
+}
+
 func removeIfThere(fsys fs.FS, name string) error {
 	if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -28,7 +28,10 @@ type index struct {
 	// truncations counts the owner's truncations since Open: a reader that finds bytes it can't
 	// understand looks whether the log was changed below it.
 	truncations uint64
-	tip         Tip
+	// truncatedFrom is the first entry that was removed by a truncation which may not have reached the
+	// files; 0 when all have. Below it the files and the index hold the same log.
+	truncatedFrom raft.Index
+	tip           Tip
 	// segs holds the segments that hold records, ascending.
 	segs []*segment
 	// configs and formats are the configuration and format entries above the base, ascending.
@@ -108,6 +111,9 @@ func (x *index) note(p specialEntry) {
 func (x *index) truncate(to Tip) {
 	next := to.ID.Index + 1
 	x.truncations++
+	if x.truncatedFrom == 0 || next < x.truncatedFrom {
+		x.truncatedFrom = next
+	}
 	x.tip = to
 	x.tail.truncate(next)
 	for n := len(x.segs); n > 0 && x.segs[n-1].first.Index >= next; n-- {

@@ -10,8 +10,8 @@ import (
 )
 
 // space is the zero-filled space that was prepared for the log. Its lock is held across file work:
-// it keeps the provisioner and the syncer, which do this work, apart. Neither the owner nor readers
-// take it.
+// it keeps the provisioner, the syncer and PrepareReset, which do this work, apart. Neither the
+// owner nor readers take it.
 type space struct {
 	// end is the position up to which writes find space, a multiple of the page size. Only a reset
 	// makes it lower. It is stored with mu; the owner reads it in Room.
@@ -71,6 +71,13 @@ func (l *Ledger) Provision() (more bool, err error) {
 	p := &l.space
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// The oldest segment's sidecar comes before more space: a trim on a full disk takes its place.
+	// After an error it has its turn again below.
+	if l.shortage.space.Load() == nil && l.oldestLacksSidecar() {
+		if done, _ := l.writeSidecar(); done {
+			return true, nil
+		}
+	}
 	if l.shortage.space.Load() != nil || l.wanted() > p.end.Load() {
 		if err = l.grow(0); !errors.Is(err, fs.ErrNoSpace) {
 			return err == nil, err

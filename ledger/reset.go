@@ -19,8 +19,9 @@ type Reset struct {
 func (r *Reset) Base() raft.Base { return r.base }
 
 // PrepareReset makes an empty ledger that begins at b, durable but not in force: that is
-// CommitReset's. A crash before then leaves the ledger as it was. Any goroutine; it blocks on the
-// device. Errors that wrap ErrNoSpace may be tried again.
+// CommitReset's. A crash before then leaves the ledger as it was. On a full device the sidecars of
+// the old log make room. Any goroutine; it blocks on the device. Errors that wrap ErrNoSpace may be
+// tried again.
 func (l *Ledger) PrepareReset(b raft.Base) (*Reset, error) {
 	if err := checkBase(b); err != nil {
 		return nil, fmt.Errorf("ledger: reset to %v: %w", b.ID, err)
@@ -33,8 +34,14 @@ func (l *Ledger) PrepareReset(b raft.Base) (*Reset, error) {
 	l.lastLedgerEpoch++
 	l.lastBaseEpoch++
 	r := &Reset{base: b, ledgerEpoch: l.lastLedgerEpoch, baseEpoch: l.lastBaseEpoch}
+	var segments []uint64
+	for n, s := range l.idx.segs {
+		if n > 0 { // if the room is not enough, the oldest sidecar is left for a trim
+			segments = append(segments, s.number)
+		}
+	}
 	l.mu.Unlock()
-	if err := makeLedger(l.opts, r.ledgerEpoch, r.baseEpoch, b); err != nil {
+	if err := l.withRoom(segments, func() error { return makeLedger(l.opts, r.ledgerEpoch, r.baseEpoch, b) }); err != nil {
 		l.DropReset(r)
 		return nil, fmt.Errorf("ledger: reset to %v: %w", b.ID, err)
 	}

@@ -165,6 +165,9 @@ func (l *Ledger) EndFlush() error {
 	s.durable = s.written
 	s.closeEarlier()
 	l.mu.Lock()
+	if l.idx.truncations == s.truncations {
+		l.idx.truncatedFrom = 0
+	}
 	l.idx.tail.synced = s.appended
 	l.idx.tail.evict(l.opts.TailBytes)
 	l.mu.Unlock()

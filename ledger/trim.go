@@ -1,8 +1,6 @@
 package ledger
 
 import (
-	"errors"
-
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -68,14 +66,14 @@ func (l *Ledger) moveMark() error {
 }
 
 // planTrim gives the base that a trim would make, and the numbers of the segments that would go.
-// While a truncation of the owner has not reached the files, nothing goes: the Write with the
-// truncation still needs its segments. The first entry that stays is below keepFrom, and so
-// committed. It can't be replaced any more, so the base may say where it begins. REQUIRES: the
+// While a truncation of the owner has not reached the files, the segment with the entry before it
+// stays: the Write with the truncation needs it. The first entry that stays is below keepFrom, and
+// so committed. It can't be replaced any more, so the base may say where it begins. REQUIRES: the
 // mutex. Syncer.
 func (l *Ledger) planTrim(keepFrom raft.Index) (b raft.Base, gone []uint64, ok bool) {
 	x, durable := &l.idx, l.sync.durable.ID
 	if x.truncations != l.sync.truncations {
-		return b, nil, false
+		keepFrom = min(keepFrom, x.truncatedFrom)
 	}
 	n := lastWhere(len(x.segs), func(n int) bool {
 		first := x.segs[n].first.Index
@@ -96,29 +94,37 @@ func (l *Ledger) planTrim(keepFrom raft.Index) (b raft.Base, gone []uint64, ok b
 	return b, gone, true
 }
 
-// writeBase makes a base file durable. On a full device segment files that wait to be used again
-// and the sidecars of the segments that are to go make room for it: they can be made again.
+// writeBase makes a base file durable, on a full device in the place of the sidecars of the
+// segments that are to go.
 func (l *Ledger) writeBase(epoch uint32, b raft.Base, gone []uint64) error {
 	path := l.names.base(epoch)
-	err := fs.WriteFileAtomic(l.opts.FS, l.names.dir, path, encodeBase(b))
-	if errors.Is(err, fs.ErrNoSpace) {
-		for _, number := range gone {
-			l.removeOld(l.names.sidecar(l.idx.epoch, number))
-		}
-		l.space.mu.Lock()
-		for _, d := range l.space.spare {
-			l.removeOld(l.names.segment(d.epoch, d.number))
-			l.files.retire(d) // an open file takes space
-		}
-		l.space.spare = nil
-		l.space.mu.Unlock()
-		err = fs.WriteFileAtomic(l.opts.FS, l.names.dir, path, encodeBase(b))
-	}
+	err := l.withRoom(gone, func() error { return fs.WriteFileAtomic(l.opts.FS, l.names.dir, path, encodeBase(b)) })
 	if err != nil {
 		l.removeOld(path + ".tmp")
 		return l.failUnlessNoSpace("write", path, err)
 	}
 	return nil
+}
+
+// withRoom calls write. If the disk is full, it removes what can be made again, and calls it
+// once more: the segment files that wait to be recycled, and the sidecars of the given segments.
+// The space's lock keeps the provisioner from taking the room.
+func (l *Ledger) withRoom(segments []uint64, write func() error) error {
+	if err := write(); !fs.IsFull(err) {
+		return err
+	}
+	p := &l.space
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, number := range segments {
+		l.removeOld(l.names.sidecar(p.epoch, number))
+	}
+	for _, d := range p.spare {
+		l.removeOld(l.names.segment(d.epoch, d.number))
+		l.files.retire(d) // an open file takes space
+	}
+	p.spare = nil
+	return write()
 }
 
 // removeOld removes a file that means nothing any more. If that fails, the next start does it.

@@ -17,6 +17,9 @@ var ErrNoSpace = errors.New("no space left on device")
 // fullDisk is the cause for which ErrNoSpace stands by itself.
 const fullDisk = "the disk is full; free some space"
 
+// fullQuota is the cause where the disk has space, and the user may not take it.
+const fullQuota = "the quota of disk space is used up; free some space or raise the quota"
+
 // lack is an error of the operating system that passes, with the cause in words and what to do
 // about it.
 type lack struct {
@@ -28,7 +31,7 @@ type lack struct {
 // besides.
 var everywhere = []lack{
 	{syscall.ENOSPC, fullDisk},
-	{syscall.EDQUOT, "the quota of disk space is used up; free some space or raise the quota"},
+	{syscall.EDQUOT, fullQuota},
 	{syscall.EMFILE, "this process can't open more files; raise its limit (ulimit -n, LimitNOFILE=) or let fewer clients connect"},
 	{syscall.ENFILE, "this machine can't open more files; raise its limit (sysctl fs.file-max)"},
 	{syscall.ENOMEM, "there is no memory; free some"},
@@ -54,6 +57,13 @@ func Shortage(err error) string {
 		return fullDisk
 	}
 	return ""
+}
+
+// IsFull reports whether what an error says is lacking is space on the disk, so that it helps to
+// remove files.
+func IsFull(err error) bool {
+	cause := Shortage(err)
+	return cause == fullDisk || cause == fullQuota
 }
 
 // Passing makes an error that passes one that is ErrNoSpace, with the system's own words. It gives

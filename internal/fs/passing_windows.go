@@ -6,7 +6,7 @@ import "syscall"
 var others = []lack{
 	{syscall.Errno(112), fullDisk},                                                     // ERROR_DISK_FULL
 	{syscall.Errno(39), fullDisk},                                                      // ERROR_HANDLE_DISK_FULL
-	{syscall.Errno(1295), "the quota of disk space is used up"},                        // ERROR_DISK_QUOTA_EXCEEDED
+	{syscall.Errno(1295), fullQuota},                                                   // ERROR_DISK_QUOTA_EXCEEDED
 	{syscall.Errno(4), "this process can't open more files"},                           // ERROR_TOO_MANY_OPEN_FILES
 	{syscall.Errno(5), "access to the file is denied"},                                 // ERROR_ACCESS_DENIED
 	{syscall.Errno(8), "there is no memory; free some"},                                // ERROR_NOT_ENOUGH_MEMORY
