@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -288,24 +289,22 @@ func (w *syncWork) flush() error {
 	if full, err := w.flushWritten(written); full || err != nil {
 		return err
 	}
-	return freeSpace(w.batches[written:])
+	return w.freeSpace(written)
 }
 
 // freeSpace runs the jobs that free space behind a write that found none, as that write may wait
-// for just this. It leaves empty batches in their place. It stops at any other job: what follows an
-// installed snapshot belongs to another log.
-func freeSpace(waiting []writeBatch) error {
-	for i := range waiting {
-		u := &waiting[i]
-		if u.job != nil && !u.frees {
-			return nil
+// for just this, and takes them out of the batches. They may pass the switch to a snapshot: until
+// that is done, the owner asks for trims of the old log only.
+func (w *syncWork) freeSpace(blocked int) error {
+	for i := blocked; i < len(w.batches); {
+		if !w.batches[i].frees {
+			i++
+			continue
 		}
-		if u.frees {
-			if err := u.job(); err != nil {
-				return err
-			}
-			u.job, u.frees = nil, false
+		if err := w.batches[i].job(); err != nil {
+			return err
 		}
+		w.batches = slices.Delete(w.batches, i, i+1)
 	}
 	return nil
 }
