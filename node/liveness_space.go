@@ -22,6 +22,8 @@ import (
 //     the core (reportDisk). Leadership goes to a node that has space (raft.Core.DiskFull).
 //  4. Callers whom only a replica with space can answer are told to ask the new leader, or that the
 //     outcome is unknown (releaseStuckWaiters).
+//  5. The leader tells the replica where its own log begins, and the replica removes what lies
+//     before that (trimToLeaderBase).
 //
 // An engine that waits for space holds up the applier, and with it every group of the node. The
 // cores are told that the disk stalls: their logs can still take and acknowledge what another

@@ -214,7 +214,8 @@ type GroupOptions struct {
 	// TrimAnyHourFrom and TrimAnyAgeFrom are shares of the disk, from 0 to 1. While the leader's disk
 	// is fuller than TrimAnyHourFrom, TrimHours do not count. While it is fuller than TrimAnyAgeFrom,
 	// the oldest segments go, whatever KeepBytes, KeepFor and TrimHours say, and whoever takes the
-	// space; the last segment stays. 0: never. Log-only.
+	// space; the last segment stays. A follower whose disk is full removes what its leader has
+	// removed, and no more. 0: never. Log-only.
 	TrimAnyHourFrom, TrimAnyAgeFrom float64
 	// QueueBytes bounds the proposals that wait for the owner; past it they get ErrBusy. Default 16
 	// MiB.

@@ -15,6 +15,9 @@ import (
 //     trimHead).
 //  3. The syncer makes the new base durable (ledger.Ledger.Trim), and the owner tells the core.
 //  4. The provisioner removes the files, or uses them again.
+//
+// A follower without space can't append the trim entry. It begins at step 2 with the base that its
+// leader names in heartbeats (trimToLeaderBase).
 
 // trimEntry is a trim in the log: once it is committed, what is below keepFrom may go.
 type trimEntry struct {
@@ -24,7 +27,7 @@ type trimEntry struct {
 
 // trimState is a replica's progress with removing the head of its log. Owner.
 type trimState struct {
-	// target is the highest keepFrom that is committed.
+	// target is the highest keepFrom that is committed, or that a leader's base allows.
 	target raft.Index
 	// proposed is the highest keepFrom that this replica has proposed as leader.
 	proposed raft.Index
@@ -54,6 +57,21 @@ func (r *replica) takeTrims(commit raft.Index) {
 		r.trims = append(r.trims[:0], r.trims[n:]...)
 		r.trimHead()
 	}
+}
+
+// mayTrimToLeaderBase says that this replica has no space, and holds entries that a leader has
+// removed. Owner.
+func (r *replica) mayTrimToLeaderBase() bool {
+	return r.lacksSpace.Load() && r.core.LeaderBase() > r.ledger.BaseID().Index
+}
+
+// trimToLeaderBase removes what a leader has removed, as far as this replica knows its own entries
+// to be committed. Owner.
+func (r *replica) trimToLeaderBase() {
+	// A trim keeps the last segment that begins below its limit, here the one behind the base.
+	keep := min(r.core.LeaderBase()+2, raft.Index(r.commit.load())+1)
+	r.trim.target = max(r.trim.target, keep)
+	r.trimHead()
 }
 
 // proposedTrims is the highest keepFrom that a new leader need not propose again: that of the

@@ -76,13 +76,17 @@ func (r *replica) nextTimer(now raft.Monotonic) raft.Monotonic {
 // checksRetention: a leader decides what is removed, and a replica that found no space tries again.
 // With a state machine little changes between two snapshots, but what the leader could not propose
 // when the last one was made must not wait for the next.
-func (r *replica) checksRetention() bool { return r.leading && !r.quiet.Load() || r.trim.retry }
+func (r *replica) checksRetention() bool {
+	return r.leading && !r.quiet.Load() || r.trim.retry || r.mayTrimToLeaderBase()
+}
 
 // applyRetention removes the head of the log as far as the retention rules allow. Owner.
 func (r *replica) applyRetention() {
 	r.proposeTrim(diskUse{})
 	r.requestDiskUse()
-	if r.trim.retry {
+	if r.mayTrimToLeaderBase() {
+		r.trimToLeaderBase()
+	} else if r.trim.retry {
 		r.trimHead()
 	}
 }

@@ -84,6 +84,8 @@ type Core struct {
 	forwardedReads forwardedReads
 	// disk is the state of this replica's own disk.
 	disk disk
+	// leaderBase is the highest base that a leader has named in a heartbeat.
+	leaderBase Index
 	// stepDownReason says why this replica last gave up leadership.
 	stepDownReason string
 

@@ -16,6 +16,7 @@ func (c *Core) handleLeaderMessage(m *Message, entries []Entry) error {
 	case MsgAppend:
 		c.handleAppend(m, entries, configs)
 	case MsgHeartbeat:
+		c.leaderBase = max(c.leaderBase, m.Prev.Index)
 		if c.installing == nil {
 			c.commitTo(m.Commit, c.log.last)
 		}

@@ -75,7 +75,7 @@ type Message struct {
 	// term asked for.
 	Term Term
 	// Prev is the entry before the first one carried (MsgAppend), or the one that did not fit (a
-	// rejecting MsgAppendResp).
+	// rejecting MsgAppendResp). In a MsgHeartbeat to a peer without space it is the leader's base.
 	Prev EntryID
 	// Last is the last entry carried (MsgAppend), the sender's last entry (votes, MsgHeartbeatResp),
 	// or the last entry known to match (MsgAppendResp).

@@ -81,7 +81,7 @@ func (c *Core) beginRound() {
 }
 
 // heartbeat sends a heartbeat of the latest round. The commit index in it is never above what the
-// peer is known to hold.
+// peer is known to hold. A peer without space is told the base (LeaderBase).
 func (c *Core) heartbeat(p *peer) {
 	commit := min(c.commit, p.match)
 	p.sentCommit = max(p.sentCommit, commit)
@@ -89,7 +89,11 @@ func (c *Core) heartbeat(p *peer) {
 	if c.transfer.requested {
 		lease = 0
 	}
-	c.send(Message{Type: MsgHeartbeat, To: p.ID, Commit: commit, Round: c.round, SentAt: c.now, Lease: lease, Quiet: c.quiescence.announced})
+	m := Message{Type: MsgHeartbeat, To: p.ID, Commit: commit, Round: c.round, SentAt: c.now, Lease: lease, Quiet: c.quiescence.announced}
+	if p.noSpace {
+		m.Prev = c.log.base
+	}
+	c.send(m)
 }
 
 // confirmReads serves the reads of every round that a quorum has answered. An answer to a later

@@ -228,6 +228,9 @@ func describe(m *raft.Message) string {
 		}
 	case raft.MsgHeartbeat:
 		fmt.Fprintf(&b, " round=%d commit=%d", m.Round, m.Commit)
+		if m.Prev.Index != 0 {
+			fmt.Fprintf(&b, " base=%s", m.Prev)
+		}
 		b.WriteString(asks(m))
 	case raft.MsgHeartbeatResp:
 		fmt.Fprintf(&b, " round=%d last=%s", m.Round, m.Last)
