@@ -87,7 +87,8 @@ type host struct {
 	// full: the disk has no space at the moment.
 	full bool
 	// short is since when the node's replicas know that they have no space.
-	short [groupCount]time.Duration
+	short    [groupCount]time.Duration
+	owedTrim owedTrim
 	// troubled counts the faults of the disk that are in force.
 	troubled int
 	// lost: the disk has lost something that it had promised to keep, so the node must not come back

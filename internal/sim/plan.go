@@ -56,6 +56,8 @@ type Plan struct {
 	// Disk is the size of each node's disk, in bytes, which the log may fill up to fullShare. 0: no
 	// bound.
 	Disk uint64
+	// SmallerDisk is the size of the first node's disk, if that is less than Disk. 0: it is not.
+	SmallerDisk uint64
 	// Leases: the clients hold leases and write in sessions.
 	Leases bool
 	// Nested: transactions are nested, once the entry format for that is in force.
@@ -457,8 +459,8 @@ func (p Plan) String() string {
 	}
 	fmt.Fprintf(&b, "seed %d: %d nodes%s over %s, %d clients on %d keys, a pause of %v; ticks of %v; faults for %v\n", p.Seed, p.Nodes, spares, engine, p.Clients, p.Keys,
 		p.Think.Round(time.Millisecond), p.Tick, p.Length.Round(time.Millisecond))
-	fmt.Fprintf(&b, "weather: %+v, clocks %v ppm, leases of %v, a history of %v, a log of %v, trimmed at %d, disks of %d bytes\n", p.Weather, p.Skew, p.Lease.Round(time.Millisecond), p.History.Round(time.Millisecond),
-		p.KeepFor.Round(time.Millisecond), p.TrimHour, p.Disk)
+	fmt.Fprintf(&b, "weather: %+v, clocks %v ppm, leases of %v, a history of %v, a log of %v, trimmed at %d, disks of %d bytes, the first of %d\n", p.Weather, p.Skew, p.Lease.Round(time.Millisecond), p.History.Round(time.Millisecond),
+		p.KeepFor.Round(time.Millisecond), p.TrimHour, p.Disk, p.diskOf(0))
 	for i, f := range p.Faults {
 		fmt.Fprintf(&b, "  fault %2d at %8.3fs: %s", i, f.At.Seconds(), f.Kind)
 		if f.For > 0 {

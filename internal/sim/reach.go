@@ -96,6 +96,7 @@ const (
 	batchAppended
 	topicsReopened
 	trimmedForSpace
+	trimmedWithoutSpace
 	rightsChanged
 	requestDenied
 	newestRightsAsked
@@ -128,7 +129,7 @@ var situationNames = [situations]string{"leader elected", "leader stalled on its
 	"lease ended before its owner knew", "lease passed on to another leader", "lock taken",
 	"watch resumed at another node", "watch overtaken by a compaction",
 	"append acknowledged by the leader alone", "append acknowledged by all voters", "append for all voters acknowledged by a quorum", "entry lost that the leader had acknowledged", "batch appended",
-	"topic index opened again", "log trimmed for want of space",
+	"topic index opened again", "log trimmed for want of space", "log trimmed by a follower without space",
 	"rights changed", "request denied", "newest rights asked for", "write refused by changed rights", "read decided again by changed rights", "write refused by a quota", "watch ended with its right"}
 
 // Reached counts the situations that runs have been in, and the faults that struck.

@@ -63,6 +63,8 @@ const fullShare = 0.7
 
 // drawSmallDisks has the log keep all that the disks hold, in a tenth of the plans, in which
 // nothing goes wrong: writes must go on. The store stays small there, as only the log gives way.
+// In half of them one disk is so much smaller that it is full at about the time when another node's
+// trim is due.
 func (p *Plan) drawSmallDisks(r *rand.Rand) {
 	if r.IntN(10) > 0 || p.MinorityFull {
 		return
@@ -72,11 +74,57 @@ func (p *Plan) drawSmallDisks(r *rand.Rand) {
 	p.History, p.Think = 500*time.Millisecond, max(p.Think, 100*time.Millisecond)
 	p.Large, p.Rough, p.Length = false, false, max(p.Length, 8*time.Second)
 	p.drawThroughout(Burst, r)
+	if r.IntN(2) == 0 {
+		p.SmallerDisk = uint64(float64(p.Disk) * (fullShare - 0.05 + 0.15*r.Float64()))
+	}
+}
+
+// diskOf is the size of a node's disk; 0: no bound.
+func (p *Plan) diskOf(node int) uint64 {
+	if node == 0 && p.SmallerDisk > 0 {
+		return p.SmallerDisk
+	}
+	return p.Disk
+}
+
+// trimmedWithin is how soon a follower without space has to remove what its leader has removed.
+const trimmedWithin = 2 * time.Second
+
+// owedTrim says since when a replica without space has kept a base that its leader has left behind.
+type owedTrim struct {
+	base  raft.Index
+	since time.Duration
+}
+
+// followsTrims checks that a follower without space removes the committed entries that its leader
+// has removed. It can't append the trim entry, and stays behind for ever if it waits for that.
+func (l *host) followsTrims() {
+	w := l.world
+	if w.Plan.Disk == 0 || w.calm {
+		return
+	}
+	g, owed := l.groups[logAt], &l.owedTrim
+	base := g.Ledger().BaseID().Index
+	switch {
+	case owed.since > 0 && base > owed.base:
+		w.reach.add(trimmedWithoutSpace)
+		owed.since = 0
+	case l.short[logAt] == 0 || l.troubled > 0: // a trim has to open files
+		owed.since = 0
+	case owed.since == 0:
+		if leader := w.leader(w.hosts, logAt); leader != nil {
+			if to := leader.groups[logAt].Ledger().BaseID().Index; base < to && to < g.Committed() {
+				*owed = owedTrim{base, w.Now()}
+			}
+		}
+	case w.Now()-owed.since > trimmedWithin:
+		w.violate(fmt.Errorf("liveness: %s has no space, and its log still begins behind %d, %v after its leader has removed more", l.id, base, w.Now()-owed.since))
+	}
 }
 
 // crowded says that the node's disk is fuller than it should be.
 func (l *host) crowded() bool {
-	return l.world.Plan.Disk > 0 && float64(l.disk.Used()) > fullShare*float64(l.world.Plan.Disk)
+	return l.world.Plan.Disk > 0 && float64(l.disk.Used()) > fullShare*float64(l.world.Plan.diskOf(l.number))
 }
 
 // trims checks a trim of the log that is committed, and was proposed at a time of day: entries

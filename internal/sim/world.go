@@ -165,7 +165,7 @@ func (w *World) prepare(d *disk.Disk) fs.FS {
 		if l.disk == d {
 			d.Before = l.before
 			if w.Plan.Disk > 0 && !w.healed {
-				d.SetCapacity(w.Plan.Disk)
+				d.SetCapacity(w.Plan.diskOf(l.number))
 			}
 		}
 	}
@@ -485,6 +485,7 @@ func (w *World) keep(a appointment) {
 		if l.up() && l.paused <= w.Now() {
 			w.checkLeaders(l)
 			l.watchSpace()
+			l.followsTrims()
 			l.node.Tick()
 		}
 	case dialEvent:
