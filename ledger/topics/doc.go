@@ -28,8 +28,9 @@
 // The newest part of the index is in memory. Once it covers Options.FileBytes of the log, or has
 // half a million messages, it becomes an immutable file (docs/format.md, "Topic index file"). A
 // start reads only the log behind the last file. Memory holds besides up to 64 MiB of the newest
-// files, and 24 bytes for each queue in each file. A file goes when the log has been trimmed past
-// it.
+// files, and 24 bytes for each queue in each file. After a start a page of those files gets there
+// when it is first read; a find in an older file reads and checks a page each time. A file goes
+// when the log has been trimmed past it.
 //
 // A file that is missing, damaged or of another log is made again from the log. While the disk is
 // full, indexing goes on in memory, up to twice what a file takes, and then waits; Status and the

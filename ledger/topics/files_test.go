@@ -38,6 +38,40 @@ func openIndex(t *testing.T, o topics.Options) *topics.Index {
 	return x
 }
 
+// TestRecentPagesAreReadOnce: after a start, a page that was read stays in memory.
+func TestRecentPagesAreReadOnce(t *testing.T) {
+	t.Parallel()
+	r := createReplica(t, ledgerOptions(disk.New(1)))
+	r.produce(t, orders, 0, 1000)
+	own, reads := disk.New(2), 0
+	own.Before = func(op disk.Op) error {
+		if op.Kind == disk.OpRead {
+			reads++
+		}
+		return nil
+	}
+	o := indexOptions(r)
+	o.FS = own
+	x := openIndex(t, o)
+	turn(t, x)
+	require.NoError(t, x.Close())
+	x = openIndex(t, o)
+	defer x.Close()
+	turn(t, x)
+	readsOfAll := func() int {
+		reads = 0
+		for i := range int64(1000) {
+			_, err := x.At(orders, i)
+			require.NoError(t, err)
+		}
+		return reads
+	}
+	require.NotZero(t, readsOfAll())
+	require.Zero(t, readsOfAll())
+	x.AgeFiles()
+	require.NotZero(t, readsOfAll())
+}
+
 // TestAFullDisk has the index go on in memory, then wait, and write its files once there is space.
 func TestAFullDisk(t *testing.T) {
 	t.Parallel()

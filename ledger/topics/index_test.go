@@ -15,7 +15,7 @@ import (
 var orders = topics.Queue{Topic: "orders", ID: 3}
 
 // TestFindsWhatTheLogHolds looks for messages in all ways, in files and in memory, and again after
-// a restart.
+// a restart: in recent files, and in old ones.
 func TestFindsWhatTheLogHolds(t *testing.T) {
 	t.Parallel()
 	r := createReplica(t, ledgerOptions(disk.New(1)))
@@ -25,10 +25,13 @@ func TestFindsWhatTheLogHolds(t *testing.T) {
 	}
 	r.flush(t)
 	r.commit(r.l.Last().Index)
-	for range 2 {
+	for start := range 3 {
 		x, err := topics.Open(indexOptions(r))
 		require.NoError(t, err)
 		turn(t, x)
+		if start == 2 {
+			x.AgeFiles()
+		}
 		require.NotZero(t, x.Status().Files)
 		for i := range int64(2000) {
 			p, err := x.At(orders, i)

@@ -153,7 +153,8 @@ func (x *Index) addFile(p *part, h *head) error {
 		q.next = hq.next
 		start += hq.count
 	}
-	x.parts = append(x.parts, p)
+	p.keepPages(nil)
+	x.addPart(p)
 	x.tip, x.stored = p.last, p.last
 	return nil
 }

@@ -35,11 +35,27 @@ type part struct {
 	// pages is where the first page is, in bytes.
 	pages int64
 
-	// recent holds the pages of a new file, nil in older ones.
-	recent atomic.Pointer[[]byte]
+	// recent has a place for each page of one of the newest files, and is nil in older ones. A page
+	// is there once it was written or read and checked, and never changes.
+	recent atomic.Pointer[pageCache]
 
 	mu   sync.RWMutex
 	file fs.File // nil once closed
+}
+
+// pageCache holds the pages of a file, by number.
+type pageCache []atomic.Pointer[[pageSize]byte]
+
+// pageCount is how many pages follow the head.
+func (p *part) pageCount() int64 { return pagesFor(p.rows) + pagesFor(p.keys) }
+
+// keepPages has the file's pages kept in memory as they are read. b holds all of them, or none.
+func (p *part) keepPages(b []byte) {
+	cache := make(pageCache, p.pageCount())
+	for i := range len(b) / pageSize {
+		cache[i].Store((*[pageSize]byte)(b[i*pageSize:]))
+	}
+	p.recent.Store(&cache)
 }
 
 // openPart opens a file and reads its head. An error is a *damageError, or temporary.
@@ -86,7 +102,7 @@ func (p *part) readHead(f fs.File) (*head, error) {
 		return nil, err
 	}
 	p.describe(&h, crc, int64(n+pageSize-1)&^(pageSize-1))
-	if want := p.pages + (pagesFor(p.rows)+pagesFor(p.keys))*pageSize; size != want {
+	if want := p.pages + p.pageCount()*pageSize; size != want {
 		return nil, fmt.Errorf("%d bytes, expected %d", size, want)
 	}
 	return &h, nil
@@ -101,7 +117,7 @@ func (p *part) encode(h *head, held []storedQueue, keys []keyRow) []byte {
 	}
 	b, crc := h.encode()
 	p.describe(h, crc, int64(len(b)))
-	w := pageWriter{b: slices.Grow(b, int(pagesFor(p.rows)+pagesFor(p.keys))*pageSize), seed: crc}
+	w := pageWriter{b: slices.Grow(b, int(p.pageCount())*pageSize), seed: crc}
 	for _, s := range held {
 		for i := range s.rows {
 			s.rows[i].put(w.next())
@@ -166,8 +182,16 @@ type pages struct {
 // row gives the bytes of row n of a page area that begins at page from.
 func (c *pages) row(p *part, from int64, n uint64) ([]byte, error) {
 	page := from + int64(n/rowsPerPage)
-	if b := p.recent.Load(); b != nil {
-		return (*b)[page*pageSize+int64(n%rowsPerPage*rowSize):][:rowSize], nil
+	if cache := p.recent.Load(); cache != nil {
+		b := (*cache)[page].Load()
+		if b == nil {
+			b = new([pageSize]byte)
+			if err := p.read(page, b); err != nil {
+				return nil, err
+			}
+			(*cache)[page].Store(b)
+		}
+		return b[n%rowsPerPage*rowSize:][:rowSize], nil
 	}
 	if c.part != p || c.page != page {
 		c.part = nil

@@ -102,22 +102,27 @@ func (x *Index) write(h *head, held []storedQueue, keys []keyRow) (*part, error)
 		return nil, errors.Join(err, x.remove(p.path)) // the next one covers more
 	}
 	p.file = f
-	recent := b[p.pages:]
-	p.recent.Store(&recent)
+	p.keepPages(b[p.pages:])
 	return p, nil
+}
+
+// addPart adds the newest file, and frees the pages of those that are not recent any more.
+// REQUIRES: the mutex.
+func (x *Index) addPart(p *part) {
+	x.parts = append(x.parts, p)
+	kept := int64(0)
+	for _, p := range slices.Backward(x.parts) {
+		if kept += p.pageCount() * pageSize; kept > recentBytes && p.recent.Swap(nil) == nil {
+			break // the older ones have none either
+		}
+	}
 }
 
 // replaceRows adds a new file to the index, and frees the rows and keys in memory that it now
 // holds.
 func (x *Index) replaceRows(p *part, held []storedQueue, keys int) {
 	x.mu.Lock()
-	x.parts = append(x.parts, p)
-	kept := int64(0)
-	for _, p := range slices.Backward(x.parts) {
-		if kept += (pagesFor(p.rows) + pagesFor(p.keys)) * pageSize; kept > recentBytes {
-			p.recent.Store(nil)
-		}
-	}
+	x.addPart(p)
 	x.stored = p.last
 	x.keys = rest(x.keys, keys)
 	x.messages -= int(p.rows)
