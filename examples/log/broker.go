@@ -124,7 +124,7 @@ func (b *Broker) Topic(ctx context.Context, topic string, upTo node.Index) ([]Pl
 
 // dispatch follows the committed log and notes where each topic's messages are.
 func (b *Broker) dispatch(ctx context.Context) {
-	reader := b.group.Ledger().Reader(1)
+	reader := b.group.Ledger().HoldingReader(1) // retention leaves it the segment that it is in
 	defer reader.Close()
 	err := b.node.WaitAdmitted(ctx) // a new cluster begins when every initial member is there
 	for err == nil {
