@@ -67,6 +67,11 @@ func (r *Reader) Next(limit raft.Index) (Record, error) {
 // hand, not more than maxBytes of records but at least one. Errors and lifetimes are those of Next;
 // recs is returned as it was when there is an error. It allocates nothing per record.
 func (r *Reader) Batch(limit raft.Index, maxBytes int, recs []Record) ([]Record, error) {
+	return r.BorrowBatch(nil, limit, maxBytes, recs)
+}
+
+// BorrowBatch is Batch for a caller who also stops using the records when the loan is returned.
+func (r *Reader) BorrowBatch(loan *Loan, limit raft.Index, maxBytes int, recs []Record) ([]Record, error) {
 	return retryStale(func() ([]Record, error) {
 		r.l.mu.Lock()
 		stop := limit
@@ -86,7 +91,7 @@ func (r *Reader) Batch(limit raft.Index, maxBytes int, recs []Record) ([]Record,
 			return recs, io.EOF
 		}
 		if n := x.tail.search(r.next); n >= 0 {
-			r.runs, _, _ = x.tail.records(n, r.next-1, stop, maxBytes, r.runs[:0])
+			r.runs, _, _ = x.tail.records(loan, n, r.next-1, stop, maxBytes, r.runs[:0])
 			r.l.mu.Unlock()
 			return r.decode(recs), nil
 		}
@@ -195,6 +200,7 @@ func (l *Ledger) ReadAt(pos raft.Position, length int) ([]byte, error) {
 	l.mu.Lock()
 	if c := l.idx.tail.chunkAt(pos); c != nil && uint64(pos-c.start)+uint64(length) <= uint64(len(c.buf)) {
 		defer l.mu.Unlock()
+		c.borrowers.Add(1) // for ever: the caller may keep the bytes
 		from := int(pos - c.start)
 		return c.buf[from : from+length : from+length], nil
 	}

@@ -17,6 +17,11 @@ import (
 // verified and the caller's. One call gives records from memory or from one segment file. Any
 // goroutine; it may read the disk.
 func (l *Ledger) Records(prev, last raft.EntryID, maxBytes int, bufs [][]byte) (recs [][]byte, got raft.EntryID, size int, err error) {
+	return l.BorrowRecords(nil, prev, last, maxBytes, bufs)
+}
+
+// BorrowRecords is Records for a caller who uses them only until the loan is returned.
+func (l *Ledger) BorrowRecords(loan *Loan, prev, last raft.EntryID, maxBytes int, bufs [][]byte) (recs [][]byte, got raft.EntryID, size int, err error) {
 	type found struct {
 		recs [][]byte
 		got  raft.EntryID
@@ -30,7 +35,7 @@ func (l *Ledger) Records(prev, last raft.EntryID, maxBytes int, bufs [][]byte) (
 		}
 		if n := l.idx.tail.search(prev.Index + 1); n >= 0 {
 			defer l.mu.Unlock()
-			recs, got, size := l.idx.tail.records(n, prev.Index, last.Index, maxBytes, bufs)
+			recs, got, size := l.idx.tail.records(loan, n, prev.Index, last.Index, maxBytes, bufs)
 			return found{recs, got, size}, nil
 		}
 		l.mu.Unlock()
@@ -62,7 +67,7 @@ func (x *index) holds(prev, last raft.EntryID) error {
 }
 
 // records appends the records (prev, last] to bufs, from chunk n on, which holds the first of them.
-func (t *tail) records(n int, prev, last raft.Index, maxBytes int, bufs [][]byte) (recs [][]byte, got raft.EntryID, size int) {
+func (t *tail) records(loan *Loan, n int, prev, last raft.Index, maxBytes int, bufs [][]byte) (recs [][]byte, got raft.EntryID, size int) {
 	next := prev + 1
 	for ; n < len(t.chunks) && next <= last; n++ {
 		c := t.chunks[n]
@@ -80,6 +85,7 @@ func (t *tail) records(n int, prev, last raft.Index, maxBytes int, bufs [][]byte
 		if to == from {
 			break
 		}
+		loan.add(c)
 		bufs = append(bufs, c.buf[from:to:to])
 		size += to - from
 		if i < len(c.items) {

@@ -281,6 +281,7 @@ func (l *Ledger) Idle() error {
 	}
 	l.mu.Lock()
 	l.idx.tail.evict(0)
+	l.idx.tail.spare = nil
 	l.mu.Unlock()
 	l.files.closeAllIdle()
 	return nil

@@ -2,7 +2,9 @@ package ledger
 
 import (
 	"encoding/binary"
+	"slices"
 	"sort"
+	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -10,6 +12,8 @@ import (
 const (
 	minChunkCap = 4 << 10
 	maxChunkCap = 256 << 10
+	// maxSpareChunks is how many evicted buffers are kept to be used again.
+	maxSpareChunks = 4
 )
 
 // item is a record of a chunk: where it begins in the buffer, and its header checksum.
@@ -20,8 +24,8 @@ type item struct {
 
 // chunk is a buffer that holds whole records that follow one another without filler.
 //
-// Invariant: buf[:len(buf)] never changes. The owner writes behind it, and only then makes it
-// longer, under the ledger's mutex.
+// Invariant: buf[:len(buf)] never changes while the chunk is in the tail or has a borrower. The
+// owner writes behind it, and only then makes it longer, under the ledger's mutex.
 type chunk struct {
 	start raft.Position
 	first raft.Index
@@ -29,6 +33,8 @@ type chunk struct {
 	items []item
 	// appended is tail.appended after the last append to this chunk.
 	appended uint64
+	// borrowers counts those who may still read buf; see Loan.
+	borrowers atomic.Int64
 }
 
 func (c *chunk) next() raft.Index { return c.first + raft.Index(len(c.items)) }
@@ -71,6 +77,8 @@ type tail struct {
 	synced   uint64
 	// reserved: the owner is filling space behind the last chunk's end, which therefore has to stay.
 	reserved bool
+	// spare are evicted chunks that nobody reads, for their memory.
+	spare []*chunk
 }
 
 // reserve finds size bytes for the record that begins at pos. The caller fills them, without the
@@ -94,8 +102,15 @@ func (t *tail) grow(last *chunk, pos raft.Position, index raft.Index, size int) 
 	if last != nil {
 		want = min(2*cap(last.buf), maxChunkCap)
 	}
-	c := &chunk{start: pos, first: index, buf: make([]byte, 0, max(want, size))}
-	c.items = make([]item, 0, cap(c.buf)/size)
+	want = max(want, size)
+	c := &chunk{start: pos, first: index}
+	if n := slices.IndexFunc(t.spare, func(old *chunk) bool { return cap(old.buf) >= want }); n >= 0 {
+		c.buf, c.items = t.spare[n].buf[:0], t.spare[n].items[:0]
+		t.spare = slices.Delete(t.spare, n, n+1)
+	} else {
+		c.buf, c.items = make([]byte, 0, want), make([]item, 0, want/size)
+		t.spare = nil // they are too small for the traffic
+	}
 	t.chunks = append(t.chunks, c)
 	t.capacity += cap(c.buf)
 	return c
@@ -122,12 +137,20 @@ func (t *tail) evict(keep int) {
 			break
 		}
 		t.capacity -= cap(t.chunks[n].buf)
+		t.keepSpare(t.chunks[n])
 		t.chunks[n] = nil
 		n++
 	}
 	t.chunks = t.chunks[n:]
 	if len(t.chunks) == 0 {
 		t.chunks = nil
+	}
+}
+
+// keepSpare keeps an evicted chunk for its memory, unless somebody may still read that.
+func (t *tail) keepSpare(c *chunk) {
+	if c.borrowers.Load() == 0 && cap(c.buf) <= maxChunkCap && len(t.spare) < maxSpareChunks {
+		t.spare = append(t.spare, c)
 	}
 }
 
@@ -175,6 +198,7 @@ func (t *tail) truncate(from raft.Index) {
 	end := int(c.items[keep].offset)
 	t.capacity += end - cap(c.buf)
 	t.chunks[n-1] = &chunk{start: c.start, first: c.first, buf: c.buf[:end:end], items: c.items[:keep:keep], appended: c.appended}
+	t.chunks[n-1].borrowers.Store(1) // for those of c, which has the same buffer
 }
 
 // chunkAt gives the chunk that holds the byte at pos; nil when it is not in memory.

@@ -17,6 +17,7 @@ type applyState struct {
 	// machine is nil in a log-only group. Users read it through the replica's current pointer.
 	machine statemachine.Machine
 	reader  *ledger.Reader
+	loan    ledger.Loan
 	records []ledger.Record
 	entries []statemachine.Entry
 	results []statemachine.Result
@@ -125,7 +126,8 @@ func (r *replica) applyTurn() (more bool) {
 func (r *replica) applyBatch(limit raft.Index) (raft.Index, error) {
 	s := &r.apply
 	var err error
-	s.records, err = s.reader.Batch(limit, applyBytes, s.records[:0])
+	defer s.loan.Return()
+	s.records, err = s.reader.BorrowBatch(&s.loan, limit, applyBytes, s.records[:0])
 	if err != nil && !errors.Is(err, io.EOF) {
 		return 0, err
 	}

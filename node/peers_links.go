@@ -41,6 +41,8 @@ type link struct {
 	frames []transport.Frame
 	heads  [][]byte
 	bodies [][]byte
+	// loan is for the records in bodies.
+	loan ledger.Loan
 }
 
 // outbound is a message to be sent.
@@ -217,7 +219,7 @@ func (l *link) head() []byte {
 func (l *link) resolve(o *outbound) (size int, ok bool) {
 	before, last := len(l.bodies), o.message.Last
 	slack := int(o.replica.ledger.MaxRecordSize()) + maxAppendBytes
-	bodies, got, size, err := o.replica.ledger.Records(o.message.Prev, last, maxAppendBytes+slack, l.bodies)
+	bodies, got, size, err := o.replica.ledger.BorrowRecords(&l.loan, o.message.Prev, last, maxAppendBytes+slack, l.bodies)
 	if err != nil {
 		l.bodies = bodies[:before]
 		var corrupt *ledger.CorruptionError
@@ -275,6 +277,7 @@ func (l *link) reportUnreadable(r *replica, damage *ledger.CorruptionError, last
 
 // clear forgets what the frames pointed to, so that the memory can go.
 func (l *link) clear() {
+	l.loan.Return()
 	clear(l.frames)
 	clear(l.bodies[:cap(l.bodies)])
 	l.bodies = l.bodies[:0]

@@ -27,6 +27,7 @@ const (
 // follower reads the log. All of it belongs to the goroutine of followLog.
 type follower struct {
 	reader  *ledger.Reader
+	loan    ledger.Loan
 	records []ledger.Record
 	parsed  []Message
 	// unloaded are files that can't be loaded yet, as the log before them has to be indexed first.
@@ -130,7 +131,8 @@ func (x *Index) follow() (more bool, err error) {
 	if err := x.storeIfFull(2); err != nil { // memory is bounded
 		return false, err
 	}
-	f.records, err = f.reader.Batch(limit, batchBytes, f.records[:0])
+	defer f.loan.Return()
+	f.records, err = f.reader.BorrowBatch(&f.loan, limit, batchBytes, f.records[:0])
 	var compacted *ledger.CompactedError
 	switch {
 	case errors.As(err, &compacted):

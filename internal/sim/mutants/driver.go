@@ -69,7 +69,7 @@ var drivers = []driver{
 	{
 		name: "files", dir: "ledger", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
-			return []string{"-test.run", "^(TestTrimMovesTheMark|TestUnsyncedLengthIsSettled|TestUnsyncedNameIsSettled|TestFailedFlushLatches|TestBodyOfAnother)$"}
+			return []string{"-test.run", "^(TestTrimMovesTheMark|TestUnsyncedLengthIsSettled|TestUnsyncedNameIsSettled|TestFailedFlushLatches|TestBytesFromMemoryStayAsTheyWere|TestBodyOfAnother)$"}
 		},
 	},
 	{
