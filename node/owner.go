@@ -118,45 +118,50 @@ func (r *replica) takeMessages() {
 		if r.failed() {
 			return
 		}
-		if !r.isTrusted(&in.message) {
-			continue
-		}
-		if in.message.Type != raft.MsgAppend || len(in.records) == 0 {
-			r.step(in.message, nil)
-			continue
-		}
-		if r.overloaded() {
-			continue // not acknowledged: the leader sends it again later
-		}
-		if !r.hasSpaceFor(in.records, in.bytes) {
-			r.refusesAppends.Store(true)
-			continue
-		}
-		if r.refusesAppends.Load() && in.message.Prev.Index > r.ledger.Last().Index {
-			// The entries before these found no space. A rejection would make the leader send them again at
-			// once.
-			continue
-		}
-		if sum, ok := r.ledger.ChecksumAt(in.message.Prev); ok && sum != in.records[0].PrevChecksum {
-			r.log.Error("refusing the leader's entries", "err", errDiverged, "from", in.message.From, "prev", in.message.Prev)
-			r.refusedBecause.Store(&errDiverged)
-			continue
-		}
-		if err := r.checkFormats(in.records); err != nil {
-			r.log.Error("refusing the leader's entries", "err", err, "from", in.message.From)
-			r.refusedBecause.Store(&err)
-			continue
-		}
-		if r.refusedBecause.Load() != nil {
-			r.refusedBecause.Store(nil)
-		}
-		if err := r.ledger.PrepareTruncate(in.records); errors.Is(err, ledger.ErrNoSpace) {
-			continue // no file can be opened for now; not acknowledged either
-		}
-		r.step(in.message, in.records)
-		if r.refusesAppends.Load() && r.ledger.Last().Index >= in.message.Last.Index {
-			r.refusesAppends.Store(false)
-		}
+		r.takeMessage(&in)
+		r.node.releaseFrame(in.frame)
+	}
+}
+
+func (r *replica) takeMessage(in *inbound) {
+	if !r.isTrusted(&in.message) {
+		return
+	}
+	if in.message.Type != raft.MsgAppend || len(in.records) == 0 {
+		r.step(in.message, nil)
+		return
+	}
+	if r.overloaded() {
+		return // not acknowledged: the leader sends it again later
+	}
+	if !r.hasSpaceFor(in.records, in.bytes) {
+		r.refusesAppends.Store(true)
+		return
+	}
+	if r.refusesAppends.Load() && in.message.Prev.Index > r.ledger.Last().Index {
+		// The entries before these found no space. A rejection would make the leader send them again at
+		// once.
+		return
+	}
+	if sum, ok := r.ledger.ChecksumAt(in.message.Prev); ok && sum != in.records[0].PrevChecksum {
+		r.log.Error("refusing the leader's entries", "err", errDiverged, "from", in.message.From, "prev", in.message.Prev)
+		r.refusedBecause.Store(&errDiverged)
+		return
+	}
+	if err := r.checkFormats(in.records); err != nil {
+		r.log.Error("refusing the leader's entries", "err", err, "from", in.message.From)
+		r.refusedBecause.Store(&err)
+		return
+	}
+	if r.refusedBecause.Load() != nil {
+		r.refusedBecause.Store(nil)
+	}
+	if err := r.ledger.PrepareTruncate(in.records); errors.Is(err, ledger.ErrNoSpace) {
+		return // no file can be opened for now; not acknowledged either
+	}
+	r.step(in.message, in.records)
+	if r.refusesAppends.Load() && r.ledger.Last().Index >= in.message.Last.Index {
+		r.refusesAppends.Store(false)
 	}
 }
 
@@ -323,6 +328,7 @@ func (r *replica) takeOutput(records []ledger.Record, batch []*Pending) bool {
 	if out.Install != nil {
 		r.node.snapshots.install(r, out.Install.Base)
 	}
+	r.core.Reuse(&out)
 	return true
 }
 

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node/transport"
@@ -54,14 +55,19 @@ func (v receiver) Receive(from raft.NodeID, c transport.Class, kind uint8, head,
 
 func (v receiver) messages(from raft.NodeID, head, body []byte) error {
 	reader := transport.NewMessageReader(from, v.node.opts.ID, head, body)
+	frame := newReceivedFrame(body)
+	defer v.node.releaseFrame(frame)
 	for reader.Next() {
 		m := *reader.Message()
 		in := inbound{message: m, bytes: len(reader.Records())}
 		if m.Type == raft.MsgAppend {
-			var err error
-			if in.records, err = splitRecords(&m, reader.Records()); err != nil {
+			before := len(frame.records)
+			all, err := splitRecords(frame.records, &m, reader.Records())
+			if err != nil {
 				return err
 			}
+			frame.records, in.records, in.frame = all, all[before:], frame
+			frame.users.Add(1)
 		}
 		if m.Type == raft.MsgSnapshot {
 			continue // snapshots are announced on their own connection only
@@ -92,10 +98,10 @@ func (r *replica) isSameGroup(peer raft.NodeID, fingerprint uint16) bool {
 }
 
 // splitRecords cuts the bytes of an append into records and verifies each, their chain, and that
-// they are just the entries that the message names.
-func splitRecords(m *raft.Message, raw []byte) ([]ledger.Record, error) {
+// they are just the entries that the message names. It appends them to records.
+func splitRecords(records []ledger.Record, m *raft.Message, raw []byte) ([]ledger.Record, error) {
 	// If the message names a wrong number of entries, that is detected below.
-	records := make([]ledger.Record, 0, min(uint64(m.Last.Index-m.Prev.Index), uint64(len(raw)/raft.RecordHeaderSize)))
+	records = slices.Grow(records, int(min(uint64(m.Last.Index-m.Prev.Index), uint64(len(raw)/raft.RecordHeaderSize))))
 	at := m.Prev
 	for len(raw) > 0 {
 		rec, n, err := ledger.DecodeRecord(raw)
@@ -105,7 +111,7 @@ func splitRecords(m *raft.Message, raw []byte) ([]ledger.Record, error) {
 		if rec.ID.Index != at.Index+1 || rec.ID.Term < at.Term {
 			return nil, fmt.Errorf("record %s after %s, expected the next index and no lower term", rec.ID, at)
 		}
-		if len(records) > 0 && rec.PrevChecksum != records[len(records)-1].Checksum {
+		if at != m.Prev && rec.PrevChecksum != records[len(records)-1].Checksum {
 			return nil, fmt.Errorf("record %s does not chain to the one before", rec.ID)
 		}
 		records = append(records, rec)

@@ -159,6 +159,8 @@ type inbound struct {
 	// records are those of an append, each verified, chained to each other.
 	records []ledger.Record
 	bytes   int
+	// frame holds the records; nil for other messages than appends.
+	frame *receivedFrame
 }
 
 // inbox takes peers' messages to the owner, bounded in bytes; past the limit they are dropped, as a

@@ -106,6 +106,25 @@ func (c *Core) Output() Output {
 	return o
 }
 
+// Reuse gives the core the memory of an output that has been carried out, for a later one. The
+// caller must not use the output's slices afterwards. Calling it is optional.
+func (c *Core) Reuse(o *Output) {
+	reuse(&c.out.Append, o.Append)
+	reuse(&c.out.Send, o.Send)
+	reuse(&c.out.SendSynced, o.SendSynced)
+}
+
+// maxReused is the most elements that a slice may have room for to be used again.
+const maxReused = 4096
+
+// reuse makes old the memory of next, unless that has some already.
+func reuse[T any](next *[]T, old []T) {
+	if *next == nil && cap(old) <= maxReused {
+		clear(old)
+		*next = old[:0]
+	}
+}
+
 // prepare does the work that is done once for each output, for everything that happened since the
 // last one: a leader's configurations, appends and read rounds, and a follower's requests to its
 // leader.

@@ -27,6 +27,8 @@ type Reader struct {
 	header [HeaderSize]byte
 	// rest is the header of the frame whose body Body or Skip has still to take.
 	rest header
+	// pool, if not nil, has memory for the bodies that have no checksum in their frame.
+	pool *Pool
 }
 
 // NewReader reads frames from r.
@@ -36,6 +38,10 @@ func NewReader(r io.Reader, limits Limits) *Reader {
 
 // SetLimits changes the limits from the next frame on, as after a handshake.
 func (r *Reader) SetLimits(limits Limits) { r.limits = limits.withDefaults() }
+
+// SetPool has the memory for unchecked bodies taken from a pool. Those are records, which their
+// receiver copies.
+func (r *Reader) SetPool(p *Pool) { r.pool = p }
 
 // Buffered is the number of bytes that were read ahead: while it is 0 the next call of Next is sure
 // to ask the stream.
@@ -72,7 +78,7 @@ func (r *Reader) Head() (f Frame, bodyBytes int, err error) {
 		return Frame{}, 0, err
 	}
 	f = Frame{Kind: h.kind, BodyChecked: h.flags&flagBodyChecked != 0}
-	if f.Head, err = r.grow(int(h.headLen), "head"); err != nil {
+	if f.Head, err = r.grow(nil, int(h.headLen), "head"); err != nil {
 		return Frame{}, 0, err
 	}
 	if sum := headerChecksum(r.header[:], f.Head); sum != h.checksum {
@@ -85,7 +91,11 @@ func (r *Reader) Head() (f Frame, bodyBytes int, err error) {
 // Body reads the body of the frame that Head gave into f, blocking on the stream. It fails as Next
 // does.
 func (r *Reader) Body(f *Frame) (err error) {
-	if f.Body, err = r.grow(int(r.rest.bodyLen), "body"); err != nil {
+	pool := r.pool
+	if f.BodyChecked {
+		pool = nil
+	}
+	if f.Body, err = r.grow(pool, int(r.rest.bodyLen), "body"); err != nil {
 		return err
 	}
 	if f.BodyChecked {
@@ -111,11 +121,11 @@ func (r *Reader) Skip() error {
 
 // grow reads n bytes of the named part, allocating no more than a step, or as much again, ahead of
 // what has arrived.
-func (r *Reader) grow(n int, part string) ([]byte, error) {
+func (r *Reader) grow(pool *Pool, n int, part string) ([]byte, error) {
 	if n == 0 {
 		return nil, nil
 	}
-	buf := make([]byte, min(n, stepBytes))
+	buf := pool.get(min(n, stepBytes))
 	have := 0
 	for {
 		if err := r.fill(buf[have:], part); err != nil {

@@ -382,3 +382,32 @@ func BenchmarkWriterAndReader(b *testing.B) {
 		})
 	}
 }
+
+// TestPooledBodies: a body that is kept stays as it is, while others are given back and used again.
+func TestPooledBodies(t *testing.T) {
+	var buf bytes.Buffer
+	var want [][]byte
+	w := wire.NewWriter(&buf, wire.Limits{})
+	for i := range 300 {
+		want = append(want, bytes.Repeat([]byte{byte(i)}, []int{0, 1, 512, 513, 1024, 1025, 2000}[i%7]))
+		require.NoError(t, w.Append(1, false, nil, want[i]))
+	}
+	require.NoError(t, w.Flush())
+	var pool wire.Pool
+	r := wire.NewReader(&buf, wire.Limits{})
+	r.SetPool(&pool)
+	kept := map[int][]byte{}
+	for i := range want {
+		f, err := r.Next()
+		require.NoError(t, err)
+		require.True(t, bytes.Equal(want[i], f.Body), "frame %d", i)
+		if i%3 == 0 {
+			kept[i] = f.Body
+		} else {
+			pool.Put(f.Body)
+		}
+	}
+	for i, body := range kept {
+		require.True(t, bytes.Equal(want[i], body), "frame %d", i)
+	}
+}

@@ -164,6 +164,7 @@ func (t *TCP) receive(in *inbound, reader *wire.Reader) error {
 		return err
 	}
 	t.redial(in.key)
+	reader.SetPool(&t.bodies)
 	for {
 		f, err := reader.Next()
 		switch {

@@ -517,3 +517,6 @@ func (m *manualTransport) disconnected(peer raft.NodeID, c Class, dialed bool, e
 		m.handler.Disconnected(peer, c, dialed, err)
 	}
 }
+
+// Recycle implements Recycler. It wipes the body, so that a harness notices who still uses it.
+func (t *manualTransport) Recycle(body []byte) { clear(body) }

@@ -130,6 +130,8 @@ type linkKey struct {
 // came in, and for each peer and class one that dials and listens for the peer's answers, and one
 // that pings while the link is up.
 type TCP struct {
+	// bodies are those that the handler has given back.
+	bodies   wire.Pool
 	opts     TCPOptions
 	flushLog func()
 	listener net.Listener
@@ -269,6 +271,9 @@ func (t *TCP) Send(to raft.NodeID, c Class, frames []Frame) error {
 	}
 	return ErrNotConnected
 }
+
+// Recycle implements Recycler.
+func (t *TCP) Recycle(body []byte) { t.bodies.Put(body) }
 
 // Close implements Transport. It may be called again.
 func (t *TCP) Close() error {

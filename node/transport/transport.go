@@ -129,3 +129,10 @@ type Transport interface {
 	// Close closes every connection and waits for every goroutine. The handler is not told.
 	Close() error
 }
+
+// Recycler is a Transport that can use the memory of received frames again.
+type Recycler interface {
+	// Recycle takes the whole body of a KindMessages frame that Handler.Receive was given. Nobody may
+	// use it afterwards. Calling it is optional. Any goroutine; it does not block.
+	Recycle(body []byte)
+}
