@@ -62,6 +62,9 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 		Identity: ledger.Identity{Cluster: n.cluster, Group: opts.ID, Incarnation: incarnation, Node: n.opts.ID, Directory: n.directory},
 		Progress: logProgress{r},
 	}
+	if opts.Factory != nil { // each snapshot frees this much of the log at once, and the log needs it again
+		lo.RecycleSegments = int(min(opts.ImageEveryBytes/opts.SegmentSize, maxSpareSegments))
+	}
 	r.fingerprint = opts.heldGroup().fingerprint()
 	err := r.reportOpening(Opening{})
 	if err != nil {
@@ -302,3 +305,7 @@ func (r *replica) close() error {
 	}
 	return errors.Join(append(errs, r.machines.closeAll(), r.ledger.Close())...)
 }
+
+// maxSpareSegments bounds the removed segment files that a group with a state machine keeps to write
+// again. A new file has to be filled with zeros first, which doubles what the device gets.
+const maxSpareSegments = 4
