@@ -124,9 +124,10 @@ const maxBatchBytes = 4 << 20
 
 func (m *Machine) apply(entries []statemachine.Entry, applied statemachine.Index, results []statemachine.Result) error {
 	s := applier{batch: m.engine.Begin(), leases: m.leases, access: &m.access, quotas: m.quotas, revision: m.engine.Revision(), compacted: statemachine.Revision(m.Compacted()), changes: m.watchers.Collect()}
+	s.prefetcher, _ = m.engine.(prefetcher)
 	for i := range entries {
 		if i%prefetchEntries == 0 {
-			s.prefetch(m.engine, entries[i:])
+			s.prefetch(entries[i:])
 		}
 		if s.written >= maxBatchBytes {
 			if err := m.commit(&s, entries[i-1].Index); err != nil {

@@ -3,6 +3,7 @@ package kv
 import (
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -14,9 +15,8 @@ type prefetcher interface{ Prefetch(keys [][]byte) }
 const prefetchEntries, minPrefetch = 64, 4
 
 // prefetch tells the engine the keys that the first entries put.
-func (s *applier) prefetch(engine statemachine.Engine, entries []statemachine.Entry) {
-	p, ok := engine.(prefetcher)
-	if !ok || len(entries) < minPrefetch {
+func (s *applier) prefetch(entries []statemachine.Entry) {
+	if s.prefetcher == nil || len(entries) < minPrefetch {
 		return
 	}
 	entries = entries[:min(len(entries), prefetchEntries)]
@@ -28,5 +28,17 @@ func (s *applier) prefetch(engine statemachine.Engine, entries []statemachine.En
 			s.upcoming = append(s.upcoming, s.command.op.Key)
 		}
 	}
-	p.Prefetch(s.upcoming)
+	s.prefetcher.Prefetch(s.upcoming)
+}
+
+// prefetchOps tells the engine the keys of a transaction's operations.
+func (s *applier) prefetchOps(ops []model.Op) {
+	if s.prefetcher == nil || len(ops) < minPrefetch {
+		return
+	}
+	s.upcoming = s.upcoming[:0]
+	for i := range ops[:min(len(ops), prefetchEntries)] {
+		s.upcoming = append(s.upcoming, ops[i].Key)
+	}
+	s.prefetcher.Prefetch(s.upcoming)
 }

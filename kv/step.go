@@ -44,8 +44,9 @@ type applier struct {
 	// returned is the size of the transactions' results in bytes.
 	returned int
 	command  command
-	// upcoming is memory for prefetch.
-	upcoming [][]byte
+	// prefetcher is the engine, if it is one, and upcoming memory for the keys that it is told.
+	prefetcher prefetcher
+	upcoming   [][]byte
 }
 
 // apply applies one entry. A refused command changes nothing and has the reason as its result; err

@@ -21,6 +21,7 @@ func (s *applier) txn(t *model.Txn) (data any, err error) {
 		return nil, err
 	}
 	ops := taken.ops
+	s.prefetchOps(ops)
 	// Everything that can refuse the transaction comes before its first write: a batch has no way
 	// back.
 	if refusal := s.refuseLeases(ops...); refusal != nil {

@@ -69,14 +69,20 @@ func (s *Store) Put(ctx context.Context, key, value []byte) (Revision, error) {
 	}
 	b := bodies.Get().(*body)
 	b.bytes = AppendPut(b.bytes[:0], key, value)
+	result, err := s.proposePooled(ctx, b)
+	return Revision(result.Value), err
+}
+
+// proposePooled is propose for a body from the pool, to which it goes back.
+func (s *Store) proposePooled(ctx context.Context, b *body) (statemachine.Result, error) {
 	result, err := s.propose(ctx, b.bytes)
 	if err == nil && cap(b.bytes) <= maxPooledBody { // after an error somebody may still read it
 		bodies.Put(b)
 	}
-	return Revision(result.Value), err
+	return result, err
 }
 
-// body is a pooled buffer for the entry of a put.
+// body is a pooled buffer for the entry of a put or a transaction.
 type body struct{ bytes []byte }
 
 var bodies = sync.Pool{New: func() any { return new(body) }}
@@ -156,8 +162,9 @@ func (s *Store) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 		}
 		return read(s.replica, func(m *Machine) (TxnResult, error) { return m.ReadTxn(ctx, txn) })
 	}
-	body := AppendTxn(nil, txn)
-	if err := s.fits("transaction", len(body)); err != nil {
+	b := bodies.Get().(*body)
+	b.bytes = AppendTxn(b.bytes[:0], txn)
+	if err := s.fits("transaction", len(b.bytes)); err != nil {
 		return TxnResult{}, err
 	}
 	if isNested(&txn) {
@@ -165,7 +172,7 @@ func (s *Store) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 			return TxnResult{}, err
 		}
 	}
-	result, err := s.propose(ctx, body)
+	result, err := s.proposePooled(ctx, b)
 	if err != nil {
 		return TxnResult{}, err
 	}

@@ -23,7 +23,7 @@ func checkWrites(name string, ops []Op) error {
 			count++
 		}
 	}
-	if count < 2 {
+	if count < 2 || fewDistinctKeys(ops) {
 		return nil
 	}
 	writes := appendWrites(make([]write, 0, count), ops)
@@ -51,6 +51,26 @@ func checkWrites(name string, ops []Op) error {
 		reach = w
 	}
 	return nil
+}
+
+// fewDistinctKeys reports whether a few operations each name a key, and no two the same one. Most
+// branches are so, and every replica checks them: this way it needs no memory.
+func fewDistinctKeys(ops []Op) bool {
+	const few = 16
+	if len(ops) > few {
+		return false
+	}
+	for i := range ops {
+		if kind := ops[i].Kind; kind != OpPut && kind != OpDelete && kind != OpGet {
+			return false
+		}
+		for j := range i {
+			if bytes.Equal(ops[i].Key, ops[j].Key) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // appendWrites appends what operations write to writes, in their order.

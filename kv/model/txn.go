@@ -221,8 +221,8 @@ func validateBranch(name string, ops []Op, depth int) error {
 	if err := checkCount(name, "operations", countOps(ops)); err != nil {
 		return err
 	}
-	for i, op := range ops {
-		if err := op.validate(depth); err != nil {
+	for i := range ops {
+		if err := ops[i].validate(depth); err != nil {
 			return within(fmt.Sprintf("%s operation %d", name, i+1), err)
 		}
 	}
