@@ -175,6 +175,9 @@ func storeOptions(c config.Config, host string, log *slog.Logger) kv.Options {
 	case config.Master:
 		o.Node = "master"
 		o.Peers = []kv.Peer{{ID: o.Node, Address: o.Listen}}
+		if c.Synchronous { // in a quiet group slaves answer nothing, and copies would take them for gone
+			o.NodeOptions.QuietAfter = -1
+		}
 	case config.Slave:
 		o.Node, o.Join = slaveID(c.ID), true
 	}

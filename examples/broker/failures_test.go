@@ -192,3 +192,17 @@ func TestASlaveAsksEveryNameServer(t *testing.T) {
 	slave.config.NameServers = []string{fmt.Sprint("127.0.0.1:", freePorts(t, 1)), c.names.Addr()}
 	require.Eventually(t, func() bool { return slave.askMaster(t.Context()) == nil }, 20*time.Second, 20*time.Millisecond)
 }
+
+// TestAnIdleSyncMasterTakesSends: it has been idle for longer than a group takes to go quiet.
+func TestAnIdleSyncMasterTakesSends(t *testing.T) {
+	t.Parallel()
+	_, o := withSlave(t, "SYNC_MASTER")
+	sent := func() bool {
+		_, err := o.ask(remoting.SendMessage, "x", "topic", "orders")
+		return err == nil
+	}
+	require.Eventually(t, sent, 20*time.Second, 5*time.Millisecond)
+	const quietAfter = 10 * time.Second // the default of node.Options.QuietAfter
+	pause(t.Context(), quietAfter+2*slaveTime)
+	require.Eventually(t, sent, 20*time.Second, 5*time.Millisecond)
+}
