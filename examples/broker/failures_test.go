@@ -206,3 +206,35 @@ func TestAnIdleSyncMasterTakesSends(t *testing.T) {
 	pause(t.Context(), quietAfter+2*slaveTime)
 	require.Eventually(t, sent, 20*time.Second, 5*time.Millisecond)
 }
+
+// TestAFirstPullDelaysNoClose: the pull waits for a store without a quorum, and its client stays.
+func TestAFirstPullDelaysNoClose(t *testing.T) {
+	t.Parallel()
+	c := three(t)
+	c.master()
+	c.stop(1, 3)
+	b := c.brokers[0]
+	require.Eventually(t, func() bool { return !b.messages.Role().Ready && b.master.Load() == nil }, 20*time.Second, 5*time.Millisecond)
+	m, key := newMaster(b, 1), offsetKey("g", topics.Queue{Topic: "%RETRY%g"})
+	m.progress.missing[key] = true
+	b.master.Store(m) // as before it has noticed that the others are gone
+	conn, err := remoting.Dial(t.Context(), b.address, nil)
+	require.NoError(t, err)
+	defer conn.Close()
+	require.NoError(t, conn.Tell((&remoting.Command{Code: remoting.PullMessage}).Set("consumerGroup", "g").Set("topic", "%RETRY%g")))
+	require.Eventually(t, func() bool {
+		m.progress.mu.Lock()
+		defer m.progress.mu.Unlock()
+		return len(m.progress.unsaved) > 0
+	}, 20*time.Second, 5*time.Millisecond)
+
+	closed := make(chan error, 1)
+	c.brokers[0] = nil
+	go func() { closed <- b.Close() }()
+	select {
+	case err := <-closed:
+		require.NoError(t, err)
+	case <-time.After(20 * time.Second):
+		require.Fail(t, "Close waits for the pull")
+	}
+}

@@ -32,8 +32,9 @@ type progress struct {
 	// over nothing is saved.
 	master string
 
-	// saving is held by who writes to the store.
-	saving sync.Mutex
+	// saving has a token while somebody writes to the store. Without a quorum that lasts until the
+	// writer's context ends, so the others must be able to stop waiting.
+	saving chan struct{}
 
 	// urgent has a signal when something is to be saved at once.
 	urgent chan struct{}
@@ -46,7 +47,7 @@ type progress struct {
 }
 
 func newProgress(store *kv.Store, master string) *progress {
-	return &progress{store: store, master: master, urgent: make(chan struct{}, 1), unsaved: map[string]int64{}, missing: map[string]bool{}}
+	return &progress{store: store, master: master, saving: make(chan struct{}, 1), urgent: make(chan struct{}, 1), unsaved: map[string]int64{}, missing: map[string]bool{}}
 }
 
 // claim names this master in the store, unless a later one is named there. The store has a leader
@@ -142,8 +143,12 @@ func (p *progress) run(ctx context.Context) {
 
 // save writes to the store what it does not have.
 func (p *progress) save(ctx context.Context) error {
-	p.saving.Lock()
-	defer p.saving.Unlock()
+	select {
+	case p.saving <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() { <-p.saving }()
 	p.mu.Lock()
 	numbers := maps.Clone(p.unsaved)
 	p.mu.Unlock()
