@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -20,6 +21,8 @@ const (
 )
 
 var errNoSlave = errors.New("this master has brokerRole=SYNC_MASTER and no slave answers; start one, or change the role to ASYNC_MASTER")
+
+var errNotCopied = fmt.Errorf("%w: the master has the message, and no slave has confirmed it", node.ErrUncertain)
 
 // copies has senders wait for the slaves of a master that is always one (brokerRole=SYNC_MASTER).
 // The slaves have no vote, so the log itself does not wait for them. A slave that is gone holds
@@ -73,6 +76,14 @@ func (c *copies) await(ctx context.Context, entry node.Index) bool {
 		}
 	}
 	return true
+}
+
+// awaitSlave blocks until a slave has an entry, also while there is none, or ctx is done.
+func (c *copies) awaitSlave(ctx context.Context, entry node.Index) error {
+	for ctx.Err() == nil && !c.await(ctx, entry) {
+		pause(ctx, idleLookInterval)
+	}
+	return ctx.Err()
 }
 
 // run looks after the slaves until ctx is done.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -80,7 +81,11 @@ func (m *master) deliverDue(ctx context.Context, queue topics.Queue, key string)
 		msg.Properties = msg.Properties.With(message.DelayLevel, "").With(message.RealTopic, "").With(message.RealQueue, "")
 		due = append(due, &msg)
 	}
-	if err := m.append(ctx, node.AckQuorum, due...); err != nil {
+	err = m.append(ctx, node.AckQuorum, due...)
+	if errors.Is(err, errNotCopied) { // consumers see them already, and would see each repetition
+		err = m.copies.awaitSlave(ctx, m.messages.Committed())
+	}
+	if err != nil {
 		return err
 	}
 	m.progress.set(key, places[len(due)-1].Offset+1)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -14,6 +16,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/ledger/topics"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // TestAnEarlierMasterTakesNothingBack: a master that was paused while it took over goes on after
@@ -237,4 +241,34 @@ func TestAFirstPullDelaysNoClose(t *testing.T) {
 	case <-time.After(20 * time.Second):
 		require.Fail(t, "Close waits for the pull")
 	}
+}
+
+// TestADueMessageIsStoredOnceWhileTheSlaveLags: the master has it in its queue, where consumers see
+// it. It counts as delivered when the slave has it, too.
+func TestADueMessageIsStoredOnceWhileTheSlaveLags(t *testing.T) {
+	t.Parallel()
+	o := startOne(t)
+	waiting, properties := topics.Queue{Topic: "waiting"}, message.Properties("").With(message.RealTopic, "orders")
+	o.must(remoting.SendMessage, "x", "topic", waiting.Topic, "properties", properties)
+	require.NoError(t, o.broker.index.WaitMessage(t.Context(), waiting, 0))
+
+	m := newMaster(o.broker, o.broker.master.Load().term)
+	m.copies.needed = true
+	slaveHas := func(entry node.Index) {
+		m.copies.look(node.Status{Commit: math.MaxInt64, Peers: []raft.PeerStatus{{Match: entry}}})
+	}
+	slaveHas(0)
+	var loops sync.WaitGroup
+	t.Cleanup(loops.Wait)
+	loops.Go(func() { m.write(t.Context()) })
+	delivered := make(chan error, 1)
+	loops.Go(func() { delivered <- m.deliverDue(t.Context(), waiting, "delivered") })
+	require.NoError(t, o.broker.index.WaitMessage(t.Context(), topics.Queue{Topic: "orders"}, 0))
+	// The next message is answered after the due one has waited for the slave in vain.
+	require.NoError(t, m.append(t.Context(), node.AckLeader, &message.Message{Topic: "other"}))
+	_, err := m.progress.get(t.Context(), "delivered")
+	require.ErrorIs(t, err, kv.ErrNotFound)
+
+	slaveHas(math.MaxInt64)
+	require.NoError(t, <-delivered, "after an error it is stored again")
 }

@@ -96,7 +96,7 @@ func (m *master) storeBatch(ctx context.Context, batch []*arrival) error {
 		stored = stored[len(a.messages):]
 	}
 	if ack != node.AckLeader && !m.copies.await(ctx, last.Index) {
-		return fmt.Errorf("%w: the master has the message, and no slave has confirmed it", node.ErrUncertain)
+		return errNotCopied
 	}
 	return nil
 }
