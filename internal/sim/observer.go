@@ -16,6 +16,9 @@ type observer struct {
 	server *Server
 }
 
+// Recycle implements transport.Recycler: the network wipes what the node gives back.
+func (o *observer) Recycle(body []byte) { o.Transport.(transport.Recycler).Recycle(body) }
+
 // ballot is what a node may fill in once.
 type ballot struct {
 	voter raft.NodeID
