@@ -133,6 +133,20 @@ func TestANewGroupKeepsWhereItBegan(t *testing.T) {
 	require.Equal(t, "1", o.must(remoting.QueryConsumerOffset, "", query...).Get("offset"), "later pulls commit nothing unasked")
 }
 
+// TestAFirstPullLeavesACommittedOffset: it was committed while the store said that there is none.
+func TestAFirstPullLeavesACommittedOffset(t *testing.T) {
+	t.Parallel()
+	p := startOne(t).broker.master.Load().progress
+	_, none := p.get(t.Context(), "offset")
+	require.ErrorIs(t, none, kv.ErrNotFound)
+	p.set("offset", 3)
+	p.noteAnswer("offset", none) // of a second query, which began before
+	require.NoError(t, p.setIfMissing(t.Context(), "offset", 9))
+	saved, err := p.get(t.Context(), "offset")
+	require.NoError(t, err)
+	require.EqualValues(t, 3, saved)
+}
+
 // withSlave starts a master in a role and its slave, and waits until the slave copies it.
 func withSlave(t *testing.T, role string) (*cluster, *one) {
 	port := freePorts(t, 2)

@@ -42,7 +42,8 @@ type progress struct {
 	mu sync.Mutex
 	// unsaved are the numbers that the store does not have yet.
 	unsaved map[string]int64
-	// missing are those that somebody was told do not exist.
+	// missing is true for those that somebody was told do not exist, and false while get asks the
+	// store for one. Setting a number removes its key.
 	missing map[string]bool
 }
 
@@ -67,7 +68,7 @@ func (p *progress) set(key string, n int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.unsaved[key] = n
-	if p.missing[key] {
+	if _, asked := p.missing[key]; asked {
 		delete(p.missing, key)
 		select {
 		case p.urgent <- struct{}{}:
@@ -100,19 +101,27 @@ func (p *progress) setIfMissing(ctx context.Context, key string, n int64) error 
 func (p *progress) get(ctx context.Context, key string) (int64, error) {
 	p.mu.Lock()
 	n, ok := p.unsaved[key]
+	if !ok && !p.missing[key] && len(p.missing) < maxMissing {
+		p.missing[key] = false
+	}
 	p.mu.Unlock()
 	if ok {
 		return n, nil
 	}
 	n, err := savedNumber(ctx, p.store, key, kv.Linearizable)
-	if isNotFound(err) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if len(p.missing) < maxMissing {
-			p.missing[key] = true
-		}
-	}
+	p.noteAnswer(key, err)
 	return n, err
+}
+
+// noteAnswer marks a number as missing if the store has none, and none was set while it was asked.
+func (p *progress) noteAnswer(key string, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if missing, asked := p.missing[key]; asked && isNotFound(err) {
+		p.missing[key] = true
+	} else if !missing {
+		delete(p.missing, key)
+	}
 }
 
 // savedNumber reads a number from the store.
