@@ -75,7 +75,7 @@ var drivers = []driver{
 	{
 		name: "core", dir: "raft", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
-			return []string{"-test.run", "^(TestSyncedGoesBySequence|TestLeaseCountsFromSending)$"}
+			return []string{"-test.run", "^(TestSyncedGoesBySequence|TestAsyncEntriesWaitForThePeer|TestLeaseCountsFromSending)$"}
 		},
 	},
 	{
