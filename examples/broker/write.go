@@ -30,7 +30,7 @@ func (m *master) write(ctx context.Context) {
 		err := m.storeBatch(ctx, batch)
 		waiting, _ := m.arrivals.length()
 		answer(batch, err)
-		m.arrivals.await(ctx, waiting+len(batch)*3/4, time.After(min(time.Since(began), maxLinger)))
+		m.arrivals.await(ctx, waiting+len(batch)*7/8, time.After(min(time.Since(began), maxLinger)))
 	}
 }
 

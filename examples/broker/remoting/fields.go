@@ -14,8 +14,8 @@ type fields []field
 
 type field struct{ name, value string }
 
-// usualFields is how many fields a send or a pull has, about.
-const usualFields = 14
+// usualFields is about how many fields a send or a pull has, answerFields how many their answers.
+const usualFields, answerFields = 14, 4
 
 // UnmarshalJSON reads an object of strings.
 func (f *fields) UnmarshalJSON(b []byte) error {
@@ -63,8 +63,11 @@ func (c *Command) Set(name string, value any) *Command {
 	default:
 		f.value = fmt.Sprint(value)
 	}
-	if c.fields == nil {
-		c.fields = make(fields, 0, 4)
+	switch len(c.fields) {
+	case 0:
+		c.fields = make(fields, 0, answerFields)
+	case answerFields:
+		c.fields = slices.Grow(c.fields, usualFields-answerFields)
 	}
 	c.fields = append(slices.DeleteFunc(c.fields, func(old field) bool { return old.name == name }), f)
 	return c

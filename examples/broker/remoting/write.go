@@ -68,12 +68,8 @@ func (w *frameWriter) queue(command *Command) error {
 
 // run writes until nothing waits.
 func (w *frameWriter) run() {
-	for {
-		runtime.Gosched() // other goroutines are often about to add frames, and a write costs more
-		frames := w.take()
-		if frames == nil {
-			return
-		}
+	runtime.Gosched() // other goroutines are often about to add frames, and a write costs more
+	for frames := w.take(); frames != nil; frames = w.take() {
 		_ = w.conn.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 		if _, err := w.conn.conn.Write(*frames); err != nil {
 			w.fail(err)
