@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
@@ -25,11 +26,16 @@ func (System) Info() load.Info {
 		Settings: []string{
 			fmt.Sprintf("called over RocketMQ's protocol; an append is a message to one of %d queues", queues),
 			fmt.Sprintf("a consumer pulls all messages meanwhile; producers wait when it is %d behind", maxLag),
+			fmt.Sprintf("the process of the producers and the consumer has GOGC=%d, as the brokers have", gcPercent),
 		},
 		Shapes: []load.Shape{load.ThreeProcessesRemote},
 		Kinds:  []load.Kind{load.Append, load.LogGet},
 	}
 }
+
+// gcPercent is for the measuring process. It holds nothing but the clients, so its heap is so small
+// that the default would collect it after every few thousand messages.
+const gcPercent = 400
 
 // What a broker's addresses are for. The master's address of the first broker is that of all.
 const (
@@ -52,6 +58,7 @@ func (System) Start(ctx context.Context, setup load.Setup) (load.Cluster, error)
 	if err != nil {
 		return nil, err
 	}
+	debug.SetGCPercent(gcPercent)
 	c := newCluster(specs[0].Address(forMaster), setup.RemoteClients())
 	for _, s := range specs {
 		p, err := start(program, s)
