@@ -306,6 +306,6 @@ func (r *replica) close() error {
 	return errors.Join(append(errs, r.machines.closeAll(), r.ledger.Close())...)
 }
 
-// maxSpareSegments bounds the removed segment files that a group with a state machine keeps to write
-// again. A new file has to be filled with zeros first, which doubles what the device gets.
+// maxSpareSegments bounds the removed segment files that a group with a state machine keeps to
+// write again. A new file has to be filled with zeros first, which doubles what the device gets.
 const maxSpareSegments = 4

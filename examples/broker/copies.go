@@ -26,7 +26,7 @@ var errNotCopied = fmt.Errorf("%w: the master has the message, and no slave has 
 
 // copies has senders wait for the slaves of a master that is always one (brokerRole=SYNC_MASTER).
 // The slaves have no vote, so the log itself does not wait for them. A slave that is gone holds
-// nobody up. Without any slave sends fail: RocketMQ's answer 11 would count as a success in clients.
+// nobody up. Without any slave sends fail, as clients take answer 11 for a success.
 type copies struct {
 	messages *node.Group
 	// needed: there is something to wait for at all.

@@ -113,7 +113,7 @@ func TestANewGroupMissesNothingOfANewQueue(t *testing.T) {
 	}
 }
 
-// TestANewGroupKeepsWhereItBegan: it began at the end of the queue, and it and the master die before
+// TestANewGroupKeepsWhereItBegan: it began at the end of the queue, and dies with the master before
 // it has committed an offset.
 func TestANewGroupKeepsWhereItBegan(t *testing.T) {
 	t.Parallel()

@@ -36,7 +36,8 @@ type Service struct {
 	Start func(from *Conn, request *Command) (taken bool)
 	// Handle gets the other requests; nil refuses them.
 	Handle Handler
-	// Closed is told of each connection of a Server that has ended, after its last request. May be nil.
+	// Closed is told of each connection of a Server that has ended, after its last request; may
+	// be nil.
 	Closed func(*Conn)
 }
 
@@ -170,7 +171,7 @@ func (c *Conn) serve(idle time.Duration) error {
 	}
 }
 
-// Finish ends a request that Service.Start has taken; answer may be nil for none. It does not block.
+// Finish ends a request that Service.Start has taken; answer may be nil. It does not block.
 func (c *Conn) Finish(request, answer *Command) {
 	defer c.requests.Done()
 	defer c.admit(-requestCost - len(request.Body))
