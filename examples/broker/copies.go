@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/config"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 const (
@@ -28,7 +30,7 @@ var errNotCopied = fmt.Errorf("%w: the master has the message, and no slave has 
 // The slaves have no vote, so the log itself does not wait for them. A slave that is gone holds
 // nobody up. Without any slave sends fail, as clients take answer 11 for a success.
 type copies struct {
-	messages *node.Group
+	messages, store *node.Group
 	// needed: there is something to wait for at all.
 	needed bool
 	// wanted has a signal while a sender waits.
@@ -44,8 +46,8 @@ type copies struct {
 	alone bool
 }
 
-func newCopies(messages *node.Group, c config.Config) *copies {
-	return &copies{messages: messages, needed: c.Role == config.Master && c.Synchronous, wanted: make(chan struct{}, 1), moved: make(chan struct{})}
+func newCopies(messages, store *node.Group, c config.Config) *copies {
+	return &copies{messages: messages, store: store, needed: c.Role == config.Master && c.Synchronous, wanted: make(chan struct{}, 1), moved: make(chan struct{})}
 }
 
 // missing reports whether a slave is needed, and none is there.
@@ -95,11 +97,28 @@ func (c *copies) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if status, err := c.messages.Status(ctx); err == nil {
+		if status, err := c.status(ctx); err == nil {
 			c.look(status)
 		}
 		pause(ctx, lookInterval)
 	}
+}
+
+// status is that of the log, but a slave has no messages in it while its store is behind: it can't
+// serve those of a topic that it does not know. The store is asked last, so that it has the topics
+// of all these messages.
+func (c *copies) status(ctx context.Context) (node.Status, error) {
+	log, err := c.messages.Status(ctx)
+	if err != nil {
+		return log, err
+	}
+	store, err := c.store.Status(ctx)
+	for i, slave := range log.Peers {
+		if !slices.ContainsFunc(store.Peers, func(p raft.PeerStatus) bool { return p.ID == slave.ID && p.Match >= store.Commit }) {
+			log.Peers[i].Match = 0
+		}
+	}
+	return log, err
 }
 
 // look notes how far the slaves are that can be heard.

@@ -51,7 +51,7 @@ func newMaster(b *Broker, term node.Term) *master {
 	if b.config.Synchronous {
 		ack = node.AckAll
 	}
-	return &master{Broker: b, term: term, ack: ack, progress: newProgress(b.store, me), copies: newCopies(b.messages, b.config), locks: newLocks(b.store), arrivals: newArrivals(), tails: map[topics.Queue]*tail{}}
+	return &master{Broker: b, term: term, ack: ack, progress: newProgress(b.store, me), copies: newCopies(b.messages, b.store.Group(), b.config), locks: newLocks(b.store), arrivals: newArrivals(), tails: map[topics.Queue]*tail{}}
 }
 
 // run takes over, and is master until ctx is done.
