@@ -65,7 +65,7 @@ func (a *attributes) commit(changes []statemachine.Attribute, publish func()) {
 }
 
 // snapshot gives the attributes of the state that pin gives, as they are now.
-func (a *attributes) snapshot(pin func() *state) (*state, *btree.BTreeG[attribute]) {
+func (a *attributes) snapshot(pin func() pinned) (pinned, *btree.BTreeG[attribute]) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return pin(), a.tree.Clone()

@@ -18,7 +18,7 @@ const (
 // errNoRevision: a write without a revision to write at.
 var errNoRevision = errors.New("btree: expected Advance before the first Put or Delete of a batch")
 
-// batch writes straight into the chains, at revisions that no reader looks at yet.
+// batch writes straight into the table, at revisions that no reader looks at yet.
 type batch struct {
 	engine    *Engine
 	revision  statemachine.Revision
@@ -59,10 +59,8 @@ func (b *batch) Get(key []byte) (statemachine.Item, bool, error) {
 	if err := b.open(); err != nil {
 		return statemachine.Item{}, false, err
 	}
-	if it := b.engine.table.get(key); it != nil {
-		if v := it.live(); v != nil {
-			return it.with(v), true, nil
-		}
+	if v := b.engine.table.get(key); v.live() {
+		return v.item(), true, nil
 	}
 	return statemachine.Item{}, false, nil
 }
@@ -71,45 +69,42 @@ func (b *batch) Put(key, value []byte, lease uint64) (statemachine.Item, error) 
 	if err := b.writable(); err != nil {
 		return statemachine.Item{}, err
 	}
-	it := b.engine.table.get(key)
-	fresh := it == nil
-	if fresh {
-		it = newItem(key)
+	if err := checkSize(key, value); err != nil {
+		return statemachine.Item{}, err
 	}
-	create, count := b.revision, uint64(1)
-	if was := it.live(); was != nil {
-		create, count = was.create, was.count+1
+	at, was := b.engine.table.find(key)
+	to := statemachine.Item{Key: key, Value: value, Create: b.revision, Version: 1, Lease: lease}
+	if was.live() {
+		to.Create, to.Version = was.create, was.count+1
 	}
-	v, err := b.change(it, statemachine.Item{Value: value, Create: create, Version: count, Lease: lease})
+	v, err := b.change(at, was, &to)
 	if err != nil {
 		return statemachine.Item{}, err
 	}
-	if fresh {
-		b.engine.table.add(it)
-		b.engine.order.add(it)
-	}
-	return it.with(v), nil
+	return v.item(), nil
 }
 
 func (b *batch) Delete(key []byte) (bool, error) {
 	if err := b.writable(); err != nil {
 		return false, err
 	}
-	it := b.engine.table.get(key)
-	if it == nil || it.live() == nil {
+	at, was := b.engine.table.find(key)
+	if !was.live() {
 		return false, nil
 	}
-	_, err := b.change(it, statemachine.Item{})
+	_, err := b.change(at, was, &statemachine.Item{Key: key})
 	return true, err
 }
 
-// change gives an item a newest version, at the revision of the batch.
-func (b *batch) change(it *item, to statemachine.Item) (*version, error) {
-	if was := it.newest.Load(); was != nil && was.mod == b.revision {
-		return nil, fmt.Errorf("btree: key %q is changed twice in revision %d, expected once", it.key(), b.revision)
+// change gives a key a new version, at the revision of the batch. at and was are what the table has
+// for the key.
+func (b *batch) change(at *slot, was *version, to *statemachine.Item) (*version, error) {
+	if was != nil && was.mod == b.revision {
+		return nil, fmt.Errorf("btree: key %q is changed twice in revision %d, expected once", was.key(), b.revision)
 	}
-	to.Mod, to.Value = b.revision, b.engine.events.values.copy(to.Value)
-	v := b.engine.link(it, to, b.sub)
+	to.Mod = b.revision
+	v := newVersion(to, b.sub)
+	b.engine.link(at, was, v)
 	b.sub++
 	b.writes++
 	return v, nil
@@ -120,12 +115,12 @@ func (b *batch) Range(from, to []byte, fn func(statemachine.Item) bool) error {
 	if err := b.open(); err != nil {
 		return err
 	}
-	b.engine.order.tree.AscendGreaterOrEqual(&item{long: from}, func(it *item) bool {
-		if to != nil && bytes.Compare(it.key(), to) >= 0 {
+	b.engine.order.tree.AscendGreaterOrEqual(from, func(key []byte) bool {
+		if to != nil && bytes.Compare(key, to) >= 0 {
 			return false
 		}
-		v := it.live()
-		return v == nil || fn(it.with(v))
+		v := b.engine.table.get(key)
+		return v.deleted() || fn(v.item())
 	})
 	return nil
 }

@@ -17,6 +17,7 @@ func BenchmarkEngine(b *testing.B) { smtest.BenchmarkEngine(b, opener{}) }
 
 // heap gives the bytes in use after everything that is not has been collected.
 func heap() int64 {
+	runtime.GC() // a pool lets go of what it holds at the second collection
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

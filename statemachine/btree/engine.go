@@ -1,6 +1,7 @@
 package btree
 
 import (
+	"bytes"
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -51,24 +52,36 @@ func (e *Engine) Begin() statemachine.Batch {
 
 // View opens a view, see statemachine.Engine. It takes no lock.
 func (e *Engine) View(rev statemachine.Revision) (statemachine.View, error) {
-	if e.closed.Load() {
-		return nil, statemachine.ErrClosed
-	}
-	s := e.pin()
-	err := error(nil)
-	switch {
-	case rev == statemachine.Latest:
-		rev = s.revision
-	case rev > s.revision:
-		err = statemachine.ErrFutureRevision
-	case rev < s.epoch.compacted:
-		err = statemachine.ErrCompacted
-	}
+	s, rev, err := e.pinAt(rev)
 	if err != nil {
-		s.unpin()
 		return nil, err
 	}
-	return &view{engine: e, state: s, revision: rev}, nil
+	return &view{engine: e, pinned: s, revision: rev}, nil
+}
+
+// Lookup is the result of Engine.Get.
+type Lookup struct {
+	Item  statemachine.Item
+	Found bool
+	// Revision and Applied are what a view would have.
+	Revision statemachine.Revision
+	Applied  statemachine.Index
+}
+
+// Get reads one key at a revision into found, without the cost of a view, and fails as View does.
+// Key and value are copied into buf if its capacity is enough, otherwise into new memory. Safe from
+// any goroutine.
+func (e *Engine) Get(buf, key []byte, rev statemachine.Revision, found *Lookup) error {
+	s, rev, err := e.pinAt(rev)
+	if err != nil {
+		return err
+	}
+	*found = Lookup{Revision: rev, Applied: s.applied}
+	if v := e.at(key, rev); v != nil {
+		found.Item, found.Found = v.itemIn(append(buf[:0], v.data()...)), true
+	}
+	s.unpin()
+	return nil
 }
 
 // Applied is the applied index of the last commit.
@@ -93,15 +106,32 @@ func (e *Engine) Close() error {
 	return nil
 }
 
-// link makes a newest version of an item, and its event. Its revision is in to.Mod, and to.Value is
-// the engine's own. Writing goroutine only.
-func (e *Engine) link(it *item, to statemachine.Item, sub uint32) *version {
-	v := e.events.push(it)
-	v.value, v.create, v.mod, v.count, v.lease, v.sub = to.Value, to.Create, to.Mod, to.Version, to.Lease, sub
-	if was := it.newest.Load(); was != nil {
-		was.newer = e.events.tail
-		v.older.Store(was)
+// link makes v the newest version of its key. at and was are what the table has for the key.
+// Writing goroutine only.
+func (e *Engine) link(at *slot, was, v *version) {
+	e.events.push(v, was)
+	if was != nil {
+		at.newest.Store(v)
+		return
 	}
-	it.newest.Store(v)
+	e.add(v)
+}
+
+// add adds a key with its first version. Writing goroutine only.
+func (e *Engine) add(v *version) {
+	e.table.add(v)
+	e.order.add(bytes.Clone(v.key())) // not nil, so that it can be a bound of a walk
+}
+
+// at returns a key's version at a revision: a put, or nil if the key is not there. REQUIRES: the
+// caller pins a state that has the revision.
+func (e *Engine) at(key []byte, rev statemachine.Revision) *version {
+	v := e.table.get(key)
+	for v != nil && v.mod > rev {
+		v = e.events.older(v)
+	}
+	if !v.live() {
+		return nil
+	}
 	return v
 }

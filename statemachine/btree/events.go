@@ -8,80 +8,85 @@ import (
 )
 
 // blockEvents is the number of events in a block of the queue.
-const blockEvents = 32
+const blockEvents = 64
 
-// events is a queue of all versions above the revision up to which space was given back, in order
-// of revision and sub-revision. Events are numbered from 0 for ever. The writing goroutine appends
-// at the tail and takes from the head; readers look only at what was published to them: events
-// below the tail of the state that they read, and of those only at the ones that their view holds.
-//
-// The versions themselves lie in the queue, and their values side by side, so that a history of
-// millions of them is some thousand objects for the garbage collector. What has to outlive its
-// event is moved out when that leaves (Engine.retire).
+// noEvent is the event of a version that a snapshot had at or below its compacted revision.
+const noEvent = 0
+
+// events is a queue of all changes above the revision up to which memory was freed, in order of
+// revision and sub-revision. Events are numbered from 1. The writing goroutine appends at the tail
+// and takes from the head. Readers look only at events above the compacted revision that they have
+// pinned, which are not taken meanwhile.
 type events struct {
 	mu     sync.RWMutex
 	blocks []*block // guarded by mu; elements are never overwritten
-	first  uint64   // guarded by mu: the number of the first event of blocks[0]
-	items  roster   // guarded by mu
+	first  uint64   // guarded by mu: how many events came before blocks[0]
 
-	// The rest belongs to the writing goroutine.
+	// The rest belongs to the writing goroutine. head counts the events taken, tail those appended.
 	head, tail uint64
 	// dropped counts the blocks that were cut off the front of blocks since its array was made: the
 	// array still holds them.
 	dropped int
-	// values has room for the values of coming versions.
-	values values
 }
 
-// block is a run of events.
-type block [blockEvents]version
+// event links a version to the one that it replaced.
+type event struct {
+	version *version
+	// replaced is nil if the key had no version.
+	replaced *version
+	// mod and deleted are copied from version, and class is that of replaced (unpooled for nil), so
+	// that compaction need not fetch either from memory.
+	mod     statemachine.Revision
+	deleted bool
+	class   sizeClass
+}
 
-// push appends a version of an item and gives it to be filled in.
-func (q *events) push(it *item) *version {
+type block [blockEvents]event
+
+// push appends the event of a version that no reader can reach yet. Writing goroutine only.
+func (q *events) push(v, replaced *version) {
 	if q.tail%blockEvents == 0 {
 		q.mu.Lock()
 		q.blocks = append(q.blocks, new(block))
 		q.mu.Unlock()
 	}
-	if it.number == 0 {
-		q.mu.Lock()
-		q.items.add(it)
-		q.mu.Unlock()
+	ev := q.at(q.tail)
+	*ev = event{version: v, replaced: replaced, mod: v.mod, deleted: v.deleted()}
+	if replaced != nil {
+		ev.class, _ = classOf(replaced.size())
 	}
-	v := &q.blocks[len(q.blocks)-1][q.tail%blockEvents]
-	v.item = it.number
 	q.tail++
-	return v
+	v.event = q.tail
 }
 
-// forget takes an item off the roster. Writing goroutine only. REQUIRES: it has no event in the
-// queue.
-func (q *events) forget(it *item) {
-	q.mu.Lock()
-	q.items.remove(it)
-	q.mu.Unlock()
+// at returns the event that has n before it. REQUIRES: mu, or the writing goroutine.
+func (q *events) at(n uint64) *event { return &q.blocks[(n-q.first)/blockEvents][n%blockEvents] }
+
+// older returns the version that v replaced, or nil. REQUIRES: the caller pins a compacted revision
+// below v's.
+func (q *events) older(v *version) *version {
+	if v.event == noEvent {
+		return nil
+	}
+	q.mu.RLock()
+	defer q.mu.RUnlock()
+	return q.at(v.event - 1).replaced
 }
 
-// at gives an event that is in the queue. Writing goroutine only.
-func (q *events) at(number uint64) *version {
-	return &q.blocks[(number-q.first)/blockEvents][number%blockEvents]
-}
-
-// front gives the oldest event, or nil. Writing goroutine only.
-func (q *events) front() *version {
+// front returns the oldest event, or nil. Writing goroutine only.
+func (q *events) front() *event {
 	if q.head == q.tail {
 		return nil
 	}
 	return q.at(q.head)
 }
 
-// pop takes the oldest event off. Writing goroutine only. REQUIRES: there is one, and no open view
+// pop removes the oldest event. Writing goroutine only. REQUIRES: there is one, and no open view
 // holds it.
 func (q *events) pop() {
+	ev := q.at(q.head)
+	ev.version, ev.replaced = nil, nil // visit still reads mod
 	q.head++
-	if q.head == q.tail {
-		q.values = values{}
-	}
 	if q.head%blockEvents != 0 {
 		return
 	}
@@ -95,23 +100,20 @@ func (q *events) pop() {
 	q.mu.Unlock()
 }
 
-// visit calls fn for the events from revision from on and numbered below tail, until it returns
-// false. REQUIRES: the caller pins the engine at a compacted revision below from, and tail is of a
-// state published to it.
-func (q *events) visit(from statemachine.Revision, tail uint64, fn func(*item, *version) bool) {
+// visit calls fn for the versions from revision from on, among the first tail events, until it
+// returns false. REQUIRES: the caller pins a compacted revision below from, and tail is of its state.
+func (q *events) visit(from statemachine.Revision, tail uint64, fn func(*version) bool) {
 	q.mu.RLock()
-	blocks, first, items := q.blocks, q.first, q.items
+	blocks, first := q.blocks, q.first
 	q.mu.RUnlock()
 	if tail <= first {
 		return
 	}
-	at := func(i uint64) *version { return &blocks[i/blockEvents][i%blockEvents] }
-	n := tail - first
+	at := func(i int) *event { return &blocks[i/blockEvents][i%blockEvents] }
+	n := int(tail - first)
 	// An event that was popped is below from: the pin would have kept it otherwise.
-	i := uint64(sort.Search(int(n), func(i int) bool { return at(uint64(i)).mod >= from }))
-	for ; i < n; i++ {
-		v := at(i)
-		if !fn(items.at(v.item), v) {
+	for i := sort.Search(n, func(i int) bool { return at(i).mod >= from }); i < n; i++ {
+		if !fn(at(i).version) {
 			return
 		}
 	}

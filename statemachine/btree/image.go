@@ -26,16 +26,16 @@ func (e *Engine) Image() (statemachine.Image, error) {
 	}
 	s, attributes := e.attributes.snapshot(e.pin)
 	head := image.Header{Applied: s.applied, Revision: s.revision, Compacted: s.epoch.compacted}
-	return image.New(head, &cursor{state: s, walk: walk{order: e.order}, attributes: attributes}), nil
+	return image.New(head, &cursor{engine: e, state: s, walk: walk{order: e.order}, attributes: attributes}), nil
 }
 
 // cursor walks the versions of a pinned state.
 type cursor struct {
-	state *state
-	walk  walk
-	items []*item // the rest of the slice at hand
-	item  *item
-	// versions are what is left of item's versions, the oldest last.
+	engine *Engine
+	state  pinned
+	walk   walk
+	keys   [][]byte // the rest of the slice at hand
+	// versions are what is left of the current key's versions, the oldest last.
 	versions []*version
 
 	attributes *btree.BTreeG[attribute]
@@ -46,26 +46,27 @@ type cursor struct {
 
 func (c *cursor) Next() (statemachine.Event, error) {
 	for len(c.versions) == 0 {
-		if len(c.items) == 0 {
-			c.items = c.walk.next()
+		if len(c.keys) == 0 {
+			c.keys = c.walk.next()
+			c.engine.table.prefetch(c.keys)
 		}
-		if len(c.items) == 0 {
+		if len(c.keys) == 0 {
 			return statemachine.Event{}, io.EOF
 		}
-		c.item, c.items = c.items[0], c.items[1:]
-		c.collect()
+		c.collect(c.keys[0])
+		c.keys = c.keys[1:]
 	}
 	last := len(c.versions) - 1
 	v := c.versions[last]
 	c.versions = c.versions[:last]
-	return c.item.event(v), nil
+	return v.change(), nil
 }
 
-// collect gathers the versions of an item from the newest down to the newest at or below the
+// collect gathers the versions of a key from the newest down to the newest at or below the
 // compacted revision. Those that are above the state's revision are left out by package image.
-func (c *cursor) collect() {
+func (c *cursor) collect(key []byte) {
 	c.versions = c.versions[:0]
-	for v := c.item.newest.Load(); v != nil; v = v.older.Load() {
+	for v := c.engine.table.get(key); v != nil; v = c.engine.events.older(v) {
 		c.versions = append(c.versions, v)
 		if v.mod <= c.state.epoch.compacted {
 			return
@@ -94,12 +95,6 @@ func (e *Engine) Restore(src statemachine.ChunkSource) error {
 	return nil
 }
 
-// change is an event on its way into the queue.
-type change struct {
-	item *item
-	statemachine.Event
-}
-
 func (e *Engine) restore(src statemachine.ChunkSource) error {
 	r, err := image.NewReader(src)
 	if err != nil {
@@ -111,9 +106,7 @@ func (e *Engine) restore(src statemachine.ChunkSource) error {
 		attributes = append(attributes, statemachine.Attribute{Key: bytes.Clone(a.Key), Value: append([]byte{}, a.Value...)})
 		return nil
 	})
-	var it *item
-	var values values
-	var changes []change
+	var changes []*version
 	for {
 		ev, err := r.Next()
 		if err == io.EOF {
@@ -122,25 +115,21 @@ func (e *Engine) restore(src statemachine.ChunkSource) error {
 		if err != nil {
 			return err
 		}
-		if it == nil || !bytes.Equal(it.key(), ev.Item.Key) {
-			it = newItem(ev.Item.Key)
-			e.table.add(it)
-			e.order.add(it)
+		if err := checkSize(ev.Item.Key, ev.Item.Value); err != nil {
+			return err
 		}
-		ev.Item.Value = values.copy(ev.Item.Value) // the reader's own are its chunks
-		if ev.Item.Mod > head.Compacted {
-			ev.Item.Key = nil
-			changes = append(changes, change{it, ev})
-			continue
+		if v := newVersion(&ev.Item, ev.Sub); v.mod > head.Compacted {
+			changes = append(changes, v)
+		} else {
+			e.add(v) // the reader lets a key have one such version
 		}
-		v := version{value: ev.Item.Value, create: ev.Item.Create, mod: ev.Item.Mod, count: ev.Item.Version, lease: ev.Item.Lease, sub: ev.Sub}
-		it.newest.Store(v.moved())
 	}
-	slices.SortFunc(changes, func(a, b change) int {
-		return cmp.Or(cmp.Compare(a.Item.Mod, b.Item.Mod), cmp.Compare(a.Sub, b.Sub))
+	slices.SortFunc(changes, func(a, b *version) int {
+		return cmp.Or(cmp.Compare(a.mod, b.mod), cmp.Compare(a.sub, b.sub))
 	})
-	for _, c := range changes {
-		e.link(c.item, c.Item, c.Sub)
+	for _, v := range changes {
+		at, was := e.table.find(v.key())
+		e.link(at, was, v)
 	}
 	now := &state{applied: head.Applied, revision: head.Revision, events: e.events.tail, epoch: &epoch{compacted: head.Compacted}}
 	e.epochs = append(e.epochs, now.epoch)

@@ -16,45 +16,45 @@ const (
 	maxSlice   = 256
 )
 
-// order keeps the items in the order of their keys, whether or not they are there at any one
-// revision.
+// order keeps the table's keys sorted, whether or not they are live at any one revision. The keys
+// are its own copies and never change.
 type order struct {
 	mu   sync.RWMutex
-	tree *btree.BTreeG[*item] // changed by the writing goroutine alone, under mu
+	tree *btree.BTreeG[[]byte] // changed by the writing goroutine alone, under mu
 }
 
 func newOrder() *order {
-	return &order{tree: btree.NewG(treeDegree, func(a, b *item) bool { return bytes.Compare(a.key(), b.key()) < 0 })}
+	return &order{tree: btree.NewG(treeDegree, func(a, b []byte) bool { return bytes.Compare(a, b) < 0 })}
 }
 
-func (o *order) add(it *item) {
+func (o *order) add(key []byte) {
 	o.mu.Lock()
-	o.tree.ReplaceOrInsert(it)
+	o.tree.ReplaceOrInsert(key)
 	o.mu.Unlock()
 }
 
-func (o *order) remove(it *item) {
+func (o *order) remove(key []byte) {
 	o.mu.Lock()
-	o.tree.Delete(it)
+	o.tree.Delete(key)
 	o.mu.Unlock()
 }
 
-// walk is a walk over the items with keys in [from, to), in slices, so that the lock is held for a
-// moment at a time. Items that are added or removed meanwhile may or may not be met; they are not
+// walk visits the keys in [from, to), in slices, so that the lock is held for a
+// moment at a time. Keys that are added or removed meanwhile may or may not be met; they are not
 // there at any revision that the walker looks at.
 type walk struct {
 	order    *order
 	from, to []byte // what is left; a nil to means no upper bound
 	reverse  bool
 	past     bool // from itself was visited
-	buf      []*item
+	buf      [][]byte
 }
 
 // next gives the next slice; an empty one is the end. It is valid until the following call.
-func (w *walk) next() []*item {
+func (w *walk) next() [][]byte {
 	size := min(max(2*len(w.buf), firstSlice), maxSlice)
 	if cap(w.buf) < size {
-		w.buf = make([]*item, 0, size)
+		w.buf = make([][]byte, 0, size)
 	}
 	w.buf = w.buf[:0]
 	w.order.mu.RLock()
@@ -65,32 +65,32 @@ func (w *walk) next() []*item {
 	}
 	w.order.mu.RUnlock()
 	if n := len(w.buf); n > 0 && w.reverse {
-		w.to = w.buf[n-1].key()
+		w.to = w.buf[n-1]
 	} else if n > 0 {
-		w.from, w.past = w.buf[n-1].key(), true
+		w.from, w.past = w.buf[n-1], true
 	}
 	return w.buf
 }
 
 func (w *walk) ascend(size int) {
-	w.order.tree.AscendGreaterOrEqual(&item{long: w.from}, func(it *item) bool {
-		if w.to != nil && bytes.Compare(it.key(), w.to) >= 0 {
+	w.order.tree.AscendGreaterOrEqual(w.from, func(key []byte) bool {
+		if w.to != nil && bytes.Compare(key, w.to) >= 0 {
 			return false
 		}
-		if !w.past || !bytes.Equal(it.key(), w.from) {
-			w.buf = append(w.buf, it)
+		if !w.past || !bytes.Equal(key, w.from) {
+			w.buf = append(w.buf, key)
 		}
 		return len(w.buf) < size
 	})
 }
 
 func (w *walk) descend(size int) {
-	visit := func(it *item) bool {
-		if bytes.Compare(it.key(), w.from) < 0 {
+	visit := func(key []byte) bool {
+		if bytes.Compare(key, w.from) < 0 {
 			return false
 		}
-		if w.to == nil || !bytes.Equal(it.key(), w.to) {
-			w.buf = append(w.buf, it)
+		if w.to == nil || !bytes.Equal(key, w.to) {
+			w.buf = append(w.buf, key)
 		}
 		return len(w.buf) < size
 	}
@@ -98,5 +98,5 @@ func (w *walk) descend(size int) {
 		w.order.tree.Descend(visit)
 		return
 	}
-	w.order.tree.DescendLessOrEqual(&item{long: w.to}, visit)
+	w.order.tree.DescendLessOrEqual(w.to, visit)
 }

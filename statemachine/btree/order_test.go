@@ -1,7 +1,6 @@
 package btree
 
 import (
-	"hash/maphash"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,6 +13,7 @@ import (
 func TestEveryOrder(t *testing.T) {
 	interleave.Test(t,
 		interleave.Case{Name: "a view is opened while history goes", Switches: 1, Try: viewWhileHistoryGoes},
+		interleave.Case{Name: "a key is copied while its memory is reused", Switches: 1, Try: getWhileHistoryGoes},
 		interleave.Case{Name: "a snapshot is begun while history goes", Switches: 1, Try: imageWhileHistoryGoes},
 		interleave.Case{Name: "a key is looked for while its shard is rebuilt", Switches: 2, Try: getWhileKeysCome},
 		interleave.Case{Name: "events are read while their blocks go", Switches: 1, Try: eventsWhileHistoryGoes},
@@ -53,6 +53,20 @@ func viewWhileHistoryGoes(t *testing.T, together func(...func())) {
 	})
 }
 
+// getWhileHistoryGoes: Get returns the value of its revision, however far compaction is.
+func getWhileHistoryGoes(t *testing.T, together func(...func())) {
+	e := New()
+	commit(t, e, false, "k")
+	together(func() {
+		var got Lookup
+		require.NoError(t, e.Get(nil, []byte("k"), statemachine.Latest, &got))
+		require.Equal(t, []byte{byte(got.Revision)}, got.Item.Value)
+	}, func() {
+		commit(t, e, true, "k")
+		commit(t, e, true, "k")
+	})
+}
+
 // imageWhileHistoryGoes: a snapshot holds its newest revision, however far compaction is.
 func imageWhileHistoryGoes(t *testing.T, together func(...func())) {
 	e := New()
@@ -81,10 +95,9 @@ func getWhileKeysCome(t *testing.T, together func(...func())) {
 		require.True(t, found)
 		require.NoError(t, v.Close())
 	}, func() {
-		h := maphash.Bytes(e.table.seed, []byte("k"))
-		at := &e.table.shards[h>>(64-shardBits)]
+		at := e.table.shard(e.table.hash([]byte("k")))
 		for range 2 {
-			at.Store(e.table.rebuilt(at.Load()))
+			at.Store(at.Load().rebuilt())
 		}
 	})
 }

@@ -14,112 +14,120 @@ const (
 	minSlots = 8
 )
 
-// removed marks a slot whose item is gone, so that a search goes on past it.
-var removed = new(item)
+// removed marks a slot whose key is gone, so that a search goes on past it.
+var removed = new(version)
 
-// table leads from a key to its item: a hash table with open addressing, in shards. One goroutine
-// adds and removes; any number get, without a lock. Why that is sound:
+// table leads from a key to its newest version: a hash table with open addressing, in shards. One
+// goroutine changes it; any number of readers that have pinned a state search it, without a lock.
+// Why that is sound:
 //
-//   - A slot is a single atomic pointer, and an item's key never changes.
-//   - A shard that is rebuilt is replaced as a whole. Who still searches the old one sees it as it was when it was replaced; what
-//     was added since is of a later revision than any that the searcher may look at, for a searcher fixes its revision first.
-//   - A slot is used once: what is removed leaves a mark until the shard is rebuilt. An item is only removed when it is not
-//     there for any reader (see reclaim), so a search that comes too late for it rightly finds nothing.
+//   - A slot serves one key only. Its hash is set before its first version, and a removed key leaves
+//     a mark until the shard is rebuilt.
+//   - A shard that is rebuilt is replaced as a whole. A reader of the old one misses later changes.
+//     They are above its revision, as it pinned its state first.
+//   - A version that a reader finds in a slot is not freed before the reader is done: whatever
+//     replaces it is above the reader's revision.
+//   - A key is removed only when it is deleted for every reader (Engine.reclaim).
 //
-// The seed differs from process to process; it decides where an item is kept and nothing that can
-// be observed.
+// The seed differs from process to process. It decides where a key is kept, and nothing that can be
+// observed.
 type table struct {
 	seed   maphash.Seed
 	shards [1 << shardBits]atomic.Pointer[shard]
 }
 
-// shard holds the items whose hash begins with its number.
+// shard holds the keys whose hash begins with its number.
 type shard struct {
-	slots []atomic.Pointer[item] // a power of two of them, at least a quarter empty
-	// live counts the items; used counts them and the removed. Only the writing goroutine looks at
-	// them.
+	slots []slot // a power of two of them, at least a quarter empty
+	// live counts the keys; used counts them and the removed. Writing goroutine only.
 	live, used int
+}
+
+type slot struct {
+	newest atomic.Pointer[version] // nil: never used
+	hash   uint64
 }
 
 func newTable() *table { return &table{seed: maphash.MakeSeed()} }
 
-// get finds an item, or nil.
-func (t *table) get(key []byte) *item {
-	h := maphash.Bytes(t.seed, key)
-	s := t.shards[h>>(64-shardBits)].Load()
+func (t *table) hash(key []byte) uint64 { return maphash.Bytes(t.seed, key) }
+
+func (t *table) shard(hash uint64) *atomic.Pointer[shard] { return &t.shards[hash>>(64-shardBits)] }
+
+// find returns the slot of a key and its newest version, committed or not; nil if it has none.
+func (t *table) find(key []byte) (*slot, *version) {
+	h := t.hash(key)
+	s := t.shard(h).Load()
 	if s == nil {
-		return nil
+		return nil, nil
 	}
 	mask := uint64(len(s.slots) - 1)
 	for i := h & mask; ; i = (i + 1) & mask {
-		it := s.slots[i].Load()
-		if it == nil {
-			return nil
+		at := &s.slots[i]
+		v := at.newest.Load()
+		if v == nil {
+			return nil, nil
 		}
-		if it != removed && bytes.Equal(it.key(), key) {
-			return it
+		if at.hash == h && v != removed && bytes.Equal(v.key(), key) {
+			return at, v
 		}
 	}
 }
 
-// add puts an item into the table. REQUIRES: its key is not there.
-func (t *table) add(it *item) {
-	h := maphash.Bytes(t.seed, it.key())
-	at := &t.shards[h>>(64-shardBits)]
-	s := at.Load()
+// get is find without the slot.
+func (t *table) get(key []byte) *version {
+	_, v := t.find(key)
+	return v
+}
+
+// add adds a key with its first version. REQUIRES: it is not there.
+func (t *table) add(v *version) {
+	h := t.hash(v.key())
+	s := t.shard(h).Load()
 	if s == nil || (s.used+1)*4 > len(s.slots)*3 {
-		s = t.rebuilt(s)
-		at.Store(s)
+		s = s.rebuilt()
+		t.shard(h).Store(s)
 	}
-	s.put(h, it)
+	s.put(h, v)
 }
 
-// put uses the first slot that has not been used. The items of a shard under construction are put
-// before it can be reached.
-func (s *shard) put(h uint64, it *item) {
+// put uses the first slot that has not been used.
+func (s *shard) put(h uint64, v *version) {
 	mask := uint64(len(s.slots) - 1)
 	i := h & mask
-	for s.slots[i].Load() != nil {
+	for s.slots[i].newest.Load() != nil {
 		i = (i + 1) & mask
 	}
-	s.slots[i].Store(it)
+	s.slots[i].hash = h
+	s.slots[i].newest.Store(v)
 	s.live++
 	s.used++
 }
 
-// rebuilt copies a shard into one of which at most three eighths are used.
-func (t *table) rebuilt(old *shard) *shard {
+// rebuilt copies a shard, which may be nil, into one of which at most three eighths are used.
+func (s *shard) rebuilt() *shard {
+	if s == nil {
+		return &shard{slots: make([]slot, minSlots)}
+	}
 	size := minSlots
-	if old != nil {
-		for (old.live+1)*8 > size*3 {
-			size *= 2
+	for s.live*8 > size*3 {
+		size *= 2
+	}
+	next := &shard{slots: make([]slot, size)}
+	for i := range s.slots {
+		if v := s.slots[i].newest.Load(); v != nil && v != removed {
+			next.put(s.slots[i].hash, v)
 		}
 	}
-	s := &shard{slots: make([]atomic.Pointer[item], size)}
-	if old == nil {
-		return s
-	}
-	for i := range old.slots {
-		if it := old.slots[i].Load(); it != nil && it != removed {
-			s.put(maphash.Bytes(t.seed, it.key()), it)
-		}
-	}
-	return s
+	return next
 }
 
-// remove takes an item out. REQUIRES: it is there.
-func (t *table) remove(it *item) {
-	h := maphash.Bytes(t.seed, it.key())
-	at := &t.shards[h>>(64-shardBits)]
-	s := at.Load()
-	mask := uint64(len(s.slots) - 1)
-	i := h & mask
-	for s.slots[i].Load() != it {
-		i = (i + 1) & mask
-	}
-	s.slots[i].Store(removed)
+// remove removes the key of a slot that find has just returned.
+func (t *table) remove(at *slot) {
+	at.newest.Store(removed)
+	s := t.shard(at.hash).Load()
 	s.live--
 	if len(s.slots) > minSlots && s.live*16 < len(s.slots) {
-		at.Store(t.rebuilt(s))
+		t.shard(at.hash).Store(s.rebuilt())
 	}
 }

@@ -8,15 +8,18 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // TestTable compares the table with a map while it grows and shrinks, with readers that look for
 // keys that stay.
 func TestTable(t *testing.T) {
 	table := newTable()
-	stays := make([]*item, 500)
+	keyed := func(key []byte) *version { return newVersion(&statemachine.Item{Key: key}, 0) }
+	stays := make([]*version, 500)
 	for i := range stays {
-		stays[i] = newItem(fmt.Appendf(nil, "stays/%d", i))
+		stays[i] = keyed(fmt.Appendf(nil, "stays/%d", i))
 		table.add(stays[i])
 	}
 	var done atomic.Bool
@@ -36,19 +39,19 @@ func TestTable(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	known := map[int]*item{}
+	known := map[int]*version{}
 	for phase := range 6 {
 		for range 10_000 {
 			i := rng.IntN(5_000)
 			key := fmt.Appendf(nil, "key/%d", i)
-			it := table.get(key)
+			at, it := table.find(key)
 			require.Same(t, known[i], it)
 			switch grow := phase%2 == 0; {
 			case it == nil && grow:
-				known[i] = newItem(key)
+				known[i] = keyed(key)
 				table.add(known[i])
 			case it != nil && !grow:
-				table.remove(it)
+				table.remove(at)
 				delete(known, i)
 			}
 		}

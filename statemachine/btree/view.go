@@ -7,7 +7,7 @@ import (
 // view reads one revision of a pinned state.
 type view struct {
 	engine   *Engine
-	state    *state // nil when closed
+	pinned   // zero when closed
 	revision statemachine.Revision
 }
 
@@ -31,10 +31,8 @@ func (v *view) Get(key []byte) (statemachine.Item, bool, error) {
 	if err := v.open(); err != nil {
 		return statemachine.Item{}, false, err
 	}
-	if it := v.engine.table.get(key); it != nil {
-		if found := it.at(v.revision); found != nil {
-			return it.with(found), true, nil
-		}
+	if found := v.engine.at(key, v.revision); found != nil {
+		return found.item(), true, nil
 	}
 	return statemachine.Item{}, false, nil
 }
@@ -45,12 +43,15 @@ func (v *view) Range(opts statemachine.RangeOptions, fn func(statemachine.Item) 
 	}
 	w := walk{order: v.engine.order, from: opts.From, to: opts.To, reverse: opts.Reverse}
 	for slice := w.next(); len(slice) > 0; slice = w.next() {
-		for _, it := range slice {
-			found := it.at(v.revision)
+		for i, key := range slice {
+			if i%prefetchKeys == 0 {
+				v.engine.table.prefetch(slice[i:min(i+prefetchKeys, len(slice))])
+			}
+			found := v.engine.at(key, v.revision)
 			if found == nil {
 				continue
 			}
-			item := it.with(found)
+			item := found.item()
 			if opts.KeysOnly {
 				item.Value = nil
 			}
@@ -69,16 +70,16 @@ func (v *view) Events(from statemachine.Revision, fn func(statemachine.Event) bo
 	if from <= v.state.epoch.compacted {
 		return statemachine.ErrCompacted
 	}
-	v.engine.events.visit(from, v.state.events, func(it *item, found *version) bool {
-		return found.mod <= v.revision && fn(it.event(found))
+	v.engine.events.visit(from, v.state.events, func(found *version) bool {
+		return found.mod <= v.revision && fn(found.change())
 	})
 	return nil
 }
 
 func (v *view) Close() error {
 	if v.state != nil {
-		v.state.unpin()
-		v.state = nil
+		v.unpin()
+		v.pinned = pinned{}
 	}
 	return nil
 }
