@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
+	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
 
 // Get reads a key from what the machine has applied; opts.Level is up to the caller. Errors:
@@ -19,6 +20,29 @@ func (m *Machine) Get(key []byte, revision model.Revision) (model.GetResult, err
 	if err := model.ValidateKey(key); err != nil {
 		return model.GetResult{}, err
 	}
+	var result model.GetResult
+	err := m.get(nil, key, revision, &result)
+	return result, err
+}
+
+// get is Get for a valid key. The item's key and value are copied into buf if they fit.
+func (m *Machine) get(buf, key []byte, revision model.Revision, result *model.GetResult) (err error) {
+	memory, ok := m.engine.(*btree.Engine)
+	if !ok || revision != model.Latest {
+		*result, err = m.getInView(buf, key, revision)
+		return err
+	}
+	// This engine may be closed during a read, so m.open is not needed.
+	var found btree.Lookup
+	if err = memory.Get(buf, key, statemachine.Latest, &found); err == nil && !found.Found {
+		err = model.ErrNotFound
+	}
+	result.Item, result.Revision, result.Applied = borrowItem(found.Item), model.Revision(found.Revision), model.Index(found.Applied)
+	return err
+}
+
+// getInView is get for any engine and revision.
+func (m *Machine) getInView(buf, key []byte, revision model.Revision) (model.GetResult, error) {
 	view, err := m.view(revision)
 	if err != nil {
 		return model.GetResult{}, err
@@ -27,7 +51,7 @@ func (m *Machine) Get(key []byte, revision model.Revision) (model.GetResult, err
 	result := model.GetResult{Revision: model.Revision(view.Revision()), Applied: model.Index(view.Applied())}
 	item, found, err := view.Get(key)
 	if err == nil && found {
-		result.Item = ownItem(item, false)
+		result.Item = copyItem(buf, item)
 	}
 	if err = errors.Join(err, view.Close()); err == nil && !found {
 		err = model.ErrNotFound
@@ -208,13 +232,19 @@ func borrowItem(item statemachine.Item) model.Item {
 
 // ownItem converts and copies an engine's item.
 func ownItem(item statemachine.Item, keysOnly bool) model.Item {
-	owned := borrowItem(item)
-	if keysOnly {
-		owned.Key, owned.Value = bytes.Clone(item.Key), nil
-		return owned
+	if !keysOnly {
+		return copyItem(nil, item)
 	}
-	memory := slices.Concat(item.Key, item.Value) // one allocation for both
-	split := len(item.Key)
-	owned.Key, owned.Value = memory[:split:split], memory[split:]
+	owned := borrowItem(item)
+	owned.Key, owned.Value = bytes.Clone(item.Key), nil
+	return owned
+}
+
+// copyItem converts an engine's item, and copies its key and value into buf, or into one new
+// allocation if they don't fit.
+func copyItem(buf []byte, item statemachine.Item) model.Item {
+	owned, split := borrowItem(item), len(item.Key)
+	buf = append(append(slices.Grow(buf[:0], split+len(item.Value)), item.Key...), item.Value...)
+	owned.Key, owned.Value = buf[:split:split], buf[split:]
 	return owned
 }

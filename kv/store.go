@@ -252,13 +252,20 @@ func (s *Store) Get(ctx context.Context, key []byte) (Item, error) {
 // with ErrNotFound, with the revision and index set, ErrCompacted or ErrFutureRevision
 // (*RevisionError).
 func (s *Store) GetWith(ctx context.Context, key []byte, opts GetOptions) (GetResult, error) {
+	return s.GetInto(ctx, nil, key, opts)
+}
+
+// GetInto is GetWith without an allocation: the item's key and value are copied into buf, from its
+// start, if its capacity is enough for both. Otherwise they get new memory and buf is not touched.
+func (s *Store) GetInto(ctx context.Context, buf, key []byte, opts GetOptions) (result GetResult, err error) {
 	if err := errors.Join(model.ValidateKey(key), opts.Validate()); err != nil {
 		return GetResult{}, err
 	}
 	if err := s.reach(ctx, opts.Level); err != nil {
 		return GetResult{}, err
 	}
-	return read(s.replica, func(m *Machine) (GetResult, error) { return m.Get(key, opts.Revision) })
+	_, err = read(s.replica, func(m *Machine) (struct{}, error) { return struct{}{}, m.get(buf, key, opts.Revision, &result) })
+	return result, err
 }
 
 // Range reads the keys that opts select. Without a limit it holds all of them in memory. It fails

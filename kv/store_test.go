@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -48,6 +49,33 @@ func onOneNode(t *testing.T, test func(ctx context.Context, t *testing.T, s *kv.
 			test(testContext(t), t, s)
 		})
 	}
+}
+
+func TestGetInto(t *testing.T) {
+	t.Parallel()
+	onOneNode(t, func(ctx context.Context, t *testing.T, s *kv.Store) {
+		for _, value := range []string{"old", "new"} {
+			_, err := s.Put(ctx, b("key"), b(value))
+			require.NoError(t, err)
+		}
+		for revision, value := range map[kv.Revision]string{kv.Latest: "new", 1: "old"} {
+			opts := kv.GetOptions{Revision: revision}
+			want, err := s.GetWith(ctx, b("key"), opts)
+			require.NoError(t, err)
+			require.Equal(t, value, string(want.Item.Value))
+			for before, after := range map[string]string{"": "", ".....": ".....", "......": "key" + value} {
+				buf := slices.Clip(b(before))
+				got, err := s.GetInto(ctx, buf, b("key"), opts)
+				require.NoError(t, err)
+				require.Equal(t, want, got)
+				require.Equal(t, after, string(buf))
+				clear(got.Item.Value) // the store must not notice
+			}
+		}
+		got, err := s.GetInto(ctx, make([]byte, 16), b("missing"), kv.GetOptions{})
+		require.ErrorIs(t, err, kv.ErrNotFound)
+		require.Equal(t, kv.Revision(2), got.Revision)
+	})
 }
 
 func TestStorePutsAndSwaps(t *testing.T) {

@@ -210,6 +210,8 @@ type Op struct {
 	Limit int
 	// Lease is what the keys of a Put or Txn are bound to, 0 for nothing.
 	Lease Lease
+	// Buffer is the caller's memory for what it reads. A system may use it, and replace it by more.
+	Buffer []byte
 }
 
 // Done is what an operation has done.

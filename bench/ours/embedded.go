@@ -100,11 +100,11 @@ func (e *embedded) at(ctx context.Context, g group, op *load.Op) (load.Done, err
 		_, err := g.store.PutWith(ctx, op.Key, op.Value, kv.PutOptions{Lease: kv.LeaseID(op.Lease)})
 		return load.Done{Items: 1, Bytes: len(op.Value)}, err
 	case load.Get:
-		return got(g.store.GetWith(ctx, op.Key, kv.GetOptions{}))
+		return getInto(ctx, g.store, op, kv.Linearizable)
 	case load.GetLease:
-		return got(g.store.GetWith(ctx, op.Key, kv.GetOptions{Level: kv.Lease}))
+		return getInto(ctx, g.store, op, kv.Lease)
 	case load.GetLocal:
-		return got(g.store.GetWith(ctx, op.Key, kv.GetOptions{Level: kv.Local}))
+		return getInto(ctx, g.store, op, kv.Local)
 	case load.Range:
 		return ranged(g.store.Range(ctx, kv.RangeOptions{From: op.Key, Limit: op.Limit}))
 	case load.Txn:
@@ -112,6 +112,18 @@ func (e *embedded) at(ctx context.Context, g group, op *load.Op) (load.Done, err
 		return load.Done{Items: len(op.Keys), Bytes: len(op.Keys) * len(op.Value)}, err
 	}
 	return load.Done{}, load.ErrUnsupported
+}
+
+// getInto reads a key and copies its item into the caller's buffer.
+func getInto(ctx context.Context, store *kv.Store, op *load.Op, level kv.ReadLevel) (load.Done, error) {
+	r, err := store.GetInto(ctx, op.Buffer, op.Key, kv.GetOptions{Level: level})
+	if n := len(r.Item.Key) + len(r.Item.Value); n > cap(op.Buffer) {
+		op.Buffer = make([]byte, n)
+	}
+	if errors.Is(err, kv.ErrNotFound) {
+		return load.Done{}, nil
+	}
+	return load.Done{Items: 1, Bytes: len(r.Item.Value)}, err
 }
 
 // got is what a get has done; a key that isn't there is no error.

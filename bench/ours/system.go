@@ -41,6 +41,7 @@ func (s *System) Info() load.Info {
 		Counts:  "fdatasync of files and fsync of directories, counted in LedgerKV's own file layer, all nodes; those of Pebble's tables are not in it",
 		Settings: []string{"engine: " + string(s.engine), "everything else by default",
 			fmt.Sprintf("remote shapes: %d clients share the callers; in notify each watcher has its own", load.Setup{}.RemoteClients()),
+			"embedded gets copy key and value into the caller's buffer (Store.GetInto)",
 			fmt.Sprintf("reads by lease, in the workload that has them: a lease of %v", lease),
 			"image and catch-up: segments of 1 MiB, an image every 4 MiB of log, 1 MiB of log kept"},
 		Shapes: []load.Shape{load.ThreeNodes, load.ThreeNodesRemote, load.ThreeNodesRemoteTLS, load.ThreeProcesses, load.ThreeProcessesRemote, load.ThreeProcessesRemoteTLS, load.OneNode, load.OneNodeRemote},
