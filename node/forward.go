@@ -317,7 +317,7 @@ func (r *replica) handleAnswer(from raft.NodeID, h *callHead, body []byte) {
 		c.pending.complete(out, nil)
 		return
 	}
-	if !r.readWaiting.wait(readWait{index: out.Index, reads: []*Pending{c.pending}, servableElsewhere: true, answer: &out}, &r.applied) {
+	if !r.readWaiting.wait(readWait{index: out.Index, caller: c.pending, servableElsewhere: true, answer: &out}, &r.applied) {
 		c.pending.complete(out, nil)
 	}
 }

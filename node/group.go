@@ -171,7 +171,7 @@ func (g *Group) WaitApplied(ctx context.Context, index Index) error {
 		return err
 	}
 	p := newPending(0, nil, 0)
-	if !g.r.readWaiting.add(index, []*Pending{p}, false, &g.r.applied) {
+	if !g.r.readWaiting.wait(readWait{index: index, caller: p}, &g.r.applied) {
 		p.recycle()
 		return nil
 	}

@@ -54,7 +54,7 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 	r := &replica{node: n, opts: opts, log: n.opts.Logger.With("group", opts.Name), roles: newRoles()}
 	r.owner = n.owners[uint64(opts.ID)%uint64(len(n.owners))]
 	r.lease.Store(int64(noLease))
-	r.proposals.limit, r.reads.limit, r.inbox.limit = opts.QueueBytes, opts.QueueBytes, 2*maxInflightBytes
+	r.proposals.limit, r.inbox.limit = opts.QueueBytes, 2*maxInflightBytes
 	r.calls.limit = opts.QueueBytes
 	lo := ledger.Options{
 		FS: n.files, Dir: dir, SegmentSize: opts.SegmentSize, TailBytes: opts.TailBytes, Logger: r.log,

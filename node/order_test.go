@@ -320,12 +320,13 @@ func meetWhileNamed(t *testing.T, together func(...func())) {
 // waitWhileEnded: whoever comes to a queue that closes is told, once.
 func waitWhileEnded(t *testing.T, together func(...func())) {
 	var (
-		applied watermark
-		reads   readWaiters
-		writes  waiters
-		queue   = pendingQueue{limit: 1}
-		acks    voterAcks
-		parked  [4]*Pending
+		applied     watermark
+		reads       readWaiters
+		writes      waiters
+		queue       = pendingQueue{limit: 1}
+		queuedReads readQueue
+		acks        voterAcks
+		parked      [4]*Pending
 	)
 	for i := range parked {
 		parked[i] = newPending(0, nil, 0)
@@ -335,12 +336,16 @@ func waitWhileEnded(t *testing.T, together func(...func())) {
 		require.ErrorIs(t, err, ErrClosed)
 	}
 	together(func() {
-		require.True(t, reads.add(1, parked[:1], false, &applied))
+		require.True(t, reads.wait(readWait{index: 1, caller: parked[0]}, &applied))
 		told(parked[0])
 		writes.add([]waiter{{at: raft.EntryID{Index: 1, Term: 1}, pending: parked[1]}})
 		told(parked[1])
 		if _, err := queue.push(parked[2]); err == nil {
 			told(parked[2])
+		}
+		if read, err := queuedReads.join(); err == nil {
+			_, err = read.wait(t.Context())
+			require.ErrorIs(t, err, ErrClosed)
 		}
 		if acks.add(voterAck{pending: parked[3]}) {
 			_, err := parked[3].Wait(t.Context())
@@ -348,6 +353,7 @@ func waitWhileEnded(t *testing.T, together func(...func())) {
 		}
 	}, func() {
 		reads.fail(ErrClosed)
+		queuedReads.close(ErrClosed)
 		writes.fail(ErrClosed)
 		acks.fail()
 		for _, p := range queue.close(ErrClosed) {

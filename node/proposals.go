@@ -39,6 +39,9 @@ type Pending struct {
 	call         *call
 	remoteCaller *remoteCaller
 
+	// read is set for a read. It has the outcome, and done is its channel.
+	read *readBatch
+
 	// done gets one token when out and err are set.
 	done     chan struct{}
 	finished bool
@@ -91,6 +94,14 @@ func (p *Pending) Wait(ctx context.Context) (Proposed, error) {
 			return Proposed{}, uncertain(ctx.Err())
 		}
 	}
+	return p.outcome()
+}
+
+// outcome is the result. REQUIRES: p.finished.
+func (p *Pending) outcome() (Proposed, error) {
+	if p.read != nil {
+		return Proposed{Index: p.read.index}, p.read.err
+	}
 	return p.out, p.err
 }
 
@@ -122,7 +133,8 @@ func (p *Pending) Poll() (out Proposed, known bool, err error) {
 			return Proposed{}, false, nil
 		}
 	}
-	return p.out, true, p.err
+	out, err = p.outcome()
+	return out, true, err
 }
 
 // pendingQueue takes proposals from any goroutine to the owner, bounded in bytes.

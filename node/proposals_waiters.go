@@ -173,7 +173,9 @@ type readWaiters struct {
 
 type readWait struct {
 	index raft.Index
-	reads []*Pending
+	// Either a batch of reads waits, or one caller.
+	batch  *readBatch
+	caller *Pending
 	// servableElsewhere: the leader has confirmed the reads, so any replica can serve them. It is
 	// false for WaitApplied, which is about this replica.
 	servableElsewhere bool
@@ -195,18 +197,16 @@ func (x *readWait) end(err error) {
 			err = uncertain(fmt.Errorf("entry %d was committed, and this replica has not applied it: %w", x.index, err))
 		}
 	}
-	for _, p := range x.reads {
-		p.complete(out, err)
+	if x.batch != nil {
+		x.batch.complete(out.Index, err)
+	} else {
+		x.caller.complete(out, err)
 	}
 }
 
-// add keeps reads until index is applied. If it is applied already, add returns false and keeps
+// wait keeps x until its index is applied. If it is applied already, wait returns false and keeps
 // nothing. It loads applied under the lock, and the applier raises applied before it takes the
-// lock. So either add sees the new value, or the applier finds the reads.
-func (w *readWaiters) add(index raft.Index, reads []*Pending, servableElsewhere bool, applied *watermark) bool {
-	return w.wait(readWait{index: index, reads: reads, servableElsewhere: servableElsewhere}, applied)
-}
-
+// lock. So either wait sees the new value, or the applier finds x.
 func (w *readWaiters) wait(x readWait, applied *watermark) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -227,14 +227,18 @@ func (w *readWaiters) count() int {
 	defer w.mu.Unlock()
 	n := 0
 	for _, x := range w.waiting {
-		n += len(x.reads)
+		if x.batch != nil {
+			n += x.batch.reads
+		} else {
+			n++
+		}
 	}
 	return n
 }
 
-// forget gives up a wait that nobody shares, unless it has ended.
-func (w *readWaiters) forget(alone *Pending) {
-	w.take(func(x readWait) bool { return len(x.reads) == 1 && x.reads[0] == alone })
+// forget gives up a caller's wait, unless it has ended.
+func (w *readWaiters) forget(caller *Pending) {
+	w.take(func(x readWait) bool { return x.caller == caller })
 }
 
 // abandon ends the wait of the reads above an index that another replica can serve: this one was

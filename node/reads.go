@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -15,38 +16,38 @@ import (
 // that arrive meanwhile; on another replica than the leader a message to the leader and back as
 // well. Errors: *NotLeaderError when no leader is known, it changed meanwhile, or this node has no
 // space for what was committed; ErrBusy, ErrNotAdmitted, ErrStateLost, ErrClosed, *FailedError, or
-// ctx's.
+// ctx's. Among many concurrent reads, one may notice the end of ctx up to 2 ms late.
 func (g *Group) Read(ctx context.Context) (Index, error) {
-	p, err := g.SubmitRead()
+	read, err := g.queueRead()
 	if err != nil {
 		return 0, err
 	}
-	out, err := p.Wait(ctx)
-	if p.finished {
-		p.recycle()
-	}
-	return out.Index, err
+	return read.wait(ctx)
 }
 
 // SubmitRead is Read without the wait: the outcome's Index is the read's.
 func (g *Group) SubmitRead() (*Pending, error) {
+	read, err := g.queueRead()
+	if err != nil {
+		return nil, err
+	}
+	return &Pending{read: read.readBatch, done: read.done}, nil
+}
+
+// queueRead adds a read to the batch for the next round.
+func (g *Group) queueRead() (joined, error) {
 	r := g.r
 	if err := errors.Join(g.usable(), g.Serving()); err != nil {
-		return nil, err
+		return joined{}, err
 	}
-	if s := r.roles.load(); s.Role != raft.Leader && s.Leader == raft.None {
-		return nil, &raft.NotLeaderError{}
+	if s := r.roles.state.Load(); s.Role != raft.Leader && s.Leader == raft.None {
+		return joined{}, &raft.NotLeaderError{}
 	}
-	p := newPending(0, nil, 0)
-	wake, err := r.reads.push(p)
-	if err != nil {
-		p.recycle()
-		return nil, err
-	}
-	if wake {
+	read, err := r.reads.join()
+	if read.wake {
 		r.owner.work.add(r)
 	}
-	return p, nil
+	return read, err
 }
 
 // LeaseRead gives, without asking anybody, an index at which a linearizable read may be served here
@@ -135,53 +136,42 @@ const maxReads = 1 << 16
 // rounds in progress than are queued, the queued ones stay, so that more of them share the next
 // round.
 func (r *replica) takeReads(now raft.Monotonic) {
-	if !r.reads.atLeast(uint64(r.readsInRounds)) {
+	batch := r.reads.take(r.readsInRounds)
+	if batch == nil {
 		return
 	}
-	reads := r.reads.take(math.MaxUint64, math.MaxUint32)
-	if len(reads) == 0 {
+	if r.readsInRounds+r.readWaiting.count()+batch.reads > maxReads {
+		batch.complete(0, ErrBusy)
 		return
 	}
-	if r.readsInRounds+r.readWaiting.count()+len(reads) > maxReads {
-		for _, p := range reads {
-			p.complete(Proposed{}, ErrBusy)
-		}
-		return
-	}
-	batch := readBatch{counter: r.nextRead, began: now, reads: append([]*Pending(nil), reads...)}
+	batch.counter, batch.began = r.nextRead, now
 	r.nextRead++
 	if err := r.core.ForwardRead(raft.ReadID{Boot: r.node.boot, Counter: batch.counter}); err != nil {
-		for _, p := range batch.reads {
-			p.complete(Proposed{}, err)
-		}
+		batch.complete(0, err)
 		return
 	}
 	r.readBatches = append(r.readBatches, batch)
-	r.readsInRounds += len(batch.reads)
+	r.readsInRounds += batch.reads
 }
 
 // endReads serves the reads that are confirmed, or has them wait for the applier, and ends those
 // that failed. Owner.
 func (r *replica) endReads(out *raft.Output) {
 	for _, read := range out.Reads {
-		batch, ok := r.takeBatch(read.ID)
-		if !ok {
+		batch := r.takeBatch(read.ID)
+		if batch == nil {
 			continue
 		}
 		if last := r.lastRound.Load(); last == nil || last.began < batch.began {
 			r.lastRound.Store(&confirmedRound{batch.began, read.Index})
 		}
-		if r.readWaiting.add(read.Index, batch.reads, true, &r.applied) {
-			continue
-		}
-		for _, p := range batch.reads {
-			p.complete(Proposed{Index: read.Index}, nil)
+		if !r.readWaiting.wait(readWait{index: read.Index, batch: batch, servableElsewhere: true}, &r.applied) {
+			batch.complete(read.Index, nil)
 		}
 	}
 	for _, id := range out.ReadsFailed {
-		batch, _ := r.takeBatch(id)
-		for _, p := range batch.reads {
-			p.complete(Proposed{}, &raft.NotLeaderError{Leader: out.Leader})
+		if batch := r.takeBatch(id); batch != nil {
+			batch.complete(0, &raft.NotLeaderError{Leader: out.Leader})
 		}
 	}
 	if out.Removed { // last, as this output may also have confirmed reads
@@ -189,16 +179,16 @@ func (r *replica) endReads(out *raft.Output) {
 	}
 }
 
-// takeBatch removes the batch of a read id.
-func (r *replica) takeBatch(id raft.ReadID) (readBatch, bool) {
+// takeBatch removes and returns the batch of a read id, nil if there is none.
+func (r *replica) takeBatch(id raft.ReadID) *readBatch {
 	for i, b := range r.readBatches {
 		if b.counter == id.Counter && id.Boot == r.node.boot {
-			r.readBatches = append(r.readBatches[:i], r.readBatches[i+1:]...)
-			r.readsInRounds -= len(b.reads)
-			return b, true
+			r.readBatches = slices.Delete(r.readBatches, i, i+1)
+			r.readsInRounds -= b.reads
+			return b
 		}
 	}
-	return readBatch{}, false
+	return nil
 }
 
 // abandonReads fails the reads that wait for a round that will not be confirmed any more.
@@ -208,9 +198,7 @@ func (r *replica) abandonReads() {
 		err = f
 	}
 	for _, b := range r.readBatches {
-		for _, p := range b.reads {
-			p.complete(Proposed{}, err)
-		}
+		b.complete(0, err)
 	}
 	r.readBatches, r.readsInRounds = nil, 0
 }

@@ -34,7 +34,7 @@ type replica struct {
 
 	// Queues to the owner, bounded in bytes.
 	proposals pendingQueue
-	reads     pendingQueue
+	reads     readQueue
 	inbox     inbox
 	control   controlQueue
 	// writes go to the syncer.
@@ -103,7 +103,7 @@ type replica struct {
 	sendSynced []raft.Message
 	// readBatches wait for the core to confirm their rounds. nextRead numbers them.
 	nextRead      uint64
-	readBatches   []readBatch
+	readBatches   []*readBatch
 	readsInRounds int          // reads in readBatches
 	changes       []changeWait // membership changes whose outcome is open
 	// directoryNamed: a configuration in the log has named this node's directory. distrusted are the
@@ -143,14 +143,6 @@ type replica struct {
 type unsyncedOutput struct {
 	seq  uint64
 	last raft.Index
-}
-
-// readBatch is the reads that share one round of the core.
-type readBatch struct {
-	counter uint64 // of its raft.ReadID
-	// began is a time before the round began.
-	began raft.Monotonic
-	reads []*Pending
 }
 
 // inbound is a peer's message that the receiver has checked.
@@ -259,9 +251,7 @@ func (r *replica) failWaiters(reason error) {
 	for _, p := range r.proposals.close(reason) {
 		p.complete(Proposed{}, reason)
 	}
-	for _, p := range r.reads.close(reason) {
-		p.complete(Proposed{}, reason)
-	}
+	r.reads.close(reason)
 	r.waiting.fail(uncertain(reason))
 	r.voterAcks.fail()
 	r.calls.fail(reason)

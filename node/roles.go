@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -27,19 +28,20 @@ type RoleState struct {
 
 // roles publishes role changes: readers see the latest, and every change wakes them.
 type roles struct {
-	mu        sync.Mutex
-	state     RoleState
+	mu sync.Mutex
+	// state is replaced under mu, and can be loaded without it.
+	state     atomic.Pointer[RoleState]
 	termStart raft.Index
 	changed   chan struct{} // closed at the next change
 }
 
-func newRoles() *roles { return &roles{changed: make(chan struct{})} }
-
-func (r *roles) load() RoleState {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.state
+func newRoles() *roles {
+	r := &roles{changed: make(chan struct{})}
+	r.state.Store(&RoleState{})
+	return r
 }
+
+func (r *roles) load() RoleState { return *r.state.Load() }
 
 // publish sets role, term and leader, unless the replica has stopped. The applier may have raised
 // applied since the owner loaded it. So publish may make a leader ready, and never takes that back
@@ -47,15 +49,16 @@ func (r *roles) load() RoleState {
 func (r *roles) publish(role raft.Role, term raft.Term, leader raft.NodeID, termStart, applied raft.Index) (RoleState, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.state.Err != nil {
-		return r.state, false
+	was := r.load()
+	if was.Err != nil {
+		return was, false
 	}
 	s := RoleState{Role: role, Term: term, Leader: leader}
 	r.termStart = termStart
-	ready := r.state.Ready && r.state.Term == term || termStart != 0 && applied >= termStart
+	ready := was.Ready && was.Term == term || termStart != 0 && applied >= termStart
 	s.Ready = role == raft.Leader && ready
-	if s.Role == r.state.Role && s.Term == r.state.Term && s.Leader == r.state.Leader && s.Ready == r.state.Ready {
-		return r.state, false
+	if s.Role == was.Role && s.Term == was.Term && s.Leader == was.Leader && s.Ready == was.Ready {
+		return was, false
 	}
 	return r.set(s), true
 }
@@ -64,10 +67,11 @@ func (r *roles) publish(role raft.Role, term raft.Term, leader raft.NodeID, term
 func (r *roles) applied(applied raft.Index) (RoleState, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.state.Ready || r.state.Role != raft.Leader || r.termStart == 0 || applied < r.termStart {
-		return r.state, false
+	was := r.load()
+	if was.Ready || was.Role != raft.Leader || r.termStart == 0 || applied < r.termStart {
+		return was, false
 	}
-	s := r.state
+	s := was
 	s.Ready = true
 	return r.set(s), true
 }
@@ -76,12 +80,13 @@ func (r *roles) applied(applied raft.Index) (RoleState, bool) {
 func (r *roles) fail(err error) RoleState {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.set(RoleState{Role: raft.Follower, Term: r.state.Term, Err: err})
+	was := r.load()
+	return r.set(RoleState{Role: raft.Follower, Term: was.Term, Err: err})
 }
 
 func (r *roles) set(s RoleState) RoleState {
-	s.Seq = r.state.Seq + 1
-	r.state = s
+	s.Seq = r.load().Seq + 1
+	r.state.Store(&s)
 	close(r.changed)
 	r.changed = make(chan struct{})
 	return s
@@ -91,7 +96,7 @@ func (r *roles) set(s RoleState) RoleState {
 func (r *roles) watch() (RoleState, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.state, r.changed
+	return r.load(), r.changed
 }
 
 // await blocks until the state's Seq is above after, or stop is closed. If the replica has stopped
