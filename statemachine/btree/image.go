@@ -31,10 +31,11 @@ func (e *Engine) Image() (statemachine.Image, error) {
 
 // cursor walks the versions of a pinned state.
 type cursor struct {
-	engine *Engine
-	state  pinned
-	walk   walk
-	keys   [][]byte // the rest of the slice at hand
+	engine  *Engine
+	state   pinned
+	walk    walk
+	keys    [][]byte // the rest of the slice at hand
+	fetched int      // how many of keys were prefetched
 	// versions are what is left of the current key's versions, the oldest last.
 	versions []*version
 
@@ -48,13 +49,16 @@ func (c *cursor) Next() (statemachine.Event, error) {
 	for len(c.versions) == 0 {
 		if len(c.keys) == 0 {
 			c.keys = c.walk.next()
-			c.engine.table.prefetch(c.keys)
 		}
 		if len(c.keys) == 0 {
 			return statemachine.Event{}, io.EOF
 		}
+		if c.fetched == 0 {
+			c.fetched = min(len(c.keys), prefetchKeys)
+			c.engine.prefetchHistory(c.keys[:c.fetched], c.state.epoch.compacted)
+		}
 		c.collect(c.keys[0])
-		c.keys = c.keys[1:]
+		c.keys, c.fetched = c.keys[1:], c.fetched-1
 	}
 	last := len(c.versions) - 1
 	v := c.versions[last]

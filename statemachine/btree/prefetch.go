@@ -3,6 +3,8 @@ package btree
 import (
 	"runtime"
 	"slices"
+
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // prefetchKeys is how many keys are fetched side by side.
@@ -39,5 +41,39 @@ func (t *table) prefetch(keys [][]byte) {
 			}
 		}
 		runtime.KeepAlive(sum) // or the compiler drops the loads
+	}
+}
+
+// prefetchDepth is how many versions of a key prefetchHistory fetches at most.
+const prefetchDepth = 32
+
+// prefetchHistory is prefetch for the older versions, too, of at most prefetchKeys keys. It goes
+// back one version of all keys at a time. REQUIRES: the caller pins compacted.
+func (e *Engine) prefetchHistory(keys [][]byte, compacted statemachine.Revision) {
+	e.table.prefetch(keys)
+	versions := make([]*version, 0, prefetchKeys)
+	for _, key := range keys {
+		versions = append(versions, e.table.get(key))
+	}
+	e.events.mu.RLock()
+	defer e.events.mu.RUnlock()
+	for depth := 0; depth < prefetchDepth && len(versions) > 0; depth++ {
+		events := make([]uint64, 0, prefetchKeys)
+		for _, v := range versions {
+			if v != nil && v.mod > compacted && v.event != noEvent {
+				events = append(events, v.event)
+			}
+		}
+		versions = versions[:len(events)]
+		for i, number := range events {
+			versions[i] = e.events.at(number - 1).replaced
+		}
+		var sum uint64
+		for _, v := range versions { // without a branch on what is loaded, which would wait for it
+			if v != nil {
+				sum += v.count + uint64(v.sub)
+			}
+		}
+		runtime.KeepAlive(sum)
 	}
 }
