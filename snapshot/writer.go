@@ -52,6 +52,10 @@ func (w *Writer) Chunk(data []byte) error {
 		w.sink.failed = err
 		return err
 	}
+	if w.sink.unsynced == 0 {
+		// Most snapshots are never read. Cached, they would push out the log and the engine's tables.
+		w.sink.f.DropCache()
+	}
 	return nil
 }
 

@@ -161,3 +161,6 @@ func (f *file) release() {
 	f.n.opens--
 	f.d.reclaim(f.n)
 }
+
+// DropCache implements fs.File. It does nothing.
+func (f *file) DropCache() {}
