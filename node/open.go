@@ -308,4 +308,4 @@ func (r *replica) close() error {
 
 // maxSpareSegments bounds the removed segment files that a group with a state machine keeps to
 // write again. A new file has to be filled with zeros first, which doubles what the device gets.
-const maxSpareSegments = 16
+const maxSpareSegments = 4
