@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/watch"
 	"github.com/ledgerkv/ledgerkv/statemachine"
+	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
 
 // Machine is the replicated state machine of a key-value group. It implements statemachine.Machine:
@@ -64,6 +65,9 @@ type DeletedPart struct {
 // NewMachine returns a machine on engine, which it owns and closes.
 func NewMachine(engine statemachine.Engine) *Machine {
 	m := &Machine{engine: engine, quotas: new(quotaTable)}
+	if memory, ok := engine.(*btree.Engine); ok {
+		memory.ReuseMemory() // a machine copies the items that it keeps
+	}
 	m.watchers = watch.NewHub(past{m})
 	m.failed = m.load()
 	return m

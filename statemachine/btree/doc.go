@@ -10,10 +10,10 @@
 // until Commit publishes them with one atomic store. Reading a key's newest version takes no lock.
 // Ranges take one for a slice of keys at a time; events and older versions take one for a moment.
 //
-// Compaction takes effect at once. Later commits free the memory, a bounded number of versions each,
-// but not while a view or a snapshot that was opened before is still open. New versions reuse that
-// memory: an item must not be used for longer than statemachine.Engine allows. Reading a key at a
-// past revision takes time in proportion to the key's newer versions.
+// Compaction takes effect at once. Later commits free the memory, a bounded number of versions
+// each, but not while a view or a snapshot that was opened before is still open. It goes to the
+// garbage collector, or to new versions (Engine.ReuseMemory). Reading a key at a past revision
+// takes time in proportion to the key's newer versions.
 //
 // A key of 16 bytes with one version of 128 bytes takes about 300 bytes in all (BenchmarkMemory).
 package btree

@@ -25,6 +25,8 @@ type Engine struct {
 	epochs []*epoch
 	// batch is the open one, or nil. Writing goroutine only.
 	batch *batch
+	// reuse: see ReuseMemory. Writing goroutine only.
+	reuse bool
 	// broken is what a failed Restore failed with. Writing goroutine only.
 	broken error
 }
@@ -36,6 +38,12 @@ func New() *Engine {
 	e.state.Store(&state{epoch: first})
 	return e
 }
+
+// ReuseMemory lets new versions, of any engine, take the memory of those that compaction frees in
+// this one. That spares most of the garbage. In exchange an item must not be used for longer than
+// statemachine.Engine allows, and the item that Put returns only until the batch's next call. Call
+// it from the writing goroutine.
+func (e *Engine) ReuseMemory() { e.reuse = true }
 
 // Begin starts a batch. It panics when one is open already.
 func (e *Engine) Begin() statemachine.Batch {

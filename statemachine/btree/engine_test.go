@@ -10,7 +10,13 @@ import (
 
 type opener struct{}
 
-func (opener) Open(testing.TB) statemachine.Engine { return btree.New() }
+func (opener) Open(testing.TB) statemachine.Engine { return reusing() }
+
+func reusing() *btree.Engine {
+	e := btree.New()
+	e.ReuseMemory()
+	return e
+}
 
 func TestConformance(t *testing.T) {
 	smtest.RunEngine(t, func(*testing.T) smtest.Opener { return opener{} })

@@ -10,7 +10,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fuzz"
 	"github.com/ledgerkv/ledgerkv/statemachine"
-	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
 
@@ -45,7 +44,7 @@ func imageOf(t testing.TB, e statemachine.Engine) []byte {
 // FuzzRestore fills an engine from any bytes, as they are and with a right hash. It refuses what
 // the model refuses; what it takes it gives back byte for byte; and what it refused can't be read.
 func FuzzRestore(f *testing.F) {
-	e := btree.New()
+	e := reusing()
 	f.Add(imageOf(f, e), 0)
 	for i := range 3 {
 		b := e.Begin()
@@ -79,7 +78,7 @@ func restores(t *testing.T, data []byte, cut int) {
 		source = chunks{data[:cut], data[cut:]}
 	}
 	forModel := append(chunks(nil), source...)
-	e, m := btree.New(), smtest.NewModel()
+	e, m := reusing(), smtest.NewModel()
 	err, merr := e.Restore(&source), m.Restore(&forModel)
 	require.Equal(t, merr == nil, err == nil, "the engine says %v, the model %v", err, merr)
 	if err != nil {

@@ -38,6 +38,7 @@ func commit(t *testing.T, e *Engine, compact bool, keys ...string) {
 // viewWhileHistoryGoes: what a view reads stays, however far compaction is when it is opened.
 func viewWhileHistoryGoes(t *testing.T, together func(...func())) {
 	e := New()
+	e.ReuseMemory()
 	commit(t, e, false, "k")
 	together(func() {
 		v, err := e.View(statemachine.Latest)
@@ -56,6 +57,7 @@ func viewWhileHistoryGoes(t *testing.T, together func(...func())) {
 // getWhileHistoryGoes: Get returns the value of its revision, however far compaction is.
 func getWhileHistoryGoes(t *testing.T, together func(...func())) {
 	e := New()
+	e.ReuseMemory()
 	commit(t, e, false, "k")
 	together(func() {
 		var got Lookup
@@ -70,6 +72,7 @@ func getWhileHistoryGoes(t *testing.T, together func(...func())) {
 // imageWhileHistoryGoes: a snapshot holds its newest revision, however far compaction is.
 func imageWhileHistoryGoes(t *testing.T, together func(...func())) {
 	e := New()
+	e.ReuseMemory()
 	commit(t, e, false, "k")
 	together(func() {
 		img, err := e.Image()
@@ -86,6 +89,7 @@ func imageWhileHistoryGoes(t *testing.T, together func(...func())) {
 // getWhileKeysCome: a key that is there is found while others are added and removed around it.
 func getWhileKeysCome(t *testing.T, together func(...func())) {
 	e := New()
+	e.ReuseMemory()
 	commit(t, e, false, "k")
 	together(func() {
 		v, err := e.View(statemachine.Latest)
@@ -105,6 +109,7 @@ func getWhileKeysCome(t *testing.T, together func(...func())) {
 // eventsWhileHistoryGoes: a view gives each event above what was compacted when it was opened.
 func eventsWhileHistoryGoes(t *testing.T, together func(...func())) {
 	e := New()
+	e.ReuseMemory()
 	for range blockEvents - 1 {
 		commit(t, e, false, "k")
 	}

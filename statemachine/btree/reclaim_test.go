@@ -35,7 +35,7 @@ func revisions(t *testing.T, e *btree.Engine, keys, n int) {
 // compaction holds all of it.
 func TestCompactionGivesBackMemory(t *testing.T) {
 	before := heap()
-	e := btree.New()
+	e := reusing()
 	revisions(t, e, 100, 64*kib)
 	require.Greater(t, heap()-before, int64(60*mib))
 
@@ -56,7 +56,7 @@ func TestCompactionGivesBackMemory(t *testing.T) {
 
 func TestDeletedKeysGiveBackMemory(t *testing.T) {
 	before := heap()
-	e := btree.New()
+	e := reusing()
 	const keys = 20_000
 	revisions(t, e, keys, keys)
 	b := e.Begin()
@@ -76,7 +76,7 @@ func TestDeletedKeysGiveBackMemory(t *testing.T) {
 // were changed again a moment ago.
 func TestOneVersionHoldsNoOthers(t *testing.T) {
 	before := heap()
-	e := btree.New()
+	e := reusing()
 	put := func(keys ...string) {
 		b := e.Begin()
 		for _, key := range keys {
@@ -120,7 +120,7 @@ func TestOneVersionHoldsNoOthers(t *testing.T) {
 // TestAnImageHoldsUntilItIsClosed: what an image reads stays, and goes when it is closed half read.
 func TestAnImageHoldsUntilItIsClosed(t *testing.T) {
 	before := heap()
-	e := btree.New()
+	e := reusing()
 	revisions(t, e, 100, 16*kib)
 	img, err := e.Image()
 	require.NoError(t, err)
@@ -137,7 +137,7 @@ func TestAnImageHoldsUntilItIsClosed(t *testing.T) {
 
 // TestCommitIsBounded: a compaction of much is not one long commit.
 func TestCommitIsBounded(t *testing.T) {
-	e := btree.New()
+	e := reusing()
 	revisions(t, e, 100, 16*kib)
 	full := heap()
 	b := e.Begin()
@@ -148,7 +148,7 @@ func TestCommitIsBounded(t *testing.T) {
 }
 
 func TestMisuse(t *testing.T) {
-	e := btree.New()
+	e := reusing()
 	b := e.Begin()
 	require.Panics(t, func() { e.Begin() }, "one batch at a time")
 	_, err := b.Put([]byte("a"), nil, 0)
@@ -192,7 +192,7 @@ func useBatch(b statemachine.Batch) []error {
 }
 
 func TestAFailedRestoreIsFinal(t *testing.T) {
-	e := btree.New()
+	e := reusing()
 	require.Error(t, e.Restore(empty{}))
 	require.Error(t, e.Restore(empty{}), "even from a good image")
 	for _, err := range useBatch(e.Begin()) {

@@ -25,7 +25,7 @@ func valueAt(key byte, rev statemachine.Revision) []byte {
 func TestReadersNeverSeeReusedMemory(t *testing.T) {
 	var running sync.WaitGroup
 	for range 2 {
-		e := btree.New()
+		e := reusing()
 		var done atomic.Bool
 		for range 2 {
 			running.Go(func() {
@@ -76,6 +76,24 @@ func readEveryWay(t *testing.T, e *btree.Engine) {
 	}
 	if got.Found && intact(got.Item) {
 		assert.Equal(t, key, got.Item.Key)
+	}
+}
+
+// A program that has not asked for reuse may keep items for as long as it likes.
+func TestItemsStayWithoutReuse(t *testing.T) {
+	e := btree.New()
+	var kept []statemachine.Item
+	for range 100 {
+		b := e.Begin()
+		rev := b.Advance()
+		item, err := b.Put([]byte{0}, valueAt(0, rev), 0)
+		require.NoError(t, err)
+		kept = append(kept, item)
+		require.NoError(t, b.Compact(rev))
+		require.NoError(t, b.Commit(statemachine.Index(rev)))
+	}
+	for _, item := range kept {
+		require.Equal(t, valueAt(0, item.Mod), item.Value)
 	}
 }
 
