@@ -47,7 +47,8 @@ type Machine struct {
 	oldest atomic.Uint64
 
 	// open is locked for reading during each step of a read, and for writing by Close, which thereby
-	// waits for such steps. Views may be closed after the engine.
+	// waits for such steps. Views may be closed after the engine. A get of the newest value in memory
+	// does not take it.
 	open   sync.RWMutex
 	closed bool
 }
@@ -203,7 +204,7 @@ func (m *Machine) Restore(chunks statemachine.ChunkSource) error {
 	return err
 }
 
-// Close waits for running steps of reads and closes the engine. Later reads fail.
+// Close closes the engine. Running steps of reads are not disturbed; later reads fail.
 func (m *Machine) Close() error {
 	m.watchers.Close()
 	m.open.Lock()

@@ -32,7 +32,7 @@ func (m *Machine) get(buf, key []byte, revision model.Revision, result *model.Ge
 		*result, err = m.getInView(buf, key, revision)
 		return err
 	}
-	// This engine may be closed during a read, so m.open is not needed.
+	// Closing this engine does not disturb a running read, so m.open is not needed.
 	var found btree.Lookup
 	if err = memory.Get(buf, key, statemachine.Latest, &found); err == nil && !found.Found {
 		err = model.ErrNotFound

@@ -255,8 +255,9 @@ func (s *Store) GetWith(ctx context.Context, key []byte, opts GetOptions) (GetRe
 	return s.GetInto(ctx, nil, key, opts)
 }
 
-// GetInto is GetWith without an allocation: the item's key and value are copied into buf, from its
-// start, if its capacity is enough for both. Otherwise they get new memory and buf is not touched.
+// GetInto is GetWith with the caller's memory for the item. If buf has the capacity for key and
+// value, they are copied to its start, and the item is valid until buf is used again. Otherwise
+// they get new memory and buf is not touched.
 func (s *Store) GetInto(ctx context.Context, buf, key []byte, opts GetOptions) (result GetResult, err error) {
 	if err := errors.Join(model.ValidateKey(key), opts.Validate()); err != nil {
 		return GetResult{}, err

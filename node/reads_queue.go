@@ -17,8 +17,8 @@ type readBatch struct {
 	done  chan struct{}
 	index raft.Index
 	err   error
-	// doneOrSlow is closed with done, or slowRead after the batch got crowded. The read that makes it
-	// crowded sets it and timer, under readQueue.mu.
+	// doneOrSlow is closed with done, or slowRead after the batch got crowded. The read that makes
+	// it crowded sets it and timer, under readQueue.mu.
 	doneOrSlow chan struct{}
 	timer      *time.Timer
 

@@ -52,8 +52,8 @@ func (w *Writer) Chunk(data []byte) error {
 		w.sink.failed = err
 		return err
 	}
-	if w.sink.unsynced == 0 {
-		// Most snapshots are never read. Cached, they would push out the log and the engine's tables.
+	// Most snapshots are never read. Cached, they would push out the log and the engine's tables.
+	if flushed := w.sink.unsynced == 0; flushed {
 		w.sink.f.DropCache()
 	}
 	return nil

@@ -62,8 +62,8 @@ type File interface {
 	// Zero makes [off, off+n) zeros that are really written, not merely reserved, growing the file if
 	// need be.
 	Zero(off, n int64) error
-	// DropCache tells the system that what has been flushed will not be read soon, so that its memory
-	// can serve others. It is only a hint.
+	// DropCache tells the system that what has been flushed will not be read soon, so that its
+	// memory can serve others. It is only a hint.
 	DropCache()
 	// Truncate sets the length.
 	Truncate(size int64) error

@@ -101,7 +101,8 @@ func (q *events) pop() {
 }
 
 // visit calls fn for the versions from revision from on, among the first tail events, until it
-// returns false. REQUIRES: the caller pins a compacted revision below from, and tail is of its state.
+// returns false. REQUIRES: the caller pins a compacted revision below from, and tail is of its
+// state.
 func (q *events) visit(from statemachine.Revision, tail uint64, fn func(*version) bool) {
 	q.mu.RLock()
 	blocks, first := q.blocks, q.first

@@ -21,12 +21,12 @@ var removed = new(version)
 // goroutine changes it; any number of readers that have pinned a state search it, without a lock.
 // Why that is sound:
 //
-//   - A slot serves one key only. Its hash is set before its first version, and a removed key leaves
-//     a mark until the shard is rebuilt.
+//   - A slot serves one key only. Its hash is set before its first version, and a removed key
+//     leaves a mark until the shard is rebuilt.
 //   - A shard that is rebuilt is replaced as a whole. A reader of the old one misses later changes.
 //     They are above its revision, as it pinned its state first.
-//   - A version that a reader finds in a slot is not freed before the reader is done: whatever
-//     replaces it is above the reader's revision.
+//   - A version that a reader finds in a slot is not freed before the reader is done. Its successor
+//     is above the reader's revision, and the pin keeps Engine.reclaim from getting that far.
 //   - A key is removed only when it is deleted for every reader (Engine.reclaim).
 //
 // The seed differs from process to process. It decides where a key is kept, and nothing that can be

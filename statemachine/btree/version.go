@@ -79,8 +79,8 @@ func (v *version) change() statemachine.Event {
 	return statemachine.Event{Item: v.item(), Sub: v.sub, Deleted: v.deleted()}
 }
 
-// sizeClass numbers the sizes in which versions are allocated: steps of 16 bytes up to 256, and then
-// eight steps to each power of two. These are nearly the sizes of Go's allocator.
+// sizeClass numbers the sizes in which versions are allocated: steps of 16 bytes up to 256, and
+// then eight steps to each power of two. These are nearly the sizes of Go's allocator.
 type sizeClass uint8
 
 const (
