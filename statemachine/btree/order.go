@@ -39,9 +39,9 @@ func (o *order) remove(key []byte) {
 	o.mu.Unlock()
 }
 
-// walk visits the keys in [from, to), in slices, so that the lock is held for a
-// moment at a time. Keys that are added or removed meanwhile may or may not be met; they are not
-// there at any revision that the walker looks at.
+// walk visits the keys in [from, to), in slices, so that the lock is held for a moment at a time.
+// Keys that are added or removed meanwhile may or may not be met; they are not live at any revision
+// that the walker looks at.
 type walk struct {
 	order    *order
 	from, to []byte // what is left; a nil to means no upper bound

@@ -35,11 +35,17 @@ func commit(t *testing.T, e *Engine, compact bool, keys ...string) {
 	require.NoError(t, b.Commit(e.Applied()+1))
 }
 
-// viewWhileHistoryGoes: what a view reads stays, however far compaction is when it is opened.
-func viewWhileHistoryGoes(t *testing.T, together func(...func())) {
+// withOneKey returns an engine that reuses memory and holds the key k.
+func withOneKey(t *testing.T) *Engine {
 	e := New()
 	e.ReuseMemory()
 	commit(t, e, false, "k")
+	return e
+}
+
+// viewWhileHistoryGoes: what a view reads stays, however far compaction is when it is opened.
+func viewWhileHistoryGoes(t *testing.T, together func(...func())) {
+	e := withOneKey(t)
 	together(func() {
 		v, err := e.View(statemachine.Latest)
 		require.NoError(t, err)
@@ -56,9 +62,7 @@ func viewWhileHistoryGoes(t *testing.T, together func(...func())) {
 
 // getWhileHistoryGoes: Get returns the value of its revision, however far compaction is.
 func getWhileHistoryGoes(t *testing.T, together func(...func())) {
-	e := New()
-	e.ReuseMemory()
-	commit(t, e, false, "k")
+	e := withOneKey(t)
 	together(func() {
 		var got Lookup
 		require.NoError(t, e.Get(nil, []byte("k"), statemachine.Latest, &got))
@@ -71,9 +75,7 @@ func getWhileHistoryGoes(t *testing.T, together func(...func())) {
 
 // imageWhileHistoryGoes: a snapshot holds its newest revision, however far compaction is.
 func imageWhileHistoryGoes(t *testing.T, together func(...func())) {
-	e := New()
-	e.ReuseMemory()
-	commit(t, e, false, "k")
+	e := withOneKey(t)
 	together(func() {
 		img, err := e.Image()
 		require.NoError(t, err)
@@ -88,9 +90,7 @@ func imageWhileHistoryGoes(t *testing.T, together func(...func())) {
 
 // getWhileKeysCome: a key that is there is found while others are added and removed around it.
 func getWhileKeysCome(t *testing.T, together func(...func())) {
-	e := New()
-	e.ReuseMemory()
-	commit(t, e, false, "k")
+	e := withOneKey(t)
 	together(func() {
 		v, err := e.View(statemachine.Latest)
 		require.NoError(t, err)
