@@ -261,6 +261,8 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 	require.Equal(t, "waits", await(t, g.came))
 	close(g.door("x"))
 
+	// A connection that is still in its handshake is closed without a goodbye.
+	require.Eventually(t, func() bool { return rpc.HandshakesDone(p.server) }, patience, time.Millisecond)
 	look := rpc.IdleLook(p.server)
 	for i := range rpc.IdleLooks {
 		require.True(t, idle.Usable(), "look %d", i)
