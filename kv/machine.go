@@ -47,8 +47,8 @@ type Machine struct {
 	oldest atomic.Uint64
 
 	// open is locked for reading during each step of a read, and for writing by Close, which thereby
-	// waits for such steps. Views may be closed after the engine. A get of the newest value in memory
-	// does not take it.
+	// waits for such steps. Views may be closed after the engine. A get of the newest value in
+	// memory does not take it.
 	open   sync.RWMutex
 	closed bool
 }

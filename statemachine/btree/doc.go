@@ -15,5 +15,6 @@
 // garbage collector, or to new versions (Engine.ReuseMemory). Reading a key at a past revision
 // takes time in proportion to the key's newer versions.
 //
-// A key of 16 bytes with one version of 128 bytes takes about 300 bytes in all (BenchmarkMemory).
+// A key of 16 bytes with one version of 128 bytes takes about 330 bytes in all, and 290 once
+// compaction has passed it (BenchmarkMemory).
 package btree
