@@ -27,7 +27,7 @@ type node struct {
 	meta      *metadb.BoltMetaDB // of log, whose Close forgets it: its lock would keep the directory from being opened again
 	machine   *machine
 	gate      *trio.Gate
-	reads     *reads
+	reads     reads
 	spec      trio.Spec
 }
 
@@ -46,7 +46,6 @@ func open(_ context.Context, spec trio.Spec) (*node, error) {
 	if err := n.join(config(spec, logger)); err != nil {
 		return nil, errors.Join(fmt.Errorf("hashiraft: %w", err), n.Close())
 	}
-	n.reads = newReads(n.raft)
 	return n, nil
 }
 
@@ -94,7 +93,13 @@ func (n *node) join(conf *raft.Config) error {
 			return err
 		}
 	}
-	n.raft, err = raft.NewRaft(conf, n.machine, cached, n.log, snapshots, n.transport)
+	var used transport = n.transport
+	if n.spec.Option == strictOption && len(n.spec.Addresses) > 1 {
+		n.reads.strict = newStrictTransport(n.transport)
+		used = n.reads.strict
+	}
+	n.raft, err = raft.NewRaft(conf, n.machine, cached, n.log, snapshots, used)
+	n.reads.raft = n.raft
 	return err
 }
 

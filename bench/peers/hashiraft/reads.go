@@ -11,6 +11,8 @@ import (
 // not begun yet, so that what was written before the read began shows in it.
 type reads struct {
 	raft *raft.Raft
+	// strict is the node's transport if reads wait for answers to new requests, otherwise nil.
+	strict *strictTransport
 
 	mu      sync.Mutex
 	next    *round // the one to join; nil: none waits
@@ -23,8 +25,6 @@ type round struct {
 	done chan struct{}
 	err  error
 }
-
-func newReads(r *raft.Raft) *reads { return &reads{raft: r} }
 
 // confirm blocks until a round that began after the call has ended, or ctx is done.
 func (r *reads) confirm(ctx context.Context) error {
@@ -71,11 +71,18 @@ func (r *reads) verify() error {
 		}
 		r.term = term
 	}
-	if err := r.raft.VerifyLeader().Error(); err != nil {
+	if err := r.verifyLeader(); err != nil {
 		return err
 	}
 	if r.raft.CurrentTerm() != term {
 		return raft.ErrLeadershipLost
 	}
 	return nil
+}
+
+func (r *reads) verifyLeader() error {
+	if r.strict != nil {
+		return r.strict.verifyLeader(r.raft)
+	}
+	return r.raft.VerifyLeader().Error()
 }

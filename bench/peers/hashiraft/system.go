@@ -13,14 +13,35 @@ import (
 )
 
 // System is hashicorp/raft as a load.System and load.NodeServer.
-type System struct{}
+type System struct {
+	// Strict makes gets linearizable in all cases: they wait for the answer to a request that was sent
+	// after they arrived.
+	Strict bool
+}
 
-const name = "hashicorp-raft"
+const (
+	name = "hashicorp-raft"
+	// strictOption is trio.Spec.Option for System.Strict.
+	strictOption = "-strict"
+)
+
+func (s System) option() string {
+	if s.Strict {
+		return strictOption
+	}
+	return ""
+}
 
 // Info describes the peer.
-func (System) Info() load.Info {
+func (s System) Info() load.Info {
+	check := "its check is looser than others': an answer counts to questions that came after its request had left, so a read may miss a new leader's write"
+	if s.Strict {
+		check = "a round also waits for the answer to a request that left after it began, which the library alone does not"
+	}
 	return load.Info{
-		Name:    name,
+		Name:    name + s.option(),
+		Family:  name,
+		Variant: s.Strict,
 		Version: "raft v1.8.0, raft-wal v0.4.0",
 		Flushes: "the log of a quorum, fsync",
 		Durable: true,
@@ -30,7 +51,7 @@ func (System) Info() load.Info {
 			"log cache of 8,192 entries before raft-wal, as Consul puts one there: followers are served from memory",
 			"state machine: a Go map that implements BatchingFSM; it has no order, so there are no ranges",
 			"linearizable get: VerifyLeader, one round shared by all reads that arrived before it began, after a Barrier in a new term",
-			"its check is looser than others': an answer counts to questions that came after its request had left, so a read may miss a new leader's write",
+			check,
 			"snapshots and trailing logs by default (8,192 entries, every 2 minutes; 10,240 kept)",
 			"log append: an entry that the state machine ignores; the log is not offered for reading",
 		},
@@ -50,11 +71,11 @@ func (s System) Start(ctx context.Context, setup load.Setup) (load.Cluster, erro
 	default:
 		return nil, load.ErrUnsupported
 	}
-	specs, err := trio.Specs(setup, nodes, 1, "")
+	specs, err := trio.Specs(setup, nodes, 1, s.option())
 	if err != nil {
 		return nil, err
 	}
-	c, err := trio.Start(ctx, name, open, specs)
+	c, err := trio.Start(ctx, name+s.option(), open, specs)
 	if err != nil {
 		return nil, err
 	}
