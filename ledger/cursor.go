@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -60,6 +61,8 @@ type diskCursor struct {
 	at   readStart
 	rf   *readFile
 	scan scanner
+	// block is how many bytes are read at once; 0 means readBlock.
+	block int
 	// hold is the segment that a holding reader is in, or nil.
 	hold *hold
 }
@@ -105,7 +108,7 @@ func (c *diskCursor) enter() error {
 		}
 		c.rf = rf
 	}
-	c.scan.segmentSize, c.scan.block = c.l.segmentSize, readBlock
+	c.scan.segmentSize, c.scan.block = c.l.segmentSize, cmp.Or(c.block, readBlock)
 	c.scan.seek(c.rf.f, c.at.number)
 	c.scan.limit = c.at.limit
 	return nil

@@ -57,8 +57,11 @@ func (s *segment) termAt(i raft.Index) raft.Term {
 }
 
 // pointFor gives the last waypoint at or below an entry of the segment.
-func (s *segment) pointFor(i raft.Index) waypoint {
-	return s.points[lastWhere(len(s.points), func(n int) bool { return s.points[n].index <= i })]
+func (s *segment) pointFor(i raft.Index) waypoint { return s.points[s.pointNumber(i)] }
+
+// pointNumber is the place of that waypoint in s.points.
+func (s *segment) pointNumber(i raft.Index) int {
+	return lastWhere(len(s.points), func(n int) bool { return s.points[n].index <= i })
 }
 
 // lastWhere gives the last of n ascending things for which ok holds; 0 when it holds for none.

@@ -1,0 +1,196 @@
+package ledger
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"sync"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// A point read gets one record, or a few. On the disk it follows the headers from the waypoint
+// before them, even if it knows their position: a body may hold bytes that look like a record.
+
+// minPointRead is the least that a point read takes from the disk at once, in bytes.
+const minPointRead = 16 << 10
+
+// pointBuffers hold what point reads take from the disk. Their callers get copies.
+var pointBuffers = sync.Pool{New: func() any { return new([readBlock]byte) }}
+
+// pointReader is a Reader that expects to read only so many bytes from a waypoint on.
+type pointReader struct {
+	Reader
+	buffer *[readBlock]byte
+}
+
+func (l *Ledger) pointReader(from raft.Index, bytes uint64) *pointReader {
+	r := &pointReader{Reader: *l.Reader(from), buffer: pointBuffers.Get().(*[readBlock]byte)}
+	r.disk.scan.buf, r.disk.block = r.buffer[:0], int(min(max(bytes, minPointRead), readBlock))
+	return r
+}
+
+func (r *pointReader) close() {
+	r.disk.close()
+	pointBuffers.Put(r.buffer)
+}
+
+// keep returns the record that was read last in a form that outlasts the reader.
+func (r *pointReader) keep(rec Record) Record {
+	if fromDisk := r.disk.rf != nil; fromDisk {
+		rec.Raw = bytes.Clone(rec.Raw)
+		rec.Body = bodyOf(rec.Raw)
+	}
+	return rec
+}
+
+// skipTo moves over the records on the disk that end at or before pos, without checking their
+// bodies. It stays in its segment.
+func (r *pointReader) skipTo(pos raft.Position) error {
+	c := &r.disk
+	err := c.seek(r.next)
+	for err == nil && c.at.tip.ID.Index < c.at.stop && c.at.tip.End < min(pos, c.at.limit) {
+		before := c.at.tip
+		if err = c.skip(); c.at.tip.End > pos {
+			c.at.tip = before
+			break
+		}
+	}
+	if errors.Is(err, errStale) || err == nil && c.stale() {
+		c.close()
+		return nil // they are in memory, or the log has changed: Next finds them
+	}
+	r.next = c.at.tip.ID.Index + 1
+	return err
+}
+
+// bytesTo estimates how far the end of entry i is from the waypoint before it, as if the records
+// between two waypoints were of one size. It is 0 if the entry is not in the log. REQUIRES: the
+// mutex.
+func (x *index) bytesTo(i raft.Index) uint64 {
+	if i < x.first() || i > x.tip.ID.Index {
+		return 0
+	}
+	s := x.segmentFor(i)
+	n := s.pointNumber(i)
+	from, to := s.points[n], waypoint{index: s.tip.ID.Index + 1, pos: s.tip.End}
+	if n+1 < len(s.points) {
+		to = s.points[n+1]
+	}
+	return uint64(to.pos-from.pos) * uint64(i+1-from.index) / uint64(to.index-from.index)
+}
+
+// Record gives entry i; the record is the caller's to read, not to change. It fails with a
+// *CompactedError, with an error that wraps ErrMismatch when the log does not reach so far, or with
+// a *CorruptionError. Any goroutine; it may read the disk.
+func (l *Ledger) Record(i raft.Index) (Record, error) {
+	l.mu.Lock()
+	bytes := l.idx.bytesTo(i)
+	l.mu.Unlock()
+	r := l.pointReader(i, bytes)
+	defer r.close()
+	rec, err := r.Next(i)
+	if err == io.EOF {
+		err = mismatch("entry %d, the log ends at %v", i, l.Last())
+	}
+	if err != nil {
+		return Record{}, err
+	}
+	return r.keep(rec), nil
+}
+
+// RecordAt gives the record that begins at pos. Errors are those of Record; ErrMismatch also when
+// no record begins there. Any goroutine; it may read the disk.
+func (l *Ledger) RecordAt(pos raft.Position) (Record, error) {
+	recs, err := l.recordsOver(pos, 1)
+	if err != nil {
+		return Record{}, err
+	}
+	if recs[0].Position != pos {
+		return Record{}, mismatch("no record begins at position %d, %v begins at %d", pos, recs[0].ID, recs[0].Position)
+	}
+	return recs[0], nil
+}
+
+// ReadAt gives length bytes of the log from pos on, in place: the records that hold them are
+// verified, and none but the bytes asked for are returned, which must not be changed. They must be
+// within contiguous records: not in a filler or across it. Only where the entry is committed on
+// this replica are they the same as on others. Errors are those of RecordAt. Any goroutine; it may
+// read the disk.
+func (l *Ledger) ReadAt(pos raft.Position, length int) ([]byte, error) {
+	if length < 0 || uint64(length) > l.segmentSize {
+		return nil, mismatch("%d bytes are asked for, at most %d are possible", length, l.segmentSize)
+	}
+	l.mu.Lock()
+	if c := l.idx.tail.chunkAt(pos); c != nil && uint64(pos-c.start)+uint64(length) <= uint64(len(c.buf)) {
+		defer l.mu.Unlock()
+		c.borrowers.Add(1) // for ever: the caller may keep the bytes
+		from := int(pos - c.start)
+		return c.buf[from : from+length : from+length], nil
+	}
+	l.mu.Unlock()
+	recs, err := l.recordsOver(pos, length)
+	if err != nil {
+		return nil, err
+	}
+	at := int(pos - recs[0].Position)
+	if len(recs) == 1 {
+		return recs[0].Raw[at : at+length : at+length], nil
+	}
+	out := make([]byte, 0, length)
+	for _, r := range recs {
+		out = append(out, r.Raw[at:min(len(r.Raw), at+length-len(out))]...)
+		at = 0
+	}
+	return out, nil
+}
+
+// recordsOver gives the records that hold the bytes [pos, pos+length).
+func (l *Ledger) recordsOver(pos raft.Position, length int) ([]Record, error) {
+	return retryStale(func() ([]Record, error) {
+		l.mu.Lock()
+		from, err := l.idx.pointAt(pos, l.segmentSize)
+		l.mu.Unlock()
+		if err != nil {
+			return nil, err
+		}
+		r := l.pointReader(from.index, uint64(pos-min(pos, from.pos))+uint64(length)+pageSize)
+		defer r.close()
+		if err := r.skipTo(pos); err != nil {
+			return nil, err
+		}
+		var recs []Record
+		for end := raft.Position(0); end < pos+raft.Position(max(length, 1)); {
+			rec, err := r.Next(l.Last().Index)
+			if err == io.EOF {
+				return nil, mismatch("positions %d to %d, the log ends at %d", pos, pos+raft.Position(length), end)
+			}
+			if err != nil {
+				return nil, err
+			}
+			if len(recs) > 0 && rec.Position != end {
+				return nil, mismatch("positions %d to %d are not contiguous", pos, pos+raft.Position(length))
+			}
+			if end = rec.End(); end <= pos {
+				continue
+			}
+			if rec.Position > pos && len(recs) == 0 {
+				return nil, mismatch("position %d is in a filler", pos)
+			}
+			recs = append(recs, r.keep(rec))
+		}
+		return recs, nil
+	})
+}
+
+// pointAt gives the waypoint from which the byte at pos can be found. REQUIRES: the mutex.
+func (x *index) pointAt(pos raft.Position, segmentSize uint64) (waypoint, error) {
+	switch {
+	case pos < x.base.Position:
+		return waypoint{}, x.compacted()
+	case pos >= x.tip.End:
+		return waypoint{}, mismatch("position %d, the log ends at %d", pos, x.tip.End)
+	}
+	s := x.segs[lastWhere(len(x.segs), func(n int) bool { return x.segs[n].number <= segmentOf(pos, segmentSize) })]
+	return s.points[lastWhere(len(s.points), func(n int) bool { return s.points[n].pos <= pos })], nil
+}
