@@ -106,13 +106,29 @@ func measureRestart(ctx context.Context, c *cell, p report.Point) (load.Measure,
 		if err := operator.Start(ctx, 0); err != nil {
 			return 0, err
 		}
-		done, err := cluster.Do(ctx, &load.Op{Kind: load.Get, Key: load.AppendKey(nil, 0)})
+		done, err := firstGet(ctx, cluster)
 		if err == nil && done.Items != 1 {
 			err = errors.New("a key that was put before the restart is gone")
 		}
 		return time.Since(began), err
 	})
 	return m, errors.Join(err, c.stop(cluster))
+}
+
+// firstGet reads a key as soon as the cluster answers. Most peers refuse a read during an election,
+// where LedgerKV waits.
+func firstGet(ctx context.Context, cluster load.Cluster) (load.Done, error) {
+	for {
+		done, err := cluster.Do(ctx, &load.Op{Kind: load.Get, Key: load.AppendKey(nil, 0)})
+		if err == nil {
+			return done, nil
+		}
+		select {
+		case <-time.After(time.Millisecond):
+		case <-ctx.Done():
+			return done, fmt.Errorf("no read was answered after the restart: %w", err)
+		}
+	}
 }
 
 // measureRecovery kills a follower and starts it again.
