@@ -167,7 +167,7 @@ func (g *Group) Fail(cause error) error {
 // WaitApplied blocks until this replica has applied an index, or ctx is done. Errors: ErrStateLost,
 // ErrNotAdmitted, ErrClosed, *FailedError, or ctx's.
 func (g *Group) WaitApplied(ctx context.Context, index Index) error {
-	if err := errors.Join(g.usable(), g.Serving()); err != nil {
+	if err := errors.Join(g.usable(), g.Serving()); err != nil || g.Applied() >= index {
 		return err
 	}
 	p := newPending(0, nil, 0)

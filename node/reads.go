@@ -14,10 +14,15 @@ import (
 // was committed when Read was called, and returns an index at or above all of them. A view of the
 // machine opened afterwards is linearizable. It costs one round of heartbeats, shared by all reads
 // that arrive meanwhile; on another replica than the leader a message to the leader and back as
-// well. Errors: *NotLeaderError when no leader is known, it changed meanwhile, or this node has no
-// space for what was committed; ErrBusy, ErrNotAdmitted, ErrStateLost, ErrClosed, *FailedError, or
-// ctx's. Among many concurrent reads, one may notice the end of ctx up to 2 ms late.
+// well. A group with one voter needs no round on it.
+//
+// Errors: *NotLeaderError when no leader is known, it changed meanwhile, or this node has no space
+// for what was committed; ErrBusy, ErrNotAdmitted, ErrStateLost, ErrClosed, *FailedError, or ctx's.
+// Among many concurrent reads, one may notice the end of ctx up to 2 ms late.
 func (g *Group) Read(ctx context.Context) (Index, error) {
+	if index, ok := g.readAlone(); ok && ctx.Err() == nil {
+		return index, nil
+	}
 	read, err := g.queueRead()
 	if err != nil {
 		return 0, err
@@ -27,11 +32,25 @@ func (g *Group) Read(ctx context.Context) (Index, error) {
 
 // SubmitRead is Read without the wait: the outcome's Index is the read's.
 func (g *Group) SubmitRead() (*Pending, error) {
+	if index, ok := g.readAlone(); ok {
+		return &Pending{finished: true, out: Proposed{Index: index}}, nil
+	}
 	read, err := g.queueRead()
 	if err != nil {
 		return nil, err
 	}
 	return &Pending{read: read.readBatch, done: read.done}, nil
+}
+
+// readAlone returns the commit index if this replica is the only voter and has applied it. It is
+// linearizable for the reasons given at publishLease, as a lease that needs no clock: nobody else
+// can be elected before this leader has sent a configuration that gives away a vote.
+func (g *Group) readAlone() (Index, bool) {
+	if !g.r.leadsAlone.Load() {
+		return 0, false
+	}
+	index := g.Committed()
+	return index, g.Applied() >= index && g.usable() == nil && g.Serving() == nil
 }
 
 // queueRead adds a read to the batch for the next round.
@@ -102,8 +121,8 @@ type confirmedRound struct {
 // noLease is published when there is no lease.
 const noLease = raft.Monotonic(math.MinInt64)
 
-// publishLease publishes the end of the lease for LeaseRead. It is called before any message leaves
-// that could make another node leader. Owner.
+// publishLease publishes the end of the lease for LeaseRead, and whether the leader is the only
+// voter. It is called before any message leaves that could make another node leader. Owner.
 //
 // Why LeaseRead is linearizable, whatever runs at the same time:
 //   - After the read has arrived it reads the lease's end, then the commit index, then the clock.
@@ -116,6 +135,9 @@ const noLease = raft.Monotonic(math.MinInt64)
 //   - A commit index is sent to others only after it is published here, so no follower has served a
 //     read of a later state before.
 func (r *replica) publishLease() {
+	if alone := !r.failed() && r.core.LeadsAlone(); r.leadsAlone.Load() != alone {
+		r.leadsAlone.Store(alone)
+	}
 	if r.opts.Lease == 0 {
 		return
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -164,4 +165,50 @@ func TestFresh(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled, "it is too old by now: another round is asked for")
 	h.settle()
 	require.NotEmpty(t, s.sent)
+}
+
+// servedAtOnce submits a read and reports whether it is over before any loop has turned.
+func (h *handNode) servedAtOnce() bool {
+	p, err := (&Group{h.r}).SubmitRead()
+	require.NoError(h.t, err)
+	out, known, err := p.Poll()
+	require.NoError(h.t, err)
+	if known {
+		require.Equal(h.t, h.r.ledger.Last().Index, out.Index)
+	}
+	return known
+}
+
+func TestTheOnlyVoterReadsWithoutARound(t *testing.T) {
+	h := newHandNode(t, 1, handStore())
+	h.lead()
+	require.True(t, h.servedAtOnce())
+
+	h.submit("a")
+	h.turning = []*Loop{h.applier.loop}
+	h.settle()
+	require.False(t, h.servedAtOnce(), "an entry is committed and not applied")
+	h.turning = nil
+	h.settle()
+	require.True(t, h.servedAtOnce())
+
+	h.r.fail(errors.New("the disk is gone"))
+	_, err := (&Group{h.r}).Read(t.Context())
+	require.ErrorAs(t, err, new(*FailedError))
+}
+
+func TestReadsNeedRoundsWhileAnotherNodeHasAVote(t *testing.T) {
+	h := newHandNode(t, 3, handStore())
+	h.lead()
+	require.False(t, h.servedAtOnce())
+
+	h.change(MemberChange{Kind: raft.DemoteMember, ID: "n2"}, MemberChange{Kind: raft.DemoteMember, ID: "n3"})
+	h.settle()
+	require.False(t, h.servedAtOnce(), "the two still vote in the joint configuration")
+	h.acked()
+	require.True(t, h.servedAtOnce(), "learners elect nobody")
+
+	h.change(MemberChange{Kind: raft.AddVoter, ID: "n2"})
+	require.True(t, (&Group{h.r}).Members().Configuration.Members[1].Voter)
+	require.False(t, h.servedAtOnce(), "the configuration is on its way to n2")
 }

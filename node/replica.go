@@ -57,6 +57,8 @@ type replica struct {
 	configuration atomic.Pointer[raft.ConfigurationEntry]
 	lease         atomic.Int64
 	lastRound     atomic.Pointer[confirmedRound]
+	// leadsAlone is raft.Core.LeadsAlone. Owner to anyone.
+	leadsAlone atomic.Bool
 	// removed: a committed configuration leaves this node out. Owner to anyone.
 	removed atomic.Bool
 	// diskFull: the last attempt to write or to prepare space met a full device, or something else

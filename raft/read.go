@@ -1,5 +1,7 @@
 package raft
 
+import "slices"
+
 const (
 	// maxReads bounds the reads that wait.
 	maxReads = 1 << 16
@@ -56,6 +58,13 @@ func (c *Core) ReadIndex(id ReadID) error {
 	c.recordActivity()
 	c.pendingReads.waiting = append(c.pendingReads.waiting, pendingRead{id: id})
 	return nil
+}
+
+// LeadsAlone reports whether this leader is the only voter and has committed an entry of its term.
+// Then it confirms a round by itself, so a linearizable read may be served at the commit index. A
+// caller may publish that for readers on other goroutines, under the rules of LeaseUntil.
+func (c *Core) LeadsAlone() bool {
+	return c.role == Leader && c.commit >= c.termStart && c.self.Voter && !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.Voter || p.WasVoter })
 }
 
 // startWaitingReads begins a round for the reads that wait, unless enough are under way.
