@@ -73,7 +73,9 @@ func (g *Group) submit(p *Pending) (*Pending, error) {
 		return nil, err
 	}
 	if wake {
-		r.yieldForBatch()
+		if r.concurrentWriters.Load() {
+			r.yieldForBatch()
+		}
 		r.owner.work.add(r)
 	}
 	return p, nil

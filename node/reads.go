@@ -63,6 +63,9 @@ func (g *Group) queueRead() (joined, error) {
 		return joined{}, &raft.NotLeaderError{}
 	}
 	read, err := r.reads.join()
+	if read.othersFollow {
+		r.yieldForBatch()
+	}
 	if read.wake {
 		r.owner.work.add(r)
 	}

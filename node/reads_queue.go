@@ -51,6 +51,8 @@ type readQueue struct {
 	open *readBatch
 	// wakeAt is the number of reads at which the owner wants to be woken again.
 	wakeAt int
+	// recent are the sizes of the last two batches.
+	recent [2]int
 }
 
 // joined is a read's place in a batch.
@@ -60,6 +62,8 @@ type joined struct {
 	crowded bool
 	// wake: the owner has to be woken, as this is the first read or it was waiting for this many.
 	wake bool
+	// othersFollow: this is the first read, and recent batches had several.
+	othersFollow bool
 }
 
 // wait blocks until the outcome is known or ctx is done.
@@ -98,7 +102,9 @@ func (q *readQueue) join() (joined, error) {
 		b.doneOrSlow = make(chan struct{})
 		b.timer = time.AfterFunc(slowRead, func() { close(b.doneOrSlow) })
 	}
-	return joined{readBatch: b, crowded: b.reads >= crowdedBatch, wake: b.reads == 1 || b.reads == q.wakeAt}, nil
+	first := b.reads == 1
+	return joined{readBatch: b, crowded: b.reads >= crowdedBatch, wake: first || b.reads == q.wakeAt,
+		othersFollow: first && max(q.recent[0], q.recent[1]) > 1}, nil
 }
 
 // take removes and returns the batch if it has at least n reads. Otherwise it returns nil, and the
@@ -112,6 +118,7 @@ func (q *readQueue) take(n int) *readBatch {
 		return nil
 	}
 	q.open, q.wakeAt = nil, 0
+	q.recent = [2]int{b.reads, q.recent[0]}
 	return b
 }
 

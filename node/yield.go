@@ -13,13 +13,14 @@ const (
 	maxNoYield = 10 * time.Second
 )
 
-// yieldForBatch lets other goroutines run before a proposal that would be the first of its batch.
-// Callers whose entries were committed together wake up together and are about to write again. A
-// batch of one ahead of theirs would cost a message and a flush on every replica. The proposal is
-// in the queue already, so any other wake-up of the owner takes it along. When a yield takes long
-// because other goroutines compute, nobody yields for a hundred times as long, 10 s at most.
+// yieldForBatch lets other goroutines run before the owner is woken for the first proposal or read
+// of a batch. Callers that were answered together wake up together and are about to ask again. A
+// batch of one ahead of theirs would cost its own messages, and for a proposal a flush on every
+// replica. The request is in the queue already, so any other wake-up of the owner takes it along.
+// When a yield takes long because other goroutines compute, nobody yields for a hundred times as
+// long, 10 s at most.
 func (r *replica) yieldForBatch() {
-	if !r.concurrentWriters.Load() || r.node.opts.Manual {
+	if r.node.opts.Manual {
 		return
 	}
 	clock := r.node.opts.Clock
