@@ -109,6 +109,10 @@ var drivers = []driver{
 		args: func(int) []string { return []string{"-test.run", "^TestHistoryCountsAnewWithAnotherMachine$"} },
 	},
 	{
+		name: "points", dir: "ledger", module: ".", first: from(1), last: 1,
+		args: func(int) []string { return []string{"-test.run", "^TestPointReadsOfMixedSizesStayValid$"} },
+	},
+	{
 		name: "retention", dir: "node", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
 			return []string{"-test.run", "^TestA(CommittedTrimWaitsForWhoGetsASnapshot|TrimNeedNotWaitForTheNextSnapshot)$"}
