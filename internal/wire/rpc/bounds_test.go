@@ -261,8 +261,6 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 	require.Equal(t, "waits", await(t, g.came))
 	close(g.door("x"))
 
-	// A connection that is still in its handshake is closed without a goodbye.
-	require.Eventually(t, func() bool { return rpc.HandshakesDone(p.server) }, patience, time.Millisecond)
 	look := rpc.IdleLook(p.server)
 	for i := range rpc.IdleLooks {
 		require.True(t, idle.Usable(), "look %d", i)
@@ -281,6 +279,67 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 	require.NoError(t, await(t, done))
 	_, err = put(talking, "x")
 	require.NoError(t, err)
+}
+
+// pausingListener accepts connections that wait after each write until resume is closed.
+type pausingListener struct {
+	net.Listener
+	resume chan struct{}
+}
+
+func (l pausingListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return pausingConn{conn, l.resume}, nil
+}
+
+type pausingConn struct {
+	net.Conn
+	resume chan struct{}
+}
+
+func (c pausingConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	<-c.resume
+	return n, err
+}
+
+// SetDeadline ignores the end of the handshake's deadline, as if that had come before the drain.
+func (c pausingConn) SetDeadline(t time.Time) error {
+	if t.IsZero() {
+		return nil
+	}
+	return c.Conn.SetDeadline(t)
+}
+
+// A client that has its welcome may send a write. Without a goodbye its outcome would be unknown.
+func TestAConnectionDrainedRightAfterItsWelcomeGetsAGoodbye(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	resume := make(chan struct{})
+	p := serve(t, pausingListener{l, resume}, rpc.ServerOptions{})
+	conn := dialRaw(t, p.address)
+	w := wire.NewWriter(conn, wire.Limits{})
+	require.NoError(t, w.Append(1, true, msgpackOf(t, []any{1, 1})))
+	require.NoError(t, w.Flush())
+	reader := wire.NewReader(conn, wire.Limits{})
+	_, err = reader.Next()
+	require.NoError(t, err)
+
+	look := rpc.IdleLook(p.server)
+	for range rpc.IdleLooks {
+		look()
+	}
+	require.NoError(t, w.Append(3, true, msgpackOf(t, []any{1, int(rpc.VerbPut), 0, "g", 0})))
+	require.NoError(t, w.Flush())
+	close(resume)
+	for _, kind := range []uint8{7, 4} { // the goodbye, and the refusal of the write
+		f, err := reader.Next()
+		require.NoError(t, err)
+		require.Equal(t, kind, f.Kind)
+	}
 }
 
 func TestLongBodiesHaveToArrive(t *testing.T) {

@@ -10,20 +10,6 @@ func IdleLook(s *Server) func() {
 // knows nothing of before.
 const IdleLooks = idleChecks + 1
 
-// HandshakesDone reports whether the server has finished the handshake of every connection. A
-// client gets its welcome a moment earlier.
-func HandshakesDone(s *Server) bool {
-	for _, c := range s.openConns() {
-		c.mu.Lock()
-		ready := c.ready
-		c.mu.Unlock()
-		if !ready {
-			return false
-		}
-	}
-	return true
-}
-
 // PortBytes gives what is counted at the port.
 func PortBytes(s *Server) (requests, answers int64) {
 	return s.requests.used.Load(), s.answers.used.Load()

@@ -37,6 +37,7 @@ type serverConn struct {
 	watches  int
 	requests uint64 // admitted since the connection began
 	draining bool
+	greeted  bool // the client's hello has arrived
 	ready    bool // the outbox runs
 	failure  error
 }
@@ -86,12 +87,24 @@ func (c *serverConn) started() {
 	}
 }
 
+// greet notes that the hello has arrived, and reports whether it may be answered. A client that may
+// have a welcome is drained with a goodbye, as it may have sent requests.
+func (c *serverConn) greet() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.greeted = !c.draining
+	return c.greeted
+}
+
 // handshake answers the client's hello.
 func (c *serverConn) handshake() error {
 	var h hello
 	if err := readFirst(c.reader, kindHello, &h); err != nil {
 		c.explainTLS(err)
 		return err
+	}
+	if !c.greet() {
+		return ErrClosed
 	}
 	c.credentials = credentialsOf(c.conn, &h)
 	w := answerHello(h, c.server.opts.Cluster, c.server.opts.Node)
@@ -146,7 +159,7 @@ func (c *serverConn) drain() {
 	c.draining = true
 	if c.ready {
 		c.sendGoAway()
-	} else {
+	} else if !c.greeted {
 		c.conn.SetDeadline(time.Now())
 	}
 }
