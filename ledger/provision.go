@@ -82,7 +82,7 @@ func (l *Ledger) Provision() (more bool, err error) {
 		if err = l.grow(0); !errors.Is(err, fs.ErrNoSpace) {
 			return err == nil, err
 		}
-		l.removeSpares()
+		l.discardSpares()
 	} else if more, err = l.writeSidecar(); more {
 		return true, nil
 	} else {
@@ -113,8 +113,8 @@ func cleanupError(err error) error {
 	return err
 }
 
-// removeSpares has the spare files removed. REQUIRES: the space's lock.
-func (l *Ledger) removeSpares() {
+// discardSpares queues the spare files for removal. REQUIRES: the space's lock.
+func (l *Ledger) discardSpares() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.removedSegments = append(l.removedSegments, l.space.spare...)

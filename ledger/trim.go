@@ -119,12 +119,29 @@ func (l *Ledger) withRoom(segments []uint64, write func() error) error {
 	for _, number := range segments {
 		l.removeOld(l.names.sidecar(p.epoch, number))
 	}
-	for _, d := range p.spare {
+	l.unlinkSpares()
+	return write()
+}
+
+// RemoveSpares removes the segment files that wait to be recycled, for others on the device who
+// need the space. It reports whether there were any. Provisioner; it blocks on the device.
+func (l *Ledger) RemoveSpares() bool {
+	l.space.mu.Lock()
+	defer l.space.mu.Unlock()
+	if len(l.space.spare) == 0 || l.usable() != nil {
+		return false
+	}
+	l.unlinkSpares()
+	return true
+}
+
+// unlinkSpares removes the spare files at once. REQUIRES: the space's lock.
+func (l *Ledger) unlinkSpares() {
+	for _, d := range l.space.spare {
 		l.removeOld(l.names.segment(d.epoch, d.number))
 		l.files.retire(d) // an open file takes space
 	}
-	p.spare = nil
-	return write()
+	l.space.spare = nil
 }
 
 // removeOld removes a file that means nothing any more. If that fails, the next start does it.

@@ -317,3 +317,31 @@ func TestALargerProposalWaitsUntilSpaceIsLookedAt(t *testing.T) {
 	require.Len(t, q.take(math.MaxUint64, largest), 1)
 	require.Len(t, q.take(math.MaxUint64, q.largestRecord()), 1)
 }
+
+// A group that is idle gives up the files that it keeps to write again when another finds no space.
+func TestSpareSegmentsGoWhenAnotherGroupNeedsTheSpace(t *testing.T) {
+	store := handStore()
+	store.ImageEveryBytes, store.KeepBytes = 8<<16, 1
+	h := newHandNode(t, 1, store)
+	h.lead()
+	body := strings.Repeat("x", 8000)
+	for h.r.ledger.Base().ID.Index == 0 {
+		h.submit(body)
+		h.settle()
+	}
+	other := handLog()
+	other.ID = 2
+	g, err := h.OpenGroup(other)
+	require.NoError(t, err)
+	h.r = g.r
+	h.lead()
+
+	h.disk.SetCapacity(h.disk.Used())
+	for h.r.ledger.End() < 2<<16 {
+		p := h.submit(body)
+		h.settle()
+		_, known, err := p.Poll()
+		require.True(t, known)
+		require.NoError(t, err)
+	}
+}

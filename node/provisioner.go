@@ -23,6 +23,7 @@ func newProvisioner(n *Node) *provisioner {
 }
 
 func (p *provisioner) turn() (more bool) {
+	var withoutSpace []*replica
 	for _, r := range p.work.take() {
 		if r.failed() {
 			continue
@@ -30,6 +31,9 @@ func (p *provisioner) turn() (more bool) {
 		unfinished, err := r.ledger.Provision()
 		p.loop.step()
 		full := errors.Is(err, fs.ErrNoSpace)
+		if full {
+			withoutSpace = append(withoutSpace, r)
+		}
 		if r.diskFull.Swap(full) && !full {
 			p.node.syncer.work.add(r) // it has kept what found no space
 		}
@@ -56,7 +60,22 @@ func (p *provisioner) turn() (more bool) {
 			r.owner.work.add(r)
 		}
 	}
+	if len(withoutSpace) > 0 && p.removeSpares() {
+		for _, r := range withoutSpace {
+			p.work.add(r)
+		}
+	}
 	return more
+}
+
+// removeSpares removes the segment files that the groups keep to write again, and reports whether
+// there were any. An idle group never meets the full disk itself.
+func (p *provisioner) removeSpares() (removed bool) {
+	for _, r := range p.node.replicas() {
+		removed = r.ledger.RemoveSpares() || removed
+		p.loop.step()
+	}
+	return removed
 }
 
 // retry looks again at the groups that met a full disk. Ticker.
