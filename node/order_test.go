@@ -24,6 +24,7 @@ func TestEveryOrder(t *testing.T) {
 	t.Parallel()
 	interleave.Test(t,
 		interleave.Case{Name: "a lease is read while it begins", Switches: 1, Try: leaseWhileElected},
+		interleave.Case{Name: "the only voter is read while it begins to lead", Switches: 1, Try: readWhileAloneAgain},
 		interleave.Case{Name: "somebody waits for an index while it is applied", Switches: 1, Try: waitWhileApplied},
 		interleave.Case{Name: "a proposal is committed while the applier begins", Switches: 1, Try: proposeWhileApplied},
 		interleave.Case{Name: "a machine is asked for while a snapshot replaces it", Switches: 1, Try: askWhileReplaced},
@@ -70,6 +71,31 @@ func leaseWhileElected(t *testing.T, together func(...func())) {
 	}, func() { h.owners[0].loop.Turn() })
 	_, leased := group.LeaseRead()
 	require.True(t, leased)
+}
+
+// readWhileAloneAgain: what the only voter has acknowledged before a restart is at or below the
+// index of a read without a round.
+func readWhileAloneAgain(t *testing.T, together func(...func())) {
+	h := newHandNode(t, 1, handStore())
+	h.lead()
+	h.submit("a")
+	h.settle()
+	acknowledged := h.r.ledger.Last().Index
+	require.NoError(t, h.Close())
+	h.open(1, handStore(), false)
+	for h.r.ledger.Last().Index == acknowledged {
+		h.syncer.loop.Turn()
+		h.tick()
+	}
+	h.syncer.loop.Turn()
+	group := &Group{h.r}
+	require.Less(t, group.Committed(), acknowledged)
+	together(func() {
+		if index, ok := group.readAlone(); ok {
+			require.GreaterOrEqual(t, index, acknowledged)
+		}
+	}, func() { h.owners[0].loop.Turn() })
+	require.True(t, h.r.leadsAlone.Load())
 }
 
 // waitWhileApplied: who waits for an entry is told, however far the applier is when he begins.

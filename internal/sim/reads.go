@@ -265,6 +265,9 @@ func (o *operation) outcome(l *host, w *wait) (reply, bool) {
 			return reply{result: o.answer(out)}, true
 		}
 		l.world.laws.reads(l, o.group, w.arrived, out.Index)
+		if applied := g.Applied(); applied < out.Index {
+			l.world.violate(fmt.Errorf("law 8: %s serves a read at entry %d of group %d, and has applied %d", l.id, out.Index, o.group+1, applied))
+		}
 		return o.show(l), true
 	case g.Role().Err != nil:
 		return reply{err: g.Role().Err}, true
