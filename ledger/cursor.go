@@ -149,6 +149,27 @@ func (c *diskCursor) skip() error {
 	return nil
 }
 
+// skipTo moves over the records of the segment that end at or before pos, reading only their
+// headers, and confirms the last of them.
+func (c *diskCursor) skipTo(pos raft.Position) error {
+	var last Record
+	for c.at.tip.ID.Index < c.at.stop && c.at.tip.End < min(pos, c.at.limit) {
+		r, size, err := c.scan.next(c.at.tip, false, true)
+		if err != nil {
+			return c.fault(err)
+		}
+		tip := tipAfter(&r, size)
+		if tip.End > pos {
+			break
+		}
+		last, c.at.tip = r, tip
+	}
+	if last.ID.Index == 0 {
+		return nil
+	}
+	return c.confirm(&last)
+}
+
 // next gives the next record, from the following segment if this one has no more. Its slices are
 // valid until the window moves: with move unset that is not in this call, which fails with
 // errWindow instead. It fails with errStale when the record is in memory.

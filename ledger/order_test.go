@@ -16,6 +16,7 @@ func TestEveryOrder(t *testing.T) {
 		interleave.Case{Name: "an entry is read while its segment is removed and used again", Switches: 1, Try: readWhileTrimmed},
 		interleave.Case{Name: "a segment is held while it is removed and used again", Switches: 1, Try: holdWhileTrimmed},
 		interleave.Case{Name: "an entry is read while it is replaced", Switches: 1, Try: readWhileReplaced},
+		interleave.Case{Name: "a position is read while its entry is replaced, and older ones trimmed", Switches: 1, Try: readPositionWhileChanged},
 		interleave.Case{Name: "an entry is read while memory lets it go", Switches: 1, Try: readWhileEvicted},
 	)
 }
@@ -93,6 +94,31 @@ func readWhileReplaced(t *testing.T, together func(...func())) {
 		require.NoError(t, r.l.Truncate(3))
 		r.append(2, 1, 100)
 		r.flush()
+	})
+	r.check()
+}
+
+// readPositionWhileChanged: a read by position gets the old entry or the new one, or learns that
+// there is none.
+func readPositionWhileChanged(t *testing.T, together func(...func())) {
+	r := newRig(t)
+	r.append(1, 6, 15_000)
+	pos := r.l.End()
+	r.append(1, 2, 15_000)
+	r.evict()
+	together(func() {
+		rec, err := r.l.RecordAt(pos)
+		if err != nil {
+			require.ErrorIs(t, err, ErrMismatch)
+			return
+		}
+		require.EqualValues(t, 7, rec.ID.Index)
+		require.True(t, isBodyFor(rec.ID, rec.Body))
+	}, func() {
+		require.NoError(t, r.l.Truncate(6))
+		r.append(2, 2, 15_000)
+		r.evict()
+		r.trim(6)
 	})
 	r.check()
 }

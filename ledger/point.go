@@ -15,7 +15,7 @@ import (
 // minPointRead is the least that a point read takes from the disk at once, in bytes.
 const minPointRead = 16 << 10
 
-// pointBuffers hold what point reads take from the disk. Their callers get copies.
+// pointBuffers hold what point reads take from the disk. No part of one is returned to a caller.
 var pointBuffers = sync.Pool{New: func() any { return new([readBlock]byte) }}
 
 // pointReader is a Reader that expects to read only so many bytes from a waypoint on.
@@ -24,9 +24,9 @@ type pointReader struct {
 	buffer *[readBlock]byte
 }
 
-func (l *Ledger) pointReader(from raft.Index, bytes uint64) *pointReader {
+func (l *Ledger) pointReader(from raft.Index, size uint64) *pointReader {
 	r := &pointReader{Reader: *l.Reader(from), buffer: pointBuffers.Get().(*[readBlock]byte)}
-	r.disk.scan.buf, r.disk.block = r.buffer[:0], int(min(max(bytes, minPointRead), readBlock))
+	r.disk.scan.buf, r.disk.block = r.buffer[:0], int(min(max(size, minPointRead), readBlock))
 	return r
 }
 
@@ -35,13 +35,12 @@ func (r *pointReader) close() {
 	pointBuffers.Put(r.buffer)
 }
 
-// keep returns the record that was read last in a form that outlasts the reader.
-func (r *pointReader) keep(rec Record) Record {
-	if fromDisk := r.disk.rf != nil; fromDisk {
-		rec.Raw = bytes.Clone(rec.Raw)
-		rec.Body = bodyOf(rec.Raw)
-	}
-	return rec
+// clone returns the record in memory of its own.
+func (r *Record) clone() Record {
+	own := *r
+	own.Raw = bytes.Clone(r.Raw)
+	own.Body = bodyOf(own.Raw)
+	return own
 }
 
 // skipTo moves over the records on the disk that end at or before pos, without checking their
@@ -49,14 +48,10 @@ func (r *pointReader) keep(rec Record) Record {
 func (r *pointReader) skipTo(pos raft.Position) error {
 	c := &r.disk
 	err := c.seek(r.next)
-	for err == nil && c.at.tip.ID.Index < c.at.stop && c.at.tip.End < min(pos, c.at.limit) {
-		before := c.at.tip
-		if err = c.skip(); c.at.tip.End > pos {
-			c.at.tip = before
-			break
-		}
+	if err == nil {
+		err = c.skipTo(pos)
 	}
-	if errors.Is(err, errStale) || err == nil && c.stale() {
+	if errors.Is(err, errStale) {
 		c.close()
 		return nil // they are in memory, or the log has changed: Next finds them
 	}
@@ -85,22 +80,22 @@ func (x *index) bytesTo(i raft.Index) uint64 {
 // a *CorruptionError. Any goroutine; it may read the disk.
 func (l *Ledger) Record(i raft.Index) (Record, error) {
 	l.mu.Lock()
-	bytes := l.idx.bytesTo(i)
+	size := l.idx.bytesTo(i)
 	l.mu.Unlock()
-	r := l.pointReader(i, bytes)
+	r := l.pointReader(i, size)
 	defer r.close()
 	rec, err := r.Next(i)
 	if err == io.EOF {
 		err = mismatch("entry %d, the log ends at %v", i, l.Last())
 	}
-	if err != nil {
-		return Record{}, err
+	if fromDisk := r.disk.rf != nil; fromDisk && err == nil {
+		rec = rec.clone()
 	}
-	return r.keep(rec), nil
+	return rec, err
 }
 
-// RecordAt gives the record that begins at pos. Errors are those of Record; ErrMismatch also when
-// no record begins there. Any goroutine; it may read the disk.
+// RecordAt gives a copy of the record that begins at pos. Errors are those of Record; ErrMismatch
+// also when no record begins there. Any goroutine; it may read the disk.
 func (l *Ledger) RecordAt(pos raft.Position) (Record, error) {
 	recs, err := l.recordsOver(pos, 1)
 	if err != nil {
@@ -177,7 +172,7 @@ func (l *Ledger) recordsOver(pos raft.Position, length int) ([]Record, error) {
 			if rec.Position > pos && len(recs) == 0 {
 				return nil, mismatch("position %d is in a filler", pos)
 			}
-			recs = append(recs, r.keep(rec))
+			recs = append(recs, rec.clone())
 		}
 		return recs, nil
 	})

@@ -93,3 +93,34 @@ func TestADamagedBodyHidesNoLaterRecord(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, rec, again)
 }
+
+// The disk has lost the writes of two entries, and still holds the shorter ones that they replaced.
+func TestAReadByPositionNoticesALostWrite(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.append(1, 20, 100)
+	r.evict()
+	require.NoError(t, r.l.Truncate(19))
+	r.write(nil)
+	r.append(2, 1, 1000)
+	pos := r.l.End()
+	r.append(2, 1, 1000)
+	r.disk.Misplace(disk.Misplacement{Path: "*.seg", Lose: true})
+	r.evict()
+	_, err := r.l.RecordAt(pos)
+	require.ErrorAs(t, err, new(*CorruptionError))
+	r.append(2, 1, 100)
+	_, err = r.l.RecordAt(pos)
+	require.ErrorAs(t, err, new(*CorruptionError), "with an entry in memory behind them")
+}
+
+func TestRecordAtGivesACopy(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.append(1, 1, 100)
+	rec, err := r.l.RecordAt(r.l.Base().Position)
+	require.NoError(t, err)
+	clear(rec.Body)
+	r.evict()
+	r.check()
+}
