@@ -14,7 +14,7 @@ import (
 // was committed when Read was called, and returns an index at or above all of them. A view of the
 // machine opened afterwards is linearizable. It costs one round of heartbeats, shared by all reads
 // that arrive meanwhile; on another replica than the leader a message to the leader and back as
-// well. A group with one voter needs no round on it.
+// well. On a group's only voter it mostly needs no round.
 //
 // Errors: *NotLeaderError when no leader is known, it changed meanwhile, or this node has no space
 // for what was committed; ErrBusy, ErrNotAdmitted, ErrStateLost, ErrClosed, *FailedError, or ctx's.
@@ -30,7 +30,8 @@ func (g *Group) Read(ctx context.Context) (Index, error) {
 	return read.wait(ctx)
 }
 
-// SubmitRead is Read without the wait: the outcome's Index is the read's.
+// SubmitRead is Read without the wait: the outcome's Index is the read's. Among concurrent readers
+// it may let other goroutines run first.
 func (g *Group) SubmitRead() (*Pending, error) {
 	if index, ok := g.readAlone(); ok {
 		return &Pending{finished: true, out: Proposed{Index: index}}, nil
@@ -50,6 +51,9 @@ func (g *Group) readAlone() (Index, bool) {
 		return 0, false
 	}
 	index := g.Committed()
+	if g.Synced() > index {
+		return 0, false // an AckLeader proposal may be answered already; its commit is about to follow
+	}
 	return index, g.Applied() >= index && g.usable() == nil && g.Serving() == nil
 }
 
@@ -105,6 +109,9 @@ func (g *Group) Fresh(ctx context.Context, d time.Duration) (Index, error) {
 // is false where that takes a round: use Read then. It does not block.
 func (g *Group) FreshIndex(d time.Duration) (Index, bool) {
 	if index, ok := g.LeaseRead(); ok {
+		return index, true
+	}
+	if index, ok := g.readAlone(); ok {
 		return index, true
 	}
 	now := g.r.node.opts.Clock.Monotonic()

@@ -183,6 +183,8 @@ func TestTheOnlyVoterReadsWithoutARound(t *testing.T) {
 	h := newHandNode(t, 1, handStore())
 	h.lead()
 	require.True(t, h.servedAtOnce())
+	_, fresh := (&Group{h.r}).FreshIndex(0)
+	require.True(t, fresh)
 
 	h.submit("a")
 	h.turning = []*Loop{h.applier.loop}
@@ -211,4 +213,24 @@ func TestReadsNeedRoundsWhileAnotherNodeHasAVote(t *testing.T) {
 	h.change(MemberChange{Kind: raft.AddVoter, ID: "n2"})
 	require.True(t, (&Group{h.r}).Members().Configuration.Members[1].Voter)
 	require.False(t, h.servedAtOnce(), "the configuration is on its way to n2")
+}
+
+// The owner answers such an append before it publishes the commit index.
+func TestTheOnlyVoterReadsWhatItHasAcknowledgedAlone(t *testing.T) {
+	h := newHandNode(t, 1, handLog())
+	h.lead()
+	p := h.append("a", AckLeader)
+	h.owners[0].loop.Turn()
+	h.syncer.loop.Turn()
+	var read *Pending
+	h.r.runOnOwner(func(*replica) { // runs between the two
+		_, known, err := p.Poll()
+		require.True(t, known && err == nil)
+		read, err = (&Group{h.r}).SubmitRead()
+		require.NoError(t, err)
+	})
+	h.settle()
+	out, known, err := read.Poll()
+	require.True(t, known && err == nil)
+	require.Equal(t, h.r.ledger.Last().Index, out.Index)
 }

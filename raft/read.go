@@ -64,7 +64,7 @@ func (c *Core) ReadIndex(id ReadID) error {
 // Then it confirms a round by itself, so a linearizable read may be served at the commit index. A
 // caller may publish that for readers on other goroutines, under the rules of LeaseUntil.
 func (c *Core) LeadsAlone() bool {
-	return c.role == Leader && c.commit >= c.termStart && c.self.Voter && !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.Voter || p.WasVoter })
+	return c.role == Leader && c.commit >= c.termStart && c.self.Voter && !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.votes() })
 }
 
 // startWaitingReads begins a round for the reads that wait, unless enough are under way.
