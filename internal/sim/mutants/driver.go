@@ -127,7 +127,7 @@ var drivers = []driver{
 	{
 		name: "acks", dir: "node", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
-			return []string{"-test.run", "^(TestADeposedLeaderAnswersByQuorum|TestABatchThatWasReplaced)$"}
+			return []string{"-test.run", "^(TestADeposedLeaderAnswersByQuorum|TestABatchThatWasReplaced|TestTheOnlyVoterReadsWhatItHasAcknowledgedAlone)$"}
 		},
 	},
 	{
