@@ -84,6 +84,10 @@ func TestWhoHasNotCaughtUpDoesNotLetEverybodyIn(t *testing.T) {
 			require.NoError(t, other.node.Close())
 		}
 	}
+	// While the log still has a leader and the store none, the log is served (servesWithoutStore).
+	c.clock.Hurry()
+	require.Eventually(t, func() bool { return n.node.Group("log").Role().Leader == "" }, patience, time.Millisecond)
+	c.clock.Settle()
 	for _, x := range []struct {
 		note       string
 		store, log bool // whether they may be read
