@@ -118,7 +118,8 @@ func again(t *testing.T) {
 		t.Fatal(err)
 	}
 	bin := filepath.Join(dir, "with-points.test")
-	run(ctx, t, "go", "test", "-c", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-overlay", overlay, "-o", bin, ".")
+	// No flag here may change how dependencies are compiled (as -trimpath does), or they are all built again.
+	run(ctx, t, "go", "test", "-c", "-vet=off", "-buildvcs=false", "-ldflags=-s -w", "-overlay", overlay, "-o", bin, ".")
 	for *seed == 0 {
 		*seed = rand.Uint64()
 	}

@@ -45,7 +45,7 @@ func (w *workshop) build(ctx context.Context, d *driver, name, overlay string) (
 	if d.race {
 		args = append(args, "-race")
 	}
-	args = append(args, "-trimpath", "-buildvcs=false", "-o", bin) // the same source is the same binary (results.go)
+	args = append(args, "-buildvcs=false", "-o", bin) // the same source is the same binary (results.go)
 	if overlay != "" {
 		args = append(args, "-overlay", overlay)
 	}
