@@ -34,7 +34,7 @@ func (c *client) batch(l *host) {
 		op := c.append()
 		op.ack, op.sum = o.Ack, node.Checksum(op.body)
 		w.callers++
-		op.id = w.historyOf(logAt).Invoke(len(w.clients)+w.callers, int64(w.Now()), op.request)
+		op.id = w.history.Invoke(len(w.clients)+w.callers, int64(w.Now()), op.request)
 		bodies, b.ops = append(bodies, op.body), append(b.ops, op)
 	}
 	var err error
@@ -70,9 +70,9 @@ func (b *batchRequest) done(all []node.Proposed) {
 		op := &b.ops[i]
 		w.laws.acknowledges(b.host, op, all[i])
 		if all[i].Ack == node.AckLeader {
-			w.historyOf(logAt).Lose(op.id, int64(w.Now()))
+			w.history.Lose(op.id, int64(w.Now()))
 		} else {
-			w.historyOf(logAt).Return(op.id, int64(w.Now()), op.answer(all[i]))
+			w.history.Return(op.id, int64(w.Now()), op.answer(all[i]))
 		}
 	}
 	w.reach.add(batchAppended)
@@ -83,9 +83,9 @@ func (b *batchRequest) fail(err error) {
 	w := b.host.world
 	for i := range b.ops {
 		if errors.Is(err, node.ErrUncertain) {
-			w.historyOf(logAt).Lose(b.ops[i].id, int64(w.Now()))
+			w.history.Lose(b.ops[i].id, int64(w.Now()))
 		} else {
-			w.historyOf(logAt).Fail(b.ops[i].id, int64(w.Now()))
+			w.history.Fail(b.ops[i].id, int64(w.Now()))
 		}
 	}
 }

@@ -161,7 +161,7 @@ func (c *client) rest() {
 func (c *client) begin() {
 	c.op = c.invent()
 	c.began, c.call = c.world.Now(), retry.Call{Request: c.op.rules}
-	c.op.id = c.world.historyOf(c.op.group).Invoke(c.number, int64(c.world.Now()), c.op.request)
+	c.op.id = c.world.history.Invoke(c.number, int64(c.world.Now()), c.op.request)
 	c.ask()
 }
 
@@ -335,7 +335,7 @@ func (c *client) done(r check.Result) {
 	if _, refused := r.(check.RevisionRefused); refused {
 		c.refused()
 	}
-	c.world.historyOf(c.op.group).Return(c.op.id, int64(c.world.Now()), r)
+	c.world.history.Return(c.op.id, int64(c.world.Now()), r)
 	c.learn(r)
 	c.tell(r, "")
 	c.rest()
@@ -349,14 +349,14 @@ func (c *client) refused() {
 }
 
 func (c *client) fail() {
-	c.world.historyOf(c.op.group).Fail(c.op.id, int64(c.world.Now()))
+	c.world.history.Fail(c.op.id, int64(c.world.Now()))
 	c.refused()
 	c.tell(nil, "failed")
 	c.rest()
 }
 
 func (c *client) lose() {
-	c.world.historyOf(c.op.group).Lose(c.op.id, int64(c.world.Now()))
+	c.world.history.Lose(c.op.id, int64(c.world.Now()))
 	c.tell(nil, "uncertain")
 	c.rest()
 }

@@ -95,6 +95,8 @@ func glanceAt(key []byte, op check.Op) (g glance) {
 		g.writesOf(key, []model.Op{model.Put(r.Key, r.Value)})
 	case check.Delete:
 		g.writesOf(key, []model.Op{r.Op})
+	case check.EndLeases: // the key may be bound to one of them
+		g.writes, g.maybe = []string{""}, true
 	case check.Swap:
 		if !bytes.Equal(r.Key, key) {
 			return g

@@ -36,15 +36,6 @@ func (l *host) boundHistory() {
 	}
 }
 
-// historyOf is the history of what clients do with a group. That of a store whose leases end by
-// themselves is not checked (leases.go).
-func (w *World) historyOf(at int) *check.History {
-	if w.Plan.Leases && at == kvAt {
-		return &w.unchecked
-	}
-	return &w.history
-}
-
 // forgotten says that a replica of the store has no history left that it has to forget.
 func (l *host) forgotten() bool {
 	m, _ := l.store()
@@ -69,8 +60,8 @@ func (k *laws) forgets(l *host, rec *ledger.Record) {
 		return
 	}
 	now := int64(w.Now())
-	h := w.historyOf(kvAt)
-	asked := h.Invoke(-100, now, check.Compact{Revision: revision})
+	h := &w.history
+	asked := h.Invoke(storeItself, now, check.Compact{Revision: revision})
 	if k.compactions[revision] > 0 { // by a client, or by the store while a client that fails wants the same
 		h.Lose(asked, now)
 		return

@@ -388,6 +388,7 @@ func (k *laws) applies(l *host, entries []statemachine.Entry, results []statemac
 		if *known == (appliedEntry{}) {
 			*known = got
 			k.world.rules(l, e, got.body, &results[i])
+			k.world.recordEndedLeases(e, got.value)
 			continue
 		}
 		if known.data == 0 || got.data == 0 {

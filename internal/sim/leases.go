@@ -16,9 +16,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// In a part of the plans (Plan.Leases) the clients hold leases and write in sessions, instead of
-// what they do with the store otherwise. Leases end by themselves, which raises revisions, so the
-// history of the store is not checked there; these laws are:
+// In a part of the plans (Plan.Leases) the clients hold leases and write in sessions, besides
+// what they do with the store otherwise. The history is checked as in every plan (expiries.go), and
+// so are these laws:
 //
 //   - a lease and its keys live as long as its owner was promised;
 //   - a lease that nobody renews is gone soon after its TTL, whoever has led meanwhile;
@@ -49,7 +49,7 @@ type sessionWrite struct {
 	revision model.Revision
 }
 
-// nothing is what operations with leases are in the history, which is not checked.
+// nothing stands in the history for an operation that changes no key and returns the revision.
 var nothing = check.Delete{Op: model.Delete([]byte("nothing"))}
 
 // hold draws an operation of a client that holds a lease.
@@ -64,11 +64,11 @@ func (c *client) hold() operation {
 	case n < 8:
 		id := o.lease
 		o.lease = 0 // whatever becomes of the request, it may still arrive
-		return c.leaseOperation(kv.AppendRevoke(nil, id), false, func(node.Proposed) {}).asks(rpc.VerbRevoke, &rpc.RevokeArgs{})
+		return c.revoke(id)
 	case n < 11:
 		txn := model.Do(model.PutWith(leaseKey(o.lease), c.value(), model.PutOptions{Lease: o.lease}))
-		return c.leaseOperation(kv.AppendTxn(nil, txn), true, func(out node.Proposed) { o.leased, o.known = true, max(o.known, out.Index) }).
-			asks(rpc.VerbTxn, &rpc.TxnArgs{Txn: txn})
+		done := func(out node.Proposed) { o.leased, o.known = true, max(o.known, out.Index) }
+		return c.leaseOperation(kv.AppendTxn(nil, txn), false, done).asksTxn(txn)
 	case n < 15 && o.token == 0:
 		return c.lock()
 	case n < 15:
@@ -83,7 +83,13 @@ func leaseKey(id model.LeaseID) []byte { return fmt.Appendf(nil, "leased/%d", id
 // out. When it was refused the lease is gone.
 func (c *client) leaseOperation(body []byte, repeatable bool, done func(node.Proposed)) operation {
 	return operation{request: nothing, body: body, rules: retry.Request{Repeatable: repeatable},
-		answer: func(out node.Proposed) check.Result { done(out); return check.Deleted{} },
+		answer: func(out node.Proposed) check.Result {
+			done(out)
+			if txn, ok := out.Result.Data.(*model.TxnResult); ok {
+				return check.TxnDone{TxnResult: *txn}
+			}
+			return check.Deleted{DeleteResult: model.DeleteResult{Revision: model.Revision(out.Result.Value)}}
+		},
 		refused: func(err error) {
 			if errors.Is(err, model.ErrLeaseNotFound) || errors.Is(err, model.ErrSessionEnded) {
 				c.ended()
@@ -95,6 +101,20 @@ func (c *client) leaseOperation(body []byte, repeatable bool, done func(node.Pro
 func (o operation) asks(verb rpc.Verb, args rpc.Message) operation {
 	o.verb, o.args = verb, args
 	return o
+}
+
+// asksTxn makes the operation a transaction, at the client port and in the history.
+func (o operation) asksTxn(txn model.Txn) operation {
+	o.request = check.Txn{Txn: txn}
+	return o.asks(rpc.VerbTxn, &rpc.TxnArgs{Txn: txn})
+}
+
+// revoke ends a lease.
+func (c *client) revoke(id model.LeaseID) operation {
+	op := c.leaseOperation(kv.AppendRevoke(nil, id), false, nil).asks(rpc.VerbRevoke, &rpc.RevokeArgs{})
+	op.request = check.Revoke{Lease: id}
+	op.answer = func(out node.Proposed) check.Result { return check.Revised{Revision: model.Revision(out.Result.Value)} }
+	return op
 }
 
 // ended notes that the store has no lease of the client any more.
@@ -143,7 +163,7 @@ func (c *client) promise() {
 func (c *client) once(txn model.Txn, done func(node.Proposed)) operation {
 	o := &c.owner
 	o.sequence++
-	return c.leaseOperation(kv.InSession(kv.AppendTxn(nil, txn), o.lease, o.sequence, o.sequence), true, done).asks(rpc.VerbTxn, &rpc.TxnArgs{Txn: txn})
+	return c.leaseOperation(kv.InSession(kv.AppendTxn(nil, txn), o.lease, o.sequence, o.sequence), true, done).asksTxn(txn)
 }
 
 // sessionWrite puts a key of its own, once.

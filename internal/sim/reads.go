@@ -85,9 +85,9 @@ func (c *client) lookup(key []byte, level model.ReadLevel, at model.Revision) op
 	}}
 }
 
-func (c *client) scan() operation {
+func (c *client) scanPrefix(prefix string) operation {
 	r := c.random
-	opts := model.RangeOptions{Prefix: []byte("key-"), Limit: r.IntN(6), Reverse: r.IntN(2) == 0, KeysOnly: r.IntN(6) == 0}
+	opts := model.RangeOptions{Prefix: []byte(prefix), Limit: r.IntN(6), Reverse: r.IntN(2) == 0, KeysOnly: r.IntN(6) == 0}
 	opts.CountOnly = !opts.KeysOnly && r.IntN(4) == 0
 	level := c.level()
 	read, rules := c.read(level)

@@ -95,7 +95,7 @@ func (w *World) inquire(l *host, at int) {
 func (d *ownRequest) submit(l *host) bool {
 	w := d.world
 	w.callers++
-	d.op.id = w.historyOf(d.group).Invoke(len(w.clients)+w.callers, int64(w.Now()), d.op.request)
+	d.op.id = w.history.Invoke(len(w.clients)+w.callers, int64(w.Now()), d.op.request)
 	d.host, d.life, d.wait = l, l.life, d.op.submit(l)
 	if d.wait.err != nil {
 		d.fail(d.wait.err)
@@ -112,7 +112,7 @@ func (d *ownRequest) poll() bool {
 	switch {
 	case known && r.err == nil:
 		d.served, d.wait = true, wait{}
-		d.world.historyOf(d.group).Return(d.op.id, int64(d.world.Now()), r.result)
+		d.world.history.Return(d.op.id, int64(d.world.Now()), r.result)
 	case known:
 		d.fail(r.err)
 	case d.host.life != d.life:
@@ -128,8 +128,8 @@ func (d *ownRequest) fail(err error) {
 	var elsewhere *raft.NotLeaderError
 	d.served = d.served || errors.Is(err, model.ErrQuota) // the group has decided on it
 	if d.op.body == nil || errors.As(err, &elsewhere) || errors.Is(err, node.ErrBusy) || errors.Is(err, node.ErrDiskFull) {
-		w.historyOf(d.group).Fail(d.op.id, int64(w.Now()))
+		w.history.Fail(d.op.id, int64(w.Now()))
 	} else {
-		w.historyOf(d.group).Lose(d.op.id, int64(w.Now()))
+		w.history.Lose(d.op.id, int64(w.Now()))
 	}
 }

@@ -293,12 +293,8 @@ func (w *World) compareAll() error {
 		}
 	}
 	for i, l := range w.members(kvAt) {
-		if w.Plan.Leases {
-			m, _ := l.store()
-			if err := w.compareSessions(m); err != nil {
-				return err
-			}
-		} else if err := w.dumpStore(l, -1-i); err != nil {
+		m, _ := l.store()
+		if err := errors.Join(w.compareSessions(m), w.dumpStore(l, -1-i)); err != nil {
 			return err
 		}
 	}
@@ -425,6 +421,6 @@ func (l *host) records(at int) ([]ledger.Record, error) {
 
 // trimmed tells the history that the log's head may go from now on.
 func (w *World) trimmed(keep raft.Index) {
-	id := w.history.Invoke(-100, int64(w.Now()), check.Trim{First: uint64(keep)})
+	id := w.history.Invoke(storeItself, int64(w.Now()), check.Trim{First: uint64(keep)})
 	w.history.Return(id, int64(w.Now()), check.Done{})
 }

@@ -51,7 +51,7 @@ func (c *client) invent() operation {
 	n := c.random.IntN(100)
 	op := operation{}
 	if c.world.Plan.Leases && n < storeShare {
-		op = c.hold()
+		op = c.drawWithLeases()
 	} else {
 		op = c.draw(n)
 	}
@@ -94,7 +94,7 @@ func (c *client) draw(n int) operation {
 	case n < 62:
 		return c.txn()
 	case n < 70:
-		return c.scan()
+		return c.scanPrefix("key-")
 	case n < 73:
 		return c.readTxn()
 	case n < storeShare:
@@ -105,6 +105,21 @@ func (c *client) draw(n int) operation {
 		return c.logGet()
 	}
 	return c.tail()
+}
+
+// drawWithLeases draws an operation of the store in a plan with leases. A third of them read what
+// the leases hold, bind the shared keys to a lease, or are those of other plans.
+func (c *client) drawWithLeases() operation {
+	switch n := c.random.IntN(18); {
+	case n < 3:
+		return c.draw(c.random.IntN(storeShare))
+	case n < 5:
+		return c.scanPrefix("l") // the lock and the leases' own keys
+	case n < 6 && c.owner.lease != 0:
+		txn := model.Do(model.PutWith(c.key(), c.value(), model.PutOptions{Lease: c.owner.lease}))
+		return c.leaseOperation(kv.AppendTxn(nil, txn), false, func(node.Proposed) {}).asksTxn(txn)
+	}
+	return c.hold()
 }
 
 func (c *client) key() []byte { return fmt.Appendf(nil, "key-%d", c.random.IntN(c.world.Plan.Keys)) }
@@ -309,7 +324,9 @@ func (c *client) learn(result check.Result) {
 	case check.Ranged:
 		newest(r.Revision, r.Applied)
 	case check.Revised:
-		m.revisions[string(c.op.request.(check.Put).Key)] = uint64(r.Revision)
+		if put, ok := c.op.request.(check.Put); ok {
+			m.revisions[string(put.Key)] = uint64(r.Revision)
+		}
 		newest(r.Revision, 0)
 	case check.Swapped:
 		m.revisions[string(c.op.request.(check.Swap).Key)] = uint64(r.Current.ModRevision)

@@ -32,9 +32,9 @@ type World struct {
 	// watchers watch the store.
 	watchers []*watcher
 	history  check.History
-	// unchecked is the history of the store in a plan with leases, told what sessions were told.
-	unchecked check.History
-	told      []sessionWrite
+	// expiries records the ends of leases in the history. told is what sessions were told.
+	expiries expiries
+	told     []sessionWrite
 	// rulings say who may do what in a plan with users, from each change on; the first has no users.
 	// authors are those of the store's entries, by the checksum of the body.
 	rulings []*ruling

@@ -11,7 +11,8 @@ import (
 func told(op *Op) (rev uint64, write, ok bool) {
 	switch r := op.Result.(type) {
 	case Revised:
-		return uint64(r.Revision), true, true
+		_, isPut := op.Request.(Put)
+		return uint64(r.Revision), isPut, true
 	case Deleted:
 		return uint64(r.Revision), r.Deleted > 0, true
 	case Swapped:

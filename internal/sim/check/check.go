@@ -33,7 +33,7 @@ type Report struct {
 //   - every write, and every read that is Linearizable, comes after what ended before it began: a
 //     lower revision, or the same one for what writes nothing;
 //   - carrying the writes out in the order of revisions gives every answer, down to create
-//     revision, mod revision and version.
+//     revision, mod revision, version and lease.
 //
 // That is more than linearizability of each key by itself, which it implies: it demands one order
 // for all keys, and revisions that count without gaps. It is less in one respect: compactions are
@@ -44,6 +44,9 @@ type Report struct {
 // invoked when the read ended, and no replica's may go back in real time, reads of every level
 // counted. What any read has seen, later Linearizable reads and writes come after: a committed
 // write stays, acknowledged or not. AtLeast and MaxStaleness demand what their names say.
+//
+// Leases: the end of a lease is a write that deletes exactly the keys bound to it, and no key is
+// put with that lease afterwards.
 //
 // The log: an acknowledged append's entry is at its index with its bytes in every read; appends
 // that do not overlap are in the order of time; every reader sees the same entries, without gap; an
@@ -79,7 +82,7 @@ func writes(r Request) bool {
 
 func writesStore(r Request) bool {
 	switch r.(type) {
-	case Put, Delete, Swap, Txn:
+	case Put, Delete, Swap, Txn, EndLeases:
 		return true
 	}
 	return false

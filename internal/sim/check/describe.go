@@ -27,13 +27,22 @@ func describeItem(found bool, item *model.Item) string {
 	if item.Value != nil {
 		value = quote(item.Value)
 	}
-	return fmt.Sprintf("%s (create %d, mod %d, version %d)", value, item.CreateRevision, item.ModRevision, item.Version)
+	return fmt.Sprintf("%s (create %d, mod %d, version %d)%s", value, item.CreateRevision, item.ModRevision, item.Version,
+		describeLease(item.Lease))
+}
+
+// describeLease returns the lease with a leading space, or "" for none.
+func describeLease(id model.LeaseID) string {
+	if id == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" with lease %d", id)
 }
 
 func describeOp(op *model.Op) string {
 	switch op.Kind {
 	case model.OpPut:
-		return fmt.Sprintf("put %s = %s", quote(op.Key), quote(op.Value))
+		return fmt.Sprintf("put %s = %s%s", quote(op.Key), quote(op.Value), describeLease(op.Lease))
 	case model.OpDelete, model.OpGet:
 		return fmt.Sprintf("%v %s", op.Kind, quote(op.Key))
 	case model.OpTxn:
@@ -112,6 +121,10 @@ func describeRequest(request Request) string {
 		return fmt.Sprintf("swap %s, mod revision %d, to %s", quote(r.Key), r.Expected, quote(r.Value))
 	case Txn:
 		return describeTxn(&r.Txn)
+	case EndLeases:
+		return fmt.Sprintf("end leases %v", r.Leases)
+	case Revoke:
+		return fmt.Sprintf("revoke lease %d", r.Lease)
 	case Compact:
 		return fmt.Sprintf("compact to revision %d", r.Revision)
 	case Get:

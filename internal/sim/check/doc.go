@@ -30,6 +30,9 @@
 // uncertain write fits each of them (replay.go). First it leaves out all that the reads exclude
 // (hidden.go).
 //
+// The store ends leases by itself. The caller records each end as an [EndLeases] with its revision,
+// so that it needs no guess. The check works out which keys that deletes (leases.go).
+//
 // The number of tries is bounded. When the bound is reached the check follows each key by itself
 // (eachkey.go). If no single key is wrong, the report says Undecided. That is rare: with one
 // write in twenty uncertain, it happens to one broken history in hundreds.

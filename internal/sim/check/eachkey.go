@@ -17,9 +17,10 @@ type oneKey struct {
 type cellName struct {
 	value                string
 	create, mod, version uint64
+	lease                model.LeaseID
 }
 
-func (c *cell) name() cellName { return cellName{string(c.value), c.create, c.mod, c.version} }
+func (c *cell) name() cellName { return cellName{string(c.value), c.create, c.mod, c.version, c.lease} }
 
 // eachKey finds a key that can't have been what somebody read, whatever the uncertain writes did.
 // It is weaker than the search for a guess that fits all keys: an uncertain write may take effect
@@ -96,21 +97,22 @@ func (k *oneKey) write(id OpID, rev uint64) {
 // whether the operation writes the key.
 func (k *oneKey) apply(before map[cellName]cell, id OpID, which branches, rev uint64) (writes bool) {
 	swap, isSwap := k.h.ops[id].Request.(Swap)
-	k.eachWrite(&k.h.ops[id], which, func(key int32, value []byte, deletes bool) {
-		if key != k.key {
+	k.eachWrite(&k.h.ops[id], which, func(w keyWrite) {
+		if w.key != k.key {
 			return
 		}
 		writes = true
 		for _, c := range before {
 			switch {
-			case deletes:
+			case w.deletes && w.lease != 0 && c.lease != w.lease: // the key stays
+			case w.deletes:
 				c = cell{}
 			case isSwap && c.mod != uint64(swap.Expected):
 				continue
 			case c.version == 0:
-				c = cell{value: value, create: rev, mod: rev, version: 1}
+				c = cell{value: w.value, create: rev, mod: rev, version: 1, lease: w.lease}
 			default:
-				c = cell{value: value, create: c.create, mod: rev, version: c.version + 1}
+				c = cell{value: w.value, create: c.create, mod: rev, version: c.version + 1, lease: w.lease}
 			}
 			k.cells[c.name()] = c
 		}
@@ -145,8 +147,8 @@ func (k *oneKey) fits(op *Op, c *cell) bool {
 		}
 		return c.is(k.keys.names[k.key], r.Found, &r.Current, false)
 	case Deleted:
-		request := op.Request.(Delete)
-		return request.Op.Kind != model.OpDelete || k.keys.id(request.Op.Key) != k.key || (r.Deleted > 0) == (c.version > 0)
+		request, isDelete := op.Request.(Delete)
+		return !isDelete || request.Op.Kind != model.OpDelete || k.keys.id(request.Op.Key) != k.key || (r.Deleted > 0) == (c.version > 0)
 	case Ranged:
 		return k.fitsRange(op.Request.(Range).Opts, &r.RangeResult, c)
 	}

@@ -2,7 +2,7 @@ package check
 
 // explain carries out the attempt that came furthest once more and says what was wrong with it.
 func (r *replay) explain() *Violation {
-	s := newState(r.keys)
+	s := r.newState()
 	s.explaining, s.at = true, -1
 	watched, path := 0, r.worstPath
 	for rev := uint64(0); rev <= r.top; rev++ {
@@ -87,7 +87,7 @@ func (r *replay) lastWrite(key int32, rev uint64, besides OpID) OpID {
 			continue
 		}
 		found := false
-		r.eachWrite(&r.h.ops[id], branchTaken, func(k int32, _ []byte, _ bool) { found = found || k == key })
+		r.eachWrite(&r.h.ops[id], branchTaken, func(w keyWrite) { found = found || w.key == key })
 		if found {
 			return id
 		}

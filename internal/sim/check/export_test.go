@@ -29,7 +29,7 @@ func (h *History) Forbidden(truth map[OpID]uint64) (id OpID, ok bool) {
 			s.writer[rev] = id
 		}
 	}
-	state := newState(s.keys)
+	state := s.newState()
 	for rev := uint64(1); rev <= s.top; rev++ {
 		id := s.writer[rev]
 		state.trail = state.trail[:0]

@@ -76,7 +76,8 @@ func (s *storeCheck) findHidden() hidden {
 	h := hidden{of: make([]*keyFacts, len(s.keys.names))}
 	for _, id := range s.uncertain {
 		_, known := s.pinned[id]
-		s.eachWrite(&s.h.ops[id], bothBranches, func(key int32, _ []byte, deletes bool) {
+		s.eachWrite(&s.h.ops[id], bothBranches, func(w keyWrite) {
+			key, deletes := w.key, w.deletes
 			if h.of[key] == nil {
 				h.of[key] = &keyFacts{}
 				h.touched = append(h.touched, key)
@@ -105,11 +106,11 @@ func (s *storeCheck) findKnown(h *hidden) {
 		if id == noOp {
 			continue
 		}
-		s.eachWrite(&s.h.ops[id], branchTaken, func(key int32, _ []byte, deletes bool) {
-			facts := h.of[key]
+		s.eachWrite(&s.h.ops[id], branchTaken, func(w keyWrite) {
+			facts := h.of[w.key]
 			switch {
 			case facts == nil:
-			case deletes:
+			case w.deletes:
 				facts.deletes = append(facts.deletes, uint64(rev))
 			default:
 				facts.puts = append(facts.puts, uint64(rev))
@@ -127,15 +128,31 @@ const (
 	branchTaken
 )
 
-// eachWrite visits the keys that an operation writes, with the values put.
-func (s *storeCheck) eachWrite(op *Op, which branches, visit func(key int32, value []byte, deletes bool)) {
+// keyWrite is what an operation does to one key.
+type keyWrite struct {
+	key   int32
+	value []byte
+	// lease is the one that a put binds the key to. A delete with a lease removes the key only if it
+	// is bound to that lease.
+	lease   model.LeaseID
+	deletes bool
+}
+
+// eachWrite visits the writes of an operation, key by key.
+func (s *storeCheck) eachWrite(op *Op, which branches, visit func(keyWrite)) {
 	switch r := op.Request.(type) {
 	case Put:
-		visit(s.keys.id(r.Key), r.Value, false)
+		visit(keyWrite{key: s.keys.id(r.Key), value: r.Value})
 	case Swap:
-		visit(s.keys.id(r.Key), r.Value, false)
+		visit(keyWrite{key: s.keys.id(r.Key), value: r.Value})
 	case Delete:
 		s.eachWritten(&r.Op, visit)
+	case EndLeases:
+		for _, id := range r.Leases {
+			for _, key := range s.leases.keys[id] {
+				visit(keyWrite{key: key, lease: id, deletes: true})
+			}
+		}
 	case Txn:
 		written := func(op *model.Op) { s.eachWritten(op, visit) }
 		if answer, known := op.Result.(TxnDone); which == bothBranches {
@@ -146,14 +163,14 @@ func (s *storeCheck) eachWrite(op *Op, which branches, visit func(key int32, val
 	}
 }
 
-func (s *storeCheck) eachWritten(op *model.Op, visit func(key int32, value []byte, deletes bool)) {
+func (s *storeCheck) eachWritten(op *model.Op, visit func(keyWrite)) {
 	switch op.Kind {
 	case model.OpPut, model.OpDelete:
-		visit(s.keys.id(op.Key), op.Value, op.Kind == model.OpDelete)
+		visit(keyWrite{key: s.keys.id(op.Key), value: op.Value, lease: op.Lease, deletes: op.Kind == model.OpDelete})
 	case model.OpDeleteRange:
 		lo, hi := s.keys.span(op.Range.Bounds())
 		for key := lo; key < hi; key++ {
-			visit(int32(key), nil, true)
+			visit(keyWrite{key: int32(key), deletes: true})
 		}
 	}
 }

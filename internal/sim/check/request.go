@@ -24,6 +24,15 @@ type Swap struct {
 // model.MaxTxnReadBytes together: that bound is not checked.
 type Txn struct{ Txn model.Txn }
 
+// EndLeases deletes the keys that are bound to Leases, all at one revision; answered by Deleted. It
+// is recorded whenever leases end, by expiry or revocation. The checker does not decide when a
+// lease may expire.
+type EndLeases struct{ Leases []model.LeaseID }
+
+// Revoke ends a lease; answered by Revised, with the revision after the lease has ended. It writes
+// nothing itself: its effect is recorded as an EndLeases.
+type Revoke struct{ Lease model.LeaseID }
+
 // Compact makes what is below Revision unreadable; answered by Done, or RevisionRefused.
 type Compact struct{ Revision model.Revision }
 
@@ -82,6 +91,9 @@ func (Append) request()  {}
 func (LogGet) request()  {}
 func (Tail) request()    {}
 func (Trim) request()    {}
+
+func (EndLeases) request() {}
+func (Revoke) request()    {}
 
 // Level says how new a read's answer has to be. Whatever the level, an answer is the state at one
 // revision, one that had been reached when the read returned, and is not older than what the same

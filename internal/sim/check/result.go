@@ -17,13 +17,13 @@ type Replica struct {
 	Run uint64
 }
 
-// Revised answers a Put.
+// Revised answers a Put or a Revoke.
 type Revised struct {
-	// Revision is the put's own.
+	// Revision is the put's own, or the store's after the revocation.
 	Revision model.Revision
 }
 
-// Deleted answers a Delete.
+// Deleted answers a Delete or an EndLeases.
 type Deleted struct{ model.DeleteResult }
 
 // Swapped answers a Swap.
@@ -85,9 +85,21 @@ type LogCompacted struct {
 // NoEntry answers a LogGet of an index that the log has not reached.
 type NoEntry struct{}
 
-func (Revised) answers(r Request) bool { _, ok := r.(Put); return ok }
+func (Revised) answers(r Request) bool {
+	switch r.(type) {
+	case Put, Revoke:
+		return true
+	}
+	return false
+}
 
-func (Deleted) answers(r Request) bool { _, ok := r.(Delete); return ok }
+func (Deleted) answers(r Request) bool {
+	switch r.(type) {
+	case Delete, EndLeases:
+		return true
+	}
+	return false
+}
 
 func (Swapped) answers(r Request) bool { _, ok := r.(Swap); return ok }
 

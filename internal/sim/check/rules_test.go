@@ -84,7 +84,7 @@ type ruleCase struct {
 }
 
 func TestRules(t *testing.T) {
-	for _, cases := range [][]ruleCase{storeRules, logRules} {
+	for _, cases := range [][]ruleCase{storeRules, leaseRules, logRules} {
 		for _, c := range cases {
 			t.Run(c.name, func(t *testing.T) {
 				s := newScript()

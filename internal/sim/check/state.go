@@ -11,13 +11,15 @@ import (
 type cell struct {
 	value                []byte
 	create, mod, version uint64
+	lease                model.LeaseID
 }
 
 // is says whether the cell of a key is what a client was told.
 func (c *cell) is(key string, found bool, seen *model.Item, keysOnly bool) bool {
 	return found == (c.version > 0) && (!found || string(seen.Key) == key &&
 		(keysOnly && len(seen.Value) == 0 || !keysOnly && bytes.Equal(seen.Value, c.value)) &&
-		uint64(seen.CreateRevision) == c.create && uint64(seen.ModRevision) == c.mod && seen.Version == c.version)
+		uint64(seen.CreateRevision) == c.create && uint64(seen.ModRevision) == c.mod && seen.Version == c.version &&
+		seen.Lease == c.lease)
 }
 
 // change is what a key was before it was written.
@@ -29,8 +31,9 @@ type change struct {
 // state is the store at one revision, as the history says that it must be. It carries operations
 // out and holds their answers against it.
 type state struct {
-	keys  *keyspace
-	cells []cell
+	keys   *keyspace
+	leases *leaseFacts
+	cells  []cell
 	// trail has what was overwritten since it was emptied, so that a guess can be taken back.
 	trail []change
 	// taken are the operations of the transaction at hand.
@@ -44,7 +47,10 @@ type state struct {
 	seen *model.Item
 }
 
-func newState(keys *keyspace) *state { return &state{keys: keys, cells: make([]cell, len(keys.names))} }
+// newState returns the empty store.
+func (s *storeCheck) newState() *state {
+	return &state{keys: s.keys, leases: s.leases, cells: make([]cell, len(s.keys.names))}
+}
 
 // undo takes back what was done since the trail had so many changes.
 func (s *state) undo(length int) {
@@ -54,13 +60,13 @@ func (s *state) undo(length int) {
 	s.trail = s.trail[:length]
 }
 
-func (s *state) put(key int32, value []byte, rev uint64) {
+func (s *state) put(key int32, value []byte, lease model.LeaseID, rev uint64) {
 	c := &s.cells[key]
 	s.trail = append(s.trail, change{key, *c})
 	if c.version == 0 {
 		c.create = rev
 	}
-	c.value, c.mod, c.version = value, rev, c.version+1
+	c.value, c.mod, c.version, c.lease = value, rev, c.version+1, lease
 }
 
 func (s *state) delete(key int32) (deleted uint64) {
@@ -79,7 +85,8 @@ func (s *state) item(key int32) (item model.Item, found bool) {
 	if c.version == 0 {
 		return model.Item{}, false
 	}
-	return model.Item{Value: c.value, CreateRevision: model.Revision(c.create), ModRevision: model.Revision(c.mod), Version: c.version}, true
+	return model.Item{Value: c.value, CreateRevision: model.Revision(c.create), ModRevision: model.Revision(c.mod),
+		Version: c.version, Lease: c.lease}, true
 }
 
 // fail says why an answer is wrong, if somebody wants to know, and gives false.
@@ -92,12 +99,12 @@ func (s *state) fail(key int32, seen *model.Item, format string, args ...any) bo
 
 // run carries out a write, or what could have been one, as the transaction of a revision. It says
 // whether something was written and whether the answer, if there is one, is right. REQUIRES: op is
-// a Put, Delete, Swap or Txn.
+// a Put, Delete, Swap, Txn or EndLeases.
 func (s *state) run(op *Op, rev uint64) (wrote, ok bool) {
 	before := len(s.trail)
 	switch r := op.Request.(type) {
 	case Put:
-		s.put(s.keys.id(r.Key), r.Value, rev)
+		s.put(s.keys.id(r.Key), r.Value, 0, rev)
 		ok = true
 	case Delete:
 		deleted := s.deleteOp(&r.Op)
@@ -109,6 +116,8 @@ func (s *state) run(op *Op, rev uint64) (wrote, ok bool) {
 		ok = s.swap(r, op.Result, rev)
 	case Txn:
 		ok = s.txn(&r.Txn, op.Result, rev)
+	case EndLeases:
+		ok = s.endLeases(r, op.Result)
 	}
 	return len(s.trail) > before, ok
 }
@@ -143,7 +152,7 @@ func (s *state) swap(r Swap, result Result, rev uint64) bool {
 	case known && answer.Swapped != swaps:
 		return s.fail(key, nil, "expected swapped to be %v, as the key was last changed at revision %d, found %v", swaps, s.cells[key].mod, answer.Swapped)
 	case swaps:
-		s.put(key, r.Value, rev)
+		s.put(key, r.Value, 0, rev)
 	case known:
 		return s.sameItem(key, answer.Found, &answer.Current, false)
 	}
@@ -156,7 +165,7 @@ func (s *state) txn(t *model.Txn, result Result, rev uint64) bool {
 		answer = &done.TxnResult
 	}
 	s.taken = s.taken[:0]
-	if !s.take(t, answer) {
+	if !s.take(t, answer) || !s.leasesLive(rev) {
 		return false
 	}
 	for _, each := range s.taken {
@@ -192,7 +201,7 @@ func (s *state) operation(op *model.Op, r *model.OpResult, rev uint64, answer *m
 	}
 	switch op.Kind {
 	case model.OpPut:
-		s.put(s.keys.id(op.Key), op.Value, rev)
+		s.put(s.keys.id(op.Key), op.Value, op.Lease, rev)
 	case model.OpDelete, model.OpDeleteRange:
 		deleted := s.deleteOp(op)
 		return r == nil || s.sameCount(op, deleted, r.Deleted)
@@ -287,7 +296,9 @@ func (s *state) observe(op *Op) bool {
 		if answer, ok := op.Result.(Ranged); ok {
 			return s.sameRange(&r.Opts, &answer.RangeResult)
 		}
-	case Delete, Swap, Txn:
+	case Revoke:
+		return s.revoked(r.Lease, op.Result.(Revised))
+	case Delete, Swap, Txn, EndLeases:
 		wrote, ok := s.run(op, 0)
 		if ok && wrote {
 			panic(fmt.Sprintf("check: %T changed the state though its answer says that it did not", op.Request))

@@ -9,8 +9,9 @@ import (
 
 // storeCheck is the part of a history that is about the store, put in order.
 type storeCheck struct {
-	h    *History
-	keys *keyspace
+	h      *History
+	keys   *keyspace
+	leases *leaseFacts
 	// top is the newest revision that somebody was told of.
 	top uint64
 	// writer is the write of each revision up to top, noOp where it is not known.
@@ -51,6 +52,7 @@ func (h *History) checkStore(report *Report) *Violation {
 // gatherStore puts the part of a history that is about the store in order.
 func (h *History) gatherStore() (*storeCheck, *Violation) {
 	s := &storeCheck{h: h, keys: newKeyspace(h.ops), authors: map[authorKey]author{}, pinned: map[OpID]pin{}}
+	s.leases = newLeaseFacts(h.ops, s.keys)
 	if v := s.gather(); v != nil {
 		return nil, v
 	}
