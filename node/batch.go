@@ -132,13 +132,15 @@ func (p *PendingBatch) each(last Proposed, err error) ([]Proposed, error) {
 }
 
 // replacedError is the error of a proposal whose last entry was replaced by another leader's. The
-// first entries of a batch may have been committed before. Applier, owner.
+// first entries of a batch may have been committed before. REQUIRES: the entry that shows the
+// replacement is committed or applied here. Applier, owner.
 func (r *replica) replacedError(w *waiter) error {
 	if w.pending.batch == nil {
 		return r.notLeaderError()
 	}
 	first := w.at.Index - raft.Index(len(w.pending.batch.bodies)-1)
-	if first > raft.Index(r.commit.load()) {
+	// An installed snapshot raises the applied index before the commit index.
+	if first > raft.Index(max(r.commit.load(), r.applied.load())) {
 		return r.notLeaderError()
 	}
 	term, err := r.ledger.TermAt(first)

@@ -131,6 +131,12 @@ var drivers = []driver{
 		},
 	},
 	{
+		name: "replica", dir: "node", module: ".", first: from(1), last: 1,
+		args: func(int) []string {
+			return []string{"-test.run", "^Test(BatchOutcome|OwnMachine|Replay|StuckMachine)"}
+		},
+	},
+	{
 		name: "etcd", dir: "kv/etcd/clients", module: "kv/etcd/clients", first: from(1),
 		args: func(n int) []string {
 			// A subtest named etcd tries etcd itself.
