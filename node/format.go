@@ -71,9 +71,12 @@ func (g *Group) RaiseFormat(ctx context.Context, to uint32) (uint32, error) {
 	if to == 0 {
 		to = g.r.node.opts.Format
 	}
+	if err := g.usable(); err != nil {
+		return 0, err
+	}
 	p := newFormatProposal(to)
 	if err := g.ask(ctx, func(r *replica) error { return r.raiseFormat(p, to) }); err != nil {
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || errors.Is(err, ErrClosed) { // the owner may have run the request
 			err = uncertain(err)
 		}
 		return 0, err
