@@ -89,8 +89,13 @@ func (g *Group) checkAck(a Ack) error {
 // A proposal that asks for all voters waits for a quorum first, and then, in voterAcks, for the
 // others. From then on it can't fail: it ends with AckQuorum at the latest.
 
-// answerSynced completes the proposals that wait for this disk alone. Owner.
+// answerSynced completes the proposals that wait for this disk alone. The flush may have committed
+// them, and on the only voter it always has. So the commit index is published first: a read that
+// begins after the acknowledgement must cover the entry. Owner.
 func (r *replica) answerSynced() {
+	if len(r.leaderAcks) == 0 || !r.takeOutput(nil, nil) {
+		return
+	}
 	synced, n := raft.Index(r.synced.Load()), 0
 	for ; n < len(r.leaderAcks) && r.leaderAcks[n].at.Index <= synced; n++ {
 		w := &r.leaderAcks[n]

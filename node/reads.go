@@ -51,9 +51,6 @@ func (g *Group) readAlone() (Index, bool) {
 		return 0, false
 	}
 	index := g.Committed()
-	if g.Synced() > index {
-		return 0, false // an AckLeader proposal may be answered already; its commit is about to follow
-	}
 	return index, g.Applied() >= index && g.usable() == nil && g.Serving() == nil
 }
 

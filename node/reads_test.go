@@ -234,3 +234,30 @@ func TestTheOnlyVoterReadsWhatItHasAcknowledgedAlone(t *testing.T) {
 	require.True(t, known && err == nil)
 	require.Equal(t, h.r.ledger.Last().Index, out.Index)
 }
+
+// Every way to read covers an append from the moment that the only voter acknowledges it.
+func TestEveryReadCoversAnAppendThatTheOnlyVoterAcknowledged(t *testing.T) {
+	options := handLog()
+	options.Lease = 300 * time.Millisecond
+	h := newHandNode(t, 1, options)
+	h.lead()
+	g, p := &Group{h.r}, h.append("a", AckLeader)
+	h.owners[0].loop.Turn()
+	h.syncer.loop.Turn()
+	checked := false
+	h.r.runOnOwner(func(*replica) { // runs in the middle of the turn that acknowledges
+		out, known, err := p.Poll()
+		require.True(t, known && err == nil)
+		index, ok := g.LeaseRead()
+		require.True(t, ok)
+		require.Equal(t, out.Index, index, "LeaseRead")
+		index, ok = g.FreshIndex(0)
+		require.True(t, ok)
+		require.Equal(t, out.Index, index, "FreshIndex")
+		_, err = g.Record(out.Index)
+		require.NoError(t, err)
+		checked = true
+	})
+	h.settle()
+	require.True(t, checked)
+}
