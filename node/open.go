@@ -77,7 +77,7 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 	if err = errors.Join(err, n.checkInitialMembers(tip.Configuration)); err != nil {
 		return nil, errors.Join(err, r.ledger.Close())
 	}
-	r.trim.ages.begin(n.opts.Clock.Monotonic(), uint64(tip.Position), tip.LogTime)
+	r.loadAges()
 	if err := r.openMachine(dir); err != nil {
 		return nil, errors.Join(err, r.ledger.Close())
 	}
@@ -296,6 +296,8 @@ func (r *replica) close() error {
 	var errs []error
 	if !r.failed() {
 		errs = append(errs, r.updateDurableMark())
+		r.queueAges(r.node.opts.Clock.Monotonic())
+		r.writeAges()
 		if r.apply.machine != nil {
 			errs = append(errs, r.apply.machine.Flush())
 		}

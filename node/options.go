@@ -205,8 +205,8 @@ type GroupOptions struct {
 	// snapshot, so that a peer needs no snapshot after a short absence; default 64 MiB. In a log-only
 	// group it is counted back from the log's end; with KeepBytes 0 and KeepFor 0 everything is kept.
 	KeepBytes uint64
-	// KeepFor: entries younger than this are kept. The age of entries from before the start of this
-	// process is taken from their timestamps. Log-only. 0: age does not count.
+	// KeepFor: entries younger than this are kept. Age is measured by the monotonic clock, so time in
+	// which the node did not run does not count. Log-only. 0: age does not count.
 	KeepFor time.Duration
 	// TrimHours are the hours of the day, in the node's local time, in which entries are removed that
 	// are older than KeepFor; TrimHours[4] is from 4:00 to 4:59. None: any hour. Log-only.

@@ -337,7 +337,7 @@ func (r *replica) truncate(from raft.Index) {
 		r.fail(err)
 		return
 	}
-	r.trim.ages.truncate(uint64(r.ledger.End()))
+	r.trim.ages.truncate(r.ledger.Tip())
 	for i := range r.unsynced {
 		r.unsynced[i].last = min(r.unsynced[i].last, from-1)
 	}

@@ -50,6 +50,7 @@ func (p *provisioner) turn() (more bool) {
 				r.log.Warn("could not tidy up the log; it is tried again after the next write", "err", err)
 			}
 		}
+		r.writeAges()
 		if unfinished {
 			p.work.add(r)
 			more = true

@@ -1,68 +1,67 @@
 package node
 
 import (
-	"math"
+	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// ages estimates how old the entries of a log are. It doesn't use the time of day, as a clock that
-// jumps ahead would make young entries look old enough to remove. Entries appended by this process
-// get their age from the monotonic clock. The age of an entry from before its start is the time
-// since the replica was opened, and what lies between its timestamp and that of the last entry.
+// ages holds lower bounds for the ages of a log's entries, measured by the monotonic clock since
+// this replica got them. The time of day and the entries' timestamps are never used: a clock that
+// was set forward can't be told from time that has passed. The ages file (retention_file.go)
+// carries the bounds over a restart. Owner.
 type ages struct {
-	// samples say where the log ended at certain times, in order.
+	// samples say where the log ended at certain times, oldest first. Dropping any of them is safe: it
+	// only makes entries look younger.
 	samples []ageSample
-	// openedAt is when the replica was opened, and lastEntryTime the timestamp of the log's last entry
-	// at that moment.
-	openedAt      raft.Monotonic
-	lastEntryTime int64
+	// savedAt is when the samples were last loaded from the ages file or handed over to be saved.
+	savedAt raft.Monotonic
 }
 
-// ageSample says that the log ended at end at a time: everything before end is at least that old.
+// ageSample says that the log ended with the entry last, at the position end, at a time.
 type ageSample struct {
-	at  raft.Monotonic
-	end uint64 // a position
+	at   raft.Monotonic
+	last raft.EntryID
+	end  raft.Position
 }
 
-// ageSteps is about how many samples there are within KeepFor.
-const ageSteps = 64
+const (
+	// ageSteps is the resolution: an entry looks at most KeepFor/ageSteps younger than it is.
+	ageSteps = 64
+	// maxAgeSamples bounds the samples. There are about 2*ageSteps unless KeepFor was raised.
+	maxAgeSamples = 256
+)
 
-// begin notes the end of the log when it is opened.
-func (a *ages) begin(now raft.Monotonic, end uint64, written int64) {
-	a.samples, a.openedAt, a.lastEntryTime = []ageSample{{now, end}}, now, written
-}
-
-// note adds a sample of the log's present end, if the last one is old enough, and drops samples
-// that are no longer needed.
-func (a *ages) note(now raft.Monotonic, end uint64, keep time.Duration) {
-	if now.Sub(a.samples[len(a.samples)-1].at) < keep/ageSteps {
+// note records the log's present end, and drops samples that are no longer needed.
+func (a *ages) note(now raft.Monotonic, tip ledger.Tip, keep time.Duration) {
+	n := len(a.samples)
+	switch {
+	case n > 0 && a.samples[n-1].last == tip.ID:
 		return
+	case n > 1 && now.Sub(a.samples[n-2].at) < keep/ageSteps:
+		a.samples = a.samples[:n-1]
 	}
-	for len(a.samples) > 1 && now.Sub(a.samples[1].at) >= keep {
+	for len(a.samples) >= maxAgeSamples || len(a.samples) > 1 && now.Sub(a.samples[1].at) >= keep {
 		a.samples = a.samples[1:]
 	}
-	a.samples = append(a.samples, ageSample{now, end})
+	a.samples = append(a.samples, ageSample{now, tip.ID, tip.End})
 }
 
 // truncate lowers the samples to the log's new end. Entries appended after it are new.
-func (a *ages) truncate(end uint64) {
-	for i := range a.samples {
-		a.samples[i].end = min(a.samples[i].end, end)
+func (a *ages) truncate(tip ledger.Tip) {
+	if i := slices.IndexFunc(a.samples, func(s ageSample) bool { return s.end >= tip.End }); i >= 0 {
+		a.samples = append(a.samples[:i], ageSample{a.samples[i].at, tip.ID, tip.End})
 	}
 }
 
-// olderThan returns which entries are older than keep: those that end at or before end and have a
-// timestamp before written.
-func (a *ages) olderThan(now raft.Monotonic, keep time.Duration) (end uint64, written int64) {
-	if now.Sub(a.samples[0].at) < keep {
-		return a.samples[0].end, a.lastEntryTime - int64(keep-now.Sub(a.openedAt))
-	}
-	for _, m := range a.samples {
-		if now.Sub(m.at) >= keep {
-			end = m.end
+// olderThan returns the position up to which entries are at least keep old; 0 if none is.
+func (a *ages) olderThan(now raft.Monotonic, keep time.Duration) (end raft.Position) {
+	for _, s := range a.samples {
+		if now.Sub(s.at) >= keep {
+			end = s.end
 		}
 	}
-	return end, math.MaxInt64
+	return end
 }

@@ -1,42 +1,95 @@
 package node
 
 import (
-	"math"
+	"slices"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/sim/disk"
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// TestAgesOfEntries: a log of 1,000 bytes is found at 100 h by the monotonic clock, whose last
-// entry says that it was noon, and grows by 10 bytes an hour.
+// TestAgesOfEntries: a log has 1,000 bytes at 100 h by the monotonic clock, and grows by 100 bytes
+// an hour.
 func TestAgesOfEntries(t *testing.T) {
 	t.Parallel()
 	at := func(hours float64) raft.Monotonic { return raft.Monotonic(hours * float64(time.Hour)) }
-	const keep, noon = 24 * time.Hour, int64(12 * time.Hour)
+	tip := func(end int) ledger.Tip {
+		return ledger.Tip{ID: raft.EntryID{Index: raft.Index(end), Term: 1}, End: raft.Position(end)}
+	}
+	const keep = 24 * time.Hour
 	var a ages
-	a.begin(at(100), 1000, noon)
-	for h := 100.0; h < 110; h += 0.25 {
-		a.note(at(h), uint64(1000+10*(h-100)), keep)
+	for n := range 5000 {
+		now := at(100 + float64(n)/100)
+		a.note(now, tip(1000+n), keep)
+		if end := int(a.olderThan(now, keep)); n < 2400 {
+			require.Zero(t, end)
+		} else if n > 2400 {
+			require.LessOrEqual(t, end, 1000+n-2400, "where the log ended 24 h ago")
+			require.GreaterOrEqual(t, end, 1000+n-2400-2400/ageSteps-1)
+		}
+		require.LessOrEqual(t, len(a.samples), 2*ageSteps+3, "older samples are dropped")
 	}
-	end, written := a.olderThan(at(110), keep)
-	require.EqualValues(t, 1000, end, "nothing of what was appended since")
-	require.Equal(t, noon+int64(10*time.Hour-keep), written)
 
-	for h := 110.0; h < 150; h += 0.25 {
-		a.note(at(h), uint64(1000+10*(h-100)), keep)
+	a.truncate(tip(5000))
+	a.note(at(151), tip(7000), keep)
+	require.EqualValues(t, 5000, a.olderThan(at(174), keep), "what took the place of the rest is new")
+	require.EqualValues(t, 7000, a.olderThan(at(175), keep))
+}
+
+// agedFollower returns a closed follower whose 60 entries are older than KeepFor.
+func agedFollower(t *testing.T) (*handNode, GroupOptions) {
+	g := handLog()
+	g.KeepFor = time.Hour
+	h := newHandNode(t, 3, g)
+	m, records := h.appended(1, 0, 0, slices.Repeat([]raft.Kind{raft.KindData}, 60)...)
+	h.say(m, records...)
+	h.settle()
+	h.clock.now += g.KeepFor
+	require.NoError(t, h.Close())
+	return h, g
+}
+
+func TestEntriesCountAsNewWithoutAUsableAgesFile(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(data []byte) []byte{
+		"flipped":   func(data []byte) []byte { data[len(data)-30] ^= 1; return data },
+		"truncated": func(data []byte) []byte { return data[:len(data)-ageSampleSize] },
+		"empty":     func([]byte) []byte { return nil },
+		"of another directory": func(data []byte) []byte {
+			data[len(agesMagic)] ^= 1
+			return appendAges(data[:len(data)-4], nil, 0)
+		},
+	} {
+		h, g := agedFollower(t)
+		data, err := fs.ReadFile(h.disk, h.r.agesPath())
+		require.NoError(t, err)
+		require.NoError(t, fs.WriteFileAtomic(h.disk, "data", h.r.agesPath(), change(data)))
+		h.open(3, g, false)
+		require.LessOrEqual(t, h.r.retentionLimit(diskUse{}), Index(1), name)
+		h.clock.now += g.KeepFor
+		require.Greater(t, h.r.retentionLimit(diskUse{}), Index(1), name)
 	}
-	end, written = a.olderThan(at(150), keep)
-	require.InDelta(t, 1260, float64(end), 5, "where the log ended 24 h ago")
-	require.Equal(t, int64(math.MaxInt64), written, "whatever the entries say")
-	require.LessOrEqual(t, len(a.samples), ageSteps+3, "older samples are forgotten")
+}
 
-	a.truncate(1200)
-	a.note(at(151), 1600, keep)
-	end, _ = a.olderThan(at(174), keep)
-	require.EqualValues(t, 1200, end, "what took the place of the rest is new")
-	end, _ = a.olderThan(at(175), keep)
-	require.EqualValues(t, 1600, end)
+// Entries are replaced while the ages file can't be written, so it describes the old ones.
+func TestSavedAgesDoNotApplyToReplacedEntries(t *testing.T) {
+	t.Parallel()
+	h, g := agedFollower(t)
+	h.open(3, g, false)
+	require.Greater(t, h.r.retentionLimit(diskUse{}), Index(1))
+	m, records := h.appended(2, 0, 0, slices.Repeat([]raft.Kind{raft.KindData}, 70)...)
+	h.say(m, records...)
+	h.settle()
+	require.Equal(t, raft.EntryID{Index: 70, Term: 2}, h.r.ledger.Last())
+	remove := h.disk.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpCreate}, Err: syscall.ENOSPC})
+	require.NoError(t, h.Close())
+	remove()
+	h.open(3, g, false)
+	require.LessOrEqual(t, h.r.retentionLimit(diskUse{}), Index(1))
 }

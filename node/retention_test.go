@@ -11,8 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// TestYoungEntriesOutliveARestart: how old an entry is a new process knows from the times in the
-// log alone. It does not trust the time of day, which may be wrong since.
+// TestYoungEntriesOutliveARestart: a new process does not trust the time of day, which may be wrong.
 func TestYoungEntriesOutliveARestart(t *testing.T) {
 	t.Parallel()
 	g := handLog()

@@ -35,8 +35,9 @@ type trimState struct {
 	running bool
 	// retry: the last attempt found no space for the new base.
 	retry bool
-	// ages say how old entries are, for KeepFor.
+	// ages say how old entries are, for KeepFor, and file saves them.
 	ages ages
+	file agesFile
 }
 
 // noteTrim notes a trim entry in the log. keepFrom is at most the entry's own index, so that it
@@ -174,8 +175,8 @@ func (r *replica) limitBySizeAndAge(disk diskUse) raft.Index {
 	}
 	keep := r.segmentAt(end - r.opts.KeepBytes)
 	if r.opts.KeepFor > 0 {
-		old, written := r.trim.ages.olderThan(r.node.opts.Clock.Monotonic(), r.opts.KeepFor)
-		keep = min(keep, r.segmentAt(old), r.ledger.IndexSince(written))
+		old := r.trim.ages.olderThan(r.node.opts.Clock.Monotonic(), r.opts.KeepFor)
+		keep = min(keep, r.segmentAt(uint64(old)))
 	}
 	return keep
 }
@@ -183,11 +184,4 @@ func (r *replica) limitBySizeAndAge(disk diskUse) raft.Index {
 // segmentAt is the first entry of the segment that holds a position.
 func (r *replica) segmentAt(at uint64) raft.Index {
 	return r.ledger.IndexAt(raft.Position(at &^ (r.opts.SegmentSize - 1)))
-}
-
-// noteAge records the end of the log and the time, if entries are removed by age. Owner.
-func (r *replica) noteAge() {
-	if r.opts.KeepFor > 0 {
-		r.trim.ages.note(r.node.opts.Clock.Monotonic(), uint64(r.ledger.End()), r.opts.KeepFor)
-	}
 }

@@ -258,7 +258,7 @@ func (r *replica) installed(base raft.Base) {
 	r.unsynced, r.trims = nil, nil
 	r.synced.Store(uint64(base.ID.Index))
 	// The old log may have been longer, with uncommitted entries.
-	r.trim.ages.truncate(uint64(base.Position))
+	r.trim.ages.truncate(r.ledger.Tip())
 	r.core.Installed(base, true)
 	r.node.reportSnapshot(r.opts.ID, SnapshotInstalled, base.ID.Index)
 	r.log.Info("installed a snapshot", "at", base.ID)

@@ -117,9 +117,10 @@ func (o *owner) runDueReplicas() {
 }
 
 // checkIdleLogs checks retention on the leaders of quiet groups whose entries are removed by age,
-// or as the disk fills up.
+// or as the disk fills up. Every replica also saves the ages of its entries.
 func (o *owner) checkIdleLogs() {
 	for _, r := range o.node.ownedBy(o) {
+		r.noteAge()
 		if !r.active && r.leading && (r.opts.KeepFor > 0 || r.opts.watchesDisk()) && !r.failed() {
 			r.runOnOwner((*replica).applyRetention)
 		}

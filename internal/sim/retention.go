@@ -17,6 +17,10 @@ type retention struct {
 	installed map[*host]installedSnapshot
 	// crowdedAt is when a node last found its disk too full; 0: never.
 	crowdedAt time.Duration
+	// appendedAfter holds, by index from 1, a true time at which no node had that entry of the log yet.
+	// lookedAt is when the logs were last looked at for that.
+	appendedAfter []time.Duration
+	lookedAt      time.Duration
 }
 
 // sentSnapshot is a snapshot that a leader has sent. Until a time it has to keep the entries that
@@ -41,8 +45,8 @@ type installedSnapshot struct {
 const catchUpTime = 10 * time.Second
 
 // drawRetention has the log keep young entries in an eighth of the plans. All nodes start again now
-// and then: a new process knows less of how old entries are. Clocks are right there, as the age of
-// an entry is what they say.
+// and then: a new process knows less of how old entries are. Monotonic clocks run at the true
+// rate there. In half of these plans the time of day jumps; the others trim in a certain hour.
 func (p *Plan) drawRetention(r *rand.Rand) {
 	if r.IntN(8) > 0 {
 		return
@@ -55,7 +59,22 @@ func (p *Plan) drawRetention(r *rand.Rand) {
 	p.drawThroughout(Burst, r)
 	if r.IntN(2) == 0 {
 		p.TrimHour = lastHour + r.IntN(2)
+	} else {
+		p.drawThroughout(JumpClock, r)
 	}
+}
+
+// noteAppends records when entries of the log first appear. Their timestamps can't tell, as clocks
+// jump.
+func (k *laws) noteAppends() {
+	w := k.world
+	for _, l := range w.hosts {
+		for l.up() && raft.Index(len(k.appendedAfter)) < l.groups[logAt].Ledger().Last().Index {
+			// A node may have appended the entry within a tick before it died.
+			k.appendedAfter = append(k.appendedAfter, k.lookedAt-w.Plan.Tick)
+		}
+	}
+	k.lookedAt = w.Now()
 }
 
 // fullShare is how full a small disk may get before the oldest entries go.
@@ -100,6 +119,9 @@ type owedTrim struct {
 // has removed. It can't append the trim entry, and stays behind for ever if it waits for that.
 func (l *host) followsTrims() {
 	w := l.world
+	if w.Plan.KeepFor > 0 {
+		w.laws.noteAppends()
+	}
 	if w.Plan.Disk == 0 || w.calm {
 		return
 	}
@@ -142,8 +164,8 @@ func (k *laws) trims(keep raft.Index, wall int64) {
 	if hour := time.Unix(0, wall).Hour(); w.Plan.TrimHour > 0 && hour != w.Plan.TrimHour {
 		w.violate(fmt.Errorf("retention: the log is trimmed at %d o'clock; expected that at %d alone", hour, w.Plan.TrimHour))
 	}
-	youngest := k.committed[logAt][keep-2]
-	if age := w.Now() - youngest.written; age < w.Plan.KeepFor {
+	k.noteAppends()
+	if age := w.Now() - k.appendedAfter[keep-2]; age < w.Plan.KeepFor {
 		w.violate(fmt.Errorf("retention: a trim removes entry %d of the log, which is %v old; expected it to be kept for %v", keep-1, age, w.Plan.KeepFor))
 	}
 }
