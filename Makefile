@@ -1,14 +1,19 @@
 # `make check` is everything that CI runs; the steps are in .ci/check and can be run one by one: `make race`.
 
-PACKAGES ?= ./...
+PACKAGES ?= work
+STEPS = fmt vet staticcheck tidy build cross test library api long race interop upgrade etcd page clients modules installation mutants-short
 
-.PHONY: check fmt vet staticcheck tidy build api cross test long race interop upgrade etcd clients page peers mutants mutants-short fuzz cover bench help
+.PHONY: check $(STEPS) pins mutants fuzz cover bench help
 
 check:
 	.ci/check
 
-fmt vet staticcheck tidy build api cross test long race interop upgrade etcd clients page peers mutants-short:
+$(STEPS):
 	.ci/check $@
+
+# pins makes kv/etcd and cmd/ledgerkv require the current commit of the library, and commits that.
+pins:
+	.ci/pins
 
 # fuzz runs every fuzz target for a while; .ci/fuzz takes a directory and a target besides.
 FUZZTIME ?= 1m
@@ -29,7 +34,8 @@ bench:
 	go test -run '^$$' -bench . -benchmem $(PACKAGES)
 
 help:
-	@echo 'make check    all that CI runs: fmt vet staticcheck tidy build api cross test long race interop upgrade etcd clients page peers mutants-short, each a target of its own, and short fuzzing'
+	@echo 'make check    all that CI runs: $(STEPS), each a target of its own, and short fuzzing'
+	@echo 'make pins     after a change of the library: make go install and go get build it'
 	@echo 'make fuzz     every fuzz target for a minute; FUZZTIME=10m for longer'
 	@echo 'make mutants  known bugs put back, one at a time, for the simulators to notice; MUTANTS=-help for its flags'
 	@echo 'make cover    statement coverage of each package'

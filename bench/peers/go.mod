@@ -75,6 +75,7 @@ require (
 	github.com/klauspost/compress v1.20.3 // indirect
 	github.com/kr/pretty v0.3.1 // indirect
 	github.com/kr/text v0.2.0 // indirect
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0
 	github.com/lni/goutils v1.4.0 // indirect
 	github.com/mattn/go-colorable v0.1.13 // indirect
 	github.com/mattn/go-isatty v0.0.17 // indirect
@@ -132,3 +133,5 @@ require (
 )
 
 replace github.com/ledgerkv/ledgerkv => ../..
+
+replace github.com/ledgerkv/ledgerkv/kv/etcd => ../../kv/etcd

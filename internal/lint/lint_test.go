@@ -93,7 +93,9 @@ func TestLoad(t *testing.T) {
 		"vendor/x/x.go":         "not Go",
 		".git/x.go":             "not Go",
 		"_old/x.go":             "not Go",
-		"bench/peers/go.mod":    "module other\n",
+		"cmd/x/go.mod":          "module m.org/m/cmd/x\n",
+		"cmd/x/x.go":            "package main\n",
+		"bench/peers/go.work":   "use .\n",
 		"bench/peers/x.go":      "not Go",
 		"docs/adr/0001-page.md": "",
 	})
@@ -101,7 +103,7 @@ func TestLoad(t *testing.T) {
 	for _, p := range tree.Packages {
 		dirs = append(dirs, p.Dir+" "+p.Name)
 	}
-	require.Equal(t, []string{"only ", "raft raft"}, dirs)
+	require.Equal(t, []string{"cmd/x main", "only ", "raft raft"}, dirs)
 	require.Equal(t, []string{"docs/adr/0001-page.md"}, tree.Pages)
 
 	_, err := lint.Load(t.TempDir())

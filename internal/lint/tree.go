@@ -73,9 +73,9 @@ type Import struct {
 	Line int
 }
 
-// Load parses the module whose go.mod is in root. Directories that the go tool skips (testdata,
-// vendor, names that begin with a dot or an underscore) and modules within the module are left out.
-// A file that does not parse is an error.
+// Load parses the module whose go.mod is in root, and the nested modules of its workspace. It skips
+// what the go tool skips (testdata, vendor, names that begin with a dot or an underscore) and
+// directories with a go.work of their own. A file that does not parse is an error.
 func Load(root string) (*Tree, error) {
 	module, err := modulePath(filepath.Join(root, "go.mod"))
 	if err != nil {
@@ -120,7 +120,7 @@ func (t *Tree) skips(name, base string) bool {
 	if base == "testdata" || base == "vendor" || strings.HasPrefix(base, ".") || strings.HasPrefix(base, "_") {
 		return true
 	}
-	_, err := os.Stat(filepath.Join(name, "go.mod"))
+	_, err := os.Stat(filepath.Join(name, "go.work"))
 	return err == nil
 }
 

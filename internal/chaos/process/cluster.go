@@ -53,10 +53,14 @@ type Cluster struct {
 	settings Settings
 }
 
-// Build makes the program in dir and gives its path.
+// Build compiles the checkout's server into dir and returns its path.
 func Build(ctx context.Context, dir string) (string, error) {
 	program := filepath.Join(dir, "ledgerkv")
-	out, err := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", program, "github.com/ledgerkv/ledgerkv/cmd/ledgerkv").CombinedOutput()
+	build := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", program,
+		"github.com/ledgerkv/ledgerkv/cmd/ledgerkv")
+	// The server is a module of its own, so it needs the workspace even if the caller runs without.
+	build.Env = append(os.Environ(), "GOWORK=auto")
+	out, err := build.CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("process: building: %w: %s", err, out)
 	}

@@ -48,6 +48,7 @@ require (
 	github.com/klauspost/compress v1.18.0 // indirect
 	github.com/kr/pretty v0.3.1 // indirect
 	github.com/kr/text v0.2.0 // indirect
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0
 	github.com/minio/minlz v1.0.1-0.20250507153514-87eb42fe8882 // indirect
 	github.com/munnerz/goautoneg v0.0.0-20191010083416-a7dc8b61c822 // indirect
 	github.com/pkg/errors v0.9.1 // indirect
@@ -93,3 +94,5 @@ require (
 )
 
 replace github.com/ledgerkv/ledgerkv => ../../..
+
+replace github.com/ledgerkv/ledgerkv/kv/etcd => ../

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	_ "k8s.io/apiserver/pkg/storage/etcd3" // whose tests are run
 
 	_ "github.com/ledgerkv/ledgerkv/kv/etcd/kubernetes/server"
 )
@@ -17,6 +16,7 @@ import (
 // start: in a copy of their module.
 func TestStorage(t *testing.T) {
 	const module = "k8s.io/apiserver"
+	t.Setenv("GOWORK", "off") // -modfile does not work in a workspace
 	run := func(args ...string) string {
 		out, err := exec.Command("go", args...).CombinedOutput()
 		require.NoError(t, err, "%s", out)
