@@ -26,7 +26,7 @@ func (c *Client) PutWith(ctx context.Context, key, value []byte, opts PutOptions
 
 // Grant makes a lease and gives its id. It lasts for ttl, at least a second, from its last renewal
 // (KeepAlive); then it is gone, with the keys that were put with it. It ends no earlier, and less
-// than a second later, but time without a leader doesn't count.
+// than a second later, but time in which the store can't commit doesn't count.
 func (c *Client) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 	id := LeaseID(rand.Uint64N(1<<63-1<<32) + 1<<32)
 	if err := c.grant(ctx, id, ttl, true); err != nil && !errors.Is(err, ErrLeaseExists) { // only an attempt of this call can have granted it

@@ -146,7 +146,11 @@ func (k *maintainer) Urgent() bool {
 // Maintain returns the next entry of the lease clock or a compaction, if due; see node.Maintainer.
 func (k *maintainer) Maintain(clock node.Clock, leads bool) (entry []byte, wait time.Duration) {
 	now := time.Duration(clock.Monotonic())
-	entry, wait = k.clock.entry(machineOf(k.group).leases, now, leads)
+	var term node.Term
+	if leads {
+		term = k.group.Role().Term
+	}
+	entry, wait = k.clock.entry(machineOf(k.group).leases, now, term, k.group.Applied())
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if wait == 0 {

@@ -138,7 +138,7 @@ func (t *leaseTable) bind(key []byte, id model.LeaseID) bool {
 func (t *leaseTable) advance(reading uint64) (ended []*lease) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if reading > t.clock+clockSlack { // rare: a disk or the leader stood still
+	if reading > t.clock+clockSlack { // rare: the entry is late
 		for _, l := range t.byID {
 			if l.deadline == t.whole(l) { // renewed since the last reading
 				l.deadline = reading + l.ttl

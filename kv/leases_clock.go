@@ -1,40 +1,71 @@
 package kv
 
-import "time"
+import (
+	"time"
 
-// clockInterval is how often the leader moves the lease clock on. A lease ends at most two of them
-// after its TTL.
-const clockInterval = 200 * time.Millisecond
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+)
 
-// leaseClock gives the entries by which a leader moves the lease clock of a store.
+const (
+	// clockInterval is how often the leader advances the lease clock. A lease ends at most two
+	// intervals after its TTL.
+	clockInterval = 200 * time.Millisecond
+	// maxClockStep is the longest time without an applied entry that counts in full. The shortest
+	// lease survives it if it is renewed every third of its TTL.
+	maxClockStep = model.MinLeaseTTL / 2
+)
+
+// leaseClock makes the entries by which a leader advances the lease clock of a store.
 //
-// The clock goes on where the state has it when a leader begins, so time without a leader does not
-// count. From then on it advances as the leader's monotonic clock does: readings are computed from
-// one beginning, so that late entries don't add up to a slow clock.
+// Each term continues from the reading in the state, so time without a leader does not count.
+// Within a term the clock follows the leader's monotonic clock while entries are applied, its own
+// at least. If none is applied for longer than maxClockStep, no lease could be renewed either: the
+// leader was paused or had no majority, or its disk or machine stalled. Such a stall counts as one
+// clockInterval, however long it was. It does not count as zero, so that leases still expire in a
+// cluster in which every commit is that slow.
+//
+// Two readings never differ by more than the time between them, so no lease ends early. The node
+// may drop any entry.
 type leaseClock struct {
-	running bool
-	// start is when the clock was at reading, last when an entry was given last. By the node's clock.
-	start, last time.Duration
-	reading     uint64
+	// term is the one in which the clock runs, 0 while it is stopped.
+	term node.Term
+	// last is when the last entry was made, by the node's clock.
+	last time.Duration
+	// The last progress: at time since the replica was seen to have reached entry applied, and the
+	// lease clock was at reading.
+	since   time.Duration
+	applied node.Index
+	reading time.Duration
 }
 
-// entry gives an entry that is due now, and after how long to ask again; 0 while there is no lease.
-func (c *leaseClock) entry(leases *leaseTable, now time.Duration, leads bool) (entry []byte, wait time.Duration) {
+// entry returns an entry that is due now, and after how long to call again; 0 while there is no
+// lease. term is the one in which this replica leads, 0 if it doesn't.
+func (c *leaseClock) entry(
+	leases *leaseTable, now time.Duration, term node.Term, applied node.Index,
+) (entry []byte, wait time.Duration) {
 	some, overdue := leases.any()
 	if !some {
-		c.running = false
+		c.term = 0
 		return nil, 0
 	}
-	if !leads {
-		c.running = false
+	if term == 0 {
 		return nil, clockInterval
 	}
-	if !c.running {
-		*c = leaseClock{running: true, start: now, last: now, reading: leases.reading()}
+	if term != c.term {
+		*c = leaseClock{term: term, last: now, since: now, reading: milliseconds(leases.reading())}
 	}
 	if passed := now - c.last; passed < clockInterval && !overdue {
 		return nil, clockInterval - passed
 	}
 	c.last = now
-	return AppendClock(nil, c.reading+uint64((now-c.start)/time.Millisecond)), clockInterval
+	step := now - c.since
+	if step > maxClockStep {
+		step = clockInterval
+	}
+	reading := c.reading + step
+	if applied != c.applied {
+		c.since, c.applied, c.reading = now, applied, reading
+	}
+	return AppendClock(nil, uint64(reading/time.Millisecond)), clockInterval
 }

@@ -34,7 +34,7 @@ func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions)
 
 // Grant makes a lease and gives its id. It lasts for ttl, at least a second, from its last renewal
 // (KeepAlive); then it is gone, with the keys that were put with it. It ends no earlier, and less
-// than a second later, but time without a leader doesn't count.
+// than a second later, but time in which the store can't commit doesn't count.
 //
 // The first lease of a store puts entry format 2 in force, for which every node has to run a
 // program that knows it: otherwise *node.FormatRefusedError says which one doesn't.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
@@ -268,36 +269,68 @@ func TestLeasesAreStateOfTheMachine(t *testing.T) {
 	})
 }
 
-// TestTheLeaseClockKeepsTime: however late its entries are made, it doesn't fall behind, and it
-// goes on where the state has it when another node leads.
+// TestTheLeaseClockKeepsTime: late entries don't make it fall behind, each term continues from the
+// reading in the state, and a stall counts as one interval.
 func TestTheLeaseClockKeepsTime(t *testing.T) {
 	t.Parallel()
 	m := newFed(t)
 	var c leaseClock
 	now := time.Hour // of the node's clock
-	turn := func(leads bool) {
-		if entry, _ := c.entry(m.leases, now, leads); entry != nil {
+	// turn lets time pass and returns by how much the lease clock has advanced.
+	turn := func(passed time.Duration, term node.Term) time.Duration {
+		now += passed
+		before := m.leases.reading()
+		if entry, _ := c.entry(m.leases, now, term, node.Index(m.Applied())); entry != nil {
 			m.ok(entry)
 		}
+		return milliseconds(m.leases.reading() - before)
 	}
-	turn(true)
-	require.False(t, c.running, "without leases there is nothing to count")
+	turn(0, 1)
+	require.Zero(t, turn(time.Second, 1), "without leases there is nothing to count")
 	m.ok(AppendClock(nil, 7000))
-	m.ok(AppendGrant(nil, 1, time.Minute))
-	turn(true)
-	begin := now
-	for range 50 {
-		now += clockInterval + 70*time.Millisecond
-		turn(true)
+	m.ok(AppendGrant(nil, 1, time.Hour))
+	turn(0, 1)
+	for range 100 {
+		turn(clockInterval+70_500*time.Microsecond, 1)
 	}
-	require.Equal(t, 7000+uint64((now-begin)/time.Millisecond), m.leases.reading())
-	now += 10 * time.Second
-	turn(false)
-	at := m.leases.reading()
-	now += 10 * time.Second
-	turn(true)
-	require.Equal(t, at, m.leases.reading(), "time without this leader is not for it to count")
-	now += clockInterval
-	turn(true)
-	require.Equal(t, at+uint64(clockInterval/time.Millisecond), m.leases.reading())
+	require.EqualValues(t, 7000+27_050, m.leases.reading())
+	require.Equal(t, maxClockStep, turn(maxClockStep, 1))
+	for range 3 {
+		require.Equal(t, clockInterval, turn(10*time.Second, 1), "a stall")
+	}
+
+	require.Zero(t, turn(10*time.Second, 0))
+	require.Zero(t, turn(10*time.Second, 3), "time without this leader is not for it to count")
+	require.Equal(t, clockInterval, turn(clockInterval, 3))
+
+	m.ok(AppendClock(nil, m.leases.reading()+5000)) // by the leader of term 4, while this one was paused
+	require.Zero(t, turn(10*time.Second, 5))
+	require.Equal(t, clockInterval, turn(clockInterval, 5))
+}
+
+// TestTheLeaseClockNeverRunsFast: whichever entries are dropped or delayed, two readings differ by
+// no more than the time between them. Otherwise a lease could end early.
+func TestTheLeaseClockNeverRunsFast(t *testing.T) {
+	t.Parallel()
+	rng := rand.New(rand.NewPCG(1, 2))
+	m := newFed(t)
+	m.ok(AppendGrant(nil, 1, model.MaxLeaseTTL))
+	var c leaseClock
+	var inFlight []byte
+	var now, made, previous time.Duration
+	for range 10_000 {
+		now += time.Duration(rng.IntN(400)) * time.Millisecond
+		if inFlight != nil && rng.IntN(2) == 0 {
+			before := m.leases.reading()
+			m.ok(inFlight)
+			require.LessOrEqual(t, milliseconds(m.leases.reading()-before), made-previous)
+			inFlight, previous = nil, made
+		}
+		if rng.IntN(4) == 0 {
+			m.put("k", 0)
+		}
+		if entry, _ := c.entry(m.leases, now, 1, node.Index(m.Applied())); inFlight == nil && rng.IntN(4) > 0 {
+			inFlight, made = entry, now
+		}
+	}
 }

@@ -71,4 +71,8 @@ func TestPassed(t *testing.T) {
 	require.Equal(t, 2*time.Duration(1)+3*time.Duration(1), l.passed(0))
 	require.Equal(t, 3*time.Duration(1), l.passed(5))
 	require.Zero(t, l.passed(15))
+	for i := 3; i < len(l.beats); i++ {
+		l.beats[i].at += time.Second
+	}
+	require.Equal(t, 3*time.Duration(1), l.passed(0), "a stall does not count, nor the time around it")
 }

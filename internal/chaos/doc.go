@@ -57,7 +57,7 @@
 //     watcher is told that it has a revision before it has.
 //   - Leases: one lives for its TTL, counted from before the last call that renewed it. Without a
 //     renewal it never gets more time. It ends in its TTL and 1 s; only time between writes that
-//     one leader has committed counts for that, see leaseClock.
+//     one leader has committed without a stall counts for that, see leaseClock.
 //   - Locks: tokens rise, nobody gets the lock while the session of its holder lives, and no older
 //     token is written over a newer one.
 //   - Sessions: each write happens once, though some are sent again and some arrive late.

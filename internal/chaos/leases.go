@@ -124,7 +124,7 @@ func (h *holder) leave(renewed bool) {
 // for them, and what a leader has counted is lost if it could not commit it. Seen from here, time
 // has passed for certain between two writes if the same leader has committed both and some more:
 // the leader adds an entry to the log every 200 ms, which says how late it is, unless the last one
-// is still under way.
+// is still under way. A leader does not count a stall, so the writes also have to be on time.
 type leaseClock struct {
 	*workload
 	client *client.Client
@@ -143,6 +143,8 @@ type beat struct {
 const (
 	// beatEvery is longer than it takes the leader to add the next entry.
 	beatEvery = 250 * time.Millisecond
+	// beatLate is the time between two writes from which the leader may have seen a stall.
+	beatLate = 400 * time.Millisecond
 	// started is after how many writes a leader certainly counts the time, and committed how many more
 	// make sure that it has committed what it had counted.
 	started, committed = 2, 4
@@ -203,6 +205,10 @@ func (l *leaseClock) passed(since time.Duration) (sum time.Duration) {
 	for i := len(l.beats) - 2 - committed; i >= started && l.beats[i].at >= since; i-- {
 		term := l.beats[i].term
 		other := func(b beat) bool { return b.term != term }
+		late := func(j int) bool { return l.beats[j+1].at-l.beats[j].at >= beatLate }
+		if late(i-1) || late(i) || late(i+1) {
+			continue
+		}
 		if term != 0 && !slices.ContainsFunc(l.beats[i-started:i+2+committed], other) {
 			sum += l.beats[i+1].at - l.beats[i].at
 		}
