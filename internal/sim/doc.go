@@ -66,6 +66,7 @@
 //   - a node does not notice damage to the durable part of its log;
 //   - a user may do something by rights that are older than what it reads or changes, or is denied
 //     something by old ones (admission.go), or a quota is exceeded, or counts wrong (quotas.go);
+//   - the lease clock counts time in which nothing could commit (leases_clock.go);
 //   - a topic index does not find exactly what is committed (topics.go);
 //   - production code panics.
 //

@@ -216,7 +216,10 @@ func (l *host) groupState(at int, keep disk.Keep) (*ledger.Inspection, error) {
 
 // recordedMachines makes the machines of a World: the store, and between it and the node a look at
 // what is applied.
-type recordedMachines struct{ world *World }
+type recordedMachines struct {
+	world      *World
+	leaseClock leaseClockCheck
+}
 
 func (m *recordedMachines) of(server int, group raft.GroupID) (statemachine.Factory, func(*rand.Rand)) {
 	make := MemoryMachines
@@ -227,12 +230,12 @@ func (m *recordedMachines) of(server int, group raft.GroupID) (statemachine.Fact
 	if factory == nil {
 		return nil, nil
 	}
-	return recordedFactory{factory, m.world, server}, crashed
+	return recordedFactory{factory, m, server}, crashed
 }
 
 type recordedFactory struct {
 	statemachine.Factory
-	world  *World
+	all    *recordedMachines
 	server int
 }
 
@@ -242,13 +245,14 @@ func (f recordedFactory) Open(p statemachine.Place) (statemachine.Machine, error
 	if err != nil {
 		return nil, err
 	}
-	return &recordedMachine{Machine: m.(*kv.Machine), host: f.world.hosts[f.server]}, nil
+	return &recordedMachine{Machine: m.(*kv.Machine), host: f.all.world.hosts[f.server], leaseClock: &f.all.leaseClock}, nil
 }
 
 // recordedMachine is a store that is watched.
 type recordedMachine struct {
 	*kv.Machine
-	host *host
+	host       *host
+	leaseClock *leaseClockCheck
 	// uses are those of quotas when it had applied something last, with version usesOf of the access
 	// state.
 	uses   []access.Use
@@ -265,6 +269,7 @@ func (m *recordedMachine) Apply(entries []statemachine.Entry, applied statemachi
 	if err == nil {
 		m.host.world.laws.applies(m.host, entries, results)
 		m.host.world.keepsLeases(m)
+		m.leaseClock.applied(m.host.world, entries)
 		m.host.world.keepsQuotas(m)
 	}
 	return err

@@ -1,0 +1,62 @@
+package sim
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// countedStall is the most that a leader may count of a time in which no replica applies anything.
+// It looks at intervals: it may count 500 ms up to its first look during the stall, and 500 ms
+// from there.
+const countedStall = time.Second
+
+// leaseClockCheck checks that the store's lease clock counts neither more time than has passed nor
+// time in which nothing was applied.
+type leaseClockCheck struct {
+	// appliedAt is when a replica last applied something. counted is the time until then, with each
+	// stall cut to countedStall.
+	appliedAt, counted time.Duration
+	// index is that of the last clock entry, and reading the highest reading so far.
+	index   statemachine.Index
+	reading time.Duration
+	// countedAt is counted when the last clock entry but one, and the last, were first applied. A
+	// leader makes a clock entry only after it has applied the one before.
+	countedAt [2]time.Duration
+}
+
+// applied takes the entries that a replica has just applied.
+func (c *leaseClockCheck) applied(w *World, entries []statemachine.Entry) {
+	if !w.Plan.Leases {
+		return
+	}
+	c.counted += min(w.Now()-c.appliedAt, countedStall)
+	c.appliedAt = w.Now()
+	for i := range entries {
+		reading, ok := clockReadingOf(entries[i].Body)
+		if !ok || entries[i].Index <= c.index {
+			continue
+		}
+		step, most := reading-c.reading, c.counted-c.countedAt[0]
+		if trueTime(step, max(slices.Max(w.Plan.Skew), 0)) > most+time.Millisecond {
+			w.violate(fmt.Errorf("leases: entry %d advances the lease clock by %v; expected at most %v, "+
+				"as time in which nothing commits does not count", entries[i].Index, step, most))
+		}
+		c.index, c.reading = entries[i].Index, max(c.reading, reading)
+		c.countedAt = [2]time.Duration{c.countedAt[1], c.counted}
+	}
+}
+
+// clockReadingOf returns the reading in an entry that advances the lease clock.
+func clockReadingOf(body []byte) (time.Duration, bool) {
+	if len(body) < 8 {
+		return 0, false
+	}
+	reading := binary.LittleEndian.Uint64(body[len(body)-8:])
+	return time.Duration(reading) * time.Millisecond, bytes.Equal(body, kv.AppendClock(nil, reading))
+}
