@@ -35,7 +35,7 @@ func (f droppers) Drop(p statemachine.Place) error {
 // machine has lost its state.
 func newLostState(t *testing.T, g GroupOptions) *handNode {
 	h := newHandNode(t, 3, g)
-	h.r.markStateLost(errors.New("lost"))
+	h.r.markStateLost(errors.New("lost"), false)
 	h.settle()
 	m, records := h.appended(1, 0, 0, raft.KindEmpty, raft.KindData)
 	h.say(m, records...)

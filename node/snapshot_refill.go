@@ -30,19 +30,20 @@ type lostState struct {
 // lostMachine is a replica whose state machine has to be filled again. Snapshots loop.
 type lostMachine struct {
 	replica *replica
-	// filling: a snapshot is being read into the machine. partlyFilled: one was read into it in part.
+	// filling: a snapshot is being read into the machine. partlyFilled: the machine may hold some
+	// state, so it has to be emptied first.
 	filling, partlyFilled bool
 	// askAgainAt is when the leader is asked again.
 	askAgainAt raft.Monotonic
 }
 
-// markStateLost records that the state machine has lost what it had applied. REQUIRES: the replica
-// is being opened.
-func (r *replica) markStateLost(why error) {
+// markStateLost records that the state machine has lost what it had applied. stored: its place is
+// not empty. REQUIRES: the replica is being opened.
+func (r *replica) markStateLost(why error, stored bool) {
 	r.log.Error("the state of the machine is lost, the log is not; the replica serves nothing until the leader has sent a snapshot", "err", why)
 	r.snapshots.lostState.Store(&lostState{minIndex: r.ledger.Base().ID.Index, cause: why})
 	r.node.snapshots.runOnLoop(func() {
-		r.node.snapshots.lostMachines = append(r.node.snapshots.lostMachines, &lostMachine{replica: r})
+		r.node.snapshots.lostMachines = append(r.node.snapshots.lostMachines, &lostMachine{replica: r, partlyFilled: stored})
 	})
 }
 

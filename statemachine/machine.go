@@ -41,7 +41,10 @@ type Machine interface {
 	// command that can't be understood or carried out is not an error but a result, the same on every
 	// replica.
 	Apply(entries []Entry, applied Index, results []Result) error
-	// Applied is the index up to which entries are in the state.
+	// Applied is the index up to which entries are in the state. A machine that keeps its state
+	// across restarts must store this index atomically with the state: the node continues after it. If
+	// it is 0 when the machine is opened, the node drops what is stored at the machine's place and
+	// rebuilds the state from a snapshot and the log.
 	Applied() Index
 	// Durable is the index that survives a crash now, at most Applied. It may be called from any
 	// goroutine.
@@ -57,6 +60,9 @@ type Machine interface {
 	// Restore fills an empty machine from a snapshot's chunks and leaves it durable as far as a
 	// machine of its kind can be. It does not wait for space: a full disk is ErrNoSpace. After an
 	// error the machine is useless and its place must be dropped.
+	//
+	// The chunks need not hold the applied index. If Applied is below the snapshot's index afterwards,
+	// the node calls Apply with that index and no entries. If it is above, the node refuses the machine.
 	Restore(chunks ChunkSource) error
 	// Close gives back what the machine holds. It does not flush.
 	Close() error
