@@ -163,6 +163,16 @@ var bites = []bite{
 		"README.md:4: links to docs/none.md, which does not exist",
 		"docs/adr/0001.md:1: names raft/core.go:Core.Propose, but",
 	}},
+	{"Sections", "links to sections", map[string]string{
+		"README.md": "# Top\n[a](#top) [b](docs/a.md#a-full-disk-v2)\n[c](#gone) [d](docs/a.md#comment) [e](https://x.y/a.md#z)\n",
+		"docs/a.md": "## A `full` disk, v2\n```sh\n# comment\n```\n[up](../README.md#top)\n",
+	}, []string{"README.md:3: README.md has no section #gone", "README.md:3: docs/a.md has no section #comment"}},
+	{"Snippets", "code on pages", map[string]string{
+		"raft/a.go": "package raft\n\nfunc f() {\n\tone()\n\n\ttwo()\n\tthree()\n}\n",
+		"docs/a.md": "<!-- snippets: raft/a.go -->\n```go\none()\ntwo()\n```\n```go\none()\nthree()\n```\n```go\nne()\n```\n",
+		"docs/b.md": "```go\nunchecked()\n```\n",
+		"docs/c.md": "<!-- snippets: raft/gone.go -->\n",
+	}, []string{"docs/a.md:6: this code is not in raft/a.go", "docs/a.md:10: this code", "docs/c.md: cannot read"}},
 	{"Linked", "lean", map[string]string{
 		"raft/a.go":        "package raft\n\nimport _ \"m.org/m/raft/quorum\"\n",
 		"raft/quorum/a.go": "package quorum\n\nimport _ \"fmt\"\n",

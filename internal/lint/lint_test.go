@@ -40,6 +40,8 @@ var rules = map[string]func(*lint.Tree) ([]lint.Finding, error){
 	"Habits":    func(t *lint.Tree) ([]lint.Finding, error) { return t.Habits(), nil },
 	"Names":     func(t *lint.Tree) ([]lint.Finding, error) { return t.Names(), nil },
 	"PageNames": (*lint.Tree).PageNames,
+	"Sections":  (*lint.Tree).Sections,
+	"Snippets":  (*lint.Tree).Snippets,
 	"Linked":    (*lint.Tree).Linked,
 }
 
