@@ -1,0 +1,252 @@
+package remote_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/secure"
+)
+
+// put stores keys and values that an example starts with.
+func put(c *client.Client, keysAndValues ...string) {
+	for i := 0; i < len(keysAndValues); i += 2 {
+		if _, err := c.Put(context.Background(), []byte(keysAndValues[i]), []byte(keysAndValues[i+1])); err != nil {
+			log.Fatal(err)
+		}
+	}
+}
+
+func Example() {
+	endpoints, stop := startNode()
+	defer stop()
+
+	c, err := client.Open(client.Options{Endpoints: endpoints})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+
+	key := []byte("topics/orders")
+	rev, err := c.Put(ctx, key, []byte("8 queues"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	item, err := c.Get(ctx, key) // client.ErrNotFound if the key does not exist
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(rev, string(item.Value)) // 1 8 queues
+
+	result, err := c.GetWith(ctx, key, client.GetOptions{Level: client.AtLeastRevision(rev)})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(string(result.Item.Value), "read at revision", result.Revision)
+	// Output:
+	// 1 8 queues
+	// 8 queues read at revision 1
+}
+
+func Example_range() {
+	c, stop := connect()
+	defer stop()
+	ctx := context.Background()
+	put(c, "topics/orders", "8 queues", "topics/refunds", "2 queues", "users/ada", "admin")
+
+	for item, err := range coord.All(ctx, c, client.RangeOptions{Prefix: []byte("topics/")}) {
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("%s = %s\n", item.Key, item.Value)
+	}
+	// Output:
+	// topics/orders = 8 queues
+	// topics/refunds = 2 queues
+}
+
+func Example_undoDelete() {
+	c, stop := connect()
+	defer stop()
+	ctx := context.Background()
+	key := []byte("topics/orders")
+	put(c, "topics/orders", "8 queues")
+
+	deleted, err := c.Delete(ctx, key)
+	if err != nil {
+		log.Fatal(err)
+	}
+	old, err := c.GetWith(ctx, key, client.GetOptions{Revision: deleted.Revision - 1})
+	if err != nil {
+		log.Fatal(err)
+	}
+	swap, err := c.CompareAndSwap(ctx, key, 0, old.Item.Value) // 0: only if the key does not exist
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(swap.Swapped, string(old.Item.Value)) // true 8 queues
+	// Output: true 8 queues
+}
+
+func Example_transaction() {
+	c, stop := connect()
+	defer stop()
+	ctx := context.Background()
+	put(c, "pending/7", "job")
+
+	from, to := []byte("pending/7"), []byte("running/7")
+	job, err := c.Get(ctx, from)
+	if err != nil {
+		log.Fatal(err)
+	}
+	result, err := c.Txn(ctx, client.
+		If(client.ModRevision(from).Equals(job.ModRevision), client.Version(to).Equals(0)).
+		Then(client.Delete(from), client.Put(to, job.Value)).
+		Else(client.Get(to)))
+	if err != nil {
+		log.Fatal(err)
+	}
+	if result.Succeeded {
+		fmt.Println("moved at revision", result.Revision)
+	} else if other := result.Results[0]; other.Found {
+		fmt.Println("already running:", string(other.Item.Value))
+	}
+	// Output: moved at revision 2
+}
+
+func Example_watch() {
+	c, stop := connect()
+	defer stop()
+	ctx := context.Background()
+	put(c, "topics/orders", "8 queues")
+
+	prefix := []byte("topics/")
+	current, err := c.Range(ctx, client.RangeOptions{Prefix: prefix})
+	if err != nil {
+		log.Fatal(err)
+	}
+	cache := map[string][]byte{}
+	for _, item := range current.Items {
+		cache[string(item.Key)] = item.Value
+	}
+
+	put(c, "topics/refunds", "2 queues") // a change between the range and the watch is not lost
+
+	for batch, err := range c.Watch(ctx, client.WatchOptions{Prefix: prefix, Revision: current.Revision + 1}) {
+		if err != nil {
+			log.Fatal(err) // after client.ErrCompacted, start again with Range
+		}
+		for _, event := range batch.Events {
+			if event.Deleted {
+				delete(cache, string(event.Item.Key))
+			} else {
+				cache[string(event.Item.Key)] = event.Item.Value
+			}
+		}
+		if len(cache) == 2 {
+			break // leaving the loop ends the watch
+		}
+	}
+	fmt.Printf("%s\n", cache)
+	// Output: map[topics/orders:8 queues topics/refunds:2 queues]
+}
+
+func Example_log() {
+	c, stop := connect()
+	defer stop()
+	ctx := context.Background()
+
+	orders := c.Log("log") // the name of a log group
+	at, err := orders.Append(ctx, []byte("order 1"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	record, err := orders.Get(ctx, at.Index)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(string(record.Body)) // order 1
+
+	bodies := [][]byte{[]byte("order 2"), []byte("order 3")}
+	if _, err := orders.AppendBatch(ctx, bodies, client.AppendOptions{}); err != nil {
+		log.Fatal(err)
+	}
+
+	follower := orders.Follow(client.FollowOptions{From: at.Index})
+	defer follower.Close()
+	for range 3 {
+		record, err := follower.Next(ctx) // blocks until the next entry is committed
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(string(record.Body))
+	}
+	// Output:
+	// order 1
+	// order 1
+	// order 2
+	// order 3
+}
+
+func Example_errors() {
+	c, stop := connect()
+	defer stop()
+	ctx := context.Background()
+	key, value := []byte("topics/orders"), []byte("8 queues")
+
+	_, err := c.Put(ctx, key, value)
+	switch {
+	case err == nil:
+		fmt.Println("written")
+	case errors.Is(err, client.ErrUncertain): // check this first: it can wrap other errors
+		fmt.Println("may have been written, or may still be")
+	default:
+		fmt.Println("not written:", err)
+	}
+	// Output: written
+}
+
+func Example_exactlyOnce() {
+	c, stop := connect()
+	defer stop()
+	ctx := context.Background()
+
+	session, err := coord.NewSession(ctx, c, coord.SessionOptions{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer session.Close(ctx)
+	rev, err := session.Put(ctx, []byte("topics/orders"), []byte("8 queues"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("written once, at revision", rev)
+	// Output: written once, at revision 1
+}
+
+// This example is only compiled, because it needs the files of a cluster with TLS.
+func Example_tls() {
+	var endpoints []string
+
+	identity, err := secure.Load(secure.Options{CA: "certs/ca.crt", Cert: "certs/billing.crt", Key: "certs/billing.key"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	c, err := client.Open(client.Options{
+		Endpoints: endpoints,
+		TLS:       identity,
+		Token:     os.Getenv("LEDGERKV_TOKEN"), // optional; takes precedence over the certificate
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+}
