@@ -31,7 +31,7 @@ func securePage(address, path string) string {
 	return string(b)
 }
 
-var released = flag.String("released", "", "the program that the cluster of TestAClusterIsClosed begins with; empty: this one")
+var released = flag.String("released", "", "the program that the upgrade tests start with; empty: this one")
 
 // TestAClusterIsClosed: it is upgraded and changes to TLS, node by node in two rounds, and gets its
 // users, under writes that see nothing of it.
