@@ -1,0 +1,133 @@
+package main
+
+import (
+	"archive/zip"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+)
+
+// releasedCluster is a cluster that runs on files which a released commit wrote. Each archive in
+// testdata/released has the directories of three nodes (data), a backup (backup.lkv), and the output
+// of `range --from "" -o json` (range.json). The Pebble clusters were stopped, the others killed.
+type releasedCluster struct {
+	session
+	dir string
+}
+
+func startReleased(t *testing.T, name string) releasedCluster {
+	archive, err := zip.OpenReader(filepath.Join("testdata", "released", name+".zip"))
+	require.NoError(t, err)
+	defer archive.Close()
+	base := freeBase(t)
+	c := releasedCluster{session: newSession(t, base, 3), dir: t.TempDir()}
+	require.NoError(t, os.CopyFS(c.dir, archive))
+
+	var ports []string
+	for offset := 11; offset <= 33; offset++ {
+		ports = append(ports, fmt.Sprintf(":%d", 27400+offset), fmt.Sprintf(":%d", base+offset))
+	}
+	for _, node := range []string{"n1", "n2", "n3"} {
+		dir := filepath.Join(c.dir, "data", node)
+		config := strings.NewReplacer(ports...).Replace(c.read("data", node, "config.json"))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "config.json"), []byte(config), 0o600))
+		r := run("ledger", "verify", dir)
+		require.Zero(t, r.status, "%s%s", r.out, r.err)
+		start(t, "server", "--dir", dir)
+	}
+	return c
+}
+
+func (c releasedCluster) read(path ...string) string {
+	content, err := os.ReadFile(filepath.Join(c.dir, filepath.Join(path...)))
+	require.NoError(c.t, err)
+	return string(content)
+}
+
+// as returns a session that uses one of the archive's tokens.
+func (c releasedCluster) as(user string) session {
+	s := c.session
+	s.flags = []string{"--token-file", filepath.Join(c.dir, user+".token")}
+	return s
+}
+
+func TestDataOfReleasedCommitsOpens(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"900c330-btree", "900c330-pebble", "c73c0b5-btree", "c73c0b5-pebble"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startReleased(t, name)
+			s, token := c.session, ""
+			if strings.HasPrefix(name, "c73c0b5") {
+				s, token = c.as("root"), strings.TrimSpace(c.read("root.token"))
+				c.checkUsers()
+			}
+			for endpoint := range strings.SplitSeq(c.endpoints, ",") {
+				got := s.good("range", "--from", "", "-o", "json", "--nearest", "--endpoints", endpoint)
+				require.JSONEq(t, c.read("range.json"), got, endpoint)
+			}
+			remote, err := client.Open(client.Options{Endpoints: strings.Split(c.endpoints, ","), Token: token})
+			require.NoError(t, err)
+			defer remote.Close()
+			checkReleasedLog(t, remote)
+			if token != "" {
+				checkReleasedLease(t, remote)
+			}
+			require.Equal(t, "revision 94\n", s.good("put", "new", "key"))
+			c.checkBackup()
+		})
+	}
+}
+
+func (c releasedCluster) checkUsers() {
+	root, reader := c.as("root"), c.as("reader")
+	require.Equal(c.t, "queues=2", reader.good("get", "topics/t1"))
+	require.Equal(c.t, cli.ExitFailed, reader.run("get", "outer").status)
+	require.Equal(c.t, cli.ExitFailed, c.run("get", "topics/t1").status)
+	require.Contains(c.t, root.good("quota", "list"), "topics/")
+}
+
+func checkReleasedLease(t *testing.T, c *client.Client) {
+	item, err := c.Get(patient(t), []byte("workers/a"))
+	require.NoError(t, err)
+	require.NotZero(t, item.Lease)
+	require.NoError(t, c.KeepAlive(patient(t), item.Lease))
+}
+
+func checkReleasedLog(t *testing.T, c *client.Client) {
+	follower := c.Log("log").Follow(client.FollowOptions{From: 1})
+	defer follower.Close()
+	for i := 1; i <= 40; i++ {
+		record, err := follower.Next(patient(t))
+		require.NoError(t, err)
+		require.Equal(t, fmt.Sprintf("message %d", i), string(record.Body))
+	}
+}
+
+// checkBackup restores the archive's backup into a new cluster, and compares keys and values.
+func (c releasedCluster) checkBackup() {
+	m := &members{session: session{t: c.t}, dir: c.t.TempDir(), base: freeBase(c.t)}
+	m.server(1, "n1")
+	s := session{t: c.t, endpoints: m.port(1, 1)}
+	s.good("restore", filepath.Join(c.dir, "backup.lkv"))
+	if _, err := os.Stat(filepath.Join(c.dir, "root.token")); err == nil {
+		s.flags = c.as("root").flags
+	}
+	var want, got struct {
+		Items []struct {
+			Key, Value string
+			Base64     string `json:"value_base64"`
+		}
+	}
+	require.NoError(c.t, json.Unmarshal([]byte(c.read("range.json")), &want))
+	require.NoError(c.t, json.Unmarshal([]byte(s.good("range", "--from", "", "-o", "json")), &got))
+	require.Equal(c.t, want, got)
+}

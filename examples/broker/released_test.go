@@ -1,0 +1,69 @@
+package main
+
+import (
+	"archive/zip"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/examples/broker/config"
+	"github.com/ledgerkv/ledgerkv/examples/broker/message"
+)
+
+// TestDataOfTheReleasedBrokerOpens starts three brokers on files that commit c73c0b5 wrote. The topic
+// orders has "order 1" to "order 30", of which the group billing has consumed 20.
+func TestDataOfTheReleasedBrokerOpens(t *testing.T) {
+	t.Parallel()
+	archive, err := zip.OpenReader("testdata/released-c73c0b5.zip")
+	require.NoError(t, err)
+	defer archive.Close()
+	dir, port := t.TempDir(), freePorts(t, 3)
+	require.NoError(t, os.CopyFS(dir, archive))
+
+	c := startCluster(t)
+	for i := range 3 {
+		parsed, err := config.Parse(fmt.Sprintf(`brokerClusterName=RaftCluster
+brokerName=RaftNode00
+enableDLegerCommitLog=true
+dLegerGroup=RaftNode00
+dLegerPeers=n0-127.0.0.1:%d;n1-127.0.0.1:%d;n2-127.0.0.1:%d
+dLegerSelfId=n%d
+fileReservedTime=876000
+cleanFileForciblyEnable=false
+listenPort=0
+namesrvAddr=%s
+storePathRootDir=%s`, port, port+1, port+2, i, c.names.Addr(), filepath.Join(dir, "store", fmt.Sprint("n", i))))
+		require.NoError(t, err)
+		c.configs, c.brokers = append(c.configs, parsed), append(c.brokers, nil)
+	}
+	t.Cleanup(func() { c.stop(0, 3) })
+	c.start(0, 3)
+
+	var orders []string
+	for i := 1; i <= 30; i++ {
+		orders = append(orders, fmt.Sprint("order ", i))
+	}
+	c.master()
+	for _, b := range c.brokers {
+		require.ElementsMatch(t, orders, pullAll(t, c.client(), b.address, "orders", len(orders)))
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var mu sync.Mutex
+	var consumed []string
+	require.NoError(t, c.client().consume(ctx, "billing", "orders", func(m message.Message) {
+		mu.Lock()
+		defer mu.Unlock()
+		if consumed = append(consumed, string(m.Body)); len(consumed) == 10 {
+			cancel()
+		}
+	}))
+	require.ElementsMatch(t, orders[20:], consumed)
+}
