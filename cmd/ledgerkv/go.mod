@@ -3,8 +3,8 @@ module github.com/ledgerkv/ledgerkv/cmd/ledgerkv
 go 1.26.0
 
 require (
-	github.com/ledgerkv/ledgerkv v0.0.0-20261226062714-cc73ae324f16
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261226062742-8d131474be18
+	github.com/ledgerkv/ledgerkv v0.0.0-20261226063357-45a5e2ca12c1
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261226063411-f067bd30652d
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
