@@ -129,7 +129,7 @@ func (m *Machine) base() *Machine { return m }
 
 // awaitsLeader reports whether nothing was done because no leader is known yet.
 func awaitsLeader(err error) bool {
-	if err == nil {
+	if err == nil || errors.Is(err, ErrUncertain) { // ErrUncertain wraps its reason
 		return false
 	}
 	var elsewhere *node.NotLeaderError

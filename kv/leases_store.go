@@ -3,6 +3,7 @@ package kv
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -41,12 +42,17 @@ func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions)
 func (s *Store) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 	// Other programs may take a part of the id for a number of seconds or a signed number.
 	id := LeaseID(rand.Uint64N(1<<63-1<<32) + 1<<32)
+	var earlier error // of the last attempt, whose outcome is unknown
 	for {
 		err := s.GrantID(ctx, id, ttl)
-		if err == nil || errors.Is(err, ErrLeaseExists) { // only an attempt before can have granted it
+		switch uncertain := errors.Is(err, ErrUncertain); {
+		case err == nil || errors.Is(err, ErrLeaseExists): // only an attempt before can have granted it
 			return id, nil
-		}
-		if !errors.Is(err, ErrUncertain) || ctx.Err() != nil {
+		case uncertain && ctx.Err() == nil:
+			earlier = err
+		case !uncertain && earlier != nil:
+			return 0, fmt.Errorf("%w; the next attempt failed: %w", earlier, err)
+		default:
 			return 0, err
 		}
 	}
@@ -178,5 +184,5 @@ func awaitsConnection(err error) bool {
 		tooOld := func(l node.Laggard) bool { return l.Knows > 0 }
 		return len(refused.Laggards) > 0 && !slices.ContainsFunc(refused.Laggards, tooOld)
 	}
-	return errors.As(err, &elsewhere)
+	return errors.As(err, &elsewhere) && !errors.Is(err, ErrUncertain)
 }

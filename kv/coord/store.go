@@ -3,6 +3,7 @@ package coord
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"time"
 
@@ -59,12 +60,19 @@ func insist(ctx context.Context, do func() error) {
 	}
 }
 
-// repeat makes attempts at something that may be done twice until its outcome is known.
+// repeat makes attempts at something that may be done twice until its outcome is known. An error
+// that follows an uncertain attempt is uncertain, too.
 func repeat(ctx context.Context, do func() error) error {
+	var earlier error
 	for attempt := 0; ; attempt++ {
 		err := do()
-		if !errors.Is(err, errUncertain) || pause(ctx, attempt) != nil {
+		uncertain := errors.Is(err, errUncertain)
+		if err != nil && !uncertain && earlier != nil {
+			return fmt.Errorf("%w; the next attempt failed: %w", earlier, err)
+		}
+		if !uncertain || pause(ctx, attempt) != nil {
 			return err
 		}
+		earlier = err
 	}
 }
