@@ -95,20 +95,21 @@ func (n numbers[T]) Set(s string) error {
 // those that don't go with a cluster that runs already, which is all there is to measure then.
 func Define(flags *flag.FlagSet, running bool) *Settings {
 	s := &Settings{Window: 5 * time.Second, WarmUp: 2 * time.Second, Runs: 3, Repeats: 3, Scale: 1, Procs: max(4, runtime.NumCPU()), Out: "bench-report", Running: running}
-	flags.Var(words{&s.Workloads}, "workloads", "`names` of workloads, with commas between them; -list shows them")
-	flags.Var(numbers[int]{&s.Workers}, "workers", "`numbers` of callers, in the place of each workload's own")
-	flags.Var(numbers[float64]{&s.Rates}, "rates", "operations a second (`numbers`) of open loops, in the place of each workload's own")
-	flags.DurationVar(&s.Window, "window", s.Window, "how long a point counts")
-	flags.DurationVar(&s.WarmUp, "warm-up", s.WarmUp, "how long a point is under load before it counts")
-	flags.IntVar(&s.Runs, "runs", s.Runs, "`number` of rounds; medians of them are shown")
-	flags.StringVar(&s.Profiles, "profiles", "", "`directory` for profiles of processor time and allocations, a pair for each point")
+	flags.Var(words{&s.Workloads}, "workloads", "comma-separated `names` of workloads; -list shows them")
+	flags.Var(numbers[int]{&s.Workers}, "workers", "`numbers` of concurrent callers (default depends on the workload)")
+	flags.Var(numbers[float64]{&s.Rates}, "rates",
+		"`rates` per second for open-loop workloads (default depends on the workload)")
+	flags.DurationVar(&s.Window, "window", s.Window, "how long to measure each load level")
+	flags.DurationVar(&s.WarmUp, "warm-up", s.WarmUp, "how long to run each load level before measuring")
+	flags.IntVar(&s.Runs, "runs", s.Runs, "`number` of rounds; the report shows medians")
+	flags.StringVar(&s.Profiles, "profiles", "", "`directory` for CPU and allocation profiles of each load level")
 	flags.Float64Var(&s.Scale, "scale", s.Scale, "`factor` for the sizes of stores and logs")
-	flags.DurationVar(&s.Budget, "budget", 0, "end after so long, with what there is then")
-	flags.StringVar(&s.Out, "out", s.Out, "`name` of the reports, to which .json and .html are added")
-	flags.StringVar(&s.From, "from", "", "show the report in this JSON `file` again, and measure nothing")
-	flags.Uint64Var(&s.Seed, "seed", 1, "where random choices begin")
+	flags.DurationVar(&s.Budget, "budget", 0, "stop after this long and report the results so far")
+	flags.StringVar(&s.Out, "out", s.Out, "base `name` of the .json and .html reports")
+	flags.StringVar(&s.From, "from", "", "show the report in this JSON `file` instead of measuring")
+	flags.Uint64Var(&s.Seed, "seed", 1, "random seed")
 	flags.BoolVar(&s.List, "list", false, "show the systems, workloads and shapes")
-	flags.BoolVar(&s.Quick, "quick", false, "a part of everything, in less than five minutes")
+	flags.BoolVar(&s.Quick, "quick", false, "run a sample of the workloads in under five minutes")
 	if running {
 		return s
 	}
@@ -119,9 +120,9 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 		}
 		return nil
 	})
-	flags.BoolVar(&s.Full, "full", false, "also what takes long, such as a store of ten million keys")
-	flags.BoolVar(&s.Audit, "audit", false, "count each system's flushes by tracing its system calls, too, in runs of their own at the end; needs strace")
-	flags.IntVar(&s.Repeats, "repeats", s.Repeats, "`number` of times that an episode, such as a failover, is repeated in a round")
+	flags.BoolVar(&s.Full, "full", false, "include long workloads, such as a store of ten million keys")
+	flags.BoolVar(&s.Audit, "audit", false, "also count each system's flushes with strace, in extra runs at the end")
+	flags.IntVar(&s.Repeats, "repeats", s.Repeats, "`number` of repetitions per round for events such as a failover")
 	flags.StringVar(&s.Dir, "dir", "", "`directory` on the device to be measured (default: the system's for temporary files)")
 	flags.IntVar(&s.Procs, "procs", s.Procs, "GOMAXPROCS of the measured processes")
 	return s

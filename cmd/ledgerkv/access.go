@@ -21,7 +21,7 @@ type accessCommand struct {
 
 func (a *accessCommand) define(flags *flag.FlagSet) {
 	a.conn.define(flags, "")
-	flags.Lookup("group").Usage = "the `name` of the store that has the users; the first one when nothing is said"
+	flags.Lookup("group").Usage = "`name` of the store that holds the users (default the first store)"
 	a.out.define(flags)
 }
 

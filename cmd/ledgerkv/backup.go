@@ -20,14 +20,18 @@ import (
 func backupVerb() cli.Verb {
 	return cli.Verb{
 		Name: "backup", Args: "[FILE]", Max: 1,
-		Short: "write a store's content to a file",
-		Long: `Writes all keys and values of a store to FILE, or to standard output, as "range -o json" prints them: all of one revision, while everything runs. An administrator
-gets the users, roles, quotas and tokens with them, of which there are only hashes. FILE
-gets its name when it is complete and on disk; until then there is a file of another name, which ends in .tmp. --timeout bounds the wait for each MiB; all of it has to be read before the group forgets the revision (keep_history, keep_history_bytes). "restore" reads it.`,
+		Short: "back up a store to a file",
+		Long: `Writes all keys and values of a running store, as of one revision, to FILE or standard output. The
+format is that of "range -o json", and "restore" reads it. An administrator's backup also includes
+the users, roles, quotas and token hashes.
+
+The data goes to a temporary file ending in .tmp, which is renamed to FILE once it is complete and
+flushed. --timeout applies to each MiB. The backup must finish before its revision is compacted (see
+keep_history and keep_history_bytes).`,
 		Examples: [][2]string{
-			{"@ backup store.json", "a store's content"},
-			{"@ backup --local store.json", "what one node has, without asking another; ledger backup is for when the majority is lost"},
-			{"@ backup | gzip > store.json.gz", "complete when the exit status is 0, and restore finds out, too"},
+			{"@ backup store.json", "back up the store"},
+			{"@ backup --local store.json", `back up what one node has; if the majority is lost, use "ledger backup"`},
+			{"@ backup | gzip > store.json.gz", "compress the backup; it is complete if ledgerkv exits with 0"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection

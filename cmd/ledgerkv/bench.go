@@ -20,20 +20,26 @@ const cleanTimeout = time.Minute
 func benchVerb() cli.Verb {
 	return cli.Verb{
 		Name: "bench", Closes: true,
-		Short: "measure a running cluster",
-		Long: `Puts a running cluster under load and reports throughput, latency and their course, as text, as JSON and as a page of HTML. It puts and reads keys that begin with
-"` + load.KeyPrefix + `" and removes all such keys at the end, so have none of your own. Workloads on logs are left out unless they are named, because what is appended stays. Each point of load
-is measured by a process of its own, which this program starts; Ctrl-C ends early, with a report of what there is. bench/README.md says how to read the figures, and what else
-can be measured from the sources.`,
+		Short: "benchmark a running cluster",
+		Long: `Puts a running cluster under load and reports throughput and latency as text, JSON and HTML.
+
+It writes keys with the prefix "` + load.KeyPrefix + `" and deletes every key with that prefix at the end, so
+do not keep your own data there. Log workloads run only if you name them, because appended entries
+cannot be deleted.
+
+Each load level is measured in a child process. Ctrl-C stops early and reports the results so far.
+bench/README.md explains the figures and the full benchmark suite.`,
 		Examples: [][2]string{
-			{"@ bench --quick", "a part of all workloads, in less than five minutes"},
-			{"@ bench --workloads put,get --workers 1,64 --window 10s --runs 3", "two workloads at two points"},
-			{"@ bench --workloads put-rate --rates 500,5000", "so many puts a second, latency from when each was meant to begin"},
+			{"@ bench --quick", "run a sample of the workloads in under five minutes"},
+			{"@ bench --workloads put,get --workers 1,64 --window 10s --runs 3",
+				"run two workloads at two load levels"},
+			{"@ bench --workloads put-rate --rates 500,5000",
+				"put at fixed rates; latency counts from the scheduled start"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var to connection
 			to.define(flags, "kv")
-			log := flags.String("log", "log", "the log group's `name`, for workloads on logs")
+			log := flags.String("log", "log", "`name` of the log for log workloads")
 			settings := suite.Define(flags, true)
 			return func(ctx context.Context, call *cli.Call) error {
 				systems := []load.System{&ours.Running{Endpoints: to.addresses(), Cluster: to.cluster, Group: to.group, Log: *log}}

@@ -25,9 +25,10 @@ type certificates struct {
 const authorityName = "ca"
 
 func (c *certificates) define(flags *flag.FlagSet, days int) {
-	flags.StringVar(&c.dir, "dir", "certs", "the `directory` of the certificates and keys")
-	flags.IntVar(&c.days, "days", days, "for how many `days` it is good")
-	flags.BoolVar(&c.replace, "replace", false, "replace one that is there; who uses the files goes on with the new ones within a second")
+	flags.StringVar(&c.dir, "dir", "certs", "`directory` for certificates and keys")
+	flags.IntVar(&c.days, "days", days, "validity in `days`")
+	flags.BoolVar(&c.replace, "replace", false,
+		"overwrite existing files; running programs reload them within a second")
 }
 
 func (c *certificates) validFor() (time.Duration, error) {
@@ -113,14 +114,18 @@ func checkCertificateName(name string) error {
 func certCAVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "cert ca",
-		Short: "make an authority for a cluster's certificates",
-		Long: `Makes the files ca.crt and ca.key. Nodes and clients need ca.crt; with ca.key the others are made ("cert node", "cert client"), and whoever has it can be any node
-and any client: keep it off the nodes. Who has an authority of his own needs none of this (docs/security.md).`,
-		Examples: [][2]string{{"@ cert ca --cluster prod", "an authority in ./certs"}},
+		Short: "create a certificate authority for a cluster",
+		Long: `Creates ca.crt and ca.key. Nodes and clients need ca.crt. "cert node" and "cert client" sign with
+ca.key. Anyone who has ca.key can impersonate any node or client, so keep it off the nodes.
+
+You can use your own certificate authority instead; see docs/security.md.`,
+		Examples: [][2]string{
+			{"@ cert ca --cluster prod", "create a CA in ./certs"},
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var c certificates
 			c.define(flags, 10*365)
-			cluster := flags.String("cluster", "ledgerkv", "the cluster's `name`")
+			cluster := flags.String("cluster", "ledgerkv", "`name` of the cluster")
 			return func(_ context.Context, call *cli.Call) error {
 				validFor, err := c.validFor()
 				if err != nil {
@@ -139,9 +144,12 @@ and any client: keep it off the nodes. Who has an authority of his own needs non
 func certNodeVerb() cli.Verb {
 	return cli.Verb{
 		Name: "cert node", Args: "ID HOST...", Min: 2, Max: -1,
-		Short:    "make a node's certificate",
-		Long:     `Makes the files ID.crt and ID.key for the node ID. HOST are the names and IP addresses by which clients reach it.`,
-		Examples: [][2]string{{"@ cert node n1 host-a 10.0.0.1", "certs/n1.crt and certs/n1.key"}},
+		Short: "create a node certificate",
+		Long: `Creates ID.crt and ID.key for the node ID. Each HOST is a name or IP address that clients use to
+reach the node.`,
+		Examples: [][2]string{
+			{"@ cert node n1 host-a 10.0.0.1", "create certs/n1.crt and certs/n1.key"},
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var c certificates
 			c.define(flags, 365)
@@ -157,9 +165,11 @@ func certNodeVerb() cli.Verb {
 func certClientVerb() cli.Verb {
 	return cli.Verb{
 		Name: "cert client", Args: "NAME", Min: 1, Max: 1,
-		Short:    "make a client's certificate",
-		Long:     `Makes the files NAME.crt and NAME.key, with which a client is let in.`,
-		Examples: [][2]string{{"@ cert client alice", "certs/alice.crt and certs/alice.key"}},
+		Short: "create a client certificate",
+		Long:  `Creates NAME.crt and NAME.key. A client that presents them is authenticated as the user NAME.`,
+		Examples: [][2]string{
+			{"@ cert client alice", "create certs/alice.crt and certs/alice.key"},
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var c certificates
 			c.define(flags, 365)

@@ -15,17 +15,17 @@ func completionVerbs() []cli.Verb {
 	root := &cobra.Command{Use: "ledgerkv"}
 	verb := func(shell, file, load string, write func(io.Writer) error) cli.Verb {
 		return cli.Verb{
-			Name: "completion " + shell, Short: "print the script for completion in " + shell,
-			Long:     "Prints a script with which " + shell + " completes verbs, flags and the values of some flags. No node is asked for them.",
-			Examples: [][2]string{{load, "switch completion on; put the line into " + file + " to have it in every shell"}},
+			Name: "completion " + shell, Short: "print the completion script for " + shell,
+			Long:     "Prints a " + shell + " script that completes commands, flags and some values. It contacts no node.",
+			Examples: [][2]string{{load, "enable completion; to make it permanent, add this line to " + file}},
 			Define: func(*flag.FlagSet) func(context.Context, *cli.Call) error {
 				return func(_ context.Context, call *cli.Call) error { return write(call.Out) }
 			},
 		}
 	}
 	return []cli.Verb{
-		verb("bash", "~/.bashrc, behind bash-completion,", "source <(@ completion bash)", func(w io.Writer) error { return root.GenBashCompletionV2(w, true) }),
-		verb("zsh", "~/.zshrc, behind compinit,", "source <(@ completion zsh)", root.GenZshCompletion),
+		verb("bash", "~/.bashrc after bash-completion", "source <(@ completion bash)", func(w io.Writer) error { return root.GenBashCompletionV2(w, true) }),
+		verb("zsh", "~/.zshrc after compinit", "source <(@ completion zsh)", root.GenZshCompletion),
 		verb("fish", "~/.config/fish/config.fish", "@ completion fish | source", func(w io.Writer) error { return root.GenFishCompletion(w, true) }),
 	}
 }

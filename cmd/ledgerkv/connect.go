@@ -45,15 +45,21 @@ type connection struct {
 }
 
 func (c *connection) define(flags *flag.FlagSet, group string) {
-	flags.StringVar(&c.endpoints, "endpoints", "", "client ports of the cluster, `host:port,...`; otherwise $"+endpointsVariable+", otherwise the cluster of ledgerkv dev")
-	flags.StringVar(&c.cluster, "cluster", "", "the cluster's `name`, refused by nodes of another one; any when nothing is said")
-	flags.StringVar(&c.group, "group", group, "the group's `name`")
-	flags.StringVar(&c.tls.CA, "tls-ca", os.Getenv(caVariable), "the authority of the nodes' certificates, a `file`; with it connections use TLS; otherwise $"+caVariable)
-	flags.StringVar(&c.tls.Cert, "tls-cert", os.Getenv(certVariable), "the own certificate, a `file`; otherwise $"+certVariable)
-	flags.StringVar(&c.tls.Key, "tls-key", os.Getenv(keyVariable), "the certificate's key, a `file`; otherwise $"+keyVariable)
-	flags.StringVar(&c.tokenFile, "token-file", "", "a `file` with the token of a user; otherwise $"+userTokenVariable)
-	flags.StringVar(&c.token, "token", "", "the `token` itself; others on this machine can read it in the list of processes, so prefer the file or the variable")
-	flags.DurationVar(&c.timeout, "timeout", 10*time.Second, "how long to try")
+	flags.StringVar(&c.endpoints, "endpoints", "",
+		"client ports of the cluster, `host:port,...` (default $"+endpointsVariable+", or the dev cluster)")
+	flags.StringVar(&c.cluster, "cluster", "",
+		"connect only to nodes of the cluster with this `name` (default any cluster)")
+	flags.StringVar(&c.group, "group", group, "`name` of the store or log")
+	flags.StringVar(&c.tls.CA, "tls-ca", os.Getenv(caVariable),
+		"CA certificate `file` for verifying the nodes; enables TLS (or set $"+caVariable+")")
+	flags.StringVar(&c.tls.Cert, "tls-cert", os.Getenv(certVariable),
+		"client certificate `file` (or set $"+certVariable+")")
+	flags.StringVar(&c.tls.Key, "tls-key", os.Getenv(keyVariable),
+		"private key `file` of the client certificate (or set $"+keyVariable+")")
+	flags.StringVar(&c.tokenFile, "token-file", "",
+		"`file` containing a user's token (or set $"+userTokenVariable+" to the token)")
+	flags.StringVar(&c.token, "token", "", "a user's `token`; visible in the process list, so prefer --token-file")
+	flags.DurationVar(&c.timeout, "timeout", 10*time.Second, "how long to keep trying")
 }
 
 // named reports whether the endpoints were named, by the flag or the variable.

@@ -19,24 +19,31 @@ import (
 func devVerb() cli.Verb {
 	return cli.Verb{
 		Name: "dev", Closes: true,
-		Short: "run a cluster on this machine, to try things with",
-		Long: `Starts a cluster of real server processes on this machine, with a key-value group "kv" and a log group "log", prints a line for each node and "ready" with
-the leader, and then what to try. Node i listens for clients on the port base+10i+1, for the other nodes on +2, and serves health and metrics on +3. Kill nodes as you like: a killed one stays
-down, and the line that starts it again is printed. Ctrl-C stops all nodes; their data stays in the directory and is there again at the next
-start. Each node's log is in its directory, in server.log.`,
+		Short: "run a local cluster for development",
+		Long: `Starts a cluster of server processes on this machine, with a store "kv" and a log "log". It prints a
+line for each node, then "ready" with the leader, then some commands to try. Node i uses the port
+base+10i+1 for clients, base+10i+2 for peers, and base+10i+3 for health checks and metrics. It logs
+to server.log in its directory.
+
+You can kill nodes to see what happens. A killed node stays down, and the command to restart it is
+printed. Ctrl-C stops all nodes, and their data is kept for the next start.`,
 		Examples: [][2]string{
-			{"@ dev", "three nodes in ./ledgerkv-dev, ports from 7411 on"},
-			{"@ dev --dir /tmp/five --nodes 5 --base-port 7500 --engine btree", "five nodes that keep their state in memory, beside the first cluster"},
-			{"@ dev --dir /tmp/closed --secure", "with certificates and a first user; it prints the variables that others need"},
+			{"@ dev", "start three nodes in ./ledgerkv-dev, with ports from 7411"},
+			{"@ dev --dir /tmp/five --nodes 5 --base-port 7500 --engine btree",
+				"start a second cluster of five in-memory nodes"},
+			{"@ dev --dir /tmp/secure --secure",
+				"enable TLS and authentication, and print the variables that clients need"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var l layout
-			flags.StringVar(&l.dir, "dir", "ledgerkv-dev", "the `directory` of the nodes' directories")
-			flags.IntVar(&l.nodes, "nodes", 3, "how many `nodes`: 1 to 9")
-			flags.IntVar(&l.basePort, "base-port", 7400, "the `port` from which the nodes' ports are counted")
-			flags.StringVar(&l.engine, "engine", "pebble", "what the key-value group keeps its state in, `pebble or btree`")
-			flags.BoolVar(&l.secure, "secure", false, "with TLS, and the user "+devUser+", as a cluster in earnest; its certificates are made in the directory")
-			flags.BoolVar(&l.etcd, "etcd", false, "serve etcd's clients, too, on the ports 2379, 2389 and so on, or free ones")
+			flags.StringVar(&l.dir, "dir", "ledgerkv-dev", "`directory` for the nodes' data")
+			flags.IntVar(&l.nodes, "nodes", 3, "`number` of nodes, 1 to 9")
+			flags.IntVar(&l.basePort, "base-port", 7400, "base `port` from which the nodes' ports are counted")
+			flags.StringVar(&l.engine, "engine", "pebble", "storage `engine` of the store: pebble or btree")
+			flags.BoolVar(&l.secure, "secure", false,
+				"enable TLS and create the user "+devUser+"; the certificates go into the directory")
+			flags.BoolVar(&l.etcd, "etcd", false,
+				"also serve etcd clients, on the ports 2379, 2389 and so on, or on free ports")
 			return func(ctx context.Context, call *cli.Call) error { return dev(ctx, l, call) }
 		},
 	}

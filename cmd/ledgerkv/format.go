@@ -34,11 +34,19 @@ type inForceJSON struct {
 func formatVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "format",
-		Short: "print which entry format is in force, and which the nodes know",
-		Long: `Prints the highest format of entries that each node's program knows, and the one in force in each group, as the replica says that knows the most of
-its log. A newer program does not put a newer format in force by itself: as long as nobody does ("ledgerkv format raise") or makes a lease, the older program can come back.`,
-		Examples: [][2]string{{"@ format", "two tables"}, {"@ format -o json", `{"nodes":[{"id","version","reachable","knows"}],"groups":[{"name","format"}]}`}},
-		Exits:    map[int]string{cli.ExitFailed: "no node answers"},
+		Short: "show the active and supported entry formats",
+		Long: `Prints the highest entry format that each node supports, and the active format of each group
+according to its most up-to-date replica.
+
+Upgrading the program does not change the active format, so you can downgrade until it is raised. It
+is raised by "format raise", and by the first use of a feature that needs it: leases, nested
+transactions, users, roles, quotas, or Compact on the etcd port.`,
+		Examples: [][2]string{
+			{"@ format", "print two tables"},
+			{"@ format -o json",
+				`prints {"nodes":[{"id","version","reachable","knows"}],"groups":[{"name","format"}]}`},
+		},
+		Exits: map[int]string{cli.ExitFailed: "no node responds"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format
@@ -102,18 +110,24 @@ func printFormats(w io.Writer, all formatsJSON) error {
 func formatRaiseVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "format raise",
-		Short: "put a newer entry format in force",
-		Long: `Puts the highest format of entries that the leaders know in force, or the one that --to names, in every group or in the one that --group names, once
-all nodes run a program that knows it. It can't be taken back: from then on an older program is refused. A node that has not been upgraded, or
-can't be reached, is named, and nothing is done: upgrade it, or remove it.`,
-		Examples: [][2]string{{"@ format raise", "after a rolling upgrade"}, {"@ format raise --to 2 --group log", "format 2, in the group log"}},
-		Exits:    map[int]string{cli.ExitFailed: "a member does not know the format, or can't be asked"},
+		Short: "activate a newer entry format",
+		Long: `Activates the highest entry format that the leaders support, or the one given by --to, in every
+group or only in --group. This cannot be undone: programs that do not support the format are refused
+from then on.
+
+Every member must be reachable and support the format. Otherwise the command names the member and
+leaves the group unchanged; upgrade or remove that member.`,
+		Examples: [][2]string{
+			{"@ format raise", "finish a rolling upgrade"},
+			{"@ format raise --to 2 --group log", "activate format 2 in the group log"},
+		},
+		Exits: map[int]string{cli.ExitFailed: "a member is unreachable or does not support the format"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format
 			conn.define(flags, "")
 			out.define(flags)
-			to := flags.Uint("to", 0, "the `format`; 0: the highest that the leader knows")
+			to := flags.Uint("to", 0, "`format` to activate (default the highest that the leader supports)")
 			return func(ctx context.Context, call *cli.Call) error {
 				if *to > 1<<32-1 {
 					return cli.Misuse("expected a format below 2^32, found %d", *to)

@@ -21,30 +21,34 @@ const etcdPasswordVariable = "ETCDCTL_PASSWORD"
 func importEtcdVerb() cli.Verb {
 	return cli.Verb{
 		Name: "import-etcd", Args: "SOURCE", Min: 1, Max: 1,
-		Short: "take over the content of a running etcd or of its snapshot",
-		Long: `Copies the keys and leases of an etcd into a store. SOURCE is a file of "etcdctl snapshot save", or
-host:port,... of the members of a running etcd, which goes on meanwhile. Everything is read into
-memory and checked before anything is written. Revisions get other numbers and keep their order.
-Older values, users and roles are not copied. The store has to be empty, unless --overwrite is given.
+		Short: "import data from a running etcd or an etcd snapshot",
+		Long: `Copies the keys and leases of an etcd cluster into a store. SOURCE is a file written by "etcdctl
+snapshot save", or the host:port,... of a running etcd, which keeps serving. All data is read into
+memory and checked before anything is written. Revisions are renumbered but keep their order.
+History, users and roles are not copied. The store must be empty unless you pass --overwrite.
 
-With --follow the command then carries over each change and keeps the leases alive, until it is
-interrupted. Stop the etcd's clients, wait until nothing more is printed, interrupt the command, and
-only then start the clients on LedgerKV. It fails if the etcd has changes by then that the store lacks.
-It waits for an etcd that is out of reach; otherwise --timeout bounds each step.`,
+With --follow, the command then copies each new change and keeps the leases alive until it is
+interrupted. To switch over, stop etcd's clients, wait until the output stops, and interrupt the
+command. Only then start the clients on LedgerKV. The command fails if etcd has changes that were
+not copied.
+
+While following, it waits indefinitely for an unreachable etcd. Otherwise --timeout applies to each
+step.`,
 		Examples: [][2]string{
-			{"@ import-etcd snapshot.db", "from a snapshot"},
-			{"@ import-etcd 127.0.0.1:2379", "what a running etcd has now"},
-			{"@ import-etcd 127.0.0.1:2379 --follow", "and what comes"},
+			{"@ import-etcd snapshot.db", "import a snapshot"},
+			{"@ import-etcd 127.0.0.1:2379", "import the current contents of a running etcd"},
+			{"@ import-etcd 127.0.0.1:2379 --follow", "also copy later changes"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var i etcdImport
 			i.conn.define(flags, "kv")
-			flags.BoolVar(&i.opts.Overwrite, "overwrite", false, "also into a store that holds something: all its keys are deleted first")
-			flags.BoolVar(&i.follow, "follow", false, "go on with the changes that come")
-			flags.StringVar(&i.tls.CA, "etcd-ca", "", "the authority of the etcd's certificate, a `file`; with it the connection uses TLS")
-			flags.StringVar(&i.tls.Cert, "etcd-cert", "", "a certificate for the etcd, a `file`")
-			flags.StringVar(&i.tls.Key, "etcd-key", "", "the certificate's key, a `file`")
-			flags.StringVar(&i.user, "etcd-user", "", "a user of the etcd who may read all keys, `name[:password]`; the password is otherwise $"+etcdPasswordVariable)
+			flags.BoolVar(&i.opts.Overwrite, "overwrite", false, "delete all keys in the store first")
+			flags.BoolVar(&i.follow, "follow", false, "keep copying changes until interrupted")
+			flags.StringVar(&i.tls.CA, "etcd-ca", "", "CA certificate `file` for verifying etcd; enables TLS")
+			flags.StringVar(&i.tls.Cert, "etcd-cert", "", "client certificate `file` for etcd")
+			flags.StringVar(&i.tls.Key, "etcd-key", "", "private key `file` for --etcd-cert")
+			flags.StringVar(&i.user, "etcd-user", "",
+				"etcd user who can read all keys, `name[:password]` (default password $"+etcdPasswordVariable+")")
 			return i.run
 		},
 	}

@@ -15,14 +15,17 @@ func putVerb() cli.Verb {
 	return cli.Verb{
 		Name: "put", Args: "KEY VALUE", Min: 2, Max: 2,
 		Short: "set a key",
-		Long: `Sets KEY to VALUE and prints the store's new revision. When it returns, a majority of the nodes has the write on disk. If it
-fails it says whether nothing was done or whether that is not known; then read before you repeat it. What is read from standard input is stored byte for
-byte, with the line end that echo and PowerShell add.`,
+		Long: `Sets KEY to VALUE and prints the store's new revision. When the command succeeds, a majority of the
+nodes has the write on disk. If it fails, the message says whether nothing was done or the outcome
+is unknown. In the second case, read the key before you retry.
+
+A VALUE of - is read from standard input and stored byte for byte, including the newline that echo
+and PowerShell add.`,
 		Examples: [][2]string{
 			{"@ put topics/orders 'partitions=8'", "set a key"},
-			{"@ put blob - < picture.png", "take the value from standard input"},
-			{"@ put workers/a up --ttl 30s", "a key that is deleted after 30 s, unless its lease is renewed"},
-			{"@ put -- -k -1", "a key and a value that begin with a dash"},
+			{"@ put blob - < picture.png", "read the value from standard input"},
+			{"@ put workers/a up --ttl 30s", "delete the key after 30 s, unless its lease is renewed"},
+			{"@ put -- -k -1", "use a key and a value that start with a dash"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
@@ -62,20 +65,22 @@ func printRevision(call *cli.Call, out format, revision client.Revision) error {
 }
 
 func revisionFlag(flags *flag.FlagSet) *uint64 {
-	return flags.Uint64("revision", 0, "read the state at this `revision`; 0 is the newest")
+	return flags.Uint64("revision", 0, "read the store as of this `revision` (default the latest)")
 }
 
 func getVerb() cli.Verb {
 	return cli.Verb{
 		Name: "get", Args: "KEY", Min: 1, Max: 1,
 		Short: "print a key's value",
-		Long: `Prints the value of KEY, byte for byte, and nothing else (on a terminal a newline follows). The read is linearizable: it sees every
-write that had completed when it began, unless a flag asks for less. With -o json it prints the revisions and the version, too.`,
+		Long: `Prints the value of KEY byte for byte, followed by a newline only on a terminal. With -o json it
+also prints the key's revisions and version.
+
+The read is linearizable by default: it sees every write that completed before it began.`,
 		Examples: [][2]string{
 			{"@ get topics/orders", "print a value"},
-			{"@ get topics/orders -o json", "with its revisions"},
-			{"@ get topics/orders --revision 7", "as it was at revision 7"},
-			{"@ get topics/orders --at-least 7 --nearest", "with the write that was answered with revision 7, from the nearest node"},
+			{"@ get topics/orders -o json", "include the revisions"},
+			{"@ get topics/orders --revision 7", "print the value as of revision 7"},
+			{"@ get topics/orders --at-least 7 --nearest", "read from the nearest node once it has revision 7"},
 		},
 		Exits: map[int]string{cli.ExitNotFound: "the key does not exist"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
@@ -114,18 +119,25 @@ write that had completed when it began, unless a flag asks for less. With -o jso
 func delVerb() cli.Verb {
 	return cli.Verb{
 		Name: "del", Args: "KEY", Max: 1,
-		Short: "remove a key",
-		Long: `Removes KEY, or, with --prefix, every key that begins with KEY, 16,384 of them in a step, and prints how many keys were removed and the store's revision.
-All keys are removed by --all alone: an empty KEY is an error, as an unset variable of a shell gives it.`,
-		Examples: [][2]string{{"@ del topics/orders", "remove a key"}, {"@ del --prefix topics/", "remove all keys that begin with topics/"}, {"@ del --all", "empty the store"}},
-		Exits:    map[int]string{cli.ExitNotFound: "the key does not exist (never with --prefix or --all)"},
+		Short: "delete keys",
+		Long: `Deletes KEY, or with --prefix every key that starts with KEY. Prints the number of deleted keys and
+the store's revision. Large deletes are not atomic: they run in steps of 16,384 keys.
+
+Only --all deletes every key. An empty KEY is an error, because it usually comes from an unset shell
+variable.`,
+		Examples: [][2]string{
+			{"@ del topics/orders", "delete a key"},
+			{"@ del --prefix topics/", "delete all keys that start with topics/"},
+			{"@ del --all", "empty the store"},
+		},
+		Exits: map[int]string{cli.ExitNotFound: "the key does not exist (never with --prefix or --all)"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format
 			conn.define(flags, "kv")
 			out.define(flags)
-			prefix := flags.Bool("prefix", false, "remove every key that begins with KEY")
-			all := flags.Bool("all", false, "remove every key; there is no KEY then")
+			prefix := flags.Bool("prefix", false, "delete every key that starts with KEY")
+			all := flags.Bool("all", false, "delete every key; omit KEY")
 			return func(ctx context.Context, call *cli.Call) error {
 				var key []byte
 				switch {
@@ -168,20 +180,22 @@ func printDeleted(call *cli.Call, out format, r client.DeleteResult) error {
 func casVerb() cli.Verb {
 	return cli.Verb{
 		Name: "cas", Args: "KEY --mod-revision N VALUE", Min: 2, Max: 2,
-		Short: "set a key if it has not changed",
-		Long: `Sets KEY to VALUE if the revision of the key's last change is N, which "get -o json" tells; 0 means that the key must not exist. Otherwise
-nothing is changed and what is there is printed.`,
+		Short: "set a key if it has not changed (compare-and-swap)",
+		Long: `Sets KEY to VALUE if the key was last changed at revision N, which "get -o json" prints as
+mod_revision. With N = 0, the key must not exist. If the comparison fails, the command changes
+nothing and prints the current value.`,
 		Examples: [][2]string{
-			{"@ cas lock --mod-revision 0 alice", "make a key that must not exist"},
-			{"@ cas topics/orders --mod-revision 7 'partitions=16'", "change a key that was last changed at revision 7"},
+			{"@ cas lock --mod-revision 0 alice", "create a key that must not exist yet"},
+			{"@ cas topics/orders --mod-revision 7 'partitions=16'",
+				"update a key that was last changed at revision 7"},
 		},
-		Exits: map[int]string{cli.ExitUnequal: "the key has another revision; nothing was changed"},
+		Exits: map[int]string{cli.ExitUnequal: "the key has a different mod revision; nothing was changed"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format
 			conn.define(flags, "kv")
 			out.define(flags)
-			expected := flags.Uint64("mod-revision", 0, "the `revision` that the key has to have; required")
+			expected := flags.Uint64("mod-revision", 0, "expected mod `revision` of the key (required)")
 			return func(ctx context.Context, call *cli.Call) error {
 				if !call.AnyGiven("mod-revision") {
 					return cli.Misuse("--mod-revision is required: the revision of the key's last change, 0 if it must not exist")

@@ -41,10 +41,16 @@ func leaseArgument(arg string) (client.LeaseID, error) {
 func leaseGrantVerb() cli.Verb {
 	return cli.Verb{
 		Name: "lease grant", Args: "TTL", Min: 1, Max: 1,
-		Short: "make a lease, whose keys are deleted when it ends",
-		Long: `Makes a lease and prints its number. It ends when TTL, 1s at least, has passed since its last renewal ("lease keepalive"), and the keys that were put with it
-("put --lease") are deleted then. The first lease of a store puts entry format 2 in force, which every node has to know: an older program is refused from then on.`,
-		Examples: [][2]string{{"@ lease grant 30s", "print the number of a new lease"}, {"@ put workers/a up --lease $(@ lease grant 30s)", "a key that goes with it"}},
+		Short: "create a lease",
+		Long: `Creates a lease and prints its ID. The lease expires when TTL (at least 1s) has passed since its
+last renewal ("lease keepalive"). The keys attached to it ("put --lease") are then deleted.
+
+A store's first lease permanently raises its entry format to at least 2, which every node must
+support. Programs that do not support it are refused from then on.`,
+		Examples: [][2]string{
+			{"@ lease grant 30s", "print the ID of a new lease"},
+			{"@ put workers/a up --lease $(@ lease grant 30s)", "attach a key to a new lease"},
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format
@@ -74,14 +80,17 @@ func leaseGrantVerb() cli.Verb {
 func leaseKeepaliveVerb() cli.Verb {
 	return cli.Verb{
 		Name: "lease keepalive", Args: "LEASE", Min: 1, Max: 1,
-		Short:    "renew a lease until interrupted",
-		Long:     `Gives LEASE its whole TTL again, and again each time that a third of it has passed, until it is interrupted or the lease has ended. With --once it does so once.`,
-		Examples: [][2]string{{"@ lease keepalive 5577006791947779410", "keep its keys alive"}},
-		Exits:    map[int]string{cli.ExitNotFound: "the lease does not exist, or has ended"},
+		Short: "renew a lease until interrupted",
+		Long: `Renews LEASE now and after every third of its TTL, until the command is interrupted or the lease has
+ended.`,
+		Examples: [][2]string{
+			{"@ lease keepalive 5577006791947779410", "keep the lease's keys alive"},
+		},
+		Exits: map[int]string{cli.ExitNotFound: "the lease does not exist or has expired"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			conn.define(flags, "kv")
-			once := flags.Bool("once", false, "renew it once")
+			once := flags.Bool("once", false, "renew the lease once and exit")
 			return func(ctx context.Context, call *cli.Call) error {
 				id, err := leaseArgument(call.Args[0])
 				if err != nil {
@@ -136,10 +145,12 @@ func keepRenewing(ctx context.Context, renew func() (ttl time.Duration, err erro
 func leaseRevokeVerb() cli.Verb {
 	return cli.Verb{
 		Name: "lease revoke", Args: "LEASE", Min: 1, Max: 1,
-		Short:    "end a lease and delete its keys",
-		Long:     `Ends LEASE at once, whatever is left of its TTL, and deletes all keys that were put with it, at one revision.`,
-		Examples: [][2]string{{"@ lease revoke 5577006791947779410", ""}},
-		Exits:    map[int]string{cli.ExitNotFound: "the lease does not exist, or has ended"},
+		Short: "revoke a lease and delete its keys",
+		Long:  `Ends LEASE immediately and deletes all keys attached to it, in one revision.`,
+		Examples: [][2]string{
+			{"@ lease revoke 5577006791947779410", "revoke a lease"},
+		},
+		Exits: map[int]string{cli.ExitNotFound: "the lease does not exist or has expired"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			conn.define(flags, "kv")
@@ -157,10 +168,14 @@ func leaseRevokeVerb() cli.Verb {
 func leaseListVerb() cli.Verb {
 	return cli.Verb{
 		Name: "lease list", Args: "[LEASE]", Max: 1,
-		Short:    "print the leases, or one with its keys",
-		Long:     `Prints the leases of the store, each with its TTL and what is left of that; or LEASE alone, with the keys that are deleted when it ends, one on a line.`,
-		Examples: [][2]string{{"@ lease list", "all leases"}, {"@ lease list 5577006791947779410", "one, with its keys"}},
-		Exits:    map[int]string{cli.ExitNotFound: "the lease does not exist, or has ended"},
+		Short: "list leases, or one lease's keys",
+		Long: `Prints the store's leases, each with its TTL and remaining time. With LEASE, it prints only that
+lease and the keys attached to it, one per line.`,
+		Examples: [][2]string{
+			{"@ lease list", "list all leases"},
+			{"@ lease list 5577006791947779410", "show one lease and its keys"},
+		},
+		Exits: map[int]string{cli.ExitNotFound: "the lease does not exist or has expired"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format
@@ -234,8 +249,8 @@ type leaseFlags struct {
 }
 
 func (l *leaseFlags) define(flags *flag.FlagSet) {
-	flags.DurationVar(&l.ttl, "ttl", 0, "delete the key after this `time`, 1s at least, with a lease of its own")
-	flags.Uint64Var(&l.lease, "lease", 0, "delete the key when this `lease` ends")
+	flags.DurationVar(&l.ttl, "ttl", 0, "attach the key to a new lease with this `TTL`, at least 1s")
+	flags.Uint64Var(&l.lease, "lease", 0, "attach the key to this `lease`, which deletes it when it ends")
 }
 
 // options gives the options of the put, with a new lease if there is a TTL. A flag that was given

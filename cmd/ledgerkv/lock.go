@@ -20,20 +20,26 @@ const tokenVariable = "LEDGERKV_LOCK_TOKEN"
 func lockVerb() cli.Verb {
 	return cli.Verb{
 		Name: "lock", Args: "NAME [COMMAND...]", Min: 1, Max: -1, Closes: true,
-		Short: "hold a lock, for a command or until interrupted",
-		Long: `Waits for the lock NAME, prints its token, and runs COMMAND with the token in $` + tokenVariable + `. When COMMAND ends, or without one at an interrupt, the next in line gets
-the lock. An interrupt ends COMMAND first: it gets SIGTERM, and five seconds to end. If the lock is lost, because the cluster can't be reached for as long as --ttl, COMMAND is killed.
-If this program itself is killed, COMMAND goes on, and the next one gets the lock when --ttl has passed.
-The token rises with each holder: what the lock protects should refuse a lower one than it has seen.`,
+		Short: "hold a lock while a command runs, or until interrupted",
+		Long: `Waits for the lock NAME, prints its fencing token, and runs COMMAND with the token in
+$` + tokenVariable + `. The lock is released when COMMAND exits. Without COMMAND, it is held until
+interrupted.
+
+On an interrupt, COMMAND gets SIGTERM and five seconds to exit. If the cluster is unreachable for
+--ttl, the lock is lost and COMMAND is killed. If ledgerkv itself is killed, COMMAND keeps running,
+and the next waiter gets the lock after --ttl.
+
+The token increases with each holder. The protected resource should reject a token lower than the
+highest it has seen.`,
 		Examples: [][2]string{
-			{"@ lock jobs/billing", "hold it until Ctrl-C"},
-			{"@ lock jobs/billing -- ./bill.sh --all", "one bill.sh at a time on all machines"},
+			{"@ lock jobs/billing", "hold the lock until Ctrl-C"},
+			{"@ lock jobs/billing -- ./bill.sh --all", "run one bill.sh at a time across all machines"},
 		},
-		Exits: map[int]string{cli.ExitFailed: "COMMAND failed or was ended, or the lock was lost"},
+		Exits: map[int]string{cli.ExitFailed: "COMMAND failed or was terminated, or the lock was lost"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			conn.define(flags, "kv")
-			ttl := flags.Duration("ttl", 10*time.Second, "how long the lock outlives this program if that is killed")
+			ttl := flags.Duration("ttl", 10*time.Second, "how long the lock stays held if this process is killed")
 			return func(ctx context.Context, call *cli.Call) error {
 				if err := text.Hidden(call.Args[0]); err != nil { // others would hold the lock of the clean name
 					return cli.Misuse("NAME: %w", err)

@@ -40,13 +40,17 @@ func logAppendVerb() cli.Verb {
 	return cli.Verb{
 		Name: "log append", Args: "DATA...", Min: 1, Max: -1,
 		Short: "append entries to a log",
-		Long: `Appends each DATA as an entry to a log group and prints where it is, a line for each: its index and term, and the position and length of its record, in
-bytes, which are the same on every replica. When it returns, a majority of the nodes has the entries on disk; with --ack leader the leader has, and they are lost
-if it dies before it has sent them on; with --ack all every voter has. Where a voter is down, a majority has to do, and the result says so.`,
+		Long: `Appends each DATA to a log as one entry. For each entry it prints the index, the term, and the
+position and length in bytes, which are the same on every replica.
+
+By default, the command returns when a majority of the nodes has the entries on disk. With --ack
+leader it waits only for the leader, and the entries are lost if the leader fails before replicating
+them. With --ack all it waits for every voter. If a voter is down, it falls back to a majority and
+says so.`,
 		Examples: [][2]string{
 			{"@ log append 'hello'", "append an entry"},
-			{"@ log append - < message.bin", "take it from standard input"},
-			{"@ log append --ack all one two", "two entries, one after the other, on the disks of all voters"},
+			{"@ log append - < message.bin", "read the entry from standard input"},
+			{"@ log append --ack all one two", "append two consecutive entries and wait for all voters"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
@@ -54,7 +58,7 @@ if it dies before it has sent them on; with --ack all every voter has. Where a v
 			var ack ackFlag
 			conn.define(flags, "log")
 			out.define(flags)
-			flags.Var(&ack, "ack", "return when the entries are on the disk of the `leader`, of a quorum, or of all voters: leader, quorum or all")
+			flags.Var(&ack, "ack", "acknowledgement `level`: leader, quorum or all")
 			return func(ctx context.Context, call *cli.Call) error {
 				bodies, err := entries(ctx, call)
 				if err != nil {

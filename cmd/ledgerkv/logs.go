@@ -54,11 +54,15 @@ func parseIndex(text string) (client.Index, error) {
 func logGetVerb() cli.Verb {
 	return cli.Verb{
 		Name: "log get", Args: "INDEX", Min: 1, Max: 1,
-		Short: "print an entry of a log",
-		Long: `Prints the body of the entry at INDEX, byte for byte, and nothing else (on a terminal a newline follows). With -o json it prints index, term, kind,
-position and time, too. Not every index holds data: a leader opens its term with an empty entry, for instance.`,
-		Examples: [][2]string{{"@ log get 7", "print an entry"}, {"@ log get 7 -o json", "with its position and time"}},
-		Exits:    map[int]string{cli.ExitNotFound: "the log has no such entry yet, or no more"},
+		Short: "print a log entry",
+		Long: `Prints the body of the entry at INDEX byte for byte, followed by a newline only on a terminal. With
+-o json it also prints the index, term, kind, position and time. Not every entry holds data; for
+example, each leader starts its term with an empty entry.`,
+		Examples: [][2]string{
+			{"@ log get 7", "print an entry"},
+			{"@ log get 7 -o json", "include its position and time"},
+		},
+		Exits: map[int]string{cli.ExitNotFound: "the entry does not exist yet, or has been trimmed"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format
@@ -100,25 +104,28 @@ const tailBefore = 10
 func logTailVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "log tail",
-		Short: "print a log's entries as they come",
-		Long: `Prints the entries of a log, a line each: the index, a tab and the body (in quotes, as Go writes strings, where it is not printable), and goes on with those
-that come, from whichever node is there, until it is interrupted. It begins with --from, or with the last ten indexes. With -o json each line is
-a JSON object. With --follow=false it prints every entry that was acknowledged before it began, or fails: that takes a leader, which knows where the log ends, and
---timeout bounds each wait. Otherwise --timeout bounds the first contact alone.`,
+		Short: "print and follow a log",
+		Long: `Prints the entries of a log and waits for new ones until interrupted. It starts at --from, or with
+the last ten indexes. Each line has the index, a tab and the body, which is quoted as a Go string if
+it is unprintable. With -o json each line is a JSON object. If a node fails, the command continues
+on another. --timeout applies only to the first connection.
+
+With --follow=false, it prints every entry that was acknowledged before it started, or fails. That
+requires a leader, and --timeout then applies to each wait.`,
 		Examples: [][2]string{
-			{"@ log tail", "the last entries, and then what comes"},
-			{"@ log tail --from 1 --follow=false", "the whole log as it is now"},
-			{"@ log tail --from 1 --count 100", "the first hundred entries"},
+			{"@ log tail", "print the last entries and wait for more"},
+			{"@ log tail --from 1 --follow=false", "print the whole log and exit"},
+			{"@ log tail --from 1 --count 100", "print the first 100 entries"},
 		},
-		Exits: map[int]string{cli.ExitNotFound: "the log begins behind --from: what was before is removed"},
+		Exits: map[int]string{cli.ExitNotFound: "the entry at --from has been trimmed"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var t tail
 			t.conn.define(flags, "log")
 			t.out.define(flags)
-			flags.Uint64Var(&t.from, "from", 0, "the first `index`")
-			flags.Uint64Var(&t.count, "count", 0, "stop after so many entries; 0 is no bound")
-			flags.BoolVar(&t.follow, "follow", true, "wait for entries that are still to come; --follow=false stops at the log's end as it is now")
-			flags.BoolVar(&t.allKinds, "all", false, "print entries that hold no data, too")
+			flags.Uint64Var(&t.from, "from", 0, "start at this `index`")
+			flags.Uint64Var(&t.count, "count", 0, "stop after this `number` of entries (default no limit)")
+			flags.BoolVar(&t.follow, "follow", true, "wait for new entries; --follow=false stops at the current end")
+			flags.BoolVar(&t.allKinds, "all", false, "also print internal entries that hold no data")
 			return t.run
 		},
 	}

@@ -26,13 +26,14 @@ func program() *cli.Program {
 	return &cli.Program{
 		Name:  "ledgerkv",
 		Check: checkEmptyArguments,
-		About: `LedgerKV keeps a replicated commit log and a consistent key-value store. This program is its server, a cluster to try it with,
-and its client. To begin, run "ledgerkv dev" and follow what it prints.`,
-		Epilogue: `Verbs that talk to a cluster find it by --endpoints or by the environment variable LEDGERKV_ENDPOINTS, both host:port,host:port,...
-and otherwise expect the cluster that "ledgerkv dev" starts. Data may be printed as JSON with -o json; bytes that are not UTF-8 are
-given in base64 there, under a name that ends in _base64. A value of - is read from standard input. Put -- before an argument that begins with a dash.
+		About: `LedgerKV is a replicated commit log and a consistent key-value store. This program is both its
+server and its client. To get started, run "ledgerkv dev".`,
+		Epilogue: `Client commands connect to --endpoints, or else to $LEDGERKV_ENDPOINTS, or else to the cluster that
+"ledgerkv dev" starts. With -o json they print JSON; bytes that are not UTF-8 are base64-encoded, in
+a field whose name ends in _base64. A value of - is read from standard input. Put -- before an
+argument that starts with a dash.
 
-Exit status: 0 done, 1 failed, 2 the command line makes no sense, 3 no such key or index, 4 a comparison failed.`,
+Exit status: 0 success, 1 failure, 2 usage error, 3 key or index not found, 4 comparison failed.`,
 		Choices: map[string][]string{"engine": {"pebble", "btree"}, "log-level": {"debug", "info", "warn", "error"}, "o": {"text", "json"}, "ack": {"leader", "quorum", "all"}},
 		Verbs: append([]cli.Verb{devVerb(), serverVerb(), putVerb(), getVerb(), delVerb(), rangeVerb(), watchVerb(), txnVerb(), casVerb(), leaseGrantVerb(), leaseKeepaliveVerb(), leaseRevokeVerb(), leaseListVerb(), lockVerb(), backupVerb(), restoreVerb(), importEtcdVerb(),
 			logAppendVerb(), logGetVerb(), logTailVerb(), benchVerb(), statusVerb(), transferVerb(),

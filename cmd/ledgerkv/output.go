@@ -29,7 +29,7 @@ func (f *format) Set(s string) error {
 
 func (f *format) define(flags *flag.FlagSet) {
 	*f = asText
-	flags.Var(f, "o", "`format` of what is printed: text or json")
+	flags.Var(f, "o", "output `format`: text or json")
 }
 
 // writeJSON prints one JSON value on lines of its own.

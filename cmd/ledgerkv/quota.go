@@ -154,10 +154,13 @@ func printQuotas(w io.Writer, state *access.State, uses []access.Use) error {
 
 func quotaListVerb() cli.Verb {
 	return cli.Verb{
-		Name:     "quota list",
-		Short:    "print the quotas, and what is used of them",
-		Long:     `Prints the quotas of a store: what is below each prefix, and how much there may be. It needs the right admin.`,
-		Examples: [][2]string{{"@ quota list", "a table"}, {"@ quota list -o json", `{"quotas":[{"prefix","bytes","max_bytes","keys","max_keys","rate"}]}`}},
+		Name:  "quota list",
+		Short: "list quotas and their usage",
+		Long:  `Prints a store's quotas, with the usage and the limits for each prefix. Requires admin rights.`,
+		Examples: [][2]string{
+			{"@ quota list", "print a table"},
+			{"@ quota list -o json", `prints {"quotas":[{"prefix","bytes","max_bytes","keys","max_keys","rate"}]}`},
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd quotaCommand
 			cmd.define(flags)
@@ -171,18 +174,25 @@ func quotaListVerb() cli.Verb {
 func quotaSetVerb() cli.Verb {
 	return cli.Verb{
 		Name: "quota set", Args: "[PREFIX]", Max: 1,
-		Short: "limit what is below a prefix",
-		Long: `Limits the keys that begin with PREFIX, or with --all the whole store. Limits that are not given stay as they are; 0 takes one away. Puts that would go over
---bytes or --keys are refused, deletions never. --rate counts requests of all kinds on each node by itself, and has clients try again.`,
-		Examples: [][2]string{{"@ quota set tenants/a/ --bytes 2GiB --keys 100000", "a share of the store"}, {"@ quota set --all --bytes 50GiB", "the whole store"}, {"@ quota set tenants/a/ --rate 500", "and no more than 500 requests a second on each node"}},
+		Short: "set a quota for a key prefix",
+		Long: `Sets limits for the keys that start with PREFIX, or with --all for the whole store. Limits that you
+omit are unchanged, and 0 removes a limit.
+
+Puts that would exceed --bytes or --keys are refused; deletes never are. --rate counts all kinds of
+requests, separately on each node. Clients that exceed it are told to retry.`,
+		Examples: [][2]string{
+			{"@ quota set tenants/a/ --bytes 2GiB --keys 100000", "limit one tenant"},
+			{"@ quota set --all --bytes 50GiB", "limit the whole store"},
+			{"@ quota set tenants/a/ --rate 500", "allow 500 requests per second on each node"},
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd quotaCommand
 			var bytes byteSize
 			cmd.define(flags)
-			flags.BoolVar(&cmd.all, "all", false, "the whole store")
-			flags.Var(&bytes, "bytes", "how many `bytes` keys and values may have together, such as 500MB or 2GiB")
-			keys := flags.Uint64("keys", 0, "how many `keys` there may be")
-			rate := flags.Uint("rate", 0, "how many `requests` a second each node takes")
+			flags.BoolVar(&cmd.all, "all", false, "set the quota of the whole store")
+			flags.Var(&bytes, "bytes", "maximum total `size` of keys and values, such as 500MB or 2GiB")
+			keys := flags.Uint64("keys", 0, "maximum `number` of keys")
+			rate := flags.Uint("rate", 0, "maximum `number` of requests per second on each node")
 			return func(ctx context.Context, call *cli.Call) error {
 				prefix, err := cmd.prefix(call)
 				switch {
@@ -219,14 +229,17 @@ func quotaSetVerb() cli.Verb {
 func quotaRemoveVerb() cli.Verb {
 	return cli.Verb{
 		Name: "quota remove", Args: "[PREFIX]", Max: 1,
-		Short:    "remove a quota",
-		Long:     `Removes the quota of PREFIX, or with --all that of the whole store. Those of longer and shorter prefixes stay.`,
-		Examples: [][2]string{{"@ quota remove tenants/a/", ""}},
-		Exits:    map[int]string{cli.ExitNotFound: "there is no such quota"},
+		Short: "remove a quota",
+		Long: `Removes the quota of PREFIX, or with --all the quota of the whole store. Quotas of longer and
+shorter prefixes remain.`,
+		Examples: [][2]string{
+			{"@ quota remove tenants/a/", "remove a quota"},
+		},
+		Exits: map[int]string{cli.ExitNotFound: "the quota does not exist"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd quotaCommand
 			cmd.define(flags)
-			flags.BoolVar(&cmd.all, "all", false, "the quota of the whole store")
+			flags.BoolVar(&cmd.all, "all", false, "remove the quota of the whole store")
 			return func(ctx context.Context, call *cli.Call) error {
 				prefix, err := cmd.prefix(call)
 				if err != nil {

@@ -27,14 +27,16 @@ type selection struct {
 func rangeVerb() cli.Verb {
 	return cli.Verb{
 		Name: "range", Args: "[PREFIX]", Max: 1,
-		Short: "print the keys that begin with a prefix",
-		Long: `Prints each key that begins with PREFIX and its value, a line each with a tab between, in the order of the keys' bytes; keys and values
-that are not printable stand in quotes, as Go writes strings. Without a PREFIX, --from and --to select the keys in [FROM, TO), or all. However many
-there are, all are of one revision. No key at all is no error.`,
+		Short: "list keys by prefix or range",
+		Long: `Prints each key that starts with PREFIX, a tab and its value, one per line and in byte order.
+Unprintable keys and values are quoted as Go strings. Without PREFIX, it prints the keys in [--from,
+--to), or all keys.
+
+All results come from one revision. An empty result is not an error.`,
 		Examples: [][2]string{
-			{"@ range topics/", "all keys that begin with topics/"},
-			{"@ range --from a --to c --limit 10 --reverse", "the ten greatest keys from a on and below c"},
-			{"@ range topics/ --count-only", "how many there are"},
+			{"@ range topics/", "list all keys that start with topics/"},
+			{"@ range --from a --to c --limit 10 --reverse", "list the last ten keys in [a, c)"},
+			{"@ range topics/ --count-only", "count the keys"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var s selection
@@ -42,12 +44,12 @@ there are, all are of one revision. No key at all is no error.`,
 			s.out.define(flags)
 			s.read.define(flags, &s.conn)
 			s.revision = revisionFlag(flags)
-			flags.StringVar(&s.from, "from", "", "the first `key`")
-			flags.StringVar(&s.to, "to", "", "the `key` before which to stop")
-			flags.Uint64Var(&s.limit, "limit", 0, "print so many keys at most; 0 is no bound")
-			flags.BoolVar(&s.reverse, "reverse", false, "in descending order")
-			flags.BoolVar(&s.keysOnly, "keys-only", false, "without the values")
-			flags.BoolVar(&s.countOnly, "count-only", false, "only how many there are")
+			flags.StringVar(&s.from, "from", "", "start at this `key`")
+			flags.StringVar(&s.to, "to", "", "stop before this `key`")
+			flags.Uint64Var(&s.limit, "limit", 0, "print at most this `number` of keys (default no limit)")
+			flags.BoolVar(&s.reverse, "reverse", false, "print in descending order")
+			flags.BoolVar(&s.keysOnly, "keys-only", false, "omit the values")
+			flags.BoolVar(&s.countOnly, "count-only", false, "print only the number of keys")
 			return s.run
 		},
 	}

@@ -16,11 +16,13 @@ type readFlags struct {
 }
 
 func (r *readFlags) define(flags *flag.FlagSet, conn *connection) {
-	flags.BoolVar(&r.local, "local", false, "read what the node that answers has, however old: it asks no other node, and works without a leader")
-	flags.BoolVar(&r.lease, "lease", false, "let the leader answer without asking the others while it has a lease (server --lease); otherwise as without")
-	flags.Uint64Var(&r.atLeast, "at-least", 0, "read a state that holds this `revision`, that of a write for instance, from any node: it waits until it has it")
-	flags.DurationVar(&r.staleness, "max-staleness", 0, "read a state that holds what was written so `long` ago, from any node")
-	flags.BoolVar(&conn.nearest, "nearest", false, "ask the first of the endpoints that answers instead of the leader; what is promised stays the same")
+	flags.BoolVar(&r.local, "local", false, "read the node's own state, however old; works without a leader")
+	flags.BoolVar(&r.lease, "lease", false,
+		"let the leader answer from its lease, if the cluster has server --lease set")
+	flags.Uint64Var(&r.atLeast, "at-least", 0, "read from any node once it has reached this `revision`")
+	flags.DurationVar(&r.staleness, "max-staleness", 0, "read from any node whose state is at most this `duration` old")
+	flags.BoolVar(&conn.nearest, "nearest", false,
+		"ask the first endpoint that answers instead of the leader; the guarantees are the same")
 }
 
 // level gives what the flags ask for, of which one may be given.

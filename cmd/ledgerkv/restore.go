@@ -14,27 +14,35 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
+const restoreHelp = `Loads keys and values from FILE or standard input into a store. It accepts the output of "backup",
+of "range -o json", and of "etcdctl snapshot save" run against LedgerKV. Restored keys get new
+revisions.
+
+The whole backup is checked before anything is written, so piped input is buffered in $TMPDIR.
+--timeout applies to each MiB.
+
+The store must be empty unless you pass --overwrite, which replaces the keys in the backup and keeps
+all others. Use it to repeat a restore that failed or was interrupted.
+
+Users, roles, tokens and quotas are restored last, and are added to the existing ones. That requires
+admin rights unless the cluster has no users, and it enables authentication. Users and tokens that
+were removed after the backup return. --keys-only skips this step.`
+
 func restoreVerb() cli.Verb {
 	return cli.Verb{
 		Name: "restore", Args: "[FILE]", Max: 1,
-		Short: "put a backup's content into a store",
-		Long: `Puts all keys and values from FILE, or from standard input, into a store: what "backup" or "range -o json" wrote, or "etcdctl snapshot save" from a
-store. Revisions begin anew. The whole backup is
-read and checked before anything is written; for that, what comes through a pipe is kept in a temporary file (in $TMPDIR). The store has to be empty. With --overwrite it need not be:
-keys of the backup get its values, and others stay; so a restore that failed or was interrupted may be given again. --timeout bounds each step of a MiB.
-
-The users, roles, tokens and quotas of the backup come to those of the cluster, last of all. That needs the right admin, or a cluster without users: its first users close
-it. --keys-only leaves them out. Users and tokens that were removed after the backup are there again.`,
+		Short: "restore a backup into a store",
+		Long:  restoreHelp,
 		Examples: [][2]string{
-			{"@ restore store.json", "into an empty store"},
-			{"@ restore --overwrite store.json", "once more, after an interruption"},
-			{"gunzip < store.json.gz | @ restore", "from standard input"},
+			{"@ restore store.json", "restore into an empty store"},
+			{"@ restore --overwrite store.json", "repeat an interrupted restore"},
+			{"gunzip < store.json.gz | @ restore", "read from standard input"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			conn.define(flags, "kv")
-			keysOnly := flags.Bool("keys-only", false, "without the users, roles, tokens and quotas")
-			overwrite := flags.Bool("overwrite", false, "also into a store that holds something")
+			keysOnly := flags.Bool("keys-only", false, "skip users, roles, tokens and quotas")
+			overwrite := flags.Bool("overwrite", false, "allow a store that is not empty")
 			return func(ctx context.Context, call *cli.Call) error {
 				c, _, cancel, err := conn.open(ctx)
 				if err != nil {

@@ -69,10 +69,13 @@ func printRoles(w io.Writer, roles []roleJSON) error {
 
 func roleListVerb() cli.Verb {
 	return cli.Verb{
-		Name:     "role list",
-		Short:    "print the roles and their rules",
-		Long:     `Prints all roles, each with its rules in the form in which "role set" takes them. It needs the right admin.`,
-		Examples: [][2]string{{"@ role list", "a table"}, {"@ role list -o json", `{"roles":[{"name","rules":[{"rule","rights","group","from","to"}]}]}`}},
+		Name:  "role list",
+		Short: "list roles and their rules",
+		Long:  `Prints every role with its rules, in the syntax of "role set". Requires admin rights.`,
+		Examples: [][2]string{
+			{"@ role list", "print a table"},
+			{"@ role list -o json", `prints {"roles":[{"name","rules":[{"rule","rights","group","from","to"}]}]}`},
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand
 			cmd.define(flags)
@@ -96,33 +99,38 @@ func roleListVerb() cli.Verb {
 func roleSetVerb() cli.Verb {
 	return cli.Verb{
 		Name: "role set", Args: "ROLE RULE...", Min: 2, Max: -1,
-		Short: "say what a role allows",
-		Long: `Makes ROLE, or gives it other rules; with --add the rules come to those that it has, with --drop they are taken from them. Users with the role feel it at once.
-A RULE is rights, and the group in which they hold, with its keys behind a colon. Put it in quotes, for your shell.
+		Short: "create or change a role",
+		Long: `Creates ROLE or replaces its rules. --add adds the rules instead, and --drop removes them. The
+change applies immediately to all users with the role.
+
+A RULE names rights and a group, optionally followed by a colon and keys. Quote it for the shell.
 
   'read kv:topics/orders'        one key
-  'read,write kv:topics/*'       all keys that begin with topics/
-  'read kv:[a,c)'                the keys from a up to c, without c
+  'read,write kv:topics/*'       all keys that start with topics/
+  'read kv:[a,c)'                the keys from a up to, but not including, c
   'lease kv'                     a whole group
   'read *'                       all groups
 
+The rights are:
+
   read      get, range, watch; read and follow a log
   write     put, del; append to a log
-  lease     leases, and what is made of them: sessions, locks, elections
-  members   change the members, hand over leadership
-  admin     everything, users included
+  lease     leases and sessions, which locks and elections need
+  members   change the membership, transfer leadership
+  admin     everything, including user management
 
-Keys bound read and write alone. A transaction needs the rights for both of its branches. The role admin is always there.`,
+Keys restrict only read and write. A transaction needs the rights for both of its branches. The role
+admin is built in.`,
 		Examples: [][2]string{
-			{"@ role set orders 'read,write kv:topics/*'", "one rule"},
-			{"@ role set orders --add 'write log'", "one more"},
-			{"@ role set worker 'read,write kv:jobs/*' 'lease kv'", "what a lock below jobs/ needs"},
+			{"@ role set orders 'read,write kv:topics/*'", "create a role with one rule"},
+			{"@ role set orders --add 'write log'", "add a rule"},
+			{"@ role set worker 'read,write kv:jobs/*' 'lease kv'", "allow locks under jobs/"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand
 			cmd.define(flags)
-			add := flags.Bool("add", false, "keep the rules that the role has")
-			drop := flags.Bool("drop", false, "take these rules from the role")
+			add := flags.Bool("add", false, "add the rules to the role's existing ones")
+			drop := flags.Bool("drop", false, "remove the rules from the role")
 			return func(ctx context.Context, call *cli.Call) error {
 				if *add && *drop {
 					return cli.Misuse("expected --add or --drop, found both")
@@ -206,10 +214,12 @@ func checkGroups(ctx context.Context, c *client.Client, rules []access.Rule) err
 func roleRemoveVerb() cli.Verb {
 	return cli.Verb{
 		Name: "role remove", Args: "ROLE...", Min: 1, Max: -1,
-		Short:    "remove a role",
-		Long:     `Removes roles that no user has; "user withdraw" takes them from users.`,
-		Examples: [][2]string{{"@ role remove orders", ""}},
-		Exits:    map[int]string{cli.ExitNotFound: "there is no such role"},
+		Short: "remove roles",
+		Long:  `Removes roles. A role must not be in use; revoke it first with "user withdraw".`,
+		Examples: [][2]string{
+			{"@ role remove orders", "remove a role"},
+		},
+		Exits: map[int]string{cli.ExitNotFound: "the role does not exist"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand
 			cmd.define(flags)

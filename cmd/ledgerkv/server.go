@@ -16,26 +16,36 @@ import (
 func serverVerb() cli.Verb {
 	return cli.Verb{
 		Name: "server", Closes: true,
-		Short: "run one node",
-		Long: `Runs the node whose directory is --dir until it gets SIGTERM or is interrupted; then it hands its leaderships over and closes cleanly. The settings
-come from config.json in the directory and from flags, which take its place; with --init they are written there and nothing is run. The directory belongs to one node
-of one cluster for good. A new cluster begins to work once all its nodes have been started; from then on a majority is enough.
+		Short: "run a node",
+		Long: `Runs the node whose data directory is --dir. On SIGTERM or an interrupt, it transfers leadership and
+shuts down cleanly.
 
-Standard output gets one line when the node has opened, standard error the log. docs/operations.md explains what it says.`,
+Settings come from config.json in the directory, and flags override them. With --init, the command
+writes the settings to that file and exits. A directory belongs to one node of one cluster
+permanently. A new cluster starts working once all its nodes are running; after that, a majority is
+enough.
+
+The node prints one line to standard output once it has started, and logs to standard error.
+docs/operations.md explains how to run a cluster.`,
 		Examples: [][2]string{
-			{"@ server --dir data --id n1", "a cluster of one node on the ports 7411 to 7413"},
-			{"@ server --dir data/n1 --id n1 --peers n1=host-a:7412,n2=host-b:7412,n3=host-c:7412", "one of three, clients at host-a:17412"},
-			{"@ server --dir data --id n0 --peers 'n0-127.0.0.1:40911;n1-127.0.0.1:40912;n2-127.0.0.1:40913'", "peers in DLedger's form"},
-			{"@ server --join --dir data/n4 --id n4 --peer host-d:7412 --client host-d:7411", "a node to be added to a running cluster; it prints how"},
-			{"@ server --init --dir data/n1 --id n1 --peers ... --client host-a:7411 --admin 127.0.0.1:7413", "write config.json, then start with --dir alone"},
-			{"@ server --check --dir data/n1", "check config.json after a change, whether the node runs or not"},
+			{"@ server --dir data --id n1", "run a single node on the ports 7411 to 7413"},
+			{"@ server --dir data/n1 --id n1 --peers n1=host-a:7412,n2=host-b:7412,n3=host-c:7412",
+				"run one of three nodes; clients connect to host-a:17412"},
+			{"@ server --dir data --id n0 --peers 'n0-127.0.0.1:40911;n1-127.0.0.1:40912;n2-127.0.0.1:40913'",
+				"list the peers in DLedger's syntax"},
+			{"@ server --join --dir data/n4 --id n4 --peer host-d:7412 --client host-d:7411",
+				"start a node for an existing cluster; it prints the command that adds it"},
+			{"@ server --init --dir data/n1 --id n1 --peers ... --client host-a:7411 --admin 127.0.0.1:7413",
+				"write config.json, so that later starts need only --dir"},
+			{"@ server --check --dir data/n1", "validate config.json, even while the node is running"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var settings config.Flags
-			dir := flags.String("dir", "", "the node's `directory`; required")
-			initialise := flags.Bool("init", false, "write the settings to config.json in the directory and end")
-			check := flags.Bool("check", false, "print the settings, complete, or what is wrong with them, and end")
-			tether := flags.Bool("until-stdin-closes", false, "end when standard input does, too; dev starts its nodes so, that none outlives it")
+			dir := flags.String("dir", "", "data `directory` of the node (required)")
+			initialise := flags.Bool("init", false, "write the settings to config.json and exit")
+			check := flags.Bool("check", false, "validate and print the settings, and exit")
+			tether := flags.Bool("until-stdin-closes", false,
+				"also exit when standard input closes; dev uses this for its nodes")
 			settings.Define(flags)
 			return func(ctx context.Context, call *cli.Call) error {
 				ctx, end := context.WithCancelCause(ctx)

@@ -26,15 +26,17 @@ type nodeJSON struct {
 func statusVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "status",
-		Short: "print how the nodes and their groups are",
-		Long: `Asks every node for its state and prints a line for each group of each node: its role, how far its log is committed, applied and
-synced, which entries it holds, and where the log ends, with the chained checksum there. Replicas whose last entry, position and checksum are
-equal hold the same log. A node that does not answer has a line of its own.`,
+		Short: "show the state of all nodes and groups",
+		Long: `Queries every node and prints one line per replica. It shows the role; the commit, applied and
+synced indexes; the range of entries held; and the position and chained checksum at the end of the
+log. Replicas with the same last entry, position and checksum have identical logs. Unreachable nodes
+are listed too.`,
 		Examples: [][2]string{
-			{"@ status", "a table"},
-			{"@ status -o json", `{"nodes":[{"id","pid","reachable","client","peer","admin","groups":[{"name","role","term","leader",...}]}]}`},
+			{"@ status", "print a table"},
+			{"@ status -o json",
+				`prints {"nodes":[{"id","pid","reachable","client","peer","admin","groups":[{"name","role","term","leader",...}]}]}`},
 		},
-		Exits: map[int]string{cli.ExitFailed: "no node answers"},
+		Exits: map[int]string{cli.ExitFailed: "no node responds"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format
@@ -146,16 +148,20 @@ func orDash(s string) string {
 func transferVerb() cli.Verb {
 	return cli.Verb{
 		Name: "transfer", Args: "--to NODE",
-		Short: "hand leadership to a node",
-		Long: `Hands the leadership of every group, or of the one that --group names, to NODE, and returns when it leads. Writes wait or are sent elsewhere
-meanwhile; none is lost. It fails when NODE is down or too far behind.`,
-		Examples: [][2]string{{"@ transfer --to n2", "n2 leads all groups"}, {"@ transfer --to n2 --group log", "n2 leads the group log"}},
+		Short: "transfer leadership to a node",
+		Long: `Makes NODE the leader of every group, or only of --group, and returns when it leads. During the
+transfer, writes wait or are redirected; none is lost. The command fails if NODE is down or too far
+behind.`,
+		Examples: [][2]string{
+			{"@ transfer --to n2", "make n2 the leader of all groups"},
+			{"@ transfer --to n2 --group log", "make n2 the leader of the group log"},
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format
 			conn.define(flags, "")
 			out.define(flags)
-			to := flags.String("to", "", "the `node` that is to lead; required")
+			to := flags.String("to", "", "ID of the `node` that should lead (required)")
 			return func(ctx context.Context, call *cli.Call) error {
 				if *to == "" {
 					return cli.Misuse("--to is required: the node that is to lead")

@@ -109,16 +109,22 @@ func (l *lifetime) Set(s string) error {
 func tokenCreateVerb() cli.Verb {
 	return cli.Verb{
 		Name: "token create", Args: "USER", Min: 1, Max: 1,
-		Short: "make a token, by which a user is known",
-		Long: `Makes a token for USER and prints it. The cluster keeps its hash alone, so nobody can print it again. Who shows it is USER, whatever certificate there is.
-A user may have several tokens: to replace one, make another, give it to the program, and revoke the first.`,
-		Examples: [][2]string{{"@ token create billing --expires 90d > billing.token", "for programs of billing: --token-file billing.token"}, {"@ token create alice", "one that never expires"}},
-		Exits:    map[int]string{cli.ExitNotFound: "there is no such user"},
+		Short: "create a token for a user",
+		Long: `Creates a token for USER and prints it. The cluster stores only its hash, so it cannot be printed
+again. A client that presents the token is authenticated as USER, regardless of its certificate.
+
+A user can have several tokens. To rotate one, create a new token, deploy it, and revoke the old
+one.`,
+		Examples: [][2]string{
+			{"(umask 077; @ token create billing --expires 90d > billing.token)", "save a token for --token-file"},
+			{"@ token create alice", "create a token that never expires"},
+		},
+		Exits: map[int]string{cli.ExitNotFound: "the user does not exist"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand
 			var expires lifetime
 			cmd.define(flags)
-			flags.Var(&expires, "expires", "after what `time` it is good no more, such as 90d or 12h; never when nothing is said")
+			flags.Var(&expires, "expires", "`lifetime` of the token, such as 90d or 12h (default unlimited)")
 			return func(ctx context.Context, call *cli.Call) error {
 				return cmd.with(ctx, func(ctx context.Context, c *client.Client) error {
 					var token newToken
@@ -146,9 +152,13 @@ A user may have several tokens: to replace one, make another, give it to the pro
 func tokenListVerb() cli.Verb {
 	return cli.Verb{
 		Name: "token list", Args: "[USER]", Max: 1,
-		Short:    "print which tokens there are",
-		Long:     `Prints the tokens of all users, or of USER: whose each is, and how long it is good. ID is what "token revoke" takes; the tokens themselves nobody knows.`,
-		Examples: [][2]string{{"@ token list", "a table"}, {"@ token list alice -o json", `{"tokens":[{"id","user","created","expires"}]}`}},
+		Short: "list tokens",
+		Long: `Prints the ID, user and expiry of all tokens, or of those of USER. "token revoke" takes the ID. The
+tokens themselves are not stored.`,
+		Examples: [][2]string{
+			{"@ token list", "print a table"},
+			{"@ token list alice -o json", `prints {"tokens":[{"id","user","created","expires"}]}`},
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand
 			cmd.define(flags)
@@ -194,10 +204,13 @@ func printTokens(call *cli.Call, out format, tokens []access.Token) error {
 func tokenRevokeVerb() cli.Verb {
 	return cli.Verb{
 		Name: "token revoke", Args: "ID...", Min: 1, Max: -1,
-		Short:    "make a token worthless",
-		Long:     `Revokes tokens, by the ID that "token list" prints, or by the token itself. What is under way with one ends within a second, watches and followed logs included.`,
-		Examples: [][2]string{{"@ token revoke 3f9a01c4", ""}},
-		Exits:    map[int]string{cli.ExitNotFound: "there is no such token"},
+		Short: "revoke tokens",
+		Long: `Revokes tokens, given by the ID from "token list" or by the token itself. Requests, watches and log
+streams that use them end within a second.`,
+		Examples: [][2]string{
+			{"@ token revoke 3f9a01c4", "revoke a token by its ID"},
+		},
+		Exits: map[int]string{cli.ExitNotFound: "the token does not exist"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand
 			cmd.define(flags)

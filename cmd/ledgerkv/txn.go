@@ -19,9 +19,12 @@ import (
 func txnVerb() cli.Verb {
 	return cli.Verb{
 		Name: "txn", Args: "[FILE]", Max: 1,
-		Short: "carry out a transaction",
-		Long: `Reads a transaction from FILE, or from standard input, and carries it out in one step: when every "if" holds, the "then" lines, otherwise
-the "else" lines. A line is one condition or operation:
+		Short: "run a transaction",
+		Long: `Reads a transaction from FILE or standard input and runs it atomically. If every "if" line is true,
+it runs the "then" lines; otherwise it runs the "else" lines. It prints which branch ran, followed
+by the result of each operation.
+
+Each line is one condition or operation. "else" takes the same operations as "then".
 
   if version|create|mod|value|lease KEY =|!=|<|> OPERAND
   if version|create|mod|value|lease --prefix PREFIX =|!=|<|> OPERAND
@@ -31,17 +34,22 @@ the "else" lines. A line is one condition or operation:
   then del --prefix PREFIX
   then del --all
   then range PREFIX
-  then txn             another transaction, up to the line "end"
+  then txn             a nested transaction, up to the line "end"
 
-and likewise with else. The version, create and mod revision and the lease of a key that does not exist are 0. With --prefix the condition has to hold for each key.
-All conditions see what was there before the transaction. Words with spaces, and words that begin with
-a quote or #, stand in double quotes, with the escapes of Go's strings: "a \"b\"\n\xff". A # begins a comment. A branch may write a
-key once. A transaction that only reads is a read, for which the flags say how new it has to be. What comes out is a line for each operation.`,
+Conditions see the state before the transaction. For a missing key, version, create, mod and lease
+are 0. With --prefix, the condition must be true for every key with that prefix. A branch may write
+each key only once.
+
+A # starts a comment. Use double quotes for words that contain spaces or start with a quote or #.
+Go's escapes work inside them, as in "a\"b\"\n\xff".
+
+The read-level flags, such as --local, apply to transactions that only read.`,
 		Examples: [][2]string{
-			{"printf 'if version lock = 0\\nthen put lock alice\\nelse get lock\\n' | @ txn", "take a lock, or see who has it"},
-			{"@ txn move.txn", "take the transaction from a file"},
+			{"printf 'if version lock = 0\\nthen put lock alice\\nelse get lock\\n' | @ txn",
+				"create a key, or print its current value"},
+			{"@ txn move.txn", "read the transaction from a file"},
 		},
-		Exits: map[int]string{cli.ExitUnequal: `a comparison failed: the "else" lines were carried out`},
+		Exits: map[int]string{cli.ExitUnequal: `a comparison failed, so the "else" lines ran`},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format

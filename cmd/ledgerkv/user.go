@@ -28,10 +28,13 @@ type userJSON struct {
 
 func userListVerb() cli.Verb {
 	return cli.Verb{
-		Name:     "user list",
-		Short:    "print the users of the cluster",
-		Long:     `Prints who may use the cluster, with their roles and how many tokens they have. A user is known by a certificate with its name, or by a token. It needs the right admin.`,
-		Examples: [][2]string{{"@ user list", "a table"}, {"@ user list -o json", `{"users":[{"name","roles","tokens"}]}`}},
+		Name:  "user list",
+		Short: "list users",
+		Long:  `Prints each user with its roles and its number of tokens. Requires admin rights.`,
+		Examples: [][2]string{
+			{"@ user list", "print a table"},
+			{"@ user list -o json", `prints {"users":[{"name","roles","tokens"}]}`},
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand
 			cmd.define(flags)
@@ -82,16 +85,20 @@ func printUsers(w io.Writer, users []userJSON) error {
 func userAddVerb() cli.Verb {
 	return cli.Verb{
 		Name: "user add", Args: "NAME[=ROLE,...]...", Min: 1, Max: -1,
-		Short: "let somebody use the cluster",
-		Long: `Makes users, each with the roles behind its name; "user grant" gives more. A user shows a certificate for NAME ("cert client"), or a token ("token create").
-Without users, whoever reaches the cluster may do everything. The first user closes it: from then on nobody gets in who is no user. So it needs the role admin, and gets
-a token at once, unless it is the one whose certificate this command shows. Name everybody in that first command whom the cluster shall go on serving.`,
+		Short: "add users",
+		Long: `Adds users, each with the roles listed after its name. A user authenticates with a certificate for
+NAME ("cert client") or with a token ("token create").
+
+A cluster without users allows everything. The first user enables authentication, so add all active
+clients in one command. One of the first users must have the role admin. The command prints a token
+for that user, unless you are connected with that user's certificate.`,
 		Examples: [][2]string{
-			{"@ user add root=admin > root.token", "the first user; then use --token-file root.token"},
-			{"@ user add root=admin billing=orders", "the first users, of whom one is at work already"},
-			{"@ user add alice", "one more, who may do nothing yet"},
+			{"(umask 077; @ user add root=admin > root.token)",
+				"add the first user; then pass --token-file root.token"},
+			{"@ user add root=admin billing=orders", "add the first users, including a client that is already running"},
+			{"@ user add alice", "add a user without any roles"},
 		},
-		Exits: map[int]string{cli.ExitNotFound: "there is no such role"},
+		Exits: map[int]string{cli.ExitNotFound: "a role does not exist"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand
 			cmd.define(flags)
@@ -206,15 +213,20 @@ func firstAdmin(users []access.User, preferred string) string {
 func userRemoveVerb() cli.Verb {
 	return cli.Verb{
 		Name: "user remove", Args: "NAME...", Min: 1, Max: -1,
-		Short: "let somebody use the cluster no more",
-		Long: `Removes users and their tokens. What they do at the moment ends within a second, watches and followed logs included. Their certificates stay good for connections,
-and nothing else. An administrator has to be left; without any user the cluster is open to everybody again, for which --open has to be given.`,
-		Examples: [][2]string{{"@ user remove alice", ""}},
-		Exits:    map[int]string{cli.ExitNotFound: "there is no such user"},
+		Short: "remove users",
+		Long: `Removes users and their tokens. Their running requests, watches and log streams end within a second.
+Their certificates can still open a connection, but nothing more.
+
+At least one administrator must remain. Removing all users disables authentication and requires
+--open.`,
+		Examples: [][2]string{
+			{"@ user remove alice", "remove a user"},
+		},
+		Exits: map[int]string{cli.ExitNotFound: "the user does not exist"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand
 			cmd.define(flags)
-			open := flags.Bool("open", false, "also the last user, so that whoever reaches the cluster may do everything")
+			open := flags.Bool("open", false, "allow removing the last user, which disables authentication")
 			return func(ctx context.Context, call *cli.Call) error {
 				return cmd.change(ctx, call, "removed "+strings.Join(call.Args, ", "), func(state *access.State) ([]access.Change, error) {
 					gone := map[string]bool{}
@@ -244,7 +256,8 @@ func userOf(state *access.State, name string) (access.User, error) {
 }
 
 func userGrantVerb() cli.Verb {
-	return userRolesVerb("user grant", "give a user more roles", `Gives the user NAME roles beside those that it has. They count from its next request on.`, "grant alice orders",
+	return userRolesVerb("user grant", "grant roles to a user",
+		`Adds roles to the user NAME. They apply from the user's next request.`, "grant alice orders",
 		func(roles []string, state *access.State, args []string) ([]string, error) {
 			for _, role := range args {
 				if !slices.Contains(roles, role) {
@@ -256,7 +269,9 @@ func userGrantVerb() cli.Verb {
 }
 
 func userWithdrawVerb() cli.Verb {
-	return userRolesVerb("user withdraw", "take roles from a user", `Takes roles from the user NAME, which stays a user. What it may do no more ends within a second, watches and followed logs included.`, "withdraw alice orders",
+	return userRolesVerb("user withdraw", "revoke roles from a user",
+		`Removes roles from the user NAME. Requests, watches and log streams that are no longer allowed end
+within a second.`, "withdraw alice orders",
 		func(roles []string, _ *access.State, args []string) ([]string, error) {
 			for _, role := range args {
 				if !slices.Contains(roles, role) {
@@ -270,8 +285,9 @@ func userWithdrawVerb() cli.Verb {
 // userRolesVerb is a verb that changes the roles of a user.
 func userRolesVerb(name, short, long, example string, roles func(before []string, state *access.State, args []string) ([]string, error)) cli.Verb {
 	return cli.Verb{
-		Name: name, Args: "NAME ROLE...", Min: 2, Max: -1, Short: short, Long: long, Examples: [][2]string{{"@ user " + example, ""}},
-		Exits: map[int]string{cli.ExitNotFound: "there is no such user or role"},
+		Name: name, Args: "NAME ROLE...", Min: 2, Max: -1, Short: short, Long: long,
+		Examples: [][2]string{{"@ user " + example, short}},
+		Exits:    map[int]string{cli.ExitNotFound: "the user or role does not exist"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand
 			cmd.define(flags)
@@ -294,14 +310,19 @@ func userRolesVerb(name, short, long, example string, roles func(before []string
 func userRecoverVerb() cli.Verb {
 	return cli.Verb{
 		Name: "user recover", Args: "NAME --dir DIR", Min: 1, Max: 1,
-		Short: "become an administrator again, on a node's own machine",
-		Long: `Gives NAME the role admin and a new token, for when no administrator can get in any more. It needs no right in the cluster, but that to write to the directory of
-a node: the node finds the request there and carries it out, for which a majority of the nodes has to run. The node logs a warning.`,
-		Examples: [][2]string{{"@ user recover root --dir /var/lib/ledgerkv/n1 > root.token", "on the machine of n1, while that runs"}},
+		Short: "regain administrator access from a node's machine",
+		Long: `Gives NAME the role admin and prints a new token. Use it when no administrator can log in.
+
+It needs no rights in the cluster, only write access to the directory of a running node. The node
+picks up the request there, applies it and logs a warning. A majority of the nodes must be running.`,
+		Examples: [][2]string{
+			{"(umask 077; @ user recover root --dir /var/lib/ledgerkv/n1 > root.token)",
+				"run this on the machine of n1"},
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var out format
 			out.define(flags)
-			dir := flags.String("dir", "", "the node's `directory`; required")
+			dir := flags.String("dir", "", "data `directory` of a running node (required)")
 			timeout := flags.Duration("timeout", 30*time.Second, "how long to wait for the node")
 			return func(ctx context.Context, call *cli.Call) error {
 				user, err := userArgument(call.Args[0])

@@ -30,7 +30,8 @@ func version() string {
 func versionVerb() cli.Verb {
 	return cli.Verb{
 		Name: "version", Short: "print the version",
-		Long:     "Prints the program's version, the version of the entry format that it writes, that of the protocol between nodes, and the Go version that built it.",
+		Long: `Prints the program's version, the highest entry format it supports, the version of the peer
+protocol, and the Go version that built it.`,
 		Examples: [][2]string{{"@ version", "print the version"}},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var out format

@@ -22,21 +22,23 @@ type eventJSON struct {
 func watchVerb() cli.Verb {
 	return cli.Verb{
 		Name: "watch", Args: "[PREFIX]", Max: 1,
-		Short: "print changes of keys as they come",
-		Long: `Prints each change of a key that begins with PREFIX, or of any key, a line each: the revision, put or delete, the key and the value, with tabs between; keys
-and values that are not printable stand in quotes, as Go writes strings. It goes on, from whichever node is there, until it is interrupted, and leaves
-nothing out. It begins with what is written from now on, or with --from, which fails where the history begins later. With -o json each line is a JSON
-object. --timeout bounds the first contact alone.`,
+		Short: "stream changes to keys",
+		Long: `Prints every change to the keys that start with PREFIX, or to all keys, until interrupted. Each line
+has the revision, "put" or "delete", the key and the value, separated by tabs. Unprintable keys and
+values are quoted as Go strings. With -o json each line is a JSON object.
+
+The watch starts now, or at the revision --from, which must not be compacted. If a node fails, the
+watch continues on another without missing a change. --timeout applies only to the first connection.`,
 		Examples: [][2]string{
-			{"@ watch topics/", "what happens to keys that begin with topics/"},
-			{"@ watch topics/ --from 7 -o json", "from revision 7 on, as JSON"},
+			{"@ watch topics/", "watch the keys that start with topics/"},
+			{"@ watch topics/ --from 7 -o json", "start at revision 7 and print JSON"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format
 			conn.define(flags, "kv")
 			out.define(flags)
-			from := flags.Uint64("from", 0, "the first `revision`; 0 is what comes next")
+			from := flags.Uint64("from", 0, "start at this `revision` (default the next one)")
 			return func(ctx context.Context, call *cli.Call) error {
 				opts := client.WatchOptions{Revision: client.Revision(*from)}
 				if len(call.Args) == 1 {

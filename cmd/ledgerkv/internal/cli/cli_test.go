@@ -133,7 +133,7 @@ func TestHelpTeaches(t *testing.T) {
 	for _, line := range []string{"--help", "help", "-h", "-help"} {
 		o := run(line)
 		require.Zero(t, o.status)
-		for _, part := range []string{"About it.", "put KEY VALUE", "does log append", "The end.", "prog VERB --help"} {
+		for _, part := range []string{"About it.", "put KEY VALUE", "does log append", "The end.", "prog COMMAND --help"} {
 			require.Contains(t, o.out, part, line)
 		}
 		require.Empty(t, o.err)
@@ -146,7 +146,7 @@ func TestHelpTeaches(t *testing.T) {
 		}
 		require.Zero(t, o.status, line)
 		for _, part := range []string{"Usage: prog put [FLAGS] KEY VALUE", "Does put at length.", "# an example of put", "prog put x", "--wait long\n        how long (default 1s)",
-			"-o format", "0  done", "3  not there"} {
+			"-o format", "0  success", "3  not there"} {
 			require.Contains(t, o.out, part, line)
 		}
 		require.Empty(t, o.ran)

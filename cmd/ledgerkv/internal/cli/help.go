@@ -11,13 +11,13 @@ import (
 )
 
 func (p *Program) mainHelp(verbs []Verb, w io.Writer) {
-	fmt.Fprintf(w, "%s\n\nUsage: %s VERB [FLAGS] [ARGUMENTS]\n\n", p.About, p.Name)
+	fmt.Fprintf(w, "%s\n\nUsage: %s COMMAND [FLAGS] [ARGUMENTS]\n\n", p.About, p.Name)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, v := range verbs {
 		fmt.Fprintf(t, "  %s\t%s\n", strings.TrimSpace(v.Name+" "+v.Args), v.Short)
 	}
 	t.Flush()
-	fmt.Fprintf(w, "\n%s VERB --help says more, with examples.\n\n%s\n", p.Name, p.Epilogue)
+	fmt.Fprintf(w, "\nRun \"%s COMMAND --help\" for details and examples.\n\n%s\n", p.Name, p.Epilogue)
 }
 
 func (p *Program) verbHelp(v *Verb, flags *flag.FlagSet, w io.Writer) {
@@ -30,7 +30,7 @@ func (p *Program) verbHelp(v *Verb, flags *flag.FlagSet, w io.Writer) {
 	}
 	flagHelp(flags, w)
 	fmt.Fprint(w, "\nExit status:\n")
-	exits := map[int]string{ExitDone: "done", ExitFailed: "failed", ExitMisuse: "the command line makes no sense"}
+	exits := map[int]string{ExitDone: "success", ExitFailed: "failure", ExitMisuse: "usage error"}
 	maps.Copy(exits, v.Exits)
 	for _, status := range slices.Sorted(maps.Keys(exits)) {
 		fmt.Fprintf(w, "  %d  %s\n", status, exits[status])

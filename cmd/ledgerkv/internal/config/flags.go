@@ -53,29 +53,41 @@ func (b *boolValue) apply(to *bool) {
 
 // Define declares the flags.
 func (f *Flags) Define(flags *flag.FlagSet) {
-	flags.StringVar(&f.id, "id", "", "this node's `name` in the cluster; n1 when nothing is said")
-	flags.StringVar(&f.cluster, "cluster", "", "the cluster's `name`; ledgerkv when nothing is said")
-	flags.StringVar(&f.client, "client", "", "where to listen for clients, `host:port`; the peer port + 10000 when only --peers is given")
-	flags.StringVar(&f.peer, "peer", "", "where to listen for the other nodes, `host:port`; this node's address in --peers when nothing is said")
-	flags.StringVar(&f.admin, "admin", "", "where to serve health, metrics and profiles, `host:port`; the peer port + 20000 when only --peers is given")
-	flags.StringVar(&f.etcd, "etcd", "", "where to listen for etcd's clients, `host:port`; nowhere when nothing is said")
-	flags.StringVar(&f.peers, "peers", "", "the initial `members`, this node among them: n1=host:port,n2=host:port\nor in DLedger's form n0-host:port;n1-host:port")
-	flags.Var(&f.join, "join", "the node is new and will be added to a running cluster")
-	flags.StringVar(&f.clients, "clients", "", "where clients reach the `members`, in the forms of --peers; the peer port + 10000 when nothing is said")
-	flags.StringVar(&f.engine, "engine", "", "what key-value groups keep their state in, `pebble or btree`; pebble when nothing is said")
-	flags.StringVar(&f.groups, "groups", "", "the cluster's `groups` as id:name:kind; 1:kv:kv,2:log:log when nothing is said")
-	flags.StringVar(&f.level, "log-level", "", "`debug, info, warn or error`; info when nothing is said")
-	flags.DurationVar(&f.tick, "tick", 0, "the resolution of all timing; 10ms when nothing is said")
-	flags.DurationVar(&f.heartbeat, "heartbeat", 0, "the time between a leader's heartbeats; 75ms when nothing is said")
-	flags.DurationVar(&f.election, "election", 0, "after how long without a leader an election begins, at the earliest; 500ms when nothing is said")
-	flags.DurationVar(&f.lease, "lease", 0, "for how long a leader may answer reads that ask for it without asking the others, the same on every node; never when nothing is said")
-	flags.Int64Var(&f.cacheBytes, "cache-bytes", 0, "memory that Pebble may use for what it has read or written; 48 MiB when nothing is said")
-	flags.StringVar(&f.tls.Cert, "tls-cert", os.Getenv("LEDGERKV_SERVER_TLS_CERT"), "the node's certificate, a `file`; with it all ports use TLS;\notherwise $LEDGERKV_SERVER_TLS_CERT")
-	flags.StringVar(&f.tls.Key, "tls-key", os.Getenv("LEDGERKV_SERVER_TLS_KEY"), "the certificate's key, a `file`;\notherwise $LEDGERKV_SERVER_TLS_KEY")
-	flags.StringVar(&f.tls.CA, "tls-ca", os.Getenv("LEDGERKV_SERVER_TLS_CA"), "the authorities whose nodes and clients are accepted, a `file`;\notherwise $LEDGERKV_SERVER_TLS_CA")
-	flags.Var(&f.acceptPlain, "tls-accept-plain", "take connections without TLS, too, while a running cluster changes to it")
-	flags.StringVar(&f.adminAccess, "admin-access", "", "who gets which pages of the admin port: open, identity or off in `profiles=...,metrics=...,status=...`; open where nothing is said")
-	flags.Int64Var(&f.imageBytesPerSecond, "image-bytes-per-second", 0, "bound on the images that the node sends; 64 MiB when nothing is said")
+	flags.StringVar(&f.id, "id", "", "`ID` of this node (default n1)")
+	flags.StringVar(&f.cluster, "cluster", "", "`name` of the cluster (default ledgerkv)")
+	flags.StringVar(&f.client, "client", "",
+		"`host:port` to listen on for clients (with --peers, default the peer port + 10000)")
+	flags.StringVar(&f.peer, "peer", "",
+		"`host:port` to listen on for other nodes (default this node's address in --peers)")
+	flags.StringVar(&f.admin, "admin", "",
+		"`host:port` for health checks, metrics and profiles (with --peers, default the peer port + 20000)")
+	flags.StringVar(&f.etcd, "etcd", "", "`host:port` to listen on for etcd clients (default off)")
+	flags.StringVar(&f.peers, "peers", "",
+		"initial `members`, including this node: n1=host:port,n2=host:port\nor DLedger's n0-host:port;n1-host:port")
+	flags.Var(&f.join, "join", "start a new node that will be added to an existing cluster")
+	flags.StringVar(&f.clients, "clients", "",
+		"client addresses of the `members`, in the syntax of --peers (default the peer port + 10000)")
+	flags.StringVar(&f.engine, "engine", "", "storage `engine` of the stores: pebble or btree (default pebble)")
+	flags.StringVar(&f.groups, "groups", "", "the cluster's `groups`, as id:name:kind,... (default 1:kv:kv,2:log:log)")
+	flags.StringVar(&f.level, "log-level", "", "log `level`: debug, info, warn or error (default info)")
+	flags.DurationVar(&f.tick, "tick", 0, "resolution of all timers (default 10ms)")
+	flags.DurationVar(&f.heartbeat, "heartbeat", 0, "heartbeat interval (default 75ms)")
+	flags.DurationVar(&f.election, "election", 0, "minimum election timeout (default 500ms)")
+	flags.DurationVar(&f.lease, "lease", 0,
+		"duration of the leader lease for lease reads; must be the same on every node (default off)")
+	flags.Int64Var(&f.cacheBytes, "cache-bytes", 0, "`bytes` of memory for Pebble's caches (default 48 MiB)")
+	flags.StringVar(&f.tls.Cert, "tls-cert", os.Getenv("LEDGERKV_SERVER_TLS_CERT"),
+		"node certificate `file`; enables TLS on all ports (or set $LEDGERKV_SERVER_TLS_CERT)")
+	flags.StringVar(&f.tls.Key, "tls-key", os.Getenv("LEDGERKV_SERVER_TLS_KEY"),
+		"private key `file` of the node certificate (or set $LEDGERKV_SERVER_TLS_KEY)")
+	flags.StringVar(&f.tls.CA, "tls-ca", os.Getenv("LEDGERKV_SERVER_TLS_CA"),
+		"CA certificate `file` for verifying nodes and clients (or set $LEDGERKV_SERVER_TLS_CA)")
+	flags.Var(&f.acceptPlain, "tls-accept-plain",
+		"also accept connections without TLS, while a running cluster migrates to TLS")
+	flags.StringVar(&f.adminAccess, "admin-access", "",
+		"access to the admin pages, `profiles=...,metrics=...,status=...`:\nopen, identity or off (default open)")
+	flags.Int64Var(&f.imageBytesPerSecond, "image-bytes-per-second", 0,
+		"rate limit for sending snapshots, in `bytes` per second (default 64 MiB)")
 }
 
 // Names are the flags' names.
