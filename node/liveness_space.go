@@ -126,10 +126,15 @@ func (r *replica) outcome(w waiter) (Proposed, error) {
 	return Proposed{}, uncertain(errWaitsForSpace)
 }
 
-// NoSpace reports whether this replica has had no space for writes for a while, or an engine of its
-// node waits for some. behind: it has therefore not taken all that its leader sent, so that reads
-// which ask for the latest wait here, too.
-func (g *Group) NoSpace() (full, behind bool) {
-	full = g.r.noSpace()
-	return full, full && g.r.refusesAppends.Load()
+// missesEntriesForSpace reports whether a lasting lack of space keeps the leader's entries from
+// being stored: the replica refuses them, or they are queued after a write that waits. A leader
+// whose write waits misses nothing yet, and hands over if another node has space. Any goroutine.
+func (r *replica) missesEntriesForSpace() bool {
+	blocked := r.writeBlocked.Load() && r.roles.load().Role != raft.Leader
+	return r.noSpace() && (r.refusesAppends.Load() || blocked)
 }
+
+// NoSpace reports whether this replica has had no space for writes for a while, or an engine of its
+// node waits for some. behind reports that it therefore can't store what its leader sends, so that
+// linearizable reads wait here, too. KeepingUp covers this and every other reason to be behind.
+func (g *Group) NoSpace() (full, behind bool) { return g.r.noSpace(), g.r.missesEntriesForSpace() }

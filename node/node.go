@@ -344,6 +344,7 @@ func (n *Node) Tick() {
 		n.applier.retry()
 		n.engines.observe(n)
 	}
+	n.sampleLag(t)
 	n.peers.heartbeat(t)
 	if t%recheckTicks == 0 && n.peers.recheck.Load() {
 		n.peers.loop.notify()

@@ -76,6 +76,9 @@ func (v receiver) messages(from raft.NodeID, head, body []byte) error {
 		if r == nil || r.failed() || !r.isSameGroup(from, reader.Mark()) { // Mark is the group's fingerprint
 			continue
 		}
+		if m.Type == raft.MsgHeartbeat {
+			r.noteHeartbeat(&in.message)
+		}
 		if r.inbox.push(in) {
 			r.owner.work.add(r)
 		} else {

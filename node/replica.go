@@ -78,6 +78,8 @@ type replica struct {
 	cleanupFailed bool
 	// quiet: the group is quiet (raft.Config.QuietAfter). Owner writes, any goroutine reads.
 	quiet atomic.Bool
+	// lag detects that the replica is behind.
+	lag lagWatch
 
 	// concurrentWriters: at the owner's last turn several proposals waited for their outcome. Until
 	// noYieldUntil, a raft.Monotonic, yieldForBatch does nothing.

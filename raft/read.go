@@ -90,7 +90,8 @@ func (c *Core) beginRound() {
 }
 
 // heartbeat sends a heartbeat of the latest round. The commit index in it is never above what the
-// peer is known to hold. A peer without space is told the base (LeaderBase).
+// peer is known to hold; Hint tells a peer that lags how much is committed. A peer without space is
+// told the base (LeaderBase).
 func (c *Core) heartbeat(p *peer) {
 	commit := min(c.commit, p.match)
 	p.sentCommit = max(p.sentCommit, commit)
@@ -101,6 +102,9 @@ func (c *Core) heartbeat(p *peer) {
 	m := Message{Type: MsgHeartbeat, To: p.ID, Commit: commit, Round: c.round, SentAt: c.now, Lease: lease, Quiet: c.quiescence.announced}
 	if p.noSpace {
 		m.Prev = c.log.base
+	}
+	if commit < c.commit {
+		m.Hint.Index = c.commit
 	}
 	c.send(m)
 }

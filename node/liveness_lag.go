@@ -1,0 +1,145 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// A replica can miss committed entries for many reasons: a full or stalled disk, a state machine
+// that hangs, a broken connection for appends, a snapshot that does not arrive. lagWatch looks at
+// the effect instead of the causes. It compares the log with the leader's commit index, and the
+// state machine with the log. An idle replica has nothing outstanding, so it never counts as
+// behind.
+
+const (
+	// lagTimeout is how long a replica may lag before it counts as behind. It is longer than an
+	// election or a slow flush.
+	lagTimeout = 3 * time.Second
+	// lagInterval is how often the ticker samples the progress of each replica.
+	lagInterval = 100 * time.Millisecond
+)
+
+// ErrBehind means that this replica may be missing committed entries, so a caller that waits for
+// changes here might wait indefinitely. Use another replica, or try again later. See
+// Group.KeepingUp.
+var ErrBehind = errors.New("node: this replica is behind")
+
+var (
+	errNotMember = fmt.Errorf("%w: it is not a member of the group; use another node", ErrBehind)
+	errCutOff    = fmt.Errorf("%w: it has had no leader for %v; use another node, or restore a majority",
+		ErrBehind, lagTimeout)
+	errLogLags = fmt.Errorf("%w: its log lags the leader's by more than %v; check its disk and its network",
+		ErrBehind, lagTimeout)
+	errApplyStalls = fmt.Errorf("%w: it has applied nothing for %v although entries are committed; "+
+		"check its state machine and its disk", ErrBehind, lagTimeout)
+)
+
+// lagWatch detects that a replica is behind. It counts ticks, not time, so that a process that was
+// stopped gets the whole timeout to catch up.
+type lagWatch struct {
+	// leaderCommit is the commit index in the leader's latest heartbeat. Written by the receiver,
+	// so that it stays current when the owner hangs.
+	leaderCommit atomic.Uint64
+	// reason is why the replica is behind, or nil. Written by the ticker; any goroutine may read it.
+	reason atomic.Pointer[error]
+
+	// The rest belongs to the ticker. target is an index that was committed logWait ago and that the
+	// log has to reach. late is set while it takes longer than lagTimeout to reach its targets.
+	target  uint64
+	logWait time.Duration
+	late    bool
+	// applied is the applied index at the last sample. It has not moved for applyWait although there
+	// were entries to apply.
+	applied   uint64
+	applyWait time.Duration
+}
+
+// noteHeartbeat records the leader's commit index. Any goroutine.
+func (r *replica) noteHeartbeat(m *raft.Message) {
+	if m.Term >= r.roles.load().Term {
+		r.lag.leaderCommit.Store(uint64(max(m.Commit, m.Hint.Index)))
+	}
+}
+
+// sampleLag samples every replica if that is due at this tick. Ticker.
+func (n *Node) sampleLag(tick uint64) {
+	every := max(1, lagInterval/n.opts.TickInterval)
+	if tick%uint64(every) != 0 {
+		return
+	}
+	for _, r := range n.replicas() {
+		r.sampleLag(every * n.opts.TickInterval)
+	}
+}
+
+// sampleLag updates the reason why the replica is behind. Ticker.
+func (r *replica) sampleLag(elapsed time.Duration) {
+	w := &r.lag
+	applied := r.applied.load()
+	stored := max(r.applyLimit.load(), applied) // an installed snapshot raises applied first
+	committed := max(r.commit.load(), w.leaderCommit.Load())
+	obstacle := r.obstacle()
+
+	// After a long outage the old target is reached long before the log has caught up, so only a
+	// target that is reached in time ends the lateness.
+	if w.logWait += elapsed; obstacle == nil && stored >= w.target {
+		w.late = w.late && w.logWait >= lagTimeout && stored < committed
+		w.target, w.logWait = committed, 0
+	} else if w.logWait >= lagTimeout {
+		w.late = true
+	}
+	// A state machine that is slow but moves does not count: under overload that would be true of all
+	// replicas at once. If it alone is slow, its backlog soon holds up the log.
+	if w.applyWait += elapsed; applied != w.applied || applied == stored {
+		w.applied, w.applyWait = applied, 0
+	}
+
+	switch {
+	case w.applyWait >= lagTimeout:
+		w.reason.Store(&errApplyStalls)
+	case w.late:
+		w.reason.Store(cmp.Or(obstacle, &errLogLags))
+	default:
+		w.reason.Store(nil)
+	}
+}
+
+// obstacle returns why new entries can't reach the log at the moment, or nil. Leaders of older
+// releases don't tell a follower what it is missing, so local causes are checked as well.
+func (r *replica) obstacle() *error {
+	role := r.roles.load()
+	_, member := r.configuration.Load().Configuration.Member(r.node.opts.ID)
+	switch {
+	case !member || r.removed.Load():
+		return &errNotMember
+	case role.Leader == raft.None:
+		return &errCutOff
+	case r.missesEntriesForSpace(), role.Role != raft.Leader && r.refusedBecause.Load() != nil:
+		return &errLogLags
+	}
+	return nil
+}
+
+// KeepingUp returns nil while entries that the group commits reach this replica and are applied.
+// Readiness probes, and callers that wait for changes, use it to decide when to go to another
+// replica. It does not block.
+//
+// The error wraps ErrBehind once one of these has lasted for 3 s: the replica knows no leader, is
+// not a member, has no space for the leader's entries or refuses them, lacks an entry that the
+// leader has committed, or applies nothing although it has committed entries. It is nil again when
+// the replica has caught up. Other errors: ErrStateLost, ErrClosed, *FailedError.
+func (g *Group) KeepingUp() error {
+	err := cmp.Or(g.usable(), g.Serving())
+	if errors.Is(err, ErrNotAdmitted) {
+		return fmt.Errorf("%w: %w", ErrBehind, err)
+	}
+	if reason := g.r.lag.reason.Load(); err == nil && reason != nil {
+		return *reason
+	}
+	return err
+}
