@@ -214,6 +214,14 @@ func notApplied(_ *Server, g *served) string {
 	return "has not applied what is committed yet" + behind(g.Group.Group)
 }
 
+// notKeepingUp covers the ways to be behind for which no earlier check has a more specific reason.
+func notKeepingUp(_ *Server, g *served) string {
+	if err := g.Group.Group.KeepingUp(); errors.Is(err, node.ErrBehind) {
+		return "does not keep up: " + err.Error()
+	}
+	return ""
+}
+
 // behind says how much is committed, as far as this node knows, and not applied.
 func behind(g *node.Group) string {
 	applied, committed := g.Applied(), g.Committed()

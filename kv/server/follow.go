@@ -32,8 +32,8 @@ func (h handler) follow(ctx context.Context, g *served, call *rpc.Call) error {
 	f := follower{reader: group.Ledger().Reader(node.Index(args.From)), client: call, limit: int(min(args.MaxBytes, maxFollowBytes)), end: group.Applied,
 		grown: func(ctx context.Context, end node.Index) (bool, error) {
 			grown, err := g.progress.await(ctx, h.ctx, end, h.opts.QuietInterval)
-			if !grown && err == nil {
-				err = h.checkConnected(g)
+			if err == nil {
+				err = group.KeepingUp() // The client continues at another node.
 			}
 			return grown, err
 		}}
@@ -51,8 +51,7 @@ func (h handler) follow(ctx context.Context, g *served, call *rpc.Call) error {
 	return err
 }
 
-// checkConnected fails if this replica may miss new commits: it knows no leader, or is no member.
-// Clients that follow the log are then sent to another node.
+// checkConnected fails if this replica knows no leader at this moment, or is not a member.
 func (h handler) checkConnected(g *served) error {
 	role := g.Group.Group.Role()
 	_, member := g.Group.Group.Members().Configuration.Member(h.opts.ID)

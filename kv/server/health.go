@@ -32,6 +32,7 @@ var checks = []check{
 	{name: "behind", group: fallsBehind},
 	{name: "current", group: notCaughtUp},
 	{name: "applied", group: notApplied},
+	{name: "lag", group: notKeepingUp},
 	{name: "space", warning: true, group: withoutSpace},
 	{name: "certificate", warning: true, node: certificateEnds},
 }

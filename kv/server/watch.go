@@ -242,36 +242,30 @@ func (w *remoteWatch) done(more bool, err error) {
 	}
 }
 
-// tendWatches sends clients away from replicas that are cut off, and tells them how far they are:
-// a watch that nothing concerned for long could not go on elsewhere otherwise, as the history would
-// begin behind its revision.
+// tendWatches ends the watches on replicas that don't keep up, so that their clients continue at
+// another node. It also reports progress: otherwise a watch that has had no event for long could not
+// continue elsewhere, as the history would begin after its revision.
 func (s *Server) tendWatches() {
 	ticker := time.NewTicker(s.opts.QuietInterval)
 	defer ticker.Stop()
-	cut := map[*served]error{}
 	for {
 		select {
 		case <-s.ctx.Done():
 			return
 		case <-ticker.C:
 		}
-		before := cut
-		cut = map[*served]error{}
+		cut := map[*served]error{}
 		half := map[*served]kv.Revision{} // the middle of the history
 		for _, g := range s.all() {
 			if g.Group.Group == nil || g.Store == nil {
 				continue
 			}
-			if err := (handler{s}).checkConnected(g); err != nil {
-				cut[g] = err
-			}
+			cut[g] = g.Group.Group.KeepingUp()
 			compacted, newest := kv.Revisions(g.Group.Group)
 			half[g] = compacted + (newest-compacted)/2
 		}
 		s.watches.tend(func(w *remoteWatch) bool {
-			if before[w.group] != nil { // an election may take a moment
-				w.cut = cut[w.group]
-			}
+			w.cut = cut[w.group]
 			w.report = w.often || w.told < half[w.group]
 			return w.report || w.cut != nil
 		})
