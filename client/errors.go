@@ -89,6 +89,9 @@ const (
 	fieldIndex = "index"
 )
 
+// fieldMajority is the Field of an rpc.Error with CodeBadRequest that means ErrNoMajority.
+const fieldMajority = "majority"
+
 // reason gives a node's answer as the error that callers know. REQUIRES: the answer is final.
 func reason(e *rpc.Error) error {
 	switch e.Code {
@@ -128,6 +131,9 @@ func reason(e *rpc.Error) error {
 	case rpc.CodeSessionEnded:
 		return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrSessionEnded}
 	case rpc.CodeBadRequest:
+		if e.Field == fieldMajority {
+			return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrNoMajority}
+		}
 		return &InvalidError{Field: e.Field, Problem: e.Problem}
 	case rpc.CodeConfigurationChanged:
 		return fmt.Errorf("%w: %w", ErrConfigurationChanged, e)

@@ -11,6 +11,10 @@ import (
 // configuration is still one that was seen, and it isn't. Look at the members, and decide again.
 var ErrConfigurationChanged = errors.New("client: the members of the group have changed; nothing was done, look at them and decide again")
 
+// ErrNoMajority: a membership change was refused because no majority of the new voters answers and
+// can store entries. The *InvalidError that wraps it names them. MemberChange.Force overrides it.
+var ErrNoMajority = errors.New("client: the change would leave the group without a reachable majority")
+
 // ChangeKind says what a MemberChange does. Its numbers are those of the client port.
 type ChangeKind uint8
 
@@ -44,6 +48,9 @@ type MemberChange struct {
 	// gets its vote, in the same step.
 	Promote  bool
 	Replaces string
+	// Force, on any of the changes of a call, skips the check that the new voters have a reachable
+	// majority. Without one the group stops until enough of them are back.
+	Force bool
 }
 
 // Members says who is in a group as far as the node that answers knows, or, with an empty name,
@@ -79,18 +86,33 @@ func (c *Client) members(ctx context.Context, group string, leader bool) (Member
 // seen, unless it is nil, is a configuration that LeaderMembers gave: nothing is done unless it is
 // still in force. So it does no harm to ask twice, and the client does where no answer comes.
 // Errors: ErrConfigurationChanged; *InvalidError for what can't be done, such as to remove the last
-// voter; ErrUncertain: look at the members. Where an earlier attempt was not answered ErrUncertain
-// comes with ErrConfigurationChanged, and mostly means that it is done.
+// voter or to leave no reachable majority (ErrNoMajority); ErrUncertain: look at the members. If an
+// earlier attempt was not answered, ErrUncertain comes with ErrConfigurationChanged, and mostly
+// means that it is done.
 func (c *Client) ChangeMembers(ctx context.Context, group string, changes []MemberChange, seen *ConfigurationID) error {
-	var args rpc.ChangeArgs
+	args := changeArgs(changes)
 	if seen != nil {
 		args.Seen, args.SeenIndex, args.SeenTerm = true, uint64(seen.Index), seen.Term
 	}
-	for _, x := range changes {
-		args.Changes = append(args.Changes, rpc.MemberChange{Kind: uint8(x.Kind), ID: x.ID, Address: x.Address, Priority: x.Priority,
-			Promote: x.Promote, Replaces: x.Replaces})
-	}
-	r := newRequest(group, rpc.VerbChange, &args, &rpc.Empty{})
+	r := newRequest(group, rpc.VerbChange, args, &rpc.Empty{})
 	r.Repeatable = seen != nil
 	return c.do(ctx, r)
+}
+
+// CheckMemberChanges returns the error with which ChangeMembers would refuse the changes now, or
+// nil. It changes nothing, so a caller can check several groups before it changes the first. It
+// fails with ErrUnsupported if the leader runs an older release, which checks no changes.
+func (c *Client) CheckMemberChanges(ctx context.Context, group string, changes []MemberChange) error {
+	return c.do(ctx, newRequest(group, rpc.VerbCheckChange, changeArgs(changes), &rpc.Empty{}))
+}
+
+func changeArgs(changes []MemberChange) *rpc.ChangeArgs {
+	var args rpc.ChangeArgs
+	for _, x := range changes {
+		args.Changes = append(args.Changes, rpc.MemberChange{
+			Kind: uint8(x.Kind), ID: x.ID, Address: x.Address, Priority: x.Priority,
+			Promote: x.Promote, Replaces: x.Replaces, Force: x.Force,
+		})
+	}
+	return &args
 }

@@ -42,6 +42,24 @@ func TestChangesOfMembersTravel(t *testing.T) {
 	require.True(t, asked.Leader)
 }
 
+func TestAChangeWithoutAMajorityIsCheckedAndForced(t *testing.T) {
+	t.Parallel()
+	remove := []client.MemberChange{{Kind: client.RemoveMember, ID: "n2"}}
+	n := newNode(t, "a", fail(rpc.Error{Code: rpc.CodeBadRequest, Field: "majority", Problem: "no answer from n3"}))
+	c := newClient(t, nil, n)
+	for _, err := range []error{c.CheckMemberChanges(ctx, "kv", remove), c.ChangeMembers(ctx, "kv", remove, nil)} {
+		require.ErrorIs(t, err, client.ErrNoMajority)
+		require.ErrorContains(t, err, "no answer from n3")
+	}
+	n.do(code(rpc.CodeUnsupported))
+	require.ErrorIs(t, c.CheckMemberChanges(ctx, "kv", remove), client.ErrUnsupported, "an older node")
+
+	var args rpc.ChangeArgs
+	remove[0].Force = true
+	exchange(t, &args, &rpc.Empty{}, func(c *client.Client) { require.NoError(t, c.ChangeMembers(ctx, "kv", remove, nil)) })
+	require.Equal(t, []rpc.MemberChange{{Kind: 3, ID: "n2", Force: true}}, args.Changes)
+}
+
 // TestAChangeOfMembersIsRepeatedOnItsCondition: with it twice does no harm; without it is not
 // repeated. That it may have been done is said.
 func TestAChangeOfMembersIsRepeatedOnItsCondition(t *testing.T) {

@@ -29,6 +29,7 @@ var (
 	ErrDiskFull    = node.ErrDiskFull
 	ErrNotAdmitted = node.ErrNotAdmitted
 	ErrStateLost   = node.ErrStateLost
+	ErrNoMajority  = node.ErrNoMajority
 )
 
 // Errors with details; see packages kv/model and node.

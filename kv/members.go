@@ -35,6 +35,9 @@ func (s *Store) Members() ConfigurationEntry { return s.group.Members() }
 // so concurrent administrators notice each other. A node that is added has to be running, opened
 // with Options.Join.
 //
+// A change of the voters fails with ErrNoMajority unless a majority of the new voters answers and
+// can store entries. MemberChange.Force overrides that.
+//
 // Only the leader does it. Errors: as a write's, and those of node.Group.ChangeMembers and
 // node.Node.Invite.
 func (s *Store) ChangeMembers(ctx context.Context, changes []MemberChange, seen *EntryID) (ConfigurationEntry, error) {

@@ -29,6 +29,9 @@ var (
 	// ErrStateLost: the state of this replica's machine could not be read when it was opened, and the
 	// leader has not sent another snapshot yet; nothing was done, ask another replica.
 	ErrStateLost = errors.New("node: this replica has lost the state of its machine and waits for a snapshot from the leader; ask another one")
+	// ErrNoMajority: a membership change would leave the group without a reachable majority; nothing
+	// was done. See Group.ChangeMembers.
+	ErrNoMajority = raft.ErrNoMajority
 	// ErrNotAdmitted: this directory is new and not every initial member has recognised it yet; try
 	// again later.
 	ErrNotAdmitted = errors.New("node: waiting for every initial member to recognise this new directory")

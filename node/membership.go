@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -23,11 +24,15 @@ func (g *Group) Members() raft.ConfigurationEntry { return *g.r.configuration.Lo
 // Directory in the change. An id belongs to one directory for ever, so a node that lost its
 // directory comes back under another id (docs/adr/0005).
 //
+// If the voters change, the leader first checks that a majority of the new voters answers and can
+// store entries. That takes one round trip. If there is no such majority within two
+// ElectionTimeouts, it fails with ErrNoMajority. Force in any of the changes skips the check.
+//
 // Errors: *NotLeaderError, raft.ErrConfigurationPending, ErrBusy, ErrNotAdmitted, ErrClosed,
 // *FailedError: nothing was done, try again, here or there. *raft.ChangeError,
-// *raft.ConfigurationChangedError, raft.ErrNoVoterLeft: nothing was done, and the same request
-// would fail again. ErrUncertain: the outcome is unknown; the same request may be repeated, here or
-// at another leader.
+// *raft.ConfigurationChangedError, raft.ErrNoVoterLeft, ErrNoMajority: nothing was done, and the
+// same request would fail again. ErrUncertain: the outcome is unknown; the same request may be
+// repeated, here or at another leader.
 func (g *Group) ChangeMembers(ctx context.Context, changes []MemberChange, seen *raft.EntryID) (raft.ConfigurationEntry, error) {
 	p, err := g.SubmitChange(changes, seen)
 	if err != nil {
@@ -36,20 +41,48 @@ func (g *Group) ChangeMembers(ctx context.Context, changes []MemberChange, seen 
 	return p.Wait(ctx)
 }
 
+// CheckMemberChanges returns the error with which ChangeMembers would refuse the changes now, or
+// nil. It changes nothing, so a caller can check several groups before it changes the first. It
+// blocks for up to two ElectionTimeouts, and fails with ctx's error when ctx is done.
+func (g *Group) CheckMemberChanges(ctx context.Context, changes []MemberChange) error {
+	p, err := g.submitChange(&changeRequest{changes: slices.Clone(changes), checkOnly: true})
+	if err != nil {
+		return err
+	}
+	select {
+	case out := <-p.done:
+		return out.err
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-p.stop:
+		return ErrClosed
+	}
+}
+
 // PendingChange is a membership change that is under way. One goroutine waits for it.
 type PendingChange struct {
 	done chan changeOutcome
 	stop <-chan struct{}
 }
 
-// SubmitChange is ChangeMembers without the wait. changes must not be changed any more.
+// SubmitChange is ChangeMembers without the wait. It copies changes and seen.
 func (g *Group) SubmitChange(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
+	request := &changeRequest{changes: slices.Clone(changes)}
+	if seen != nil {
+		id := *seen
+		request.seen = &id
+	}
+	return g.submitChange(request)
+}
+
+func (g *Group) submitChange(request *changeRequest) (*PendingChange, error) {
 	if err := g.usable(); err != nil {
 		return nil, err
 	}
 	p := &PendingChange{done: make(chan changeOutcome, 1), stop: g.r.node.stop}
+	request.done = p.done
 	g.r.runOnOwner(func(r *replica) {
-		if err := r.changeMembers(changes, seen, p.done); err != nil {
+		if err := r.beginChange(request); err != nil {
 			p.done <- changeOutcome{err: err}
 		}
 	})
@@ -74,14 +107,26 @@ type changeOutcome struct {
 	err   error
 }
 
-// changeWait is a membership change that was appended at an entry and waits for its outcome.
+// changeWait is a membership change that waits for its outcome.
 type changeWait struct {
-	at   raft.EntryID
-	done chan<- changeOutcome
+	*changeRequest
+	// at is the entry that it was appended at; zero while the core checks it, one change at a time.
+	at raft.EntryID
 }
 
-// changeMembers appends what was asked for, and notes who waits. Owner.
-func (r *replica) changeMembers(changes []MemberChange, seen *raft.EntryID, done chan<- changeOutcome) error {
+func (w changeWait) checking() bool { return w.at.Index == 0 }
+
+// changeRequest is what a caller has asked for.
+type changeRequest struct {
+	changes []MemberChange
+	seen    *raft.EntryID
+	// checkOnly: the request ends after the check.
+	checkOnly bool
+	done      chan<- changeOutcome
+}
+
+// beginChange has the core check a change, or appends it if it needs no check. Owner.
+func (r *replica) beginChange(request *changeRequest) error {
 	if failure := r.failure.Load(); failure != nil {
 		return failure
 	}
@@ -89,24 +134,75 @@ func (r *replica) changeMembers(changes []MemberChange, seen *raft.EntryID, done
 		r.wakeIfQuiet()
 		return &raft.NotLeaderError{Leader: r.roles.load().Leader}
 	}
-	named, err := r.withDirectories(changes)
+	if slices.ContainsFunc(r.changes, changeWait.checking) {
+		return raft.ErrConfigurationPending
+	}
+	named, err := r.withDirectories(request.changes)
 	if err != nil {
 		return err
 	}
-	at, err := r.core.ChangeMembers(named, seen)
-	// withDirectories may have put changes before the caller's, who counts his own alone.
+	checking, err := r.core.CheckChange(named, request.seen)
+	// withDirectories may have put changes before the caller's, which the position must not count.
 	var refused *raft.ChangeError
 	if errors.As(err, &refused) {
-		refused.Position = max(0, refused.Position-(len(named)-len(changes)))
+		refused.Position = max(0, refused.Position-(len(named)-len(request.changes)))
 	}
-	if errors.Is(err, raft.ErrUnchanged) {
-		done <- changeOutcome{entry: r.core.Configuration()}
+	request.changes = named
+	switch {
+	case errors.Is(err, raft.ErrUnchanged):
+		request.done <- changeOutcome{entry: r.core.Configuration()}
+	case err != nil:
+		return err
+	case checking:
+		r.changes = append(r.changes, changeWait{changeRequest: request})
+		r.dialNewVoters(named)
+	default:
+		return r.appendChange(request)
+	}
+	return nil
+}
+
+// dialNewVoters connects to the nodes that are to be added as voters and were not invited, so that
+// they can answer the check. Owner.
+func (r *replica) dialNewVoters(changes []MemberChange) {
+	for _, c := range changes {
+		if c.Kind == raft.AddVoter && c.Address != "" && r.node.peers.find(c.ID) == nil {
+			_ = r.node.StartInvite(c.ID, c.Address) // if it fails, the check reports the node as silent
+		}
+	}
+}
+
+// continueChange appends or refuses the change that is being checked, if the check is over. Owner.
+func (r *replica) continueChange() {
+	i := slices.IndexFunc(r.changes, changeWait.checking)
+	if i < 0 || r.failed() {
+		return
+	}
+	done, err := r.core.ChangeChecked()
+	if !done {
+		return
+	}
+	request := r.changes[i].changeRequest
+	r.changes = slices.Delete(r.changes, i, i+1)
+	if err == nil {
+		err = r.appendChange(request)
+	}
+	if err != nil {
+		request.done <- changeOutcome{err: err}
+	}
+}
+
+// appendChange appends a change that has passed its check or needs none. Owner.
+func (r *replica) appendChange(request *changeRequest) error {
+	if request.checkOnly {
+		request.done <- changeOutcome{}
 		return nil
 	}
+	at, err := r.core.ChangeMembers(request.changes, request.seen)
 	if err != nil {
 		return err
 	}
-	r.changes = append(r.changes, changeWait{at, done})
+	r.changes = append(r.changes, changeWait{request, at})
 	r.takeOutput(nil, nil) // the rest of this turn has to see the new configuration
 	return nil
 }
@@ -115,7 +211,9 @@ func (r *replica) changeMembers(changes []MemberChange, seen *raft.EntryID, done
 func (r *replica) endChanges(out *raft.Output) {
 	kept := r.changes[:0]
 	for _, w := range r.changes {
-		if o, known := r.changeOutcomeAt(w.at, out); known {
+		if w.checking() {
+			kept = append(kept, w)
+		} else if o, known := r.changeOutcomeAt(w.at, out); known {
 			w.done <- o
 		} else {
 			kept = append(kept, w)
@@ -150,7 +248,13 @@ func (r *replica) changeOutcomeAt(at raft.EntryID, out *raft.Output) (changeOutc
 // removed. Owner.
 func (r *replica) abandonChanges(why error) {
 	for _, w := range r.changes {
-		w.done <- changeOutcome{err: uncertain(why)}
+		err := uncertain(why)
+		if w.checking() { // it was never appended
+			if err = why; !r.failed() {
+				err = &raft.NotLeaderError{}
+			}
+		}
+		w.done <- changeOutcome{err: err}
 	}
 	r.changes = nil
 }

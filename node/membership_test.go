@@ -17,8 +17,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// change asks for a membership change, and lets the owner take it in.
+// change forces a membership change, as no peer would answer a check, and lets the owner take it
+// in.
 func (h *handNode) change(changes ...MemberChange) *PendingChange {
+	changes[0].Force = true
 	p, err := (&Group{h.r}).SubmitChange(changes, nil)
 	require.NoError(h.t, err)
 	h.owners[0].loop.Turn()
@@ -136,6 +138,39 @@ func TestAnOpenMembershipChangeIsUncertain(t *testing.T) {
 	_, err = (&Group{h.r}).ChangeMembers(ended, []MemberChange{{Kind: raft.DemoteMember, ID: "n3"}}, nil)
 	require.ErrorIs(t, err, ErrUncertain)
 	require.ErrorIs(t, err, context.Canceled)
+}
+
+// checked asks for a membership change that the leader has to check.
+func (h *handNode) checked(changes ...MemberChange) *PendingChange {
+	p, err := (&Group{h.r}).SubmitChange(changes, nil)
+	require.NoError(h.t, err)
+	clear(changes) // the caller may reuse its slice
+	h.settle()
+	return p
+}
+
+// A change that ends while it is being checked was never appended, so its outcome is certain.
+func TestAnInterruptedCheckHasDoneNothing(t *testing.T) {
+	stopped := errors.New("the flush has failed")
+	for want, interrupt := range map[error]func(*handNode){
+		stopped:                      func(h *handNode) { h.r.fail(stopped) },
+		ErrNotLeader:                 func(h *handNode) { h.say(raft.Message{Type: raft.MsgHeartbeat, From: "n3", Term: 2}) },
+		raft.ErrConfigurationPending: func(*handNode) {},
+	} {
+		h := newHandNode(t, 3, handLog())
+		h.lead()
+		p := h.checked(MemberChange{Kind: raft.DemoteMember, ID: "n3"})
+		require.True(t, p.open())
+		if want == raft.ErrConfigurationPending { // one check at a time: it is the second change that ends
+			p = h.checked(MemberChange{Kind: raft.RemoveMember, ID: "n2"})
+		}
+		interrupt(h)
+		h.settle()
+		_, _, err := p.Poll()
+		require.ErrorIs(t, err, want)
+		require.NotErrorIs(t, err, ErrUncertain)
+		require.Len(t, (&Group{h.r}).Members().Configuration.Voters(), 3)
+	}
 }
 
 // A node that was removed while its proposals wait is told nothing more, and tells them that nobody

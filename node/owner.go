@@ -75,6 +75,7 @@ func (r *replica) turn() (more bool) {
 	r.takeProgress()
 	r.runControl()
 	r.takeMessages()
+	r.continueChange()
 	r.takeReads(now)
 	more = r.takeProposals()
 	r.takeOutput(nil, nil)

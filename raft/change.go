@@ -60,6 +60,9 @@ type MemberChange struct {
 	// Directory is for AddLearner, AddVoter and SetDirectory: see Member.Directory. It can't be
 	// changed once it is set.
 	Directory [16]byte
+	// Force, on any of the changes of a request, skips the check that the new voters have a reachable
+	// majority (Core.CheckChange). Without one the group stops until enough of them are back.
+	Force bool
 }
 
 // withChanges applies changes to a configuration that isn't joint. The result isn't joint either.

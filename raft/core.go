@@ -100,6 +100,8 @@ type Core struct {
 	transfer     transfer
 	leadership   leadership
 	preference   preference
+	// check is the check of a membership change that is under way, or nil.
+	check *changeCheck
 	// leaseDroppedIn is the round in which the leader last gave up its lease. Only promises of later
 	// rounds count.
 	leaseDroppedIn uint64
@@ -330,6 +332,7 @@ func (c *Core) clearLeaderState(why string) {
 	c.stepDownReason = why
 	c.failReads()
 	c.transfer = transfer{}
+	c.check = nil
 	for _, p := range c.peers {
 		p.inflight = inflight{}
 	}

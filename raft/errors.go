@@ -23,6 +23,9 @@ var (
 	ErrUnchanged = errors.New("raft: the configuration in force already is what was asked for; nothing was done")
 	// ErrNoVoterLeft: the change would leave the group without a voter. Nothing was done.
 	ErrNoVoterLeft = errors.New("raft: the change would leave the group without a voter; nothing was done, add another voter first")
+	// ErrNoMajority: no majority of the voters after the change answers and can store entries. Nothing
+	// was done. The error that wraps it names those voters. MemberChange.Force overrides it.
+	ErrNoMajority = errors.New("raft: the change would leave the group without a reachable majority")
 )
 
 // ChangeError says which of several membership changes can't be made, and why. Nothing was done.

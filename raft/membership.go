@@ -15,30 +15,38 @@ package raft
 // *ConfigurationChangedError, a *ChangeError, ErrNoVoterLeft, ErrUnchanged when the changes change
 // nothing, or the error of Configuration.Validate for the new configuration. A leader that loses
 // its vote steps down when that is committed. The core keeps nothing of changes.
+//
+// ChangeMembers does not check that the new voters are reachable: call CheckChange first.
 func (c *Core) ChangeMembers(changes []MemberChange, seen *EntryID) (EntryID, error) {
-	if err := c.MayReconfigure(); err != nil {
+	next, err := c.nextConfiguration(changes, seen)
+	if err != nil {
 		return EntryID{}, err
+	}
+	return c.appendConfiguration(next), nil
+}
+
+// nextConfiguration returns the configuration that ChangeMembers appends, or its error.
+func (c *Core) nextConfiguration(changes []MemberChange, seen *EntryID) (Configuration, error) {
+	if err := c.MayReconfigure(); err != nil {
+		return Configuration{}, err
 	}
 	inForce := c.inForce()
 	if seen != nil && (seen.Index < inForce.ID.Index || seen.Index >= c.log.base.Index && !c.log.has(*seen)) {
-		return EntryID{}, &ConfigurationChangedError{Seen: *seen, InForce: inForce.ID}
+		return Configuration{}, &ConfigurationChangedError{Seen: *seen, InForce: inForce.ID}
 	}
 	from, err := inForce.Configuration.withDirectories(changes)
 	if err != nil {
-		return EntryID{}, err
+		return Configuration{}, err
 	}
 	to, err := from.withChanges(changes)
 	if err != nil {
-		return EntryID{}, err
+		return Configuration{}, err
 	}
 	if to.Equal(inForce.Configuration) {
-		return EntryID{}, ErrUnchanged
+		return Configuration{}, ErrUnchanged
 	}
 	next := from.nextStepTo(to)
-	if err := next.Validate(); err != nil {
-		return EntryID{}, err // with the leaving members it may be too large
-	}
-	return c.appendConfiguration(next), nil
+	return next, next.Validate() // with the leaving members it may be too large
 }
 
 // MayReconfigure returns nil if a configuration may be appended now. The one in force must be
@@ -58,6 +66,7 @@ func (c *Core) MayReconfigure() error {
 // appendConfiguration puts a configuration into force.
 func (c *Core) appendConfiguration(to Configuration) EntryID {
 	c.assert(to.Validate() == nil && to.mayFollow(c.inForce().Configuration), "law 7: quorums of adjacent configurations intersect")
+	c.check = nil // it was about a change of the previous configuration
 	body := AppendConfiguration(nil, to)
 	e := Entry{ID: EntryID{Index: c.log.last + 1, Term: c.term}, Kind: KindConfig, Size: RecordSize(len(body)), Body: body}
 	c.appendEntries([]Entry{e}, []Configuration{to})
@@ -68,7 +77,8 @@ func (c *Core) appendConfiguration(to Configuration) EntryID {
 // reconfigure makes the changes that a leader makes by itself. It leaves a joint configuration once
 // that is committed, never before (camunda#60086). The new configuration is in force as soon as it
 // is appended, so it is never appended twice (etcd-io/raft bd3c759). It also promotes a learner
-// with Promote that has caught up.
+// with Promote that has caught up, has space, and has stored the configuration: one that died just
+// before it was given Promote still looks caught up.
 func (c *Core) reconfigure() {
 	inForce := c.inForce().Configuration
 	if c.commit < c.termStart || c.inForce().ID.Index > c.commit || c.transfer.target != None {
@@ -79,7 +89,7 @@ func (c *Core) reconfigure() {
 		return
 	}
 	for _, p := range c.peers {
-		if p.Promote && c.caughtUp(p) {
+		if p.Promote && c.caughtUp(p) && !p.noSpace && p.match >= c.inForce().ID.Index {
 			to, err := inForce.withChanges([]MemberChange{{Kind: PromoteMember, ID: p.ID}})
 			c.assert(err == nil, "a learner can be promoted")
 			c.appendConfiguration(inForce.nextStepTo(to))

@@ -135,6 +135,9 @@ func (c *Core) prepare() {
 	}
 	c.reconfigure()
 	c.startWaitingReads()
+	if c.check != nil {
+		c.probeNewcomers()
+	}
 	for _, p := range c.peers {
 		c.replicateTo(p)
 	}

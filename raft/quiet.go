@@ -93,6 +93,9 @@ func (c *Core) allCaughtUp() bool {
 	if c.commit != c.log.last || !c.pendingReads.idle() || c.transfer.target != None || c.priorityRank > 0 || c.stalled() || c.disk.noSpace && c.writable() {
 		return false
 	}
+	if c.check != nil {
+		return false
+	}
 	for _, p := range c.peers {
 		if p.state != Replicate || p.match != c.log.last || p.sentCommit < c.commit || c.now.Sub(p.lastContact) > c.cfg.ElectionTimeout {
 			return false

@@ -106,6 +106,9 @@ func (c *Core) sendAppend(p *peer, prev, last EntryID) {
 func (c *Core) handlePeerResponse(m *Message) error {
 	p := c.peer(m.From)
 	if c.role != Leader || p == nil {
+		if c.check != nil {
+			c.handleNewcomerResponse(m)
+		}
 		return nil // this node no longer leads, or the peer was removed
 	}
 	switch {

@@ -193,6 +193,32 @@ func (m *members) leaderGoes(c *client.Client) {
 	m.sameState(c, 3, 4)
 }
 
+// TestRemovingTheWrongMemberIsRefused: with n3 dead, n2 is needed in the log group, but not in the
+// store, where n3 has no vote. No group is changed.
+func TestRemovingTheWrongMemberIsRefused(t *testing.T) {
+	t.Parallel()
+	m, nodes := newMembers(t)
+	m.good("member", "demote", "n3", "--group", "kv")
+	m.good("transfer", "--to", "n1")
+	nodes[3].signal(t, syscall.SIGKILL)
+	<-nodes[3].done
+
+	r := m.run("member", "remove", "n2", "--timeout", "5s")
+	require.Equal(t, cli.ExitFailed, r.status, r.out)
+	for _, want := range []string{"group log", "no answer from n3", "--force", "no group was changed"} {
+		require.Contains(t, r.err, want)
+	}
+	require.Contains(t, m.run("member", "demote", "n2", "--group", "log").err, "no answer from n3")
+	require.Equal(t, []string{"n1 voter", "n2 voter", "n3 learner"}, m.roles("kv"))
+	m.good("log", "append", "still writable")
+
+	m.run("member", "demote", "n2", "--group", "log", "--force", "--timeout", "300ms") // it can't commit yet
+	m.server(3, "n3", m.initial()...)
+	eventually(t, "the forced change is committed", func() bool {
+		return slices.Equal([]string{"n1 voter", "n2 learner", "n3 voter"}, m.roles("log"))
+	})
+}
+
 // TestMembersGrowAndShrink: the other verbs, and what they refuse.
 func TestMembersGrowAndShrink(t *testing.T) {
 	t.Parallel()

@@ -33,6 +33,9 @@ type memberCommand struct {
 	conn connection
 	out  format
 	wait bool
+	// changesVoters: the command may change who votes, so it checks all groups before it changes one.
+	changesVoters bool
+	force         bool
 }
 
 func (c *memberCommand) define(flags *flag.FlagSet) {
@@ -40,6 +43,13 @@ func (c *memberCommand) define(flags *flag.FlagSet) {
 	flags.Lookup("timeout").Usage = "how long to try each step; the wait for a node to catch up has no end"
 	c.out.define(flags)
 	flags.BoolVar(&c.wait, "wait", true, "wait until it has come true; with --wait=false only until it is on its way")
+}
+
+// defineForce is for the verbs that may change who votes.
+func (c *memberCommand) defineForce(flags *flag.FlagSet) {
+	c.changesVoters = true
+	flags.BoolVar(&c.force, "force", false,
+		"make the change even if no majority of the new voters is reachable; the group then stops until one is")
 }
 
 // changedJSON is the outcome in one group, as it is printed.
@@ -63,6 +73,11 @@ func (c *memberCommand) run(ctx context.Context, call *cli.Call, w goal) error {
 	cancel()
 	if err != nil {
 		return c.conn.explain(err)
+	}
+	if c.changesVoters && !c.force && len(groups) > 1 {
+		if group, err := firstRefusal(ctx, cl, groups, w); err != nil {
+			return c.refuseAll(call, groups, group, err)
+		}
 	}
 	var results []changedJSON
 	var failures []error
@@ -94,6 +109,40 @@ func (c *memberCommand) run(ctx context.Context, call *cli.Call, w goal) error {
 	return c.conn.explain(errors.Join(failures...))
 }
 
+// firstRefusal returns the first group in which the first step to a goal would fail, and why.
+func firstRefusal(ctx context.Context, cl *client.Client, groups []string, w goal) (string, error) {
+	for _, group := range groups {
+		m, err := cl.LeaderMembers(ctx, group)
+		if err != nil {
+			return group, err
+		}
+		changes, err := w.changes(group, m)
+		if err != nil || len(changes) == 0 {
+			continue // the goal does not apply to this group, which inGroup reports
+		}
+		err = cl.CheckMemberChanges(ctx, group, changes)
+		if err != nil && !errors.Is(err, client.ErrUnsupported) { // an older leader checks nothing
+			return group, err
+		}
+	}
+	return "", nil
+}
+
+// refuseAll reports that no group was changed because the check of one has failed.
+func (c *memberCommand) refuseAll(call *cli.Call, groups []string, failed string, cause error) error {
+	err := fmt.Errorf("group %s: %w", failed, cause)
+	if c.out == asJSON {
+		var results []changedJSON
+		for _, g := range groups {
+			results = append(results, changedJSON{Group: g, Error: err.Error()})
+		}
+		if err := writeJSON(call.Out, map[string][]changedJSON{"groups": results}); err != nil {
+			return err
+		}
+	}
+	return c.conn.explain(fmt.Errorf("%w\nno group was changed; --group changes a single one", err))
+}
+
 // pollPause is how long to wait between two looks at the members.
 const pollPause = 100 * time.Millisecond
 
@@ -111,6 +160,7 @@ func (c *memberCommand) inGroup(ctx context.Context, cl *client.Client, group st
 			return waiting, err
 		}
 		if len(changes) > 0 {
+			changes[0].Force = c.force
 			err := cl.ChangeMembers(ctx, group, changes, &m.Configuration)
 			if err != nil && !errors.Is(err, client.ErrConfigurationChanged) && !errors.Is(err, client.ErrUncertain) {
 				return waiting, err

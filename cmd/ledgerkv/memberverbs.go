@@ -17,12 +17,17 @@ const repeatable = `
 It goes through the groups one after the other, or takes the one that --group names. Each step is carried out on the condition that the members
 are those that were seen; so two commands at a time do no harm, and one that failed or was interrupted can be given again: it does what is left.`
 
+// checksMajority is what the help of every verb that may change the voters says.
+const checksMajority = `
+It is refused, and changes no group, unless in every group a majority of the new voters answers and can store entries.
+--force overrides that.`
+
 func memberAddVerb() cli.Verb {
 	return cli.Verb{
 		Name: "member add", Args: "NODE=HOST:PORT", Min: 1, Max: 1,
 		Short: "add a node",
 		Long: `Adds a node, which has to run already ("ledgerkv server --join"), at its peer port HOST:PORT. It begins as a learner, which has no vote, and becomes
-a voter by itself when it has caught up.` + repeatable,
+a voter by itself when it has caught up.` + checksMajority + repeatable,
 		Examples: [][2]string{
 			{"@ member add n4=host-d:7412", "as a learner that becomes a voter"},
 			{"@ member add n4=host-d:7412 --no-promote", "as a learner that stays one: a reader, or a copy far away"},
@@ -30,6 +35,7 @@ a voter by itself when it has caught up.` + repeatable,
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var c memberCommand
 			c.define(flags)
+			c.defineForce(flags)
 			voter := flags.Bool("voter", false, "with a vote at once; until it has caught up, the cluster may stand still for the want of it")
 			stays := flags.Bool("no-promote", false, "it stays a learner")
 			return func(ctx context.Context, call *cli.Call) error {
@@ -40,6 +46,7 @@ a voter by itself when it has caught up.` + repeatable,
 				if *voter && *stays {
 					return cli.Misuse("expected --voter or --no-promote, found both")
 				}
+				c.changesVoters = *voter // a learner is promoted only once it answers and has caught up
 				return c.run(ctx, call, addNode(id, address, *voter, !*stays))
 			}
 		},
@@ -71,11 +78,12 @@ func memberReplaceVerb() cli.Verb {
 		Name: "member replace", Args: "OLD NEW=HOST:PORT", Min: 2, Max: 2,
 		Short: "put a node in the place of one that is lost",
 		Long: `For a node that has lost its directory or its machine: adds NEW, which has to run already ("ledgerkv server --join") and needs a name that no node
-had before, and removes OLD in the same step in which NEW, having caught up, gets its vote. OLD need not run.` + repeatable,
+had before, and removes OLD in the same step in which NEW, having caught up, gets its vote. OLD need not run.` + checksMajority + repeatable,
 		Examples: [][2]string{{"@ member replace n2 n4=host-b:7412", "n4 takes the place of n2"}},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var c memberCommand
 			c.define(flags)
+			c.defineForce(flags)
 			return func(ctx context.Context, call *cli.Call) error {
 				id, address, err := newNodeAt(call.Args[1])
 				if err != nil {
@@ -92,11 +100,24 @@ had before, and removes OLD in the same step in which NEW, having caught up, get
 
 // memberVerb completes a verb without flags of its own.
 func memberVerb(v cli.Verb, newGoal func(args []string) (goal, error)) cli.Verb {
+	return goalVerb(v, (*memberCommand).define, newGoal)
+}
+
+// voterVerb is memberVerb for a verb that may change who votes.
+func voterVerb(v cli.Verb, newGoal func(args []string) (goal, error)) cli.Verb {
+	v.Long += checksMajority
+	return goalVerb(v, func(c *memberCommand, flags *flag.FlagSet) {
+		c.define(flags)
+		c.defineForce(flags)
+	}, newGoal)
+}
+
+func goalVerb(v cli.Verb, define func(*memberCommand, *flag.FlagSet), newGoal func([]string) (goal, error)) cli.Verb {
 	v.Min = 1
 	v.Long += repeatable
 	v.Define = func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 		var c memberCommand
-		c.define(flags)
+		define(&c, flags)
 		return func(ctx context.Context, call *cli.Call) error {
 			w, err := newGoal(call.Args)
 			if err != nil {
@@ -109,7 +130,7 @@ func memberVerb(v cli.Verb, newGoal func(args []string) (goal, error)) cli.Verb 
 }
 
 func memberRemoveVerb() cli.Verb {
-	return memberVerb(cli.Verb{
+	return voterVerb(cli.Verb{
 		Name: "member remove", Args: "NODE", Max: 1,
 		Short:    "remove a node",
 		Long:     `Removes a node, which need not run. A leader hands over first. Afterwards stop its process; its name can't be used by another directory.`,
@@ -118,7 +139,7 @@ func memberRemoveVerb() cli.Verb {
 }
 
 func memberPromoteVerb() cli.Verb {
-	return memberVerb(cli.Verb{
+	return voterVerb(cli.Verb{
 		Name: "member promote", Args: "NODE", Max: 1,
 		Short:    "give a learner its vote",
 		Long:     `Gives a learner its vote now, caught up or not.`,
@@ -130,7 +151,7 @@ func memberPromoteVerb() cli.Verb {
 }
 
 func memberDemoteVerb() cli.Verb {
-	return memberVerb(cli.Verb{
+	return voterVerb(cli.Verb{
 		Name: "member demote", Args: "NODE", Max: 1,
 		Short:    "take a voter's vote",
 		Long:     `Makes a voter a learner, which goes on to get and serve what is written, but no longer votes.`,

@@ -141,7 +141,7 @@ func (r *Request) Needs() ([]Need, error) {
 		return []Need{{right: access.Lease}}, nil
 	case rpc.VerbAppend, rpc.VerbAppendBatch:
 		return []Need{{right: access.Write}}, nil
-	case rpc.VerbTransfer, rpc.VerbChange:
+	case rpc.VerbTransfer, rpc.VerbChange, rpc.VerbCheckChange:
 		return []Need{{right: access.Members}}, nil
 	case rpc.VerbLogGet, rpc.VerbLogFollow:
 		if r.Log { // that of a store has all its secrets

@@ -498,7 +498,7 @@ func TestALeaderThatAloneKnowsOfItsRemovalFinishesIt(t *testing.T) {
 			m.network.Cut(n4.ID(), x.ID())
 		}
 		group := n4.node.Group(kvGroup)
-		_, err := group.SubmitChange([]raft.MemberChange{{Kind: raft.RemoveMember, ID: "n4"}}, nil)
+		_, err := group.SubmitChange([]raft.MemberChange{{Kind: raft.RemoveMember, ID: "n4", Force: true}}, nil)
 		require.NoError(t, err)
 		m.until("its removal on its own disk", func() bool {
 			return !group.Members().Configuration.IsVoter("n4") && group.Synced() >= group.Members().ID.Index

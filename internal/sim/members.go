@@ -120,6 +120,7 @@ func (k *laws) proposed(l *host, at int, before raft.EntryID, c *raft.Configurat
 	if from := k.members[at].at(before.Index); !intersect(&from.Configuration, &c.Configuration) {
 		k.world.violate(fmt.Errorf("law 7: %s proposes %v at %s of group %d after %v: they have quorums that do not intersect", l.id, c.Configuration, c.ID, at+1, from.Configuration))
 	}
+	k.world.checkReachable(l, at, &k.members[at].at(before.Index).Configuration, c)
 }
 
 // commitsConfiguration takes in a configuration that was committed: what was proposed at its entry
@@ -204,9 +205,11 @@ func (w *World) mayLose(x *host) bool {
 	return !w.undecided() && !w.promoting(x) && w.spared(func(l *host) bool { return l.well() && l != x })
 }
 
-// undecided says that a membership change was asked for that nobody has looked at yet.
+// undecided reports whether a membership change was asked for that may still be appended: the
+// leader has not looked at it yet, or may be checking it.
 func (w *World) undecided() bool {
-	return slices.ContainsFunc(w.hosts, func(l *host) bool { return l.asked })
+	return slices.ContainsFunc(w.hosts, func(l *host) bool { return l.asked }) ||
+		slices.ContainsFunc(w.wishes, func(x *wish) bool { return x.waits() && !x.force })
 }
 
 // promoting says that a node may get a vote at any moment: it is a learner that is to be promoted.

@@ -19,6 +19,11 @@ type wish struct {
 	until   time.Duration
 	// seen: the operator names the configuration that was there when it asked.
 	seen bool
+	// force: the operator overrides the leader's check for a reachable majority. Half of the changes
+	// begin so, and the others go on so once they are refused: risky changes have to be made, too.
+	force bool
+	// absent are the hosts that can't have passed the leader's check of the pending request.
+	absent absences
 	// pending is the answer that is waited for, of a node in one life of it.
 	pending *node.PendingChange
 	of      *host
@@ -44,7 +49,10 @@ func (w *World) wishFor(i int, f *Fault, r *rand.Rand) bool {
 		if len(changes) == 0 || n > 0 && !both {
 			continue
 		}
-		w.wishes = append(w.wishes, &wish{fault: i, at: at, changes: changes, until: w.Now() + f.For, seen: r.IntN(2) == 0})
+		w.wishes = append(w.wishes, &wish{
+			fault: i, at: at, changes: changes, until: w.Now() + f.For, seen: r.IntN(2) == 0,
+			force: (w.Plan.Seed+uint64(len(w.wishes)))%2 == 0,
+		})
 		w.agenda.add(w.Now(), wishEvent, 0, len(w.wishes)-1)
 		began = true
 	}
@@ -173,11 +181,15 @@ func (w *World) pursue(i int) {
 	if w.calm || w.Now() > x.until && x.pending == nil {
 		return
 	}
+	x.absent.updateFull(x.at)
 	if !w.heard(x) {
 		w.agenda.add(w.Now()+pursueEvery, wishEvent, 0, i)
 		w.ask(x)
 	}
 }
+
+// waits reports whether the node that was asked for the change still runs and has not answered.
+func (x *wish) waits() bool { return x.pending != nil && x.of.life == x.life }
 
 // heard takes the answer to a wish in, and reports whether it is fulfilled.
 func (w *World) heard(x *wish) bool {
@@ -195,6 +207,9 @@ func (w *World) heard(x *wish) bool {
 	x.pending = nil
 	if errors.Is(err, raft.ErrConfigurationPending) && !x.of.groups[x.at].Role().Ready {
 		w.reach.add(changeRefusedEarly)
+	}
+	if errors.Is(err, raft.ErrNoMajority) {
+		w.refusedForMajority(x)
 	}
 	return err == nil
 }
@@ -215,8 +230,9 @@ func (w *World) ask(x *wish) {
 	if x.seen {
 		seen = &inForce.ID
 	}
-	if p, err := g.SubmitChange(slices.Clone(x.changes), seen); err == nil {
-		x.pending, x.of, x.life = p, l, l.life
+	x.changes[0].Force = x.force
+	if p, err := g.SubmitChange(x.changes, seen); err == nil {
+		x.pending, x.of, x.life, x.absent = p, l, l.life, w.absentNow(x.at)
 		l.asked = true
 	}
 }

@@ -63,6 +63,9 @@ const (
 	leaderRemovedItself
 	leaderDemotedItself
 	changeRefusedEarly
+	changeRefusedForMajority
+	changeChecked
+	changeForcedWithoutMajority
 	changeTruncated
 	handedToPreferred
 	fellSilent
@@ -119,7 +122,9 @@ var situationNames = [situations]string{"leader elected", "leader stalled on its
 	"configuration committed", "joint configuration committed", "joint configuration left by another leader", "leader crashed in a joint configuration",
 	"crash in a joint configuration", "image sent in a joint configuration", "image installed in a joint configuration", "learner promoted by itself",
 	"node that had lost something replaced", "member removed", "removed node added again", "removed node asked for votes", "leader removed itself", "leader took its own vote",
-	"membership change refused before the term's first commit", "configuration truncated",
+	"membership change refused before the term's first commit",
+	"membership change refused for lack of a reachable majority", "change of the voters that passed its check",
+	"change of the voters forced without a reachable majority", "configuration truncated",
 	"leadership handed to a preferred voter", "groups fell silent", "fault while a group was silent", "rot in the node file", "rot in a group file", "name lost",
 	"older disk refused under a new directory", "format raised", "format not raised as a member does not know it", "format entry truncated",
 	"crash while a format was being raised", "image over the raising of a format", "older program refused",

@@ -22,6 +22,8 @@ const (
 	fieldIndex = "index"
 	// fieldMembers is that of a membership change that can't be made.
 	fieldMembers = "members"
+	// fieldMajority is that of a membership change that would leave no reachable majority.
+	fieldMajority = "majority"
 	// fieldFormat is that of an entry format that can't be put in force.
 	fieldFormat = "format"
 )
@@ -115,6 +117,9 @@ func withFields(err error, out *rpc.Error) bool {
 		out.Code = rpc.CodeConfigurationChanged
 	case errors.As(err, &change), errors.Is(err, raft.ErrNoVoterLeft), errors.Is(err, node.ErrAlone):
 		out.Code, out.Field, out.Problem = rpc.CodeBadRequest, fieldMembers, err.Error()
+	case errors.Is(err, node.ErrNoMajority):
+		out.Code, out.Field, out.Problem = rpc.CodeBadRequest, fieldMajority, err.Error()
+		out.Problem = strings.TrimSuffix(out.Problem, "; nothing was done") // clients add that
 	case errors.As(err, &format):
 		out.Code, out.Field, out.Problem = rpc.CodeBadRequest, fieldFormat, err.Error()
 	case errors.Is(err, raft.ErrNotVoter), errors.Is(err, raft.ErrTargetFull):

@@ -53,7 +53,7 @@ func (h handler) dispatch(ctx context.Context, call *rpc.Call) (rpc.Message, err
 		return h.transfer(ctx, g, call)
 	case rpc.VerbMembers:
 		return h.members(ctx, g, call)
-	case rpc.VerbChange:
+	case rpc.VerbChange, rpc.VerbCheckChange:
 		return h.change(ctx, g, call)
 	case rpc.VerbFormat:
 		return h.raiseFormat(ctx, g, call)

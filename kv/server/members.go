@@ -122,7 +122,8 @@ func (s *Server) nodes() *rpc.MembersResult {
 // be started first.
 const inviteWait = 3 * time.Second
 
-// change changes who is in a group, and answers when that is in force.
+// change changes the members of a group, and answers when that is committed. For
+// rpc.VerbCheckChange it only says whether the change would be refused.
 func (h handler) change(ctx context.Context, g *served, call *rpc.Call) (rpc.Message, error) {
 	var args rpc.ChangeArgs
 	if err := call.Decode(&args); err != nil {
@@ -134,7 +135,7 @@ func (h handler) change(ctx context.Context, g *served, call *rpc.Call) (rpc.Mes
 	var changes []kv.MemberChange
 	for _, c := range args.Changes {
 		changes = append(changes, kv.MemberChange{Kind: raft.ChangeKind(c.Kind), ID: node.NodeID(c.ID), Address: c.Address, Priority: c.Priority,
-			Promote: c.Promote, Replaces: node.NodeID(c.Replaces)})
+			Promote: c.Promote, Replaces: node.NodeID(c.Replaces), Force: c.Force})
 	}
 	inviting, cancel := context.WithTimeout(ctx, inviteWait)
 	err := kv.Invite(inviting, h.node.Load(), g.Group.Group, changes)
@@ -145,6 +146,9 @@ func (h handler) change(ctx context.Context, g *served, call *rpc.Call) (rpc.Mes
 	}
 	if err != nil {
 		return nil, err
+	}
+	if call.Verb == rpc.VerbCheckChange {
+		return &rpc.Empty{}, g.Group.Group.CheckMemberChanges(ctx, changes)
 	}
 	var seen *kv.EntryID
 	if args.Seen {

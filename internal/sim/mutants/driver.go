@@ -83,6 +83,12 @@ var drivers = []driver{
 		args: func(int) []string { return []string{"-test.run", "^TestScripts$"} },
 	},
 	{
+		name: "majority", dir: "raft", module: ".", first: from(1), last: 1,
+		args: func(int) []string {
+			return []string{"-test.run", "^(TestChangeCheck.*|TestALearnerIsPromotedOnlyIfItCanStore)$"}
+		},
+	},
+	{
 		name: "image", dir: "snapshot", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
 			return []string{"-test.run", "^(TestPowerCutAtEveryOperation|TestAPowerCutAfterAKill|TestHeavyLossDuplicationAndDisorder)$"}

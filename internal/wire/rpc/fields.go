@@ -280,6 +280,7 @@ func (m *MemberChange) fields(c *codec) {
 	number(c, &m.Priority)
 	c.bool(&m.Promote)
 	c.string(&m.Replaces)
+	c.bool(&m.Force)
 }
 
 func (a *ChangeArgs) fields(c *codec) {

@@ -129,7 +129,7 @@ func (c *serverConn) request(f wire.Frame, bodyBytes int) error {
 	case busy != nil:
 		err = c.reader.Skip()
 	default:
-		if err = c.body(&f, bodyBytes); err == nil && (head.Verb == VerbTxn || head.Verb == VerbChange || head.Verb == VerbAppendBatch || head.Verb == VerbChangeAccess) {
+		if err = c.body(&f, bodyBytes); err == nil && head.Verb.hasLists() {
 			busy, err = c.reserveDecoded(&held, f.Body)
 		}
 	}

@@ -187,6 +187,8 @@ type MemberChange struct {
 	Priority uint16
 	Promote  bool
 	Replaces string
+	// Force skips the check for a reachable majority. Older nodes ignore it, and have no such check.
+	Force bool
 }
 
 // ChangeArgs makes changes in one step, unless Seen is set and the configuration in force isn't

@@ -37,10 +37,13 @@ const (
 	VerbAccess Verb = 23
 	// VerbChangeAccess: ChangeAccessArgs → ChangeAccessResult.
 	VerbChangeAccess Verb = 24
+	// VerbCheckChange: ChangeArgs → Empty. It is refused as VerbChange would be, and changes nothing.
+	VerbCheckChange Verb = 25
 )
 
 var verbNames = [...]string{"", "put", "get", "delete", "range", "txn", "compact", "swap", "append", "log get", "log follow", "status",
-	"transfer", "members", "hash", "change members", "raise format", "watch", "grant", "renew", "revoke", "leases", "append batch", "access", "change access"}
+	"transfer", "members", "hash", "change members", "raise format", "watch", "grant", "renew", "revoke", "leases", "append batch", "access", "change access",
+	"check members"}
 
 // Verbs is one more than the highest verb, Codes one more than the highest code: the sizes of
 // tables by verb and by code.
@@ -66,6 +69,11 @@ func (v Verb) Writes() bool {
 		return true
 	}
 	return false
+}
+
+// hasLists reports whether the arguments have lists that take much more memory once decoded.
+func (v Verb) hasLists() bool {
+	return v == VerbTxn || v == VerbChange || v == VerbCheckChange || v == VerbAppendBatch || v == VerbChangeAccess
 }
 
 // Streams reports whether the answer to a request with this verb comes in parts.

@@ -1,0 +1,199 @@
+package raft
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/raft/quorum"
+)
+
+// A configuration takes effect when it is appended. If no majority of its voters can store it, the
+// group stops, and no further change can undo that. So a leader can check a change first: it starts
+// a heartbeat round and counts only the answers to that. Earlier contact proves nothing: a node may
+// have died a moment ago, and a new or quiet leader treats every peer as just heard.
+
+// checkTimeouts is for how many ElectionTimeouts a check waits for answers.
+const checkTimeouts = 2
+
+// changeCheck is the check of a membership change that is under way.
+type changeCheck struct {
+	// next is the configuration that the change would append.
+	next Configuration
+	// round is the first heartbeat round of the check, commit the commit index when it began.
+	round    uint64
+	commit   Index
+	deadline Monotonic
+	// match is each peer's match when the check began.
+	match map[NodeID]Index
+	// newcomers are the voters of next that are not members yet. They get heartbeats, and no entries.
+	// probed is the latest round that they were sent.
+	newcomers []*peer
+	probed    uint64
+}
+
+// voterHealth is what a check has found out about a voter. Higher is better.
+type voterHealth uint8
+
+const (
+	voterSilent  voterHealth = iota // it has not answered
+	voterStuck                      // it lacks committed entries and stores none
+	voterFull                       // it has the log, but no space for more data
+	voterHealthy                    // it can store entries
+)
+
+// CheckChange begins to find out whether the configuration that ChangeMembers would append has a
+// majority of voters that answer and can store entries. It changes nothing. ChangeChecked returns
+// the result. A later call replaces the check.
+//
+// It returns false if there is nothing to check: the voters stay the same, or a change has Force
+// set. Its errors are those of ChangeMembers. The core keeps nothing of changes.
+func (c *Core) CheckChange(changes []MemberChange, seen *EntryID) (begun bool, err error) {
+	next, err := c.nextConfiguration(changes, seen)
+	if err != nil {
+		return false, err
+	}
+	forced := slices.ContainsFunc(changes, func(x MemberChange) bool { return x.Force })
+	if forced || slices.Equal(next.Voters(), c.inForce().Configuration.Voters()) {
+		return false, nil
+	}
+	k := &changeCheck{
+		next: next, round: c.round + 1, commit: c.commit, match: map[NodeID]Index{},
+		deadline: c.now.Add(checkTimeouts * c.cfg.ElectionTimeout),
+	}
+	for _, p := range c.peers {
+		k.match[p.ID] = p.match
+	}
+	for _, id := range next.Voters() {
+		if id != c.cfg.ID && c.peer(id) == nil {
+			k.newcomers = append(k.newcomers, &peer{Member: Member{ID: id}})
+		}
+	}
+	c.check = k
+	c.recordActivity()
+	c.beginRound()
+	return true, nil
+}
+
+// ChangeChecked reports whether the check that CheckChange began is over; call it after each Step
+// and Tick until then. The check passes as soon as a majority has answered, and the caller should
+// call ChangeMembers at once. After two ElectionTimeouts it fails with an error that wraps
+// ErrNoMajority and names the voters that are missing. It fails with a *NotLeaderError or
+// ErrConfigurationPending if leadership or the configuration has changed meanwhile.
+//
+// A voter without disk space does not count, unless the present voters have no majority with space
+// either. The change then makes nothing worse, and may be part of the repair.
+func (c *Core) ChangeChecked() (done bool, err error) {
+	k := c.check
+	switch {
+	case c.role != Leader:
+		return true, &NotLeaderError{Leader: c.leader}
+	case k == nil:
+		return true, ErrConfigurationPending
+	case c.hasMajority(k.next, voterHealthy):
+	case c.now < max(k.deadline, c.graceUntil):
+		return false, nil
+	case c.hasMajority(c.inForce().Configuration, voterHealthy) || !c.hasMajority(k.next, voterFull):
+		err = c.noMajorityError()
+	}
+	c.check = nil
+	return true, err
+}
+
+// hasMajority reports whether a majority of the voters, in each half of a joint configuration, is
+// at least this healthy.
+func (c *Core) hasMajority(config Configuration, least voterHealth) bool {
+	reached := func(voters []NodeID) bool {
+		needed := quorum.Majority(len(voters))
+		return len(slices.DeleteFunc(voters, func(id NodeID) bool { return c.healthOf(id) < least })) >= needed
+	}
+	return reached(config.Voters()) && (!config.Joint || reached(config.Outgoing()))
+}
+
+// healthOf returns what the check under way knows about a node.
+func (c *Core) healthOf(id NodeID) voterHealth {
+	if id == c.cfg.ID {
+		if c.disk.noSpace {
+			return voterFull
+		}
+		return voterHealthy
+	}
+	k := c.check
+	p := c.peer(id)
+	if p == nil {
+		p = k.newcomer(id)
+	}
+	switch {
+	case p.ackedRound < k.round || !c.recentlyActive(p):
+		return voterSilent
+	case !k.stores(p):
+		return voterStuck
+	case p.noSpace:
+		return voterFull
+	}
+	return voterHealthy
+}
+
+// stores reports whether a peer that answers heartbeats also stores entries: it has all that was
+// committed, or has stored more since the check began. A node may get its vote before it has caught
+// up, so a newcomer and a learner that is being sent a snapshot count, too.
+func (k *changeCheck) stores(p *peer) bool {
+	before, member := k.match[p.ID]
+	return !member || p.match >= k.commit || p.match > before || p.state == Snapshot && !p.Voter
+}
+
+// newcomer returns a voter of the checked configuration that is not a member yet, or nil.
+func (k *changeCheck) newcomer(id NodeID) *peer {
+	if i := slices.IndexFunc(k.newcomers, func(p *peer) bool { return p.ID == id }); i >= 0 {
+		return k.newcomers[i]
+	}
+	return nil
+}
+
+// probeNewcomers sends the latest heartbeat round to the newcomers of the check under way, once.
+func (c *Core) probeNewcomers() {
+	if c.check.probed == c.round {
+		return
+	}
+	c.check.probed = c.round
+	for _, p := range c.check.newcomers {
+		c.send(Message{Type: MsgHeartbeat, To: p.ID, Round: c.round, SentAt: c.now})
+	}
+}
+
+// handleNewcomerResponse takes a response of a node that is not a member.
+func (c *Core) handleNewcomerResponse(m *Message) {
+	if p := c.check.newcomer(m.From); p != nil && m.Type == MsgHeartbeatResp && m.Round <= c.round {
+		p.lastContact, p.ackedRound, p.noSpace = c.now, max(p.ackedRound, m.Round), m.Reject
+	}
+}
+
+// noMajorityError names the voters that have failed the check under way.
+func (c *Core) noMajorityError() error {
+	labels := [...]string{voterSilent: "no answer from ", voterStuck: "no entries are stored by ", voterFull: "no disk space on "}
+	var failed [len(labels)][]string
+	var voters, findings []string
+	for _, m := range c.check.next.Members {
+		if m.Voter {
+			voters = append(voters, string(m.ID))
+		}
+		if !m.votes() {
+			continue
+		}
+		health := c.healthOf(m.ID)
+		if p := c.peer(m.ID); health == voterStuck && p.noSpace {
+			health = voterFull // the cause
+		}
+		if health != voterHealthy {
+			failed[health] = append(failed[health], string(m.ID))
+		}
+	}
+	for health, ids := range failed {
+		if len(ids) > 0 {
+			findings = append(findings, labels[health]+strings.Join(ids, ", "))
+		}
+	}
+	return fmt.Errorf("%w (the voters would be %s; %s); repair or remove those nodes first, "+
+		"or override the check with --force (MemberChange.Force); nothing was done",
+		ErrNoMajority, strings.Join(voters, ", "), strings.Join(findings, "; "))
+}
