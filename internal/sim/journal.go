@@ -17,6 +17,9 @@ const journalFile = "data/" + journal.Name
 type journaled struct {
 	version disk.Version
 	writes  map[string][]journal.Write
+	// reader has read them from left, the disk as a power cut would have left it.
+	reader journal.Reader
+	left   *disk.Disk
 }
 
 // journaled gives the writes to a file that the host's journal holds for good.
@@ -26,9 +29,14 @@ func (l *host) journaled(name string) []journal.Write {
 	if known.version == version {
 		return known.writes[name]
 	}
-	*known = journaled{version, map[string][]journal.Write{}}
-	writes, err := journal.Read(l.disk.Crash(disk.Cut{Keep: disk.Nothing, Only: journalFile}), "data", l.directory)
+	left := l.disk.Crash(disk.Cut{Keep: disk.Nothing, Only: journalFile})
+	if known.left == nil || !left.SharesPrefix(known.left, journalFile, known.reader.End()) {
+		*known = journaled{writes: map[string][]journal.Write{}}
+	}
+	known.version, known.left = version, left
+	writes, err := known.reader.Read(left, "data", l.directory)
 	if err != nil {
+		*known = journaled{version: version}
 		return nil // whoever starts on that disk is told
 	}
 	for _, w := range writes {
@@ -41,24 +49,32 @@ func (l *host) journaled(name string) []journal.Write {
 // durableBytes gives bytes of a file as every power cut now would leave them, once the node has
 // started after it; false when there is nothing that all would.
 func (l *host) durableBytes(name string, off, n int64) ([]byte, bool) {
-	b, ok := l.disk.Durable(name, off, n)
-	writes := l.journaled(name)
+	var writes []journal.Write
+	for _, w := range l.journaled(name) {
+		if w.Off < off+n && off < w.Off+int64(len(w.Data)) {
+			writes = append(writes, w)
+		}
+	}
 	if len(writes) == 0 {
-		return b, ok
+		return l.disk.Durable(name, off, n)
 	}
 	// The journal writes whole sectors. Each is as the last write has it, or else as it is in the
 	// file.
-	b, ok = make([]byte, n), true
+	b, ok := make([]byte, n), true
 	for at := off; at < off+n; {
 		end := min(at&^(disk.SectorSize-1)+disk.SectorSize, off+n)
-		piece, known := l.disk.Durable(name, at, end-at)
+		var piece []byte
 		for _, w := range writes {
 			if w.Off <= at && end <= w.Off+int64(len(w.Data)) {
-				piece, known = w.Data[at-w.Off:end-w.Off], true
+				piece = w.Data[at-w.Off : end-w.Off]
 			}
 		}
+		if piece == nil {
+			var known bool
+			piece, known = l.disk.Durable(name, at, end-at)
+			ok = ok && known
+		}
 		copy(b[at-off:], piece)
-		ok = ok && known
 		at = end
 	}
 	return b, ok

@@ -1,11 +1,11 @@
 package sim
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"time"
 
@@ -267,8 +267,8 @@ func (x *watcher) compare(l *host, at model.Revision) {
 }
 
 func sameItem(a, b model.Item) bool {
-	a.Value, b.Value = append([]byte{}, a.Value...), append([]byte{}, b.Value...) // an empty value may be nil
-	return reflect.DeepEqual(a, b)
+	return bytes.Equal(a.Key, b.Key) && bytes.Equal(a.Value, b.Value) && a.CreateRevision == b.CreateRevision &&
+		a.ModRevision == b.ModRevision && a.Version == b.Version && a.Lease == b.Lease
 }
 
 func (x *watcher) violate(format string, args ...any) {

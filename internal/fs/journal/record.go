@@ -131,6 +131,8 @@ type contents struct {
 	// journal's length.
 	salt, next uint64
 	size       int64
+	// end is the offset after the last record.
+	end int64
 }
 
 // Name is the journal's in its directory.
@@ -144,7 +146,30 @@ func Read(fsys fs.FS, dir string, id ID) ([]Write, error) {
 	return c.writes, err
 }
 
-func read(fsys fs.FS, name string, id ID) (c contents, err error) {
+// Reader reads a journal that grows, and decodes each record once. The zero value starts at the
+// first record.
+type Reader struct{ last contents }
+
+// End returns the offset after the records that were read, in bytes.
+func (r *Reader) End() int64 { return r.last.end }
+
+// Read is like the function Read, but returns only the writes after End. The journal must not have
+// changed before End.
+func (r *Reader) Read(fsys fs.FS, dir string, id ID) ([]Write, error) {
+	c, err := readAfter(r.last, fsys, path.Join(dir, Name), id)
+	if err != nil {
+		return nil, err
+	}
+	r.last = contents{salt: c.salt, next: c.next, end: c.end}
+	return c.writes, nil
+}
+
+func read(fsys fs.FS, name string, id ID) (contents, error) {
+	return readAfter(contents{}, fsys, name, id)
+}
+
+// readAfter adds the records after c.end to c.
+func readAfter(c contents, fsys fs.FS, name string, id ID) (_ contents, err error) {
 	f, err := fsys.Open(name)
 	if err != nil {
 		return c, err
@@ -156,7 +181,7 @@ func read(fsys fs.FS, name string, id ID) (c contents, err error) {
 	corrupt := func(at int64, format string, args ...any) error {
 		return &CorruptionError{Path: name, Offset: at, Err: fmt.Errorf(format, args...)}
 	}
-	var at int64
+	at := c.end
 	for {
 		h, body, err := recordAt(f, at)
 		if err != nil {
@@ -176,7 +201,7 @@ func read(fsys fs.FS, name string, id ID) (c contents, err error) {
 			return c, corrupt(at, "record %d: %w", h.seq, err)
 		}
 		c.salt, c.next, at = h.salt, h.seq+1, at+size(h.length)
-		c.writes = append(c.writes, writes...)
+		c.writes, c.end = append(c.writes, writes...), at
 	}
 	// The record before was durable before the next one was begun. So one behind the end says that
 	// what lies between was there.

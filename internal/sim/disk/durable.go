@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 )
 
@@ -53,6 +54,25 @@ func (d *Disk) Synced(name string) (v Version, clean bool) {
 	}
 	c := at.content
 	return Version{at, c.syncs}, clean && len(c.dirty)+len(c.sizes)+len(c.lost)+len(c.lostSizes) == 0
+}
+
+// SharesPrefix reports whether the first n durable bytes of a file stem from the same writes on
+// both disks, which is cheaper than comparing them. Equal bytes that were written twice are not
+// shared. It is not an operation.
+func (d *Disk) SharesPrefix(other *Disk, name string, n int64) bool {
+	a, b := d.syncedPrefix(name, n), other.syncedPrefix(name, n)
+	return a != nil && b != nil && slices.Equal(a, b)
+}
+
+// syncedPrefix returns the sectors with the first n durable bytes of a file, or nil if it has fewer.
+func (d *Disk) syncedPrefix(name string, n int64) []*sector {
+	v, _ := d.Synced(name)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if v.file == nil || v.file.content.syncedSize < n || len(v.file.content.synced) < sectors(n) {
+		return nil
+	}
+	return v.file.content.shareSynced()[:sectors(n)]
 }
 
 // unsettled says that a pending change is about a name of the directory.

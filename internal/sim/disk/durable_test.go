@@ -155,3 +155,23 @@ func TestAPeekDoesNotEndTheDiskWhoseLastOperationIsUnderWay(t *testing.T) {
 	require.NoError(t, seen)
 	require.True(t, d.Crashed())
 }
+
+func TestSharesPrefixEndsAtTheFirstChange(t *testing.T) {
+	d := New(1)
+	f, err := d.Create("a")
+	require.NoError(t, err)
+	require.NoError(t, d.SyncDir("."))
+	write := func(b byte, off int64, n int) {
+		_, err := f.WriteAt(bytes.Repeat([]byte{b}, n), off)
+		require.NoError(t, err)
+		require.NoError(t, f.Datasync())
+	}
+	write(1, 0, 3*SectorSize)
+	before := d.Crash(Cut{Keep: Nothing})
+	require.True(t, d.SharesPrefix(before, "a", 3*SectorSize))
+	require.False(t, d.SharesPrefix(before, "a", 3*SectorSize+1), "beyond the end")
+	require.False(t, d.SharesPrefix(before, "b", 1), "no such file")
+	write(2, 2*SectorSize, 1)
+	require.True(t, d.SharesPrefix(before, "a", 2*SectorSize))
+	require.False(t, d.SharesPrefix(before, "a", 2*SectorSize+1))
+}

@@ -67,7 +67,9 @@ func run(args []string, out, errs io.Writer) int {
 	if flags.Parse(args) != nil {
 		return 2
 	}
-	debug.SetGCPercent(1600)   // a run is short and makes much garbage
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(1600) // a run is short and makes much garbage
+	}
 	runtime.MemProfileRate = 0 // nobody asks for that profile
 	var err error
 	switch {
