@@ -22,12 +22,14 @@
 //  2. Clients read and write, and faults come, for 3 to 15 s.
 //  3. All faults end, and only a random quorum of the nodes that have lost no data runs. It has
 //     to elect leaders within ten election timeouts, agree, and carry out a write in each group
-//     within ten more.
-//  4. The other nodes that have lost no data return, and the same is demanded of all.
-//  5. Leadership has to move to the preferred voters. After that leaders and terms may not
+//     within ten more. Nodes outside the quorum whose disks are full stay full and keep running.
+//  4. In some plans the other nodes return with full disks, too. The groups have to serve writes
+//     until the full nodes have fallen behind, and after that (full_minority.go).
+//  5. All disks get space, all nodes that have lost no data run, and step 3 is required of all.
+//  6. Leadership has to move to the preferred voters. After that leaders and terms may not
 //     change.
-//  6. The logs and states of the nodes are compared, and package check checks what the clients
-//     saw.
+//  7. The logs and states of the nodes are compared, and package check checks what the clients
+//     saw, in every plan.
 //
 // # Time
 //

@@ -76,6 +76,8 @@ type Plan struct {
 	Skew []int
 	// MinorityFull: nothing goes wrong but that disks fill up, and a quorum always has space.
 	MinorityFull bool
+	// ReturnFull: after the faults, the nodes outside the healed quorum first return with full disks.
+	ReturnFull bool
 	// Weather is what goes wrong all the time, Faults what goes wrong at a time.
 	Weather Weather
 	Faults  []Fault
@@ -279,6 +281,7 @@ func Draw(seed uint64) Plan {
 	p.drawSpace(rand.New(rand.NewPCG(seed, 0xf011)))
 	p.drawSmallDisks(rand.New(rand.NewPCG(seed, 0xd15c5)))
 	p.drawFiles(rand.New(rand.NewPCG(seed, 0xf11e5)))
+	p.drawFullReturn(rand.New(rand.NewPCG(seed, 0xf0115)))
 	p.drawUsers(rand.New(rand.NewPCG(seed, 0x05e45)))
 	if p.Rough {
 		p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool { return f.Kind.ofData() || f.Kind.ofMembers() })

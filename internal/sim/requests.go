@@ -20,6 +20,8 @@ type ownRequest struct {
 	wait   wait
 	again  time.Duration // the next attempt
 	served bool
+	// size is the length of the value to write, in bytes; 0 for a random one.
+	size int
 }
 
 const (
@@ -70,11 +72,18 @@ func (w *World) burst(l *host, at, many int) {
 // ask asks a node. It reports whether there is something to wait for.
 func (d *ownRequest) ask(l *host) bool {
 	author := d.world.clients[0]
-	if d.op = author.put(); d.group == logAt {
+	switch {
+	case d.size > 0 && d.group == logAt:
+		d.op = appendOf(author.paddedValue(d.size))
+	case d.size > 0:
+		d.op = putOf([]byte("large"), author.paddedValue(d.size))
+	case d.group == logAt:
 		d.op = author.append()
-		if d.world.Plan.Acks {
-			d.op.ack = node.AckAll // whoever does not answer must not hold it up
-		}
+	default:
+		d.op = author.put()
+	}
+	if d.group == logAt && d.world.Plan.Acks {
+		d.op.ack = node.AckAll // a voter that does not answer must not hold it up
 	}
 	return d.submit(l)
 }

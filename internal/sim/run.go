@@ -86,21 +86,8 @@ func (w *World) play() error {
 	if err := w.run("the end of the faults", w.Plan.Length+time.Second, func() bool { return w.Now() >= end }); err != nil {
 		return err
 	}
-	quorum := w.healQuorum()
-	for _, phase := range []struct {
-		name  string
-		hosts []*host
-		all   bool
-	}{{"a quorum alone", quorum, false}, {"all nodes", w.healthy(), true}} {
-		w.note(happening{what: phaseBegan, text: phase.name + " healed"})
-		w.raise(phase.hosts)
-		if phase.all {
-			w.raise(w.wiped()) // to see that they stay out
-		}
-		if err := w.settle(phase.name, phase.hosts); err != nil {
-			return err
-		}
-		w.reach.add(quorumHealed)
+	if err := w.recoverInSteps(); err != nil {
+		return err
 	}
 	if err := w.passOnLease(w.healthy()); err != nil {
 		return err
@@ -115,7 +102,29 @@ func (w *World) play() error {
 	return w.compareAll()
 }
 
-// settle waits until nodes that were healed lead, agree and serve.
+// recoverInSteps ends the faults, and requires progress of a quorum, then of a quorum beside full
+// disks, and then of all nodes.
+func (w *World) recoverInSteps() error {
+	running := w.healQuorum()
+	w.note(happening{what: phaseBegan, text: "a quorum alone healed"})
+	w.raise(running)
+	if err := w.settle("a quorum alone", running); err != nil {
+		return err
+	}
+	w.reach.add(quorumHealed)
+	if err := w.serveWithFullMinority(running); err != nil {
+		return err
+	}
+	w.note(happening{what: phaseBegan, text: "all nodes healed"})
+	for _, l := range w.hosts {
+		l.freeDisk()
+	}
+	w.raise(w.healthy())
+	w.raise(w.wiped()) // to see that they stay out
+	return w.settle("all nodes", w.healthy())
+}
+
+// settle waits until nodes that were healed lead, agree and serve. Those with full disks may lag.
 func (w *World) settle(name string, hosts []*host) error {
 	// What was lost before has to be noticed without anything new; and what is new has to get through.
 	ownRequests := w.ownRequests()
@@ -129,7 +138,7 @@ func (w *World) settle(name string, hosts []*host) error {
 		{"a write in each group of ", servedWithin, func() bool { return w.served(ownRequests, hosts) }},
 		{"convergence after a write of ", convergeWithin, func() bool { return w.converged(hosts) }},
 	} {
-		if err := w.run(step.name+name, step.within, step.done); err != nil {
+		if err := w.run(step.name+name, step.within+handOversWithin(hosts), step.done); err != nil {
 			return err
 		}
 	}
@@ -139,9 +148,11 @@ func (w *World) settle(name string, hosts []*host) error {
 // startWithin is how long it may take until a node that failed to start is tried again.
 const startWithin = time.Second
 
-// healQuorum ends all faults and the weather, takes down whoever is not in a random quorum of those
-// that have lost nothing, and lets the clients finish.
+// healQuorum ends all faults and the weather, and lets the clients finish. It chooses a random quorum
+// of the nodes that have lost nothing. Of the others, those with full disks stay full, and the rest
+// are taken down. It returns the quorum and the full nodes.
 func (w *World) healQuorum() []*host {
+	full := slices.DeleteFunc(w.healthy(), func(l *host) bool { return !l.full && !l.knowsNoSpace() })
 	for i := range w.Plan.Faults {
 		if c := &w.chosen[i]; c.host != nil || len(c.ways) > 0 || c.client != nil || c.script != nil {
 			w.mend(i)
@@ -156,8 +167,7 @@ func (w *World) healQuorum() []*host {
 	for _, l := range w.hosts {
 		l.paused, l.stalled = 0, 0
 		l.clock.wake()
-		l.full = false
-		l.disk.SetCapacity(0)
+		l.freeDisk()
 		l.disk.Mend()
 		for _, x := range l.loops {
 			x.held = 0
@@ -165,19 +175,27 @@ func (w *World) healQuorum() []*host {
 	}
 	well := w.healthy()
 	w.random.Shuffle(len(well), func(i, j int) { well[i], well[j] = well[j], well[i] })
+	well = slices.DeleteFunc(well, func(l *host) bool { return slices.Contains(full, l) })
 	var quorum []*host
-	for _, l := range well {
+	for _, l := range slices.Concat(well, full) {
 		if !w.founded() || w.undecided() || w.promoting(l) || !w.spared(func(x *host) bool { return slices.Contains(quorum, x) }) { // the foundation takes all of them, and so may a change that is under way
 			quorum = append(quorum, l)
 		}
 	}
+	running := quorum
+	for _, l := range full {
+		if !slices.Contains(quorum, l) {
+			l.keepFull()
+			running = append(running, l)
+		}
+	}
 	for _, l := range w.hosts {
-		if !slices.Contains(quorum, l) && l.up() {
+		if !slices.Contains(running, l) && l.up() {
 			l.die(w.random.IntN(2) == 0)
 		}
 		l.starts++ // nobody starts but whom raise starts
 	}
-	return quorum
+	return running
 }
 
 // healthy are the hosts that have lost nothing.
@@ -231,8 +249,8 @@ func (w *World) leader(hosts []*host, at int) *host {
 	return leader
 }
 
-// converged says whether all hosts that are members have applied the same in both groups, with
-// nothing under way: no joint configuration, and no learner that waits for its vote.
+// converged says whether all hosts that are members and have space have applied the same in both
+// groups, with nothing under way: no joint configuration, and no learner that waits for its vote.
 func (w *World) converged(hosts []*host) bool {
 	for _, c := range w.clients {
 		if c.stage != resting {
@@ -253,11 +271,11 @@ func (w *World) converged(hosts []*host) bool {
 		}
 		for _, l := range hosts {
 			m, is := c.Configuration.Member(l.id)
-			if is && m.Promote {
-				return false
-			}
-			if !is {
+			if !is || l.full {
 				continue
+			}
+			if m.Promote {
+				return false
 			}
 			if !l.up() || l.groups[at].Applied() != want || l.groups[at].Ledger().Last().Index != want || l.groups[at].Committed() != want {
 				return false

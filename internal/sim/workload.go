@@ -126,8 +126,6 @@ func (c *client) key() []byte { return fmt.Appendf(nil, "key-%d", c.random.IntN(
 
 // value makes bytes that nobody else writes: a few, or so many that segments fill.
 func (c *client) value() []byte {
-	c.serial++
-	v := fmt.Appendf(nil, "c%d-%d-", c.number, c.serial)
 	size := c.random.IntN(100)
 	switch n := c.random.IntN(12); {
 	case n == 0 || c.world.Plan.Large && n < 6:
@@ -135,11 +133,18 @@ func (c *client) value() []byte {
 	case n < 3:
 		size = c.random.IntN(2_000)
 	}
-	return append(v, bytes.Repeat([]byte{'.'}, size)...)
+	return c.paddedValue(size)
 }
 
-func (c *client) put() operation {
-	key, value := c.key(), c.value()
+// paddedValue returns a unique value that ends with size bytes of padding.
+func (c *client) paddedValue(size int) []byte {
+	c.serial++
+	return append(fmt.Appendf(nil, "c%d-%d-", c.number, c.serial), bytes.Repeat([]byte{'.'}, size)...)
+}
+
+func (c *client) put() operation { return putOf(c.key(), c.value()) }
+
+func putOf(key, value []byte) operation {
 	return operation{request: check.Put{Key: key, Value: value}, body: kv.AppendPut(nil, key, value),
 		answer: func(out node.Proposed) check.Result { return check.Revised{Revision: model.Revision(out.Result.Value)} }}
 }
@@ -254,6 +259,10 @@ func (c *client) append() operation {
 	if c.world.Plan.Disk > 0 { // the log has to fill it, and not the store
 		body = append(body, bytes.Repeat([]byte{'.'}, 5000)...)
 	}
+	return appendOf(body)
+}
+
+func appendOf(body []byte) operation {
 	return operation{group: logAt, request: check.Append{Body: body}, body: body, answer: func(out node.Proposed) check.Result {
 		return check.Appended{Index: uint64(out.Index), Position: uint64(out.Position)}
 	}}

@@ -55,7 +55,7 @@ type World struct {
 	depth  int
 	// calm: nothing goes wrong any more by the weather.
 	calm bool
-	// healed: the faults are over, and all disks have space.
+	// healed: the faults are over, and Plan.Disk limits the disks no longer.
 	healed bool
 	// mended are the faults of the plan that were undone.
 	mended []bool
