@@ -32,12 +32,17 @@ func (w *workshop) overlay(d *driver, name string, changed map[string]string) (s
 	if len(changed) == 0 {
 		return "", nil
 	}
-	return interleave.WriteOverlay(w.root, filepath.Join(w.dir, name+"-"+d.name+"-files"), changed)
+	return interleave.WriteOverlay(w.root, filepath.Join(w.dir, fileName(name, d)+"-files"), changed)
+}
+
+// fileName names the binary of a driver with a mutant.
+func fileName(mutant string, d *driver) string {
+	return mutant + "-" + strings.NewReplacer("/", "-", ":", "-").Replace(d.name)
 }
 
 // build builds a driver; overlay may be "". It gives the binary.
 func (w *workshop) build(ctx context.Context, d *driver, name, overlay string) (string, error) {
-	bin := filepath.Join(w.dir, name+"-"+d.name)
+	bin := filepath.Join(w.dir, fileName(name, d))
 	args := []string{"test", "-c"}
 	if d.program {
 		args = []string{"build"}

@@ -37,6 +37,10 @@
 //
 //	by: flip; bits that flip in files that nobody reads again
 //
+// A single deterministic test needs no entry in driver.go. Name it with its package:
+//
+//	by: raft:TestLeaseEndsBeforeAFasterFollowerVotes; the simulator seldom meets the margin
+//
 // # A trial
 //
 // The changed files are compiled with go build -overlay. Nothing is written to the source tree,

@@ -103,7 +103,7 @@ func run(ctx context.Context, args []string) error {
 	}
 	defer os.RemoveAll(dir)
 	t := &trial{workshop: workshop{root: root, dir: dir}, settings: s, results: known, notes: os.Stderr}
-	return t.run(ctx, os.Stdout, chosen, drivers)
+	return t.run(ctx, os.Stdout, chosen, driversFor(chosen))
 }
 
 // choose keeps what is named, or everything when nothing is.

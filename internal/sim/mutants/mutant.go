@@ -152,7 +152,7 @@ func (p *reading) header(line string) {
 		p.mutant.shows = value
 	case key == "by":
 		p.mutant.by, p.mutant.why, _ = strings.Cut(value, "; ")
-		if !slices.ContainsFunc(drivers, func(d driver) bool { return d.name == p.mutant.by }) || p.mutant.why == "" {
+		if !knownDriver(p.mutant.by) || p.mutant.why == "" {
 			p.fault("found %q; expected a driver, a semicolon, and why the simulator can't see it", line)
 		}
 	case key == "file":

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -78,10 +79,8 @@ func (t *table) summary(verdicts []verdict) error {
 	} else {
 		fmt.Fprintf(t.out, "\nkilled %d of %d mutants, %d survived, %d broken; CPU time to kill: median %.1f s, worst %.1f s\n", c.Killed, c.Mutants, c.Survived, c.Broken, c.Median, c.Worst)
 		var parts []string
-		for _, d := range drivers {
-			if c.By[d.name] > 0 {
-				parts = append(parts, fmt.Sprintf("%s %d", d.name, c.By[d.name]))
-			}
+		for _, name := range slices.Sorted(maps.Keys(c.By)) {
+			parts = append(parts, fmt.Sprintf("%s %d", name, c.By[name]))
 		}
 		fmt.Fprintf(t.out, "killed by: %s\n", strings.Join(parts, ", "))
 	}
