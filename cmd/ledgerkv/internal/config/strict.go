@@ -139,6 +139,10 @@ func setWord(j *text.JSON, v reflect.Value, word, place string) (err error) {
 		var n uint64
 		n, err = strconv.ParseUint(word, 10, v.Type().Bits())
 		v.SetUint(n)
+	case v.CanFloat():
+		var x float64
+		x, err = strconv.ParseFloat(word, v.Type().Bits())
+		v.SetFloat(x)
 	default:
 		var n int64
 		n, err = strconv.ParseInt(word, 10, v.Type().Bits())
@@ -159,7 +163,7 @@ func wrong(j *text.JSON, v reflect.Value, place, found string) error {
 	switch {
 	case v.CanUint():
 		expected = "a whole number, 0 or more"
-	case expected == string(text.Number):
+	case v.CanInt() && expected == string(text.Number):
 		expected = "a whole number"
 	}
 	if place != "" {
