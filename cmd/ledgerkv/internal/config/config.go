@@ -20,47 +20,63 @@ import (
 // FileName is the configuration's name in a node's directory.
 const FileName = "config.json"
 
-// Config is a node's configuration. Addresses are host:port.
+// Config is a node's configuration. The field comments of Config and the types it contains are
+// published as docs/configuration.md, so write them for operators, with the default last.
 type Config struct {
-	// ID names the node in its cluster. Default "n1".
+	// The node's permanent ID, unique in its cluster. Default: `n1`.
 	ID string `json:"id"`
-	// Cluster names the cluster. Default "ledgerkv".
+	// The cluster's permanent name. Nodes of different clusters refuse each other. Default:
+	// `ledgerkv`.
 	Cluster string `json:"cluster"`
-	// Client, Peer and Admin are where the node listens. Defaults: what Peers says of this node;
-	// otherwise 127.0.0.1 with the ports 7411, 7412 and 7413.
+	// The address to listen on for clients. Default: its entry in `peers`, or `127.0.0.1:7411`
+	// without peers.
 	Client string `json:"client"`
-	Peer   string `json:"peer"`
-	Admin  string `json:"admin"`
-	// Etcd is where the node listens for etcd's clients. Empty: nowhere.
+	// The address to listen on for other nodes. Default: its entry in `peers`, or `127.0.0.1:7412`
+	// without peers.
+	Peer string `json:"peer"`
+	// The address to listen on for health checks, metrics and the cluster page. Default: its entry
+	// in `peers`, or `127.0.0.1:7413` without peers.
+	Admin string `json:"admin"`
+	// The address to listen on for etcd clients. Default: off.
 	Etcd string `json:"etcd,omitempty"`
-	// Peers are the initial members, this node among them. Empty: the node is a cluster of its own.
+	// The initial members, including this node. Leave the list as it is when members are added or
+	// removed. Default: this node alone.
 	Peers []Peer `json:"peers,omitempty"`
-	// Join: a new directory is for a node that is added to a running cluster ("ledgerkv member add"),
-	// whose groups it has to have. Peers is not needed then.
+	// Marks a new node that will be added to an existing cluster. It needs that cluster's
+	// `cluster` and `groups`, but no `peers`. Default: `false`.
 	Join bool `json:"join,omitempty"`
-	// Engine is what key-value groups keep their state in: "btree" or "pebble". Default "pebble".
+	// The storage engine of this node's stores: `pebble` (on disk) or `btree` (in memory).
+	// Default: `pebble`.
 	Engine kv.EngineKind `json:"engine"`
-	// Groups are the groups of the cluster, the same on every node. Default: 1 kv, a key-value group,
-	// and 2 log, a log group.
-	Groups  []Group `json:"groups"`
+	// The cluster's groups, the same on every node. You can add a group, on every node, but not
+	// remove one. Default: the store `kv` with ID 1 and the log `log` with ID 2.
+	Groups []Group `json:"groups"`
+	// Raft's timers.
 	Timings Timings `json:"timings,omitzero"`
-	Limits  Limits  `json:"limits,omitzero"`
-	// TLS secures all ports; nil: they are open to whoever reaches them.
+	// Limits on the resources that the node uses.
+	Limits Limits `json:"limits,omitzero"`
+	// Enables TLS on all ports. Paths are relative to the node's directory. Default: no TLS.
 	TLS *TLS `json:"tls,omitempty"`
-	// AdminAccess says who gets which pages of the admin port. Default: whoever reaches it.
+	// Who can see [the admin pages](security.md#the-admin-port): `open`, `identity` or `off` for
+	// each of the keys `profiles`, `metrics` and `status`. Default: `open`.
 	AdminAccess server.AdminAccess `json:"admin_access,omitzero"`
-	// LogLevel is debug, info, warn or error. Default info.
+	// One of `debug`, `info`, `warn` and `error`. Default: `info`.
 	LogLevel string `json:"log_level,omitempty"`
 }
 
-// TLS is what secures the ports. The fields are those of secure.Options; paths are relative to the
-// node's directory.
+// TLS holds the settings of secure.Options.
 type TLS struct {
-	Cert          string `json:"cert"`
-	Key           string `json:"key"`
-	CA            string `json:"ca"`
-	AcceptPlain   bool   `json:"accept_plain,omitempty"`
-	OpenToClients bool   `json:"open_to_clients,omitempty"`
+	// The node's certificate, a PEM file. Required.
+	Cert string `json:"cert"`
+	// The certificate's private key, a PEM file. Required.
+	Key string `json:"key"`
+	// The certificate authorities that sign nodes and clients, a PEM file. Required.
+	CA string `json:"ca"`
+	// Also accepts connections without TLS, while a running cluster migrates to TLS. Default:
+	// `false`.
+	AcceptPlain bool `json:"accept_plain,omitempty"`
+	// Accepts clients without a certificate, such as those that use tokens. Default: `false`.
+	OpenToClients bool `json:"open_to_clients,omitempty"`
 }
 
 // Identity reads the files of TLS; nil without.
@@ -77,14 +93,18 @@ func (c *Config) Identity(dir string) (*secure.Identity, error) {
 	return secure.Load(secure.Options{Cert: at(c.TLS.Cert), Key: at(c.TLS.Key), CA: at(c.TLS.CA), AcceptPlain: c.TLS.AcceptPlain, OpenToClients: c.TLS.OpenToClients})
 }
 
-// Peer is a member of the cluster and where others reach it.
+// Peer is an initial member of the cluster.
 type Peer struct {
-	ID   string `json:"id"`
+	// The member's node ID. Required.
+	ID string `json:"id"`
+	// The address at which other nodes reach the member. Required.
 	Peer string `json:"peer"`
-	// Client defaults to Peer with its port raised by 10,000, Admin by 20,000; lowered by as much
-	// where the sum is above 65,535.
+	// The address at which clients reach the member, until it announces its own. Default: the peer
+	// port + 10,000, or − 10,000 if the sum exceeds 65,535.
 	Client string `json:"client,omitempty"`
-	Admin  string `json:"admin,omitempty"`
+	// The member's admin address, until it announces its own. Default: the peer port + 20,000, or
+	// − 20,000 if the sum exceeds 65,535.
+	Admin string `json:"admin,omitempty"`
 }
 
 // The kinds of groups.
@@ -93,46 +113,75 @@ const (
 	KindLog = "log"
 )
 
-// Group is a group of the cluster. Sizes are in bytes; 0 is the default of the node
-// (docs/operations.md).
+// Group is a group of the cluster.
 type Group struct {
-	ID          uint64   `json:"id"`
-	Name        string   `json:"name"`
-	Kind        string   `json:"kind"`
-	SegmentSize uint64   `json:"segment_size,omitempty"`
-	KeepBytes   uint64   `json:"keep_bytes,omitempty"`
-	KeepFor     Duration `json:"keep_for,omitempty"`
-	// TrimHours, TrimAnyHourFrom and TrimAnyAgeFrom are those of node.GroupOptions.
-	TrimHours       []int   `json:"trim_hours,omitempty"`
+	// The group's permanent ID, 1 or more. Required.
+	ID uint64 `json:"id"`
+	// The group's permanent name. Required.
+	Name string `json:"name"`
+	// `kv` for a store, or `log`. It cannot be changed. Required.
+	Kind string `json:"kind"`
+	// The size of each log file: a power of two, at least 65536. It must be the same on every node
+	// and cannot be changed. Default: 16 MiB for a store, 64 MiB for a log.
+	SegmentSize uint64 `json:"segment_size,omitempty"`
+	// How much of the log to keep. A store counts back from its latest snapshot, a log from its
+	// end. Default: 64 MiB for a store; a log keeps everything unless `keep_for` is set.
+	KeepBytes uint64 `json:"keep_bytes,omitempty"`
+	// Logs only. Keeps entries for [at least this long](guarantees.md#retention-and-clocks), such
+	// as `"24h"`. If `keep_bytes` is also set, an entry is removed only when both allow it.
+	// Default: off.
+	KeepFor Duration `json:"keep_for,omitempty"`
+	// Logs only. The hours of the day, in local time, in which entries older than `keep_for` are
+	// removed, such as `[4]`. Default: any hour.
+	TrimHours []int `json:"trim_hours,omitempty"`
+	// Logs only. Ignores `trim_hours` while more than this fraction of the leader's disk is in
+	// use. Default: off.
 	TrimAnyHourFrom float64 `json:"trim_any_hour_from,omitempty"`
-	TrimAnyAgeFrom  float64 `json:"trim_any_age_from,omitempty"`
-	ImageBytes      uint64  `json:"image_every_bytes,omitempty"`
-	ImageCount      uint64  `json:"image_every_entries,omitempty"`
-	// KeepHistory and HistoryBytes are those of kv.Options.
-	KeepHistory  Duration `json:"keep_history,omitempty"`
-	HistoryBytes uint64   `json:"keep_history_bytes,omitempty"`
+	// Logs only. While more than this fraction of the leader's disk is in use, such as `0.85`,
+	// removes the oldest segments regardless of their age and of what filled the disk. The last
+	// segment is always kept. Default: off.
+	TrimAnyAgeFrom float64 `json:"trim_any_age_from,omitempty"`
+	// Stores only. Takes a snapshot when the log has grown by this many bytes, and by at least the
+	// size of the last snapshot. Default: 256 MiB.
+	ImageBytes uint64 `json:"image_every_bytes,omitempty"`
+	// Stores only. Also takes a snapshot after this many entries. Default: off.
+	ImageCount uint64 `json:"image_every_entries,omitempty"`
+	// Stores only. How long old revisions stay readable, unless `keep_history_bytes` is reached
+	// first. It cannot be negative. Default: `"10m"`, or `"1h"` on a node with `etcd` set.
+	KeepHistory Duration `json:"keep_history,omitempty"`
+	// Stores only. Compacts a revision early once this many bytes have been written after it, or
+	// the size of the store if that is more. Default: 128 MiB.
+	HistoryBytes uint64 `json:"keep_history_bytes,omitempty"`
 }
 
-// Timings are the node's times; 0 is the default of the node.
+// Timings are the node's timers.
 type Timings struct {
-	Tick      Duration `json:"tick,omitempty"`
+	// The resolution of all timers, from 1 ms up to `heartbeat`. Default: `"10ms"`.
+	Tick Duration `json:"tick,omitempty"`
+	// The interval between a leader's heartbeats, at most a third of `election`. Default:
+	// `"75ms"`.
 	Heartbeat Duration `json:"heartbeat,omitempty"`
-	Election  Duration `json:"election,omitempty"`
-	// Commit is after how long without a commit, with something to commit, a leader steps down.
+	// The election timeout. A follower starts an election after one to two of these without a
+	// leader. Default: `"500ms"`.
+	Election Duration `json:"election,omitempty"`
+	// A leader steps down if it has pending entries and commits none for this long. At least
+	// `election`. Raise it if a majority needs longer to receive and flush 1 MiB, for example over
+	// a slow link. Default: `"1s"`, or twice `election` if that is more.
 	Commit Duration `json:"commit,omitempty"`
-	// Lease is for how long leaders may answer reads that ask for it without asking the others
-	// (node.GroupOptions.Lease); 0: never.
+	// Enables lease reads, which the leader answers without contacting a quorum. It must be the
+	// same on every node and at most `election`, and 90% of it must exceed `heartbeat`. Default:
+	// off.
 	Lease Duration `json:"lease,omitempty"`
 }
 
-// Limits bound what a node uses; 0 is the default of the node where nothing else is said.
+// Limits bound the resources that a node uses.
 type Limits struct {
-	// CacheBytes is the memory that Pebble may use for what it has read or written.
+	// Memory for Pebble's caches, at least 1 MiB. Memtables take more on top of it. Default: 48
+	// MiB.
 	CacheBytes int64 `json:"cache_bytes,omitempty"`
-	// ImageBytesPerSecond bounds what the node sends of images.
+	// The rate limit for sending snapshots, over all peers. Default: 64 MiB.
 	ImageBytesPerSecond int64 `json:"image_bytes_per_second,omitempty"`
-	// ScrubBytesPerSecond is how fast the node reads its logs again to find damage; nil is the default
-	// of the node, and 0 is never.
+	// How fast the scrubber rereads data on disk to detect damage. 0 disables it. Default: 1 MiB.
 	ScrubBytesPerSecond *int64 `json:"scrub_bytes_per_second,omitempty"`
 }
 
