@@ -1,0 +1,204 @@
+package server_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/sim/testcluster"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// These tests run in virtual time, so they can tell a part that is sent at once from one that waits
+// for a timer. They must not be parallel.
+
+const (
+	// promptly is many round trips, and much less than quietInterval.
+	promptly = 50 * time.Millisecond
+	// quietInterval is the default of Options.QuietInterval.
+	quietInterval = 2 * time.Second
+)
+
+// streamFrom opens a stream at a node.
+func streamFrom(t *testing.T, c *testcluster.Cluster, i int, group string, verb rpc.Verb, args rpc.Message) *rpc.Stream {
+	conn, err := rpc.Dial(t.Context(), c.Address(i), rpc.ConnOptions{Dial: c.Link().Dial})
+	require.NoError(t, err)
+	t.Cleanup(func() { conn.Close() })
+	s, err := conn.Stream(t.Context(), group, verb, args)
+	require.NoError(t, err)
+	return s
+}
+
+// arrives reports whether the next part arrives within a time.
+func arrives(t *testing.T, s *rpc.Stream, within time.Duration, part rpc.Message) bool {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), within)
+	defer cancel()
+	err := s.Next(ctx, part)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return false
+	}
+	require.NoError(t, err)
+	return true
+}
+
+// store is the store of a cluster with one node.
+type store struct {
+	t *testing.T
+	c *testcluster.Cluster
+}
+
+func withOneNode(t *testing.T, test func(*testing.T, store)) {
+	opts := testcluster.Options{Store: node.GroupOptions{SegmentSize: 1 << 18}}
+	testcluster.Run(t, opts, func(t *testing.T, c *testcluster.Cluster) { test(t, store{t, c}) })
+}
+
+func (s store) put(key string, size int) uint64 {
+	revision, err := s.c.Node(0).Store.Put(s.t.Context(), b(key), make([]byte, size))
+	require.NoError(s.t, err)
+	return uint64(revision)
+}
+
+func (s store) watch(args rpc.WatchArgs) *rpc.Stream {
+	return streamFrom(s.t, s.c, 0, testcluster.StoreGroup, rpc.VerbWatch, &args)
+}
+
+// expect requires that a part arrives in time, with changes of the given revisions.
+func (s store) expect(stream *rpc.Stream, within time.Duration, upTo uint64, revisions ...uint64) {
+	s.t.Helper()
+	var part rpc.WatchPart
+	require.True(s.t, arrives(s.t, stream, within, &part), "no part up to revision %d", upTo)
+	var got []uint64
+	for _, e := range part.Events {
+		got = append(got, uint64(e.Item.ModRevision))
+		require.Nil(s.t, e.Previous)
+	}
+	require.Equal(s.t, revisions, got)
+	require.Equal(s.t, upTo, part.Revision)
+}
+
+func TestAWatchGetsItsRangeFromItsRevisionWithoutDelay(t *testing.T) {
+	withOneNode(t, func(t *testing.T, s store) {
+		for _, key := range []string{"b", "b", "a", "c"} {
+			s.put(key, 1)
+		}
+		past := s.watch(rpc.WatchArgs{From: b("b"), To: b("c"), Revision: 2})
+		future := s.watch(rpc.WatchArgs{From: b("b"), To: b("c"), Revision: 6})
+		s.expect(past, promptly, 4, 2)
+		require.False(t, arrives(t, future, promptly, &rpc.WatchPart{}))
+		s.expect(past, promptly, s.put("b", 1), 5)
+		s.expect(past, promptly, s.put("b", 1), 6)
+		s.expect(future, promptly, 6, 6)
+	})
+}
+
+func TestAWatchContinuesAtOnceWhenItsClientReadsAgain(t *testing.T) {
+	withOneNode(t, func(t *testing.T, s store) {
+		stream := s.watch(rpc.WatchArgs{Revision: s.put("k", 1)})
+		const last = 60
+		for s.put("k", 1) < last {
+			time.Sleep(5 * time.Millisecond)
+		}
+		for next := model.Revision(1); next <= last; {
+			var part rpc.WatchPart
+			require.True(t, arrives(t, stream, promptly, &part), "revision %d", next)
+			for _, e := range part.Events {
+				require.Equal(t, next, e.Item.ModRevision)
+				next++
+			}
+		}
+	})
+}
+
+// A client resumes after the last revision that a part has named.
+func TestOnlyTheLastPartOfARevisionNamesIt(t *testing.T) {
+	withOneNode(t, func(t *testing.T, s store) {
+		const keys, size = 100, 32 << 10
+		for i := range keys {
+			s.put(fmt.Sprint(1000+i), size)
+		}
+		_, err := s.c.Node(0).Store.Txn(t.Context(), model.Do(model.DeletePrefix(b("1"))))
+		require.NoError(t, err)
+		stream := s.watch(rpc.WatchArgs{Revision: keys + 1, Previous: true})
+		for seen := 0; seen < keys; {
+			var part rpc.WatchPart
+			require.True(t, arrives(t, stream, promptly, &part))
+			require.LessOrEqual(t, len(part.Events)*size, 1<<20+size)
+			for _, e := range part.Events {
+				require.Equal(t, fmt.Sprint(1000+seen), string(e.Item.Key))
+				seen++
+			}
+			require.Equal(t, seen == keys, part.Revision != 0)
+		}
+	})
+}
+
+// Without that, a watch could not resume elsewhere once the history is compacted past its revision.
+func TestAnIdleWatchIsToldHowFarTheStoreIs(t *testing.T) {
+	withOneNode(t, func(t *testing.T, s store) {
+		putOthers := func(n int) (revision uint64) {
+			for range n {
+				revision = s.put("other", 1)
+			}
+			return revision
+		}
+		newest := putOthers(10)
+		plain := s.watch(rpc.WatchArgs{To: b("a"), Revision: 1})
+		progress := s.watch(rpc.WatchArgs{To: b("a"), Revision: 1, Progress: true})
+		s.expect(plain, promptly, newest)
+		s.expect(progress, promptly, newest)
+
+		s.expect(progress, quietInterval+promptly, putOthers(1))
+		require.False(t, arrives(t, plain, 2*quietInterval, &rpc.WatchPart{}), "it is in the newer half of the history")
+		require.False(t, arrives(t, progress, promptly, &rpc.WatchPart{}), "nothing has changed")
+		s.expect(plain, quietInterval+promptly, putOthers(12))
+
+		newest = putOthers(4)
+		require.NoError(t, s.c.Node(0).Store.Compact(t.Context(), model.Revision(newest-4)))
+		s.expect(plain, quietInterval+promptly, newest)
+	})
+}
+
+func TestAFollowedLogSendsCommittedEntriesOnlyAndWithoutDelay(t *testing.T) {
+	testcluster.Run(t, testcluster.Options{Nodes: 3, Seed: 1}, func(t *testing.T, c *testcluster.Cluster) {
+		remote, _ := c.Client(client.Options{})
+		appendEntry := func() uint64 {
+			at, err := remote.Log(testcluster.LogGroup).Append(t.Context(), b("entry"))
+			require.NoError(t, err)
+			return uint64(at.Index)
+		}
+		appendEntry()
+		first, leader := appendEntry(), c.Leader(testcluster.LogGroup)
+		stream := streamFrom(t, c, leader, testcluster.LogGroup, rpc.VerbLogFollow, &rpc.LogFollowArgs{From: first, MaxBytes: 1})
+		expect := func(index uint64) {
+			t.Helper()
+			var part rpc.LogPart
+			require.True(t, arrives(t, stream, promptly, &part), "entry %d", index)
+			require.Len(t, part.Records, 1)
+			require.Equal(t, index, part.Records[0].Index)
+			require.GreaterOrEqual(t, part.Commit, index)
+		}
+		expect(first)
+		expect(appendEntry())
+		for range 40 { // more than the client has granted
+			appendEntry()
+		}
+		for i := range uint64(40) {
+			expect(first + 2 + i)
+		}
+
+		c.Isolate(leader)
+		lost, err := remote.Log(testcluster.LogGroup).AppendWith(t.Context(), b("lost"), client.AppendOptions{Ack: client.AckLeader})
+		require.NoError(t, err)
+		late := streamFrom(t, c, leader, testcluster.LogGroup, rpc.VerbLogFollow, &rpc.LogFollowArgs{From: uint64(lost.Index)})
+		require.False(t, arrives(t, late, promptly, &rpc.LogPart{}))
+		require.False(t, arrives(t, stream, promptly, &rpc.LogPart{}))
+	})
+}
