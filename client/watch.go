@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"iter"
@@ -15,13 +16,14 @@ import (
 //	for batch, err := range c.Watch(ctx, client.WatchOptions{Prefix: []byte("topics/")}) { … }
 //
 // All changes of a revision come together, revisions in order, none twice and none left out. When a
-// connection breaks, or a node is cut off from the others, it goes on from another node. It blocks
+// connection breaks, or a node stops applying writes, it continues at another node. It blocks
 // first, unless opts name a revision, to learn which is the newest: what is written after Watch has
 // returned comes, whenever the loop begins. An error is the last element: ctx's, *InvalidError,
 // ErrNoGroup, ErrClosed, ErrUnsupported where no node that can be reached knows watches, or
 // ErrCompacted (*RevisionError) where the history is gone that a slow reader, or opts.Revision,
 // would need.
 func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBatch, error] {
+	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
 	err := opts.Validate()
 	if err == nil && opts.Revision == 0 {
 		var newest RangeResult

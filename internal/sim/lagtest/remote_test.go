@@ -108,6 +108,23 @@ func TestStreamsLeaveANodeThatIsBehind(t *testing.T) {
 	})
 }
 
+// The loop over a watch may begin long after the call.
+func TestARemoteWatchKeepsNoSliceOfItsCaller(t *testing.T) {
+	lagtest.Fault{Name: "healthy"}.Run(t, func(t *testing.T, c *lagtest.Cluster, _ lagtest.Fault) {
+		serveAll(t, c)
+		prefix := []byte("jobs/")
+		watch := clientOf(t, c).Watch(t.Context(), client.WatchOptions{Prefix: prefix})
+		copy(prefix, "mail/")
+		c.Write("jobs/1")
+		c.Write("mail/1")
+		for batch, err := range watch {
+			require.NoError(t, err)
+			require.Equal(t, "jobs/1", string(batch.Events[0].Item.Key))
+			break
+		}
+	})
+}
+
 func sessionOn(t *testing.T, store coord.Store) *coord.Session {
 	session, err := coord.NewSession(t.Context(), store, coord.SessionOptions{TTL: time.Hour})
 	require.NoError(t, err)
