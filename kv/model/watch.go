@@ -1,7 +1,11 @@
 package model
 
+// MaxWatchPreviousBytes limits the previous items of one revision in a watch. An item counts as its
+// key, its value and ItemOverheadBytes.
+const MaxWatchPreviousBytes = 64 << 20
+
 // WatchOptions say which changes are watched, and from when on. The zero value is every key, from
-// the call on.
+// the call on. A watch copies the slices, so the caller may reuse them when the call has returned.
 type WatchOptions struct {
 	// Prefix, From and To select keys as in RangeOptions.
 	Prefix, From, To []byte
@@ -9,11 +13,17 @@ type WatchOptions struct {
 	// that were not there yet when the call began. One that has been compacted fails with
 	// ErrCompacted (*RevisionError), whose Bound is the oldest that a watch can begin with.
 	Revision Revision
-	// Previous: events have the item as it was before.
+	// Previous adds to each event the item as it was before. If the previous items of one revision
+	// exceed MaxWatchPreviousBytes, the watch delivers all earlier revisions and then fails with
+	// ErrTooLarge (*InvalidError). Watch that revision without Previous to get past it.
 	Previous bool
 	// Progress: there are batches without events, too. The first comes when the watch has caught up,
 	// others from time to time where the store has changed elsewhere.
 	Progress bool
+	// FailIfBehind ends a watch on an embedded store with kv.ErrBehind when its replica stops keeping
+	// up with the group. By default the watch waits until the replica catches up. A remote watch
+	// ignores it, and always continues at another node.
+	FailIfBehind bool
 }
 
 // Bounds gives the keys selected as an interval [from, to). A nil to means no upper bound.
@@ -37,8 +47,9 @@ type Event struct {
 	Previous *Item
 }
 
-// WatchBatch is what a watch gives at a time: the changes of one or more revisions, in order, and
-// never a part of those of one.
+// WatchBatch is what a watch delivers at a time: the changes of one or more revisions, in order. A
+// revision is never split. A batch ends with the revision at which it reaches 1 MiB, previous items
+// included.
 type WatchBatch struct {
 	// Revision: with this batch, every change up to it has been delivered.
 	Revision Revision

@@ -5,7 +5,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// batchEvents and batchBytes are about how much a batch holds, unless one revision has more.
+// A batch ends with the revision at which it reaches batchEvents or batchBytes. Previous items
+// count, too.
 const (
 	batchEvents = 4096
 	batchBytes  = 1 << 20
@@ -30,7 +31,7 @@ type Watcher struct {
 // Watch begins to watch at opts.Revision, which is not 0 here. wake is called once after each time
 // that Next had nothing, when there may be something: on the goroutine of the machine, so that it
 // must not block, and maybe once more after Close. It fails with *model.RevisionError where the
-// revision has been compacted. REQUIRES: opts are valid.
+// revision has been compacted. It keeps no slice of opts. REQUIRES: opts are valid.
 func (h *Hub) Watch(opts model.WatchOptions, wake func()) (*Watcher, error) {
 	from, to := opts.Bounds()
 	w := &Watcher{hub: h, wake: wake, previous: opts.Previous, next: opts.Revision}
@@ -59,8 +60,9 @@ func (h *Hub) Watch(opts model.WatchOptions, wake func()) (*Watcher, error) {
 // Next gives the next changes, and false when there are none for now: then the batch's revision is
 // the one up to which that is so. It does not wait for any, but reads the history where it has to.
 // It fails with statemachine.ErrClosed once the hub is closed, with *model.RevisionError where what
-// is next has been compacted, or with the history's error. Keys and values are shared: nobody may
-// change them.
+// is next has been compacted, with model.ErrTooLarge if the next revision exceeds
+// model.MaxWatchPreviousBytes, or with the history's error. Keys and values are shared and must not
+// be modified.
 func (w *Watcher) Next() (batch model.WatchBatch, ok bool, err error) {
 	for {
 		at, err := w.look()
@@ -74,8 +76,8 @@ func (w *Watcher) Next() (batch model.WatchBatch, ok bool, err error) {
 				return model.WatchBatch{}, false, err
 			}
 		}
-		if w.previous && len(batch.Events) > 0 {
-			if err := w.hub.history.Previous(batch.Events); err != nil {
+		if w.previous {
+			if err := addPrevious(w.hub.history, &batch); err != nil {
 				return model.WatchBatch{}, false, err
 			}
 		}

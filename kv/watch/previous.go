@@ -1,0 +1,69 @@
+package watch
+
+import (
+	"fmt"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// addPrevious reads the previous items of a batch. They count towards batchBytes, so it may end the
+// batch at an earlier revision. It fails if those of the first revision exceed their limit.
+func addPrevious(history History, batch *model.WatchBatch) error {
+	for done, bytes := 0, 0; done < len(batch.Events); {
+		rest := batch.Events[done:]
+		if bytes >= batchBytes {
+			cutAt(batch, done)
+			break
+		}
+		revision := rest[:revisionLength(rest)]
+		previous, err := readPrevious(history, revision)
+		if err != nil && done == 0 {
+			return err
+		}
+		if err != nil { // The next batch begins with this revision, and reports the error.
+			cutAt(batch, done)
+			break
+		}
+		for i := range revision {
+			bytes += cost(&revision[i])
+		}
+		done, bytes = done+len(revision), bytes+previous
+	}
+	return nil
+}
+
+// revisionLength returns how many events have the revision of the first.
+func revisionLength(events []model.Event) int {
+	n := 1
+	for n < len(events) && events[n].Item.ModRevision == events[0].Item.ModRevision {
+		n++
+	}
+	return n
+}
+
+// readPrevious sets the previous items of one revision's events and returns their size. It reads
+// them one by one, because their size is not known before.
+func readPrevious(history History, events []model.Event) (bytes int, err error) {
+	for i := range events {
+		if err := history.Previous(events[i : i+1]); err != nil {
+			return 0, err
+		}
+		if item := events[i].Previous; item != nil {
+			bytes += model.ItemOverheadBytes + len(item.Key) + len(item.Value)
+		}
+		if bytes > model.MaxWatchPreviousBytes {
+			return 0, &model.InvalidError{Field: "previous", Err: model.ErrTooLarge, Problem: fmt.Sprintf(
+				"expected at most %d bytes of previous items in one revision, found more in revision %d; "+
+					"watch that revision without previous values",
+				model.MaxWatchPreviousBytes, events[i].Item.ModRevision)}
+		}
+	}
+	return bytes, nil
+}
+
+// cutAt ends a batch before its event n, which is the first of a revision.
+func cutAt(batch *model.WatchBatch, n int) {
+	batch.Revision = batch.Events[n].Item.ModRevision - 1
+	clear(batch.Events[n:])
+	batch.Events = batch.Events[:n]
+}
