@@ -19,8 +19,8 @@ type FollowOptions struct {
 }
 
 // Follower reads a log in order, entry by entry, and waits for those that are still to come. When a
-// connection breaks it goes on from another node, without leaving out or repeating an entry. It
-// belongs to one goroutine at a time.
+// connection breaks or a node falls behind, it continues at another node, without leaving out or
+// repeating an entry. It belongs to one goroutine at a time.
 type Follower struct {
 	log    *Log
 	opts   FollowOptions

@@ -26,22 +26,38 @@ const progressInterval = time.Second
 // element: ctx's, *InvalidError, ErrStateLost, ErrClosed, *FailedError, or ErrCompacted
 // (*RevisionError) where the history is gone that a slow reader, or opts.Revision, would need. How
 // much history there is says Options.KeepHistory. Slices belong to the caller.
+//
+// While this replica is cut off or can't apply entries, the watch is silent. With opts.FailIfBehind
+// it ends with ErrBehind instead.
 func (s *Store) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBatch, error] {
+	opts = withOwnKeys(opts)
+	run := func(do func(context.Context) error) error {
+		if opts.FailIfBehind {
+			return s.WhileKeepingUp(ctx, do)
+		}
+		return do(ctx)
+	}
 	err := opts.Validate()
 	if err == nil && opts.Revision == 0 {
-		if err = s.reach(ctx, Linearizable); err == nil {
+		if err = run(func(ctx context.Context) error { return s.reach(ctx, Linearizable) }); err == nil {
 			opts.Revision = s.replica.machine().Revision() + 1
 		}
 	}
 	return func(yield func(WatchBatch, error) bool) {
 		ended := err
 		if ended == nil {
-			ended = s.watch(ctx, opts, yield)
+			ended = run(func(ctx context.Context) error { return s.watch(ctx, opts, yield) })
 		}
 		if ended != nil {
 			yield(WatchBatch{}, ended)
 		}
 	}
+}
+
+// withOwnKeys returns opts with copies of its slices.
+func withOwnKeys(opts WatchOptions) WatchOptions {
+	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
+	return opts
 }
 
 // watch gives batches until there is an error, or yield wants no more.
@@ -108,9 +124,10 @@ type Watcher struct {
 // NewWatcher begins a watch of a key-value group on this node. With Revision 0 it begins behind
 // what is applied here: call Reach before. wake is called once after each time that Next had
 // nothing, when there may be something; it must not block, and may be called once more after Close.
-// REQUIRES: opts are valid, and the group was opened with a Factory.
+// A replica that is behind does not call wake, so opts.FailIfBehind has no effect here: poll
+// node.Group.KeepingUp. REQUIRES: opts are valid, and the group was opened with a Factory.
 func NewWatcher(group *node.Group, opts WatchOptions, wake func()) *Watcher {
-	return newWatcher(groupReplica{Group: group}, opts, wake)
+	return newWatcher(groupReplica{Group: group}, withOwnKeys(opts), wake)
 }
 
 // Revisions gives the oldest revision of a key-value group on this node that can be read, 0 before
