@@ -2,11 +2,14 @@ package etcd
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"time"
 
 	"google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/ledgerkv/ledgerkv/kv"
 )
 
 // storeStopped is the problem that ends serializable reads, too.
@@ -22,6 +25,8 @@ func (s *Server) problem() string {
 		return "ALARM NOSPACE"
 	case role.Leader == "":
 		return "RAFT NO LEADER"
+	case errors.Is(s.group.KeepingUp(), kv.ErrBehind):
+		return "REPLICA BEHIND"
 	}
 	return ""
 }

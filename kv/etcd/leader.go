@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -26,8 +28,7 @@ func requiresLeader(ctx context.Context) bool {
 	return slices.Contains(metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey), rpctypes.MetadataHasLeader)
 }
 
-// leaderAbsence counts for how long a replica has known no leader, or could not follow one for
-// want of space.
+// leaderAbsence counts for how long a replica has known no leader, or has not kept up with one.
 type leaderAbsence struct {
 	group   *node.Group
 	seconds int
@@ -36,10 +37,28 @@ type leaderAbsence struct {
 // tick is called each second, and gives the count.
 func (a *leaderAbsence) tick() int {
 	_, behind := a.group.NoSpace()
-	if a.seconds++; a.group.Role().Leader != "" && !behind {
+	if a.seconds++; a.group.Role().Leader != "" && !behind && a.group.KeepingUp() == nil {
 		a.seconds = 0
 	}
 	return a.seconds
+}
+
+// endsForLeader reports whether a stream is to end with "no leader". etcd's clients report that
+// error to their caller instead of retrying. A node without a leader also misses revoked rights.
+func (s *Server) endsForLeader(ctx context.Context) bool {
+	return s.group.Role().Leader == "" && (requiresLeader(ctx) || kv.AccessOf(s.group).Closed())
+}
+
+// streamError returns the error for a stream that ends with err. If the replica is behind, it is one
+// after which clients resume the stream at another member.
+func (s *Server) streamError(ctx context.Context, err error) error {
+	switch {
+	case !errors.Is(err, kv.ErrBehind):
+		return answer(err)
+	case s.endsForLeader(ctx):
+		return rpctypes.ErrGRPCNoLeader
+	}
+	return status.Error(codes.Unavailable, "etcdserver: "+err.Error())
 }
 
 // untilLeaderless calls do with a context that ends when the node has been without a leader for too

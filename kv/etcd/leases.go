@@ -100,15 +100,29 @@ func (l *leases) allowKeys(ctx context.Context, keys [][]byte, op func(key []byt
 const renewalsAhead = 1024
 
 // LeaseKeepAlive gives leases their whole time again, for as long as the client asks. A renewal is
-// a log entry, so the requests that have come meanwhile share the next one.
+// a log entry, so the requests that have come meanwhile share the next one. The stream ends when the
+// replica falls behind, so that the client renews at another member.
 func (l *leases) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
-	requests := receive(stream.Context(), stream.Recv, renewalsAhead)
-	for first := range requests {
+	err := l.store.WhileKeepingUp(stream.Context(), func(ctx context.Context) error { return l.keepAlive(ctx, stream) })
+	return l.streamError(stream.Context(), err)
+}
+
+func (l *leases) keepAlive(ctx context.Context, stream pb.Lease_LeaseKeepAliveServer) error {
+	requests := receive(ctx, stream.Recv, renewalsAhead)
+	for {
+		var first *pb.LeaseKeepAliveRequest
+		select {
+		case first = <-requests:
+		case <-ctx.Done():
+		}
+		if first == nil {
+			return ctx.Err() // nil if the client has closed its side
+		}
 		ids := []kv.LeaseID{kv.LeaseID(first.ID)}
 		for range len(requests) {
 			ids = append(ids, kv.LeaseID((<-requests).ID))
 		}
-		if err := l.renew(stream.Context(), ids); err != nil {
+		if err := l.renew(ctx, ids); err != nil {
 			return err
 		}
 		for _, id := range ids {
@@ -118,7 +132,6 @@ func (l *leases) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 			}
 		}
 	}
-	return nil
 }
 
 // renew renews those of some leases that exist.

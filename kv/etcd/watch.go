@@ -1,7 +1,6 @@
 package etcd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -67,8 +66,7 @@ func (w *watches) Watch(stream pb.Watch_WatchServer) (err error) {
 		case <-s.signal:
 			err = s.serveWoken()
 		case <-ticker.C:
-			// A node without a leader does not hear of rights that are taken away.
-			if absence.tick() >= requiredLeaderSeconds && (requiresLeader(stream.Context()) || kv.AccessOf(w.group).Closed()) {
+			if absence.tick() >= requiredLeaderSeconds && w.endsForLeader(stream.Context()) {
 				return rpctypes.ErrGRPCNoLeader
 			}
 			err = s.tick()
@@ -78,7 +76,7 @@ func (w *watches) Watch(stream pb.Watch_WatchServer) (err error) {
 			err = rpctypes.ErrGRPCStopped
 		}
 	}
-	return answer(err)
+	return w.streamError(stream.Context(), err)
 }
 
 // receive gives the requests of a stream, of which it reads so many ahead. The channel is closed
@@ -181,7 +179,7 @@ func (s *watchStream) create(r *pb.WatchCreateRequest) error {
 	}
 	args := &rpc.WatchArgs{From: from, To: to}
 	opts := kv.WatchOptions{From: from, To: to, Previous: r.PrevKv}
-	err := s.server.allowInStream(s.stream.Context(), rpc.VerbWatch, args, func(ctx context.Context) error {
+	begin := func(ctx context.Context) error {
 		if r.StartRevision > 0 {
 			opts.Revision = max(inRevision(r.StartRevision), 1)
 			return opts.Validate()
@@ -193,7 +191,9 @@ func (s *watchStream) create(r *pb.WatchCreateRequest) error {
 		}
 		opts.Revision = view.Revision() + 1
 		return opts.Validate()
-	})
+	}
+	err := s.server.streamError(s.stream.Context(), s.server.store.WhileKeepingUp(s.stream.Context(),
+		func(ctx context.Context) error { return s.server.allowInStream(ctx, rpc.VerbWatch, args, begin) }))
 	if status.Code(err) == codes.Unavailable {
 		return err // the client watches on another member
 	}
@@ -260,6 +260,9 @@ func (s *watchStream) fail(w *watcher, err error) error {
 		response.CancelReason = rpctypes.ErrorDesc(rpctypes.ErrGRPCPermissionDenied)
 		return s.stream.Send(response)
 	}
+	if errors.Is(err, kv.ErrTooLarge) { // etcd's Go client would hide the reason of a canceled watch
+		return status.Error(codes.ResourceExhausted, "etcdserver: "+err.Error())
+	}
 	return err // the client watches on another member
 }
 
@@ -288,10 +291,10 @@ func (s *watchStream) answerProgress() error {
 	return s.stream.Send(&pb.WatchResponse{Header: s.server.headerAt(revision), WatchId: streamWatch})
 }
 
-// tick ends the watches that are not allowed any more, and the stream if the replica has stopped.
-// It tells idle watches with progress_notify how far they are.
+// tick ends the watches that are not allowed any more, and the stream if the replica is behind or
+// has stopped. It tells idle watches with progress_notify how far they are.
 func (s *watchStream) tick() error {
-	if err := cmp.Or(s.server.group.Role().Err, s.server.group.Serving()); err != nil {
+	if err := s.server.group.KeepingUp(); err != nil {
 		return err
 	}
 	for _, w := range s.all {
