@@ -149,6 +149,10 @@ var drivers = []driver{
 			return []string{"-test.failfast", "-test.run", "Same|Watch|Progress|Fragments|Renewals|^TestLeases|Large|Header|WithoutALeader", "-test.skip", "Test/^etcd$", "-seed", fmt.Sprint(from(1)(n))}
 		},
 	},
+	{
+		name: "clients", dir: "internal/sim/clients", module: ".", first: from(3),
+		args: func(n int) []string { return seeds("^TestClientsUnderFaults$", "seed", "seeds", n, 3) },
+	},
 	everyOrder("btree", "statemachine/btree"),
 	everyOrder("pebble", "statemachine/pebble"),
 	everyOrder("rpc", "internal/wire/rpc"),
