@@ -47,6 +47,8 @@ type lagWatch struct {
 	leaderCommit atomic.Uint64
 	// reason is why the replica is behind, or nil. Written by the ticker; any goroutine may read it.
 	reason atomic.Pointer[error]
+	// stall moves leadership away from a replica that applies nothing.
+	stall applyStall
 
 	// The rest belongs to the ticker. target is an index that was committed logWait ago and that the
 	// log has to reach. late is set while it takes longer than lagTimeout to reach its targets.
@@ -98,6 +100,7 @@ func (r *replica) sampleLag(elapsed time.Duration) {
 	if w.applyWait += elapsed; applied != w.applied || applied == stored {
 		w.applied, w.applyWait = applied, 0
 	}
+	r.watchApply(w.applyWait, elapsed)
 
 	switch {
 	case w.applyWait >= lagTimeout:

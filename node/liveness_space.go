@@ -107,13 +107,13 @@ func (r *replica) releaseStuckWaiters() {
 		return
 	}
 	for _, w := range r.waiting.takeAbove(raft.Index(limit)) {
-		w.pending.complete(r.outcome(w))
+		w.pending.complete(r.outcome(w, errWaitsForSpace))
 	}
 	r.readWaiting.abandon(raft.Index(limit), &raft.NotLeaderError{Leader: leader})
 }
 
-// outcome is what is known of a write that is not applied here. Owner.
-func (r *replica) outcome(w waiter) (Proposed, error) {
+// outcome is what is known of a write that is not applied here because of reason. Owner.
+func (r *replica) outcome(w waiter, reason error) (Proposed, error) {
 	commit := raft.Index(r.commit.load())
 	term, err := r.ledger.TermAt(min(w.at.Index, commit))
 	committed := err == nil && w.at.Index <= commit && term == w.at.Term
@@ -123,7 +123,7 @@ func (r *replica) outcome(w waiter) (Proposed, error) {
 	case err == nil && !committed && (w.at.Index <= commit || term > w.at.Term):
 		return Proposed{}, r.replacedError(&w) // another entry took its place
 	}
-	return Proposed{}, uncertain(errWaitsForSpace)
+	return Proposed{}, uncertain(reason)
 }
 
 // missesEntriesForSpace reports whether a lasting lack of space keeps the leader's entries from

@@ -16,9 +16,9 @@ import (
 // that arrive meanwhile; on another replica than the leader a message to the leader and back as
 // well. On a group's only voter it mostly needs no round.
 //
-// Errors: *NotLeaderError when no leader is known, it changed meanwhile, or this node has no space
-// for what was committed; ErrBusy, ErrNotAdmitted, ErrStateLost, ErrClosed, *FailedError, or ctx's.
-// Among many concurrent reads, one may notice the end of ctx up to 2 ms late.
+// Errors: *NotLeaderError when no leader is known, it changed meanwhile, or this node can't store
+// or apply what was committed; ErrBusy, ErrNotAdmitted, ErrStateLost, ErrClosed, *FailedError, or
+// ctx's. Among many concurrent reads, one may notice the end of ctx up to 2 ms late.
 func (g *Group) Read(ctx context.Context) (Index, error) {
 	if index, ok := g.readAlone(); ok && ctx.Err() == nil {
 		return index, nil

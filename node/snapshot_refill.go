@@ -47,10 +47,11 @@ func (r *replica) markStateLost(why error, stored bool) {
 	})
 }
 
-// reportDisk tells the core whether this replica's disk stalls or is full, so that others should
-// rather lead. Owner.
+// reportDisk tells the core whether others should rather lead: this replica's disk stalls or is
+// full, or its state machine can't apply entries. Owner.
 func (r *replica) reportDisk() {
-	r.core.DiskStalled(r.owner.stalled || r.snapshots.lostState.Load() != nil || r.node.engines.waiting.Load())
+	cannotApply := r.snapshots.lostState.Load() != nil || r.node.engines.waiting.Load() || r.lag.stall.stuck.Load()
+	r.core.DiskStalled(r.owner.stalled || cannotApply)
 	r.core.DiskFull(r.lacksSpace.Load())
 	r.releaseStuckWaiters()
 }

@@ -60,6 +60,8 @@ type Cluster struct {
 	Steps int
 	// stalled is the server whose disk does not answer at the moment: its syncer has no turn.
 	stalled *Server
+	// stuck is the server whose state machine hangs at the moment: its applier has no turn.
+	stuck *Server
 	// heartbeats counts those that were sent.
 	heartbeats int
 	// cutTogether: when one server loses power, all do.
@@ -312,7 +314,7 @@ func (c *Cluster) ready() []*node.Loop {
 			continue
 		}
 		for _, l := range s.node.Loops() {
-			if l.Ready() && !(s == c.stalled && l.Name() == "syncer") {
+			if l.Ready() && !(s == c.stalled && l.Name() == "syncer") && !(s == c.stuck && l.Name() == "applier") {
 				ready = append(ready, l)
 			}
 		}

@@ -28,3 +28,23 @@ func TestAStalledDiskIsLeft(t *testing.T) {
 		m.settled(m.servers...)
 	})
 }
+
+// A leader whose state machine hangs is succeeded within four seconds, though it still commits.
+func TestAStuckMachineIsLeft(t *testing.T) {
+	changing(t, func(m *members) {
+		stuck := m.leader()
+		m.stuck = stuck
+		body := []byte("x")
+		_, err := stuck.node.Group(kvGroup).Submit(body, node.Checksum(body))
+		require.NoError(t, err)
+		began := m.Now()
+		m.until("another leader", func() bool {
+			leader := m.Leader(kvGroup)
+			return leader != nil && leader != stuck
+		})
+		require.Less(t, m.Now()-began, 4*time.Second)
+		m.write(5)
+		m.stuck = nil
+		m.settled(m.servers...)
+	})
+}

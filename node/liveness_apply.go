@@ -1,0 +1,70 @@
+package node
+
+import (
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// A leader answers a write only after it has applied it, so one whose applier hangs blocks the whole
+// group. lagWatch measures how long a replica has applied nothing, whichever call is blocking.
+// The core is then told the same as for a stalled disk: it hands leadership over, declines
+// transfers and starts elections late.
+//
+// An entry may be slow on every replica, and then a new leader would not help. Followers therefore
+// count as stuck in half the time, and decline the leader's offer.
+
+// errMachineStuck is the cause of ErrUncertain for a write that this replica does not get to apply.
+var errMachineStuck = errors.New("the state machine on this node makes no progress, and another node leads")
+
+// applyStall is the state of a replica whose applier may hang.
+type applyStall struct {
+	// stuck is written by the ticker and read by the owner.
+	stuck atomic.Bool
+	// following is how long the replica has been stuck while another one led. Ticker.
+	following time.Duration
+}
+
+// watchApply acts on a replica that has applied nothing for waited. Ticker.
+func (r *replica) watchApply(waited, elapsed time.Duration) {
+	s, role, timeout := &r.lag.stall, r.roles.load(), lagTimeout
+	if role.Role != raft.Leader {
+		timeout /= 2
+	}
+	// A replica that has stopped or lost its state has said so already.
+	stuck := waited >= timeout && !r.failed() && r.snapshots.lostState.Load() == nil
+	if s.stuck.Swap(stuck) != stuck {
+		if stuck && role.Role == raft.Leader {
+			r.log.Warn("committed entries are not being applied; leadership goes to a replica that does apply them",
+				"for", waited)
+		}
+		r.runOnOwner((*replica).reportDisk)
+	}
+	if s.following += elapsed; !stuck || role.Role == raft.Leader || role.Leader == raft.None {
+		s.following = 0
+	}
+	if s.following >= lagTimeout {
+		r.releaseApplyWaiters(role.Leader)
+	}
+}
+
+// releaseApplyWaiters ends the wait of the proposals that this replica accepted as leader, and sends
+// reads to the new leader. Forwarded writes keep waiting: they are committed, and no other node
+// could show them here. Ticker.
+func (r *replica) releaseApplyWaiters(leader raft.NodeID) {
+	reads := r.readWaiting.take(func(x readWait) bool { return x.batch != nil })
+	endWaits(reads, &raft.NotLeaderError{Leader: leader})
+	if r.waiting.first() == 0 {
+		return
+	}
+	r.runOnOwner(func(r *replica) {
+		if r.leading {
+			return
+		}
+		for _, w := range r.waiting.takeAbove(raft.Index(r.applied.load())) {
+			w.pending.complete(r.outcome(w, errMachineStuck))
+		}
+	})
+}
