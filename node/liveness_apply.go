@@ -14,7 +14,11 @@ import (
 // transfers and starts elections late.
 //
 // An entry may be slow on every replica, and then a new leader would not help. Followers therefore
-// count as stuck in half the time, and decline the leader's offer.
+// count as stuck in half the time, and decline the leader's offer. They keep declining for a while
+// after they have moved on, as the leader is probably about to do so, too.
+
+// followerStall is when a follower begins to decline, and how long it goes on after the stall.
+const followerStall = lagTimeout / 2
 
 // errMachineStuck is the cause of ErrUncertain for a write that this replica does not get to apply.
 var errMachineStuck = errors.New("the state machine on this node makes no progress, and another node leads")
@@ -23,26 +27,30 @@ var errMachineStuck = errors.New("the state machine on this node makes no progre
 type applyStall struct {
 	// stuck is written by the ticker and read by the owner.
 	stuck atomic.Bool
-	// following is how long the replica has been stuck while another one led. Ticker.
-	following time.Duration
+	// following is how long the replica has been stuck while another one led. declineFor is how much
+	// longer it declines leadership. Ticker.
+	following, declineFor time.Duration
 }
 
 // watchApply acts on a replica that has applied nothing for waited. Ticker.
 func (r *replica) watchApply(waited, elapsed time.Duration) {
-	s, role, timeout := &r.lag.stall, r.roles.load(), lagTimeout
-	if role.Role != raft.Leader {
-		timeout /= 2
+	if r.failed() || r.snapshots.lostState.Load() != nil {
+		waited = 0 // the replica has left leadership to others already
 	}
-	// A replica that has stopped or lost its state has said so already.
-	stuck := waited >= timeout && !r.failed() && r.snapshots.lostState.Load() == nil
+	s, role := &r.lag.stall, r.roles.load()
+	leads, slow := role.Role == raft.Leader, waited >= followerStall
+	if s.declineFor = max(0, s.declineFor-elapsed); slow {
+		s.declineFor = followerStall
+	}
+	stuck := waited >= lagTimeout || !leads && s.declineFor > 0
 	if s.stuck.Swap(stuck) != stuck {
-		if stuck && role.Role == raft.Leader {
+		if stuck && leads {
 			r.log.Warn("committed entries are not being applied; leadership goes to a replica that does apply them",
 				"for", waited)
 		}
 		r.runOnOwner((*replica).reportDisk)
 	}
-	if s.following += elapsed; !stuck || role.Role == raft.Leader || role.Leader == raft.None {
+	if s.following += elapsed; !slow || leads || role.Leader == raft.None {
 		s.following = 0
 	}
 	if s.following >= lagTimeout {

@@ -3,6 +3,7 @@ package node_test
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,9 +15,10 @@ import (
 )
 
 // blockingMachines opens tallies that can hang in one of their methods. Applying an entry with the
-// body "slow" takes slowApply.
+// body "slow" takes slowApply plus extra.
 type blockingMachines struct {
 	tallies
+	extra    atomic.Int64 // a time.Duration
 	mu       sync.Mutex
 	method   string
 	released chan struct{}
@@ -59,7 +61,7 @@ func (m *blockingMachine) Apply(
 	m.factory.enter("Apply")
 	for _, e := range entries {
 		if string(e.Body) == "slow" {
-			time.Sleep(slowApply)
+			time.Sleep(slowApply + time.Duration(m.factory.extra.Load()))
 		}
 	}
 	return m.tally.Apply(entries, applied, results)
@@ -127,7 +129,7 @@ func TestStuckMachineHandsOverLeadership(t *testing.T) {
 				require.Error(t, c.leader("kv").Transfer(testContext(t), id), "it declines while it is stuck")
 				release()
 				c.caughtUp("kv")
-				time.Sleep(time.Second)
+				time.Sleep(2 * time.Second)
 				require.NoError(t, c.leader("kv").Transfer(testContext(t), id))
 				require.NoError(t, proposeWithin(stuck, time.Second, "leads again"))
 			})
@@ -168,9 +170,10 @@ func TestStuckMachineLosesTheNextElection(t *testing.T) {
 func TestStuckMachineOnAllReplicasKeepsTheLeader(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		inBubble(t, func(t *testing.T) {
-			c, _ := startBlocking(t, size)
+			c, factories := startBlocking(t, size)
 			leader := c.leader("kv")
 			before := leader.Role()
+			factories[before.Leader].extra.Store(int64(1200 * time.Millisecond)) // it is the last to finish
 			require.NoError(t, proposeWithin(leader, 2*slowApply, "slow"))
 			if size > 1 {
 				require.NoError(t, proposeWithin(c.nodes[c.follower()].Group("kv"), 2*slowApply, "slow"))
