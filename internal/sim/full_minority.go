@@ -80,7 +80,13 @@ func (w *World) serveWithFullMinority(running []*host) error {
 	if err := w.run("the full nodes' reports", fullKnownWithin+time.Second, func() bool { return w.Now() >= known }); err != nil {
 		return err
 	}
-	return w.settle(name, running)
+	if err := w.settle(name, running); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(running, (*host).knowsNoSpace) {
+		w.reach.add(servedBesideFullDisk)
+	}
+	return nil
 }
 
 // fullKnownWithin is how soon a leader knows that a follower can't append: the follower waits for

@@ -86,6 +86,7 @@ const (
 	transactionNested
 	leaderOverwritten
 	leftForSpace
+	servedBesideFullDisk
 	writeForwarded
 	leaseEnded
 	leasePassedOn
@@ -130,6 +131,7 @@ var situationNames = [situations]string{"leader elected", "leader stalled on its
 	"crash while a format was being raised", "image over the raising of a format", "older program refused",
 	"history forgotten by the store itself", "log trimmed", "transaction refused", "transaction in a transaction",
 	"leader again after its entries were overwritten", "leadership left for want of space",
+	"writes served after the faults beside a full disk",
 	"write handed to the leader by another node",
 	"lease ended before its owner knew", "lease passed on to another leader", "lock taken",
 	"watch resumed at another node", "watch overtaken by a compaction",
