@@ -22,6 +22,7 @@ import (
 //
 //   - a lease and its keys live as long as its owner was promised;
 //   - a lease that nobody renews is gone soon after its TTL, whoever has led meanwhile;
+//   - time in which nothing can commit does not count against it (leases_clock.go);
 //   - a write of a session is carried out once, however often it was sent;
 //   - a lock is its holder's as long as the holder's lease lives, and fencing tokens never go back.
 
@@ -244,14 +245,7 @@ func (w *World) passOnLease(hosts []*host) error {
 		return nil
 	}
 	const id = 7
-	grant := &ownRequest{world: w, group: kvAt}
-	if err := w.run("a lease", servedWithin, func() bool {
-		if l := w.leader(hosts, kvAt); l != nil && !grant.asked() && !grant.served {
-			grant.op = w.clients[0].leaseOperation(kv.AppendGrant(nil, id, failoverTTL), false, func(node.Proposed) {})
-			grant.submit(l)
-		}
-		return grant.asked() && grant.poll() && grant.served
-	}); err != nil {
+	if err := w.grantLease(hosts, id, failoverTTL); err != nil {
 		return err
 	}
 	granted := w.Now()
@@ -280,15 +274,7 @@ func (w *World) passOnLease(hosts []*host) error {
 	left := w.Now() - died
 	slowest := -min(slices.Min(w.Plan.Skew), 0)
 	most := failoverTTL*1_000_000/time.Duration(1_000_000-slowest) + left + endsWithin
-	gone := func() bool {
-		l := w.leader(hosts, kvAt)
-		if l == nil {
-			return false
-		}
-		m, _ := l.store()
-		_, err := m.LeaseStatus(id)
-		return err != nil
-	}
+	gone := func() bool { return w.leaseGone(hosts, id) }
 	if err := w.run("the end of a lease", 2*failoverTTL+most, gone); err != nil {
 		return err
 	}
@@ -297,7 +283,30 @@ func (w *World) passOnLease(hosts []*host) error {
 		return fmt.Errorf("leases: a lease of %v lived for %v over a change of the leader that took %v; expected %v at most", failoverTTL, lived, left, most)
 	}
 	w.reach.add(leasePassedOn)
-	return nil
+	return w.outlastStall(hosts)
+}
+
+// grantLease runs until a lease that nobody renews is granted.
+func (w *World) grantLease(hosts []*host, id model.LeaseID, ttl time.Duration) error {
+	grant := &ownRequest{world: w, group: kvAt}
+	return w.run("a lease", servedWithin, func() bool {
+		if l := w.leader(hosts, kvAt); l != nil && !grant.asked() && !grant.served {
+			grant.op = w.clients[0].leaseOperation(kv.AppendGrant(nil, id, ttl), false, func(node.Proposed) {})
+			grant.submit(l)
+		}
+		return grant.asked() && grant.poll() && grant.served
+	})
+}
+
+// leaseGone reports whether there is a leader, and it does not have a lease.
+func (w *World) leaseGone(hosts []*host, id model.LeaseID) bool {
+	l := w.leader(hosts, kvAt)
+	if l == nil {
+		return false
+	}
+	m, _ := l.store()
+	_, err := m.LeaseStatus(id)
+	return err != nil
 }
 
 // formatted says whether the store has come to know leases.

@@ -60,3 +60,41 @@ func clockReadingOf(body []byte) (time.Duration, bool) {
 	reading := binary.LittleEndian.Uint64(body[len(body)-8:])
 	return time.Duration(reading) * time.Millisecond, bytes.Equal(body, kv.AppendClock(nil, reading))
 }
+
+// outlastStall checks that a lease survives a stall of all nodes that is longer than its TTL, and
+// expires afterwards. The faults of a plan seldom cause a stall that a leader outlasts in its term.
+func (w *World) outlastStall(hosts []*host) error {
+	const id, ttl, stall = 8, 2 * time.Second, 3 * time.Second
+	converged := func() bool { return w.converged(hosts) }
+	if err := w.run("convergence before a stall", leaderWithin+convergeWithin, converged); err != nil {
+		return err
+	}
+	if err := w.grantLease(hosts, id, ttl); err != nil {
+		return err
+	}
+	granted, until, kind := w.Now(), w.Now()+stall, w.random.IntN(3)
+	for _, l := range hosts {
+		switch kind {
+		case 0:
+			l.paused = until
+		case 1:
+			l.stalled = until
+		default:
+			for _, x := range l.loops {
+				if x.kind == applierLoop {
+					x.held = until
+				}
+			}
+		}
+	}
+	within := stall + leaderWithin + trueTime(ttl, min(slices.Min(w.Plan.Skew), 0)) + endsWithin
+	if err := w.run("the end of a lease after a stall", within, func() bool { return w.leaseGone(hosts, id) }); err != nil {
+		return err
+	}
+	least := stall + trueTime(ttl, max(slices.Max(w.Plan.Skew), 0)) - countedStall
+	if lived := w.Now() - granted; lived < least {
+		return fmt.Errorf("leases: a lease of %v lived for %v, though nothing was applied for %v of that; expected %v at least",
+			ttl, lived, stall, least)
+	}
+	return nil
+}
