@@ -69,6 +69,13 @@ func newLeaseTable() *leaseTable {
 	return &leaseTable{byID: map[model.LeaseID]*lease{}, leased: map[string]*lease{}}
 }
 
+// replace takes over the contents of a table that was loaded, in one step for readers.
+func (t *leaseTable) replace(loaded *leaseTable) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.clock, t.byID, t.leased, t.due, t.changed = loaded.clock, loaded.byID, loaded.leased, loaded.due, nil
+}
+
 // grant adds a lease. REQUIRES: there is none with this id.
 func (t *leaseTable) grant(id model.LeaseID, ttl uint64) {
 	t.mu.Lock()

@@ -32,7 +32,10 @@ import (
 // A transaction for which nobody waits (Entry.Unheard) has no Data.
 type Machine struct {
 	engine statemachine.Engine
-	// failed is the engine's first error; nothing is applied after it. Applier goroutine.
+	// changing is a lock that Apply and Restore hold, for readers that need the leases, access state
+	// and applied index of one moment. It is a channel so that they can stop waiting.
+	changing chan struct{}
+	// failed is the engine's first error; nothing is applied after it. Guarded by changing.
 	failed error
 	// written is the number of bytes added to the history. Written by the applier, read by any
 	// goroutine.
@@ -65,7 +68,8 @@ type DeletedPart struct {
 
 // NewMachine returns a machine on engine, which it owns and closes.
 func NewMachine(engine statemachine.Engine) *Machine {
-	m := &Machine{engine: engine, quotas: new(quotaTable)}
+	m := &Machine{engine: engine, changing: make(chan struct{}, 1), leases: newLeaseTable(), quotas: new(quotaTable)}
+	m.access.Store(new(access.State))
 	if memory, ok := engine.(*btree.Engine); ok {
 		memory.ReuseMemory() // a machine copies the items that it keeps
 	}
@@ -76,12 +80,11 @@ func NewMachine(engine statemachine.Engine) *Machine {
 
 // load reads the leases, sessions, access records and quotas from the engine's attributes.
 func (m *Machine) load() error {
-	m.leases = newLeaseTable()
-	m.access.Store(new(access.State))
 	engine, ok := m.engine.(statemachine.AttributeEngine)
 	if !ok {
 		return nil
 	}
+	leases := newLeaseTable()
 	var unknown error
 	var version uint64
 	var records []access.Change
@@ -96,7 +99,7 @@ func (m *Machine) load() error {
 			records = append(records, access.Change{Kind: access.Kind(a.Key[1]), Name: string(a.Key[2:]), Record: bytes.Clone(a.Value)})
 		case len(a.Key) > 0 && a.Key[0] == useAttribute && len(a.Value) == 16:
 			uses = append(uses, statemachine.Attribute{Key: bytes.Clone(a.Key), Value: bytes.Clone(a.Value)})
-		case !m.leases.load(a):
+		case !leases.load(a):
 			unknown = fmt.Errorf("kv: attribute %x = %x of the engine is not one that this program knows", a.Key, a.Value)
 		}
 		return unknown == nil
@@ -104,6 +107,7 @@ func (m *Machine) load() error {
 	if err != nil || unknown != nil {
 		return cmp.Or(err, unknown)
 	}
+	m.leases.replace(leases)
 	return m.loadAccess(version, records, uses)
 }
 
@@ -111,6 +115,8 @@ func (m *Machine) load() error {
 // if they change much. Entry bodies are neither kept nor changed. After an error every later call
 // returns it, too.
 func (m *Machine) Apply(entries []statemachine.Entry, applied statemachine.Index, results []statemachine.Result) error {
+	m.changing <- struct{}{}
+	defer func() { <-m.changing }()
 	if m.failed != nil {
 		return m.failed
 	}
@@ -196,6 +202,8 @@ func (m *Machine) Image() (statemachine.Image, error) { return m.engine.Image() 
 
 // Restore loads a snapshot into the empty machine.
 func (m *Machine) Restore(chunks statemachine.ChunkSource) error {
+	m.changing <- struct{}{}
+	defer func() { <-m.changing }()
 	err := m.engine.Restore(chunks)
 	if err == nil {
 		err = m.load()

@@ -10,8 +10,8 @@ import (
 // hashPageBytes is how much of the state is read at a time.
 const hashPageBytes = 1 << 20
 
-// Hash is SHA-256 over the revision and the items in the order of their keys, every part of an item
-// with its length: what two replicas give for one revision can be compared.
+// Hash returns a SHA-256 of the view's revision and its items. All replicas must return the same
+// hash for one revision. It does not cover leases, sessions and users; see Store.MetadataHash.
 func (view *View) Hash(ctx context.Context) ([]byte, error) {
 	sum := sha256.New()
 	var head [8]byte
