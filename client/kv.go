@@ -143,22 +143,41 @@ func (c *Client) Compact(ctx context.Context, revision Revision) error {
 	return c.do(ctx, r)
 }
 
-// StateHash is the hash of a store's state.
+// StateHash has hashes of a replica's state, for comparison between nodes.
 type StateHash struct {
+	// Hash covers the keys at Revision, with their values, revisions and lease ids. It is the same on
+	// all replicas, whatever version they run. Applied is how far the replica had applied the log.
 	Hash     []byte
 	Revision Revision
 	Applied  Index
+	// Metadata covers leases, sessions, users, roles, tokens and quotas. These have no revisions, so it
+	// is of the state at index MetadataApplied, whichever revision was asked for. It is the same on
+	// all replicas at that index. It is nil if the node runs an older version, or if HashAt found the
+	// replica's state machine stalled.
+	Metadata        []byte
+	MetadataApplied Index
 }
 
-// HashAt gives the hash of a replica's state, as the node at an endpoint has it, for comparison
-// between nodes.
+// HashAt returns the hashes of the replica on the node at an endpoint. The node reads all keys.
 func (c *Client) HashAt(ctx context.Context, endpoint string, revision Revision) (StateHash, error) {
+	return c.hashAt(ctx, endpoint, &rpc.HashArgs{Revision: uint64(revision)})
+}
+
+// MetadataHashAt is HashAt for Metadata and MetadataApplied alone. It reads no keys, so it can be
+// repeated until two replicas are found at the same index.
+func (c *Client) MetadataHashAt(ctx context.Context, endpoint string) (StateHash, error) {
+	return c.hashAt(ctx, endpoint, &rpc.HashArgs{MetadataOnly: true})
+}
+
+func (c *Client) hashAt(ctx context.Context, endpoint string, args *rpc.HashArgs) (StateHash, error) {
 	var result rpc.HashResult
-	r := newRequest(c.opts.Group, rpc.VerbHash, &rpc.HashArgs{Revision: uint64(revision)}, &result)
-	if err := c.ask(ctx, endpoint, r); err != nil {
+	if err := c.ask(ctx, endpoint, newRequest(c.opts.Group, rpc.VerbHash, args, &result)); err != nil {
 		return StateHash{}, err
 	}
-	return StateHash{Hash: result.Hash, Revision: Revision(result.Revision), Applied: Index(result.Applied)}, nil
+	return StateHash{
+		Hash: result.Hash, Revision: Revision(result.Revision), Applied: Index(result.Applied),
+		Metadata: result.Metadata, MetadataApplied: Index(result.MetadataApplied),
+	}, nil
 }
 
 // ask asks the node at an endpoint, once and no other.

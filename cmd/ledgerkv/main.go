@@ -36,7 +36,7 @@ argument that starts with a dash.
 Exit status: 0 success, 1 failure, 2 usage error, 3 key or index not found, 4 comparison failed.`,
 		Choices: map[string][]string{"engine": {"pebble", "btree"}, "log-level": {"debug", "info", "warn", "error"}, "o": {"text", "json"}, "ack": {"leader", "quorum", "all"}},
 		Verbs: append([]cli.Verb{devVerb(), serverVerb(), putVerb(), getVerb(), delVerb(), rangeVerb(), watchVerb(), txnVerb(), casVerb(), leaseGrantVerb(), leaseKeepaliveVerb(), leaseRevokeVerb(), leaseListVerb(), lockVerb(), backupVerb(), restoreVerb(), importEtcdVerb(),
-			logAppendVerb(), logGetVerb(), logTailVerb(), benchVerb(), statusVerb(), transferVerb(),
+			logAppendVerb(), logGetVerb(), logTailVerb(), benchVerb(), statusVerb(), compareVerb(), transferVerb(),
 			memberListVerb(), memberAddVerb(), memberReplaceVerb(), memberRemoveVerb(), memberPromoteVerb(), memberDemoteVerb(), memberAddressVerb(), priorityVerb(), formatVerb(), formatRaiseVerb(),
 			ledgerDumpVerb(), ledgerVerifyVerb(), ledgerDigestVerb(), ledgerBackupVerb(), certCAVerb(), certNodeVerb(), certClientVerb(),
 			userListVerb(), userAddVerb(), userRemoveVerb(), userGrantVerb(), userWithdrawVerb(), userRecoverVerb(), roleListVerb(), roleSetVerb(), roleRemoveVerb(),

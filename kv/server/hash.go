@@ -2,26 +2,45 @@ package server
 
 import (
 	"context"
+	"errors"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
-// hash gives the hash of this replica's own state at a revision: what two replicas say of one
-// revision can be compared. It asks nobody else.
+// metadataWait is how long a request for both hashes waits for the hash of the metadata. The keys
+// of a replica whose machine hangs can still be hashed.
+const metadataWait = time.Second
+
+// hash returns hashes of this replica's own state: of its keys at a revision, and of its present
+// metadata. It asks no other node.
 func (h handler) hash(ctx context.Context, g *served, call *rpc.Call) (rpc.Message, error) {
 	var args rpc.HashArgs
 	if err := call.Decode(&args); err != nil {
 		return nil, err
 	}
 	var out rpc.HashResult
+	metadata := func(ctx context.Context) error {
+		sum, applied, err := g.Store.MetadataHash(ctx)
+		out.Metadata, out.MetadataApplied = sum, uint64(applied)
+		return err
+	}
 	err := h.read(ctx, func() error {
+		if args.MetadataOnly {
+			return metadata(ctx)
+		}
 		view, err := g.Store.View(ctx, kv.GetOptions{Level: kv.Local, Revision: kv.Revision(args.Revision)})
 		if err != nil {
 			return err
 		}
-		sum, err := view.Hash(ctx)
-		out = rpc.HashResult{Hash: sum, Revision: uint64(view.Revision()), Applied: uint64(view.Applied())}
+		brief, cancel := context.WithTimeout(ctx, metadataWait)
+		defer cancel()
+		if err := metadata(brief); err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		out.Revision, out.Applied = uint64(view.Revision()), uint64(view.Applied())
+		out.Hash, err = view.Hash(ctx)
 		return err
 	})
 	return &out, err

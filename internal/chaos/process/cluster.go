@@ -255,6 +255,11 @@ func (c *Cluster) SameState(ctx context.Context) error {
 		if i == 0 {
 			want = hash
 		}
+		sameIndex := hash.MetadataApplied == want.MetadataApplied && hash.Metadata != nil && want.Metadata != nil
+		if sameIndex && string(hash.Metadata) != string(want.Metadata) {
+			return fmt.Errorf("process: the leases, sessions or users of %s and %s differ at index %d",
+				n.ID, c.Nodes[0].ID, hash.MetadataApplied)
+		}
 		if string(hash.Hash) != string(want.Hash) || hash.Revision != want.Revision {
 			return fmt.Errorf("process: expected the same state everywhere: on %s it is %x at revision %d and index %d, on %s %x at %d and %d", n.ID,
 				hash.Hash, hash.Revision, hash.Applied, c.Nodes[0].ID, want.Hash, want.Revision, want.Applied)

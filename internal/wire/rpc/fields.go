@@ -339,12 +339,17 @@ func (g *groupStatus) fields(c *codec) {
 	number(c, &g.LogBytes)
 }
 
-func (h *HashArgs) fields(c *codec) { number(c, &h.Revision) }
+func (h *HashArgs) fields(c *codec) {
+	number(c, &h.Revision)
+	c.bool(&h.MetadataOnly)
+}
 
 func (h *HashResult) fields(c *codec) {
 	c.bytes(&h.Hash)
 	number(c, &h.Revision)
 	number(c, &h.Applied)
+	c.bytes(&h.Metadata)
+	number(c, &h.MetadataApplied)
 }
 
 func (w *WatchArgs) fields(c *codec) {

@@ -210,16 +210,20 @@ type FormatResult struct {
 	Format uint32
 }
 
-// HashArgs asks for the hash of the state at a revision, 0 for the newest.
+// HashArgs asks for the hash of the keys at a revision, 0 for the newest, and for that of the
+// present metadata. Older nodes ignore MetadataOnly.
 type HashArgs struct {
-	Revision uint64
+	Revision     uint64
+	MetadataOnly bool
 }
 
-// HashResult is the hash of the state that was read.
+// HashResult has the hashes of the state that was read. Older nodes leave Metadata empty.
 type HashResult struct {
-	Hash     []byte
-	Revision uint64
-	Applied  uint64
+	Hash            []byte
+	Revision        uint64
+	Applied         uint64
+	Metadata        []byte
+	MetadataApplied uint64
 }
 
 // WatchArgs asks for the changes of the keys in [From, To), no To meaning no upper bound, from

@@ -1,0 +1,188 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+)
+
+func compareVerb() cli.Verb {
+	return cli.Verb{
+		Name:  "compare",
+		Short: "check that all replicas of a store hold the same state",
+		Long: `Compares the replicas of a store while it runs: their keys at one revision, and their leases,
+sessions, users and quotas at one log index. It requires admin rights. Every node reads all its
+keys, so raise --timeout for a large store. Of a node that runs an older version only the keys are
+compared, and the output says so.`,
+		Examples: [][2]string{{"@ compare", "compare the replicas of the store kv"}},
+		Exits: map[int]string{
+			cli.ExitUnequal: "two replicas differ",
+			cli.ExitFailed:  "a replica could not be compared",
+		},
+		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+			var conn connection
+			var out format
+			conn.define(flags, "kv")
+			out.define(flags)
+			return func(ctx context.Context, call *cli.Call) error {
+				return conn.with(ctx, func(ctx context.Context, c *client.Client) error {
+					nodes, err := askNodes(ctx, c, conn.group)
+					if err != nil {
+						return err
+					}
+					if !conn.named() { // of the endpoints that we guessed, only those of the cluster that we found
+						nodes = slices.DeleteFunc(nodes, func(n nodeJSON) bool { return n.ID == "" })
+					}
+					result, err := compareReplicas(ctx, c, nodes)
+					if err != nil {
+						return err
+					}
+					if out == asJSON {
+						return writeJSON(call.Out, result)
+					}
+					return result.print(call.Out)
+				})
+			}
+		},
+	}
+}
+
+// hasher is the part of a client that hashes replicas.
+type hasher interface {
+	HashAt(ctx context.Context, endpoint string, revision client.Revision) (client.StateHash, error)
+	MetadataHashAt(ctx context.Context, endpoint string) (client.StateHash, error)
+}
+
+// agreementJSON describes replicas that were found to be equal.
+type agreementJSON struct {
+	Nodes    []string `json:"nodes"`
+	Revision uint64   `json:"revision"`
+	// KeysOnly are the nodes that can't hash their metadata.
+	KeysOnly []string `json:"keys_only,omitempty"`
+}
+
+func (a agreementJSON) print(w io.Writer) error {
+	text := fmt.Sprintf("no differences between %d replicas; keys compared at revision %d\n", len(a.Nodes), a.Revision)
+	for _, id := range a.KeysOnly {
+		text += fmt.Sprintf("%s runs an older version: its leases, sessions and users were not compared\n", orDash(id))
+	}
+	_, err := io.WriteString(w, text)
+	return err
+}
+
+// compareReplicas compares the nodes that have the store, which is their only group in nodes.
+func compareReplicas(ctx context.Context, c hasher, nodes []nodeJSON) (agreementJSON, error) {
+	var result agreementJSON
+	var replicas []nodeJSON
+	var unreachable error
+	for _, n := range nodes {
+		switch {
+		case !n.Reachable:
+			unreachable = errors.Join(unreachable, fmt.Errorf("%s was not compared: %s", n.Client, n.Error))
+		case len(n.Groups) > 0:
+			if revision := uint64(n.Groups[0].Revision); len(replicas) == 0 || revision < result.Revision {
+				result.Revision = revision
+			}
+			replicas, result.Nodes = append(replicas, n), append(result.Nodes, n.ID)
+		}
+	}
+	if len(replicas) == 0 {
+		return result, errors.Join(errors.New("no node that responds has the store"), unreachable)
+	}
+	err := compareKeys(ctx, c, replicas, client.Revision(result.Revision))
+	if err == nil {
+		result.KeysOnly, err = compareMetadata(ctx, c, replicas)
+	}
+	if err == nil {
+		err = unreachable
+	}
+	return result, err
+}
+
+// hashAll asks all nodes at the same time.
+func hashAll(nodes []nodeJSON, hash func(endpoint string) (client.StateHash, error)) ([]client.StateHash, error) {
+	hashes, errs := make([]client.StateHash, len(nodes)), make([]error, len(nodes))
+	var all sync.WaitGroup
+	for i, n := range nodes {
+		all.Go(func() {
+			if hashes[i], errs[i] = hash(n.Client); errs[i] != nil {
+				errs[i] = fmt.Errorf("%s was not compared: %w", n.ID, errs[i])
+			}
+		})
+	}
+	all.Wait()
+	return hashes, errors.Join(errs...)
+}
+
+func compareKeys(ctx context.Context, c hasher, nodes []nodeJSON, revision client.Revision) error {
+	if revision == 0 { // a replica has no keys yet
+		return nil
+	}
+	hashes, err := hashAll(nodes, func(endpoint string) (client.StateHash, error) {
+		return c.HashAt(ctx, endpoint, revision)
+	})
+	if err != nil {
+		return err
+	}
+	for i, h := range hashes {
+		if !bytes.Equal(h.Hash, hashes[0].Hash) {
+			return cli.Exit(cli.ExitUnequal,
+				fmt.Errorf("the keys of %s and %s differ at revision %d", nodes[0].ID, nodes[i].ID, revision))
+		}
+	}
+	return nil
+}
+
+// comparePause is the time between two attempts to find replicas in the same state.
+const comparePause = 20 * time.Millisecond
+
+// compareMetadata samples the nodes until each has had a hash that the first has had, or two have
+// different hashes at one index. Different hashes at different indexes prove nothing. It returns
+// the nodes that are too old to be compared.
+func compareMetadata(ctx context.Context, c hasher, nodes []nodeJSON) (keysOnly []string, err error) {
+	type sample struct{ node, hash string }
+	atIndex, seen, agreed := map[client.Index]sample{}, map[sample]bool{}, map[string]bool{}
+	for {
+		hashes, err := hashAll(nodes, func(endpoint string) (client.StateHash, error) {
+			return c.MetadataHashAt(ctx, endpoint)
+		})
+		if err != nil {
+			return nil, err
+		}
+		var current []nodeJSON
+		for i, h := range hashes {
+			s := sample{nodes[i].ID, string(h.Metadata)}
+			if s.hash == "" {
+				keysOnly = append(keysOnly, s.node)
+				continue
+			}
+			if other, ok := atIndex[h.MetadataApplied]; ok && other.hash != s.hash {
+				return nil, cli.Exit(cli.ExitUnequal, fmt.Errorf(
+					"the leases, sessions, users or quotas of %s and %s differ at index %d", other.node, s.node, h.MetadataApplied))
+			}
+			current, atIndex[h.MetadataApplied], seen[s] = append(current, nodes[i]), s, true
+			for _, n := range nodes {
+				agreed[n.ID] = agreed[n.ID] || seen[sample{current[0].ID, s.hash}] && seen[sample{n.ID, s.hash}]
+			}
+		}
+		nodes = current
+		open := slices.IndexFunc(nodes, func(n nodeJSON) bool { return !agreed[n.ID] })
+		if open < 0 {
+			return keysOnly, nil
+		}
+		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 10*comparePause {
+			return nil, fmt.Errorf("the keys are equal, but %s and %s were never at the same index, so their leases, "+
+				"sessions and users were not compared; try a longer --timeout", nodes[0].ID, nodes[open].ID)
+		}
+		time.Sleep(comparePause)
+	}
+}
