@@ -53,9 +53,10 @@ type Factory struct {
 }
 
 var (
-	_ statemachine.Factory = (*Factory)(nil)
-	_ statemachine.Stopper = (*Factory)(nil)
-	_ statemachine.Waiter  = (*Factory)(nil)
+	_ statemachine.Factory  = (*Factory)(nil)
+	_ statemachine.Stopper  = (*Factory)(nil)
+	_ statemachine.Waiter   = (*Factory)(nil)
+	_ statemachine.Scrubber = (*Factory)(nil)
 )
 
 // NewFactory returns a factory. It opens no file, but on a full disk it frees Pebble's reserve
@@ -152,6 +153,16 @@ func (f *Factory) Waits() error {
 		return nil
 	}
 	return f.store.Waits()
+}
+
+// Scrub begins a pass over Pebble's files, if there are any; see statemachine.Scrubber.
+func (f *Factory) Scrub() (next func() (int, error)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.store == nil {
+		return func() (int, error) { return 0, nil }
+	}
+	return f.store.Scrub()
 }
 
 // Close flushes and closes the shared store. REQUIRES: every machine is closed.

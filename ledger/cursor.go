@@ -215,7 +215,11 @@ func (c *diskCursor) fault(err error) error {
 	case c.stale():
 		return errStale
 	}
-	return faultAt(c.l.names.segment(c.at.epoch, c.at.number), c.at.tip, c.l.segmentSize, err)
+	err = faultAt(c.l.names.segment(c.at.epoch, c.at.number), c.at.tip, c.l.segmentSize, err)
+	if o := c.l.opts.Damage; o != nil && !errors.Is(err, ErrNoSpace) {
+		o.Damaged(err)
+	}
+	return err
 }
 
 // faultAt says that what follows tip in a segment file is not what it should be, or can't be read

@@ -169,6 +169,27 @@ func readGroup(fsys fs.FS, file string) (groupState, error) {
 	return best, nil
 }
 
+// slotFaults returns what is wrong with the slots of a group file whose current generation is g.
+func slotFaults(b []byte, g groupState) (faults []error) {
+	for slot := range groupSlots {
+		if len(b) < (slot+1)*pageSize {
+			faults = append(faults, fmt.Errorf("slot %d is missing", slot))
+			continue
+		}
+		page, current := b[slot*pageSize:(slot+1)*pageSize], uint64(slot)%2 == g.generation%2
+		found, err := decodeGroupSlot(page)
+		switch {
+		case !current && g.generation == 1 && allZero(page):
+		case err != nil:
+			faults = append(faults, fmt.Errorf("slot %d is damaged: %w", slot, err))
+		case current && found != g:
+			faults = append(faults, fmt.Errorf("slot %d is out of date: expected generation %d, found %d",
+				slot, g.generation, found.generation))
+		}
+	}
+	return faults
+}
+
 // neverWritten reports whether slots hold zeros, as in a new group file.
 func neverWritten(b []byte, slots [2]int64) bool {
 	for _, i := range slots {

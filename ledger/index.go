@@ -32,6 +32,8 @@ type index struct {
 	// files; 0 when all have. Below it the files and the index hold the same log.
 	truncatedFrom raft.Index
 	tip           Tip
+	// durable is the end of what was flushed last. It is an entry of this log while truncatedFrom is 0.
+	durable Tip
 	// segs holds the segments that hold records, ascending.
 	segs []*segment
 	// configs and formats are the configuration and format entries above the base, ascending.

@@ -104,22 +104,15 @@ func Inspect(fsys fs.FS, dir string) (*Inspection, error) {
 	return in, nil
 }
 
-// noteSlots looks for damage in the copies of the group file's generation in force.
+// noteSlots looks for damaged slots in the group file.
 func (in *Inspection) noteSlots() {
 	r := &in.rec
 	b, err := fs.ReadFile(r.fs, r.names.group())
 	if err != nil {
 		return
 	}
-	for _, slot := range slotsOf(r.group.generation) {
-		at := int(slot) * pageSize
-		if len(b) < at+pageSize {
-			in.Notes = append(in.Notes, fmt.Sprintf("%s: slot %d is missing; the other copy is good", r.names.group(), slot))
-			continue
-		}
-		if g, err := decodeGroupSlot(b[at : at+pageSize]); err != nil || g != r.group {
-			in.Notes = append(in.Notes, fmt.Sprintf("%s: slot %d is damaged, the other copy is good: %v", r.names.group(), slot, err))
-		}
+	for _, fault := range slotFaults(b, r.group) {
+		in.Notes = append(in.Notes, fmt.Sprintf("%s: %v; the other copy is good", r.names.group(), fault))
 	}
 }
 

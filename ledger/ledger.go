@@ -35,6 +35,8 @@ type Ledger struct {
 	// oldLedgers are the epochs of ledger directories that are no longer part of the log, for the
 	// provisioner to remove.
 	oldLedgers []uint32
+	// sidecarsFrom is the first segment whose sidecar was not removed to make room.
+	sidecarsFrom uint64
 
 	owner    ownerState
 	sync     syncerState

@@ -47,6 +47,7 @@ func Open(o Options) (*Ledger, error) {
 	if err := l.makeDurable(r); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
+	l.idx.durable = l.idx.tip
 	return l, nil
 }
 

@@ -110,6 +110,14 @@ type Options struct {
 	Logger *slog.Logger
 	// Progress is told how far Open is with reading the log. May be nil.
 	Progress Progress
+	// Damage is told of the damaged records that reads of the open ledger hit. May be nil.
+	Damage DamageObserver
+}
+
+// DamageObserver is told of each read that fails with a *CorruptionError or *FormatError.
+type DamageObserver interface {
+	// Damaged is called on the goroutine that reads, with the error that it gets. It must not block.
+	Damaged(err error)
 }
 
 // Progress is told, while Open reads the log, how many bytes of it are done.

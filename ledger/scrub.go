@@ -14,12 +14,24 @@ import (
 type Scrubber struct {
 	l    *Ledger
 	next raft.Index
+	// full: it was made by FullScrubber. files are the checks of files that remain in this pass, and
+	// last is the entry with which the pass ends.
+	full  bool
+	begun bool
+	files []fileCheck
+	last  raft.Index
 }
 
 // Scrubber gives a scrubber at the beginning of the log. Any goroutine.
 func (l *Ledger) Scrubber() *Scrubber { return &Scrubber{l: l} }
 
-// scrubPiece is a part of a sealed segment from one waypoint to the next, or to the segment's end.
+// FullScrubber returns a scrubber that checks everything that Open needs. A pass reads the group
+// file, the base, and each segment's header and sidecar, and then the durable records up to where
+// the log ended when it began, sealed or not. Provision writes a damaged sidecar again. Any
+// goroutine.
+func (l *Ledger) FullScrubber() *Scrubber { return &Scrubber{l: l, full: true} }
+
+// scrubPiece is a part of a segment from one waypoint to the next, or to the segment's end.
 type scrubPiece struct {
 	readStart
 	// to is the last entry of the piece; its Time is not known where a waypoint follows.
@@ -37,12 +49,21 @@ type scrubPiece struct {
 // next call tries the same piece. It blocks on the device; the operating system may give what it
 // has in memory. One goroutine at a time, which may be any.
 func (s *Scrubber) Next() (n int, err error) {
+	if s.full && !s.begun {
+		if s.files, err = s.l.fileChecks(); err != nil {
+			return 0, err
+		}
+		s.begun, s.last = true, s.l.Last().Index
+	}
+	if len(s.files) > 0 {
+		return s.nextFile()
+	}
 	for {
 		s.l.mu.Lock()
-		piece, ok := s.l.idx.scrubPieceFrom(s.next)
+		piece, ok := s.l.idx.scrubPieceFrom(s.next, s.full)
 		s.l.mu.Unlock()
-		if !ok {
-			s.next = 0
+		if !ok || s.full && s.next > s.last {
+			s.next, s.begun = 0, false
 			return 0, nil
 		}
 		err := s.l.checkPiece(&piece)
@@ -58,15 +79,18 @@ func (s *Scrubber) Next() (n int, err error) {
 }
 
 // scrubPieceFrom gives the piece that holds entry i, or the first one behind it; false when there
-// is none in a sealed, durable segment. REQUIRES: the mutex.
-func (x *index) scrubPieceFrom(i raft.Index) (scrubPiece, bool) {
+// is none in a sealed, durable segment. With unsealed, the durable entries of other segments count
+// too. REQUIRES: the mutex.
+func (x *index) scrubPieceFrom(i raft.Index, unsealed bool) (scrubPiece, bool) {
 	i = max(i, x.first())
 	if i > x.tip.ID.Index {
 		return scrubPiece{}, false
 	}
 	k := lastWhere(len(x.segs), func(n int) bool { return x.segs[n].first.Index <= i })
-	if k+1 == len(x.segs) || max(x.segs[k].appended, x.segs[k+1].appended) > x.tail.synced {
-		return scrubPiece{}, false // the filler goes to the disk with what follows it
+	// The filler goes to the disk with what follows it.
+	sealed := k+1 < len(x.segs) && max(x.segs[k].appended, x.segs[k+1].appended) <= x.tail.synced
+	if !sealed && (!unsealed || x.truncatedFrom != 0 || i > x.durable.ID.Index) {
+		return scrubPiece{}, false
 	}
 	s := x.segs[k]
 	n := lastWhere(len(s.points), func(n int) bool { return s.points[n].index <= i })
@@ -77,6 +101,12 @@ func (x *index) scrubPieceFrom(i raft.Index) (scrubPiece, bool) {
 	if !piece.endsSegment {
 		q := s.points[n+1]
 		piece.to = Tip{ID: raft.EntryID{Index: q.index - 1, Term: s.termAt(q.index - 1)}, End: q.pos, Checksum: q.prev}
+	}
+	if !sealed {
+		piece.endsSegment = false
+		if piece.to.ID.Index > x.durable.ID.Index {
+			piece.to = x.durable
+		}
 	}
 	return piece, true
 }

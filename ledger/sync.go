@@ -166,7 +166,7 @@ func (l *Ledger) EndFlush() error {
 	s.closeEarlier()
 	l.mu.Lock()
 	if l.idx.truncations == s.truncations {
-		l.idx.truncatedFrom = 0
+		l.idx.truncatedFrom, l.idx.durable = 0, s.durable
 	}
 	l.idx.tail.synced = s.appended
 	l.idx.tail.evict(l.opts.TailBytes)

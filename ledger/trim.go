@@ -117,6 +117,9 @@ func (l *Ledger) withRoom(segments []uint64, write func() error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, number := range segments {
+		l.mu.Lock()
+		l.sidecarsFrom = max(l.sidecarsFrom, number+1)
+		l.mu.Unlock()
 		l.removeOld(l.names.sidecar(p.epoch, number))
 	}
 	l.unlinkSpares()

@@ -340,8 +340,8 @@ type Status struct {
 	// StateLost is why the machine has no state until a snapshot comes, nil while it has; see
 	// ErrStateLost.
 	StateLost error
-	// Damaged is how many pieces of the sealed log, of about 64 KiB, the disk has lost, as far as the
-	// scrubber knows.
+	// Damaged is how many damaged places the scrubber and other reads have found in the files on which
+	// the replica depends. Files that replicas share count for each of them.
 	Damaged int
 	Members raft.ConfigurationEntry
 	// Peers is nil unless the replica leads. Now is when it was read, by the clock of
@@ -364,7 +364,7 @@ func (g *Group) Status(ctx context.Context) (Status, error) {
 	}
 	s.Group, s.Name, s.Role = r.opts.ID, r.opts.Name, r.roles.load()
 	s.Commit, s.Applied, s.Synced = g.Committed(), g.Applied(), Index(r.synced.Load())
-	s.DiskFull, s.Damaged = r.diskFull.Load() || r.noSpace() || r.ledger.Shortage() != nil, r.node.scrubber.damagedOf(r.opts.ID)
+	s.DiskFull, s.Damaged = r.diskFull.Load() || r.noSpace() || r.ledger.Shortage() != nil, r.damagedPlaces()
 	s.StateLost, s.Format = g.Serving(), g.Format()
 	tip := r.ledger.Tip()
 	s.First, s.Last, s.Position, s.Checksum = r.ledger.Base().ID.Index+1, tip.ID.Index, tip.End, tip.Checksum

@@ -57,7 +57,7 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 		FS: n.files, Dir: dir, SegmentSize: opts.SegmentSize, TailBytes: opts.TailBytes, Logger: r.log,
 		Format:   n.opts.Format,
 		Identity: ledger.Identity{Cluster: n.cluster, Group: opts.ID, Incarnation: incarnation, Node: n.opts.ID, Directory: n.directory},
-		Progress: logProgress{r},
+		Progress: logProgress{r}, Damage: logDamage{r},
 	}
 	if opts.Factory != nil { // each snapshot frees this much of the log at once, and the log needs it again
 		lo.RecycleSegments = int(min(opts.ImageEveryBytes/opts.SegmentSize, maxSpareSegments))

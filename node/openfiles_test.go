@@ -112,7 +112,7 @@ func TestTheScrubberWaitsForFiles(t *testing.T) {
 	s := newScrubbed(t, 1<<20)
 	s.pass()
 	remove := s.disk.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpOpen, disk.OpRead}, Path: "*.seg", Err: syscall.ENOMEM})
-	began := s.scrubber.began
+	s.ticks.Add(s.scrubber.passTicks)
 	for n := 0; !s.scrubber.unread; n++ {
 		require.Less(t, n, 10_000)
 		s.step()
@@ -122,7 +122,7 @@ func TestTheScrubberWaitsForFiles(t *testing.T) {
 		s.step()
 	}
 	require.Empty(t, s.damage)
-	require.Equal(t, began, s.scrubber.began, "the pass goes on")
+	require.NotEmpty(t, s.scrubber.reading, "the pass goes on")
 	remove()
 	require.Empty(t, s.pass())
 	require.Greater(t, s.read, read)

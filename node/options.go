@@ -104,12 +104,11 @@ type Options struct {
 	QuietAfter time.Duration
 	// ImageBytesPerSecond bounds what this node sends of snapshots, over all peers. Default 64 MiB/s.
 	ImageBytesPerSecond int64
-	// ScrubBytesPerSecond is how fast the sealed segments of all groups are read again, one after the
-	// other, to find what the disk has lost. Default 1 MiB/s; negative: never. Rounded up to a byte a
-	// tick.
+	// ScrubBytesPerSecond is how fast the files on which a restart depends are read again to find
+	// damage, over all groups. Default 1 MiB/s; negative: never. Rounded up to a byte a tick.
 	ScrubBytesPerSecond int64
-	// ScrubInterval is the least time from the beginning of one such pass to that of the next. Default
-	// 24 h; the first begins when the node starts.
+	// ScrubInterval is the least time from the beginning of one pass over a group to that of the next.
+	// Default 24 h; the first begins when the group is opened.
 	ScrubInterval time.Duration
 	// Format is the highest entry format that this node claims to know. It tells its peers, and
 	// refuses a group's log in which a higher one is in force. Default HighestFormat. Only tests set
@@ -137,8 +136,8 @@ type Hooks struct {
 	// Failed: a replica has stopped. Any loop, or the goroutine of the user whose read found the
 	// machine broken.
 	Failed func(group GroupID, name string, err error)
-	// Damaged: the disk has lost part of a replica's log; err has path, offset and index. The replica
-	// goes on. Each pass of the scrubber reports it again. Scrubber and owner loops.
+	// Damaged: the scrubber or a read of the log has found damage in a file on which the replica
+	// depends; err names the file. Each pass of the scrubber reports it again. Scrubber loop.
 	Damaged func(group GroupID, name string, err error)
 	// Flushed: n batches of a group were made durable by one flush that took d. Any goroutine, for
 	// several groups at a time.

@@ -262,9 +262,6 @@ func (l *link) reportUnreadable(r *replica, damage *ledger.CorruptionError, last
 		if r.unreadable != last {
 			r.unreadable = last
 			r.log.Error("the disk has lost an entry that a peer needs; another node is asked to lead, or the peer gets a snapshot", "peer", l.peer, "err", damage)
-			if h := r.node.opts.Hooks.Damaged; h != nil {
-				h(r.opts.ID, r.opts.Name, damage)
-			}
 		}
 		hasSnapshot := r.opts.Factory != nil && r.snapshots.newest().index >= last
 		if r.opts.Factory != nil && !hasSnapshot {

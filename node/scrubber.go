@@ -3,15 +3,20 @@ package node
 import (
 	"errors"
 	"math"
-	"sync"
+	"reflect"
+	"slices"
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// scrubber is the loop that reads what is sealed in the logs again, slowly, one group after the
-// other, so that damage is known before the entry is needed. It stops no replica: one that has lost
-// a sealed entry still has its votes and its other entries. Time is counted in ticks.
+// scrubber is the loop that slowly reads again every file that a restart depends on, so that damage
+// is known while other replicas still have the data. It stops no replica: one that has lost an
+// entry still has its votes and its other entries.
+//
+// Each target has its own passes, the first as soon as it is opened. Passes that are under way take
+// turns, so a small target never waits for a large one. Time is counted in ticks.
 type scrubber struct {
 	node *Node
 	loop *Loop
@@ -19,124 +24,160 @@ type scrubber struct {
 	// of ticks from the beginning of one pass to that of the next.
 	perTick   int
 	passTicks uint64
-	// due is the tick at which the next piece is read. Scrubber to ticker.
-	due atomic.Uint64
+	// due is the tick at which the loop has something to read, and known are the groups that have
+	// targets. Scrubber to ticker.
+	due   atomic.Uint64
+	known atomic.Pointer[groupTable]
+	// damage is what the scrubber and other reads have found.
+	damage damageTable
 
-	// began is the tick at which the pass began. group is the one that is being read, found how many
-	// damaged pieces it has so far, and reader reads it: nil between two groups. Loop only.
-	began  uint64
-	group  GroupID
-	reader *ledger.Scrubber
-	found  int
+	// The rest is the loop's. reading are the targets with a pass under way, next in turn first;
+	// waiting are the others.
+	reading, waiting []*scrubTarget
+	// resume is the tick before which the rate allows no read, and nextPass that at which a waiting
+	// target is due.
+	resume, nextPass uint64
 	// unread: the last attempt to read failed for a passing reason, such as too many open files.
 	unread bool
-
-	mu sync.Mutex
-	// damaged holds the damaged pieces of each group: those of the last pass, or of the pass under way
-	// when they are more.
-	damaged map[GroupID]int
 }
 
-// groupCost is what looking at a group costs in bytes, so that many groups with nothing to read are
+// scrubTarget is a set of files that is read in passes.
+type scrubTarget struct {
+	scope scrubScope
+	// begin returns the checks of a new pass, and checks holds those that are not finished.
+	begin  func() []scrubCheck
+	checks []scrubCheck
+	// due is the tick at which the next pass may begin.
+	due uint64
+}
+
+// scrubCheck reads the next piece of some files, as statemachine.Scrubber describes.
+type scrubCheck func() (n int, err error)
+
+// scrubScope says whose files a target has: a GroupID for a replica's, a statemachine.Scrubber for
+// those of a factory's machines, and nil for the node's own.
+type scrubScope any
+
+// scopesOf returns the scopes of all files on which a replica depends.
+func scopesOf(o *GroupOptions) []scrubScope {
+	if f, ok := o.Factory.(statemachine.Scrubber); ok && reflect.ValueOf(f).Comparable() {
+		return []scrubScope{nil, o.ID, f}
+	}
+	return []scrubScope{nil, o.ID}
+}
+
+// stepCost is the least that a step counts, in bytes, so that many targets with little to read are
 // spread over ticks.
-const groupCost = 512
+const stepCost = 512
 
 func newScrubber(n *Node) *scrubber {
-	s := &scrubber{node: n, damaged: map[GroupID]int{}, passTicks: uint64(n.opts.ScrubInterval / n.opts.TickInterval)}
+	s := &scrubber{node: n, passTicks: uint64(n.opts.ScrubInterval / n.opts.TickInterval)}
 	s.loop = n.newLoop("scrubber", deviceStep, s.turn)
-	if n.opts.ScrubBytesPerSecond < 0 {
-		s.due.Store(math.MaxUint64)
-		return s
+	if n.opts.ScrubBytesPerSecond >= 0 {
+		s.perTick = max(1, int(float64(n.opts.ScrubBytesPerSecond)*n.opts.TickInterval.Seconds()))
 	}
-	s.perTick = max(1, int(float64(n.opts.ScrubBytesPerSecond)*n.opts.TickInterval.Seconds()))
 	return s
 }
 
 // tick wakes the loop when it has something to do. Ticker.
 func (s *scrubber) tick(now uint64) {
-	if now >= s.due.Load() {
+	if s.perTick > 0 && (now >= s.due.Load() || s.known.Load() != s.node.groups.Load()) {
 		s.loop.notify()
 	}
 }
 
-// turn reads a tick's share of bytes. After a larger piece it waits for as many ticks as that is
-// worth.
+// turn reads a tick's share of bytes, and reports the damage that was found since the last turn.
+// After a larger piece it waits for as many ticks as that is worth.
 func (s *scrubber) turn() (more bool) {
-	now := s.node.ticks.Load()
-	if now < s.due.Load() || !s.node.admitted.Load() {
+	defer s.reportDamage()
+	if s.perTick == 0 || !s.node.admitted.Load() || s.node.closeBegun.Load() {
 		return false
 	}
-	for used := 0; ; {
-		n, ok := s.readPiece()
-		if !ok {
-			s.began = max(now+1, s.began+s.passTicks)
-			s.due.Store(s.began)
-			return false
+	now := s.node.ticks.Load()
+	s.addTargets()
+	s.beginPasses(now)
+	if now >= s.resume {
+		used := 0
+		for used < s.perTick && len(s.reading) > 0 {
+			used += max(s.readPiece(), stepCost)
 		}
-		if used += n; used >= s.perTick {
-			s.due.Store(now + uint64((used+s.perTick-1)/s.perTick))
-			return false
+		s.resume = now + uint64((used+s.perTick-1)/s.perTick)
+	}
+	if len(s.reading) > 0 {
+		s.due.Store(s.resume)
+	} else {
+		s.due.Store(s.nextPass)
+	}
+	return false
+}
+
+// addTargets adds the targets of the groups that were opened since the last turn.
+func (s *scrubber) addTargets() {
+	groups := s.node.groups.Load()
+	if s.known.Swap(groups) == groups {
+		return
+	}
+	have := map[scrubScope]bool{}
+	for _, t := range slices.Concat(s.reading, s.waiting) {
+		have[t.scope] = true
+	}
+	for _, r := range groups.order {
+		for _, scope := range scopesOf(&r.opts) {
+			if !have[scope] {
+				have[scope], s.nextPass = true, 0
+				s.waiting = append(s.waiting, &scrubTarget{scope: scope, begin: r.checksFor(scope)})
+			}
 		}
 	}
 }
 
-// readPiece reads the next piece of the present group, and returns what it cost; false at the end
-// of the pass.
-func (s *scrubber) readPiece() (cost int, ok bool) {
-	r := s.current()
-	if r == nil {
-		s.group = 0
-		return 0, false
+// beginPasses begins the passes that are due.
+func (s *scrubber) beginPasses(now uint64) {
+	if now < s.nextPass {
+		return
 	}
-	n, err := s.reader.Next()
+	s.nextPass = math.MaxUint64
+	s.waiting = slices.DeleteFunc(s.waiting, func(t *scrubTarget) bool {
+		if now < t.due {
+			s.nextPass = min(s.nextPass, t.due)
+			return false
+		}
+		s.damage.beginPass(t.scope)
+		t.checks, t.due = t.begin(), now+s.passTicks
+		s.reading = append(s.reading, t)
+		return true
+	})
+}
+
+// readPiece reads a piece of the target whose turn it is, and returns what that cost in bytes.
+func (s *scrubber) readPiece() (cost int) {
+	t := s.reading[0]
+	s.reading = s.reading[1:]
+	id, ofReplica := t.scope.(GroupID)
+	if stopped := ofReplica && s.node.replica(id).failed(); stopped || len(t.checks) == 0 {
+		if !stopped {
+			s.damage.endPass(t.scope)
+		}
+		s.waiting, s.nextPass = append(s.waiting, t), min(s.nextPass, t.due)
+		return 0
+	}
+	s.reading = append(s.reading, t)
+	n, err := t.checks[0]()
 	s.loop.step()
-	if errors.Is(err, ledger.ErrNoSpace) {
-		if !s.unread {
-			r.log.Warn("the log can't be looked through for now; that goes on once this has passed", "err", err)
+	wasUnread := s.unread
+	s.unread = errors.Is(err, ledger.ErrNoSpace) || errors.Is(err, statemachine.ErrNoSpace)
+	switch {
+	case s.unread:
+		if !wasUnread {
+			s.node.opts.Logger.Warn("the scrubber can't read for now; it will try again", "err", err)
 		}
-		s.unread = true
-		return s.perTick, true
+		return s.perTick
+	case errors.Is(err, errScrubLater):
+		return max(n, s.perTick)
+	case err != nil:
+		s.damage.note(t.scope, err)
+	case n == 0:
+		t.checks = t.checks[1:]
 	}
-	s.unread = false
-	if n == 0 || r.failed() || errors.Is(err, ledger.ErrClosed) {
-		s.publish(s.found)
-		s.reader = nil
-		return groupCost, true
-	}
-	if err != nil {
-		s.found++
-		s.publish(max(s.found, s.damagedOf(s.group)))
-		r.log.Error("the disk has lost part of the log; the replica goes on with the rest, and other replicas hold what is lost here", "err", err)
-		if h := s.node.opts.Hooks.Damaged; h != nil {
-			h(r.opts.ID, r.opts.Name, err)
-		}
-	}
-	return n, true
-}
-
-// current is the replica that is being read, or the next one; nil after the last.
-func (s *scrubber) current() *replica {
-	if s.reader != nil {
-		return s.node.replica(s.group)
-	}
-	for _, r := range s.node.replicas() {
-		if r.opts.ID > s.group && !r.failed() {
-			s.group, s.reader, s.found = r.opts.ID, r.ledger.Scrubber(), 0
-			return r
-		}
-	}
-	return nil
-}
-
-func (s *scrubber) publish(places int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.damaged[s.group] = places
-}
-
-// damagedOf is how many pieces of a group's log are known to be damaged. Any goroutine.
-func (s *scrubber) damagedOf(id GroupID) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.damaged[id]
+	return n
 }

@@ -28,7 +28,7 @@ const scrubTick = 50 * time.Millisecond
 func newScrubbed(t *testing.T, bytesPerSecond int64) *scrubbed {
 	s := &scrubbed{handNode: &handNode{t: t, disk: disk.New(1), clock: &handClock{}}}
 	n, err := Open(Options{Dir: "data", FS: s.disk, Clock: s.clock, Owners: 1, Seed: 1, Manual: true, Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
-		TickInterval: scrubTick, ScrubBytesPerSecond: bytesPerSecond, ScrubInterval: 100 * time.Second,
+		TickInterval: scrubTick, ScrubBytesPerSecond: bytesPerSecond, ScrubInterval: time.Hour,
 		Hooks: Hooks{Damaged: func(group GroupID, _ string, err error) { s.damage = append(s.damage, err) }}})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close()) })
@@ -59,16 +59,26 @@ func newScrubbed(t *testing.T, bytesPerSecond int64) *scrubbed {
 func (s *scrubbed) pass() []error {
 	s.t.Helper()
 	s.damage = nil
-	for began := s.scrubber.began; s.scrubber.began == began; {
-		require.Less(s.t, s.clock.now, 2000*time.Second)
-		s.step()
-	}
+	s.scrubOnce()
 	return s.damage
 }
 
-func (s *scrubbed) step() {
-	s.tick()
-	s.settle()
+func (h *handNode) step() {
+	h.tick()
+	h.settle()
+}
+
+// scrubOnce lets time go by until every target has had a pass that began after the call.
+func (h *handNode) scrubOnce() {
+	h.t.Helper()
+	s := h.scrubber
+	for len(s.reading) > 0 {
+		h.step()
+	}
+	h.ticks.Add(s.passTicks)
+	for h.step(); len(s.reading) > 0; h.step() {
+		require.Less(h.t, h.clock.now, 2000*time.Second)
+	}
 }
 
 // TestScrubberReportsDamage: in each pass, until it is mended; the replica goes on.
@@ -114,10 +124,11 @@ func TestScrubberKeepsToItsRate(t *testing.T) {
 		s := newScrubbed(t, rate)
 		s.pass()
 		idle := s.read
-		for s.scrubber.due.Load() > s.ticks.Load()+1 {
+		for range 100 {
 			s.step()
 		}
 		require.Equal(t, idle, s.read, "%d bytes/s: nothing to do", rate)
+		s.ticks.Add(s.scrubber.passTicks)
 		start := s.clock.now
 		const piece = 64<<10 + 16<<10
 		for range 400 {

@@ -229,6 +229,19 @@ func (s *Store) Problems() []error {
 	return append([]error(nil), s.problems...)
 }
 
+// Damaged returns what is wrong with each bad snapshot that the store still holds, oldest first. It
+// does not block on the disk.
+func (s *Store) Damaged() (faults []error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, img := range s.images {
+		if img.bad != nil {
+			faults = append(faults, img.bad)
+		}
+	}
+	return faults
+}
+
 // condemn takes a snapshot out of use.
 func (s *Store) condemn(img *image, why error) {
 	s.mu.Lock()

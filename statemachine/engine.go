@@ -25,6 +25,9 @@ var (
 	ErrNoSpace        = errors.New("statemachine: no space left on device")
 )
 
+// ErrDamaged comes together with ErrFailed when the cause is a damaged or missing file.
+var ErrDamaged = errors.New("statemachine: a file is damaged")
+
 // Item is a key's value at a revision. A key is any bytes, none included; the order of keys is that
 // of bytes.Compare. No difference is made between a nil value and an empty one.
 type Item struct {

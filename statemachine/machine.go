@@ -131,6 +131,17 @@ type Stopper interface {
 	Stop()
 }
 
+// Scrubber is a Factory whose machines keep files that can be checked while they are in use. The
+// node reads them once in each of its scrubber's passes, and counts what is damaged.
+type Scrubber interface {
+	// Scrub begins a pass over the files of all machines. Each call of next checks some more, and
+	// returns about how many bytes it read; 0 and nil at the end of the pass. An error reports damage,
+	// and the following call goes on after it. After an error that wraps ErrNoSpace the following call
+	// tries the same again. next blocks on the disk. A pass may be abandoned, so it must hold nothing
+	// between two calls.
+	Scrub() (next func() (n int, err error))
+}
+
 // Waiter is a Factory that can say that its machines wait for space. The node that uses it leaves
 // leadership to others then.
 type Waiter interface {

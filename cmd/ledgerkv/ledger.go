@@ -43,6 +43,8 @@ type place struct {
 	name string
 	// unlisted: the node file can be read and does not list the group.
 	unlisted bool
+	// machine: the node file lists the group as one with a state machine.
+	machine bool
 }
 
 // named is what a ledger is called in output.
@@ -137,12 +139,12 @@ func ledgersIn(dir string) ([]place, error) {
 	for _, e := range entries {
 		ids = append(ids, e.Name())
 	}
-	names, listed := groupNamesIn(dir), ids
+	names, listed, machines := groupNamesIn(dir), ids, map[string]bool{}
 	if id, err := node.ReadIdentity(fs.ReadOnly, dir); err == nil {
 		listed = nil
 		for _, g := range id.Groups {
 			listed = append(listed, groupDir(g.ID))
-			names[uint64(g.ID)] = g.Name
+			names[uint64(g.ID)], machines[groupDir(g.ID)] = g.Name, g.Machine
 		}
 	}
 	ids = append(slices.Clone(ids), listed...)
@@ -150,6 +152,7 @@ func ledgersIn(dir string) ([]place, error) {
 	var places []place
 	for _, id := range slices.Compact(ids) {
 		p := place{dir: filepath.Join(dir, "groups", id), node: dir, name: id, unlisted: !slices.Contains(listed, id)}
+		p.machine = machines[id]
 		if id, err := strconv.ParseUint(id, 16, 64); err == nil {
 			p.name = strconv.FormatUint(id, 10)
 			if name := names[id]; name != "" {

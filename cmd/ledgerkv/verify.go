@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // faultJSON is something wrong with a ledger.
@@ -84,20 +85,24 @@ type leftoverJSON struct {
 type ledgerJSON struct {
 	digestJSON
 	Leftovers []leftoverJSON `json:"leftovers,omitempty"`
+	// Snapshots is how many intact snapshots the group has.
+	Snapshots int `json:"snapshots,omitempty"`
 	findings
+	sound soundLedger
 }
 
 // verifiedJSON is what verify prints.
 type verifiedJSON struct {
 	Nodes   []nodeFileJSON `json:"nodes,omitempty"`
 	Ledgers []ledgerJSON   `json:"ledgers"`
+	Engines []engineJSON   `json:"engines,omitempty"`
 	// Advice is what can be done, when something is damaged.
 	Advice string `json:"advice,omitempty"`
 }
 
 const advice = `Leave the node stopped and its directory as it is: nothing in it may be removed, made anew or taken from an older copy. The group goes on without this replica while a majority
 is well. If the file system or the device has another copy of a damaged file, put back that very file and verify again; a directory that was moved, put back. Otherwise
-"Damage" in docs/operations.md says how to go on without this node.`
+"Damage" in docs/operations.md says how to go on without this node. Snapshots and the directory engines are the exception: they can be made again, see there.`
 
 func newFaultJSON(err error) faultJSON {
 	var corrupt *ledger.CorruptionError
@@ -114,11 +119,13 @@ func newFaultJSON(err error) faultJSON {
 func ledgerVerifyVerb() cli.Verb {
 	return cli.Verb{
 		Name: "ledger verify", Args: "DIR", Min: 1, Max: 1,
-		Short: "check every record of ledgers on disk",
-		Long: `Reads every record of the ledgers below DIR (the directory of a group, of a node, or of several nodes), checks each record's checksums and the chain that
-links them, and the files around them; of a node it checks the node file, too, and that every group which that lists is there. It prints what is wrong and where: the file, the offset in it and
-the entry. What stands behind a log's end is no damage and is shown: a power cut leaves what was not flushed, a truncation what it took back, and a file that is used again what it held
-before. It reads the files of a node that does not run, and changes nothing. What to do about damage is printed with it, and in docs/operations.md.`,
+		Short: "check the files of stopped nodes for damage",
+		Long: `Reads every file below DIR that a start depends on. DIR is the directory of a group, of a node, or of several nodes.
+For each group it checks the records and their checksum chain, the group file, the base, the segment indexes and the
+snapshots. For each node it checks the node file, the journal, config.json and Pebble's files.
+It prints the file of each fault, and for a log the offset and the entry. Bytes past the end of a log are shown and are
+not damage: a power cut, a truncation or a reused file leaves them. The node must not be running. Nothing is changed.
+What to do about damage is printed with it, and is in docs/operations.md.`,
 		Examples: [][2]string{{"@ ledger verify ledgerkv-dev/n1", "all ledgers of a node"}, {"@ ledger verify ledgerkv-dev", "those of all nodes"}},
 		Exits:    map[int]string{cli.ExitFailed: "something is damaged, or could not be read"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
@@ -135,26 +142,35 @@ func verify(ctx context.Context, o *offline, call *cli.Call) error {
 		return err
 	}
 	all, damaged, denied := verifiedJSON{Ledgers: []ledgerJSON{}}, 0, 0
+	report := func(f *findings, print func(io.Writer) error) error {
+		damaged, denied = damaged+len(f.Faults), denied+len(f.Denied)
+		if o.out == asText {
+			return print(call.Out)
+		}
+		return nil
+	}
 	for _, dir := range nodesOf(places) {
 		n := verifyNode(dir)
-		damaged, denied = damaged+len(n.Faults), denied+len(n.Denied)
 		all.Nodes = append(all.Nodes, n)
-		if o.out == asText {
-			err = n.print(call.Out)
+		if err := report(&n.findings, n.print); err != nil {
+			return err
+		}
+	}
+	for _, p := range places {
+		l, err := verifyLedger(ctx, p, o.live)
+		if err == nil {
+			all.Ledgers = append(all.Ledgers, l)
+			err = report(&l.findings, l.print)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	for _, p := range places {
-		l, err := verifyLedger(ctx, p)
-		if err != nil {
-			return err
-		}
-		damaged, denied = damaged+len(l.Faults), denied+len(l.Denied)
-		all.Ledgers = append(all.Ledgers, l)
-		if o.out == asText {
-			err = l.print(call.Out)
+	for _, dir := range nodesOf(places) {
+		e, err := verifyEngine(ctx, dir, all.Ledgers, o.live)
+		if e != nil {
+			all.Engines = append(all.Engines, *e)
+			err = report(&e.findings, e.print)
 		}
 		if err != nil {
 			return err
@@ -174,8 +190,8 @@ func verify(ctx context.Context, o *offline, call *cli.Call) error {
 	return err
 }
 
-// verifyLedger reads a ledger. It fails only when ctx is done.
-func verifyLedger(ctx context.Context, p place) (ledgerJSON, error) {
+// verifyLedger reads a ledger and its snapshots. It fails only when ctx is done.
+func verifyLedger(ctx context.Context, p place, live bool) (ledgerJSON, error) {
 	l := ledgerJSON{digestJSON: digestJSON{Dir: p.dir, Group: p.name}}
 	files, _ := filesOf(p.node) // what is wrong with the journal is said of the node
 	in, err := p.inspect(files)
@@ -202,7 +218,12 @@ func verifyLedger(ctx context.Context, p place) (ledgerJSON, error) {
 	for _, left := range in.Leftovers {
 		l.Leftovers = append(l.Leftovers, leftoverJSON{left.Path, left.Offset, left.Bytes})
 	}
-	return l, nil
+	if len(faults) == 0 {
+		state := statemachine.Place{Group: uint64(in.Identity.Group), Epoch: uint64(in.EngineEpoch)}
+		l.sound = soundLedger{p.node, state, in.Base.ID.Index, d.Last.Index}
+	}
+	err = l.verifySnapshots(ctx, p, in, live)
+	return l, err
 }
 
 func (l *ledgerJSON) print(w io.Writer) error {

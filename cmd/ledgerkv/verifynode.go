@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -45,6 +47,11 @@ func nodesOf(places []place) []string {
 // verifyNode reads a node file and compares it with the groups that are there.
 func verifyNode(dir string) nodeFileJSON {
 	j := nodeFileJSON{Dir: dir}
+	if _, err := os.Stat(filepath.Join(dir, config.FileName)); err == nil { // an embedded node has none
+		if _, err := config.Load(dir); err != nil {
+			j.fault(err)
+		}
+	}
 	id, err := node.ReadIdentity(fs.ReadOnly, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("there are groups and no node file, without which the node can't tell whom it has recognised and what it holds: %w", err)

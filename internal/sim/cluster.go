@@ -199,6 +199,7 @@ func (s *Server) Start() error {
 		Logger: c.opts.Logger.With("node", s.ID()), Hooks: hooks, Format: s.format,
 		Seed:         c.opts.Seed*1_000_003 + uint64(s.number)*1009 + s.boots,
 		TickInterval: c.opts.TickInterval, ElectionTimeout: c.opts.ElectionTimeout, HeartbeatInterval: c.opts.HeartbeatInterval, QuietAfter: c.opts.QuietAfter,
+		ScrubInterval: 5 * time.Second, // so that passes meet writes, trims and installations
 	})
 	if err == nil {
 		err = s.openGroups(n)

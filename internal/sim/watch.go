@@ -39,6 +39,11 @@ func (w *World) hooks(s *Server) node.Hooks {
 				w.violate(fmt.Errorf("%s: nothing was wrong with its disk: %w", s.id, err))
 			}
 		},
+		Damaged: func(_ node.GroupID, _ string, err error) {
+			if !dead() && !l.excused && !l.lost {
+				w.violate(fmt.Errorf("%s reports damage, and nothing was wrong with its disk: %w", s.id, err))
+			}
+		},
 		Image: func(group node.GroupID, event node.SnapshotEvent, index node.Index) {
 			if dead() {
 				return

@@ -57,7 +57,7 @@ var families = []family{
 			return oneIf(behind)
 		})),
 	series("ledgerkv_replica_format", "The entry format in force.", ofReplicas(func(r *replica) float64 { return float64(r.status.Format) })),
-	series("ledgerkv_replica_damaged_pieces", "Pieces of the log (about 64 KiB) that the disk has lost, as the last pass of the scrubber has found.",
+	series("ledgerkv_replica_damaged_pieces", "Damaged places in the replica's files, as found by the scrubber or any other read.",
 		ofReplicas(func(r *replica) float64 { return float64(r.status.Damaged) })),
 
 	series("ledgerkv_peer_match_index", "On a leader: the last entry known to be durable at the peer.",

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -28,6 +29,8 @@ type disk struct {
 	health *health
 	// opened: the store is open, and there is somebody who will close it.
 	opened func() bool
+	// manifest says how much is durable of the manifest that was synced last, for Store.Scrub.
+	manifest atomic.Pointer[manifestExtent]
 }
 
 // startTries is how often a start tries to write a vital file. Whoever starts can free space, where
@@ -119,6 +122,9 @@ func (d *disk) Create(name string, category vfs.DiskWriteCategory) (vfs.File, er
 	file, err := d.create(name, vital, category)
 	if d.conceals(vital, err) {
 		return unwritten{}, nil
+	}
+	if err == nil && vital && !d.marker(name) {
+		file = &manifestFile{File: file, disk: d, written: manifestExtent{name: d.PathBase(name)}}
 	}
 	return d.wrap(file, vital, err)
 }

@@ -34,6 +34,9 @@ func (e *CorruptionError) Error() string {
 	return fmt.Sprintf("%s is damaged: %v; nothing of the logs is lost: stop the node, move the engine's directory away, and start it again, so that its stores are made anew from its images, its logs and the leaders (docs/operations.md, \"Damage\")", e.Path, e.Err)
 }
 
+// Is makes it a statemachine.ErrDamaged.
+func (e *CorruptionError) Is(target error) bool { return target == statemachine.ErrDamaged }
+
 // Unwrap gives Err.
 func (e *CorruptionError) Unwrap() error { return e.Err }
 

@@ -20,6 +20,7 @@ type Store struct {
 	// flushLog waits until what was logged is written, within a bound.
 	flushLog func()
 	db       *pebble.DB
+	files    *storeFiles
 	heads    *heads
 	opened   atomic.Uint64 // how many engines were
 	wake     chan struct{} // something was flushed or compacted
@@ -82,7 +83,8 @@ func openStore(dir string, opts Options) (*Store, error) {
 	var opened atomic.Bool
 	files := &disk{FS: opts.FS, health: s.health, opened: opened.Load}
 	listener := s.health.listener(func() { notify(s.wake) })
-	db, err := openPebble(dir, opts.pebbleOptions(files, s.health, listener), s.health)
+	options := opts.pebbleOptions(files, s.health, listener)
+	db, err := openPebble(dir, options, s.health)
 	if err != nil {
 		switch {
 		case isCorruption(err):
@@ -97,7 +99,7 @@ func openStore(dir string, opts Options) (*Store, error) {
 	opened.Store(true)
 	files.logWeakness(opts.Logger, dir)
 	keepReserve(opts.FS, dir)
-	s.db = db
+	s.db, s.files = db, newStoreFiles(dir, files, options)
 	s.loops.Add(1)
 	go s.follow()
 	return s, nil

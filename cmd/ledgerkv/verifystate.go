@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
+)
+
+// verifySnapshots reads every snapshot of a group, and checks that the log goes on from one of them.
+// live: a running node may remove snapshots. It fails only when ctx is done.
+func (l *ledgerJSON) verifySnapshots(ctx context.Context, p place, in *ledger.Inspection, live bool) error {
+	dir := filepath.Join(p.dir, "images")
+	id := snapshot.Identity{Cluster: in.Identity.Cluster, Group: in.Identity.Group, Incarnation: in.Identity.Incarnation}
+	store, err := snapshot.View(fs.ReadOnly, dir, id)
+	if err != nil {
+		l.fault(err)
+		return nil
+	}
+	faults := store.Damaged()
+	for _, meta := range store.List() {
+		if err := readSnapshot(ctx, store, meta); ctx.Err() != nil {
+			return ctx.Err()
+		} else if err != nil {
+			faults = append(faults, err)
+		} else {
+			l.Snapshots++
+		}
+	}
+	for _, err := range faults {
+		if !live || !errors.Is(err, fs.ErrNotExist) {
+			l.fault(err)
+		}
+	}
+	if base := in.Base.ID.Index; (p.machine || isDir(dir)) && store.End() < base {
+		l.fault(fmt.Errorf("%s has no snapshot at or above entry %d, where the log begins", dir, base))
+	}
+	return nil
+}
+
+func readSnapshot(ctx context.Context, store *snapshot.Store, meta snapshot.Meta) error {
+	r, err := store.Open(meta)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	for err == nil && ctx.Err() == nil {
+		_, err = r.Next()
+	}
+	if err == io.EOF {
+		return nil
+	}
+	return err
+}
+
+// engineJSON is a node's Pebble directory that was verified.
+type engineJSON struct {
+	Dir string `json:"dir"`
+	findings
+}
+
+// verifyEngine reads the files of a node's Pebble store, and checks that each group's state ends
+// within its log. It returns nil if the node has no such store, and fails only when ctx is done.
+func verifyEngine(ctx context.Context, dir string, ledgers []ledgerJSON, live bool) (*engineJSON, error) {
+	e := &engineJSON{Dir: filepath.Join(dir, "engines")}
+	if c, err := config.Load(dir); err == nil && c.Engine == kv.BTree || !isDir(e.Dir) {
+		return nil, nil
+	}
+	// A running node's log and state are read at different times, so they can't be compared.
+	ledgers = slices.DeleteFunc(slices.Clone(ledgers), func(l ledgerJSON) bool { return live || l.sound.node != dir })
+	var places []statemachine.Place
+	for _, l := range ledgers {
+		places = append(places, l.sound.state)
+	}
+	applied, faults, err := pebble.Verify(ctx, e.Dir, places)
+	for tries := 1; live && len(faults) > 0 && tries < liveTries; tries++ {
+		applied, faults, err = pebble.Verify(ctx, e.Dir, places)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, err := range faults {
+		// A compaction of the running node may have removed the file.
+		if !live || !errors.Is(err, os.ErrNotExist) {
+			e.fault(err)
+		}
+	}
+	for i, index := range applied {
+		if l := ledgers[i].sound; index != 0 && (raft.Index(index) < l.base || raft.Index(index) > l.last) {
+			e.fault(&pebble.CorruptionError{Path: e.Dir, Err: fmt.Errorf(
+				"the state of group %s ends with entry %d, expected %d to %d, the range of its log",
+				ledgers[i].Group, index, l.base, l.last)})
+		}
+	}
+	return e, nil
+}
+
+// liveTries is how often the engine of a running node is read before its faults count.
+const liveTries = 3
+
+// soundLedger is what an engine's state is compared with. It is zero for a damaged ledger.
+type soundLedger struct {
+	node       string
+	state      statemachine.Place
+	base, last raft.Index
+}
+
+func (e *engineJSON) print(w io.Writer) error {
+	_, err := fmt.Fprintf(w, "%s: %s\n", e.Dir, e.verdict())
+	if err == nil {
+		err = e.findings.print(w)
+	}
+	return err
+}

@@ -1,0 +1,118 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/snapshot"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// errScrubLater is returned by a check that is to be repeated in a later tick.
+var errScrubLater = errors.New("the file is being written")
+
+// checksFor returns the function that begins a pass over one of the replica's scopes.
+func (r *replica) checksFor(scope scrubScope) func() []scrubCheck {
+	switch scope := scope.(type) {
+	case GroupID:
+		return r.checks
+	case statemachine.Scrubber:
+		return func() []scrubCheck { return []scrubCheck{scope.Scrub()} }
+	}
+	return func() []scrubCheck { return []scrubCheck{once(r.node.checkNodeFile), once(r.node.checkJournal)} }
+}
+
+// once makes a check that ends after one call of f, not counting calls that could not read.
+func once(f scrubCheck) scrubCheck {
+	done := false
+	return func() (int, error) {
+		if done {
+			return 0, nil
+		}
+		n, err := f()
+		done = !errors.Is(err, ledger.ErrNoSpace) && !errors.Is(err, errScrubLater)
+		return n, err
+	}
+}
+
+func (n *Node) checkNodeFile() (int, error) {
+	id, err := ReadIdentity(n.opts.FS, n.opts.Dir)
+	if err == nil && id.Directory != n.directory {
+		err = fmt.Errorf("node: %s belongs to the directory %v, expected %v", nodeFile(n.opts.Dir), id.Directory, n.directory)
+	}
+	return 0, err
+}
+
+func (n *Node) checkJournal() (int, error) {
+	read, err := n.files.Check()
+	if errors.Is(err, journal.ErrBusy) {
+		return read, errScrubLater
+	}
+	return read, asLedgerCorruption(err)
+}
+
+// checks returns the checks of the replica's own files.
+func (r *replica) checks() (checks []scrubCheck) {
+	if store := r.snapshots.store; store != nil {
+		for _, meta := range store.List() {
+			checks = append(checks, r.checkSnapshot(meta))
+		}
+		checks = append(checks, once(r.checkSnapshotList))
+	}
+	// A factory that can't be compared has no scope of its own.
+	if f, ok := r.opts.Factory.(statemachine.Scrubber); ok && len(scopesOf(&r.opts)) == 2 {
+		checks = append(checks, f.Scrub())
+	}
+	return append(checks, r.ledger.FullScrubber().Next)
+}
+
+// checkSnapshot reads a snapshot, a chunk at a time. It opens the snapshot for each chunk, so that
+// a slow pass doesn't keep it from being removed.
+func (r *replica) checkSnapshot(meta snapshot.Meta) scrubCheck {
+	store, next := r.snapshots.store, uint32(0)
+	return func() (int, error) {
+		if next == max(meta.Chunks, 1) || !store.Has(meta) {
+			return 0, nil
+		}
+		var chunk snapshot.Chunk
+		reader, err := store.Open(meta)
+		if err == nil {
+			defer reader.Close()
+			if meta.Chunks > 0 {
+				chunk, err = reader.Chunk(next)
+			}
+		}
+		switch {
+		case errors.Is(err, snapshot.ErrNoSpace):
+			return 0, err
+		case !store.Has(meta): // it was removed, or found bad, which checkSnapshotList reports
+			return 0, nil
+		case err != nil:
+			next = max(meta.Chunks, 1)
+			return 0, err
+		}
+		next++
+		return max(len(chunk.Data), 1), nil
+	}
+}
+
+// checkSnapshotList reports the snapshots that are known to be bad, and fails if none is left from
+// which the log goes on. Where the newest one is affected, it asks for a new one.
+func (r *replica) checkSnapshotList() (n int, err error) {
+	store, base, newest := r.snapshots.store, r.ledger.BaseID().Index, r.snapshots.newest().index
+	bad := store.Damaged()
+	for _, err := range bad {
+		r.node.scrubber.damage.note(r.opts.ID, err)
+	}
+	good, _ := store.Newest()
+	if good.Base.ID.Index < max(base, newest) {
+		r.snapshots.wanted.Store(true)
+		r.node.applier.work.add(r)
+	}
+	if good.Base.ID.Index < base && len(bad) == 0 {
+		return 0, fmt.Errorf("node: %s has no snapshot at or above entry %d, where the log begins", store.Dir(), base)
+	}
+	return 0, nil
+}

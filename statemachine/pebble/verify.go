@@ -1,0 +1,86 @@
+package pebble
+
+import (
+	"context"
+	"errors"
+	"io"
+	iofs "io/fs"
+	"slices"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// Verify reads all files of the store in a directory and changes nothing. The store should not be
+// open: what is being written may look damaged. A directory without a store has no faults.
+//
+// faults are *CorruptionError, or say why a file can't be read. If there are none, applied holds
+// the applied index of the engine at each of places, by group and epoch; 0 where there is no state.
+// err is ctx's. It blocks on the disk.
+func Verify(ctx context.Context, dir string, places []statemachine.Place) (applied []statemachine.Index, faults []error, err error) {
+	s, err := openReadOnly(dir)
+	switch {
+	case passes(err):
+		return nil, []error{&lackError{dir, err}}, nil
+	case err != nil:
+		return nil, []error{&CorruptionError{Path: dir, Err: err}}, nil
+	case s == nil:
+		return make([]statemachine.Index, len(places)), nil, nil
+	}
+	defer s.db.Close() // nothing was written
+	for next := s.Scrub(); ctx.Err() == nil; {
+		n, err := next()
+		if err != nil {
+			faults = append(faults, err)
+		}
+		if n == 0 {
+			break
+		}
+	}
+	if len(faults) > 0 || ctx.Err() != nil {
+		return nil, faults, ctx.Err()
+	}
+	for _, p := range places {
+		e := newEngine(s, place{p.Group, p.Epoch})
+		if err := e.load(); err != nil && !errors.Is(err, statemachine.ErrIncomplete) {
+			return nil, []error{err}, nil
+		}
+		applied = append(applied, e.state.applied)
+	}
+	return applied, nil, nil
+}
+
+// openReadOnly opens a store without its goroutines. It returns nil where Open would make a new
+// store and lose nothing by that.
+func openReadOnly(dir string) (*Store, error) {
+	opts := Options{FS: unlocked{vfs.Default}}.withDefaults()
+	names, err := opts.FS.List(dir)
+	if errors.Is(err, iofs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	s := &Store{health: newHealth(dir, opts)}
+	options := opts.pebbleOptions(opts.FS, s.health, s.health.listener(func() {}))
+	options.ReadOnly = true
+	if s.db, err = pebble.Open(dir, options); errors.Is(err, pebble.ErrDBDoesNotExist) {
+		if slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".sst") }) {
+			return nil, errors.New("there are tables, and the marker that names the manifest is missing")
+		}
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.files = newStoreFiles(dir, &disk{FS: opts.FS}, options)
+	return s, nil
+}
+
+// unlocked is a file system that takes no lock, as that would write the lock file.
+type unlocked struct{ vfs.FS }
+
+func (unlocked) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
