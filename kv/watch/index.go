@@ -68,7 +68,8 @@ func (x *index) get(i interval) *subject {
 		}
 	}
 	x.added++
-	i = interval{bytes.Clone(i.from), bytes.Clone(i.to)}                               // The subject may outlive its first watcher.
+	// The subject may outlive its first watcher.
+	i = interval{bytes.Clone(i.from), bytes.Clone(i.to)}
 	s := &subject{interval: i, last: i.to, rank: bits.Reverse32(x.added * 0x9e3779b1)} // ranks are spread evenly, and the same in each run
 	x.root = x.root.insert(s)
 	return s

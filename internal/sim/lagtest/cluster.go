@@ -6,7 +6,6 @@ import (
 	"net"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -40,8 +39,9 @@ type Node struct {
 	port port
 }
 
-// start starts a cluster in which the node with the given index leads both groups.
-func start(t *testing.T, leader int) *Cluster {
+// Start starts a cluster in which the node with the given index leads both groups. Outside a bubble
+// it runs in real time.
+func Start(t *testing.T, leader int) *Cluster {
 	c := &Cluster{t: t, network: transport.NewNetwork()}
 	var peers []node.Peer
 	for _, id := range []node.NodeID{"n1", "n2", "n3"} {
@@ -51,7 +51,6 @@ func start(t *testing.T, leader int) *Cluster {
 		c.Nodes = append(c.Nodes, c.open(peers, i))
 	}
 	c.Write("elected")
-	synctest.Wait()
 	for _, n := range c.Nodes {
 		for _, g := range n.groups() {
 			if g.Role().Ready {

@@ -28,8 +28,8 @@ type Fault struct {
 
 // Faults are all that a Cluster can have.
 var Faults = []Fault{
-	{Name: "full leader", Begin: (*Cluster).fill},
-	{Name: "full follower", Leader: 1, Begin: (*Cluster).fill},
+	{Name: "full leader", Begin: (*Cluster).Fill},
+	{Name: "full follower", Leader: 1, Begin: (*Cluster).Fill},
 	{Name: "leader whose write waits for space", Begin: (*Cluster).blockWrites},
 	{Name: "stalled leader", Begin: func(c *Cluster) { c.flushes.shut() }},
 	{Name: "stalled follower", Leader: 1, Begin: func(c *Cluster) { c.flushes.shut() }},
@@ -52,7 +52,7 @@ func (f Fault) Run(t *testing.T, test func(t *testing.T, c *Cluster, f Fault)) {
 	t.Run(f.Name, func(t *testing.T) {
 		emptyPools()
 		defer emptyPools()
-		synctest.Test(t, func(t *testing.T) { test(t, start(t, f.Leader), f) })
+		synctest.Test(t, func(t *testing.T) { test(t, Start(t, f.Leader), f) })
 	})
 }
 
@@ -75,8 +75,8 @@ func (c *Cluster) Repair() {
 	}
 }
 
-// fill fills the disk, and uses up the space that the logs have prepared.
-func (c *Cluster) fill() {
+// Fill fills the first node's disk, and uses up the space that the logs have prepared.
+func (c *Cluster) Fill() {
 	c.Nodes[0].disk.SetCapacity(1)
 	for range 24 {
 		c.write("filler", make([]byte, 12<<10))
