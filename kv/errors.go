@@ -29,6 +29,7 @@ var (
 	ErrDiskFull    = node.ErrDiskFull
 	ErrNotAdmitted = node.ErrNotAdmitted
 	ErrStateLost   = node.ErrStateLost
+	ErrNotReady    = node.ErrNotReady
 	ErrNoMajority  = node.ErrNoMajority
 )
 

@@ -52,8 +52,8 @@ func (r groupReplica) reach(ctx context.Context, level ReadLevel) error {
 }
 
 // Reach blocks until the group's machine on this node is new enough for a read of a level. Unlike a
-// Store it does not wait for an election. Errors: as node.Group.Read. REQUIRES: the level is valid,
-// and the group was opened with a Factory.
+// Store it does not wait for an election. Errors: as node.Group.Read, and ErrNotReady. REQUIRES:
+// the level is valid, and the group was opened with a Factory.
 func Reach(ctx context.Context, group *node.Group, level ReadLevel) error {
 	if err := group.Serving(); err != nil {
 		return err
@@ -64,11 +64,15 @@ func Reach(ctx context.Context, group *node.Group, level ReadLevel) error {
 			_, err := group.Read(ctx)
 			return err
 		}
-		if d.Index == 0 {
-			return ctx.Err()
+		err := ctx.Err()
+		if d.Index > 0 {
+			err = group.WaitApplied(ctx, d.Index)
 		}
-		if err := group.WaitApplied(ctx, d.Index); err != nil || !d.Again {
+		if err != nil {
 			return err
+		}
+		if !d.Again {
+			return group.WaitReplayed(ctx)
 		}
 	}
 }

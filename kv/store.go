@@ -27,6 +27,8 @@ import (
 //     wrap one of the others.
 //   - *InvalidError: the request is invalid. Nothing was done.
 //   - ErrBusy, ErrDiskFull, ErrStateLost, ErrClosed, *FailedError: nothing was done.
+//   - ErrNotReady: a read that needs no leader found that the replica has not recovered its state
+//     since a crash. Read on another node, or when there is a leader.
 //   - *NotLeaderError (ErrNotLeader): nothing was done. Only with Options.LeaderOnly, while the
 //     leader runs an older program, or with ctx's error.
 //   - ctx's error: a read, or a write before it was proposed, was abandoned. Nothing was done.
@@ -49,6 +51,8 @@ type replica interface {
 	propose(ctx context.Context, body []byte) (statemachine.Result, error)
 	// Serving returns why the replica can't serve reads, or nil.
 	Serving() error
+	// WaitReplayed blocks until the machine is as new as it was before a restart.
+	WaitReplayed(ctx context.Context) error
 	// reach blocks until the machine is new enough for level, which is not Local.
 	reach(ctx context.Context, level ReadLevel) error
 	// Fail stops the replica because its machine has failed, and returns an error that says so.
@@ -284,7 +288,10 @@ func (s *Store) Range(ctx context.Context, opts RangeOptions) (RangeResult, erro
 // reach blocks until the machine is new enough for level.
 func (s *Store) reach(ctx context.Context, level ReadLevel) error {
 	if level == Local {
-		return errors.Join(ctx.Err(), s.replica.Serving())
+		if err := errors.Join(ctx.Err(), s.replica.Serving()); err != nil {
+			return err
+		}
+		return s.replica.WaitReplayed(ctx)
 	}
 	return s.replica.reach(ctx, level)
 }

@@ -51,6 +51,8 @@ func (r *fakeReplica) propose(ctx context.Context, body []byte) (statemachine.Re
 
 func (r *fakeReplica) Serving() error { return r.failure }
 
+func (r *fakeReplica) WaitReplayed(context.Context) error { return nil }
+
 func (r *fakeReplica) Fail(cause error) error {
 	r.failure = &node.FailedError{Group: "kv", Err: cause}
 	return r.failure

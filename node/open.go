@@ -46,8 +46,13 @@ func (n *Node) OpenGroup(opts GroupOptions) (*Group, error) {
 // incarnation would rise if a group was made anew from one replica after its majority was lost.
 const incarnation = 1
 
+// groupDir returns the directory of a group's replica.
+func (n *Node) groupDir(id raft.GroupID) string {
+	return path.Join(n.opts.Dir, "groups", fmt.Sprintf("%016x", uint64(id)))
+}
+
 func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
-	dir := path.Join(n.opts.Dir, "groups", fmt.Sprintf("%016x", uint64(opts.ID)))
+	dir := n.groupDir(opts.ID)
 	r := &replica{node: n, opts: opts, log: n.opts.Logger.With("group", opts.Name), roles: newRoles()}
 	r.owner = n.owners[uint64(opts.ID)%uint64(len(n.owners))]
 	r.lease.Store(int64(noLease))
@@ -78,6 +83,9 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 	if err := r.openMachine(dir); err != nil {
 		return nil, errors.Join(err, r.ledger.Close())
 	}
+	if opts.Factory != nil {
+		r.beginReplay()
+	}
 	if err := r.openCore(); err != nil {
 		return nil, errors.Join(err, r.machines.closeAll(), r.ledger.Close())
 	}
@@ -100,7 +108,7 @@ const (
 
 func (r *replica) openCore() error {
 	at := r.ledger.Restart()
-	at.Commit = max(at.Base.ID.Index, raft.Index(r.applied.load()))
+	at.Commit = max(at.Base.ID.Index, raft.Index(r.applied.load()), r.replay.committed)
 	core, err := raft.New(raft.Config{
 		ID: r.node.opts.ID, Seed: r.node.rng.Uint64(), Boot: r.node.boot,
 		ElectionTimeout: r.node.opts.ElectionTimeout, HeartbeatInterval: r.node.opts.HeartbeatInterval, CommitTimeout: r.node.opts.CommitTimeout,
@@ -136,6 +144,7 @@ func (r *replica) close() error {
 		r.writeAges()
 		if r.apply.machine != nil {
 			errs = append(errs, r.apply.machine.Flush())
+			r.saveApplied()
 		}
 	}
 	if r.apply.reader != nil {

@@ -39,6 +39,7 @@ func (r *replica) openMachine(dir string) error {
 		return err
 	}
 	applied, last := raft.Index(machine.Applied()), r.ledger.Last().Index
+	r.replay.ownState = applied > 0
 	if applied == 0 {
 		if machine, applied, err = r.rebuildMachine(machine, place, stored); err != nil {
 			return err
@@ -108,7 +109,7 @@ func (r *replica) usableSnapshots() (fitting []snapshot.Meta, err error) {
 // machinePlace is where the machine of an epoch is. Each snapshot that is installed begins a new
 // epoch, with a new machine.
 func (r *replica) machinePlace(epoch uint64) statemachine.Place {
-	dir := path.Join(r.node.opts.Dir, "groups", fmt.Sprintf("%016x", uint64(r.opts.ID)), fmt.Sprintf("engine-%08x", epoch))
+	dir := path.Join(r.node.groupDir(r.opts.ID), fmt.Sprintf("engine-%08x", epoch))
 	return statemachine.Place{Group: uint64(r.opts.ID), Epoch: epoch, Dir: dir}
 }
 

@@ -339,6 +339,7 @@ func (r *replica) truncate(from raft.Index) {
 		return
 	}
 	r.trim.ages.truncate(r.ledger.Tip())
+	r.replay.limit(from - 1)
 	for i := range r.unsynced {
 		r.unsynced[i].last = min(r.unsynced[i].last, from-1)
 	}

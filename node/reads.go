@@ -191,6 +191,7 @@ func (r *replica) endReads(out *raft.Output) {
 		if batch == nil {
 			continue
 		}
+		r.replay.limit(read.Index)
 		if last := r.lastRound.Load(); last == nil || last.began < batch.began {
 			r.lastRound.Store(&confirmedRound{batch.began, read.Index})
 		}

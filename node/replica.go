@@ -139,6 +139,7 @@ type replica struct {
 	newWaiters  []waiter     // scratch
 
 	apply     applyState
+	replay    replay
 	snapshots snapshotState
 	machines  openMachines
 }

@@ -228,6 +228,7 @@ func (r *replica) switchMachine() {
 		r.node.snapshots.runOnLoop(func() { r.node.snapshots.closeReplaced(r, old, next.old) })
 	}
 	r.stateRecovered(next.base)
+	r.replay.limit(next.base.ID.Index)  // the old log lacked this entry, so nothing after it was applied
 	r.snapshots.installing.Store(false) // after lostState was cleared: see restoreLostState
 	for _, w := range r.waiting.takeUpTo(next.base.ID.Index, nil) {
 		w.pending.complete(Proposed{}, uncertain(errReplaced))

@@ -99,6 +99,8 @@ type host struct {
 	// caughtUp: it has reached the newest access state at some time since its start. hadUsers and
 	// hadNone are its note of whether there were users.
 	caughtUp, hadUsers, hadNone bool
+	// shown is the applied index at which it last served a read of the store, in any life.
+	shown raft.Index
 	// knows is the highest entry format that the program knows which ran here last.
 	knows uint32
 	// admitted: every other node has recognised this one.

@@ -287,7 +287,32 @@ func (o *operation) show(l *host) reply {
 	if err := l.groups[o.group].Serving(); err != nil {
 		return reply{err: err}
 	}
+	if o.group == kvAt {
+		if !replayed(l.groups[kvAt]) {
+			return reply{err: node.ErrNotReady}
+		}
+		l.world.laws.neverGoesBack(l)
+	}
 	return o.read(l)
+}
+
+// replayed is Group.WaitReplayed without the wait. That is stricter than a store, which in the end
+// serves the state of an engine on disk as it is.
+func replayed(g *node.Group) bool {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return g.WaitReplayed(ctx) == nil
+}
+
+// neverGoesBack checks that a node serves no older state of the store than it has served before,
+// even across restarts (law 8).
+func (k *laws) neverGoesBack(l *host) {
+	applied := l.groups[kvAt].Applied()
+	if applied < l.shown && !l.lost && !l.foreign {
+		k.world.violate(fmt.Errorf("law 8: %s serves a read at entry %d, and has served one at %d before",
+			l.id, applied, l.shown))
+	}
+	l.shown = applied
 }
 
 // shows checks that an entry that a client reads had been committed (law 8). No other has to take

@@ -34,7 +34,8 @@ var (
 	// fails while there is no leader.
 	Linearizable = ReadLevel{Kind: LevelLinearizable}
 	// Local: the read sees what the replica has applied, however old. It costs no message and works on
-	// a replica that is cut off.
+	// a replica that is cut off. A replica that has lost its state in a crash fails with "not ready"
+	// until it has a leader again.
 	Local = ReadLevel{Kind: LevelLocal}
 	// Lease: as Linearizable, but the leader answers without a message while a quorum has promised to
 	// elect nobody else. This relies on monotonic clocks whose speeds differ by less than a tenth. It

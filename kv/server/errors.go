@@ -42,6 +42,7 @@ var errorCodes = []struct {
 	{statemachine.ErrNoSpace, rpc.CodeBusy},
 	{node.ErrNotAdmitted, rpc.CodeUnavailable},
 	{node.ErrStateLost, rpc.CodeUnavailable},
+	{node.ErrNotReady, rpc.CodeUnavailable},
 	{node.ErrBehind, rpc.CodeUnavailable},
 	{node.ErrClosed, rpc.CodeClosed},
 	{raft.ErrConfigurationPending, rpc.CodeConfigurationPending},

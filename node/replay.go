@@ -1,0 +1,155 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"path"
+	"slices"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// After a restart a state machine may be older than it was before: it starts from a snapshot, or
+// from its last flush. The log has the missing entries, but does not say which are committed.
+//
+//   - A clean stop records the applied index in the applied file. The next start replays the log up
+//     to there without a leader.
+//   - After a crash any entry in the log may have been applied. The machine is current again when it
+//     has applied them all, or when a leader has shown that the rest was not committed.
+//
+// Until then a read that goes directly to the machine would see the state go back in time.
+// WaitReplayed prevents that.
+
+// ErrNotReady means that this replica was restarted and has not yet applied all that it may have
+// applied before. Nothing was done. Ask another replica, or try again when the group has a leader.
+var ErrNotReady = errors.New("node: this replica is not ready: it has not replayed its log since the restart, " +
+	"which may need a leader; ask another node, or restore a majority")
+
+// replay is how far a restarted replica has to apply its log.
+type replay struct {
+	// target is at or above every index that earlier runs have applied. It only falls. Any goroutine.
+	target atomic.Uint64
+	// committed is the index from the applied file, or 0. ownState: the machine continued from the
+	// state that it had stored. Both are fixed once the replica is open.
+	committed raft.Index
+	ownState  bool
+}
+
+// limit records that earlier runs have applied nothing above index. Any goroutine.
+func (p *replay) limit(index raft.Index) {
+	for {
+		old := p.target.Load()
+		if old <= uint64(index) || p.target.CompareAndSwap(old, uint64(index)) {
+			return
+		}
+	}
+}
+
+// WaitReplayed returns nil once this replica's machine is at least as new as it was before the node
+// was last stopped. Call it, and Serving, before reading Machine without a preceding Read. It
+// returns at once in a new group, in a group without a machine, and after it has succeeded once.
+//
+// It blocks while the log is being replayed. After a crash the replay needs a leader. If there is
+// none, or the replay stalls for two election timeouts, it returns ErrNotReady. The exception is a
+// machine that continued from state that it had stored itself: that state is served as it is.
+//
+// Other errors: ErrStateLost, ErrClosed, *FailedError, or ctx's.
+func (g *Group) WaitReplayed(ctx context.Context) error {
+	r := g.r
+	for !r.replayed() {
+		if g.mayReplay() && g.awaitApplyProgress(ctx) || r.replayed() {
+			continue
+		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if !r.replay.ownState {
+			return cmp.Or(g.usable(), g.Serving(), ErrNotReady)
+		}
+		r.replay.limit(0)
+	}
+	return nil
+}
+
+// replayed reports whether the machine has reached the target. Any goroutine.
+func (r *replica) replayed() bool { return r.applied.load() >= r.replay.target.Load() }
+
+// mayReplay reports whether the replay can finish without waiting for other nodes to return.
+func (g *Group) mayReplay() bool {
+	otherVoter := func(m raft.Member) bool { return m.ID != g.r.node.opts.ID && (m.Voter || m.WasVoter) }
+	return g.r.commit.load() >= g.r.replay.target.Load() || g.Role().Leader != raft.None ||
+		!slices.ContainsFunc(g.Members().Configuration.Members, otherVoter)
+}
+
+// awaitApplyProgress waits for the next entry to be applied, for as long as an election may take.
+func (g *Group) awaitApplyProgress(ctx context.Context) bool {
+	next := g.Applied() + 1
+	if g.r.replayed() { // checked after Applied, so that next is not past the target
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*g.r.node.opts.ElectionTimeout+g.r.opts.Lease)
+	defer cancel()
+	return g.WaitApplied(ctx, next) == nil
+}
+
+// The applied file (docs/format.md, "Applied file").
+const (
+	appliedFile  = "APPLIED"
+	appliedMagic = "LKVAPP\x00\x01"
+)
+
+// encodeApplied returns the content of the applied file. It names the end of the log, so that it is
+// ignored if a release that doesn't know the file has continued the log.
+func (r *replica) encodeApplied(applied raft.Index) []byte {
+	le, tip := binary.LittleEndian, r.ledger.Tip()
+	b := le.AppendUint64([]byte(appliedMagic), uint64(applied))
+	b = le.AppendUint64(b, uint64(tip.ID.Index))
+	b = le.AppendUint32(b, tip.Checksum)
+	return le.AppendUint32(b, crc32.Checksum(b, castagnoli))
+}
+
+// beginReplay sets the target of the replay. It removes the applied file, which is outdated as soon
+// as this run applies more. A file that is missing or damaged means a crash. REQUIRES: the replica
+// is being opened.
+func (r *replica) beginReplay() {
+	last := r.ledger.Last().Index
+	r.replay.target.Store(uint64(last))
+	fsys, dir := r.node.opts.FS, r.node.groupDir(r.opts.ID)
+	b, err := fs.ReadFile(fsys, path.Join(dir, appliedFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	if err = errors.Join(err, fsys.Remove(path.Join(dir, appliedFile)), fsys.SyncDir(dir)); err != nil {
+		r.log.Warn("the applied file can't be used; local reads may have to wait for a leader", "err", err)
+		return
+	}
+	if len(b) < len(appliedMagic)+8 {
+		return
+	}
+	applied := raft.Index(binary.LittleEndian.Uint64(b[len(appliedMagic):]))
+	if applied <= last && slices.Equal(b, r.encodeApplied(applied)) {
+		r.replay.committed = applied
+		r.replay.limit(applied)
+	}
+}
+
+// saveApplied writes the applied file, unless the machine has stored the whole log's state, or it is
+// not known how far earlier runs got. Without the file local reads only wait for a leader, so an
+// error is just logged. REQUIRES: every loop has ended, and the machine is flushed.
+func (r *replica) saveApplied() {
+	applied := r.applied.load()
+	reached := max(applied, r.replay.target.Load())
+	if reached > max(applied, r.commit.load()) || raft.Index(r.apply.machine.Durable()) >= r.ledger.Last().Index {
+		return
+	}
+	dir := r.node.groupDir(r.opts.ID)
+	err := fs.WriteFileAtomic(r.node.opts.FS, dir, path.Join(dir, appliedFile), r.encodeApplied(raft.Index(reached)))
+	if err != nil {
+		r.log.Warn("the applied file can't be written; after the next start local reads wait for a leader", "err", err)
+	}
+}
