@@ -60,7 +60,7 @@ func (r *run) injectFaults() {
 }
 
 // lastingFaults leave a healthy majority, with which all clients must make progress.
-var lastingFaults = []fault{transfer, crash, isolate}
+var lastingFaults = []fault{transfer, crash, isolate, cutOneWay, fillDisk, fillDisk}
 
 // victim returns a random node, most often a leader.
 func (r *run) victim() int {

@@ -21,7 +21,7 @@ type history struct {
 	revisions [][]model.Event
 	// items is the store's content at the newest revision.
 	items map[string]model.Item
-	// onDelete has functions to call when a key is deleted.
+	// onDelete has the key of each session, and a function to call when it is deleted.
 	onDelete map[string]func()
 	// compacted is the highest revision to which a compaction was requested.
 	compacted model.Revision
@@ -186,7 +186,7 @@ func (h *history) complete() {
 		if !reflect.DeepEqual(normalized(item), normalized(h.items[string(item.Key)])) {
 			r.failf("key %s differs from its last change in the history", item.Key)
 		}
-		if item.Lease != 0 {
+		if _, ofSession := h.onDelete[string(item.Key)]; ofSession || item.Lease != 0 {
 			r.failf("key %s has outlived its session", item.Key)
 		}
 	}
