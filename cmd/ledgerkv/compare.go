@@ -183,6 +183,10 @@ func compareMetadata(ctx context.Context, c hasher, nodes []nodeJSON) (keysOnly 
 			return nil, fmt.Errorf("the keys are equal, but %s and %s were never at the same index, so their leases, "+
 				"sessions and users were not compared; try a longer --timeout", nodes[0].ID, nodes[open].ID)
 		}
-		time.Sleep(comparePause)
+		select {
+		case <-time.After(comparePause):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
 	}
 }
