@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -180,5 +181,47 @@ func TestAMutexAnswersWhileItIsWaitedFor(t *testing.T) {
 		require.NoError(t, holder.Unlock(ctx), "it can be repeated")
 		require.NoError(t, <-locked)
 		require.NoError(t, mutex.Unlock(ctx))
+	})
+}
+
+// TestClosingALostSessionReleasesItsLocks: the lease outlives the session's own estimate, as an
+// outage does not count against it.
+func TestClosingALostSessionReleasesItsLocks(t *testing.T) {
+	onEveryStore(t, func(ctx context.Context, t *testing.T, store coord.Store) {
+		lost, err := coord.NewSession(ctx, longLeases{unrenewed{store}}, coord.SessionOptions{TTL: time.Second})
+		require.NoError(t, err)
+		put(ctx, t, store, fmt.Sprintf("lock/%016x-1", uint64(lost.ID())), lost.ID())
+		<-lost.Done()
+		require.NoError(t, lost.Close(ctx))
+		require.ErrorIs(t, lost.Err(), coord.ErrLost)
+		require.ErrorIs(t, store.KeepAlive(ctx, lost.ID()), model.ErrLeaseNotFound)
+		locks(ctx, t, newSession(ctx, t, store))
+	})
+}
+
+// longLeases is a store whose leases last for an hour, whatever is asked for.
+type longLeases struct{ coord.Store }
+
+func (l longLeases) Grant(ctx context.Context, _ time.Duration) (model.LeaseID, error) {
+	return l.Store.Grant(ctx, time.Hour)
+}
+
+// unreachable is a store that never answers a revocation.
+type unreachable struct{ renewals }
+
+func (*unreachable) Revoke(ctx context.Context, _ model.LeaseID) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestClosingALostSessionDoesNotWaitForAnUnreachableStore(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := &unreachable{renewals{renew: func(context.Context) error { return errors.New("no way to the store") }}}
+		s, err := coord.NewSession(t.Context(), store, coord.SessionOptions{})
+		require.NoError(t, err)
+		<-s.Done()
+		require.ErrorIs(t, s.Close(t.Context()), context.DeadlineExceeded)
+		require.NoError(t, s.Close(t.Context()), "only the first call revokes")
 	})
 }

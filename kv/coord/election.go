@@ -1,6 +1,7 @@
 package coord
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"iter"
@@ -12,7 +13,7 @@ import (
 // store. When the leader resigns or its session ends, the next in line leads.
 type Election struct{ queue queue }
 
-// NewElection gives the election of a name. Its keys are those below name and a slash.
+// NewElection returns the election of a name. Its keys are those of a Mutex of that name.
 func NewElection(s *Session, name string) *Election { return &Election{newQueue(s, name)} }
 
 // Leader is who leads.
@@ -43,9 +44,7 @@ func (e *Election) Campaign(ctx context.Context, value []byte) (*Leadership, err
 func (l *Leadership) Token() Token { return l.place.created }
 
 // Held is a comparison that holds as long as the leader leads; see Mutex.Held.
-func (l *Leadership) Held() model.Compare {
-	return model.CreateRevision(l.place.key).Equals(l.place.created)
-}
+func (l *Leadership) Held() model.Compare { return l.place.held() }
 
 // Proclaim changes what the leader says of itself. It fails with model.ErrSessionEnded if it does
 // not lead any more.
@@ -62,16 +61,11 @@ func (l *Leadership) Resign(ctx context.Context) error { return l.queue.leave(ct
 
 // Leader gives the leader of this moment. ok is false while nobody leads.
 func (e *Election) Leader(ctx context.Context) (leader Leader, ok bool, err error) {
-	leader, ok, _, err = e.leader(ctx)
-	return leader, ok, err
-}
-
-func (e *Election) leader(ctx context.Context) (leader Leader, ok bool, at model.Revision, err error) {
-	items, at, err := e.queue.members(ctx, false, 0)
-	if err != nil || len(items) == 0 {
-		return Leader{}, false, at, err
+	first, _, err := e.queue.prefix.First(ctx, e.queue.session.Store)
+	if err != nil || first.Key == nil {
+		return Leader{}, false, err
 	}
-	return Leader{Value: items[0].Value, Token: items[0].CreateRevision}, true, at, nil
+	return Leader{Value: first.Value, Token: first.CreateRevision}, true, nil
 }
 
 // Observe gives the leader and then each change of it or of its value, until ctx is done. While
@@ -79,19 +73,21 @@ func (e *Election) leader(ctx context.Context) (leader Leader, ok bool, at model
 // is the last element.
 func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
-		var last Leader
+		var token Token
+		var value string // a copy: the caller may change what it was given
 		for {
-			leader, ok, at, err := e.leader(ctx)
+			first, at, err := e.queue.prefix.First(ctx, e.queue.session.Store)
 			if err != nil {
 				yield(Leader{}, err)
 				return
 			}
-			if ok && (leader.Token != last.Token || string(leader.Value) != string(last.Value)) {
-				if last = leader; !yield(leader, nil) {
+			if first.Key != nil && (first.CreateRevision != token || string(first.Value) != value) {
+				token, value = first.CreateRevision, string(first.Value)
+				if !yield(Leader{Value: first.Value, Token: token}, nil) {
 					return
 				}
 			}
-			if err := e.changed(ctx, at); err != nil {
+			if err := e.changed(ctx, first.Key, at); err != nil {
 				yield(Leader{}, err)
 				return
 			}
@@ -99,14 +95,24 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 	}
 }
 
-// changed blocks until something has changed in the queue behind a revision.
-func (e *Election) changed(ctx context.Context, at model.Revision) error {
-	for batch, err := range e.queue.session.Store.Watch(ctx, model.WatchOptions{Prefix: e.queue.prefix, Revision: at + 1}) {
+// changed blocks until the leader's key changes after a revision. If there is no leader (nil), it
+// blocks until there is a candidate.
+func (e *Election) changed(ctx context.Context, leader []byte, at model.Revision) error {
+	opts := model.WatchOptions{Prefix: []byte(e.queue.prefix), Revision: at + 1}
+	if leader != nil {
+		opts.Prefix, opts.From, opts.To = nil, leader, append(bytes.Clone(leader), 0)
+	}
+	for batch, err := range e.queue.session.Store.Watch(ctx, opts) {
 		if isCompacted(err) {
 			return nil
 		}
-		if err != nil || len(batch.Events) > 0 {
+		if err != nil {
 			return err
+		}
+		for i := range batch.Events {
+			if leader != nil || e.queue.prefix.Has(&batch.Events[i].Item) {
+				return nil
+			}
 		}
 	}
 	return ctx.Err()

@@ -2,12 +2,10 @@ package coord
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 	"strconv"
 
 	"github.com/ledgerkv/ledgerkv/internal/paging"
@@ -16,22 +14,11 @@ import (
 
 func isCompacted(err error) bool { return errors.Is(err, model.ErrCompacted) }
 
-func sortByCreation(items []model.Item) {
-	slices.SortFunc(items, func(a, b model.Item) int {
-		return cmp.Or(cmp.Compare(a.CreateRevision, b.CreateRevision), bytes.Compare(a.Key, b.Key))
-	})
-}
-
 // All gives the items that opts select, however many there are, at one revision: the newest when it
 // begins, or opts.Revision. It reads them page by page. An error is the last element; it is
 // model.ErrCompacted if the store's history doesn't reach back to the revision any more.
 func All(ctx context.Context, store Store, opts model.RangeOptions) iter.Seq2[model.Item, error] {
-	var at model.Revision
-	return pages(ctx, store, opts, &at)
-}
-
-// pages is All, which tells the revision when it has the first page.
-func pages(ctx context.Context, store Store, opts model.RangeOptions, at *model.Revision) iter.Seq2[model.Item, error] {
+	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
 	return func(yield func(model.Item, error) bool) {
 		err := opts.Validate()
 		if opts.CountOnly && err == nil {
@@ -46,7 +33,6 @@ func pages(ctx context.Context, store Store, opts model.RangeOptions, at *model.
 				yield(model.Item{}, err)
 				return
 			}
-			*at = page.Revision
 			for _, item := range page.Items {
 				if !yield(item, nil) {
 					return

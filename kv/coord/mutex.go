@@ -46,7 +46,8 @@ func (m *Mutex) set(p place) {
 // ErrNotLocked: the mutex is not locked.
 var ErrNotLocked = errors.New("coord: the mutex is not locked")
 
-// NewMutex gives the mutex of a name. Its keys are those below name and a slash.
+// NewMutex returns the mutex of a name. Each waiter has a key that consists of the name, a slash and
+// its session's id. Other keys with that prefix, such as those of a mutex "name/7", don't affect it.
 func NewMutex(s *Session, name string) *Mutex { return &Mutex{queue: newQueue(s, name)} }
 
 // Lock waits for the lock, and gives its token. It fails with ctx's error, with
@@ -70,8 +71,8 @@ func (m *Mutex) TryLock(ctx context.Context) (token Token, locked bool, err erro
 		m.set(place{})
 		return 0, false, err
 	}
-	items, _, err := m.queue.members(ctx, true, p.created)
-	if err == nil && len(items) > 0 && string(items[0].Key) == string(p.key) {
+	at, err := m.queue.position(ctx, p, p.created)
+	if err == nil && at.Queued && at.Ahead == nil {
 		m.set(p)
 		return p.created, true, nil
 	}
@@ -104,5 +105,5 @@ func (m *Mutex) Held() (model.Compare, error) {
 	if m.held.key == nil {
 		return model.Compare{}, ErrNotLocked
 	}
-	return model.CreateRevision(m.held.key).Equals(m.held.created), nil
+	return m.held.held(), nil
 }

@@ -5,18 +5,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// queue is a line of sessions that want the same: each has a key below a prefix, bound to its
-// lease. The first is the one whose key was created first.
+// queue is a session's handle on the waiters for a lock or election. Package lockqueue says which
+// keys they have.
 type queue struct {
 	session *Session
-	prefix  []byte
+	prefix  lockqueue.Queue
 }
 
 // place is a key in a queue.
@@ -28,8 +28,13 @@ type place struct {
 	created model.Revision
 }
 
+// held returns a comparison that holds while the place exists. It has its own copy of the key.
+func (p place) held() model.Compare {
+	return model.CreateRevision(bytes.Clone(p.key)).Equals(p.created)
+}
+
 func newQueue(s *Session, name string) queue {
-	return queue{session: s, prefix: append([]byte(name), '/')}
+	return queue{session: s, prefix: lockqueue.Named(name)}
 }
 
 // enter takes a place behind all others and blocks until it is the first.
@@ -48,9 +53,10 @@ func (q queue) enter(ctx context.Context, value []byte) (place, error) {
 // join takes a place behind all others. If nobody knows whether it has, it gives the place up.
 func (q queue) join(ctx context.Context, value []byte) (place, error) {
 	number := q.session.takeNumber()
-	key := fmt.Appendf(bytes.Clone(q.prefix), "%016x-%x", uint64(q.session.id), number)
+	key := q.prefix.Key(q.session.id, number)
+	// The value is copied, as attempts may go on after the call has returned.
 	txn := model.If(model.CreateRevision(key).Equals(0)).
-		Then(model.PutWith(key, value, model.PutOptions{Lease: q.session.id})).Else(model.Get(key))
+		Then(model.PutWith(key, bytes.Clone(value), model.PutOptions{Lease: q.session.id})).Else(model.Get(key))
 	s := q.session
 	w, err := s.begin(ctx)
 	if err != nil {
@@ -75,13 +81,15 @@ func (q queue) join(ctx context.Context, value []byte) (place, error) {
 		return place{}, err
 	case r.Succeeded:
 		return place{number, key, r.Revision}, nil
+	case !q.prefix.Has(&r.Results[0].Item): // the key holds other data
+		return q.join(ctx, value)
 	}
 	return place{number, key, r.Results[0].Item.CreateRevision}, nil
 }
 
 // leave gives a place up. An attempt that comes late, when the key is another place, does nothing.
 func (q queue) leave(ctx context.Context, p place) error {
-	txn := model.If(model.CreateRevision(p.key).Equals(p.created)).Then(model.Delete(p.key))
+	txn := model.If(p.held()).Then(model.Delete(p.key))
 	return repeat(ctx, func() error {
 		r, err := q.session.Store.Txn(ctx, txn)
 		if err == nil && r.Succeeded {
@@ -112,23 +120,15 @@ func (q queue) abandon(p place) {
 	}
 }
 
-// members are the keys in the queue, the first one first, and the revision at which that is so:
-// since or a later one, the newest if since is 0. Who was ahead of a place when it was taken can
-// only leave, so that a state since then is new enough to tell who is the first, and no quorum is
-// asked.
-func (q queue) members(ctx context.Context, keysOnly bool, since model.Revision) (items []model.Item, at model.Revision, err error) {
-	opts := model.RangeOptions{Prefix: q.prefix, KeysOnly: keysOnly}
+// position returns where a place is in the queue, at revision since or a later one; at the newest
+// if since is 0. Waiters ahead of a place can only leave, so any state since it was taken is new
+// enough to tell whether it is the first, and no quorum is asked.
+func (q queue) position(ctx context.Context, p place, since model.Revision) (lockqueue.Position, error) {
+	level := model.Linearizable
 	if since > 0 {
-		opts.Level = model.AtLeastRevision(since)
+		level = model.AtLeastRevision(since)
 	}
-	for item, err := range pages(ctx, q.session.Store, opts, &at) {
-		if err != nil {
-			return nil, 0, err
-		}
-		items = append(items, item)
-	}
-	sortByCreation(items)
-	return items, at, nil
+	return q.prefix.Find(ctx, q.session.Store, level, p.key, p.created)
 }
 
 // await blocks until a place is the first. It fails when the session ends, or the place's key is
@@ -144,25 +144,24 @@ func (q queue) await(ctx context.Context, p place) error {
 		}
 	}()
 	for since := p.created; ; {
-		items, at, err := q.members(ctx, true, since)
+		at, err := q.position(ctx, p, since)
 		if err != nil {
 			return cause(ctx, err)
 		}
-		mine := slices.IndexFunc(items, func(item model.Item) bool { return bytes.Equal(item.Key, p.key) })
-		switch mine {
-		case -1:
+		switch {
+		case !at.Queued:
 			return &model.InvalidError{Field: "key", Problem: fmt.Sprintf("%q was deleted", p.key), Err: model.ErrSessionEnded}
-		case 0:
+		case at.Ahead == nil:
 			return nil
 		}
-		if since, err = q.awaitDelete(ctx, items[mine-1].Key, at); err != nil {
+		if since, err = q.awaitDelete(ctx, at.Ahead, at.Revision); err != nil {
 			return cause(ctx, err)
 		}
 	}
 }
 
-// awaitDelete blocks until a key that is there at a revision is deleted, and gives the revision at
-// which it was; 0 if nobody knows any more.
+// awaitDelete blocks until a key that is in the queue at a revision is deleted or overwritten with
+// other data. It returns the revision of that change, 0 if the history has been compacted.
 func (q queue) awaitDelete(ctx context.Context, key []byte, at model.Revision) (model.Revision, error) {
 	for batch, err := range q.session.Store.Watch(ctx, model.WatchOptions{From: key, To: append(bytes.Clone(key), 0), Revision: at + 1}) {
 		if isCompacted(err) {
@@ -172,7 +171,7 @@ func (q queue) awaitDelete(ctx context.Context, key []byte, at model.Revision) (
 			return 0, err
 		}
 		for _, e := range batch.Events {
-			if e.Deleted {
+			if e.Deleted || !q.prefix.Has(&e.Item) {
 				return e.Item.ModRevision, nil
 			}
 		}

@@ -43,6 +43,8 @@ type Session struct {
 	until time.Duration
 	// ended is why the session is over.
 	ended error
+	// closed is set by the first call of Close.
+	closed bool
 	// last is the sequence of the last write begun, open are those without an answer, and lowest is
 	// the lowest of them, or last+1. moved is closed when lowest rises.
 	last, lowest uint64
@@ -138,19 +140,30 @@ func (s *Session) renewed(began time.Duration, err error) (ended bool) {
 	return s.ended != nil
 }
 
-// Close ends the session: its lease is revoked, so that its keys are deleted. If that fails, they
-// are when the TTL has passed.
+// lostCloseTimeout is how long Close tries to revoke a lost session, whose store may well be
+// unreachable.
+const lostCloseTimeout = 5 * time.Second
+
+// Close ends the session and revokes its lease, so that its keys are deleted. If that fails, they
+// are deleted when the TTL has passed. The lease of a lost session (ErrLost) may still exist, so
+// Close revokes that too, but waits at most 5 seconds for the store. Later calls do nothing.
 func (s *Session) Close(ctx context.Context) error {
 	s.mu.Lock()
-	first := s.ended == nil
-	if first {
+	revoke := !s.closed && !errors.Is(s.ended, model.ErrLeaseNotFound)
+	lost := s.ended != nil
+	if s.closed = true; !lost {
 		s.ended = fault.New(fault.Closed, "coord: the session was closed")
 	}
 	s.mu.Unlock()
 	s.stop()
 	<-s.done
-	if !first {
+	if !revoke {
 		return nil
+	}
+	if lost {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, lostCloseTimeout)
+		defer cancel()
 	}
 	err := repeat(ctx, func() error { return s.Store.Revoke(ctx, s.id) })
 	if errors.Is(err, model.ErrLeaseNotFound) {

@@ -1,12 +1,14 @@
 package etcd
 
 import (
+	"bytes"
 	"context"
 	"errors"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
+	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -66,7 +68,7 @@ func (q queue) resign(ctx context.Context, r *resignRequest) (*headerResponse, e
 }
 
 func (q queue) leader(ctx context.Context, r *leaderRequest) (*leaderResponse, error) {
-	first, header, err := q.first(ctx, r.Name)
+	first, header, err := q.first(ctx, lockqueue.Named(string(r.Name)))
 	if err == nil && first == nil {
 		err = errNobodyLeads
 	}
@@ -80,9 +82,9 @@ func (q queue) observe(stream grpc.ServerStream) error {
 	if err := stream.RecvMsg(r); err != nil {
 		return err
 	}
-	line := lineOf(r.Name)
+	line := lockqueue.Named(string(r.Name))
 	for told := int64(0); ; {
-		first, header, err := q.first(stream.Context(), r.Name)
+		first, header, err := q.first(stream.Context(), line)
 		if err != nil {
 			return err
 		}
@@ -92,7 +94,8 @@ func (q queue) observe(stream grpc.ServerStream) error {
 				return err
 			}
 		}
-		if err := q.changed(stream.Context(), line.Key, line.RangeEnd, header.Revision, func(*model.Event) bool { return true }); err != nil {
+		counts := func(e *model.Event) bool { return line.Has(&e.Item) || bytes.Equal(e.Item.Key, first.GetKey()) }
+		if err := q.changed(stream.Context(), []byte(line), model.PrefixEnd([]byte(line)), header.Revision, counts); err != nil {
 			return err
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -12,13 +11,16 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // queue is a line of leases that want the same. It has the keys of etcd's client library, so that
-// its users stand in the same line: NAME/LEASE, in the order in which they were created. What it
-// reads and writes has to be allowed to its caller.
+// its users stand in the same line: NAME/LEASE, in the order in which they were created. Unlike
+// etcd it ignores other keys below NAME/ (package lockqueue). What it reads and writes has to be
+// allowed to its caller.
 type queue struct{ keys *keys }
 
 // place is a key in a queue, created at a revision.
@@ -49,7 +51,8 @@ func (q queue) enter(ctx context.Context, name []byte, lease int64, value []byte
 		}
 		lease = granted.ID
 	}
-	p = place{key: fmt.Appendf(nil, "%s/%x", name, lease), lease: lease}
+	line := lockqueue.Named(string(name))
+	p = place{key: line.EtcdKey(kv.LeaseID(lease)), lease: lease}
 	r, err := q.keys.Txn(ctx, &pb.TxnRequest{Compare: []*pb.Compare{createdAt(p.key, 0)},
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: p.key, Value: value, Lease: lease}}}},
 		Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: p.key}}}}})
@@ -58,14 +61,18 @@ func (q queue) enter(ctx context.Context, name []byte, lease int64, value []byte
 	}
 	p.created, header = r.Header.Revision, r.Header
 	if !r.Succeeded { // The put takes the place over from an earlier call, which may still be waiting.
-		p.created = r.Responses[0].GetResponseRange().Kvs[0].CreateRevision
+		found := r.Responses[0].GetResponseRange().Kvs[0]
+		if !line.Has(&kv.Item{Key: found.Key, Lease: kv.LeaseID(found.Lease), Version: uint64(found.Version)}) {
+			return p, nil, status.Errorf(codes.FailedPrecondition, "key %q holds other data; use another lease", p.key)
+		}
+		p.created = found.CreateRevision
 		if header, err = q.set(ctx, p, value); err != nil {
 			return p, nil, err
 		}
 	}
 	own := &pb.Compare{Key: p.key, Target: pb.Compare_MOD, Result: pb.Compare_EQUAL, TargetUnion: &pb.Compare_ModRevision{ModRevision: header.Revision}}
 	// After Unavailable the client asks another member, and keeps its place.
-	if header, err = q.await(ctx, name, p); err != nil && status.Code(err) != codes.Unavailable {
+	if header, err = q.await(ctx, line, p); err != nil && status.Code(err) != codes.Unavailable {
 		giveUp, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 		defer cancel()
 		_, _ = q.leave(giveUp, own) // otherwise it ends with the lease
@@ -77,10 +84,11 @@ func createdAt(key []byte, revision int64) *pb.Compare {
 	return &pb.Compare{Key: key, Target: pb.Compare_CREATE, Result: pb.Compare_EQUAL, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: revision}}
 }
 
-// set changes the value of a place.
+// set changes the value of a place. If p names no lease, the key keeps the one it has.
 func (q queue) set(ctx context.Context, p place, value []byte) (*pb.ResponseHeader, error) {
+	put := &pb.PutRequest{Key: p.key, Value: value, Lease: p.lease, IgnoreLease: p.lease == 0}
 	r, err := q.keys.Txn(ctx, &pb.TxnRequest{Compare: []*pb.Compare{createdAt(p.key, p.created)},
-		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: p.key, Value: value, Lease: p.lease}}}}})
+		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: put}}}})
 	if err != nil {
 		return nil, err
 	}
@@ -98,42 +106,46 @@ func (q queue) leave(ctx context.Context, own *pb.Compare) (*pb.ResponseHeader, 
 }
 
 // await blocks until a place is the first.
-func (q queue) await(ctx context.Context, name []byte, p place) (*pb.ResponseHeader, error) {
-	own := lineOf(name)
-	own.KeysOnly, own.SortOrder, own.Limit, own.MaxCreateRevision = true, pb.RangeRequest_DESCEND, 2, p.created
+func (q queue) await(ctx context.Context, line lockqueue.Queue, p place) (*pb.ResponseHeader, error) {
 	for {
-		r, err := q.keys.Range(ctx, own)
+		var at lockqueue.Position
+		err := q.read(ctx, line, func(ctx context.Context) (err error) {
+			at, err = line.Find(ctx, q.keys.store, kv.Linearizable, p.key, inRevision(p.created))
+			return err
+		})
 		switch {
 		case err != nil:
 			return nil, err
-		case len(r.Kvs) == 0 || !bytes.Equal(r.Kvs[0].Key, p.key):
+		case !at.Queued:
 			return nil, errQueueEnded
-		case len(r.Kvs) == 1:
-			return r.Header, nil
+		case at.Ahead == nil:
+			return q.keys.headerAt(at.Revision), nil
 		}
-		ahead := r.Kvs[1].Key
-		err = q.changed(ctx, ahead, append(bytes.Clone(ahead), 0), r.Header.Revision, func(e *model.Event) bool { return e.Deleted })
-		if err != nil {
+		left := func(e *model.Event) bool { return e.Deleted || !line.Has(&e.Item) }
+		if err := q.changed(ctx, at.Ahead, append(bytes.Clone(at.Ahead), 0), outRevision(at.Revision), left); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// lineOf selects the keys of a queue, the one created first at the head.
-func lineOf(name []byte) *pb.RangeRequest {
-	prefix := append(bytes.Clone(name), '/')
-	return &pb.RangeRequest{Key: prefix, RangeEnd: model.PrefixEnd(prefix), SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_ASCEND}
+// read calls do if the caller may read all keys with the prefix of a queue.
+func (q queue) read(ctx context.Context, line lockqueue.Queue, do func(context.Context) error) error {
+	keys := kv.RangeOptions{From: []byte(line), To: model.PrefixEnd([]byte(line))}
+	return q.keys.allow(ctx, rpc.VerbRange, &rpc.RangeArgs{RangeOptions: keys}, do)
 }
 
-// first gives the key at the head, nil if the queue is empty.
-func (q queue) first(ctx context.Context, name []byte) (*mvccpb.KeyValue, *pb.ResponseHeader, error) {
-	line := lineOf(name)
-	line.Limit = 1
-	r, err := q.keys.Range(ctx, line)
-	if err != nil || len(r.Kvs) == 0 {
-		return nil, r.GetHeader(), err
+// first returns the key at the head, nil if the queue is empty.
+func (q queue) first(ctx context.Context, line lockqueue.Queue) (*mvccpb.KeyValue, *pb.ResponseHeader, error) {
+	var item kv.Item
+	var at kv.Revision
+	err := q.read(ctx, line, func(ctx context.Context) (err error) {
+		item, at, err = line.First(ctx, q.keys.store)
+		return err
+	})
+	if err != nil || item.Key == nil {
+		return nil, q.keys.headerAt(at), err
 	}
-	return r.Kvs[0], r.Header, nil
+	return keyValue(&item), q.keys.headerAt(at), nil
 }
 
 // changed blocks until there is an event of interest behind a revision, or nobody knows any more.
