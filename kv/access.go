@@ -18,12 +18,13 @@ const (
 	versionAttribute = 'v' // → version (8)
 )
 
-// Access gives the users, roles, tokens and quotas of the store.
+// Access returns a copy of the users, roles, tokens and quotas of the store.
 func (s *Store) Access(ctx context.Context) (*access.State, error) {
 	if err := s.reach(ctx, Linearizable); err != nil {
 		return nil, err
 	}
-	return s.replica.machine().Access(), nil
+	state := s.replica.machine().Access()
+	return access.Load(state.Version, state.Records())
 }
 
 // ChangeAccess makes changes to users, roles, tokens and quotas in one step, and gives the state's
@@ -61,14 +62,15 @@ func (s *Store) QuotaUse(ctx context.Context) ([]access.Use, error) {
 	return s.replica.machine().QuotaUse(), nil
 }
 
-// AccessOf gives the access state that a replica of a key-value group has applied. It does not
-// block.
+// AccessOf returns the access state that a replica of a key-value group has applied, for checking
+// requests without a copy. The state is shared and must not be modified. It does not block.
 func AccessOf(group *node.Group) *access.State { return machineOf(group).Access() }
 
 // AccessVersion, as Result.Data, is the version of the access state after a change to it.
 type AccessVersion uint64
 
-// Access gives who may do what, as the machine has applied it. Safe from any goroutine.
+// Access returns the access state that the machine has applied. It is shared and must not be
+// modified. Safe from any goroutine.
 func (m *Machine) Access() *access.State { return m.access.Load() }
 
 // changeAccess carries out a change of the access state.

@@ -89,7 +89,7 @@ func (s *Store) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []Lea
 	}
 	result, err := s.propose(ctx, AppendRenew(nil, ids...))
 	if errors.Is(err, ErrUnsupported) { // in format 1 there is none
-		return ids, nil
+		return slices.Clone(ids), nil
 	}
 	missing, _ = result.Data.(MissingLeases)
 	return missing, err

@@ -26,7 +26,7 @@ const (
 	SetPriority   = node.SetPriority
 )
 
-// Members returns the group's configuration as this replica knows it. It must not be modified.
+// Members returns a copy of the group's configuration as this replica knows it.
 func (s *Store) Members() ConfigurationEntry { return s.group.Members() }
 
 // ChangeMembers applies all changes in one step and blocks until they are committed and in force. A

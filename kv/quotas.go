@@ -36,6 +36,7 @@ func (m *Machine) QuotaUse() []access.Use {
 	list := make([]access.Use, len(m.quotas.uses))
 	for i := range list {
 		list[i] = m.quotas.uses[i].Use
+		list[i].Prefix = bytes.Clone(list[i].Prefix)
 	}
 	return list
 }

@@ -54,7 +54,7 @@ func (g *Group) StartTransfer(to NodeID) error {
 func (p *PendingChange) Poll() (entry raft.ConfigurationEntry, known bool, err error) {
 	select {
 	case out := <-p.done:
-		return out.entry, true, out.err
+		return cloneEntry(out.entry), true, out.err
 	default:
 		return raft.ConfigurationEntry{}, false, nil
 	}

@@ -8,9 +8,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Members is the configuration in force at this replica, committed or not, with the entry that
-// carries it. Nobody may change its members.
-func (g *Group) Members() raft.ConfigurationEntry { return *g.r.configuration.Load() }
+// Members returns a copy of this replica's current configuration, committed or not, with the entry
+// that carries it.
+func (g *Group) Members() raft.ConfigurationEntry { return cloneEntry(*g.r.configuration.Load()) }
+
+func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
+	e.Configuration = e.Configuration.Clone()
+	return e
+}
 
 // ChangeMembers makes all the changes in one step, and blocks until a configuration that has them
 // and isn't joint is committed, which it returns, or ctx is done. If the changes are made already,
@@ -93,7 +98,7 @@ func (g *Group) submitChange(request *changeRequest) (*PendingChange, error) {
 func (p *PendingChange) Wait(ctx context.Context) (raft.ConfigurationEntry, error) {
 	select {
 	case out := <-p.done:
-		return out.entry, out.err
+		return cloneEntry(out.entry), out.err
 	case <-ctx.Done():
 		return raft.ConfigurationEntry{}, uncertain(ctx.Err())
 	case <-p.stop:

@@ -289,7 +289,7 @@ func (o *Options) setDefaults() {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
-	if len(o.Peers) == 0 {
+	if o.Peers = slices.Clone(o.Peers); len(o.Peers) == 0 {
 		o.Peers = []Peer{{ID: o.ID, Address: o.Listen}}
 	}
 	if o.Listen == "" {

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"net"
+	"slices"
 	"strings"
 	"time"
 )
@@ -30,7 +31,7 @@ type PeerState struct {
 func (n *Node) Peers() []PeerState {
 	var all []PeerState
 	for _, p := range n.peers.table.Load().order {
-		s := PeerState{ID: p.id, Addresses: p.addresses}
+		s := PeerState{ID: p.id, Addresses: slices.Clone(p.addresses)}
 		if heard, now := p.lastContact.Load(), n.ticks.Load(); heard < now {
 			s.Silent = time.Duration(now-heard) * n.opts.TickInterval
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"errors"
+	"slices"
 )
 
 // config has what both sides of a connection share. Tickets would let somebody in again whose
@@ -19,12 +20,20 @@ func (m *material) config() *tls.Config {
 	return c
 }
 
+// detach replaces the lists that tls.Config.Clone shares with the original by copies. Certificate
+// pools and the contents of certificates stay shared, as in crypto/tls.
+func detach(c *tls.Config) *tls.Config {
+	c.Certificates = slices.Clone(c.Certificates)
+	c.CurvePreferences = slices.Clone(c.CurvePreferences)
+	return c
+}
+
 // source is where the own certificate comes from, for messages.
 func (o *Options) source() string { return cmp.Or(o.Cert, "Options.Config") }
 
 // fromConfig takes from Options.Config what the files would hold.
 func (o *Options) fromConfig() (*material, error) {
-	c := o.Config.Clone()
+	c := detach(o.Config.Clone())
 	switch {
 	case o.files() != [3]string{}:
 		return nil, errors.New("secure: expected files or Options.Config, found both")

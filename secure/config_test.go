@@ -54,3 +54,13 @@ func TestAConfigInPlaceOfFiles(t *testing.T) {
 	_, err = Load(Options{Config: &tls.Config{InsecureSkipVerify: true}})
 	require.ErrorContains(t, err, "InsecureSkipVerify")
 }
+
+func TestCertificateListsAreCopied(t *testing.T) {
+	m := newFiles(t, "prod").node("n1").current()
+	given := []tls.Certificate{m.chain[0]}
+	id, err := Load(Options{Config: &tls.Config{RootCAs: m.pool, Certificates: given}})
+	require.NoError(t, err)
+	given[0] = tls.Certificate{}
+	id.ClientConfig().Certificates[0] = tls.Certificate{}
+	require.Equal(t, m.chain, id.ClientConfig().Certificates)
+}

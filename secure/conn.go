@@ -291,7 +291,7 @@ func (i *Identity) Dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // ClientConfig is what a client of another protocol needs, as things are now.
-func (i *Identity) ClientConfig() *tls.Config { return i.current().config() }
+func (i *Identity) ClientConfig() *tls.Config { return detach(i.current().config()) }
 
 // verifyNode refuses a certificate that is not good for a server, as a client's is not. For which
 // host it is doesn't matter.

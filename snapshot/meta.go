@@ -56,6 +56,12 @@ type Meta struct {
 	Digest Digest
 }
 
+// clone returns a copy that shares no memory with m.
+func (m Meta) clone() Meta {
+	m.Base.Configuration = m.Base.Configuration.Clone()
+	return m
+}
+
 // BaseOnly describes the reset of a replica without a machine: a base, and no snapshot.
 func BaseOnly(id Identity, base raft.Base) Meta { return Meta{Identity: id, Base: base} }
 

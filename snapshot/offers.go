@@ -164,6 +164,7 @@ func (o *Offers) Offer(offer Offer) {
 		return
 	}
 	o.last++
+	offer.Meta = offer.Meta.clone()
 	o.queue = append(o.queue, &sending{Offer: offer, transfer: o.last})
 }
 

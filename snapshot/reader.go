@@ -60,7 +60,7 @@ func (r *Reader) open() (err error) {
 }
 
 // Meta describes the snapshot.
-func (r *Reader) Meta() Meta { return r.layout.meta }
+func (r *Reader) Meta() Meta { return r.layout.meta.clone() }
 
 // Chunk reads one chunk and checks it. The caller owns the data. After an error other than
 // ErrNoSpace and a number out of range the snapshot is out of use (Store.Problems). It blocks on

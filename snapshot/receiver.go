@@ -32,7 +32,7 @@ type leftover struct {
 // ErrIdentity for another group's. It blocks on the disk, as long as it takes to read what is
 // there.
 func (s *Store) Receive(m Meta) (*Receiver, error) {
-	r, err := s.receive(m)
+	r, err := s.receive(m.clone())
 	for more := err == nil; more; {
 		if more, err = r.check(); err != nil {
 			return nil, errors.Join(err, r.Close())
@@ -218,7 +218,7 @@ func (r *Receiver) find(s *Store, f fs.File, name string) error {
 }
 
 // Meta describes the snapshot.
-func (r *Receiver) Meta() Meta { return r.meta }
+func (r *Receiver) Meta() Meta { return r.meta.clone() }
 
 // Have is the number of chunks that are here, and so the number of the next one wanted.
 func (r *Receiver) Have() uint32 { return uint32(len(r.sink.table)) }

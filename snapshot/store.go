@@ -173,7 +173,7 @@ func (s *Store) Newest() (Meta, bool) {
 	defer s.mu.Unlock()
 	for i := len(s.images) - 1; i >= 0; i-- {
 		if s.images[i].bad == nil {
-			return s.images[i].meta, true
+			return s.images[i].meta.clone(), true
 		}
 	}
 	return Meta{}, false
@@ -186,7 +186,7 @@ func (s *Store) List() []Meta {
 	var out []Meta
 	for _, img := range s.images {
 		if img.bad == nil {
-			out = append(out, img.meta)
+			out = append(out, img.meta.clone())
 		}
 	}
 	return out

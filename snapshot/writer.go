@@ -17,7 +17,7 @@ type Writer struct {
 // Create begins a snapshot of the state at base.ID. It is written aside: nobody sees it before
 // Commit. It blocks on the disk.
 func (s *Store) Create(base raft.Base) (*Writer, error) {
-	m := Meta{Identity: s.identity, Base: base}
+	m := Meta{Identity: s.identity, Base: base}.clone()
 	if err := m.check(); err != nil {
 		return nil, fmt.Errorf("snapshot: creating: %w", err)
 	}
@@ -73,7 +73,7 @@ func (w *Writer) Commit() (Meta, error) {
 		w.sink.discard()
 		return Meta{}, err
 	}
-	return m, nil
+	return m.clone(), nil
 }
 
 // Abort gives the snapshot up and removes what was written. After Commit it does nothing, so that

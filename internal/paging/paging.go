@@ -30,17 +30,20 @@ func Read(ctx context.Context, store Store, opts model.RangeOptions, limit uint6
 		for left := limit; ; {
 			opts.Limit = int(min(left, model.MaxLimit))
 			page, err := store.Range(ctx, opts)
-			if !yield(page, err) || err != nil || !page.More || len(page.Items) == 0 {
+			var last []byte // a copy, as the caller may change the items
+			if len(page.Items) > 0 {
+				last = bytes.Clone(page.Items[len(page.Items)-1].Key)
+			}
+			if !yield(page, err) || err != nil || !page.More || last == nil {
 				return
 			}
 			if left -= min(left, uint64(len(page.Items))); limit > 0 && left == 0 {
 				return
 			}
-			last := page.Items[len(page.Items)-1].Key
 			if opts.Reverse {
 				opts.To = last
 			} else {
-				opts.From = append(bytes.Clone(last), 0)
+				opts.From = append(last, 0)
 			}
 			opts.Revision, opts.Level = page.Revision, model.AtLeastRevision(page.Revision)
 		}

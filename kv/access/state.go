@@ -90,7 +90,8 @@ type State struct {
 // Closed says whether there are users, so that nobody gets in without being one.
 func (s *State) Closed() bool { return len(s.users) > 0 }
 
-// User gives a user, nil if there is none of this name.
+// User returns a user, nil if there is none of this name. It is for checking requests and makes no
+// copy: the result must not be modified.
 func (s *State) User(name string) *Subject { return s.users[name] }
 
 // Token gives whose a token is.
@@ -99,18 +100,28 @@ func (s *State) Token(hash TokenHash) (Token, bool) {
 	return t, ok
 }
 
-// Users gives all users by name.
+// Users returns copies of all users, sorted by name.
 func (s *State) Users() []User {
 	list := make([]User, 0, len(s.users))
 	for _, u := range s.users {
-		list = append(list, u.User)
+		list = append(list, User{Name: u.Name, Roles: slices.Clone(u.Roles)})
 	}
 	slices.SortFunc(list, func(a, b User) int { return strings.Compare(a.Name, b.Name) })
 	return list
 }
 
-// Role gives a role.
+// Role returns a copy of a role.
 func (s *State) Role(name string) (Role, bool) {
+	r, ok := s.sharedRole(name)
+	r.Rules = slices.Clone(r.Rules)
+	for i, rule := range r.Rules {
+		r.Rules[i].From, r.Rules[i].To = bytes.Clone(rule.From), bytes.Clone(rule.To)
+	}
+	return r, ok
+}
+
+// sharedRole is Role without a copy.
+func (s *State) sharedRole(name string) (Role, bool) {
 	if name == AdminRole {
 		return Role{Name: AdminRole, Rules: []Rule{{Rights: Admin}}}, true
 	}
@@ -118,10 +129,14 @@ func (s *State) Role(name string) (Role, bool) {
 	return r, ok
 }
 
-// Roles gives all roles by name, AdminRole among them.
+// Roles returns copies of all roles, sorted by name, AdminRole among them.
 func (s *State) Roles() []Role {
 	admin, _ := s.Role(AdminRole)
-	list := slices.AppendSeq([]Role{admin}, maps.Values(s.roles))
+	list := []Role{admin}
+	for name := range s.roles {
+		r, _ := s.Role(name)
+		list = append(list, r)
+	}
 	slices.SortFunc(list, func(a, b Role) int { return strings.Compare(a.Name, b.Name) })
 	return list
 }
@@ -133,7 +148,8 @@ func (s *State) Tokens() []Token {
 	})
 }
 
-// Quotas gives all quotas by prefix. Don't change the slice.
+// Quotas returns all quotas, sorted by prefix. It is for checking requests and makes no copy: the
+// result must not be modified.
 func (s *State) Quotas() []Quota { return s.quotas }
 
 // Apply gives the state after some changes, and what they come to: with a user its tokens go, too.
@@ -242,7 +258,7 @@ func (s *State) complete() error {
 	for _, name := range slices.Sorted(maps.Keys(s.users)) {
 		u := &Subject{User: s.users[name].User}
 		for _, role := range u.Roles {
-			r, ok := s.Role(role)
+			r, ok := s.sharedRole(role)
 			if !ok {
 				return refuse(KindUser, "%q has the role %q, which does not exist", u.Name, role)
 			}

@@ -49,7 +49,9 @@ func (a *auth) tokenOf(ctx context.Context, user, password string) (string, erro
 // newest gives the access state with all changes that any member has answered.
 func (a *auth) newest(ctx context.Context) (state *access.State, err error) {
 	err = a.untilLeaderless(ctx, func(ctx context.Context) (err error) {
-		state, err = a.store.Access(ctx)
+		if _, err = a.store.View(ctx, kv.GetOptions{}); err == nil {
+			state = kv.AccessOf(a.group) // not a copy, as callers need not be authenticated
+		}
 		return err
 	})
 	return state, answer(err)

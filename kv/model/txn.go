@@ -131,6 +131,9 @@ func (o Op) validate(depth int) error {
 //
 // Begin a transaction with If or Do; the zero value is an empty one. A read-only transaction
 // (ReadOnly) adds no entry to the log, and any replica can execute it.
+//
+// A Txn, an Op and a Compare refer to the slices that they were built from. A store or client reads
+// them only during the call that executes the transaction.
 type Txn struct {
 	Compares []Compare
 	Success  []Op

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -83,6 +84,7 @@ func New(opts Options) (*Server, error) {
 		return nil, err
 	}
 	opts.setDefaults()
+	opts.Groups, opts.Members = slices.Clone(opts.Groups), slices.Clone(opts.Members)
 	var flushLog func()
 	opts.Logger, flushLog = logqueue.Wrap(opts.Logger)
 	s := &Server{opts: opts, flushLog: flushLog, groups: make([]atomic.Pointer[served], len(opts.Groups)), groupIndex: map[string]int{},

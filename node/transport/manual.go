@@ -449,6 +449,9 @@ func (m *manualTransport) Start(hello Hello, handler Handler) error {
 func (m *manualTransport) SetPeers(peers map[raft.NodeID][]string) {
 	m.network.nothingToDial = false
 	m.peers = maps.Clone(peers)
+	for id, addresses := range peers {
+		m.peers[id] = slices.Clone(addresses)
+	}
 	m.network.breakLinks(ErrRemoved, func(l *manualLink) bool {
 		_, still := m.peers[l.to.id]
 		return l.from == m && !still

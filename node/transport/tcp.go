@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -223,6 +224,9 @@ func (t *TCP) SetPeers(peers map[raft.NodeID][]string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.peers = maps.Clone(peers)
+	for id, addresses := range peers {
+		t.peers[id] = slices.Clone(addresses)
+	}
 	if t.started && !t.closed.Load() {
 		t.dialPeers()
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -58,6 +59,7 @@ func Dial(opts DialOptions) (*Etcd, error) {
 	if opts.TLS != nil {
 		security = credentials.NewTLS(opts.TLS)
 	}
+	opts.Endpoints = slices.Clone(opts.Endpoints)
 	e := &Etcd{opts: opts}
 	for _, address := range opts.Endpoints {
 		conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(security),
