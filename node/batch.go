@@ -53,8 +53,8 @@ func (g *Group) ProposeBatch(ctx context.Context, bodies [][]byte, o ProposeOpti
 	return all, err
 }
 
-// SubmitBatch is ProposeBatch without the wait for the outcome. The bodies must not be changed
-// until then.
+// SubmitBatch is ProposeBatch without the wait for the outcome. As with Submit, the bodies must
+// not be changed until Wait has returned or Poll has reported the outcome.
 func (g *Group) SubmitBatch(bodies [][]byte, o ProposeOptions) (*PendingBatch, error) {
 	if err := g.checkAck(o.Ack); err != nil {
 		return nil, err
@@ -88,7 +88,7 @@ func (g *Group) newBatch(bodies [][]byte) (*batch, error) {
 	if len(bodies) == 0 {
 		return nil, errors.New("node: expected one entry or more in a batch, found none")
 	}
-	b := &batch{bodies: bodies, crcs: make([]uint64, len(bodies)), places: make([]place, 0, len(bodies))}
+	b := &batch{bodies: slices.Clone(bodies), crcs: make([]uint64, len(bodies)), places: make([]place, 0, len(bodies))}
 	for i, body := range bodies {
 		if err := g.checkSize(len(body)); err != nil {
 			return nil, fmt.Errorf("entry %d of the batch: %w", i, err)

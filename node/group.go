@@ -31,8 +31,7 @@ func (g *Group) MaxBody() int {
 func Checksum(body []byte) uint64 { return ledger.BodyChecksum(body) }
 
 // Propose commits an entry with this body and blocks until it is applied (in a log-only group:
-// committed) or ctx is done. body must not be changed until then, and, if the error is
-// ErrUncertain, not at all.
+// committed) or ctx is done. It does not use body after it has returned, whatever the outcome.
 //
 // Errors: ErrUncertain: the outcome is unknown. Check for it first, as it wraps its reason, which
 // may be one of the others. ErrBusy, *NotLeaderError, ErrTooLarge, ErrDiskFull, ErrNotAdmitted,
@@ -47,7 +46,8 @@ func (g *Group) Propose(ctx context.Context, body []byte) (Proposed, error) {
 }
 
 // Submit is Propose without the wait for the outcome; it may let other goroutines run first. crc is
-// the body's Checksum, so that it is computed on the caller's goroutine.
+// the body's Checksum, so that it is computed on the caller's goroutine. body is not copied: it
+// must not be changed until Pending.Wait has returned or Pending.Poll has reported the outcome.
 //
 // Entries get their indexes in the order of the calls. If one is refused after it was queued, those
 // after it may still be committed, even in the same term.

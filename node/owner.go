@@ -242,6 +242,8 @@ func (r *replica) takeProposals() (more bool) {
 		largest = r.proposals.largestRecord()
 		room = min(room, r.ledger.Room(largest))
 	}
+	r.proposals.appending.Lock()
+	defer r.proposals.appending.Unlock()
 	batch := r.proposals.take(room, largest)
 	if len(batch) > 0 {
 		r.propose(batch)

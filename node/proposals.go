@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -33,6 +34,10 @@ type Pending struct {
 	crc  uint64
 	// batch has the bodies and checksums of a proposal with several entries; nil for one.
 	batch *batch
+	// queue is where a proposal was pushed; nil if it was forwarded. queued, which queue.mu guards,
+	// says that it is still there.
+	queue  *pendingQueue
+	queued bool
 	// call is set for a proposal that this replica has forwarded to the leader. remoteCaller is set
 	// for one that another node has forwarded to this leader; that node gets the outcome. Both are nil
 	// for a local caller on the leader.
@@ -91,6 +96,9 @@ func (p *Pending) Wait(ctx context.Context) (Proposed, error) {
 			if p.GiveUp() {
 				return Proposed{}, ctx.Err()
 			}
+			if p.queue != nil {
+				p.queue.detach(p)
+			}
 			return Proposed{}, uncertain(ctx.Err())
 		}
 	}
@@ -140,6 +148,8 @@ func (p *Pending) Poll() (out Proposed, known bool, err error) {
 // pendingQueue takes proposals from any goroutine to the owner, bounded in bytes.
 type pendingQueue struct {
 	limit int // bytes
+	// appending is held by the owner from when it takes proposals until the log has their bodies.
+	appending sync.Mutex
 
 	mu     sync.Mutex
 	closed error
@@ -183,9 +193,30 @@ func (q *pendingQueue) add(p *Pending) (wake bool, err error) {
 	if q.bytes+cost > q.limit && len(q.items) > 0 {
 		return false, ErrBusy
 	}
+	p.queue, p.queued = q, true
 	q.items = append(q.items, p)
 	q.bytes += cost
 	return len(q.items) == 1 || len(q.items) == q.wakeAt || q.bytes >= q.limit/4 && q.bytes-cost < q.limit/4, nil
+}
+
+// detach makes a proposal independent of its caller's memory, as the caller stops waiting. One that
+// is still queued gets a copy of its bodies. For any other it waits until the owner has read them.
+func (q *pendingQueue) detach(p *Pending) {
+	q.mu.Lock()
+	queued := p.queued && q.closed == nil
+	if queued {
+		p.body = slices.Clone(p.body)
+		if p.batch != nil {
+			for i, body := range p.batch.bodies {
+				p.batch.bodies[i] = slices.Clone(body)
+			}
+		}
+	}
+	q.mu.Unlock()
+	if !queued {
+		q.appending.Lock()
+		defer q.appending.Unlock()
+	}
 }
 
 // atLeast reports whether n items are queued, or a quarter of what the queue takes. If not, the
@@ -214,6 +245,7 @@ func (q *pendingQueue) take(room uint64, largest uint32) []*Pending {
 		}
 		used += uint64(size)
 		bytes += q.items[n].cost()
+		q.items[n].queued = false
 	}
 	taken := q.items[:n:n]
 	q.items, q.spare = append(q.spare[:0], q.items[n:]...), q.items
