@@ -46,12 +46,13 @@ func (w *World) recordEndedLeases(e *statemachine.Entry, revision uint64) {
 	}
 	now := int64(w.Now())
 	id := w.history.Invoke(storeItself, now, check.EndLeases{Leases: ended})
-	w.history.Return(id, now, check.Deleted{DeleteResult: model.DeleteResult{Revision: model.Revision(revision), Deleted: deleted}})
+	result := model.DeleteResult{Revision: model.Revision(revision), Deleted: deleted}
+	w.history.Return(id, now, check.Deleted{DeleteResult: result})
 }
 
 // apply applies the next entry, which must return revision. It returns the leases that have ended
 // and the number of keys that were deleted with them.
-func (x *expiries) apply(e statemachine.Entry, revision model.Revision) (ended []model.LeaseID, deleted uint64, err error) {
+func (x *expiries) apply(e statemachine.Entry, revision model.Revision) ([]model.LeaseID, uint64, error) {
 	if x.machine == nil {
 		x.machine = kv.NewMachine(btree.New())
 	}
@@ -63,6 +64,7 @@ func (x *expiries) apply(e statemachine.Entry, revision model.Revision) (ended [
 	if results[0].Value != uint64(revision) {
 		return nil, 0, fmt.Errorf("expected revision %d as on the replicas, found %d", revision, results[0].Value)
 	}
+	var ended []model.LeaseID
 	live := x.machine.Leases()
 	for _, was := range x.live {
 		if !slices.ContainsFunc(live, func(l model.LeaseStatus) bool { return l.ID == was.ID }) {

@@ -70,14 +70,16 @@ func (w *World) serveWithFullMinority(running []*host) error {
 		for n := 0; n < mostFillingWrites && !w.leftBehind(running, at); n++ {
 			write := []*ownRequest{{world: w, group: at, size: fillingWrite}}
 			what := fmt.Sprintf("large write %d in group %d of %s", n+1, at+1, name)
-			if err := w.run(what, servedWithin+handOversWithin(running), func() bool { return w.served(write, running) }); err != nil {
+			within := servedWithin + handOversWithin(running)
+			if err := w.run(what, within, func() bool { return w.served(write, running) }); err != nil {
 				return err
 			}
 		}
 	}
 	// By then the full nodes have told their leaders, which must go on all the same.
 	known := w.Now() + fullKnownWithin
-	if err := w.run("the full nodes' reports", fullKnownWithin+time.Second, func() bool { return w.Now() >= known }); err != nil {
+	reported := func() bool { return w.Now() >= known }
+	if err := w.run("the full nodes' reports", fullKnownWithin+time.Second, reported); err != nil {
 		return err
 	}
 	if err := w.settle(name, running); err != nil {

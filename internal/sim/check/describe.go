@@ -27,8 +27,8 @@ func describeItem(found bool, item *model.Item) string {
 	if item.Value != nil {
 		value = quote(item.Value)
 	}
-	return fmt.Sprintf("%s (create %d, mod %d, version %d)%s", value, item.CreateRevision, item.ModRevision, item.Version,
-		describeLease(item.Lease))
+	return fmt.Sprintf("%s (create %d, mod %d, version %d)%s",
+		value, item.CreateRevision, item.ModRevision, item.Version, describeLease(item.Lease))
 }
 
 // describeLease returns the lease with a leading space, or "" for none.

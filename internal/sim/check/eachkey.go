@@ -148,7 +148,8 @@ func (k *oneKey) fits(op *Op, c *cell) bool {
 		return c.is(k.keys.names[k.key], r.Found, &r.Current, false)
 	case Deleted:
 		request, isDelete := op.Request.(Delete)
-		return !isDelete || request.Op.Kind != model.OpDelete || k.keys.id(request.Op.Key) != k.key || (r.Deleted > 0) == (c.version > 0)
+		return !isDelete || request.Op.Kind != model.OpDelete || k.keys.id(request.Op.Key) != k.key ||
+			(r.Deleted > 0) == (c.version > 0)
 	case Ranged:
 		return k.fitsRange(op.Request.(Range).Opts, &r.RangeResult, c)
 	}

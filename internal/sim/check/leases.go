@@ -51,7 +51,8 @@ func (s *state) endLeases(r EndLeases, result Result) bool {
 		}
 	}
 	if answer, known := result.(Deleted); known && answer.Deleted != deleted {
-		return s.fail(-1, nil, "expected the end of leases %v to remove %d keys, found %d", r.Leases, deleted, answer.Deleted)
+		return s.fail(-1, nil, "expected the end of leases %v to remove %d keys, found %d",
+			r.Leases, deleted, answer.Deleted)
 	}
 	return true
 }
@@ -64,7 +65,8 @@ func (s *state) leasesLive(rev uint64) bool {
 			continue
 		}
 		if at, ended := s.leases.ended[each.op.Lease]; ended && at < rev {
-			return s.fail(s.keys.id(each.op.Key), nil, "expected a put with lease %d to be refused, as the lease ended at revision %d", each.op.Lease, at)
+			return s.fail(s.keys.id(each.op.Key), nil,
+				"expected a put with lease %d to be refused, as the lease ended at revision %d", each.op.Lease, at)
 		}
 	}
 	return true

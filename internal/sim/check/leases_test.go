@@ -19,7 +19,8 @@ func (s *script) putWith(key, value string, lease model.LeaseID, rev model.Revis
 }
 
 func (s *script) endLeases(rev model.Revision, deleted uint64, leases ...model.LeaseID) check.OpID {
-	return s.do(-1, check.EndLeases{Leases: leases}, check.Deleted{DeleteResult: model.DeleteResult{Revision: rev, Deleted: deleted}})
+	result := model.DeleteResult{Revision: rev, Deleted: deleted}
+	return s.do(-1, check.EndLeases{Leases: leases}, check.Deleted{DeleteResult: result})
 }
 
 func bound(r check.Got, lease model.LeaseID) check.Got {

@@ -51,7 +51,8 @@ type replay struct {
 }
 
 func (s *storeCheck) newReplay() *replay {
-	r := &replay{storeCheck: s, state: s.newState(), used: map[OpID]bool{}, limit: max(leastGuesses, guessesPerOp*len(s.h.ops))}
+	r := &replay{storeCheck: s, state: s.newState(), used: map[OpID]bool{},
+		limit: max(leastGuesses, guessesPerOp*len(s.h.ops))}
 	for _, id := range s.uncertain {
 		if _, known := s.pinned[id]; !known {
 			r.free = append(r.free, id)
