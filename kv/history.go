@@ -24,6 +24,8 @@ const (
 	samplesPerPeriod  = 10
 	maxSampleInterval = 10 * time.Second
 	sampleBytes       = 8 << 20
+	// compactRetry is how often a compaction is returned again until it is applied.
+	compactRetry = 20 * time.Millisecond
 	// versionBytes is the memory that an old version takes besides its key and value.
 	versionBytes = 96
 )
@@ -68,6 +70,11 @@ type maintainer struct {
 	// compactAt is when compact is due, by the node's clock: leases need more frequent calls of
 	// Maintain. 0 is at once.
 	compactAt time.Duration
+	// compactTo is the revision of the last compaction that was returned. The node drops an entry
+	// while an earlier one is in flight, so it is returned again until the store has applied it.
+	compactTo Revision
+	// clockSkipped: a compaction took the place of the last clock entry, so the next turn is the clock's.
+	clockSkipped bool
 	// configured are the bounds with which the store was opened. isDefault: none were given.
 	configured *retention
 	isDefault  bool
@@ -99,6 +106,7 @@ func (k *maintainer) open(keep time.Duration, bytes uint64) {
 	isDefault := keep == 0 && bytes == 0
 	if k.configured == nil || !isDefault {
 		k.configured, k.isDefault = newRetention(keep, bytes), isDefault
+		k.compactTo = 0
 	}
 }
 
@@ -109,7 +117,7 @@ func (k *maintainer) begin(h *retention) {
 	if k.isDefault { // the default must not compact between two calls
 		k.configured, k.isDefault = newRetention(-1, 0), false
 	}
-	k.compactAt = 0
+	k.compactAt, k.compactTo = 0, 0
 	k.mu.Unlock()
 	k.group.MaintainNow()
 }
@@ -120,7 +128,7 @@ func (k *maintainer) end(h *retention) {
 	k.mu.Lock()
 	k.overrides = slices.DeleteFunc(k.overrides, func(x *retention) bool { return x == h })
 	k.configured.samples = nil
-	k.compactAt = 0
+	k.compactAt, k.compactTo = 0, 0
 	k.mu.Unlock()
 	k.group.MaintainNow()
 }
@@ -153,14 +161,29 @@ func (k *maintainer) Maintain(clock node.Clock, leads bool) (entry []byte, wait 
 	entry, wait = k.clock.entry(machineOf(k.group).leases, now, term, k.group.Applied())
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if wait == 0 {
-		return k.compact(clock, leads)
+	if !leads || k.compactTo <= machineOf(k.group).Compacted() {
+		k.compactTo = 0
 	}
 	next := k.compactAt - now
-	if entry == nil && next <= 0 {
+	switch {
+	case k.compactTo != 0:
+		k.clockSkipped = k.clockSkipped || entry != nil
+		entry = AppendCompact(nil, k.compactTo)
+	case entry != nil:
+		k.clockSkipped = false
+	case k.clockSkipped && leads && wait != 0:
+		return nil, wait
+	case wait == 0:
+		if entry, wait = k.compact(clock, leads); entry == nil {
+			return nil, wait
+		}
+	case next <= 0:
 		entry, next = k.compact(clock, leads)
-		next = cmp.Or(next, maxSampleInterval)
+		next = cmp.Or(next, clockInterval) // by then there are further entries
 		k.compactAt = now + next
+	}
+	if k.compactTo != 0 {
+		return entry, min(cmp.Or(wait, compactRetry), compactRetry)
 	}
 	return entry, max(min(wait, next), 1)
 }
@@ -191,7 +214,7 @@ func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 		return nil, 0 // nothing to compact, or the leader does it
 	}
 	if forget > m.Compacted() && leads {
-		entry = AppendCompact(nil, forget)
+		entry, k.compactTo = AppendCompact(nil, forget), forget
 	}
 	return entry, pause
 }

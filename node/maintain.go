@@ -16,8 +16,8 @@ type Maintainer interface {
 	// Maintain gives the body of an entry that the machine needs, nil for none, and after how long to
 	// call again; 0: when further entries are committed. A new leader is called at once. clock is the
 	// node's. Only a leader that has applied all entries of earlier terms proposes; leads says whether
-	// this replica is one. Nobody waits for the outcome, so Maintain has to return the entry again
-	// while it is still needed. Owner.
+	// this replica is one. An entry is dropped while the one before it is in flight, and its outcome
+	// is not reported, so Maintain has to return it again while it is still needed. Owner.
 	Maintain(clock Clock, leads bool) (entry []byte, wait time.Duration)
 }
 

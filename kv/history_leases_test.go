@@ -1,0 +1,79 @@
+package kv
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/sim/disk"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// steppedClock is time that a test advances.
+type steppedClock struct{ now time.Duration }
+
+func (c *steppedClock) Monotonic() raft.Monotonic { return raft.Monotonic(c.now) }
+func (c *steppedClock) Wall() int64               { return int64(c.now) }
+
+// With slow commits an entry of the lease clock is in flight most of the time, and the node takes
+// only one entry of the maintainer at a time.
+func TestHistoryIsCompactedWhileClockEntriesAreInFlight(t *testing.T) {
+	t.Parallel()
+	const tick, keep = 10 * time.Millisecond, 2 * time.Second
+	for _, flushTicks := range []int{5, 15, 19, 20, 30, 40} {
+		clock, log := &steppedClock{}, slog.New(slog.DiscardHandler)
+		n, err := node.Open(node.Options{Dir: "data", FS: disk.New(1), Clock: clock, Manual: true, Seed: 1, Logger: log})
+		require.NoError(t, err)
+		factory, err := NewFactory(BTree, EngineOptions{Logger: log})
+		require.NoError(t, err)
+		g, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "kv", Factory: factory, SegmentSize: 1 << 16})
+		require.NoError(t, err)
+		_, err = AttachWith(g, AttachOptions{KeepHistory: keep})
+		require.NoError(t, err)
+
+		waited := 0 // ticks for which the syncer has had work
+		run := func(d time.Duration) {
+			for range d / tick {
+				clock.now += tick
+				n.Tick()
+				for range 4 {
+					for _, l := range n.Loops() {
+						if l.Name() != "syncer" && l.Ready() {
+							l.Turn()
+						}
+					}
+				}
+				for _, l := range n.Loops() {
+					if l.Name() == "syncer" && l.Ready() {
+						if waited++; waited%flushTicks == 0 {
+							l.Turn()
+						}
+					}
+				}
+			}
+		}
+		submit := func(body []byte) {
+			_, err := g.Submit(body, node.Checksum(body))
+			require.NoError(t, err)
+			run(time.Second)
+		}
+		run(3 * time.Second)
+		_, err = g.SubmitFormat(2)
+		require.NoError(t, err)
+		run(time.Second)
+		submit(AppendGrant(nil, 1, time.Hour))
+		some, _ := machineOf(g).leases.any()
+		require.True(t, some)
+		submit(AppendPut(nil, []byte("k"), []byte("1")))
+		submit(AppendPut(nil, []byte("k"), []byte("2")))
+		m := machineOf(g)
+		before := m.leases.reading()
+		run(keep + 2*time.Second)
+		require.Greater(t, m.leases.reading(), before+2000, "the lease clock goes on")
+		require.Equal(t, m.Revision(), m.Compacted(), "a flush takes %d ticks", flushTicks)
+		require.NoError(t, n.Close())
+	}
+}
