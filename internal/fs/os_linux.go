@@ -1,6 +1,7 @@
 package fs
 
 import (
+	"cmp"
 	iofs "io/fs"
 	"syscall"
 	"unsafe"
@@ -113,5 +114,13 @@ func space(dir string) (free, total uint64, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	return s.Bavail * uint64(s.Bsize), (s.Blocks - s.Bfree + s.Bavail) * uint64(s.Bsize), nil
+	free, total = spaceIn(&s)
+	return free, total, nil
+}
+
+// spaceIn converts the block counts to bytes. Linux counts in units of Frsize. Bsize is the best
+// size for a transfer, which is 256 times as much on virtiofs; it counts only where Frsize is 0.
+func spaceIn(s *syscall.Statfs_t) (free, total uint64) {
+	unit := uint64(cmp.Or(s.Frsize, s.Bsize))
+	return s.Bavail * unit, (s.Blocks - s.Bfree + s.Bavail) * unit
 }

@@ -142,3 +142,17 @@ func TestFileSystemWithoutDirSync(t *testing.T) {
 	}
 	require.ErrorIs(t, DirSynced("/proc", syscall.EIO), syscall.EIO, "a failure")
 }
+
+func TestSpaceIsCountedInFragments(t *testing.T) {
+	t.Parallel()
+	for name, s := range map[string]syscall.Statfs_t{
+		"ext4":      {Bsize: 4096, Frsize: 4096},
+		"virtiofs":  {Bsize: 1 << 20, Frsize: 4096},
+		"no Frsize": {Bsize: 4096},
+	} {
+		s.Blocks, s.Bfree, s.Bavail = 1000, 300, 250
+		free, total := spaceIn(&s)
+		require.EqualValues(t, 250*4096, free, name)
+		require.EqualValues(t, 950*4096, total, name)
+	}
+}

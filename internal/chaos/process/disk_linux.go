@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/ledgerkv/ledgerkv/internal/fs"
 )
 
 // Disk is a small file system of its own, in memory, that can be made full.
@@ -27,11 +29,11 @@ func (d *Disk) ballast() string { return filepath.Join(d.dir, "ballast") }
 
 // Fill takes all space but spare bytes.
 func (d *Disk) Fill(spare int64) error {
-	var room syscall.Statfs_t
-	if err := syscall.Statfs(d.dir, &room); err != nil {
+	free, _, err := fs.OS.Space(d.dir)
+	if err != nil {
 		return err
 	}
-	take := int64(room.Bavail)*int64(room.Bsize) - spare
+	take := int64(free) - spare
 	if take <= 0 {
 		return nil
 	}
