@@ -95,7 +95,7 @@ func (w *watch) look() {
 	}
 	for _, n := range w.cluster.Nodes {
 		if died, err := n.Died(); died && w.states[n.ID] == up {
-			w.gone(n.ID, fmt.Sprintf("the process of %s has ended by itself: %v", n.ID, err))
+			w.gone(n.ID, fmt.Sprintf("the process of %s has ended by itself: %v; its log ends with %q", n.ID, err, n.Tail(300)))
 		}
 	}
 }

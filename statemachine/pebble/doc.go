@@ -30,7 +30,8 @@
 // An engine's writer (Begin … Commit, Flush, Restore) is one goroutine; Flush may be called from
 // others as well. Views and snapshots may be opened on any goroutine and used by one at a time. A
 // store has two goroutines of its own, one that follows flushes and one that removes compacted
-// history (the sweeper); Close stops both and waits for them.
+// history (the sweeper); a third runs while its reserve files wait for space. Close stops them
+// and waits for them.
 //
 // A view or snapshot holds compacted history back from the sweeper, and one that has read holds
 // files and memory tables. They must be closed; they end by themselves only with their engine.

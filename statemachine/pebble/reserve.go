@@ -4,20 +4,27 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // A store that starts on a full disk could not even write the files that a start takes, and Pebble
-// tries for ever. So a start looks first whether there is room, and gives up a reserve that was put
-// aside when there was plenty: a full node can be started to be mended.
+// tries for ever. So a start first checks for room, and removes a reserve file that was written when
+// there was plenty. The node can then use that space, and the store writes the file again once there
+// is plenty. For further starts until then there is a second, smaller reserve, which a start takes
+// back as soon as Pebble is open.
 const (
-	reserveName  = "RESERVE"
-	reserveBytes = 8 << 20
+	reserveName       = "RESERVE"
+	reserveBytes      = 8 << 20
+	startReserveName  = "RESERVE-START"
+	startReserveBytes = 3 << 20
 	// openBytes is what a start takes at most; plentyBytes is how much must be free for a reserve to
 	// be put aside.
 	openBytes   = 2 << 20
 	plentyBytes = 8 * reserveBytes
+	// reserveInterval is how often a store that lacks a reserve checks for space.
+	reserveInterval = time.Second
 )
 
 // MakeRoom gives up the reserve of the store in a directory where the disk is full. A node that
@@ -30,17 +37,21 @@ func MakeRoom(dir string) {
 }
 
 // makeRoom sees to it that a start finds space, or fails with ErrNoSpace. Where the file system
-// can't say how much is free it does nothing.
-func makeRoom(fs vfs.FS, dir string) error {
-	if enough, _ := hasRoom(fs, dir); enough {
-		return nil
-	}
-	name := fs.PathJoin(dir, reserveName)
-	if _, err := fs.Stat(name); err == nil {
-		if err := fs.Remove(name); err != nil {
-			return fmt.Errorf("statemachine/pebble: giving up the reserve of a full disk: %w", err)
+// can't say how much is free it does nothing. borrowed: it has removed the start reserve.
+func makeRoom(fs vfs.FS, dir string) (borrowed bool, err error) {
+	for _, reserve := range []string{reserveName, startReserveName} {
+		if enough, _ := hasRoom(fs, dir); enough {
+			return false, nil
+		}
+		name := fs.PathJoin(dir, reserve)
+		if _, err := fs.Stat(name); err == nil {
+			if err := fs.Remove(name); err != nil {
+				return false, fmt.Errorf("statemachine/pebble: giving up the reserve of a full disk: %w", err)
+			}
+			borrowed = reserve == startReserveName
 		}
 	}
+	name := fs.PathJoin(dir, reserveName)
 	enough, usage := hasRoom(fs, dir)
 	if !enough && usage.TotalBytes-usage.UsedBytes >= openBytes {
 		// Some is free, and not available by the system's count: it is kept for root, or was removed a
@@ -48,9 +59,10 @@ func makeRoom(fs vfs.FS, dir string) error {
 		enough = errors.Join(fillFile(fs, name, openBytes), fs.Remove(name)) == nil
 	}
 	if !enough {
-		return fmt.Errorf("%w: %s has %d bytes free and a start takes %d; free some space and start again", ErrNoSpace, dir, usage.AvailBytes, openBytes)
+		return false, fmt.Errorf("%w: %s has %d bytes free and a start takes %d; free some space and start again",
+			ErrNoSpace, dir, usage.AvailBytes, openBytes)
 	}
-	return nil
+	return borrowed, nil
 }
 
 // hasRoom reports whether a start finds space, as far as the file system can say.
@@ -59,29 +71,55 @@ func hasRoom(fs vfs.FS, dir string) (enough bool, usage vfs.DiskUsage) {
 	return err != nil || usage.AvailBytes >= openBytes, usage
 }
 
-// keepReserve puts the reserve aside, if it isn't there and there is plenty. That it fails is no
-// harm.
-func keepReserve(fs vfs.FS, dir string) {
-	name := fs.PathJoin(dir, reserveName)
+// keepReserves writes the reserves that are missing, if there is plenty of space. It reports
+// whether to try again later. A failure does no harm.
+func keepReserves(fs vfs.FS, dir string) (again bool) {
 	usage, err := fs.GetDiskUsage(dir)
-	if err != nil || usage.AvailBytes < plentyBytes || holdsSpace(fs, name) {
-		return
+	if err != nil {
+		return false
 	}
-	if fillFile(fs, name, reserveBytes) != nil {
-		fs.Remove(name) // half a reserve is none
+	for _, r := range []struct {
+		name string
+		size int
+	}{{startReserveName, startReserveBytes}, {reserveName, reserveBytes}} {
+		name := fs.PathJoin(dir, r.name)
+		switch {
+		case holdsSpace(fs, name, r.size):
+		case usage.AvailBytes < plentyBytes:
+			again = true
+		case fillFile(fs, name, r.size) != nil:
+			_ = fs.Remove(name) // the next start tries again
+		}
+	}
+	return again
+}
+
+// restoreReserves runs keepReserves until it is done, or the store has failed or closes.
+func (s *Store) restoreReserves(files *disk, dir string) {
+	for again := true; again; {
+		select {
+		case <-time.After(reserveInterval):
+		case <-s.health.closing:
+			return
+		}
+		again = false
+		_ = files.issue(func() error { // it fails only if the store has
+			again = keepReserves(files.FS, dir)
+			return nil
+		})
 	}
 }
 
 // holdsSpace tells whether there is a reserve that takes the space it stands for. One that a killed
 // process left is short, and one of zeros takes none where the file system compresses.
-func holdsSpace(fs vfs.FS, name string) bool {
+func holdsSpace(fs vfs.FS, name string, size int) bool {
 	f, err := fs.Open(name)
 	if err != nil {
 		return false
 	}
 	defer f.Close()
 	info, err := f.Stat()
-	if err != nil || info.Size() < reserveBytes {
+	if err != nil || info.Size() < int64(size) {
 		return false
 	}
 	var first [512]byte

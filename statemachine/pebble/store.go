@@ -69,7 +69,8 @@ func openStore(dir string, opts Options) (*Store, error) {
 	if err := opts.FS.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("statemachine/pebble: open %s: %w", dir, err)
 	}
-	if err := makeRoom(opts.FS, dir); err != nil {
+	borrowed, err := makeRoom(opts.FS, dir)
+	if err != nil {
 		return nil, err
 	}
 	s := &Store{
@@ -98,7 +99,12 @@ func openStore(dir string, opts Options) (*Store, error) {
 	}
 	opened.Store(true)
 	files.logWeakness(opts.Logger, dir)
-	keepReserve(opts.FS, dir)
+	if borrowed {
+		_ = fillFile(opts.FS, opts.FS.PathJoin(dir, startReserveName), startReserveBytes) // as much as fits
+	}
+	if keepReserves(opts.FS, dir) {
+		s.loops.Go(func() { s.restoreReserves(files, dir) })
+	}
 	s.db, s.files = db, newStoreFiles(dir, files, options)
 	s.loops.Add(1)
 	go s.follow()
