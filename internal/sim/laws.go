@@ -56,8 +56,6 @@ type committedEntry struct {
 	// was found.
 	in raft.Term
 	at time.Duration
-	// written is the time in the entry: when its leader appended it, by that one's clock.
-	written time.Duration
 }
 
 // appliedEntry is a command and what it gave; data is 0 until a replica has applied it that had to
@@ -207,7 +205,7 @@ func (k *laws) commits(l *host, at int, commit raft.Index) {
 			k.unreadable(l, at, i, err)
 			return
 		}
-		*known = append(*known, committedEntry{rec.ID.Term, rec.Checksum, node.Checksum(rec.Body), rec.Kind, rec.Position, rec.End(), l.groups[at].Role().Term, k.world.Now(), time.Duration(rec.Time - epoch)})
+		*known = append(*known, committedEntry{rec.ID.Term, rec.Checksum, node.Checksum(rec.Body), rec.Kind, rec.Position, rec.End(), l.groups[at].Role().Term, k.world.Now()})
 		k.committing(l, at, &rec)
 	}
 	if commit == 0 {
