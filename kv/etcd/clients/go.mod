@@ -96,3 +96,6 @@ require (
 replace github.com/ledgerkv/ledgerkv => ../../..
 
 replace github.com/ledgerkv/ledgerkv/kv/etcd => ../
+
+// Avoids ambiguous imports; see docs/dependencies.md.
+exclude google.golang.org/genproto v0.0.0-20230410155749-daa745c078e1
