@@ -135,3 +135,11 @@ require (
 replace github.com/ledgerkv/ledgerkv => ../..
 
 replace github.com/ledgerkv/ledgerkv/kv/etcd => ../../kv/etcd
+
+// Avoids ambiguous imports; see docs/dependencies.md.
+exclude (
+	google.golang.org/genproto v0.0.0-20180518175338-11a468237815
+	google.golang.org/genproto v0.0.0-20180817151627-c66870c02cf8
+	google.golang.org/genproto v0.0.0-20190819201941-24fa4b261c55
+	google.golang.org/genproto v0.0.0-20230410155749-daa745c078e1
+)
