@@ -70,13 +70,13 @@ func (e *Election) Leader(ctx context.Context) (leader Leader, ok bool, err erro
 
 // Observe gives the leader and then each change of it or of its value, until ctx is done. While
 // nobody leads it waits. Of changes that come at the same time it may give only the last. An error
-// is the last element.
+// is the last element; on an embedded store whose replica falls behind it is kv.ErrBehind.
 func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
 		var token Token
 		var value string // a copy: the caller may change what it was given
 		for {
-			first, at, err := e.queue.prefix.First(ctx, e.queue.session.Store)
+			first, at, err := e.first(ctx)
 			if err != nil {
 				yield(Leader{}, err)
 				return
@@ -87,12 +87,22 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 					return
 				}
 			}
-			if err := e.changed(ctx, first.Key, at); err != nil {
+			changed := func(ctx context.Context) error { return e.changed(ctx, first.Key, at) }
+			if err := whileKeepingUp(ctx, e.queue.session.Store, changed); err != nil {
 				yield(Leader{}, err)
 				return
 			}
 		}
 	}
+}
+
+// first reads the leader's key for Observe, and returns the revision of the read.
+func (e *Election) first(ctx context.Context) (first model.Item, at model.Revision, err error) {
+	err = whileKeepingUp(ctx, e.queue.session.Store, func(ctx context.Context) (err error) {
+		first, at, err = e.queue.prefix.First(ctx, e.queue.session.Store)
+		return err
+	})
+	return first, at, err
 }
 
 // changed blocks until the leader's key changes after a revision. If there is no leader (nil), it

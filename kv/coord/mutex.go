@@ -51,7 +51,8 @@ var ErrNotLocked = errors.New("coord: the mutex is not locked")
 func NewMutex(s *Session, name string) *Mutex { return &Mutex{queue: newQueue(s, name)} }
 
 // Lock waits for the lock, and gives its token. It fails with ctx's error, with
-// model.ErrSessionEnded, or with the store's.
+// model.ErrSessionEnded, or with the store's. On an embedded store that includes kv.ErrBehind when
+// the replica falls behind, because the waiter would not see the lock being released.
 func (m *Mutex) Lock(ctx context.Context) (Token, error) {
 	if !m.take() {
 		return 0, fmt.Errorf("coord: this value has locked mutex %q already, or waits for it", m.queue.prefix)

@@ -38,7 +38,15 @@ func newQueue(s *Session, name string) queue {
 }
 
 // enter takes a place behind all others and blocks until it is the first.
-func (q queue) enter(ctx context.Context, value []byte) (place, error) {
+func (q queue) enter(ctx context.Context, value []byte) (p place, err error) {
+	err = whileKeepingUp(ctx, q.session.Store, func(ctx context.Context) (err error) {
+		p, err = q.joinAndAwait(ctx, value)
+		return err
+	})
+	return p, err
+}
+
+func (q queue) joinAndAwait(ctx context.Context, value []byte) (place, error) {
 	p, err := q.join(ctx, value)
 	if err != nil {
 		return place{}, err
