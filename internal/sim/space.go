@@ -15,6 +15,8 @@ type refusals struct {
 	// refused is when the first write was refused for want of space since one was carried out, and
 	// since a disk has filled up.
 	refused [groupCount]time.Duration
+	// lags has the replicas that are behind their leaders; see checkLag.
+	lags map[*node.Group]lag
 }
 
 const (
@@ -71,8 +73,10 @@ func (w *World) wrote(at int, err error) {
 	}
 }
 
-// watchSpace notes since when the node's groups know that they have no space.
+// watchSpace notes since when the node's groups know that they have no space, and checks that
+// they admit to being behind.
 func (l *host) watchSpace() {
+	l.checkLag()
 	for at, g := range l.groups {
 		if full, _ := g.NoSpace(); !full {
 			l.short[at] = 0
