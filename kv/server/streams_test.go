@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/sim/testcluster"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -26,12 +25,16 @@ const (
 	quietInterval = 2 * time.Second
 )
 
-// streamFrom opens a stream at a node.
-func streamFrom(t *testing.T, c *testcluster.Cluster, i int, group string, verb rpc.Verb, args rpc.Message) *rpc.Stream {
+func connectTo(t *testing.T, c *testcluster.Cluster, i int) *rpc.Conn {
 	conn, err := rpc.Dial(t.Context(), c.Address(i), rpc.ConnOptions{Dial: c.Link().Dial})
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
-	s, err := conn.Stream(t.Context(), group, verb, args)
+	return conn
+}
+
+// streamFrom opens a stream at a node.
+func streamFrom(t *testing.T, c *testcluster.Cluster, i int, group string, verb rpc.Verb, args rpc.Message) *rpc.Stream {
+	s, err := connectTo(t, c, i).Stream(t.Context(), group, verb, args)
 	require.NoError(t, err)
 	return s
 }
@@ -168,14 +171,17 @@ func TestAnIdleWatchIsToldHowFarTheStoreIs(t *testing.T) {
 
 func TestAFollowedLogSendsCommittedEntriesOnlyAndWithoutDelay(t *testing.T) {
 	testcluster.Run(t, testcluster.Options{Nodes: 3, Seed: 1}, func(t *testing.T, c *testcluster.Cluster) {
-		remote, _ := c.Client(client.Options{})
-		appendEntry := func() uint64 {
-			at, err := remote.Log(testcluster.LogGroup).Append(t.Context(), b("entry"))
-			require.NoError(t, err)
-			return uint64(at.Index)
+		time.Sleep(5 * time.Second) // for the election
+		leader := c.Leader(testcluster.LogGroup)
+		conn := connectTo(t, c, leader)
+		appendWith := func(ack node.Ack) uint64 {
+			var at rpc.AppendResult
+			args := &rpc.AppendArgs{Body: b("entry"), Ack: uint8(ack)}
+			require.NoError(t, conn.Call(t.Context(), testcluster.LogGroup, rpc.VerbAppend, args, &at))
+			return at.Index
 		}
-		appendEntry()
-		first, leader := appendEntry(), c.Leader(testcluster.LogGroup)
+		appendEntry := func() uint64 { return appendWith(node.AckQuorum) }
+		first := appendEntry()
 		stream := streamFrom(t, c, leader, testcluster.LogGroup, rpc.VerbLogFollow, &rpc.LogFollowArgs{From: first, MaxBytes: 1})
 		expect := func(index uint64) {
 			t.Helper()
@@ -195,9 +201,8 @@ func TestAFollowedLogSendsCommittedEntriesOnlyAndWithoutDelay(t *testing.T) {
 		}
 
 		c.Isolate(leader)
-		lost, err := remote.Log(testcluster.LogGroup).AppendWith(t.Context(), b("lost"), client.AppendOptions{Ack: client.AckLeader})
-		require.NoError(t, err)
-		late := streamFrom(t, c, leader, testcluster.LogGroup, rpc.VerbLogFollow, &rpc.LogFollowArgs{From: uint64(lost.Index)})
+		lost := appendWith(node.AckLeader)
+		late := streamFrom(t, c, leader, testcluster.LogGroup, rpc.VerbLogFollow, &rpc.LogFollowArgs{From: lost})
 		require.False(t, arrives(t, late, promptly, &rpc.LogPart{}))
 		require.False(t, arrives(t, stream, promptly, &rpc.LogPart{}))
 	})
