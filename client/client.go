@@ -182,7 +182,7 @@ func wrapUncertain(doubt bool, err error) error {
 	if !doubt || err == nil || errors.Is(err, ErrUncertain) {
 		return err
 	}
-	return fmt.Errorf("%w: an earlier attempt was not answered, and then: %w", ErrUncertain, err)
+	return &uncertainError{earlier: "an earlier attempt was not answered", last: err}
 }
 
 // abandoned is the error of a call without a result: stopped is why it is not retried, last the

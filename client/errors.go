@@ -24,7 +24,8 @@ var (
 	ErrAccessChanged  = model.ErrAccessChanged
 )
 
-// Errors by what the caller may do. With all but ErrUncertain nothing was done.
+// Errors by what the caller may do. Check for ErrUncertain first: it wraps the reason why the call
+// ended, which may be another of these. Without ErrUncertain nothing was done.
 var (
 	// ErrUncertain: the write may have been carried out or may yet be. Read before you repeat it.
 	ErrUncertain = fault.New(fault.Uncertain, "client: the outcome of the write is unknown; read before you repeat it")
@@ -52,6 +53,26 @@ var (
 	// ErrFailed: the node could not do it, for a reason that has no name here; the message says which.
 	ErrFailed = errors.New("client: the node failed to do it")
 )
+
+// uncertainError is an ErrUncertain for a call whose last attempt or step failed after an earlier
+// one did something, or may have.
+type uncertainError struct {
+	earlier string
+	last    error
+}
+
+// Error says what happened, without the last error's claim that nothing was done.
+func (e *uncertainError) Error() string {
+	return fmt.Sprintf("%v: %s, and then: %v", ErrUncertain, e.earlier, fault.Reason(e.last))
+}
+
+// Is finds ErrUncertain and the last error, except ErrUnavailable: that invites a blind retry.
+func (e *uncertainError) Is(target error) bool {
+	return errors.Is(ErrUncertain, target) || target != ErrUnavailable && errors.Is(e.last, target)
+}
+
+// As finds the last error.
+func (e *uncertainError) As(target any) bool { return errors.As(e.last, target) }
 
 // lackError is ErrDiskFull in the node's words: what is lacking may be something else than space.
 type lackError struct{ answer *rpc.Error }
@@ -96,7 +117,7 @@ const fieldMajority = "majority"
 func reason(e *rpc.Error) error {
 	switch e.Code {
 	case rpc.CodeUncertain:
-		return fmt.Errorf("%w: %w", ErrUncertain, e)
+		return fmt.Errorf("%w: %w", ErrUncertain, fault.Reason(e))
 	case rpc.CodeCompacted:
 		return &CompactedError{FirstIndex: Index(e.First), FirstPosition: e.Position}
 	case rpc.CodeRevisionCompacted:

@@ -144,7 +144,7 @@ func (l *Log) appendEach(ctx context.Context, bodies [][]byte, opts AppendOption
 		at, err := l.AppendWith(ctx, body, opts)
 		if err != nil {
 			if i > 0 && !errors.Is(err, ErrUncertain) {
-				err = fmt.Errorf("%w: %d of %d entries were appended, and then: %w", ErrUncertain, i, len(bodies), err)
+				err = &uncertainError{earlier: fmt.Sprintf("%d of %d entries were appended", i, len(bodies)), last: err}
 			}
 			return nil, err
 		}

@@ -79,7 +79,7 @@ func (e *FailedError) Error() string {
 func (e *FailedError) Unwrap() error { return e.Err }
 
 // uncertain is ErrUncertain with its reason.
-func uncertain(reason error) error { return fmt.Errorf("%w: %w", ErrUncertain, reason) }
+func uncertain(reason error) error { return fmt.Errorf("%w: %w", ErrUncertain, fault.Reason(reason)) }
 
 // ErrNotCommitted: the entry is not committed yet, as far as this replica knows.
 var ErrNotCommitted = errors.New("node: the entry is not committed yet")

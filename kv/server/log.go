@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -137,7 +138,8 @@ func (h handler) transfer(ctx context.Context, g *served, call *rpc.Call) (rpc.M
 		return nil, err
 	}
 	err := g.Group.Group.Transfer(ctx, node.NodeID(args.To))
-	if ctx.Err() != nil && err != nil {
+	stopped := errors.Is(err, node.ErrClosed) || errors.As(err, new(*node.FailedError))
+	if err != nil && (ctx.Err() != nil || stopped) { // the target may have been told to take over
 		return nil, fmt.Errorf("%w: %w", node.ErrUncertain, err)
 	}
 	return &rpc.Empty{}, err

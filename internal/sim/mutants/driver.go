@@ -89,6 +89,10 @@ var drivers = []driver{
 		},
 	},
 	{
+		name: "outcomes", dir: "client", module: ".", first: from(1), last: 1,
+		args: func(int) []string { return []string{"-test.run", "HidesAnUncertainAttempt|HideAnUncertainAttempt"} },
+	},
+	{
 		name: "image", dir: "snapshot", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
 			return []string{"-test.run", "^(TestPowerCutAtEveryOperation|TestAPowerCutAfterAKill|TestHeavyLossDuplicationAndDisorder)$"}

@@ -1,0 +1,41 @@
+package server_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// The target may have been told to take over, so the answer must not say that nothing was done.
+func TestATransferWhoseNodeClosesIsUncertain(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3)
+	leads, follows := c.leader("kv")
+	// Until the store has caught up, a node needs a majority to find out whether there are users.
+	require.Eventually(t, func() bool {
+		return !strings.Contains(strings.Join(leads.server.Unready(), "\n"), "group kv ")
+	}, patience, time.Millisecond)
+	for _, n := range c.nodes {
+		if n != leads {
+			c.network.Cut(leads.id, n.id)
+		}
+	}
+	answered := make(chan error, 1)
+	go func() {
+		answered <- leads.conn.Call(c.context(), "kv", rpc.VerbTransfer, &rpc.TransferArgs{To: string(follows.id)}, &rpc.Empty{})
+	}()
+	require.Eventually(t, func() bool { // a leader that hands over refuses changes
+		return errors.Is(leads.node.Group("kv").CheckMemberChanges(t.Context(), nil), node.ErrNotLeader)
+	}, patience, time.Millisecond)
+	require.NoError(t, leads.node.Close())
+
+	var answer *rpc.Error
+	require.ErrorAs(t, <-answered, &answer)
+	require.Equal(t, rpc.CodeUncertain, answer.Code, answer.Message)
+}
