@@ -73,8 +73,13 @@ func firstStore(ctx context.Context, c *client.Client) (string, error) {
 
 // changeAccess makes changes to the access state. want says which, for the state as it is; it is
 // asked again if somebody else has changed that meanwhile.
-func changeAccess(ctx context.Context, c *client.Client, want func(*access.State) ([]access.Change, error)) error {
+func changeAccess(ctx context.Context, c *client.Client, want func(*access.State) ([]access.Change, error)) (err error) {
 	var unanswered []access.Change
+	defer func() {
+		if err != nil && unanswered != nil {
+			err = failedAfterUncertain(err)
+		}
+	}()
 	for {
 		state, _, err := c.Access(ctx)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -159,11 +160,13 @@ func (c *connection) explain(err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, client.ErrUncertain): // first: it wraps its reason, which must not decide the status
+		return cli.Exit(cli.ExitFailed, fault.Reason(err))
 	case errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrNoEntry), errors.Is(err, client.ErrLeaseNotFound), errors.As(err, &compacted):
 		return cli.Exit(cli.ExitNotFound, err)
 	case errors.Is(err, client.ErrDenied):
 		return c.explainDenied(err)
-	case errors.Is(err, client.ErrUnavailable), errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, client.ErrUncertain):
+	case errors.Is(err, client.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%w\ntried %s; is the cluster running, and a majority of its nodes, and are these client ports? ledgerkv dev starts one, --endpoints or $%s names another",
 			err, strings.Join(c.addresses(), ", "), endpointsVariable)
 	}

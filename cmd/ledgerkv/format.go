@@ -147,10 +147,10 @@ leaves the group unchanged; upgrade or remove that member.`,
 // raiseFormats raises the format in groups, and prints what is in force.
 func raiseFormats(ctx context.Context, c *client.Client, call *cli.Call, groups []string, to uint32, out format) error {
 	raised := []inForceJSON{}
-	for _, g := range groups {
+	for i, g := range groups {
 		f, err := c.RaiseFormat(ctx, g, to)
 		if err != nil {
-			return fmt.Errorf("group %s: %w", g, err)
+			return failedInGroup(groups, i, err)
 		}
 		raised = append(raised, inForceJSON{g, f})
 		if out == asJSON {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/kv/etcd/importer"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -85,8 +86,8 @@ func (i *etcdImport) run(ctx context.Context, call *cli.Call) error {
 		return fmt.Errorf("%w; with --overwrite it gets what the etcd has, and loses the rest", err)
 	case errors.Is(err, context.Canceled):
 		return errors.New("interrupted before the copy was complete; import again with --overwrite")
-	case err != nil:
-		return i.conn.explain(err)
+	case err != nil: // of one of many requests: earlier ones may have copied a part
+		return i.conn.explain(fault.Reason(err))
 	}
 	_, err = fmt.Fprintf(call.Out, "copied everything up to revision %d of the etcd\n", revision)
 	return err

@@ -102,8 +102,11 @@ ended.`,
 							return err
 						}
 						status, err := c.LeaseStatus(ctx, id)
+						if err != nil {
+							return failedAfter("the lease was renewed", err)
+						}
 						ttl = status.TTL
-						return err
+						return nil
 					})
 					return ttl, err
 				}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/fault"
 )
 
 // goal is a membership to reach. It compares the present members with that, so a command may be
@@ -81,13 +82,16 @@ func (c *memberCommand) run(ctx context.Context, call *cli.Call, w goal) error {
 	}
 	var results []changedJSON
 	var failures []error
+	touched := false // a group was changed, or may have been
 	for _, g := range groups {
 		say := func(format string, args ...any) {
 			if c.out != asJSON {
 				fmt.Fprintf(call.Out, "%s: %s\n", g, fmt.Sprintf(format, args...))
 			}
 		}
-		waiting, err := c.inGroup(ctx, cl, g, w, say)
+		var sent sentChanges
+		waiting, err := c.inGroup(ctx, cl, g, w, &sent, say)
+		err, touched = sent.explain(err), touched || sent != sentChanges{}
 		result := changedJSON{Group: g, Done: err == nil && waiting == "", Waiting: waiting}
 		if err != nil {
 			result.Error = err.Error()
@@ -106,7 +110,47 @@ func (c *memberCommand) run(ctx context.Context, call *cli.Call, w goal) error {
 	if len(failures) == 0 && w.finalError != nil {
 		return w.finalError()
 	}
-	return c.conn.explain(errors.Join(failures...))
+	if err = errors.Join(failures...); err != nil && touched {
+		err = fault.Reason(err)
+	}
+	return c.conn.explain(err)
+}
+
+// maxUncertainChanges is after how many changes with an unknown outcome a command gives a group up.
+const maxUncertainChanges = 3
+
+// sentChanges is what became of the changes that a command has requested in one group.
+type sentChanges struct {
+	committed bool
+	uncertain int
+}
+
+// note takes the result of a request. It returns an error if the command should not try again.
+func (s *sentChanges) note(err error) error {
+	switch {
+	case err == nil:
+		s.committed = true
+	case errors.Is(err, client.ErrUncertain):
+		if s.uncertain++; s.uncertain == maxUncertainChanges {
+			return fmt.Errorf("%d attempts: %w", s.uncertain, err)
+		}
+	case !errors.Is(err, client.ErrConfigurationChanged):
+		return err
+	}
+	return nil
+}
+
+// explain adds what was done before to the error that ends the command in the group.
+func (s *sentChanges) explain(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case s.uncertain > 0:
+		return fmt.Errorf("%w; ledgerkv member list shows the members", failedAfterUncertain(err))
+	case s.committed:
+		return failedAfter("the change was committed", err)
+	}
+	return err
 }
 
 // firstRefusal returns the first group in which the first step to a goal would fail, and why.
@@ -148,7 +192,9 @@ const pollPause = 100 * time.Millisecond
 
 // inGroup reaches a goal in a group. It reads the members, requests the changes that are missing on
 // the condition that the members are still those, and repeats.
-func (c *memberCommand) inGroup(ctx context.Context, cl *client.Client, group string, w goal, say func(string, ...any)) (waiting string, err error) {
+func (c *memberCommand) inGroup(
+	ctx context.Context, cl *client.Client, group string, w goal, sent *sentChanges, say func(string, ...any),
+) (waiting string, err error) {
 	said := ""
 	for {
 		m, err := cl.LeaderMembers(ctx, group)
@@ -161,8 +207,7 @@ func (c *memberCommand) inGroup(ctx context.Context, cl *client.Client, group st
 		}
 		if len(changes) > 0 {
 			changes[0].Force = c.force
-			err := cl.ChangeMembers(ctx, group, changes, &m.Configuration)
-			if err != nil && !errors.Is(err, client.ErrConfigurationChanged) && !errors.Is(err, client.ErrUncertain) {
+			if err := sent.note(cl.ChangeMembers(ctx, group, changes, &m.Configuration)); err != nil {
 				return waiting, err
 			}
 		} else if waiting = w.remaining(m); waiting == "" {

@@ -93,7 +93,10 @@ func (q *quotaCommand) change(ctx context.Context, call *cli.Call, want func(*ac
 		if err := changeAccess(ctx, c, want); err != nil {
 			return err
 		}
-		return q.print(ctx, call, c)
+		if err := q.print(ctx, call, c); err != nil {
+			return failedAfter("the quota was changed", err)
+		}
+		return nil
 	})
 }
 

@@ -171,9 +171,9 @@ behind.`,
 					if err != nil {
 						return err
 					}
-					for _, g := range groups {
+					for i, g := range groups {
 						if err := c.Transfer(ctx, g, *to); err != nil {
-							return fmt.Errorf("group %s: %w", g, err)
+							return failedInGroup(groups, i, err)
 						}
 						if out == asJSON {
 							continue

@@ -162,9 +162,15 @@ func addUsers(ctx context.Context, c *client.Client, cmd *accessCommand, users [
 	}
 	err := changeAccess(ctx, c, add)
 	var refused *client.InvalidError
-	if admin != "" && token.text == "" && errors.As(err, &refused) { // the cluster does not ask for the certificate
+	if admin != "" && token.text == "" && errors.As(err, &refused) && !errors.Is(err, client.ErrUncertain) {
+		// The cluster does not ask for the certificate.
 		token.make(admin)
 		err = changeAccess(ctx, c, add)
+	}
+	if errors.Is(err, client.ErrUncertain) && token.text != "" {
+		// If the users were added, this token may be the only way into the cluster.
+		fmt.Fprintln(call.Err, "The users may have been added. If so, you need the following token to log in.")
+		return errors.Join(err, token.print(call))
 	}
 	if err != nil {
 		return err

@@ -118,7 +118,7 @@ func (r *restore) from(ctx context.Context, s *source) error {
 		err = r.putAccess(ctx, all.access) // last: the first user may end what this caller may do
 	}
 	if err != nil {
-		return fmt.Errorf("%d keys were restored, and then: %w", r.done, err)
+		return fmt.Errorf("%d keys were restored, and then: %w", r.done, fault.Reason(err))
 	}
 	return nil
 }
@@ -249,11 +249,14 @@ func (r *restore) putAlone(ctx context.Context, key, value []byte) error {
 	return err
 }
 
-// certain repeats an attempt until its outcome is known, or ctx is done.
+// certain repeats an attempt until its outcome is known, or ctx is done. An error that follows an
+// uncertain attempt is uncertain, too.
 func certain(ctx context.Context, attempt func() error) error {
 	err := attempt()
 	for errors.Is(err, errUncertain) && ctx.Err() == nil {
-		err = attempt()
+		if err = attempt(); err != nil && !errors.Is(err, errUncertain) {
+			return fmt.Errorf("%w; the next attempt failed: %w", errUncertain, err)
+		}
 	}
 	return err
 }

@@ -56,7 +56,7 @@ var Rooms = []Room{
 		"internal/listen", "internal/logqueue"}, Theirs: []string{"github.com/prometheus"}},
 	{Dir: "client", Ours: []string{"secure", "kv/access", "kv/model", "internal/fault", "internal/session", "internal/wire", "internal/clock"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
 	{Dir: "cmd", Ours: []string{"secure", "client", "kv", "kv/access", "kv/etcd", "kv/etcd/importer", "kv/coord", "kv/model", "kv/server", "node", "ledger", "raft", "snapshot", "statemachine", "statemachine/pebble",
-		"internal/backup", "internal/fs", "internal/listen", "internal/paging",
+		"internal/backup", "internal/fault", "internal/fs", "internal/listen", "internal/paging",
 		"internal/logqueue", "internal/text", "bench"}, Theirs: []string{"github.com/spf13/cobra", "github.com/spf13/pflag"}, Closed: true},
 	{Dir: "examples", Ours: []string{"client", "kv", "kv/coord", "kv/model", "kv/server", "node", "ledger", "ledger/topics", "raft", "snapshot", "statemachine",
 		"statemachine/btree", "statemachine/pebble"}, Closed: true},
