@@ -82,6 +82,7 @@ func readWhileAloneAgain(t *testing.T, together func(...func())) {
 	h.settle()
 	acknowledged := h.r.ledger.Last().Index
 	require.NoError(t, h.Close())
+	require.NoError(t, h.disk.Remove(handApplied)) // as after a crash, the commit index is unknown
 	h.open(1, handStore(), false)
 	for h.r.ledger.Last().Index == acknowledged {
 		h.syncer.loop.Turn()
