@@ -123,6 +123,16 @@ var drivers = []driver{
 		args: func(int) []string { return []string{"-test.run", "^TestPointReadsOfMixedSizesStayValid$"} },
 	},
 	{
+		name: "scrub", dir: "node", module: ".", first: from(1), last: 1,
+		args: func(int) []string {
+			return []string{"-test.run", "^Test(ScrubberStartsWhen|DamageThatAReadHits|SavedAges)"}
+		},
+	},
+	{
+		name: "maintainer", dir: "kv", module: ".", first: from(1), last: 1,
+		args: func(int) []string { return []string{"-test.run", "^TestHistoryIsCompactedWhile"} },
+	},
+	{
 		name: "retention", dir: "node", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
 			return []string{"-test.run", "^TestA(CommittedTrimWaitsForWhoGetsASnapshot|TrimNeedNotWaitForTheNextSnapshot)$"}
