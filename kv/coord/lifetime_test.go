@@ -99,10 +99,11 @@ func TestASessionEndsWhenItsLeaseIsRevoked(t *testing.T) {
 func TestCloseRevokesTheLeaseDespiteLostMessages(t *testing.T) {
 	withStore(t, func(t *testing.T, f *fixture) {
 		s, p := f.session()
-		p.on("Revoke", refuse(errUncertain), loseAnswer, func(ctx context.Context, do func(context.Context) error) error {
+		last := func(ctx context.Context, do func(context.Context) error) error {
 			require.True(t, isDone(s), "the owner learns of the end before the keys are deleted")
 			return do(ctx)
-		})
+		}
+		p.on("Revoke", refuse(errUncertain), loseAnswer, last)
 		require.NoError(t, s.Close(f.ctx))
 		require.ErrorIs(t, f.store.KeepAlive(f.ctx, s.ID()), model.ErrLeaseNotFound)
 		require.ErrorIs(t, s.Err(), fault.New(fault.Closed, ""))
@@ -116,5 +117,17 @@ func TestNewSessionFailsIfTheLeaseExpiredDuringTheGrant(t *testing.T) {
 		p.on("Grant", answerAfter(2*ttl))
 		_, err := coord.NewSession(f.ctx, p, coord.SessionOptions{TTL: ttl})
 		require.ErrorIs(t, err, model.ErrLeaseNotFound)
+	})
+}
+
+func TestCloseRevokesTheLeaseOfALostSession(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		s, p := f.session()
+		p.on("KeepAlive", loseAnswer)
+		time.Sleep(ttl)
+		require.ErrorIs(t, s.Err(), coord.ErrLost)
+		require.NoError(t, f.store.KeepAlive(f.ctx, s.ID()))
+		require.NoError(t, s.Close(f.ctx))
+		require.ErrorIs(t, f.store.KeepAlive(f.ctx, s.ID()), model.ErrLeaseNotFound)
 	})
 }

@@ -294,3 +294,23 @@ func TestASessionOutlastsItsWindowOfWrites(t *testing.T) {
 		}
 	})
 }
+
+func TestTryLockFailsIfItsKeyIsDeletedMeanwhile(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		s, p := f.session()
+		p.on("Range", after(func() { require.NoError(t, f.store.Revoke(f.ctx, s.ID())) }), pass)
+		_, locked, _ := coord.NewMutex(s, "l").TryLock(f.ctx)
+		require.False(t, locked)
+	})
+}
+
+func TestAWaiterProceedsWhenTheKeyAheadBecomesData(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		f.locked("l")
+		key := f.items("l/")[0].Key
+		s, _ := f.session()
+		waiter := start(f.ctx, coord.NewMutex(s, "l").Lock)
+		f.put(string(key), "no longer bound to a lease")
+		waiter.succeeded(t)
+	})
+}
