@@ -46,7 +46,8 @@ func noting[A any, P interface {
 
 // changeAt is a whole batch with one change.
 func changeAt(revision, upTo uint64) *rpc.WatchPart {
-	return &rpc.WatchPart{Revision: upTo, Events: []rpc.Event{{Item: rpc.Item{Key: key, ModRevision: model.Revision(revision)}}}}
+	item := rpc.Item{Key: key, ModRevision: model.Revision(revision)}
+	return &rpc.WatchPart{Revision: upTo, Events: []rpc.Event{{Item: item}}}
 }
 
 func progressTo(revision uint64) *rpc.WatchPart { return &rpc.WatchPart{Revision: revision} }
@@ -81,7 +82,8 @@ func TestAWatchResumesAfterTheHighestRevisionReported(t *testing.T) {
 		}
 		require.Equal(t, want, got)
 		for _, revision := range []uint64{5, 5, 8, 10, 10} {
-			args := rpc.WatchArgs{From: []byte("k"), To: []byte("l"), Revision: revision, Previous: !progress, Progress: progress}
+			args := rpc.WatchArgs{From: []byte("k"), To: []byte("l"), Revision: revision}
+			args.Previous, args.Progress = opts.Previous, opts.Progress
 			require.Equal(t, args, <-requests)
 		}
 	}
@@ -94,8 +96,8 @@ func TestAWatchJoinsThePartsOfABatch(t *testing.T) {
 	n := newNode(t, "a", sendParts(endScript,
 		&rpc.WatchPart{Events: []rpc.Event{{Item: rpc.Item(gone), Deleted: true, Previous: (*rpc.Item)(&old)}}},
 		&rpc.WatchPart{Events: []rpc.Event{{Item: rpc.Item(put)}}, Revision: 3}))
-	require.Equal(t,
-		[]client.WatchBatch{{Revision: 3, Events: []client.Event{{Item: gone, Deleted: true, Previous: &old}, {Item: put}}}},
+	events := []client.Event{{Item: gone, Deleted: true, Previous: &old}, {Item: put}}
+	require.Equal(t, []client.WatchBatch{{Revision: 3, Events: events}},
 		watchScript(t, newClient(t, nil, n), client.WatchOptions{Revision: 1, Previous: true}))
 }
 

@@ -250,7 +250,9 @@ func (p *proxy) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error)
 	if txn.ReadOnly() {
 		return p.Store.Txn(ctx, txn)
 	}
-	return intercept(ctx, p, "Write", func(ctx context.Context) (model.TxnResult, error) { return p.Store.Txn(ctx, txn) })
+	return intercept(ctx, p, "Write", func(ctx context.Context) (model.TxnResult, error) {
+		return p.Store.Txn(ctx, txn)
+	})
 }
 
 func (p *proxy) Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error) {
@@ -270,7 +272,9 @@ func (p *proxy) Watch(ctx context.Context, opts model.WatchOptions) iter.Seq2[mo
 }
 
 func (p *proxy) Grant(ctx context.Context, ttl time.Duration) (model.LeaseID, error) {
-	return intercept(ctx, p, "Grant", func(ctx context.Context) (model.LeaseID, error) { return p.Store.Grant(ctx, ttl) })
+	return intercept(ctx, p, "Grant", func(ctx context.Context) (model.LeaseID, error) {
+		return p.Store.Grant(ctx, ttl)
+	})
 }
 
 func (p *proxy) KeepAlive(ctx context.Context, id model.LeaseID) error {

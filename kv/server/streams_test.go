@@ -33,7 +33,9 @@ func connectTo(t *testing.T, c *testcluster.Cluster, i int) *rpc.Conn {
 }
 
 // streamFrom opens a stream at a node.
-func streamFrom(t *testing.T, c *testcluster.Cluster, i int, group string, verb rpc.Verb, args rpc.Message) *rpc.Stream {
+func streamFrom(
+	t *testing.T, c *testcluster.Cluster, i int, group string, verb rpc.Verb, args rpc.Message,
+) *rpc.Stream {
 	s, err := connectTo(t, c, i).Stream(t.Context(), group, verb, args)
 	require.NoError(t, err)
 	return s
@@ -182,7 +184,8 @@ func TestAFollowedLogSendsCommittedEntriesOnlyAndWithoutDelay(t *testing.T) {
 		}
 		appendEntry := func() uint64 { return appendWith(node.AckQuorum) }
 		first := appendEntry()
-		stream := streamFrom(t, c, leader, testcluster.LogGroup, rpc.VerbLogFollow, &rpc.LogFollowArgs{From: first, MaxBytes: 1})
+		oneByOne := &rpc.LogFollowArgs{From: first, MaxBytes: 1}
+		stream := streamFrom(t, c, leader, testcluster.LogGroup, rpc.VerbLogFollow, oneByOne)
 		expect := func(index uint64) {
 			t.Helper()
 			var part rpc.LogPart

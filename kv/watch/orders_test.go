@@ -49,7 +49,8 @@ func (m *applying) write(revisions ...string) {
 				m.changes.Delete(key, statemachine.Revision(m.last))
 			} else {
 				e.Item.Value, e.Item.CreateRevision, e.Item.Version, e.Item.Lease = bytes.Clone(value), 1, 2, 3
-				m.changes.Put(key, value, statemachine.Item{Create: 1, Mod: statemachine.Revision(m.last), Version: 2, Lease: 3})
+				item := statemachine.Item{Create: 1, Mod: statemachine.Revision(m.last), Version: 2, Lease: 3}
+				m.changes.Put(key, value, item)
 			}
 			m.uncommitted = append(m.uncommitted, e)
 		}
@@ -283,7 +284,8 @@ func TestPreviousItemsGoToWatchersThatAskOnly(t *testing.T) {
 	m := newApplying()
 	history := &failingPrevious{&m.past, errors.New("unreadable")}
 	m.hub = watch.NewHub(history)
-	asks, plain := m.open(t, model.WatchOptions{Revision: 1, Previous: true}), m.open(t, model.WatchOptions{Revision: 1})
+	asks := m.open(t, model.WatchOptions{Revision: 1, Previous: true})
+	plain := m.open(t, model.WatchOptions{Revision: 1})
 	m.apply("a")
 	_, _, err := asks.Next()
 	require.ErrorIs(t, err, history.err)

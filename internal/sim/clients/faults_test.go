@@ -117,7 +117,8 @@ func fillDisk(r *run) (string, func()) {
 }
 
 func transfer(r *run) (string, func()) {
-	group, to := pick(r.random, testcluster.StoreGroup, testcluster.LogGroup), r.cluster.ID(r.random.IntN(r.cluster.Size()))
+	group := pick(r.random, testcluster.StoreGroup, testcluster.LogGroup)
+	to := r.cluster.ID(r.random.IntN(r.cluster.Size()))
 	r.atLeader(group, func(ctx context.Context, n *testcluster.Node) error {
 		if group == testcluster.LogGroup {
 			return n.Log.Transfer(ctx, to)

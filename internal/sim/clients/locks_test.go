@@ -162,7 +162,8 @@ func (r *run) checkFencedWrites(res *resource) {
 		}
 		token, _ := strconv.Atoi(string(e.Item.Value))
 		if token < last {
-			r.failf("the %s let token %d write at revision %d, after token %d", res.name, token, e.Item.ModRevision, last)
+			r.failf("the %s let token %d write at revision %d, after token %d",
+				res.name, token, e.Item.ModRevision, last)
 		}
 		last = token
 	}
@@ -179,7 +180,8 @@ func (a *actor) observe(res *resource) {
 			}
 			a.reached.add("leader observed")
 			if leader.Token < last.Token || leader.Token == last.Token && string(leader.Value) == string(last.Value) {
-				a.failf("%s: observed %q with token %d after %q with token %d", a.name, leader.Value, leader.Token, last.Value, last.Token)
+				a.failf("%s: observed %q with token %d after %q with token %d",
+					a.name, leader.Value, leader.Token, last.Value, last.Token)
 			}
 			last = leader
 			caughtUp.advance(a, uint64(leader.Token))

@@ -116,7 +116,8 @@ func (w *watched) add(batch model.WatchBatch) {
 		w.next = min(w.next, w.latest)
 	}
 	if batch.Revision+1 < w.next || len(batch.Events) == 0 && !w.opts.Progress {
-		w.failf("%s: a batch of %d events up to revision %d, when %d was next", w.name, len(batch.Events), batch.Revision, w.next)
+		w.failf("%s: a batch of %d events up to revision %d, when %d was next",
+			w.name, len(batch.Events), batch.Revision, w.next)
 	}
 	w.expect(batch.Events, batch.Revision+1)
 }
@@ -174,7 +175,10 @@ func (w *watched) checkEnd(err error) {
 // follow runs one log follower to its end.
 func (a *actor) follow() {
 	last := a.history.lastIndex()
-	opts := client.FollowOptions{From: pick(a.random, 1, last+1, last+5, last-min(last, 30)), AllKinds: a.random.IntN(2) == 0}
+	opts := client.FollowOptions{
+		From:     pick(a.random, 1, last+1, last+5, last-min(last, 30)),
+		AllKinds: a.random.IntN(2) == 0,
+	}
 	follower := a.client.Log(testcluster.LogGroup).Follow(opts)
 	defer follower.Close()
 	var records []client.Record
@@ -213,7 +217,8 @@ func (a *actor) checkRecords(opts client.FollowOptions, records []client.Record)
 			next++
 		}
 		if int(r.Index) != next || next > len(log) || log[next-1] != (entry{r.Kind, string(r.Body)}) {
-			a.failf("%s: a follower delivered entry %d (%.10q), expected entry %d of %d", a.name, r.Index, r.Body, next, len(log))
+			a.failf("%s: a follower delivered entry %d (%.10q), expected entry %d of %d",
+				a.name, r.Index, r.Body, next, len(log))
 			return
 		}
 		next++

@@ -135,7 +135,8 @@ func (a *actor) write(puts *writes, session *coord.Session) {
 		_, err = coord.PutNext(ctx, store, []byte(sequencePrefix), []byte(id), model.PutOptions{})
 	case 2, 3, 4:
 		var result model.TxnResult
-		result, err = store.Txn(ctx, model.Do(model.Put(key("a"), value), model.Put(key("b"), value), model.Delete(key("c"))))
+		txn := model.Do(model.Put(key("a"), value), model.Put(key("b"), value), model.Delete(key("c")))
+		result, err = store.Txn(ctx, txn)
 		revision = result.Revision
 	default:
 		revision, err = store.PutWith(ctx, key(pick(a.random, "a", "b", "c")), value, model.PutOptions{})
@@ -145,7 +146,8 @@ func (a *actor) write(puts *writes, session *coord.Session) {
 	if deadline, ok := ctx.Deadline(); ok && !time.Now().Before(deadline) || ctx.Err() != nil {
 		return
 	}
-	if session != nil && errors.Is(err, client.ErrUncertain) && !errors.Is(err, model.ErrSessionEnded) && session.Err() == nil {
+	alive := session != nil && session.Err() == nil && !errors.Is(err, model.ErrSessionEnded)
+	if alive && errors.Is(err, client.ErrUncertain) {
 		a.failf("%s: a write is uncertain although its context and its session are alive: %v", a.name, err)
 	}
 }

@@ -53,7 +53,9 @@ func (c *Cluster) Link() *Link {
 // Dial connects to a port of a node. It fails at once if the node is down, and blocks until
 // ctx is done if the node is unreachable.
 func (l *Link) Dial(ctx context.Context, address string) (net.Conn, error) {
-	i := slices.IndexFunc(l.cluster.members, func(m server.Member) bool { return address == m.Client || address == m.Peer })
+	i := slices.IndexFunc(l.cluster.members, func(m server.Member) bool {
+		return address == m.Client || address == m.Peer
+	})
 	if i < 0 {
 		return nil, fmt.Errorf("testcluster: no node has the address %s", address)
 	}
