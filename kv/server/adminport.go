@@ -18,7 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// The limits of the admin port (docs/operations.md, "Limits of the ports"). maxAdminConns bounds
+// The limits of the admin port (docs/limits.md, "Ports"). maxAdminConns bounds
 // the connections.
 const (
 	// maxHeaderBytes leaves room for the cookies of whatever else a host serves to a browser.

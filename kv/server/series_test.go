@@ -103,9 +103,9 @@ func TestVerbsAndCodesAreCountedAsWhatTheyAre(t *testing.T) {
 // alerts gives the expressions that the documentation proposes.
 func alerts(t *testing.T) []string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/operations.md")
+	page, err := os.ReadFile("../../docs/monitoring.md")
 	require.NoError(t, err)
-	_, table, found := strings.Cut(string(page), "What is worth an alert:")
+	_, table, found := strings.Cut(string(page), "## Alerts")
 	require.True(t, found)
 	var expressions []string
 	for _, row := range strings.Split(table, "\n")[2:] {
@@ -122,7 +122,7 @@ func alerts(t *testing.T) []string {
 }
 
 // TestDocumentedAlertsHaveTheirSeries: a leader that nothing has happened to has every metric,
-// label and value that the alerts of docs/operations.md name.
+// label and value that the alerts of docs/monitoring.md name.
 func TestDocumentedAlertsHaveTheirSeries(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)

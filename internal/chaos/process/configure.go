@@ -10,7 +10,7 @@ import (
 )
 
 // Limits are settings of the nodes other than the defaults, so that a test meets with little data
-// what others meet with much. Sizes are in bytes; 0 is the node's default (docs/operations.md).
+// what others meet with much. Sizes are in bytes; 0 is the node's default (docs/configuration.md).
 type Limits struct {
 	// SegmentSize and KeepBytes are those of both groups.
 	SegmentSize, KeepBytes uint64
