@@ -39,7 +39,6 @@ func (r *replica) openMachine(dir string) error {
 		return err
 	}
 	applied, last := raft.Index(machine.Applied()), r.ledger.Last().Index
-	r.replay.ownState = applied > 0
 	if applied == 0 {
 		if machine, applied, err = r.rebuildMachine(machine, place, stored); err != nil {
 			return err

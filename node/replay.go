@@ -34,10 +34,8 @@ var ErrNotReady = errors.New("node: this replica is not ready: it has not replay
 type replay struct {
 	// target is at or above every index that earlier runs have applied. It only falls. Any goroutine.
 	target atomic.Uint64
-	// committed is the index from the applied file, or 0. ownState: the machine continued from the
-	// state that it had stored. Both are fixed once the replica is open.
+	// committed is the index from the applied file, or 0. It is fixed once the replica is open.
 	committed raft.Index
-	ownState  bool
 }
 
 // limit records that earlier runs have applied nothing above index. Any goroutine.
@@ -55,8 +53,7 @@ func (p *replay) limit(index raft.Index) {
 // returns at once in a new group, in a group without a machine, and after it has succeeded once.
 //
 // It blocks while the log is being replayed. After a crash the replay needs a leader. If there is
-// none, or the replay stalls for two election timeouts, it returns ErrNotReady. The exception is a
-// machine that continued from state that it had stored itself: that state is served as it is.
+// none, or the replay stalls for two election timeouts, it returns ErrNotReady.
 //
 // Other errors: ErrStateLost, ErrClosed, *FailedError, or ctx's.
 func (g *Group) WaitReplayed(ctx context.Context) error {
@@ -65,13 +62,7 @@ func (g *Group) WaitReplayed(ctx context.Context) error {
 		if g.mayReplay() && g.awaitApplyProgress(ctx) || r.replayed() {
 			continue
 		}
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		if !r.replay.ownState {
-			return cmp.Or(g.usable(), g.Serving(), ErrNotReady)
-		}
-		r.replay.limit(0)
+		return cmp.Or(ctx.Err(), g.usable(), g.Serving(), ErrNotReady)
 	}
 	return nil
 }

@@ -296,8 +296,7 @@ func (o *operation) show(l *host) reply {
 	return o.read(l)
 }
 
-// replayed is Group.WaitReplayed without the wait. That is stricter than a store, which in the end
-// serves the state of an engine on disk as it is.
+// replayed is Group.WaitReplayed without the wait.
 func replayed(g *node.Group) bool {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
