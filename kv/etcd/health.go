@@ -27,8 +27,18 @@ func (s *Server) problem() string {
 		return "RAFT NO LEADER"
 	case errors.Is(s.group.KeepingUp(), kv.ErrBehind):
 		return "REPLICA BEHIND"
+	case !s.replayed():
+		return "REPLAYING LOG"
 	}
 	return ""
+}
+
+// replayed reports whether the replica has applied all that it had applied before its restart.
+// Until then it serves no reads. It does not block.
+func (s *Server) replayed() bool {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return s.group.WaitReplayed(ctx) == nil
 }
 
 // reportHealth keeps gRPC's health service up to date until ctx is done.

@@ -1,0 +1,83 @@
+package etcd
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/sim/disk"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// heldFactory opens machines that apply nothing until released is closed.
+type heldFactory struct {
+	statemachine.Factory
+	released <-chan struct{}
+}
+
+type heldMachine struct {
+	*kv.Machine
+	released <-chan struct{}
+}
+
+func (f heldFactory) Open(place statemachine.Place) (statemachine.Machine, error) {
+	m, err := f.Factory.Open(place)
+	if err != nil {
+		return nil, err
+	}
+	return heldMachine{m.(*kv.Machine), f.released}, nil
+}
+
+func (m heldMachine) Apply(entries []statemachine.Entry, to statemachine.Index, results []statemachine.Result) error {
+	<-m.released
+	return m.Machine.Apply(entries, to, results)
+}
+
+func TestProbesFailUntilTheLogIsReplayed(t *testing.T) {
+	files := disk.New(1)
+	open := func(wrap func(statemachine.Factory) statemachine.Factory) (*node.Node, *kv.Store) {
+		n, err := node.Open(node.Options{Dir: "data", ID: "n1", FS: files, Logger: slog.New(slog.DiscardHandler)})
+		require.NoError(t, err)
+		engines, err := kv.NewFactory(kv.BTree, kv.EngineOptions{})
+		require.NoError(t, err)
+		group, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "kv", Factory: wrap(engines), SegmentSize: 1 << 16})
+		require.NoError(t, err)
+		store, err := kv.Attach(group)
+		require.NoError(t, err)
+		return n, store
+	}
+	n, store := open(func(f statemachine.Factory) statemachine.Factory { return f })
+	_, err := store.Put(t.Context(), []byte("key"), nil)
+	require.NoError(t, err)
+	require.NoError(t, n.Close())
+
+	released := make(chan struct{})
+	release := sync.OnceFunc(func() { close(released) })
+	n, store = open(func(f statemachine.Factory) statemachine.Factory { return heldFactory{f, released} })
+	defer n.Close()
+	defer release()
+	s, err := New(Options{Store: store})
+	require.NoError(t, err)
+	defer s.Close()
+	probe := func(path string) int {
+		mux, page := http.NewServeMux(), httptest.NewRecorder()
+		s.serveHealth(mux)
+		mux.ServeHTTP(page, httptest.NewRequest(http.MethodGet, path, nil))
+		return page.Code
+	}
+	require.Eventually(t, func() bool { return s.group.Role().Leader != "" }, time.Minute, time.Millisecond)
+	require.Equal(t, http.StatusServiceUnavailable, probe("/readyz"))
+	require.Equal(t, http.StatusServiceUnavailable, probe("/health"))
+	require.Equal(t, http.StatusOK, probe("/livez"))
+	require.Equal(t, http.StatusOK, probe("/health?serializable=true"), "it is a liveness probe, and a restart won't help")
+
+	release()
+	require.Eventually(t, func() bool { return probe("/readyz") == http.StatusOK }, time.Minute, time.Millisecond)
+}
