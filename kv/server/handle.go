@@ -46,6 +46,19 @@ func (h handler) dispatch(ctx context.Context, call *rpc.Call) (rpc.Message, err
 	if call.Session.ID != 0 || call.Session.Allowed != 0 {
 		ctx = session.With(ctx, call.Session)
 	}
+	if call.HandOn && !call.Verb.Streams() {
+		var result rpc.Message
+		err := g.whileKeepingUp(ctx, func(ctx context.Context) (err error) {
+			result, err = h.groupVerb(ctx, g, call)
+			return err
+		})
+		return result, err
+	}
+	return h.groupVerb(ctx, g, call)
+}
+
+// groupVerb serves a request to a group that is open.
+func (h handler) groupVerb(ctx context.Context, g *served, call *rpc.Call) (rpc.Message, error) {
 	switch call.Verb {
 	case rpc.VerbAppend, rpc.VerbAppendBatch, rpc.VerbLogGet, rpc.VerbLogFollow:
 		return h.logVerb(ctx, g, call)
@@ -75,10 +88,13 @@ func (h handler) awaitLeader(ctx context.Context, g *served) error {
 }
 
 // awaitServer is awaitLeader, but accepts another leader if this node is to forward the request, as
-// the client can't reach that one.
+// the client can't reach that one. A replica that is behind does not forward.
 func (h handler) awaitServer(ctx context.Context, g *served, call *rpc.Call) error {
 	if call.HandOn {
-		_, err := h.leaderOf(ctx, g)
+		leader, err := h.leaderOf(ctx, g)
+		if err == nil && leader != h.opts.ID {
+			err = g.Group.Group.KeepingUp()
+		}
 		return err
 	}
 	return h.awaitLeader(ctx, g)

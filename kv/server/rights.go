@@ -136,7 +136,8 @@ func (h handler) permit(ctx context.Context, warn func(message string, attrs ...
 			return nil
 		}
 		level := kv.Linearizable
-		if err := h.reach(ctx, users, &level, true); err != nil {
+		err := users.whileKeepingUp(ctx, func(ctx context.Context) error { return h.reach(ctx, users, &level, true) })
+		if err != nil {
 			if !known.State.Closed() {
 				return err // as the request itself would say
 			}
