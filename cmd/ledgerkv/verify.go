@@ -102,7 +102,8 @@ type verifiedJSON struct {
 
 const advice = `Leave the node stopped and its directory as it is: nothing in it may be removed, made anew or taken from an older copy. The group goes on without this replica while a majority
 is well. If the file system or the device has another copy of a damaged file, put back that very file and verify again; a directory that was moved, put back. Otherwise
-"Damage" in docs/operations.md says how to go on without this node. Snapshots and the directory engines are the exception: they can be made again, see there.`
+"Damage" in docs/operations.md says how to go on without this node. Snapshots and the directory engines are the exception: they can be made again, see there.
+Keep engines, though, if a log has lost entries or a group has no intact snapshot: it may be the only copy of the data.`
 
 func newFaultJSON(err error) faultJSON {
 	var corrupt *ledger.CorruptionError

@@ -98,7 +98,12 @@ func verifyEngine(ctx context.Context, dir string, ledgers []ledgerJSON, live bo
 		}
 	}
 	for i, index := range applied {
-		if l := ledgers[i].sound; index != 0 && (raft.Index(index) < l.base || raft.Index(index) > l.last) {
+		switch l := ledgers[i].sound; {
+		case raft.Index(index) > l.last: // not a CorruptionError, which advises moving the engine away
+			e.fault(fmt.Errorf("the state of group %s ends with entry %d, but its log ends with entry %d: "+
+				"the log has lost entries, or one of the two is not this replica's; "+
+				"keep %s, which may be the only copy of those entries", ledgers[i].Group, index, l.last, e.Dir))
+		case index != 0 && raft.Index(index) < l.base:
 			e.fault(&pebble.CorruptionError{Path: e.Dir, Err: fmt.Errorf(
 				"the state of group %s ends with entry %d, expected %d to %d, the range of its log",
 				ledgers[i].Group, index, l.base, l.last)})

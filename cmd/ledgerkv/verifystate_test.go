@@ -79,6 +79,31 @@ func TestVerifyChecksEveryKindOfFile(t *testing.T) {
 	require.Zero(t, r.status, "a start fills the engine again: %s", r.out)
 }
 
+// The engine then holds entries that the log has lost, so it must not be reported as the damaged
+// part, which can be moved away.
+func TestVerifyBlamesTheLogWhenTheStateIsAheadOfIt(t *testing.T) {
+	t.Parallel()
+	dir, older := t.TempDir(), t.TempDir()
+	put := func() {
+		s, err := kv.Open(kv.Options{Dir: dir, Engine: kv.Pebble, Logger: slog.New(slog.DiscardHandler)})
+		require.NoError(t, err)
+		_, err = s.Put(t.Context(), []byte("key"), []byte("value"))
+		require.NoError(t, err)
+		require.NoError(t, s.Close())
+	}
+	groups := filepath.Join(dir, "groups")
+	put()
+	require.NoError(t, os.CopyFS(older, os.DirFS(groups)))
+	put()
+	require.NoError(t, os.RemoveAll(groups))
+	require.NoError(t, os.CopyFS(groups, os.DirFS(older)))
+
+	r := run("ledger", "verify", dir)
+	require.Equal(t, cli.ExitFailed, r.status, r.out)
+	require.NotContains(t, r.out, "nothing of the logs is lost")
+	require.Contains(t, r.out, "the log has lost entries")
+}
+
 // damageFile flips a byte of a file, truncates it there or removes it.
 func damageFile(t *testing.T, name, change string, at int) (undo func()) {
 	t.Helper()
