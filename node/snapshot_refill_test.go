@@ -98,12 +98,16 @@ func TestAReplicaThatLostItsStateGetsAnImage(t *testing.T) {
 		}
 		c.propose("kv", "meanwhile")
 		n := c.start(id)
-		base := n.Group("kv").Ledger().Base().ID
+		log := n.Group("kv").Ledger()
+		base, epoch := log.BaseID(), log.EngineEpoch()
 		require.NotZero(t, base.Index)
 		c.serves(id)
 		c.caughtUp("kv")
 		require.Equal(t, c.leader("kv").Machine().(*tally).all(), n.Group("kv").Machine().(*tally).all())
-		require.Equal(t, base, n.Group("kv").Ledger().Base().ID, "the log was not touched")
+		require.Equal(t, epoch, log.EngineEpoch(), "the log was not replaced")
+		require.Eventually(t, func() bool { // A trim may have waited for the new snapshot.
+			return log.BaseID() == base || log.BaseID() == c.leader("kv").Ledger().BaseID()
+		}, time.Minute, 10*time.Millisecond, "only committed trims have removed entries")
 		require.NoError(t, n.Group("kv").Role().Err)
 		c.stop(id)
 		c.start(id)
