@@ -257,6 +257,7 @@ func (m *snapshots) closeReplaced(r *replica, old statemachine.Machine, place st
 // installed tells the core that its log now begins at the snapshot's base. Owner.
 func (r *replica) installed(base raft.Base) {
 	r.unsynced, r.trims = nil, nil
+	r.refusedBecause.Store(nil) // the snapshot covers what was refused
 	r.synced.Store(uint64(base.ID.Index))
 	// The old log may have been longer, with uncommitted entries.
 	r.trim.ages.truncate(r.ledger.Tip())

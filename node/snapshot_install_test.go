@@ -247,3 +247,13 @@ func TestTheFlipToAnImageWaitsForSpace(t *testing.T) {
 		})
 	}
 }
+
+// An idle group sends no further append that would clear the reason.
+func TestAnInstalledSnapshotEndsTheRefusalOfEntries(t *testing.T) {
+	h := newHandNode(t, 3, handStore())
+	h.r.refusedBecause.Store(&errDiverged)
+	h.imageHere(raft.EntryID{Index: 50, Term: 2}, 40)
+	h.settle()
+	require.EqualValues(t, 50, h.r.applied.load())
+	require.Nil(t, h.r.obstacle())
+}
