@@ -47,8 +47,9 @@ func (g *Group) ChangeMembers(ctx context.Context, changes []MemberChange, seen 
 }
 
 // CheckMemberChanges returns the error with which ChangeMembers would refuse the changes now, or
-// nil. It changes nothing, so a caller can check several groups before it changes the first. It
-// blocks for up to two ElectionTimeouts, and fails with ctx's error when ctx is done.
+// nil. It leaves the members as they are, so a caller can check several groups before it changes
+// the first. A node that would be added as a voter is invited and sent heartbeats. It blocks for up
+// to two ElectionTimeouts, and fails with ctx's error when ctx is done.
 func (g *Group) CheckMemberChanges(ctx context.Context, changes []MemberChange) error {
 	p, err := g.submitChange(&changeRequest{changes: slices.Clone(changes), checkOnly: true})
 	if err != nil {
