@@ -3,7 +3,6 @@ package node
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"hash/crc32"
 	"math"
 	"path"
@@ -111,7 +110,7 @@ func (r *replica) loadAges() {
 }
 
 func (r *replica) agesPath() string {
-	return path.Join(r.node.opts.Dir, "groups", fmt.Sprintf("%016x", uint64(r.opts.ID)), agesFileName)
+	return path.Join(r.node.groupDir(r.opts.ID), agesFileName)
 }
 
 func (r *replica) agesHeader() []byte {
