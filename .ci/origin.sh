@@ -7,6 +7,7 @@ library=github.com/ledgerkv/ledgerkv
 serve_checkout() {
 	[ -d "$1" ] || git init -q --bare --initial-branch=main "$1"
 	git -C "$1" fetch -q --update-shallow "$(git rev-parse --show-toplevel)" +HEAD:refs/heads/main
-	export GOPRIVATE=$library
-	export GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0="url.file://$1.insteadOf" GIT_CONFIG_VALUE_0="https://$library"
+	local n=${GIT_CONFIG_COUNT:-0}
+	export GOPRIVATE=$library${GOPRIVATE:+,$GOPRIVATE} GIT_CONFIG_COUNT=$((n + 1))
+	export "GIT_CONFIG_KEY_$n=url.file://$1.insteadOf" "GIT_CONFIG_VALUE_$n=https://$library"
 }
