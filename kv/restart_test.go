@@ -130,6 +130,31 @@ func TestLocalReadsAfterAKillWithoutAMajority(t *testing.T) {
 	}
 }
 
+// A watch reads from its own revision on, so it can wait for the replay.
+func TestAWatchWaitsForAMajorityAfterAKill(t *testing.T) {
+	t.Parallel()
+	ctx, p, dir, otherDir := testContext(t), pair{t, kv.Pebble, transport.NewNetwork()}, t.TempDir(), t.TempDir()
+	s, other := p.open("n1", dir), p.open("n2", otherDir)
+	_, err := s.Put(ctx, []byte("stored by a clean stop"), nil)
+	require.NoError(t, err)
+	require.NoError(t, s.Close())
+	s = p.open("n1", dir)
+	revision, err := s.Put(ctx, flagKey, []byte("on"))
+	require.NoError(t, err)
+	require.NoError(t, other.Close())
+	dir = afterKill(t, dir)
+	require.NoError(t, s.Close())
+
+	s = p.open("n1", dir)
+	short, cancel := context.WithTimeout(ctx, 1500*time.Millisecond) // a watch checks its replica each second
+	defer cancel()
+	var ended error
+	for _, err := range s.Watch(short, kv.WatchOptions{Revision: revision + 1}) {
+		ended = err
+	}
+	require.ErrorIs(t, ended, context.DeadlineExceeded)
+}
+
 // The only voter replays its log a moment after Open has returned. Reads wait for that.
 func TestLocalReadsAfterAKillOfTheOnlyVoter(t *testing.T) {
 	for _, engine := range kinds {

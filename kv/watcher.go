@@ -87,7 +87,8 @@ func (s *Store) watch(ctx context.Context, opts WatchOptions, yield func(WatchBa
 		case <-woken:
 		case <-ctx.Done():
 		case <-tick.C:
-			if err := s.reach(ctx, AtLeastIndex(1)); err != nil { // a replica that has stopped changes no more
+			// A replica that has stopped changes no more. One that has yet to replay its log will.
+			if err := s.reach(ctx, AtLeastIndex(1)); err != nil && !errors.Is(err, ErrNotReady) {
 				return err
 			}
 			w.Report()
