@@ -164,8 +164,10 @@ func firstRefusal(ctx context.Context, cl *client.Client, groups []string, w goa
 		if err != nil || len(changes) == 0 {
 			continue // the goal does not apply to this group, which inGroup reports
 		}
+		// An older node can't check, and denies the unknown request to all but admins. The change
+		// itself reports a real lack of rights.
 		err = cl.CheckMemberChanges(ctx, group, changes)
-		if err != nil && !errors.Is(err, client.ErrUnsupported) { // an older leader checks nothing
+		if err != nil && !errors.Is(err, client.ErrUnsupported) && !errors.Is(err, client.ErrDenied) {
 			return group, err
 		}
 	}

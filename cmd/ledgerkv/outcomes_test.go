@@ -108,6 +108,19 @@ func TestACommandThatHasDoneNothingSaysSo(t *testing.T) {
 	require.Contains(t, s.run("transfer", "--to", "n1").err, "nothing was done")
 }
 
+// An older node demands admin rights for the verbs that it does not know.
+func TestAMemberChangeGoesOnIfOnlyItsCheckIsDenied(t *testing.T) {
+	t.Parallel()
+	before := &rpc.MembersResult{Committed: true, Members: []model.Member{{ID: "n1", Voter: true}, {ID: "n2", Voter: true}}}
+	after := &rpc.MembersResult{Committed: true, Members: before.Members[:1]}
+	r := scripted(t, map[rpc.Verb][]any{
+		rpc.VerbMembers:     {before, before, before, after, before, after},
+		rpc.VerbCheckChange: {&rpc.Error{Code: rpc.CodeDenied}},
+		rpc.VerbChange:      {&rpc.Empty{}},
+	}).run("member", "remove", "n2")
+	require.Zero(t, r.status, r.err)
+}
+
 func TestARestoreThatDidAPartSaysSo(t *testing.T) {
 	t.Parallel()
 	const backup = `{"items": [{"key": "a", "value": "1"}], "count": 1}`
