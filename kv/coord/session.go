@@ -185,8 +185,8 @@ func (s *Session) Put(ctx context.Context, key, value []byte) (model.Revision, e
 // Txn carries a transaction out, once. If it has an operation that writes it may read
 // model.MaxSessionReadBytes at most.
 //
-// Its outcome is unknown (ErrUncertain of packages kv and client) only if ctx ended before the
-// answer came, or the session did.
+// Its outcome is unknown (ErrUncertain of packages kv and client) only if ctx or the session ended
+// before the answer came, or if a node refused to propose the retry of an unanswered attempt.
 func (s *Session) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
 	if txn.ReadOnly() {
 		return s.Store.Txn(ctx, txn)
@@ -218,15 +218,23 @@ func attempts[T any](ctx context.Context, w session.Write, do func(context.Conte
 			doubt = err
 		case doubt == nil:
 			return result, err
-		case errors.Is(err, model.ErrSessionEnded), errors.Is(err, fault.New(fault.Closed, "")):
-			return result, fmt.Errorf("%w: %w", doubt, err)
-		case errors.As(err, &invalid): // it was refused, so it hadn't been carried out
+		case refusesEveryAttempt(err):
 			return result, err
+		case errors.As(err, &invalid), errors.Is(err, model.ErrSessionEnded), errors.Is(err, fault.New(fault.Closed, "")):
+			return result, fmt.Errorf("%w: %w", doubt, fault.Reason(err))
 		}
 		if pause(ctx, attempt) != nil {
-			return result, fmt.Errorf("%w: %w", doubt, err)
+			return result, fmt.Errorf("%w: %w", doubt, fault.Reason(err))
 		}
 	}
+}
+
+// refusesEveryAttempt reports whether err shows that no attempt of a session's write takes effect.
+// The store checks leases and quotas after it has looked for an earlier attempt, and remembers the
+// refusal. Size limits are the same on all nodes. Other refusals, such as that of an entry format,
+// come before the write is proposed, and say nothing about other attempts.
+func refusesEveryAttempt(err error) bool {
+	return errors.Is(err, model.ErrLeaseNotFound) || errors.Is(err, model.ErrQuota) || errors.Is(err, model.ErrTooLarge)
 }
 
 // begin numbers a write. It waits while too many are under way.

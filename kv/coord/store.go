@@ -68,7 +68,7 @@ func repeat(ctx context.Context, do func() error) error {
 		err := do()
 		uncertain := errors.Is(err, errUncertain)
 		if err != nil && !uncertain && earlier != nil {
-			return fmt.Errorf("%w; the next attempt failed: %w", earlier, err)
+			return fmt.Errorf("%w; the next attempt failed: %w", earlier, fault.Reason(err))
 		}
 		if !uncertain || pause(ctx, attempt) != nil {
 			return err

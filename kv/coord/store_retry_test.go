@@ -18,4 +18,5 @@ func TestRepeatRemembersAnUncertainAttempt(t *testing.T) {
 	})
 	require.ErrorIs(t, err, errUncertain)
 	require.ErrorIs(t, err, busy)
+	require.NotContains(t, err.Error(), "nothing was done")
 }

@@ -54,6 +54,7 @@ func TestAWriteThatWasGivenUpDoesNotStandInForTheNext(t *testing.T) {
 func TestTheErrorOfAWriteSaysWhetherItMayHaveHappened(t *testing.T) {
 	refused := &model.InvalidError{Field: "lease", Err: model.ErrLeaseNotFound}
 	ended := &model.InvalidError{Field: "session", Err: model.ErrSessionEnded}
+	format := &model.InvalidError{Field: "format", Problem: "n3 is not connected"}
 	closed := fault.New(fault.Closed, "closed")
 	for _, c := range []struct {
 		name string
@@ -65,6 +66,7 @@ func TestTheErrorOfAWriteSaysWhetherItMayHaveHappened(t *testing.T) {
 		{"not sent", errDown, nil, errDown, false, 1},
 		{"session had ended", ended, nil, ended, false, 1},
 		{"lost, then refused", errUncertain, refused, refused, false, 2},
+		{"lost, then refused before it was proposed", errUncertain, format, format, true, 2},
 		{"lost, then session ended", errUncertain, ended, ended, true, 2},
 		{"lost, then store closed", errUncertain, closed, closed, true, 2},
 		{"lost, then not sent", errUncertain, errDown, errDown, true, 0},
@@ -78,6 +80,9 @@ func TestTheErrorOfAWriteSaysWhetherItMayHaveHappened(t *testing.T) {
 				_, err := putK(s)(ctx)
 				require.ErrorIs(t, err, c.want)
 				require.Equal(t, c.uncertain, errors.Is(err, errUncertain), "%v", err)
+				if c.uncertain {
+					require.NotContains(t, err.Error(), "nothing was done")
+				}
 				if c.attempts > 0 {
 					require.Equal(t, c.attempts, p.count("Write"))
 				} else {
