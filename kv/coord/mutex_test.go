@@ -116,6 +116,18 @@ func TestAWaiterStopsWhenItsSessionIsLost(t *testing.T) {
 	})
 }
 
+func TestAWaiterWhoseFirstWriteHangsStopsWhenItsSessionIsLost(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		s, p := f.session()
+		p.on("Write", hang)
+		waiter := start(f.ctx, coord.NewMutex(s, "l").Lock)
+		p.on("KeepAlive", refuse(errDown))
+		time.Sleep(ttl)
+		waiter.failed(t, model.ErrSessionEnded)
+		require.ErrorIs(t, waiter.err, coord.ErrLost)
+	})
+}
+
 func TestAFailedWaitLeavesNoKey(t *testing.T) {
 	for _, method := range []string{"Range", "Watch"} {
 		withStore(t, func(t *testing.T, f *fixture) {

@@ -46,9 +46,22 @@ func (q queue) enter(ctx context.Context, value []byte) (p place, err error) {
 	return p, err
 }
 
+// joinAndAwait fails when the session ends, which also removes the place.
 func (q queue) joinAndAwait(ctx context.Context, value []byte) (place, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		select {
+		case <-q.session.Done():
+			cancel(fmt.Errorf("%w: %w", model.ErrSessionEnded, q.session.Err()))
+		case <-ctx.Done():
+		}
+	}()
 	p, err := q.join(ctx, value)
 	if err != nil {
+		if why := context.Cause(ctx); errors.Is(why, model.ErrSessionEnded) {
+			err = why
+		}
 		return place{}, err
 	}
 	if err := q.await(ctx, p); err != nil {
@@ -139,18 +152,8 @@ func (q queue) position(ctx context.Context, p place, since model.Revision) (loc
 	return q.prefix.Find(ctx, q.session.Store, level, p.key, p.created)
 }
 
-// await blocks until a place is the first. It fails when the session ends, or the place's key is
-// gone.
+// await blocks until a place is the first. It fails when the place's key is gone.
 func (q queue) await(ctx context.Context, p place) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	go func() {
-		select {
-		case <-q.session.Done():
-			cancel(fmt.Errorf("%w: %w", model.ErrSessionEnded, q.session.Err()))
-		case <-ctx.Done():
-		}
-	}()
 	for since := p.created; ; {
 		at, err := q.position(ctx, p, since)
 		if err != nil {
