@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -41,7 +42,7 @@ func (s *Store) WhileKeepingUp(ctx context.Context, do func(context.Context) err
 	case err == nil || reason == nil || ctx.Err() != nil:
 		return err
 	case errors.Is(err, ErrUncertain):
-		return fmt.Errorf("%w: %w", ErrUncertain, reason)
+		return fmt.Errorf("%w: %w", ErrUncertain, fault.Reason(reason))
 	default:
 		return reason
 	}

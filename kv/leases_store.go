@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -51,7 +52,7 @@ func (s *Store) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 		case uncertain && ctx.Err() == nil:
 			earlier = err
 		case !uncertain && earlier != nil:
-			return 0, fmt.Errorf("%w; the next attempt failed: %w", earlier, err)
+			return 0, fmt.Errorf("%w; the next attempt failed: %w", earlier, fault.Reason(err))
 		default:
 			return 0, err
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -131,7 +132,7 @@ func (s *Store) delete(ctx context.Context, op model.Op) (DeleteResult, error) {
 		result, err := s.propose(ctx, appendSingle(nil, op))
 		if err != nil {
 			if sum.Deleted > 0 {
-				err = fmt.Errorf("%w: %d keys were removed: %w", ErrUncertain, sum.Deleted, err)
+				err = fmt.Errorf("%w: %d keys were removed: %w", ErrUncertain, sum.Deleted, fault.Reason(err))
 			}
 			return DeleteResult{}, err
 		}

@@ -24,6 +24,7 @@ func TestGrantRemembersAnUncertainAttempt(t *testing.T) {
 	_, err = s.Grant(t.Context(), time.Second)
 	require.ErrorIs(t, err, ErrUncertain)
 	require.ErrorIs(t, err, ErrBusy)
+	require.NotContains(t, err.Error(), "nothing was done")
 
 	_, err = s.Grant(t.Context(), time.Second)
 	require.Equal(t, ErrBusy, err)

@@ -43,7 +43,7 @@ var Rooms = []Room{
 	{Dir: "node", Ours: []string{"raft", "ledger", "snapshot", "statemachine", "node/transport", "secure", "internal/fault", "internal/fs", "internal/clock", "internal/logqueue"}},
 	{Dir: "node/transport", Ours: []string{"raft", "secure", "internal/wire", "internal/listen", "internal/logqueue"}},
 	{Dir: "kv", Ours: []string{"kv/access", "kv/model", "kv/watch", "node", "raft", "statemachine", "statemachine/image", "statemachine/btree", "statemachine/pebble",
-		"internal/backup", "internal/session", "internal/wire", "internal/logqueue"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
+		"internal/backup", "internal/fault", "internal/session", "internal/wire", "internal/logqueue"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
 	{Dir: "kv/access", Ours: []string{"kv/model"}},
 	{Dir: "kv/etcd", Ours: []string{"kv", "kv/access", "kv/model", "kv/server", "node", "raft", "secure", "internal/backup", "internal/listen", "internal/lockqueue", "internal/rights", "internal/wire"},
 		Theirs: []string{"go.etcd.io/etcd/api/v3", "google.golang.org/grpc", "google.golang.org/protobuf", "github.com/grpc-ecosystem/grpc-gateway/v2"}},
