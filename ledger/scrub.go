@@ -14,10 +14,13 @@ import (
 type Scrubber struct {
 	l    *Ledger
 	next raft.Index
-	// full: it was made by FullScrubber. files are the checks of files that remain in this pass, and
-	// last is the entry with which the pass ends.
-	full  bool
-	begun bool
+	// full: it was made by FullScrubber. pass is nil between its passes.
+	full bool
+	pass *fullPass
+}
+
+// fullPass has the checks of files that remain in a pass, and the entry with which the pass ends.
+type fullPass struct {
 	files []fileCheck
 	last  raft.Index
 }
@@ -49,21 +52,22 @@ type scrubPiece struct {
 // next call tries the same piece. It blocks on the device; the operating system may give what it
 // has in memory. One goroutine at a time, which may be any.
 func (s *Scrubber) Next() (n int, err error) {
-	if s.full && !s.begun {
-		if s.files, err = s.l.fileChecks(); err != nil {
+	if s.full && s.pass == nil {
+		files, err := s.l.fileChecks()
+		if err != nil {
 			return 0, err
 		}
-		s.begun, s.last = true, s.l.Last().Index
+		s.pass = &fullPass{files: files, last: s.l.Last().Index}
 	}
-	if len(s.files) > 0 {
+	if s.full && len(s.pass.files) > 0 {
 		return s.nextFile()
 	}
 	for {
 		s.l.mu.Lock()
 		piece, ok := s.l.idx.scrubPieceFrom(s.next, s.full)
 		s.l.mu.Unlock()
-		if !ok || s.full && s.next > s.last {
-			s.next, s.begun = 0, false
+		if !ok || s.full && s.next > s.pass.last {
+			s.next, s.pass = 0, nil
 			return 0, nil
 		}
 		err := s.l.checkPiece(&piece)

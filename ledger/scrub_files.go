@@ -18,11 +18,11 @@ func (s *Scrubber) nextFile() (int, error) {
 	if s.l.closed.Load() {
 		return 0, ErrClosed
 	}
-	n, err := retryStale(s.files[0])
+	n, err := retryStale(s.pass.files[0])
 	if errors.Is(err, ErrNoSpace) {
 		return 0, err
 	}
-	s.files = s.files[1:]
+	s.pass.files = s.pass.files[1:]
 	return max(n, sectorSize), err
 }
 
