@@ -3,8 +3,8 @@ module github.com/ledgerkv/ledgerkv/cmd/ledgerkv
 go 1.26.0
 
 require (
-	github.com/ledgerkv/ledgerkv v0.0.0-20261226075319-c584fe478f0f
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261226075328-53b4f38d4ea9
+	github.com/ledgerkv/ledgerkv v0.0.0-20261226080240-775e0031d658
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261226080446-aecd10bb749a
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
