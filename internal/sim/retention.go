@@ -146,7 +146,7 @@ func (l *host) followsTrims() {
 
 // crowded says that the node's disk is fuller than it should be.
 func (l *host) crowded() bool {
-	return l.world.Plan.Disk > 0 && float64(l.disk.Used()) > fullShare*float64(l.world.Plan.diskOf(l.number))
+	return l.world.Plan.Disk > 0 && float64(l.disk.Used()) > fullShare*float64(l.disk.Capacity())
 }
 
 // trims checks a trim of the log that is committed, and was proposed at a time of day: entries

@@ -151,6 +151,13 @@ func (d *Disk) Used() uint64 {
 	return d.used
 }
 
+// Capacity returns the bytes that files may occupy.
+func (d *Disk) Capacity() uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.capacity
+}
+
 // begin numbers the operation, asks the hook and the faults, and returns with the lock held when it
 // returns nil. dying says that this is the operation at which the disk stops: its effect is to be
 // applied, and ErrCrashed returned.
