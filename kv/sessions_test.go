@@ -24,6 +24,16 @@ func TestASessionCanEndItself(t *testing.T) {
 	m.refused(inOne(AppendRevoke(nil, 7), 7, 1, 1), ErrSessionEnded)
 }
 
+func TestARepeatedTransactionReportsTheBranchThatItTook(t *testing.T) {
+	t.Parallel()
+	m := newFed(t)
+	m.ok(AppendGrant(nil, 7, time.Second))
+	create := AppendTxn(nil, model.If(model.Version([]byte("k")).Equals(0)).Then(model.Put([]byte("k"), nil)))
+	for range 2 {
+		require.True(t, m.ok(inOne(create, 7, 1, 1)).Data.(*TxnResult).Succeeded)
+	}
+}
+
 // snapshot gives the state as snapshots have it.
 func (f fed) snapshot() (all []byte) {
 	f.t.Helper()
