@@ -191,11 +191,26 @@ func (r *replica) continueChange() {
 	request := r.changes[i].changeRequest
 	r.changes = slices.Delete(r.changes, i, i+1)
 	if err == nil {
+		err = r.checkFormatsOfAdded(request.changes)
+	}
+	if err == nil {
 		err = r.appendChange(request)
 	}
 	if err != nil {
 		request.done <- changeOutcome{err: err}
 	}
+}
+
+// checkFormatsOfAdded refuses to add a node that does not know the active entry format, which may
+// have been raised during the check. Owner.
+func (r *replica) checkFormatsOfAdded(changes []MemberChange) error {
+	for _, c := range changes {
+		_, member := r.core.Configuration().Configuration.Member(c.ID)
+		if !member && (c.Kind == raft.AddLearner || c.Kind == raft.AddVoter) && r.tooOld(c.ID) != "" {
+			return raft.ErrConfigurationPending // a repeated request is refused with the reason
+		}
+	}
+	return nil
 }
 
 // appendChange appends a change that has passed its check or needs none. Owner.
