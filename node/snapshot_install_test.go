@@ -77,6 +77,27 @@ func TestTheLogIsKeptForWhoInstallsAnImage(t *testing.T) {
 	}
 }
 
+func TestASecondSnapshotWaitsForTheAnswerToTheFirst(t *testing.T) {
+	h := newHandNode(t, 3, eager())
+	h.lead()
+	h.submit("a")
+	h.settle()
+	h.acked()
+	offer := func() int {
+		h.snapshots.offer(h.r, "n2", h.r.roles.load().Term)
+		h.snapshots.loop.Turn()
+		return len(h.snapshots.sentSnapshots)
+	}
+	require.Equal(t, 1, offer())
+	id := raft.EntryID{Index: raft.Index(h.r.snapshots.sending.Load()), Term: 1}
+	h.snapshots.sent(snapshot.Sent{Peer: "n2", Group: 1, ID: id, Began: h.clock.Monotonic()})
+	h.clock.now += 3 * time.Second
+	require.Equal(t, 1, offer())
+	require.Equal(t, 1, offer())
+	h.clock.now += h.opts.ElectionTimeout
+	require.Equal(t, 2, offer(), "the first one was not installed")
+}
+
 // An image that a peer needs is made even though no further entry is applied.
 func TestAnIdleLeaderMakesTheImageThatIsWanted(t *testing.T) {
 	h := newHandNode(t, 3, handStore())

@@ -17,6 +17,8 @@ type sentSnapshot struct {
 	// until is for how long the log above the snapshot is kept for the peer after it has arrived; 0
 	// while it is on its way.
 	until raft.Monotonic
+	// resendAt is when the peer may be sent another snapshot; 0 until the core asks for that.
+	resendAt raft.Monotonic
 }
 
 // The log above a snapshot that a peer has received is kept for it for catchUpTime, or
@@ -36,6 +38,10 @@ func (m *snapshots) offer(r *replica, to raft.NodeID, term raft.Term) {
 		if role := r.roles.load(); role.Role != raft.Leader || role.Term != term {
 			return
 		}
+		if m.mayStillInstall(r, to) {
+			r.runOnOwner(func(r *replica) { r.core.SnapshotSent(to, raft.EntryID{}, false) })
+			return
+		}
 		o, err := r.newOffer(to, term)
 		if err != nil {
 			if !errors.Is(err, errNoSnapshot) {
@@ -50,6 +56,26 @@ func (m *snapshots) offer(r *replica, to raft.NodeID, term raft.Term) {
 		m.keepLogForPeers(r)
 		m.offers.Offer(o)
 	})
+}
+
+// mayStillInstall reports whether to wait before a peer that has just received a snapshot is sent
+// another. Its answers wait for its disk, so those from before the snapshot can arrive late and make
+// it look behind. Its acknowledgement of the snapshot gets one election timeout to follow them.
+func (m *snapshots) mayStillInstall(r *replica, peer raft.NodeID) bool {
+	for i, s := range slices.Backward(m.sentSnapshots) {
+		if s.peer != peer || s.group != r.opts.ID {
+			continue
+		}
+		if s.until == 0 {
+			return false
+		}
+		now := m.node.opts.Clock.Monotonic()
+		if s.resendAt == 0 {
+			m.sentSnapshots[i].resendAt = now.Add(m.node.opts.ElectionTimeout)
+		}
+		return now < m.sentSnapshots[i].resendAt
+	}
+	return false
 }
 
 var errNoSnapshot = errors.New("there is no snapshot at or above the base yet; one is being made")
