@@ -77,7 +77,7 @@ func TestTheLogIsKeptForWhoInstallsAnImage(t *testing.T) {
 	}
 }
 
-func TestASecondSnapshotWaitsForTheAnswerToTheFirst(t *testing.T) {
+func TestAPeerIsProbedAgainBeforeItGetsASecondSnapshot(t *testing.T) {
 	h := newHandNode(t, 3, eager())
 	h.lead()
 	h.submit("a")
@@ -91,10 +91,9 @@ func TestASecondSnapshotWaitsForTheAnswerToTheFirst(t *testing.T) {
 	require.Equal(t, 1, offer())
 	id := raft.EntryID{Index: raft.Index(h.r.snapshots.sending.Load()), Term: 1}
 	h.snapshots.sent(snapshot.Sent{Peer: "n2", Group: 1, ID: id, Began: h.clock.Monotonic()})
-	h.clock.now += 3 * time.Second
-	require.Equal(t, 1, offer())
-	require.Equal(t, 1, offer())
-	h.clock.now += h.opts.ElectionTimeout
+	for range maxProbesAfterSnapshot {
+		require.Equal(t, 1, offer())
+	}
 	require.Equal(t, 2, offer(), "the first one was not installed")
 }
 

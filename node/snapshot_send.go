@@ -17,8 +17,8 @@ type sentSnapshot struct {
 	// until is for how long the log above the snapshot is kept for the peer after it has arrived; 0
 	// while it is on its way.
 	until raft.Monotonic
-	// resendAt is when the peer may be sent another snapshot; 0 until the core asks for that.
-	resendAt raft.Monotonic
+	// probes is how often the peer was probed again instead of being sent another snapshot.
+	probes int
 }
 
 // The log above a snapshot that a peer has received is kept for it for catchUpTime, or
@@ -38,8 +38,7 @@ func (m *snapshots) offer(r *replica, to raft.NodeID, term raft.Term) {
 		if role := r.roles.load(); role.Role != raft.Leader || role.Term != term {
 			return
 		}
-		if m.mayStillInstall(r, to) {
-			r.runOnOwner(func(r *replica) { r.core.SnapshotSent(to, raft.EntryID{}, false) })
+		if m.probeAgain(r, to) {
 			return
 		}
 		o, err := r.newOffer(to, term)
@@ -58,22 +57,23 @@ func (m *snapshots) offer(r *replica, to raft.NodeID, term raft.Term) {
 	})
 }
 
-// mayStillInstall reports whether to wait before a peer that has just received a snapshot is sent
-// another. Its answers wait for its disk, so those from before the snapshot can arrive late and make
-// it look behind. Its acknowledgement of the snapshot gets one election timeout to follow them.
-func (m *snapshots) mayStillInstall(r *replica, peer raft.NodeID) bool {
+// maxProbesAfterSnapshot is how often probeAgain doubts that a peer needs another snapshot.
+const maxProbesAfterSnapshot = 4
+
+// probeAgain has the core probe a peer above the snapshot that it has just received, and reports
+// whether it did. The peer's answers wait for its disk, so those from before the snapshot can arrive
+// late and make it look as if it needed another.
+func (m *snapshots) probeAgain(r *replica, peer raft.NodeID) bool {
 	for i, s := range slices.Backward(m.sentSnapshots) {
 		if s.peer != peer || s.group != r.opts.ID {
 			continue
 		}
-		if s.until == 0 {
+		if s.until == 0 || s.probes == maxProbesAfterSnapshot {
 			return false
 		}
-		now := m.node.opts.Clock.Monotonic()
-		if s.resendAt == 0 {
-			m.sentSnapshots[i].resendAt = now.Add(m.node.opts.ElectionTimeout)
-		}
-		return now < m.sentSnapshots[i].resendAt
+		m.sentSnapshots[i].probes++
+		r.runOnOwner(func(r *replica) { r.core.SnapshotSent(peer, raft.EntryID{Index: s.index}, true) })
+		return true
 	}
 	return false
 }
