@@ -23,7 +23,7 @@ fuzz:
 # mutants puts known bugs back into the tree, one at a time, and demands that the simulator notices each: make mutants MUTANTS='-only name -v'
 # What is known is kept in mutants.results; stopped, it goes on from there.
 mutants:
-	go run ./internal/sim/mutants -results mutants.results $(MUTANTS)
+	go run ./internal/harness/sim/mutants -results mutants.results $(MUTANTS)
 
 # cover prints the statement coverage of each package.
 cover:

@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/interleave"
-	"github.com/ledgerkv/ledgerkv/internal/interleave/atomic"
+	"github.com/ledgerkv/ledgerkv/internal/harness/interleave"
+	"github.com/ledgerkv/ledgerkv/internal/harness/interleave/atomic"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )

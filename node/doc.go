@@ -14,7 +14,7 @@
 //
 // Each loop is a turn that never waits for another loop. In a running node a goroutine calls it;
 // under Options.Manual a harness calls the turns on one goroutine, in an order of its choice
-// (internal/sim). Between loops progress travels as watermarks and a wake token (loop.go). Only
+// (internal/harness/sim). Between loops progress travels as watermarks and a wake token (loop.go). Only
 // proposals, peers' messages and reads are queues, and each is bounded in bytes. docs/threads.md
 // says which goroutine may touch what.
 //

@@ -2,7 +2,7 @@ package node
 
 import "github.com/ledgerkv/ledgerkv/raft"
 
-// What only a harness needs: one that runs whole nodes on one goroutine, as internal/sim does, on
+// What only a harness needs: one that runs whole nodes on one goroutine, as internal/harness/sim does, on
 // nodes opened with Options.Manual. It gives each node its time by Node.Tick and turns Node.Loops,
 // and it must not block, so it starts work by the Start and Submit methods and polls the outcome.
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/fuzz"
+	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 )
 
 // FuzzIdentity reads bytes as a node file, as they are and with a right checksum: what is accepted

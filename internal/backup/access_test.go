@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/ledgerkv/ledgerkv/internal/fuzz"
+	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
-	"github.com/ledgerkv/ledgerkv/internal/sim/testcluster"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/testcluster"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"github.com/ledgerkv/ledgerkv/internal/sim/lagtest"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/lagtest"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/fuzz"
+	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
-	"github.com/ledgerkv/ledgerkv/internal/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 )
 
 // prepared gives a disk with two files of a page each, flushed, and both open on a journaling file

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
-	"github.com/ledgerkv/ledgerkv/internal/fuzz"
-	"github.com/ledgerkv/ledgerkv/internal/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 )
 
 // FuzzRead overwrites a part of one page of a journal and reads it: it holds what it held, but for

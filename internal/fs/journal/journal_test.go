@@ -15,7 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/fs/fstest"
 	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
-	"github.com/ledgerkv/ledgerkv/internal/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 )
 
 var id = journal.ID{1, 2, 3}

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/ledgerkv/ledgerkv/internal/fuzz"
+	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/internal/wire"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )

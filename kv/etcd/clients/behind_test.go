@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"github.com/ledgerkv/ledgerkv/internal/sim/lagtest"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/lagtest"
 	"github.com/ledgerkv/ledgerkv/kv/etcd"
 )
 

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/history"
+)
+
+func batchOf(upTo client.Revision, revisions ...client.Revision) client.WatchBatch {
+	b := client.WatchBatch{Revision: upTo}
+	for _, r := range revisions {
+		b.Events = append(b.Events, client.Event{Item: client.Item{Key: []byte("g/k"), Value: []byte{byte(r)}, ModRevision: r}})
+	}
+	return b
+}
+
+// TestWatchersBite: what a watcher may not be given is a violation.
+func TestWatchersBite(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		batches []client.WatchBatch
+		some    bool // it watches some keys, and another one all
+		want    string
+	}{
+		"all is well":             {batches: []client.WatchBatch{batchOf(0), batchOf(2, 1, 1, 2), batchOf(2), batchOf(3, 3)}},
+		"a gap":                   {batches: []client.WatchBatch{batchOf(3, 1, 3)}, want: "gets revision 3 in a batch up to 3; expected 2"},
+		"twice":                   {batches: []client.WatchBatch{batchOf(1, 1), batchOf(2, 1, 2)}, want: "gets revision 1 in a batch up to 2; expected 2"},
+		"half a revision":         {batches: []client.WatchBatch{batchOf(1, 1), batchOf(1, 1)}, want: "gets revision 1 in a batch up to 1; expected 2"},
+		"progress too early":      {batches: []client.WatchBatch{batchOf(1, 1), batchOf(2)}, want: "everything up to revision 2, and has nothing of 2"},
+		"some keys, well":         {some: true, batches: []client.WatchBatch{batchOf(1, 1), batchOf(3, 2, 3)}},
+		"some keys, a gap":        {some: true, batches: []client.WatchBatch{batchOf(1, 1), batchOf(3, 3)}, want: "gets [] of revision 2"},
+		"some keys, out of order": {some: true, batches: []client.WatchBatch{batchOf(3, 1, 3, 2)}, want: "gets revision 2 in a batch up to 3; expected 4"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := &watchers{workload: &workload{tally: newTally()}, changes: map[uint64][]history.Item{}}
+			fresh := func(prefix string) *watcher {
+				return &watcher{watchers: x, prefix: prefix, next: 1, got: map[uint64][]history.Item{}, missed: map[uint64]bool{}}
+			}
+			w := fresh("")
+			if c.some {
+				all := batchOf(3, 1, 2, 3)
+				w.take(&all)
+				w = fresh(generations)
+			}
+			for i := range c.batches {
+				w.take(&c.batches[i])
+			}
+			w.compare()
+			if c.want == "" {
+				require.Empty(t, x.tally.violations)
+				return
+			}
+			require.NotEmpty(t, x.tally.violations)
+			require.Contains(t, x.tally.violations[0], c.want)
+		})
+	}
+}
+
+// TestPassed: time counts for leases between writes of one leader, if that has committed more after
+// them.
+func TestPassed(t *testing.T) {
+	t.Parallel()
+	l := &leaseClock{}
+	for i, term := range []uint64{1, 1, 1, 1, 1, 1, 1, 1, 1, 0, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2} {
+		l.beats = append(l.beats, beat{time.Duration(i), term})
+	}
+	require.Equal(t, 2*time.Duration(1)+3*time.Duration(1), l.passed(0))
+	require.Equal(t, 3*time.Duration(1), l.passed(5))
+	require.Zero(t, l.passed(15))
+	for i := 3; i < len(l.beats); i++ {
+		l.beats[i].at += time.Second
+	}
+	require.Equal(t, 3*time.Duration(1), l.passed(0), "a stall does not count, nor the time around it")
+}

@@ -1,0 +1,82 @@
+package interleave
+
+import (
+	"flag"
+	"math/rand/v2"
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/interleave/point"
+)
+
+// Case is a piece of concurrent code.
+type Case struct {
+	Name string
+	// Switches bounds the orders that are tried: how often a goroutine has to let another one go first
+	// though it could go on. Most bugs take one or two.
+	Switches int
+	// Draws, unless 0, is how many orders are drawn instead of trying all: for many goroutines, or
+	// long steps.
+	Draws int
+	// Try is called once for each order. together runs its functions beside each other, in that order,
+	// and returns when all of them have. What is done outside of it is done without a stop.
+	//
+	// Try runs in a bubble of testing/synctest: time is virtual, what it has started has to have ended
+	// when it returns, and channels don't lead out.
+	Try func(t *testing.T, together func(steps ...func()))
+}
+
+// stops says whether this binary has points; see withPoints.
+const stops = false
+
+var seed = flag.Uint64("interleave.seed", 0, "seed of the orders that are drawn; 0 takes a new one")
+
+// one test at a time says who goes on.
+var one sync.Mutex
+
+// Test tries cases in every order. It is a whole test of its package, and not a part of one.
+func Test(t *testing.T, cases ...Case) {
+	t.Helper()
+	if !stops {
+		again(t)
+		return
+	}
+	one.Lock()
+	defer one.Unlock()
+	for _, c := range cases {
+		t.Run(c.Name, c.run)
+	}
+}
+
+func (c *Case) run(t *testing.T) {
+	o := &orders{switches: c.Switches}
+	if c.Draws > 0 {
+		o.random = rand.New(rand.NewPCG(*seed, 0))
+	}
+	for more := true; more; more = o.next() || o.tried < c.Draws {
+		o.tried++
+		c.try(t, o)
+		if t.Failed() {
+			t.Fatalf("in order %d: the goroutines, as they began, went on %s", o.tried, o)
+		}
+	}
+	t.Logf("%d orders", o.tried)
+}
+
+// try tries one order. That nobody can go on any more is a panic of synctest's, and a failure of
+// that order.
+func (c *Case) try(t *testing.T, o *orders) {
+	defer func() {
+		if r := recover(); r != nil {
+			all := make([]byte, 1<<20)
+			t.Errorf("%v\n%s", r, all[:runtime.Stack(all, true)])
+		}
+	}()
+	synctest.Test(t, func(t *testing.T) {
+		s := newStage(o)
+		point.Direct(s)
+		c.Try(t, s.together)
+	})
+}

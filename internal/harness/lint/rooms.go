@@ -1,0 +1,204 @@
+package lint
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+)
+
+// Room is a part of the tree: a directory and what is below it, as far as no other room begins
+// there.
+type Room struct {
+	// Dir is relative to the module's root.
+	Dir string
+	// Ours are the rooms that this one may import; its own packages it always may.
+	Ours []string
+	// Theirs are the modules outside the standard library that it may import, by prefix of the import
+	// path.
+	Theirs []string
+	// Any: it may import every room.
+	Any bool
+	// Closed: nobody imports it but tests, conformance kits, and rooms that are Closed themselves and
+	// list it.
+	Closed bool
+}
+
+// Rooms is the drawing of docs/architecture.md as a table: every arrow that there may be. The arrow
+// points from Dir to Ours.
+var Rooms = []Room{
+	{Dir: "raft", Ours: []string{"raft/quorum"}},
+	{Dir: "raft/quorum"},
+	{Dir: "raft/rafttest", Ours: []string{"raft"}},
+	{Dir: "ledger", Ours: []string{"raft", "internal/fault", "internal/fs"}},
+	{Dir: "ledger/topics", Ours: []string{"ledger", "raft", "internal/fault", "internal/fs", "internal/logqueue"}},
+	{Dir: "secure"},
+	{Dir: "snapshot", Ours: []string{"raft", "internal/fs"}},
+	{Dir: "statemachine"},
+	{Dir: "statemachine/image", Ours: []string{"statemachine"}},
+	{Dir: "statemachine/btree", Ours: []string{"statemachine", "statemachine/image"}, Theirs: []string{"github.com/google/btree"}},
+	{Dir: "statemachine/pebble", Ours: []string{"statemachine", "statemachine/image", "internal/fs", "internal/logqueue"},
+		Theirs: []string{"github.com/cockroachdb/pebble/v2"}},
+	{Dir: "statemachine/smtest", Ours: []string{"statemachine", "statemachine/image"}},
+	{Dir: "node", Ours: []string{"raft", "ledger", "snapshot", "statemachine", "node/transport", "secure", "internal/fault", "internal/fs", "internal/clock", "internal/logqueue"}},
+	{Dir: "node/transport", Ours: []string{"raft", "secure", "internal/wire", "internal/listen", "internal/logqueue"}},
+	{Dir: "kv", Ours: []string{"kv/access", "kv/model", "kv/watch", "node", "raft", "statemachine", "statemachine/image", "statemachine/btree", "statemachine/pebble",
+		"internal/backup", "internal/fault", "internal/session", "internal/wire", "internal/logqueue"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
+	{Dir: "kv/access", Ours: []string{"kv/model"}},
+	{Dir: "kv/etcd", Ours: []string{"kv", "kv/access", "kv/model", "kv/server", "node", "raft", "secure", "internal/backup", "internal/listen", "internal/lockqueue", "internal/rights", "internal/wire"},
+		Theirs: []string{"go.etcd.io/etcd/api/v3", "google.golang.org/grpc", "google.golang.org/protobuf", "github.com/grpc-ecosystem/grpc-gateway/v2"}},
+	{Dir: "kv/model"},
+	{Dir: "kv/etcd/importer", Ours: []string{"kv/coord", "kv/model", "internal/fault", "internal/paging"},
+		Theirs: []string{"go.etcd.io/bbolt", "go.etcd.io/etcd/api/v3", "google.golang.org/grpc", "google.golang.org/protobuf"}},
+	{Dir: "kv/watch", Ours: []string{"kv/model", "statemachine"}},
+	{Dir: "kv/coord", Ours: []string{"kv/model", "internal/clock", "internal/fault", "internal/lockqueue", "internal/paging", "internal/session"}},
+	{Dir: "kv/server", Ours: []string{"secure", "kv", "kv/access", "kv/model", "node", "ledger", "raft", "statemachine", "statemachine/image", "internal/fs", "internal/rights", "internal/session", "internal/wire",
+		"internal/listen", "internal/logqueue"}, Theirs: []string{"github.com/prometheus"}},
+	{Dir: "client", Ours: []string{"secure", "kv/access", "kv/model", "internal/fault", "internal/session", "internal/wire", "internal/clock"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
+	{Dir: "cmd", Ours: []string{"secure", "client", "kv", "kv/access", "kv/etcd", "kv/etcd/importer", "kv/coord", "kv/model", "kv/server", "node", "ledger", "raft", "snapshot", "statemachine", "statemachine/pebble",
+		"internal/backup", "internal/fault", "internal/fs", "internal/listen", "internal/paging",
+		"internal/logqueue", "internal/text", "bench"}, Theirs: []string{"github.com/spf13/cobra", "github.com/spf13/pflag"}, Closed: true},
+	{Dir: "examples", Ours: []string{"client", "kv", "kv/coord", "kv/model", "kv/server", "node", "ledger", "ledger/topics", "raft", "snapshot", "statemachine",
+		"statemachine/btree", "statemachine/pebble"}, Closed: true},
+	{Dir: "bench", Theirs: []string{"github.com/HdrHistogram/hdrhistogram-go"}, Any: true, Closed: true},
+	{Dir: "internal/coordtest", Any: true, Closed: true},
+	{Dir: "internal/backup", Ours: []string{"kv/access", "kv/model", "internal/fault", "internal/paging", "internal/text"}},
+	{Dir: "internal/fault"},
+	{Dir: "internal/fs"},
+	{Dir: "internal/logqueue"},
+	{Dir: "internal/clock"},
+	{Dir: "internal/harness/fuzz", Closed: true},
+	{Dir: "internal/harness/interleave", Closed: true},
+	{Dir: "internal/listen"},
+	{Dir: "internal/lockqueue", Ours: []string{"kv/model", "internal/paging"}},
+	{Dir: "internal/paging", Ours: []string{"kv/model"}},
+	{Dir: "internal/rights", Ours: []string{"kv", "kv/access", "kv/model", "node", "raft", "internal/wire"}},
+	{Dir: "internal/session"},
+	{Dir: "internal/text", Theirs: []string{"golang.org/x/text"}},
+	{Dir: "internal/wire", Ours: []string{"secure", "internal/listen", "internal/session", "kv/model"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
+	{Dir: "internal/harness/sim", Any: true, Closed: true},
+	{Dir: "internal/harness/chaos", Theirs: []string{"github.com/anishathalye/porcupine"}, Any: true, Closed: true},
+	{Dir: "internal/harness/lint", Closed: true},
+}
+
+// ForTests is what tests and conformance kits may import on top of what their room stands on.
+var ForTests = Room{
+	Ours: []string{"internal/harness/sim", "internal/fs", "internal/harness/fuzz", "internal/harness/interleave", "statemachine", "statemachine/image", "statemachine/btree", "statemachine/smtest"},
+	// The kit is the same for all; goleak and the like would be listed here. Porcupine is what
+	// internal/harness/sim/check is held against.
+	Theirs: []string{"github.com/stretchr/testify", "github.com/anishathalye/porcupine"},
+}
+
+// isKit tells whether a directory is a conformance kit, which is code of tests though its files do
+// not say so.
+func isKit(dir string) bool { return strings.HasSuffix(path.Base(dir), "test") }
+
+// within tells whether p is prefix or lies below it.
+func within(p, prefix string) bool { return p == prefix || strings.HasPrefix(p, prefix+"/") }
+
+// roomOf finds the room of a directory: the one with the longest Dir.
+func roomOf(dir string) *Room {
+	var found *Room
+	for i, r := range Rooms {
+		if within(dir, r.Dir) && (found == nil || len(r.Dir) > len(found.Dir)) {
+			found = &Rooms[i]
+		}
+	}
+	return found
+}
+
+// below gives the rooms that a room stands on: those it may import, those they may import, and so
+// on.
+func (r *Room) below() []string {
+	var all []string
+	for todo := slices.Clone(r.Ours); len(todo) > 0; todo = todo[1:] {
+		if slices.Contains(all, todo[0]) {
+			continue
+		}
+		all = append(all, todo[0])
+		todo = append(todo, roomOf(todo[0]).Ours...)
+	}
+	return all
+}
+
+// Arrows finds the imports that Rooms does not allow, and directories that are no room's.
+func (t *Tree) Arrows() []Finding {
+	var found []Finding
+	for _, p := range t.Packages {
+		room := roomOf(p.Dir)
+		if room == nil {
+			found = append(found, Finding{p.Dir, 0, "belongs to no room; put it into one, or draw a new room in internal/harness/lint/rooms.go"})
+			continue
+		}
+		for _, f := range p.Files {
+			for _, i := range f.Imports {
+				if why := t.refuses(room, f.Test || isKit(p.Dir), p.Dir, i.Path); why != "" {
+					found = append(found, Finding{f.Path, i.Line, why})
+				}
+			}
+		}
+	}
+	return found
+}
+
+// refuses says why a room may not import a path, or "" when it may.
+func (t *Tree) refuses(room *Room, test bool, dir, imported string) string {
+	if imported == t.Module {
+		imported = t.Module + "/."
+	}
+	target, ours := strings.CutPrefix(imported, t.Module+"/")
+	if !ours {
+		return room.refusesTheirs(test, imported)
+	}
+	other := roomOf(target)
+	switch {
+	case other == nil:
+		return fmt.Sprintf("imports %s, which belongs to no room", target)
+	case test && (isKit(target) || slices.Contains(ForTests.Ours, other.Dir) || slices.Contains(room.below(), other.Dir)):
+		return ""
+	case isKit(target) && !test && !room.Closed:
+		return fmt.Sprintf("imports the conformance kit %s; only tests may", target)
+	case other == room || room.Any:
+		return ""
+	case other.Closed && !(room.Closed && slices.Contains(room.Ours, other.Dir)):
+		return fmt.Sprintf("imports %s, which is there for tests and programs and is imported by nobody else", target)
+	case !slices.Contains(room.Ours, other.Dir):
+		return fmt.Sprintf("the arrow %s → %s is not in the drawing (docs/architecture.md, internal/harness/lint/rooms.go); %s may import %s",
+			room.Dir, other.Dir, room.Dir, list(room.Ours))
+	}
+	return ""
+}
+
+// refusesTheirs says why a room may not import a package that is not ours.
+func (r *Room) refusesTheirs(test bool, imported string) string {
+	first, _, _ := strings.Cut(imported, "/")
+	if imported == "C" {
+		return "uses cgo; the module is pure Go"
+	}
+	if !strings.Contains(first, ".") {
+		return "" // the standard library
+	}
+	allowed := slices.Clone(r.Theirs)
+	if test {
+		allowed = append(allowed, ForTests.Theirs...)
+		for _, b := range r.below() {
+			allowed = append(allowed, roomOf(b).Theirs...)
+		}
+	}
+	if r.Any {
+		for _, other := range Rooms {
+			allowed = append(allowed, other.Theirs...)
+		}
+	}
+	if slices.ContainsFunc(allowed, func(prefix string) bool { return within(imported, prefix) }) {
+		return ""
+	}
+	return fmt.Sprintf("%s may not import %s; outside the standard library it may import %s", r.Dir, imported, list(allowed))
+}
+
+func list(names []string) string {
+	if len(names) == 0 {
+		return "nothing"
+	}
+	return strings.Join(names, ", ")
+}

@@ -1,0 +1,266 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// How the request of a user passes a node, as kv/server has it: package rights decides. These laws
+// are checked with rulings:
+//
+//   - a write is carried out only if it is allowed by the ruling before it, and refused as outdated
+//     only if it is;
+//   - a read is allowed by the ruling that goes with what it shows, or by a later one;
+//   - a request is denied only by a ruling that was in force since it came.
+
+// admission is where a request stands on a node.
+type admission struct {
+	rights.Authorization
+	asks userRequest
+	// since is the number of the ruling that was the newest when the request came.
+	since int
+	known rights.Known
+	stage admissionStage
+	// answer is that of a read, which is decided again.
+	answer *reply
+}
+
+type admissionStage uint8
+
+const (
+	deciding   admissionStage = iota
+	reaching                  // the newest access state
+	carriedOut                // or about to be
+)
+
+// params are a verb's arguments, which need no decoding here.
+type params struct{ rpc.Message }
+
+// Decode is rpc.Call.Decode.
+func (p params) Decode(into rpc.Message) error {
+	reflect.ValueOf(into).Elem().Set(reflect.ValueOf(p.Message).Elem())
+	return nil
+}
+
+// request is what a node gets.
+func (d *userRequest) request(group int, handOn bool) rights.Request {
+	return rights.Request{Who: d.who, Verb: d.verb, Group: groupName(group), Log: group == logAt, Users: group == kvAt, HandOn: handOn, Args: params{d.args}}
+}
+
+// admit begins to decide about an operation.
+func (o *operation) admit(l *host) *admission {
+	a := &admission{asks: o.userRequest, since: len(l.world.rulings) - 1}
+	a.Request = o.userRequest.request(o.group, o.anywhere)
+	return a
+}
+
+// accessState is what a node has applied of the access state, as kv/server has it.
+func (l *host) accessState() *access.State {
+	if g := l.groups[kvAt]; g.Role().Err == nil && g.Serving() == nil {
+		return kv.AccessOf(g)
+	}
+	return nil
+}
+
+// users is what a node knows of the users.
+func (l *host) users() rights.Known {
+	k := rights.Known{State: l.accessState(), Replica: l.groups[kvAt], CaughtUp: l.caughtUp}
+	if k.State != nil && k.CaughtUp && l.world.random.IntN(4) == 0 { // it takes a note now and then
+		l.hadUsers, l.hadNone = k.State.Closed(), !k.State.Closed()
+	}
+	k.HadUsers, k.HadNone = l.hadUsers, l.hadNone
+	return k
+}
+
+// pass goes on with an operation that has to be allowed. It reports whether there is an answer.
+func (o *operation) pass(l *host, w *wait) (reply, bool) {
+	a := w.admission
+	for {
+		switch a.stage {
+		case reaching:
+			if _, known, err := w.pending.Poll(); !known {
+				return reply{}, false
+			} else if err != nil {
+				return cannotTell(err), true
+			}
+			a.stage, a.known.Newest, l.caughtUp, w.pending = deciding, true, true, nil
+		case deciding:
+			newest := a.known.Newest
+			a.known = l.users()
+			a.known.Newest = newest
+			reach, denied := a.Decide(a.known)
+			if denied != nil {
+				l.world.denies(l, o, a, denied)
+				return reply{err: denied}, true
+			}
+			if reach {
+				var err error
+				if w.pending, err = l.groups[kvAt].SubmitRead(); err != nil {
+					return cannotTell(err), true
+				}
+				l.world.reach.add(newestRightsAsked)
+				a.stage = reaching
+				continue
+			}
+			if a.answer != nil {
+				l.world.shown(o, a, a.answer.result)
+				return *a.answer, true
+			}
+			a.stage = carriedOut
+			o.carryOut(l, w)
+		case carriedOut:
+			r, known := o.outcome(l, w)
+			if !known {
+				return r, false
+			}
+			switch a.After(l.accessState(), r.err) {
+			case rights.Repeat:
+				l.world.reach.add(writeOutdated)
+				a.stage, a.known, w.pending, w.err, o.sum = deciding, rights.Known{}, nil, nil, 0
+			case rights.Recheck:
+				l.world.reach.add(readLookedAtAgain)
+				a.stage, a.known, a.answer = deciding, rights.Known{}, &r
+			default:
+				if o.body == nil && r.err == nil {
+					l.world.shown(o, a, r.result)
+				}
+				return r, true
+			}
+		}
+	}
+}
+
+// cannotTell is the answer of a node that does not reach the newest access state.
+func cannotTell(err error) reply {
+	return reply{err: &rpc.Error{Code: rpc.CodeUnavailable, Message: fmt.Sprintf("this node can't tell whether that is allowed: %v", err)}}
+}
+
+// denies checks that some ruling since a request came does not allow it.
+func (w *World) denies(l *host, o *operation, a *admission, denied *rpc.Error) {
+	if denied.Code != rpc.CodeDenied {
+		return
+	}
+	w.reach.add(requestDenied)
+	for _, r := range w.rulings[a.since:] {
+		if !r.allows(&a.asks, groupName(o.group)) {
+			return
+		}
+	}
+	w.violate(fmt.Errorf("rights: %s denies a %v (%s), which has been allowed since change %d", l.id, &a.asks, denied.Message, a.since))
+}
+
+// shown checks that a read is allowed by what goes with it, or by something newer.
+func (w *World) shown(o *operation, a *admission, result check.Result) {
+	from := 0
+	switch r := result.(type) {
+	case check.Got:
+		from = w.rulingAt(node.Index(r.Applied))
+	case check.Ranged:
+		from = w.rulingAt(node.Index(r.Applied))
+	case check.TxnDone:
+		from = w.rulingOf(r.Revision)
+	}
+	for _, r := range w.rulings[from:] {
+		if r.allows(&a.asks, groupName(o.group)) {
+			return
+		}
+	}
+	w.violate(fmt.Errorf("rights: a %v is answered, which has not been allowed since change %d", &a.asks, from))
+}
+
+// rulingAt is the number of the ruling behind an entry that some machine has applied.
+func (w *World) rulingAt(entry node.Index) int {
+	n := len(w.rulings) - 1
+	for n > 0 && w.rulings[n].entry > entry {
+		n--
+	}
+	return n
+}
+
+// rulingOf is the number of the ruling when the store came to a revision.
+func (w *World) rulingOf(revision model.Revision) int {
+	n := len(w.rulings) - 1
+	for n > 0 && w.rulings[n].revision >= revision {
+		n--
+	}
+	return n
+}
+
+// author is who has asked for an entry.
+type author struct {
+	userRequest
+	edits []edit
+	// allowed is what the entry says of what has allowed it. open: there were no users when the
+	// request came.
+	allowed uint64
+	open    bool
+}
+
+// stamp gives an entry with what has allowed it.
+func (a *admission) stamp(body []byte) []byte {
+	if a.Allowed() == 0 {
+		return body
+	}
+	return kv.AllowedBy(body, a.Allowed()-1)
+}
+
+// refuses counts why writes are refused.
+func (w *World) refuses(refusal *model.InvalidError) {
+	switch {
+	case errors.Is(refusal, model.ErrQuota):
+		w.reach.add(quotaReached)
+	case !errors.Is(refusal, model.ErrAccessChanged):
+		w.reach.add(transactionRefused)
+	}
+}
+
+// signs notes who asks for an entry. Several may ask for the same.
+func (w *World) signs(o *operation, a *admission) {
+	if o.group != kvAt {
+		return
+	}
+	w.authors[o.sum] = append(w.authors[o.sum], author{o.userRequest, o.edits, a.Allowed(), w.rulings[a.since].open()})
+}
+
+// rules looks at an entry of the store that a machine is the first to have applied.
+func (w *World) rules(l *host, e *statemachine.Entry, body uint64, result *statemachine.Result) {
+	authors := w.authors[body]
+	if len(authors) == 0 {
+		return // whoever embeds the store may do everything
+	}
+	number := len(w.rulings) - 1
+	now, refusal := w.rulings[number], (*model.InvalidError)(nil)
+	if err, refused := result.Data.(error); refused {
+		errors.As(err, &refusal)
+	}
+	if refusal != nil && errors.Is(refusal, model.ErrAccessChanged) && len(authors[0].edits) == 0 && authors[0].allowed == uint64(number)+1 {
+		w.violate(fmt.Errorf("rights: %s refuses entry %d as outdated, which change %d allows, the last one", l.id, e.Index, number))
+	}
+	if refusal != nil {
+		return
+	}
+	may := false
+	for i := range authors {
+		a := &authors[i]
+		may = may || now.allows(&a.userRequest, kvGroup) || a.allowed == 0 && a.open // it was under way
+	}
+	if !may {
+		w.violate(fmt.Errorf("rights: %s carries out entry %d, a %v, which change %d does not allow", l.id, e.Index, &authors[0].userRequest, number))
+	}
+	if version, changed := result.Data.(kv.AccessVersion); changed {
+		if int(version) != number+1 {
+			w.violate(fmt.Errorf("rights: entry %d gives version %d of the access state on %s, and is change %d", e.Index, version, l.id, number+1))
+		}
+		w.rulings = append(w.rulings, now.next(node.Index(e.Index), model.Revision(result.Value), authors[0].edits))
+	}
+}

@@ -1,0 +1,27 @@
+// Package clients tests packages client and kv/coord against real nodes under random faults. It has
+// tests only.
+//
+//	go test ./internal/harness/sim/clients                        a few new seeds
+//	go test ./internal/harness/sim/clients -seeds 200 -timeout 0  many
+//	go test ./internal/harness/sim/clients -seed 7 -seeds 1 -v    one, with its faults; -logs adds the nodes' logs
+//
+// A run starts three nodes (internal/harness/sim/testcluster) in the virtual time of testing/synctest.
+// Clients write, watch, follow a log, take locks and campaign, while nodes crash, restart, lose
+// their peers or run out of disk space, connections stall and break, and the history is compacted.
+// Then the faults end, except that one node may stay down, isolated or full, and every client must
+// make progress.
+//
+// What clients saw is compared with the history, which is read from the replicas directly:
+//
+//   - A write that succeeded is in the history once, where its result says. One that failed with
+//     ErrUncertain is there at most once, and any other not at all. A session's write is uncertain
+//     only if its context or the session has ended.
+//   - A session has ended by the time its keys are deleted, and its keys are deleted after it ends.
+//   - A watch or log follower delivers the history in order, without gaps, duplicates or partial
+//     revisions. It catches up, or fails with ErrCompacted where that is true.
+//   - At most one live session holds a lock or leads an election. Tokens rise, a fenced write succeeds
+//     only for the holder, and every waiter gets its turn.
+//
+// The seed decides the faults and the clients' choices, but not the order in which goroutines run.
+// To repeat a failure, run its seed with -count 20.
+package clients

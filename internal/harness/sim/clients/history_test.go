@@ -1,0 +1,206 @@
+package clients
+
+import (
+	"context"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/testcluster"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// history is what the cluster has committed. It is read from every replica without a client port.
+type history struct {
+	run *run
+
+	mu sync.Mutex
+	// revisions[i] are the changes of revision i+1, with their previous items.
+	revisions [][]model.Event
+	// items is the store's content at the newest revision.
+	items map[string]model.Item
+	// onDelete has the key of each session, and a function to call when it is deleted.
+	onDelete map[string]func()
+	// compacted is the highest revision to which a compaction was requested.
+	compacted model.Revision
+	// entries[i] is entry i+1 of the log.
+	entries []entry
+}
+
+// entry is a committed log entry.
+type entry struct {
+	kind client.Kind
+	body string
+}
+
+func newHistory(r *run) *history {
+	return &history{run: r, items: map[string]model.Item{}, onDelete: map[string]func(){}}
+}
+
+// record reads from all replicas until stop is called.
+func (h *history) record() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var readers sync.WaitGroup
+	for i := range h.run.cluster.Size() {
+		for _, read := range []func(context.Context, *testcluster.Node){h.readStore, h.readLog} {
+			readers.Go(func() {
+				for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+					if n := h.run.cluster.Node(i); n != nil {
+						read(ctx, n)
+					}
+				}
+			})
+		}
+	}
+	return func() {
+		cancel()
+		readers.Wait()
+	}
+}
+
+// readStore records changes until the replica fails or has lost the next one to a compaction.
+func (h *history) readStore(ctx context.Context, n *testcluster.Node) {
+	for batch, err := range n.Store.Watch(ctx, model.WatchOptions{Revision: h.revision() + 1}) {
+		if err != nil {
+			return
+		}
+		h.addChanges(batch.Events)
+	}
+}
+
+func (h *history) addChanges(events []model.Event) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	known := model.Revision(len(h.revisions))
+	for _, e := range events {
+		revision, key := e.Item.ModRevision, string(e.Item.Key)
+		if revision <= known {
+			continue
+		}
+		for int(revision) > len(h.revisions) {
+			h.revisions = append(h.revisions, nil)
+		}
+		if previous, ok := h.items[key]; ok {
+			e.Previous = &previous
+		}
+		h.revisions[revision-1] = append(h.revisions[revision-1], e)
+		h.items[key] = e.Item
+		if e.Deleted {
+			delete(h.items, key)
+			if f := h.onDelete[key]; f != nil {
+				f()
+			}
+		}
+	}
+}
+
+// readLog records entries until the replica fails or has removed the next one.
+func (h *history) readLog(ctx context.Context, n *testcluster.Node) {
+	for {
+		next := node.Index(h.lastIndex()) + 1
+		if n.Log.WaitApplied(ctx, next) != nil {
+			return
+		}
+		reader := n.Log.Ledger().Reader(next)
+		records, err := reader.Batch(n.Log.Applied(), 1<<20, nil)
+		h.mu.Lock()
+		for _, r := range records {
+			if int(r.ID.Index) == len(h.entries)+1 {
+				h.entries = append(h.entries, entry{client.Kind(r.Kind), string(r.Body)})
+			}
+		}
+		h.mu.Unlock()
+		if reader.Close() != nil || err != nil {
+			return
+		}
+	}
+}
+
+func (h *history) revision() model.Revision {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return model.Revision(len(h.revisions))
+}
+
+func (h *history) lastIndex() client.Index {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return client.Index(len(h.entries))
+}
+
+// changes returns the changes of the revisions in [from, to).
+func (h *history) changes(from, to model.Revision) (events []model.Event) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for r := from; r < to && int(r) <= len(h.revisions); r++ {
+		events = append(events, h.revisions[r-1]...)
+	}
+	return events
+}
+
+// log returns the entries that have been recorded.
+func (h *history) log() []entry {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.entries
+}
+
+// whenDeleted arranges for f to be called when a replica first deletes key. f must not block.
+func (h *history) whenDeleted(key string, f func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.onDelete[key] = f
+}
+
+func (h *history) noteCompaction(revision model.Revision) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.compacted = max(h.compacted, revision)
+}
+
+func (h *history) mayBeCompacted(revision model.Revision) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return revision <= h.compacted
+}
+
+// complete waits for the sessions to expire, and checks the history against the store's content.
+func (h *history) complete() {
+	r := h.run
+	time.Sleep(maxTTL + 3*time.Second)
+	remote, _ := r.cluster.Client(client.Options{})
+	content, err := remote.Range(r.t.Context(), model.RangeOptions{})
+	if err != nil {
+		r.failf("the final read failed: %v", err)
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if int(content.Revision) != len(h.revisions) || len(content.Items) != len(h.items) {
+		r.failf("the store has %d keys at revision %d, the history %d at revision %d",
+			len(content.Items), content.Revision, len(h.items), len(h.revisions))
+	}
+	for _, item := range content.Items {
+		if !reflect.DeepEqual(normalized(item), normalized(h.items[string(item.Key)])) {
+			r.failf("key %s differs from its last change in the history", item.Key)
+		}
+		if _, ofSession := h.onDelete[string(item.Key)]; ofSession || item.Lease != 0 {
+			r.failf("key %s has outlived its session", item.Key)
+		}
+	}
+	for i, events := range h.revisions {
+		if len(events) == 0 {
+			r.failf("the history has no change of revision %d", i+1)
+		}
+	}
+}
+
+// normalized returns an item whose value is nil if it is empty.
+func normalized(item model.Item) model.Item {
+	if len(item.Value) == 0 {
+		item.Value = nil
+	}
+	return item
+}

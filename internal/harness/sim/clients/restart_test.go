@@ -1,0 +1,44 @@
+package clients
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/testcluster"
+)
+
+func TestLocalReadOnANodeThatRestartedWithoutAMajority(t *testing.T) {
+	testcluster.Run(t, testcluster.Options{Nodes: 3}, func(t *testing.T, c *testcluster.Cluster) {
+		remote, _ := c.Client(client.Options{})
+		_, err := remote.Put(t.Context(), []byte("flag"), []byte("on"))
+		require.NoError(t, err)
+		time.Sleep(time.Second) // every node applies it
+		getLocal := func() (client.GetResult, error) {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			return remote.GetWith(ctx, []byte("flag"), client.GetOptions{Level: client.Local})
+		}
+		c.Crash(1)
+		c.Crash(2)
+		c.Stop(0)
+
+		c.Start(0)
+		got, err := getLocal()
+		require.NoError(t, err, "after a clean stop")
+		require.Equal(t, "on", string(got.Item.Value))
+
+		c.Stop(0)
+		c.Start(1)
+		_, err = getLocal()
+		require.ErrorContains(t, err, "unavailable: node: this replica is not ready", "after a crash")
+
+		c.Start(2)
+		got, err = getLocal()
+		require.NoError(t, err, "with a majority")
+		require.Equal(t, "on", string(got.Item.Value))
+	})
+}

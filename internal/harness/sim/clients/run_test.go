@@ -1,0 +1,270 @@
+package clients
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/testcluster"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 0, "the first seed; 0 picks one at random")
+	seedCount = flag.Int("seeds", 0, "the number of seeds; by default 3, or 1 with -short")
+	nodeLogs  = flag.Bool("logs", false, "print the logs of the nodes")
+)
+
+const (
+	// faultTime is how long faults are injected.
+	faultTime = 20 * time.Second
+	// recoveryTime is how long each client may take to make progress after the faults have ended.
+	recoveryTime = 60 * time.Second
+)
+
+func TestClientsUnderFaults(t *testing.T) {
+	first, count := *firstSeed, *seedCount
+	if first == 0 {
+		first = 1 + rand.Uint64N(1e9)
+	}
+	if count == 0 {
+		if count = 3; testing.Short() {
+			count = 1
+		}
+	}
+	reached := &counters{counts: map[string]int{}}
+	for seed := first; seed < first+uint64(count); seed++ {
+		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed, reached) }) {
+			t.Fatalf("replay: go test ./internal/harness/sim/clients -seed %d -seeds 1 -count 20 -failfast", seed)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(reached.counts)) {
+		t.Logf("%7d %s", reached.counts[name], name)
+	}
+	for _, name := range situations {
+		if count >= 50 && reached.counts[name] == 0 {
+			t.Errorf("none of %d runs reached this situation: %s", count, name)
+		}
+	}
+}
+
+// situations must occur in a long test, or its checks say little.
+var situations = []string{
+	"snapshot installed", "write ok", "write uncertain", "write failed", "session lost", "watch compacted",
+	"follower compacted", "lock acquired", "lock given up", "fenced write refused", "leader observed",
+}
+
+// counters count the situations that runs have reached.
+type counters struct {
+	mu     sync.Mutex
+	counts map[string]int
+}
+
+func (c *counters) add(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.counts[name]++
+}
+
+// run is one simulation.
+type run struct {
+	t       *testing.T
+	seed    uint64
+	began   time.Time
+	cluster *testcluster.Cluster
+	reached *counters
+	history *history
+	// random and links belong to the test's goroutine.
+	random *rand.Rand
+	links  []*testcluster.Link
+
+	// ctx ends the clients, and actors waits for them.
+	ctx    context.Context
+	actors sync.WaitGroup
+
+	mu sync.Mutex
+	// calm is set when the faults have ended. pending names the clients that have not made progress
+	// since.
+	calm    bool
+	pending map[string]bool
+	// checks run at the end, when the history is complete.
+	checks   []func()
+	failures int
+}
+
+func runSeed(t *testing.T, seed uint64, reached *counters) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	opts := testcluster.Options{
+		Nodes: 3, Seed: seed,
+		// Logs are short, so that a node needs a snapshot after a few seconds.
+		Store: node.GroupOptions{ImageEveryBytes: 1 << 16, KeepBytes: 1},
+		Log:   node.GroupOptions{KeepBytes: 1 << 17},
+	}
+	opts.Hooks.Image = func(_ node.GroupID, event node.SnapshotEvent, _ node.Index) {
+		if event == node.SnapshotInstalled {
+			reached.add("snapshot installed")
+		}
+	}
+	if *nodeLogs {
+		opts.Logger = slog.New(slog.NewTextHandler(t.Output(), nil))
+	}
+	testcluster.Run(t, opts, func(t *testing.T, c *testcluster.Cluster) {
+		r := &run{t: t, seed: seed, began: time.Now(), cluster: c, reached: reached, random: random}
+		r.pending = map[string]bool{}
+		r.history = newHistory(r)
+		r.simulate()
+	})
+}
+
+func (r *run) simulate() {
+	defer r.history.record()()
+	ctx, stop := context.WithCancel(r.t.Context())
+	defer r.actors.Wait()
+	defer stop()
+	r.ctx = ctx
+	r.enableLeases()
+	r.startWriters()
+	r.startStreams()
+	r.startLockers()
+	r.injectFaults()
+	r.awaitProgress()
+	stop()
+	r.actors.Wait()
+	r.history.complete()
+	for _, check := range r.checks {
+		check()
+	}
+}
+
+// enableLeases grants the first lease, which needs all nodes because it raises the entry format.
+func (r *run) enableLeases() {
+	remote, _ := r.cluster.Client(client.Options{})
+	time.Sleep(2 * time.Second)
+	if _, err := remote.Grant(r.ctx, time.Second); err != nil {
+		r.t.Fatalf("seed %d: the first lease: %v", r.seed, err)
+	}
+}
+
+// actor is a goroutine that uses a client.
+type actor struct {
+	*run
+	name   string
+	client *client.Client
+	random *rand.Rand
+}
+
+// start runs step in a loop with a new client, until the run ends. After the faults the step must
+// call progressed.
+func (r *run) start(name string, step func(*actor)) {
+	opts := client.Options{
+		ReadFrom:       client.ReadFrom(r.random.IntN(2)),
+		AttemptTimeout: pick(r.random, 500*time.Millisecond, time.Second, 2*time.Second),
+		RetryTimeout:   pick(r.random, 0, 0, time.Second),
+		DialTimeout:    500 * time.Millisecond,
+	}
+	for _, i := range r.random.Perm(r.cluster.Size()) {
+		opts.Endpoints = append(opts.Endpoints, r.cluster.Address(i))
+	}
+	remote, link := r.cluster.Client(opts)
+	r.links = append(r.links, link)
+	a := &actor{run: r, name: name, client: remote, random: rand.New(rand.NewPCG(r.seed, r.random.Uint64()))}
+	r.mu.Lock()
+	r.pending[name] = true
+	r.mu.Unlock()
+	r.actors.Go(func() {
+		for a.pause(200 * time.Millisecond) {
+			step(a)
+		}
+	})
+}
+
+// fork returns a copy of the actor for another goroutine.
+func (a *actor) fork() *actor {
+	forked := *a
+	forked.random = rand.New(rand.NewPCG(a.seed, a.random.Uint64()))
+	return &forked
+}
+
+// pause waits for a random time up to limit. It returns false when the run has ended.
+func (a *actor) pause(limit time.Duration) bool {
+	select {
+	case <-time.After(between(a.random, time.Millisecond, limit)):
+	case <-a.ctx.Done():
+	}
+	return a.ctx.Err() == nil
+}
+
+// callContext returns the context for a call. While faults last it often has a deadline, which may
+// be shorter than a round trip.
+func (a *actor) callContext() (context.Context, context.CancelFunc) {
+	limit := pick(a.random, 0, 0, 0, 10*time.Millisecond, 300*time.Millisecond, 3*time.Second)
+	if limit == 0 || a.isCalm() {
+		return context.WithCancel(a.ctx)
+	}
+	return context.WithTimeout(a.ctx, between(a.random, time.Millisecond, limit))
+}
+
+func (r *run) isCalm() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.calm
+}
+
+// progressed notes that the actor has done its job. It counts only after the faults.
+func (a *actor) progressed() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.calm {
+		delete(a.pending, a.name)
+	}
+}
+
+// awaitProgress waits until every actor has made progress.
+func (r *run) awaitProgress() {
+	r.mu.Lock()
+	r.calm = true
+	r.mu.Unlock()
+	for deadline := time.Now().Add(recoveryTime); ; time.Sleep(100 * time.Millisecond) {
+		r.mu.Lock()
+		stuck := slices.Sorted(maps.Keys(r.pending))
+		r.mu.Unlock()
+		if len(stuck) == 0 || r.t.Failed() {
+			return
+		}
+		if time.Now().After(deadline) {
+			r.failf("no progress within %v after the faults: %v", recoveryTime, stuck)
+			return
+		}
+	}
+}
+
+// atEnd registers a check that needs the complete history.
+func (r *run) atEnd(check func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.checks = append(r.checks, check)
+}
+
+// failf reports a violation. Only the first few of a run are printed.
+func (r *run) failf(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.failures++; r.failures <= 5 {
+		r.t.Errorf("seed %d at %v: BROKEN: %s", r.seed, time.Since(r.began), fmt.Sprintf(format, args...))
+	}
+}
+
+func pick[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }
+
+// between returns a random duration in [low, high].
+func between(random *rand.Rand, low, high time.Duration) time.Duration {
+	return low + time.Duration(random.Int64N(int64(high-low)+1))
+}

@@ -1,0 +1,121 @@
+package sim
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+)
+
+const journalFile = "data/" + journal.Name
+
+// journaled is what a node that starts after a power cut writes to its files from its journal, by
+// their names.
+type journaled struct {
+	version disk.Version
+	writes  map[string][]journal.Write
+	// reader has read them from left, the disk as a power cut would have left it.
+	reader journal.Reader
+	left   *disk.Disk
+}
+
+// journaled gives the writes to a file that the host's journal holds for good.
+func (l *host) journaled(name string) []journal.Write {
+	known := &l.journal
+	version, _ := l.disk.Synced(journalFile)
+	if known.version == version {
+		return known.writes[name]
+	}
+	left := l.disk.Crash(disk.Cut{Keep: disk.Nothing, Only: journalFile})
+	if known.left == nil || !left.SharesPrefix(known.left, journalFile, known.reader.End()) {
+		*known = journaled{writes: map[string][]journal.Write{}}
+	}
+	known.version, known.left = version, left
+	writes, err := known.reader.Read(left, "data", l.directory)
+	if err != nil {
+		*known = journaled{version: version}
+		return nil // whoever starts on that disk is told
+	}
+	for _, w := range writes {
+		at := "data/" + w.Path
+		known.writes[at] = append(known.writes[at], w)
+	}
+	return known.writes[name]
+}
+
+// durableBytes gives bytes of a file as every power cut now would leave them, once the node has
+// started after it; false when there is nothing that all would.
+func (l *host) durableBytes(name string, off, n int64) ([]byte, bool) {
+	var writes []journal.Write
+	for _, w := range l.journaled(name) {
+		if w.Off < off+n && off < w.Off+int64(len(w.Data)) {
+			writes = append(writes, w)
+		}
+	}
+	if len(writes) == 0 {
+		return l.disk.Durable(name, off, n)
+	}
+	// The journal writes whole sectors. Each is as the last write has it, or else as it is in the
+	// file.
+	b, ok := make([]byte, n), true
+	for at := off; at < off+n; {
+		end := min(at&^(disk.SectorSize-1)+disk.SectorSize, off+n)
+		var piece []byte
+		for _, w := range writes {
+			if w.Off <= at && end <= w.Off+int64(len(w.Data)) {
+				piece = w.Data[at-w.Off : end-w.Off]
+			}
+		}
+		if piece == nil {
+			var known bool
+			piece, known = l.disk.Durable(name, at, end-at)
+			ok = ok && known
+		}
+		copy(b[at-off:], piece)
+		at = end
+	}
+	return b, ok
+}
+
+// replay does to a file on a disk what the host's node does when it starts.
+func (l *host) replay(d *disk.Disk, name string) error {
+	writes := l.journaled(name)
+	if len(writes) == 0 {
+		return nil
+	}
+	f, err := d.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for _, w := range writes {
+		if _, err := f.WriteAt(w.Data, w.Off); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// behind says whether a file lacks something that the journal has.
+func (l *host) behind() bool {
+	if l.journaled(""); len(l.journal.writes) == 0 {
+		return false
+	}
+	for _, name := range slices.Sorted(maps.Keys(l.journal.writes)) {
+		var b []byte
+		l.disk.Peek(func() { b, _ = fs.ReadFile(l.disk, name) })
+		last := slices.Clone(b)
+		for _, w := range l.journal.writes[name] {
+			if w.Off < int64(len(last)) {
+				copy(last[w.Off:], w.Data)
+			}
+		}
+		if !bytes.Equal(b, last) {
+			return true
+		}
+	}
+	return false
+}

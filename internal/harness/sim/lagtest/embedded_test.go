@@ -1,0 +1,59 @@
+package lagtest_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/lagtest"
+	"github.com/ledgerkv/ledgerkv/kv"
+)
+
+// inBackground returns a channel that receives the result of wait.
+func inBackground(wait func() error) <-chan error {
+	ended := make(chan error, 1)
+	go func() { ended <- wait() }()
+	return ended
+}
+
+// requireBehind requires that a wait has ended because of the fault.
+func requireBehind(t *testing.T, f lagtest.Fault, ended <-chan error, what string) {
+	t.Helper()
+	require.Len(t, ended, 1, "%s is still waiting", what)
+	if err := <-ended; f.Name == "failed" {
+		require.ErrorAs(t, err, new(*kv.FailedError), what)
+	} else {
+		require.ErrorContains(t, err, "this replica is behind", what)
+	}
+}
+
+// A watch that asks for it fails. Others wait, and get every change when the replica has caught up.
+func TestAnEmbeddedWatchFailsIfBehindOnRequest(t *testing.T) {
+	lagtest.Each(t, func(t *testing.T, c *lagtest.Cluster, f lagtest.Fault) {
+		watch := func(failIfBehind bool) <-chan error {
+			return inBackground(func() error {
+				opts := kv.WatchOptions{Prefix: []byte("missed"), FailIfBehind: failIfBehind}
+				for _, err := range c.Nodes[0].Store.Watch(t.Context(), opts) {
+					return err
+				}
+				return nil
+			})
+		}
+		failing, waiting := watch(true), watch(false)
+		time.Sleep(5 * time.Second)
+		f.Begin(c)
+		c.Write("first")
+		c.Write("missed")
+		time.Sleep(5 * time.Second)
+		requireBehind(t, f, failing, "the watch")
+		failing = watch(true)
+		time.Sleep(2 * time.Second)
+		requireBehind(t, f, failing, "a later watch")
+		if !f.Permanent {
+			require.Empty(t, waiting)
+			c.Repair()
+			require.NoError(t, <-waiting)
+		}
+	})
+}

@@ -1,0 +1,169 @@
+package lagtest
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// Fault is a way in which the first node of a cluster stops applying entries.
+type Fault struct {
+	Name string
+	// Leader is the index of the node that leads before the fault.
+	Leader int
+	// Permanent is set if Cluster.Repair does not end the fault.
+	Permanent bool
+	Begin     func(*Cluster)
+}
+
+// Faults are all that a Cluster can have.
+var Faults = []Fault{
+	{Name: "full leader", Begin: (*Cluster).Fill},
+	{Name: "full follower", Leader: 1, Begin: (*Cluster).Fill},
+	{Name: "leader whose write waits for space", Begin: (*Cluster).blockWrites},
+	{Name: "stalled leader", Begin: func(c *Cluster) { c.flushes.shut() }},
+	{Name: "stalled follower", Leader: 1, Begin: func(c *Cluster) { c.flushes.shut() }},
+	{Name: "stuck machine", Leader: 1, Begin: func(c *Cluster) { c.applies.shut() }},
+	{Name: "heartbeats but no appends", Leader: 1, Begin: func(c *Cluster) { c.appends.shut() }},
+	{Name: "cut off", Begin: (*Cluster).cut},
+	{Name: "removed", Leader: 1, Permanent: true, Begin: (*Cluster).remove},
+	{Name: "failed", Permanent: true, Begin: (*Cluster).fail},
+}
+
+// Each runs a subtest for each fault, in a bubble with a new cluster. The test begins the fault.
+func Each(t *testing.T, test func(t *testing.T, c *Cluster, f Fault)) {
+	for _, f := range Faults {
+		f.Run(t, test)
+	}
+}
+
+// Run runs the subtest of one fault; see Each. No other test may run in parallel with it.
+func (f Fault) Run(t *testing.T, test func(t *testing.T, c *Cluster, f Fault)) {
+	t.Run(f.Name, func(t *testing.T) {
+		emptyPools()
+		defer emptyPools()
+		synctest.Test(t, func(t *testing.T) { test(t, Start(t, f.Leader), f) })
+	})
+}
+
+// emptyPools empties every sync.Pool. Pooled objects hold channels, which must not enter or leave a
+// bubble.
+func emptyPools() {
+	runtime.GC()
+	runtime.GC()
+}
+
+// Repair ends all faults that are not permanent.
+func (c *Cluster) Repair() {
+	c.flushes.open()
+	c.applies.open()
+	c.appends.open()
+	c.network.HealAll()
+	if len(c.Nodes) > 0 {
+		c.Nodes[0].disk.SetCapacity(0)
+		c.Nodes[0].disk.Mend()
+	}
+}
+
+// Fill fills the first node's disk, and uses up the space that the logs have prepared.
+func (c *Cluster) Fill() {
+	c.Nodes[0].disk.SetCapacity(1)
+	for range 24 {
+		c.write("filler", make([]byte, 12<<10))
+	}
+}
+
+// blockWrites makes the disk refuse writes to space that was prepared, as a full copy-on-write file
+// system does.
+func (c *Cluster) blockWrites() {
+	c.Nodes[0].disk.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpWrite}, Path: "*.seg", Err: fs.ErrNoSpace})
+}
+
+func (c *Cluster) cut() {
+	for _, n := range c.Nodes[1:] {
+		c.network.Cut(c.Nodes[0].ID(), n.ID())
+		c.network.Cut(n.ID(), c.Nodes[0].ID())
+	}
+}
+
+func (c *Cluster) remove() {
+	for _, g := range c.Nodes[1].groups() {
+		c.untilDone(func(ctx context.Context) error {
+			_, err := g.ChangeMembers(ctx, []node.MemberChange{{Kind: node.RemoveMember, ID: c.Nodes[0].ID()}}, nil)
+			return err
+		})
+	}
+}
+
+func (c *Cluster) fail() {
+	for _, g := range c.Nodes[0].groups() {
+		_ = g.Fail(errors.New("a fault of the test")) // It returns its argument.
+	}
+}
+
+// gate blocks callers while it is shut. The zero value is open.
+type gate struct{ opened atomic.Pointer[chan struct{}] }
+
+func (g *gate) shut() { g.opened.Store(new(make(chan struct{}))) }
+
+func (g *gate) open() {
+	if opened := g.opened.Swap(nil); opened != nil {
+		close(*opened)
+	}
+}
+
+func (g *gate) pass() {
+	if opened := g.opened.Load(); opened != nil {
+		<-*opened
+	}
+}
+
+// gatedFactory opens state machines whose Apply waits at a gate.
+type gatedFactory struct {
+	statemachine.Factory
+	gate *gate
+}
+
+// Open implements statemachine.Factory.
+func (f gatedFactory) Open(at statemachine.Place) (statemachine.Machine, error) {
+	m, err := f.Factory.Open(at)
+	if err != nil {
+		return nil, err
+	}
+	return gatedMachine{m.(*kv.Machine), f.gate}, nil
+}
+
+type gatedMachine struct {
+	*kv.Machine
+	gate *gate
+}
+
+// Apply implements statemachine.Machine.
+func (m gatedMachine) Apply(entries []statemachine.Entry, last statemachine.Index, out []statemachine.Result) error {
+	m.gate.pass()
+	return m.Machine.Apply(entries, last, out)
+}
+
+// lossyTransport drops the entries for the first node while a gate is shut.
+type lossyTransport struct {
+	transport.Transport
+	gate *gate
+}
+
+// Send implements transport.Transport.
+func (t lossyTransport) Send(to node.NodeID, class transport.Class, frames []transport.Frame) error {
+	if to == "n1" && class == transport.Bulk && t.gate.opened.Load() != nil {
+		return nil
+	}
+	return t.Transport.Send(to, class, frames)
+}

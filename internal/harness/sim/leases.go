@@ -1,0 +1,334 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// In a part of the plans (Plan.Leases) the clients hold leases and write in sessions, besides
+// what they do with the store otherwise. The history is checked as in every plan (expiries.go), and
+// so are these laws:
+//
+//   - a lease and its keys live as long as its owner was promised;
+//   - a lease that nobody renews is gone soon after its TTL, whoever has led meanwhile;
+//   - time in which nothing can commit does not count against it (leases_clock.go);
+//   - a write of a session is carried out once, however often it was sent;
+//   - a lock is its holder's as long as the holder's lease lives, and fencing tokens never go back.
+
+// leaseFormat is the entry format that leases need.
+const leaseFormat = 2
+
+// owner is what a client has of a lease.
+type owner struct {
+	lease model.LeaseID // 0: none
+	ttl   time.Duration
+	// promised is until when the lease lives at least, and known the entry by which that is so.
+	promised time.Duration
+	known    raft.Index
+	// leased says that the lease has a key, as of entry known, and token is that of the lock, 0 if the
+	// owner doesn't hold it.
+	leased bool
+	token  model.Revision
+	// grants numbers the client's leases, sequence the writes in the present one.
+	grants, sequence uint64
+}
+
+// sessionWrite is a write that a session was told of.
+type sessionWrite struct {
+	key      []byte
+	revision model.Revision
+}
+
+// nothing stands in the history for an operation that changes no key and returns the revision.
+var nothing = check.Delete{Op: model.Delete([]byte("nothing"))}
+
+// hold draws an operation of a client that holds a lease.
+func (c *client) hold() operation {
+	o := &c.owner
+	if o.lease == 0 {
+		return c.grant()
+	}
+	switch n := c.random.IntN(20); {
+	case n < 7:
+		return c.renew()
+	case n < 8:
+		id := o.lease
+		o.lease = 0 // whatever becomes of the request, it may still arrive
+		return c.revoke(id)
+	case n < 11:
+		txn := model.Do(model.PutWith(leaseKey(o.lease), c.value(), model.PutOptions{Lease: o.lease}))
+		done := func(out node.Proposed) { o.leased, o.known = true, max(o.known, out.Index) }
+		return c.leaseOperation(kv.AppendTxn(nil, txn), false, done).asksTxn(txn)
+	case n < 15 && o.token == 0:
+		return c.lock()
+	case n < 15:
+		return c.unlock()
+	}
+	return c.sessionWrite()
+}
+
+func leaseKey(id model.LeaseID) []byte { return fmt.Appendf(nil, "leased/%d", id) }
+
+// leaseOperation is an operation that may be repeated or not, with what follows when it was carried
+// out. When it was refused the lease is gone.
+func (c *client) leaseOperation(body []byte, repeatable bool, done func(node.Proposed)) operation {
+	return operation{request: nothing, body: body, rules: retry.Request{Repeatable: repeatable},
+		answer: func(out node.Proposed) check.Result {
+			done(out)
+			if txn, ok := out.Result.Data.(*model.TxnResult); ok {
+				return check.TxnDone{TxnResult: *txn}
+			}
+			return check.Deleted{DeleteResult: model.DeleteResult{Revision: model.Revision(out.Result.Value)}}
+		},
+		refused: func(err error) {
+			if errors.Is(err, model.ErrLeaseNotFound) || errors.Is(err, model.ErrSessionEnded) {
+				c.ended()
+			}
+		}}
+}
+
+// asks says what the operation is at the client port.
+func (o operation) asks(verb rpc.Verb, args rpc.Message) operation {
+	o.verb, o.args = verb, args
+	return o
+}
+
+// asksTxn makes the operation a transaction, at the client port and in the history.
+func (o operation) asksTxn(txn model.Txn) operation {
+	o.request = check.Txn{Txn: txn}
+	return o.asks(rpc.VerbTxn, &rpc.TxnArgs{Txn: txn})
+}
+
+// revoke ends a lease.
+func (c *client) revoke(id model.LeaseID) operation {
+	op := c.leaseOperation(kv.AppendRevoke(nil, id), false, nil).asks(rpc.VerbRevoke, &rpc.RevokeArgs{})
+	op.request = check.Revoke{Lease: id}
+	op.answer = func(out node.Proposed) check.Result { return check.Revised{Revision: model.Revision(out.Result.Value)} }
+	return op
+}
+
+// ended notes that the store has no lease of the client any more.
+func (c *client) ended() {
+	if c.owner.lease == 0 {
+		return
+	}
+	if o := &c.owner; o.promised > c.world.Now() {
+		c.world.violate(fmt.Errorf("leases: lease %d of client %d is gone, and was promised to live until %v", o.lease, c.number, o.promised))
+	}
+	c.world.reach.add(leaseEnded)
+	c.owner.lease = 0
+}
+
+func (c *client) grant() operation {
+	o := &c.owner
+	o.grants++
+	id := model.LeaseID(c.number+1)<<32 | model.LeaseID(o.grants)
+	ttl := time.Second + time.Duration(c.random.IntN(2000))*time.Millisecond
+	return c.leaseOperation(kv.AppendGrant(nil, id, ttl), false, func(out node.Proposed) {
+		*o = owner{lease: id, ttl: ttl, grants: o.grants, known: out.Index}
+		c.promise()
+	}).asks(rpc.VerbGrant, &rpc.GrantArgs{})
+}
+
+// renew gives the lease its TTL again, counted from when the operation began.
+func (c *client) renew() operation {
+	return c.leaseOperation(kv.AppendRenew(nil, c.owner.lease), true, func(out node.Proposed) {
+		if missing, _ := out.Result.Data.(kv.MissingLeases); len(missing) > 0 {
+			c.ended()
+			return
+		}
+		c.owner.known = max(c.owner.known, out.Index)
+		c.promise()
+	}).asks(rpc.VerbRenew, &rpc.RenewArgs{})
+}
+
+// promise notes until when the lease lives at least: the leader's clock may be fast.
+func (c *client) promise() {
+	o := &c.owner
+	fastest := max(slices.Max(c.world.Plan.Skew), 0)
+	o.promised = max(o.promised, c.began+o.ttl*1_000_000/time.Duration(1_000_000+fastest)-time.Millisecond)
+}
+
+// once carries a transaction out, once. Attempts that were given up may still arrive.
+func (c *client) once(txn model.Txn, done func(node.Proposed)) operation {
+	o := &c.owner
+	o.sequence++
+	return c.leaseOperation(kv.InSession(kv.AppendTxn(nil, txn), o.lease, o.sequence, o.sequence), true, done).asksTxn(txn)
+}
+
+// sessionWrite puts a key of its own, once.
+func (c *client) sessionWrite() operation {
+	key := fmt.Appendf(nil, "once/%d/%d", c.owner.lease, c.owner.sequence+1)
+	txn := model.If(model.Version([]byte("switch")).Equals(c.random.Uint64N(2))).Then(model.Put(key, c.value())).Else(model.Put([]byte("switch"), nil), model.Put(key, c.value()))
+	return c.once(txn, func(out node.Proposed) {
+		c.world.told = append(c.world.told, sessionWrite{key, model.Revision(out.Result.Value)})
+	})
+}
+
+// locked is the key of the lock, which belongs to the lease of its holder.
+var locked = []byte("lock")
+
+// lock takes the lock if it is free: with a key that has to be absent, as package kv/coord does.
+// The revision at which the key was created is the token.
+func (c *client) lock() operation {
+	newest := c.world.newestToken
+	txn := model.If(model.CreateRevision(locked).Equals(0)).Then(model.PutWith(locked, c.value(), model.PutOptions{Lease: c.owner.lease}), model.Get(locked))
+	return c.once(txn, func(out node.Proposed) {
+		r := out.Result.Data.(*model.TxnResult)
+		if !r.Succeeded {
+			return
+		}
+		c.owner.token, c.owner.known = r.Results[1].Item.CreateRevision, max(c.owner.known, out.Index)
+		if c.owner.token <= newest {
+			c.world.violate(fmt.Errorf("leases: client %d is given the lock with token %d, and another one had %d before", c.number, c.owner.token, newest))
+		}
+		c.world.newestToken = max(c.world.newestToken, c.owner.token)
+		c.world.reach.add(lockTaken)
+	})
+}
+
+// unlock gives the lock up.
+func (c *client) unlock() operation {
+	mine := model.CreateRevision(locked).Equals(c.owner.token)
+	c.owner.token = 0 // whatever becomes of the request, it may still arrive
+	return c.once(model.If(mine).Then(model.Delete(locked)), func(node.Proposed) {})
+}
+
+// keepsLeases checks a machine that has applied something: leases that were promised to live are
+// there, with their keys.
+func (w *World) keepsLeases(m *recordedMachine) {
+	applied := raft.Index(m.Applied())
+	for _, c := range w.clients {
+		o := &c.owner
+		if o.lease == 0 || o.known > applied || o.promised <= w.Now() {
+			continue
+		}
+		status, err := m.LeaseStatus(o.lease)
+		if err != nil {
+			w.violate(fmt.Errorf("leases: at entry %d %s has no lease %d, which is promised to live until %v, as entry %d says", applied, m.host.id, o.lease, o.promised, o.known))
+		} else if o.leased && len(status.Keys) == 0 {
+			w.violate(fmt.Errorf("leases: at entry %d %s has lost the key of lease %d, which lives", applied, m.host.id, o.lease))
+		}
+		if o.token == 0 {
+			continue
+		}
+		if got, err := m.Get(locked, model.Latest); err != nil || got.Item.CreateRevision != o.token {
+			w.violate(fmt.Errorf("leases: at entry %d on %s client %d has lost the lock that it holds with token %d; the token there is %d (%v)", applied, m.host.id, c.number, o.token, got.Item.CreateRevision, err))
+		}
+	}
+}
+
+const (
+	// failoverTTL is the TTL of the lease with which a change of the leader is tried, and spentTTL how
+	// much of it has passed by then.
+	failoverTTL = 4 * time.Second
+	spentTTL    = 2500 * time.Millisecond
+	// endsWithin is how much later than its TTL a lease may end, beside the time without a leader.
+	endsWithin = time.Second
+)
+
+// passOnLease sees that a change of the leader neither shortens a lease nor gives it its whole TTL
+// again. All nodes are well.
+func (w *World) passOnLease(hosts []*host) error {
+	if !w.Plan.Leases || !w.formatted(hosts) {
+		return nil
+	}
+	const id = 7
+	if err := w.grantLease(hosts, id, failoverTTL); err != nil {
+		return err
+	}
+	granted := w.Now()
+	if err := w.run("most of a TTL", failoverTTL, func() bool { return w.Now() >= granted+spentTTL }); err != nil {
+		return err
+	}
+	victim := w.leader(hosts, kvAt)
+	died := w.Now()           // of the followers so many may die that nothing is committed
+	for _, l := range hosts { // a replica that was started again has to know, too
+		if l != victim && w.random.IntN(2) == 0 {
+			l.die(w.random.IntN(2) == 0)
+			l.restartIn(time.Millisecond)
+		}
+	}
+	if err := w.run("nodes started again", leaderWithin+convergeWithin, func() bool { return w.converged(hosts) }); err != nil {
+		return err
+	}
+	if victim = w.leader(hosts, kvAt); victim == nil {
+		return nil
+	}
+	victim.die(w.random.IntN(2) == 0)
+	victim.restartIn(time.Millisecond)
+	if err := w.run("another leader", leaderWithin+startWithin, func() bool { return w.leader(hosts, kvAt) != nil }); err != nil {
+		return err
+	}
+	left := w.Now() - died
+	slowest := -min(slices.Min(w.Plan.Skew), 0)
+	most := failoverTTL*1_000_000/time.Duration(1_000_000-slowest) + left + endsWithin
+	gone := func() bool { return w.leaseGone(hosts, id) }
+	if err := w.run("the end of a lease", 2*failoverTTL+most, gone); err != nil {
+		return err
+	}
+	fastest := max(slices.Max(w.Plan.Skew), 0)
+	if lived := w.Now() - granted; lived > most || lived < failoverTTL*1_000_000/time.Duration(1_000_000+fastest)-endsWithin/2 {
+		return fmt.Errorf("leases: a lease of %v lived for %v over a change of the leader that took %v; expected %v at most", failoverTTL, lived, left, most)
+	}
+	w.reach.add(leasePassedOn)
+	return w.outlastStall(hosts)
+}
+
+// grantLease runs until a lease that nobody renews is granted.
+func (w *World) grantLease(hosts []*host, id model.LeaseID, ttl time.Duration) error {
+	grant := &ownRequest{world: w, group: kvAt}
+	return w.run("a lease", servedWithin, func() bool {
+		if l := w.leader(hosts, kvAt); l != nil && !grant.asked() && !grant.served {
+			grant.op = w.clients[0].leaseOperation(kv.AppendGrant(nil, id, ttl), false, func(node.Proposed) {})
+			grant.submit(l)
+		}
+		return grant.asked() && grant.poll() && grant.served
+	})
+}
+
+// leaseGone reports whether there is a leader, and it does not have a lease.
+func (w *World) leaseGone(hosts []*host, id model.LeaseID) bool {
+	l := w.leader(hosts, kvAt)
+	if l == nil {
+		return false
+	}
+	m, _ := l.store()
+	_, err := m.LeaseStatus(id)
+	return err != nil
+}
+
+// formatted says whether the store has come to know leases.
+func (w *World) formatted(hosts []*host) bool {
+	l := w.leader(hosts, kvAt)
+	return l != nil && l.groups[kvAt].Format() >= leaseFormat
+}
+
+// compareSessions checks what sessions have written against what they were told.
+func (w *World) compareSessions(m *kv.Machine) error {
+	for _, told := range w.told {
+		got, err := m.Get(told.key, model.Latest)
+		if err != nil || got.Item.ModRevision != told.revision {
+			return fmt.Errorf("leases: a session was told that %s was written at revision %d; found it at %d (%v)", told.key, told.revision, got.Item.ModRevision, err)
+		}
+	}
+	var twice error
+	view, err := m.Range(context.Background(), model.RangeOptions{Prefix: []byte("once/")})
+	for _, item := range view.Items {
+		if item.Version != 1 {
+			twice = fmt.Errorf("leases: %s was written %d times in a session", item.Key, item.Version)
+		}
+	}
+	return errors.Join(err, twice)
+}

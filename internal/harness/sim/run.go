@@ -1,0 +1,444 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/statemachine/image"
+)
+
+// Outcome is what became of a run.
+type Outcome struct {
+	// Violation is the first law that was broken; nil when none was.
+	Violation error
+	// Hash is the trace's: the same for two runs of one plan.
+	Hash uint64
+	// Events is how many things happened, Virtual how long the run took in virtual time.
+	Events  uint64
+	Virtual time.Duration
+	// Operations is how many operations the clients began.
+	Operations int
+	Reached    Reached
+	// Undecided: the clients' history is good key by key, and the checker could not decide within its
+	// bound on work whether all keys fit at once.
+	Undecided bool
+	// Trace is what happened, if it was asked for.
+	Trace *Trace
+}
+
+// RunOptions say what is kept of a run.
+type RunOptions struct {
+	// Trace: what happens is kept.
+	Trace bool
+	// Logger receives what the nodes log. Default: nothing.
+	Logger *slog.Logger
+}
+
+// Run carries a plan out. A panic of the code under test is a violation, too.
+func Run(p Plan, o RunOptions) (out Outcome) {
+	w := NewWorld(p, o.Trace, o.Logger)
+	defer func() {
+		if r := recover(); r != nil {
+			out = w.outcome(fmt.Errorf("panic: %v\n%s", r, debug.Stack()))
+		}
+	}()
+	return w.outcome(w.play())
+}
+
+func (w *World) outcome(err error) Outcome {
+	if err != nil {
+		w.note(happening{what: lawBroken, text: err.Error()})
+	}
+	out := Outcome{Violation: err, Hash: w.trace.hash, Events: w.events, Virtual: w.Now(), Operations: w.history.Len(), Undecided: w.unsettled, Reached: w.reach}
+	if w.trace.record {
+		out.Trace = &Trace{Plan: w.Plan, all: w.trace.all}
+	}
+	return out
+}
+
+const (
+	// leaderWithin is how soon a healed quorum has to have leaders: ten election timeouts.
+	leaderWithin = 10 * electionTimeout
+	// convergeWithin is how soon healed nodes have to hold the same, all images sent.
+	convergeWithin = 60 * time.Second
+)
+
+// play is a run: faults, then a quorum alone, then all.
+func (w *World) play() error {
+	w.calm = !w.Plan.Rough
+	w.begin()
+	if err := w.found(); err != nil {
+		return err
+	}
+	end := w.Now() + w.Plan.Length
+	if err := w.run("the end of the faults", w.Plan.Length+time.Second, func() bool { return w.Now() >= end }); err != nil {
+		return err
+	}
+	if err := w.recoverInSteps(); err != nil {
+		return err
+	}
+	if err := w.passOnLease(w.healthy()); err != nil {
+		return err
+	}
+	if err := w.rest(); err != nil {
+		return err
+	}
+	w.laws.lostAcknowledged()
+	if err := w.run("convergence before the comparison", convergeWithin, func() bool { return w.converged(w.healthy()) }); err != nil { // a leader may have trimmed something
+		return err
+	}
+	return w.compareAll()
+}
+
+// recoverInSteps ends the faults, and requires progress of a quorum, then of a quorum beside full
+// disks, and then of all nodes.
+func (w *World) recoverInSteps() error {
+	running := w.healQuorum()
+	w.note(happening{what: phaseBegan, text: "a quorum alone healed"})
+	w.raise(running)
+	if err := w.settle("a quorum alone", running); err != nil {
+		return err
+	}
+	w.reach.add(quorumHealed)
+	if err := w.serveWithFullMinority(running); err != nil {
+		return err
+	}
+	w.note(happening{what: phaseBegan, text: "all nodes healed"})
+	for _, l := range w.hosts {
+		l.freeDisk()
+	}
+	w.raise(w.healthy())
+	w.raise(w.wiped()) // to see that they stay out
+	return w.settle("all nodes", w.healthy())
+}
+
+// settle waits until nodes that were healed lead, agree and serve. Those with full disks may lag.
+func (w *World) settle(name string, hosts []*host) error {
+	// What was lost before has to be noticed without anything new; and what is new has to get through.
+	ownRequests := w.ownRequests()
+	for _, step := range []struct {
+		name   string
+		within time.Duration
+		done   func() bool
+	}{
+		{"leaders of ", leaderWithin + startWithin, func() bool { return w.led(hosts) }},
+		{"convergence of ", convergeWithin, func() bool { return w.converged(hosts) }},
+		{"a write in each group of ", servedWithin, func() bool { return w.served(ownRequests, hosts) }},
+		{"convergence after a write of ", convergeWithin, func() bool { return w.converged(hosts) }},
+	} {
+		if err := w.run(step.name+name, step.within+handOversWithin(hosts), step.done); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// startWithin is how long it may take until a node that failed to start is tried again.
+const startWithin = time.Second
+
+// healQuorum ends all faults and the weather, and lets the clients finish. It chooses a random quorum
+// of the nodes that have lost nothing. Of the others, those with full disks stay full, and the rest
+// are taken down. It returns the quorum and the full nodes.
+func (w *World) healQuorum() []*host {
+	full := slices.DeleteFunc(w.healthy(), func(l *host) bool { return !l.full && !l.knowsNoSpace() })
+	for i := range w.Plan.Faults {
+		if c := &w.chosen[i]; c.host != nil || len(c.ways) > 0 || c.client != nil || c.script != nil {
+			w.mend(i)
+		}
+	}
+	w.calm, w.healed = true, true
+	w.network.HealAll()
+	w.network.SetFaults(transport.ManualFaults{})
+	for _, c := range w.clients {
+		c.stopped = true
+	}
+	for _, l := range w.hosts {
+		l.paused, l.stalled = 0, 0
+		l.clock.wake()
+		l.freeDisk()
+		l.disk.Mend()
+		for _, x := range l.loops {
+			x.held = 0
+		}
+	}
+	well := w.healthy()
+	w.random.Shuffle(len(well), func(i, j int) { well[i], well[j] = well[j], well[i] })
+	well = slices.DeleteFunc(well, func(l *host) bool { return slices.Contains(full, l) })
+	var quorum []*host
+	for _, l := range slices.Concat(well, full) {
+		if !w.founded() || w.undecided() || w.promoting(l) || !w.spared(func(x *host) bool { return slices.Contains(quorum, x) }) { // the foundation takes all of them, and so may a change that is under way
+			quorum = append(quorum, l)
+		}
+	}
+	running := quorum
+	for _, l := range full {
+		if !slices.Contains(quorum, l) {
+			l.keepFull()
+			running = append(running, l)
+		}
+	}
+	for _, l := range w.hosts {
+		if !slices.Contains(running, l) && l.up() {
+			l.die(w.random.IntN(2) == 0)
+		}
+		l.starts++ // nobody starts but whom raise starts
+	}
+	return running
+}
+
+// healthy are the hosts that have lost nothing.
+func (w *World) healthy() []*host {
+	var well []*host
+	for _, l := range w.hosts {
+		if l.well() {
+			well = append(well, l)
+		}
+	}
+	return well
+}
+
+// wiped are the hosts that came back with an empty disk.
+func (w *World) wiped() []*host {
+	return slices.DeleteFunc(slices.Clone(w.hosts), func(l *host) bool { return !l.foreign })
+}
+
+// raise starts the hosts that are down, and starts again those that have a replica that stopped.
+func (w *World) raise(hosts []*host) {
+	for _, l := range hosts {
+		if l.up() && l.stopped() {
+			l.die(true)
+		}
+		if !l.up() {
+			l.restartIn(time.Millisecond)
+		}
+	}
+}
+
+// led says whether both groups have a leader among the hosts that can serve.
+func (w *World) led(hosts []*host) bool {
+	for at := range groupCount {
+		if w.leader(hosts, at) == nil {
+			return false
+		}
+	}
+	return true
+}
+
+func (w *World) leader(hosts []*host, at int) *host {
+	var leader *host
+	term := raft.Term(0)
+	for _, l := range hosts {
+		if l.up() {
+			if r := l.groups[at].Role(); r.Ready && r.Term > term {
+				leader, term = l, r.Term
+			}
+		}
+	}
+	return leader
+}
+
+// converged says whether all hosts that are members and have space have applied the same in both
+// groups, with nothing under way: no joint configuration, and no learner that waits for its vote.
+func (w *World) converged(hosts []*host) bool {
+	for _, c := range w.clients {
+		if c.stage != resting {
+			return false
+		}
+	}
+	for at := range groupCount {
+		leader := w.leader(hosts, at)
+		if leader == nil {
+			return false
+		}
+		want, c := leader.groups[at].Ledger().Last().Index, leader.groups[at].Members()
+		if at == kvAt && !leader.forgotten() {
+			return false
+		}
+		if c.Configuration.Joint || leader.groups[at].Committed() < c.ID.Index {
+			return false
+		}
+		for _, l := range hosts {
+			m, is := c.Configuration.Member(l.id)
+			if !is || l.full {
+				continue
+			}
+			if m.Promote {
+				return false
+			}
+			if !l.up() || l.groups[at].Applied() != want || l.groups[at].Ledger().Last().Index != want || l.groups[at].Committed() != want {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// compareAll holds the replicas that have converged against each other, and what the clients saw
+// against what can be.
+func (w *World) compareAll() error {
+	for _, l := range w.hosts {
+		l.disk.Mend()
+	}
+	for _, l := range w.hosts {
+		if l.foreign && l.up() {
+			w.reach.add(wipedStayedOut)
+		}
+	}
+	if err := w.compareStates(w.members(kvAt)); err != nil {
+		return err
+	}
+	if err := w.compareWatchers(w.members(kvAt)); err != nil {
+		return err
+	}
+	if err := w.compareTopics(w.members(logAt)); err != nil {
+		return err
+	}
+	for at := range groupCount {
+		if err := w.compareLogs(w.members(at), at); err != nil {
+			return err
+		}
+	}
+	for i, l := range w.members(kvAt) {
+		m, _ := l.store()
+		if err := errors.Join(w.compareSessions(m), w.dumpStore(l, -1-i)); err != nil {
+			return err
+		}
+	}
+	for i, l := range w.members(logAt) {
+		if err := w.dumpLog(l, -1-len(w.hosts)-i); err != nil {
+			return err
+		}
+	}
+	report, err := w.history.Check()
+	w.unsettled = report.Undecided
+	return err
+}
+
+// members are the hosts that have lost nothing and are members of a group.
+func (w *World) members(at int) []*host {
+	c := w.laws.members[at].last().Configuration
+	return slices.DeleteFunc(w.healthy(), func(l *host) bool {
+		_, is := c.Member(l.id)
+		return !is
+	})
+}
+
+// dumpStore writes what a replica of the store holds into the history, as the last read.
+func (w *World) dumpStore(l *host, reader int) error {
+	m, from := l.store()
+	all, err := m.Range(context.Background(), model.RangeOptions{})
+	if err != nil {
+		return fmt.Errorf("%s: reading the store: %w", l.id, err)
+	}
+	w.history.DumpStore(reader, int64(w.Now()), from, all.Revision, all.Items)
+	return nil
+}
+
+// dumpLog does so with a replica of the log.
+func (w *World) dumpLog(l *host, reader int) error {
+	records, err := l.records(logAt)
+	if err != nil {
+		return err
+	}
+	entries := make([]check.Entry, len(records))
+	for i := range records {
+		entries[i] = entryOf(&records[i])
+	}
+	w.history.DumpLog(reader, int64(w.Now()), uint64(l.groups[logAt].Ledger().Base().ID.Index)+1, entries)
+	return nil
+}
+
+// compareStates demands the same state of all machines, which have applied the same.
+func (w *World) compareStates(hosts []*host) error {
+	var first [32]byte
+	for i, l := range hosts {
+		img, err := l.groups[kvAt].Machine().Image()
+		if err != nil {
+			return fmt.Errorf("%s: %w", l.id, err)
+		}
+		hash, err := image.Hash(img)
+		if err := errors.Join(err, img.Close()); err != nil {
+			return fmt.Errorf("%s: hashing the state: %w", l.id, err)
+		}
+		if i == 0 {
+			first = hash
+		}
+		if hash != first {
+			return fmt.Errorf("law 10: the state of %s is %x, that of %s is %x", l.id, hash, hosts[0].id, first)
+		}
+	}
+	return nil
+}
+
+// compareLogs demands the same bytes at the same positions of all logs, over the range that two of
+// them hold.
+func (w *World) compareLogs(hosts []*host, at int) error {
+	longest := hosts[0]
+	for _, l := range hosts {
+		if l.groups[at].Ledger().Base().ID.Index < longest.groups[at].Ledger().Base().ID.Index {
+			longest = l
+		}
+	}
+	want, err := longest.records(at)
+	if err != nil {
+		return err
+	}
+	for _, l := range hosts {
+		got, err := l.records(at)
+		if err != nil {
+			return err
+		}
+		if len(got) > len(want) {
+			return fmt.Errorf("law 9: %s has %d entries of group %d, %s, whose log begins no later, %d", l.id, len(got), at+1, longest.id, len(want))
+		}
+		for i := range got {
+			a, b := &want[len(want)-len(got)+i], &got[i]
+			if !bytes.Equal(a.Raw, b.Raw) || a.Position != b.Position {
+				return fmt.Errorf("law 9: entry %s of group %d at %s, %d bytes at %d, is %s at %s, %d bytes at %d", a.ID, at+1, longest.id, len(a.Raw), a.Position,
+					b.ID, l.id, len(b.Raw), b.Position)
+			}
+		}
+	}
+	return nil
+}
+
+// records reads all that a replica's log holds.
+func (l *host) records(at int) ([]ledger.Record, error) {
+	log := l.groups[at].Ledger()
+	reading := log.Reader(log.Base().ID.Index + 1)
+	defer reading.Close()
+	var all []ledger.Record
+	for last := log.Last().Index; ; {
+		n := len(all)
+		var err error
+		if all, err = reading.Batch(last, 1<<20, all); err != nil && !errors.Is(err, io.EOF) {
+			return nil, fmt.Errorf("%s: reading the log of group %d behind %d: %w", l.id, at+1, n, err)
+		}
+		if len(all) == n {
+			return all, nil
+		}
+		for i := n; i < len(all); i++ { // the reader's memory is its own
+			r := &all[i]
+			r.Raw = bytes.Clone(r.Raw)
+			r.Body = r.Raw[raft.RecordHeaderSize : raft.RecordHeaderSize+len(r.Body)]
+		}
+	}
+}
+
+// trimmed tells the history that the log's head may go from now on.
+func (w *World) trimmed(keep raft.Index) {
+	id := w.history.Invoke(storeItself, int64(w.Now()), check.Trim{First: uint64(keep)})
+	w.history.Return(id, int64(w.Now()), check.Done{})
+}

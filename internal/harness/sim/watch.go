@@ -1,0 +1,281 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// hooks watch a server's node. Those of a node that has lost its power in the middle of a turn say
+// nothing any more.
+func (w *World) hooks(s *Server) node.Hooks {
+	l := w.hosts[s.number]
+	life := l.life
+	dead := func() bool { return l.life != life || s.disk.Crashed() }
+	return node.Hooks{
+		RoleChanged: func(group node.GroupID, _ string, r node.RoleState) {
+			if dead() || r.Err != nil {
+				return
+			}
+			w.roleChanged(l, int(group)-1, r)
+		},
+		Failed: func(group node.GroupID, name string, err error) {
+			if dead() {
+				return
+			}
+			w.note(happening{what: replicaFailed, lane: l.number, group: int(group) - 1, text: err.Error()})
+			w.reach.add(replicaStopped)
+			if l.rotten {
+				w.reach.add(rotFound)
+			}
+			if !l.excused && !l.lost {
+				w.violate(fmt.Errorf("%s: nothing was wrong with its disk: %w", s.id, err))
+			}
+		},
+		Damaged: func(_ node.GroupID, _ string, err error) {
+			if !dead() && !l.excused && !l.lost {
+				w.violate(fmt.Errorf("%s reports damage, and nothing was wrong with its disk: %w", s.id, err))
+			}
+		},
+		Image: func(group node.GroupID, event node.SnapshotEvent, index node.Index) {
+			if dead() {
+				return
+			}
+			w.imageMoved(l, int(group)-1, event, index)
+		},
+	}
+}
+
+func (w *World) roleChanged(l *host, at int, r node.RoleState) {
+	seen := &l.seen[at]
+	if r.Term < seen.term {
+		w.violate(fmt.Errorf("law 6: %s went back from term %d to %d in group %d", l.id, seen.term, r.Term, at+1))
+	}
+	if r.Term > seen.term && w.Plan.Weather.CutDelicate > 0 && w.random.IntN(4) == 0 {
+		w.delicate(l)
+	}
+	fresh := r.Role == raft.Leader && !(seen.term == r.Term && r.Ready)
+	seen.term = r.Term
+	w.note(happening{what: roleChanged, lane: l.number, group: at, role: r.Role, term: r.Term, ready: r.Ready})
+	if r.Ready && l.node != nil {
+		w.laws.ready(l, at, r.Term)
+	}
+	if fresh && l.node != nil {
+		w.leadsInSpace(l, at)
+		w.laws.leads(l, at, r.Term)
+		w.reach.add(leaderElected)
+		if w.Plan.Lease > 0 {
+			w.reach.add(leaderElectedWithLeases)
+		}
+	}
+}
+
+// imageMoved counts what becomes of images.
+func (w *World) imageMoved(l *host, at int, event node.SnapshotEvent, index node.Index) {
+	words := [...]string{node.SnapshotMade: "made", node.SnapshotSent: "sent", node.SnapshotInstalled: "installed"}
+	w.note(happening{what: imageMoved, lane: l.number, group: at, text: fmt.Sprintf("image at %d %s", index, words[event])})
+	if l.up() && l.joint(at) {
+		switch event {
+		case node.SnapshotSent:
+			w.reach.add(imageSentWhileJoint)
+		case node.SnapshotInstalled:
+			w.reach.add(imageInstalledWhileJoint)
+		}
+	}
+	switch {
+	case event == node.SnapshotMade:
+		w.reach.add(imageMade)
+	case event == node.SnapshotSent:
+		if at == kvAt {
+			w.laws.sends(l, index)
+		}
+		w.reach.add(imageSent)
+	case at == kvAt:
+		w.laws.kept(l, at)
+		w.laws.installs(l)
+		w.delicate(l)
+		w.reach.add(imageInstalled)
+	default:
+		w.laws.kept(l, at)
+		w.delicate(l)
+		w.reach.add(baseReset)
+	}
+}
+
+// sent looks at a message that leaves a node (law 5): what it says to be durable has to be.
+func (w *World) sent(s *Server, to raft.NodeID, group raft.GroupID, m *raft.Message) {
+	l, at := w.hosts[s.number], int(group)-1
+	if w.trace.record && (m.Type <= raft.MsgVoteResp || m.Type == raft.MsgTransfer) {
+		no := ""
+		if m.Reject {
+			no = ", no"
+		}
+		w.show(happening{what: messageSent, lane: l.number, peer: w.number(to), group: at, text: fmt.Sprintf("%s in term %d%s", m.Type, m.Term, no)})
+	}
+	if m.Type == raft.MsgTransfer && !m.Reject && at >= 0 && at < groupCount && l.short[at] > 0 {
+		w.reach.add(leftForSpace)
+	}
+	if m.Type == raft.MsgHeartbeat && at >= 0 && at < groupCount {
+		l.beats[at] = w.Now()
+	}
+	if s.node == nil || l.lost || s.disk.Crashed() || at < 0 || at >= groupCount {
+		return
+	}
+	if m.Type == raft.MsgPreVote {
+		if _, is := w.laws.members[at].last().Configuration.Member(l.id); !is {
+			w.reach.add(removedNodeCampaigned)
+		}
+	}
+	switch {
+	case m.Type == raft.MsgAppendResp && !m.Reject:
+		w.acknowledged(l, at, m)
+	case m.Type == raft.MsgTransfer && !m.Reject:
+		w.laws.handsOver(l, at, to)
+	case m.Type == raft.MsgVote, m.Type == raft.MsgVoteResp && !m.Reject:
+		w.voted(l, at, m)
+	}
+}
+
+// acknowledged checks that an acknowledged entry would survive a power cut now.
+func (w *World) acknowledged(l *host, at int, m *raft.Message) {
+	log := l.node.Group(groupName(at)).Ledger()
+	if term, err := log.TermAt(m.Last.Index); err != nil || term != m.Last.Term || m.Last.Index <= log.Base().ID.Index {
+		return // it has been replaced since, or is part of the base
+	}
+	var rec ledger.Record
+	var err error
+	l.disk.Peek(func() { rec, err = log.Record(m.Last.Index) })
+	if err != nil {
+		return
+	}
+	if !l.durable(at, rec.Position, rec.End(), rec.Checksum) {
+		w.violate(fmt.Errorf("law 5: %s acknowledges %s of group %d to %s before it is durable", l.id, m.Last, at+1, m.To))
+	}
+	w.sworn(l, at, m)
+}
+
+// sworn checks that the term in which a node acknowledges would survive a power cut now: it says
+// that no leader of an earlier one is followed any more.
+func (w *World) sworn(l *host, at int, m *raft.Message) {
+	if m.Term <= l.sworn[at] {
+		return
+	}
+	in, err := l.durableState(at)
+	if err != nil || in.State.Term < m.Term {
+		w.violate(fmt.Errorf("law 5: %s acknowledges %s of group %d in term %d, and a power cut would leave it in an earlier one (%v)", l.id, m.Last, at+1, m.Term, err))
+	}
+	l.sworn[at] = m.Term
+}
+
+// voted checks that a vote would survive a power cut now.
+func (w *World) voted(l *host, at int, m *raft.Message) {
+	choice := m.To
+	if m.Type == raft.MsgVote {
+		choice = l.id
+		if l.foreign { // Its answers go to whoever asks; laws.elected sees that they do not count.
+			w.violate(fmt.Errorf("law 7: %s asks for votes in term %d of group %d with a directory that nobody has added", l.id, m.Term, at+1))
+		}
+	}
+	in, err := l.durableState(at)
+	if err != nil {
+		w.violate(fmt.Errorf("law 5: %s votes in term %d of group %d, and a power cut would leave no group file: %w", l.id, m.Term, at+1, err))
+		return
+	}
+	if in.State.Term < m.Term || in.State.Term == m.Term && in.State.Vote != choice {
+		w.violate(fmt.Errorf("law 5: %s votes for %s in term %d of group %d, and a power cut would leave the vote for %q in term %d",
+			l.id, choice, m.Term, at+1, string(in.State.Vote), in.State.Term))
+	}
+}
+
+// durableState is what a power cut now would leave of a group's hard state; the rest of the
+// inspection is not.
+func (l *host) durableState(at int) (*ledger.Inspection, error) {
+	known := &l.groupFiles[at]
+	version, _ := l.disk.Synced(groupFile(at))
+	journal, _ := l.disk.Synced(journalFile)
+	if known.says != nil && known.version == version && known.journal == journal {
+		return known.says, nil
+	}
+	in, err := l.groupState(at, disk.Nothing)
+	if err == nil {
+		*known = groupFileState{version, journal, in}
+	}
+	return in, err
+}
+
+// groupState is what a power cut now would leave of a group's hard state, if so much survived it.
+func (l *host) groupState(at int, keep disk.Keep) (*ledger.Inspection, error) {
+	left := l.disk.Crash(disk.Cut{Keep: keep, Only: groupFile(at)})
+	if err := l.replay(left, groupFile(at)); err != nil {
+		return nil, err
+	}
+	return ledger.Inspect(left, groupDir(at))
+}
+
+// recordedMachines makes the machines of a World: the store, and between it and the node a look at
+// what is applied.
+type recordedMachines struct {
+	world      *World
+	leaseClock leaseClockCheck
+}
+
+func (m *recordedMachines) of(server int, group raft.GroupID) (statemachine.Factory, func(*rand.Rand)) {
+	make := MemoryMachines
+	if m.world.Plan.Model {
+		make = ModelMachines
+	}
+	factory, crashed := make(server, group)
+	if factory == nil {
+		return nil, nil
+	}
+	return recordedFactory{factory, m, server}, crashed
+}
+
+type recordedFactory struct {
+	statemachine.Factory
+	all    *recordedMachines
+	server int
+}
+
+// Open opens a machine that is watched.
+func (f recordedFactory) Open(p statemachine.Place) (statemachine.Machine, error) {
+	m, err := f.Factory.Open(p)
+	if err != nil {
+		return nil, err
+	}
+	return &recordedMachine{Machine: m.(*kv.Machine), host: f.all.world.hosts[f.server], leaseClock: &f.all.leaseClock}, nil
+}
+
+// recordedMachine is a store that is watched.
+type recordedMachine struct {
+	*kv.Machine
+	host       *host
+	leaseClock *leaseClockCheck
+	// uses are those of quotas when it had applied something last, with version usesOf of the access
+	// state.
+	uses   []access.Use
+	usesOf uint64
+}
+
+// Apply applies entries and compares them with what other replicas have applied. Every second node
+// is made to answer in full where nobody listens.
+func (m *recordedMachine) Apply(entries []statemachine.Entry, applied statemachine.Index, results []statemachine.Result) error {
+	for i := range entries {
+		entries[i].Unheard = entries[i].Unheard && m.host.number%2 == 1
+	}
+	err := m.Machine.Apply(entries, applied, results)
+	if err == nil {
+		m.host.world.laws.applies(m.host, entries, results)
+		m.host.world.keepsLeases(m)
+		m.leaseClock.applied(m.host.world, entries)
+		m.host.world.keepsQuotas(m)
+	}
+	return err
+}
