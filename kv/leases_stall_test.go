@@ -2,7 +2,6 @@ package kv_test
 
 import (
 	"context"
-	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -15,15 +14,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
-
-// inBubble runs a test with nodes in virtual time. Package node pools channels, which must not
-// enter or leave a bubble, so the pools are emptied and the test can't be parallel.
-func inBubble(t *testing.T, test func(*testing.T)) {
-	emptyPools := func() { runtime.GC(); runtime.GC() }
-	emptyPools()
-	defer emptyPools()
-	synctest.Test(t, test)
-}
 
 // stallingVoter is the only voter of a store, in a synctest bubble. A test can pause it, delay its
 // disk and its machine, and fill its disk.
@@ -112,7 +102,7 @@ func TestTimeInWhichNothingCommitsDoesNotCountAgainstLeases(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				v := openStallingVoter(t)
 				id, err := v.Grant(t.Context(), ttl)
 				require.NoError(t, err)
@@ -138,7 +128,7 @@ func TestLeasesExpireOnTimeWhileEntriesCommit(t *testing.T) {
 		"busy, slow disk": {150 * time.Millisecond, 4},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				v := openStallingVoter(t)
 				id, err := v.Grant(t.Context(), ttl)
 				require.NoError(t, err)

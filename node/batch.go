@@ -63,7 +63,7 @@ func (g *Group) SubmitBatch(bodies [][]byte, o ProposeOptions) (*PendingBatch, e
 	if err != nil {
 		return nil, err
 	}
-	p := newPending(raft.KindData, nil, 0)
+	p := g.r.node.newPending(raft.KindData, nil, 0)
 	p.ack, p.batch = o.Ack, b
 	var leader raft.NodeID
 	err = g.mayPropose()

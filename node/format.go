@@ -74,7 +74,7 @@ func (g *Group) RaiseFormat(ctx context.Context, to uint32) (uint32, error) {
 	if err := g.usable(); err != nil {
 		return 0, err
 	}
-	p := newFormatProposal(to)
+	p := g.r.node.newFormatProposal(to)
 	if err := g.ask(ctx, func(r *replica) error { return r.raiseFormat(p, to) }); err != nil {
 		if ctx.Err() != nil || errors.Is(err, ErrClosed) { // the owner may have run the request
 			err = uncertain(err)
@@ -92,7 +92,7 @@ func (g *Group) raiseOnLeader(ctx context.Context, role RoleState, to uint32) er
 		if err := errors.Join(g.usable(), g.Serving()); err != nil {
 			return err
 		}
-		p := newFormatProposal(to)
+		p := g.r.node.newFormatProposal(to)
 		err := g.r.calls.send(g.r, role.Leader, p)
 		if err == nil {
 			_, err = p.Wait(ctx)
@@ -108,9 +108,9 @@ func (g *Group) raiseOnLeader(ctx context.Context, role RoleState, to uint32) er
 }
 
 // newFormatProposal makes the proposal of a Format entry.
-func newFormatProposal(to uint32) *Pending {
+func (n *Node) newFormatProposal(to uint32) *Pending {
 	body := binary.LittleEndian.AppendUint32(nil, to)
-	return newPending(raft.KindFormat, body, Checksum(body))
+	return n.newPending(raft.KindFormat, body, Checksum(body))
 }
 
 // raiseFormat appends a Format entry, or completes p where its format is in force. With an error

@@ -102,7 +102,7 @@ func (g *Group) submitAnywhere(body []byte, crc uint64, ack Ack) (*Pending, erro
 	if err != nil {
 		return nil, err
 	}
-	p = newPending(raft.KindData, body, crc)
+	p = g.r.node.newPending(raft.KindData, body, crc)
 	p.ack = ack
 	return g.forward(p, leader)
 }

@@ -66,7 +66,7 @@ func (r *replica) proposeFor(c *remoteCaller, h *callHead, body []byte) {
 	if h.kind == callFormat {
 		r.runOnOwner(func(r *replica) {
 			to := binary.LittleEndian.Uint32(body)
-			p := newFormatProposal(to)
+			p := r.node.newFormatProposal(to)
 			p.remoteCaller = c
 			if err := r.raiseFormat(p, to); err != nil {
 				p.complete(Proposed{}, err)
@@ -74,7 +74,7 @@ func (r *replica) proposeFor(c *remoteCaller, h *callHead, body []byte) {
 		})
 		return
 	}
-	r.queueFor(c, h, newPending(raft.KindData, body, Checksum(body)))
+	r.queueFor(c, h, r.node.newPending(raft.KindData, body, Checksum(body)))
 }
 
 // proposeBatchFor proposes a batch that another node has forwarded. Receiver.
@@ -92,7 +92,7 @@ func (r *replica) proposeBatchFor(c *remoteCaller, h *callHead, bodies [][]byte)
 		return
 	}
 	c.batch = b
-	p := newPending(raft.KindData, nil, 0)
+	p := r.node.newPending(raft.KindData, nil, 0)
 	p.batch = b
 	r.queueFor(c, h, p)
 }

@@ -308,7 +308,7 @@ func TestTheEndOfASegmentCountsOnAFullDisk(t *testing.T) {
 func TestALargerProposalWaitsUntilSpaceIsLookedAt(t *testing.T) {
 	q := pendingQueue{limit: 1 << 20}
 	push := func(size int) {
-		_, err := q.push(newPending(raft.KindData, make([]byte, size), 0))
+		_, err := q.push(&Pending{kind: raft.KindData, body: make([]byte, size)})
 		require.NoError(t, err)
 	}
 	push(10)

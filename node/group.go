@@ -59,7 +59,7 @@ func (g *Group) submitHere(body []byte, crc uint64, ack Ack) (*Pending, error) {
 	if err := g.checkProposal(len(body)); err != nil {
 		return nil, err
 	}
-	p := newPending(raft.KindData, body, crc)
+	p := g.r.node.newPending(raft.KindData, body, crc)
 	p.ack = ack
 	return g.submit(p)
 }
@@ -172,7 +172,7 @@ func (g *Group) WaitApplied(ctx context.Context, index Index) error {
 	if err := errors.Join(g.usable(), g.Serving()); err != nil || g.Applied() >= index {
 		return err
 	}
-	p := newPending(0, nil, 0)
+	p := g.r.node.newPending(0, nil, 0)
 	if !g.r.readWaiting.wait(readWait{index: index, caller: p}, &g.r.applied) {
 		p.recycle()
 		return nil

@@ -65,7 +65,7 @@ func (g *Group) SubmitFormat(to uint32) (*Pending, error) {
 	if err := g.usable(); err != nil {
 		return nil, err
 	}
-	p := newFormatProposal(to)
+	p := g.r.node.newFormatProposal(to)
 	g.r.runOnOwner(func(r *replica) {
 		if err := r.raiseFormat(p, to); err != nil {
 			p.complete(Proposed{}, err)

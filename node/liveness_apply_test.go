@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -110,7 +111,7 @@ func proposeWithin(g *node.Group, d time.Duration, body string) error {
 func TestStuckMachineHandsOverLeadership(t *testing.T) {
 	for _, method := range []string{"Apply", "Image"} {
 		t.Run(method, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				c, factories := startBlocking(t, 3)
 				stuck, follower := c.leader("kv"), c.nodes[c.follower()].Group("kv")
 				id := stuck.Role().Leader
@@ -139,7 +140,7 @@ func TestStuckMachineHandsOverLeadership(t *testing.T) {
 
 // One applier serves all groups of a node, so a log without a machine is stuck as well.
 func TestStuckMachineHandsOverTheOtherGroups(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c, factories := startBlocking(t, 3)
 		id := c.leader("log").Role().Leader
 		factories[id].hang(t, "Apply")
@@ -152,7 +153,7 @@ func TestStuckMachineHandsOverTheOtherGroups(t *testing.T) {
 }
 
 func TestStuckMachineLosesTheNextElection(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c, factories := startBlocking(t, 3)
 		stuck := c.follower()
 		factories[stuck].hang(t, "Apply")
@@ -169,7 +170,7 @@ func TestStuckMachineLosesTheNextElection(t *testing.T) {
 // Where no replica is better off, the leader stays and the callers get their results.
 func TestStuckMachineOnAllReplicasKeepsTheLeader(t *testing.T) {
 	for _, size := range []int{1, 3} {
-		inBubble(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c, factories := startBlocking(t, size)
 			leader := c.leader("kv")
 			before := leader.Role()

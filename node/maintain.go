@@ -71,7 +71,7 @@ func (r *replica) maintain() {
 	if entry == nil || !leads {
 		return
 	}
-	p := newPending(raft.KindData, entry, Checksum(entry))
+	p := r.node.newPending(raft.KindData, entry, Checksum(entry))
 	timely := func() bool { return clock.Monotonic().Sub(state.at) <= maintenanceDelay }
 	if pushed, _ := r.proposals.pushIf(p, timely); !pushed {
 		p.recycle()

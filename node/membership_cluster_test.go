@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"runtime"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -13,18 +12,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
-
-// inBubble runs a test in virtual time. Proposals are pooled with their channels, which must not
-// enter or leave a bubble; two collections empty the pools.
-func inBubble(t *testing.T, test func(*testing.T)) {
-	emptyPools := func() {
-		runtime.GC()
-		runtime.GC()
-	}
-	emptyPools()
-	defer emptyPools()
-	synctest.Test(t, test)
-}
 
 // ledByFirst starts a cluster whose log group is led by n1, and returns n1's replica.
 func ledByFirst(t *testing.T, size int) (*testCluster, *node.Group) {
@@ -78,7 +65,7 @@ func TestAChangeThatLeavesNoReachableMajorityIsRefused(t *testing.T) {
 		"joint":             {5, 0, 0, []node.MemberChange{remove("n2"), demote("n3"), remove("n4")}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				cluster, g := ledByFirst(t, c.size)
 				dead := cluster.peers[c.size-1].ID
 				time.Sleep(c.before)
@@ -98,7 +85,7 @@ func TestAChangeThatLeavesNoReachableMajorityIsRefused(t *testing.T) {
 
 // A new leader has heard from nobody yet, and must not take that for either life or death.
 func TestANewLeaderChecksAChange(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c, g := ledByFirst(t, 3)
 		c.stop("n3")
 		require.NoError(t, g.Transfer(testContext(t), "n2"))
@@ -107,7 +94,7 @@ func TestANewLeaderChecksAChange(t *testing.T) {
 }
 
 func TestAQuietGroupAcceptsASafeChange(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, g := ledByFirst(t, 3)
 		time.Sleep(time.Minute)
 		entry, err := g.ChangeMembers(testContext(t), []node.MemberChange{remove("n1")}, nil)
@@ -117,7 +104,7 @@ func TestAQuietGroupAcceptsASafeChange(t *testing.T) {
 }
 
 func TestAVoteIsGivenOnlyToANodeThatAnswers(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c, g := ledByFirst(t, 1)
 		add := node.MemberChange{Kind: raft.AddVoter, ID: "n2", Address: "memory:n2", Directory: c.join("n2").Directory()}
 		_, err := c.nodes["n1"].Invite(testContext(t), "n2", add.Address)
@@ -140,7 +127,7 @@ func TestAVoteIsGivenOnlyToANodeThatAnswers(t *testing.T) {
 }
 
 func TestAMemberWithAFullDiskDoesNotCountForAChange(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c, g := ledByFirst(t, 3)
 		c.disks["n3"].SetCapacity(1)
 		for full := false; !full; full, _ = c.nodes["n3"].Group("log").NoSpace() {

@@ -55,6 +55,8 @@ type Node struct {
 	// loops are those that every node has; the links' come and go.
 	loops []*Loop
 
+	// pendings holds Pendings for reuse. It is a pointer, as the runtime refers to a pool for a while.
+	pendings *sync.Pool
 	// disk detects a flush that hangs.
 	disk diskWatch
 	// watchdog watches the loops and the hooks; under Options.Manual it has none to watch.
@@ -164,7 +166,8 @@ func open(opts Options, lock io.Closer, flushLog func()) (*Node, error) {
 		return nil, err
 	}
 	n = &Node{files: files, opts: opts, boot: rng.Uint64(), rng: rng, lock: lock, cluster: id.Cluster, directory: id.Directory, identity: id, transport: opts.Transport, stop: make(chan struct{}),
-		joined: id.Joined, knownNodes: newKnownNodes(id), recognisedBy: map[raft.NodeID]bool{}, flushLog: flushLog}
+		joined: id.Joined, knownNodes: newKnownNodes(id), recognisedBy: map[raft.NodeID]bool{}, flushLog: flushLog,
+		pendings: new(sync.Pool)}
 	n.watchdog = watchdog{node: n, log: opts.Logger}
 	if !opts.Manual {
 		n.opts.Hooks = n.watchdog.watchHooks(opts.Hooks)

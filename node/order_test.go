@@ -356,7 +356,7 @@ func waitWhileEnded(t *testing.T, together func(...func())) {
 		parked      [4]*Pending
 	)
 	for i := range parked {
-		parked[i] = newPending(0, nil, 0)
+		parked[i] = &Pending{done: make(chan struct{}, 1)}
 	}
 	told := func(p *Pending) {
 		_, err := p.Wait(t.Context())

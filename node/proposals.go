@@ -47,6 +47,7 @@ type Pending struct {
 	// read is set for a read. It has the outcome, and done is its channel.
 	read *readBatch
 
+	pool *sync.Pool
 	// done gets one token when out and err are set.
 	done     chan struct{}
 	finished bool
@@ -56,18 +57,21 @@ type Pending struct {
 	committed atomic.Pointer[Proposed]
 }
 
-var pendings = sync.Pool{New: func() any { return &Pending{done: make(chan struct{}, 1)} }}
-
-func newPending(kind raft.Kind, body []byte, crc uint64) *Pending {
-	p := pendings.Get().(*Pending)
+// newPending takes a Pending from the node's pool. The pool is not global, as a channel must not
+// enter or leave a testing/synctest bubble.
+func (n *Node) newPending(kind raft.Kind, body []byte, crc uint64) *Pending {
+	p, ok := n.pendings.Get().(*Pending)
+	if !ok {
+		p = &Pending{done: make(chan struct{}, 1), pool: n.pendings}
+	}
 	p.kind, p.body, p.crc = kind, body, crc
 	return p
 }
 
 // recycle returns a Pending to the pool. Only its waiter calls it, when it is done.
 func (p *Pending) recycle() {
-	*p = Pending{done: p.done}
-	pendings.Put(p)
+	*p = Pending{done: p.done, pool: p.pool}
+	p.pool.Put(p)
 }
 
 // complete ends the wait. It is called once.

@@ -87,7 +87,7 @@ func TestADueReplicaLeavesNothingBehind(t *testing.T) {
 	}
 	body := make([]byte, turnBytes/4)
 	for range 6 {
-		_, err := h.r.proposals.push(newPending(raft.KindData, body, Checksum(body)))
+		_, err := h.r.proposals.push(h.r.node.newPending(raft.KindData, body, Checksum(body)))
 		require.NoError(t, err)
 	}
 	h.r.nextTimerAt = h.clock.Monotonic()

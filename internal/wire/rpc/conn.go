@@ -65,6 +65,9 @@ type Conn struct {
 	stop     chan struct{}
 	draining atomic.Bool
 	loops    sync.WaitGroup
+	// idleCalls holds calls with one answer for reuse. The pool is not global, as a channel must not
+	// enter or leave a testing/synctest bubble.
+	idleCalls sync.Pool
 
 	mu      sync.Mutex
 	calls   map[uint64]*pendingCall
@@ -309,7 +312,7 @@ func (c *Conn) begin(ctx context.Context, patience Timeouts, head *requestHead, 
 	if c.draining.Load() {
 		return nil, &CallError{Err: ErrGoingAway}
 	}
-	call := newPendingCall(head.Credit)
+	call := c.newPendingCall(head.Credit)
 	head.ID = c.lastID.Add(1)
 	if head.Verb.Streams() {
 		call.timeouts, call.began = patience, time.Now()
@@ -465,7 +468,7 @@ func (c *Conn) wait(ctx context.Context, id uint64, call *pendingCall, result Me
 	if a.err != nil {
 		return c.abandon(id, call, a.err)
 	}
-	call.recycle()
+	c.recycle(call)
 	return a.decode(result)
 }
 

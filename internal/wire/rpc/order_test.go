@@ -103,7 +103,7 @@ func callWhileFailing(t *testing.T, together func(...func())) {
 // leaveWhileAnswered: a connection that is left ends, whoever sees last that nothing is under way.
 func leaveWhileAnswered(t *testing.T, together func(...func())) {
 	c := idleConn()
-	call := newPendingCall(0)
+	call := c.newPendingCall(0)
 	require.NoError(t, c.register(1, call))
 	together(func() {
 		answerCall(t, c, 1)

@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"math"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -25,27 +24,27 @@ type pendingCall struct {
 	answers chan answer
 }
 
-// pendingCalls is a pool of calls with one answer.
-var pendingCalls = sync.Pool{New: func() any { return &pendingCall{answers: make(chan answer, 1), slow: make(chan struct{}, 1)} }}
-
 // newPendingCall makes a call that wants credit parts and the end.
-func newPendingCall(credit uint32) *pendingCall {
-	if credit == 0 {
-		return pendingCalls.Get().(*pendingCall)
+func (c *Conn) newPendingCall(credit uint32) *pendingCall {
+	if credit > 0 {
+		return &pendingCall{answers: make(chan answer, credit+1)}
 	}
-	return &pendingCall{answers: make(chan answer, credit+1)}
+	if p, ok := c.idleCalls.Get().(*pendingCall); ok {
+		return p
+	}
+	return &pendingCall{answers: make(chan answer, 1), slow: make(chan struct{}, 1)}
 }
 
 // recycle returns a call that has its answer to the pool. It doesn't if the request was not written
 // yet: a hostile node may have answered it early, and the outbox still refers to the call.
-func (p *pendingCall) recycle() {
+func (c *Conn) recycle(p *pendingCall) {
 	if p.claim.CompareAndSwap(claimWritten, claimWaiting) {
 		select {
 		case <-p.slow: // it came with the answer
 		default:
 		}
 		p.deadline = time.Time{}
-		pendingCalls.Put(p)
+		c.idleCalls.Put(p)
 	}
 }
 

@@ -3,7 +3,6 @@ package lagtest
 import (
 	"context"
 	"errors"
-	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -47,20 +46,11 @@ func Each(t *testing.T, test func(t *testing.T, c *Cluster, f Fault)) {
 	}
 }
 
-// Run runs the subtest of one fault; see Each. No other test may run in parallel with it.
+// Run runs the subtest of one fault; see Each.
 func (f Fault) Run(t *testing.T, test func(t *testing.T, c *Cluster, f Fault)) {
 	t.Run(f.Name, func(t *testing.T) {
-		emptyPools()
-		defer emptyPools()
 		synctest.Test(t, func(t *testing.T) { test(t, Start(t, f.Leader), f) })
 	})
-}
-
-// emptyPools empties every sync.Pool. Pooled objects hold channels, which must not enter or leave a
-// bubble.
-func emptyPools() {
-	runtime.GC()
-	runtime.GC()
 }
 
 // Repair ends all faults that are not permanent.

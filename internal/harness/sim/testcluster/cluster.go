@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -74,11 +73,8 @@ type Node struct {
 	clientPort, peerPort *listener
 }
 
-// Run starts a cluster in a synctest bubble, calls test, and closes the cluster and its clients. It
-// must not run in parallel with other tests that use nodes or clients.
+// Run starts a cluster in a synctest bubble, calls test, and closes the cluster and its clients.
 func Run(t *testing.T, opts Options, test func(*testing.T, *Cluster)) {
-	emptyPools()
-	defer emptyPools()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, opts)
 		t.Cleanup(c.close)
@@ -87,13 +83,6 @@ func Run(t *testing.T, opts Options, test func(*testing.T, *Cluster)) {
 		}
 		test(t, c)
 	})
-}
-
-// emptyPools empties every sync.Pool. Nodes and clients pool objects that contain channels, and a
-// channel must not enter or leave a bubble.
-func emptyPools() {
-	runtime.GC()
-	runtime.GC()
 }
 
 func newCluster(t testing.TB, opts Options) *Cluster {
