@@ -71,6 +71,8 @@ var Rooms = []Room{
 	{Dir: "internal/harness/interleave", Closed: true},
 	{Dir: "internal/listen"},
 	{Dir: "internal/lockqueue", Ours: []string{"kv/model", "internal/paging"}},
+	{Dir: "internal/monitor", Ours: []string{"node", "raft", "secure", "internal/logqueue", "internal/wire"},
+		Theirs: []string{"github.com/prometheus"}},
 	{Dir: "internal/paging", Ours: []string{"kv/model"}},
 	{Dir: "internal/rights", Ours: []string{"kv", "kv/access", "kv/model", "node", "raft", "internal/wire"}},
 	{Dir: "internal/session"},

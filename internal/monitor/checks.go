@@ -1,0 +1,259 @@
+package monitor
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// loopStates returns nothing while the node is being opened.
+func (m *Monitor) loopStates() []node.LoopState {
+	if n := m.node.Load(); n != nil {
+		return n.LoopStates()
+	}
+	return nil
+}
+
+// loopsStalled names the loops that the node's watchdog reports.
+func loopsStalled(m *Monitor) string {
+	var names []string
+	for _, l := range m.loopStates() {
+		if l.Stalled > 0 {
+			names = append(names, fmt.Sprintf("%s for %v", l.Name, l.Stalled))
+		}
+	}
+	if names == nil {
+		return ""
+	}
+	return "the node stands still in " + strings.Join(names, ", ") +
+		"; /debug/pprof/goroutine?debug=2 says where. If it does not go on, restart it"
+}
+
+// certificateWarning is how long before its expiry a certificate causes a warning.
+const certificateWarning = 14 * 24 * time.Hour
+
+// certificateEnds returns a line for each certificate that expires soon or can't be read.
+func certificateEnds(m *Monitor) string {
+	id := m.opts.TLS
+	if id == nil {
+		return ""
+	}
+	if err := id.Failure(); err != nil {
+		return fmt.Sprintf("the node can't read its certificate again, and goes on with the one before: %v", err)
+	}
+	return strings.Join(id.Ending(certificateWarning), "\n")
+}
+
+func isStopping(m *Monitor) string {
+	if !m.stopping.Load() {
+		return ""
+	}
+	return "the node is stopping"
+}
+
+// isOpening reports the progress of the start until every group is open.
+func isOpening(m *Monitor) string {
+	took := m.Uptime().Round(time.Second)
+	if m.node.Load() == nil {
+		return fmt.Sprintf("the node is starting: its directory is being opened, after %v", took)
+	}
+	open, all := 0, m.replicas
+	for i := range all {
+		if !all[i].group.Load().opening() {
+			open++
+		}
+	}
+	if open == len(all) {
+		return ""
+	}
+	return fmt.Sprintf("the node is starting: %d of %d groups are open after %v", open, len(all), took)
+}
+
+func isBeingOpened(m *Monitor, g *Group) string {
+	if !g.opening() {
+		return ""
+	}
+	return m.group(g.ID).opening.Load().String()
+}
+
+func notRecognised(m *Monitor) string {
+	n := m.node.Load()
+	if n == nil || n.Admitted() {
+		return ""
+	}
+	var missing []string
+	todo := "start the others"
+	for _, p := range n.Peers() {
+		if !p.Recognised {
+			missing = append(missing, m.peerProblem(&p))
+			if strings.Contains(p.Problem, "choose a new id") { // its peers know another directory of this name
+				todo = fmt.Sprintf("begin again with an empty directory and a new id, and put that in this one's "+
+					"place: ledgerkv member replace %s NEW=HOST:PORT", m.opts.ID)
+			}
+		}
+	}
+	return fmt.Sprintf("the node is new, and not every initial member has recognised it yet: %s; %s",
+		strings.Join(missing, "; "), todo)
+}
+
+// peerProblem explains why a peer doesn't work with this node.
+func (m *Monitor) peerProblem(p *node.PeerState) string {
+	switch {
+	case p.Problem != "":
+		return fmt.Sprintf("%s: %s", p.ID, p.Problem)
+	case p.Connected:
+		return fmt.Sprintf("%s has taken a connection and says nothing: it stands still, or does not reach this node at %s",
+			p.ID, m.opts.Peer)
+	}
+	return fmt.Sprintf("%s does not answer at %s", p.ID, strings.Join(p.Addresses, " or "))
+}
+
+func notOpened(_ *Monitor, g *Group) string {
+	if g.Err == nil {
+		return ""
+	}
+	return "could not be opened: " + g.Err.Error()
+}
+
+func hasStopped(_ *Monitor, g *Group) string {
+	err := g.Group.Role().Err
+	if err == nil {
+		return ""
+	}
+	var failed *node.FailedError
+	if errors.As(err, &failed) {
+		err = failed.Err
+	}
+	return fmt.Sprintf("has stopped: %v; restart the node once the cause is mended", err)
+}
+
+func withoutState(_ *Monitor, g *Group) string {
+	if err := g.Group.Serving(); err != nil {
+		return "serves nothing: " + err.Error()
+	}
+	return ""
+}
+
+// fallsBehind fails for a replica whose full disk makes it miss entries. Linearizable reads would
+// wait there, and a rolling restart must stop at it rather than go on to the nodes that still write.
+//
+// A replica that misses nothing stays ready, even as the leader. It serves reads, which would end if
+// all disks were full and no node were ready, and a restart that frees space must pass every node.
+func fallsBehind(_ *Monitor, g *Group) string {
+	if _, behind := g.Group.NoSpace(); behind {
+		return "takes nothing that its leader sends, and falls behind: " + shortage(g.Group)
+	}
+	return ""
+}
+
+func withoutSpace(_ *Monitor, g *Group) string {
+	if full, _ := g.Group.NoSpace(); full || g.Group.Shortage() != "" {
+		return "takes no writes for now: " + shortage(g.Group)
+	}
+	return ""
+}
+
+// shortage explains why a replica takes no writes, and what to do.
+func shortage(g *node.Group) string {
+	if lack := g.Shortage(); lack != "" {
+		return lack
+	}
+	return "the disk is full; free some space"
+}
+
+func withoutLeader(m *Monitor, g *Group) string {
+	if g.Group.Role().Leader != "" {
+		return ""
+	}
+	return "knows no leader: " + m.whyNoLeader(g.Group)
+}
+
+// whyNoLeader explains what a group without a leader lacks, as far as this node can tell.
+func (m *Monitor) whyNoLeader(g *node.Group) string {
+	n, config, self := m.node.Load(), g.Members().Configuration, m.opts.ID
+	switch _, member := config.Member(self); {
+	case n == nil || !n.Admitted():
+		return "the node takes part in nothing before it is recognised"
+	case len(config.Members) == 0:
+		return fmt.Sprintf("no cluster has added this node yet: that takes ledgerkv member add %s=%s",
+			self, cmp.Or(m.opts.Peer, "HOST:PORT"))
+	case !member || g.Removed():
+		return "this node is none of its members: stop it, or add it"
+	}
+	var missing []string
+	reached, mismatched := map[node.NodeID]bool{self: true}, g.MismatchedPeers()
+	for _, p := range n.Peers() {
+		switch voter, _ := config.Member(p.ID); {
+		case !voter.Voter && !voter.WasVoter:
+		case slices.Contains(mismatched, p.ID):
+			missing = append(missing, fmt.Sprintf("%s has opened another group under this id, "+
+				"by name, kind or segment size: the nodes' configurations differ", p.ID))
+		case p.Connected && p.Heard:
+			reached[p.ID] = true
+		default:
+			missing = append(missing, m.peerProblem(&p))
+		}
+	}
+	for _, old := range []bool{false, true} { // a joint configuration needs a majority of both
+		voters, here := 0, 0
+		for _, v := range config.Members {
+			if old && v.WasVoter || !old && v.Voter {
+				voters, here = voters+1, here+oneIf(reached[v.ID])
+			}
+		}
+		if voters > 0 && here <= voters/2 {
+			return fmt.Sprintf("no majority: of %d voters this node reaches %d, itself included, and %d are needed; %s",
+				voters, here, voters/2+1, strings.Join(missing, "; "))
+		}
+	}
+	if len(mismatched) > 0 {
+		return strings.Join(missing, "; ")
+	}
+	return "an election is under way"
+}
+
+func refusesEntries(_ *Monitor, g *Group) string {
+	if err := g.Group.AppendError(); err != nil {
+		return fmt.Sprintf("refuses the leader's entries: %v", err)
+	}
+	return ""
+}
+
+func notCaughtUp(m *Monitor, g *Group) string {
+	if m.CaughtUp(g.Name) {
+		return ""
+	}
+	return "has not caught up with its leader since the start" + behind(g.Group)
+}
+
+// maxUnapplied is how many committed entries may wait to be applied while the node counts as ready.
+const maxUnapplied = 10_000
+
+func notApplied(_ *Monitor, g *Group) string {
+	if g.Group.Committed() <= g.Group.Applied()+maxUnapplied {
+		return ""
+	}
+	return "has not applied what is committed yet" + behind(g.Group)
+}
+
+// notKeepingUp covers the ways to be behind for which no earlier check has a more specific reason.
+func notKeepingUp(_ *Monitor, g *Group) string {
+	if err := g.Group.KeepingUp(); errors.Is(err, node.ErrBehind) {
+		return "does not keep up: " + err.Error()
+	}
+	return ""
+}
+
+// behind describes how many entries are known to be committed and are not applied.
+func behind(g *node.Group) string {
+	applied, committed := g.Applied(), g.Committed()
+	if committed <= applied {
+		return ""
+	}
+	return fmt.Sprintf(": %d entries are left to be applied", committed-applied)
+}

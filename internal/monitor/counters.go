@@ -1,0 +1,148 @@
+package monitor
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// Counters records what happens on a node. All methods are safe for concurrent use; none blocks.
+type Counters struct {
+	requests
+	start time.Time
+	// groups maps a node.GroupID to its *groupCounters, peers a node.NodeID to its *peerCounters.
+	groups, peers sync.Map
+}
+
+type groupCounters struct {
+	flushes                        histogram
+	batches, roleChanges, failures atomic.Uint64
+	snapshots                      [node.SnapshotInstalled + 1]atomic.Uint64
+	// opening is nil until the node begins to open the group.
+	opening atomic.Pointer[opening]
+}
+
+type peerCounters struct {
+	connected, disconnected, dropped atomic.Uint64
+}
+
+// NewCounters returns counters that are all zero.
+func NewCounters() *Counters {
+	c := &Counters{start: time.Now()}
+	c.SetClientPort(func() int { return 0 }, 0)
+	return c
+}
+
+// Uptime returns the time since the counters were created.
+func (c *Counters) Uptime() time.Duration { return time.Since(c.start) }
+
+// Hooks returns hooks for node.Open that count each event and then call the user's hook, if any.
+func (c *Counters) Hooks(user node.Hooks) node.Hooks {
+	h := user
+	h.RoleChanged = then3(user.RoleChanged, func(id node.GroupID, _ string, _ node.RoleState) {
+		c.group(id).roleChanges.Add(1)
+	})
+	h.Failed = then3(user.Failed, func(id node.GroupID, _ string, _ error) { c.group(id).failures.Add(1) })
+	h.Flushed = then3(user.Flushed, func(id node.GroupID, batches int, d time.Duration) {
+		g := c.group(id)
+		g.flushes.observe(d)
+		g.batches.Add(uint64(batches))
+	})
+	h.Image = then3(user.Image, func(id node.GroupID, event node.SnapshotEvent, _ node.Index) {
+		c.group(id).snapshots[event].Add(1)
+	})
+	h.Opening = then3(user.Opening, func(id node.GroupID, _ string, o node.Opening) { c.group(id).opens(o) })
+	h.Refused = then2(user.Refused, func(node.NodeID, string) { c.Refused(Peer) })
+	h.Dropped = then2(user.Dropped, func(id node.NodeID, n int) { c.peer(id).dropped.Add(uint64(n)) })
+	h.Disconnected = then2(user.Disconnected, func(id node.NodeID, _ error) { c.peer(id).disconnected.Add(1) })
+	h.Connected = func(id node.NodeID) {
+		c.peer(id).connected.Add(1)
+		if user.Connected != nil {
+			user.Connected(id)
+		}
+	}
+	return h
+}
+
+// then2 and then3 return a hook that calls count and then user, which may be nil.
+func then2[A, B any](user, count func(A, B)) func(A, B) {
+	if user == nil {
+		return count
+	}
+	return func(a A, b B) { count(a, b); user(a, b) }
+}
+
+func then3[A, B, C any](user, count func(A, B, C)) func(A, B, C) {
+	if user == nil {
+		return count
+	}
+	return func(a A, b B, c C) { count(a, b, c); user(a, b, c) }
+}
+
+func (c *Counters) group(id node.GroupID) *groupCounters { return entry[groupCounters](&c.groups, id) }
+
+func (c *Counters) peer(id node.NodeID) *peerCounters { return entry[peerCounters](&c.peers, id) }
+
+// entry returns the value for a key, which it creates if necessary.
+func entry[T any](m *sync.Map, key any) *T {
+	v, ok := m.Load(key)
+	if !ok {
+		v, _ = m.LoadOrStore(key, new(T))
+	}
+	return v.(*T)
+}
+
+// opening is the progress of opening a group.
+type opening struct {
+	node.Opening
+	began time.Time
+}
+
+func (g *groupCounters) opens(o node.Opening) {
+	began := time.Now()
+	if was := g.opening.Load(); was != nil && o.Step != "" {
+		began = was.began
+	}
+	g.opening.Store(&opening{o, began})
+}
+
+// String continues the text "group NAME ".
+func (o *opening) String() string {
+	if o == nil {
+		return "waits to be opened"
+	}
+	text := fmt.Sprintf("is being opened, for %v so far", time.Since(o.began).Round(time.Second))
+	if o.Step != "" {
+		text += ": " + o.Step
+	}
+	if o.Total > 0 {
+		text += fmt.Sprintf(", %d of %d MiB", o.Done>>20, (o.Total+1<<20-1)>>20)
+	}
+	return text
+}
+
+// bounds are the upper bounds of a histogram's buckets.
+var bounds = [...]time.Duration{
+	50 * time.Microsecond, 100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
+	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond,
+	50 * time.Millisecond, 100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond,
+	time.Second, 2500 * time.Millisecond, 5 * time.Second,
+}
+
+// histogram counts durations. Its buckets are not cumulative.
+type histogram struct {
+	buckets [len(bounds) + 1]atomic.Uint64
+	nanos   atomic.Uint64
+}
+
+func (h *histogram) observe(d time.Duration) {
+	i := 0
+	for i < len(bounds) && d > bounds[i] {
+		i++
+	}
+	h.buckets[i].Add(1)
+	h.nanos.Add(uint64(max(d, 0)))
+}

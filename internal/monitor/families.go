@@ -1,0 +1,210 @@
+package monitor
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// families are the metrics of a node, without the prefix "ledgerkv_". Counters for alerts exist from
+// the start, because rate() misses the event that creates a series.
+var families = []family{
+	metric("node_info", "node cluster version", "Identity and version of this node; always 1.",
+		func(at *scrape) { at.add(1, string(at.opts.ID), at.opts.Cluster, at.opts.Version) }),
+	ofNode("node_start_time_seconds", "Start time of the node, in seconds since the Unix epoch.",
+		func(m *Monitor) float64 { return float64(m.start.UnixMilli()) / 1000 }),
+	metric("loop_stalled_seconds", "loop",
+		"How long an internal loop or hook has been stalled; 0 while it makes progress.", stalledLoops),
+	ofNode("log_lines_dropped_total", "Log lines dropped because the output was too slow or failed.",
+		func(*Monitor) float64 { return float64(logqueue.Dropped()) }),
+	ofNode("node_admitted", "1 once every initial member has accepted this node's directory.",
+		func(m *Monitor) float64 { return float64(oneIf(m.node.Load() != nil && m.node.Load().Admitted())) }),
+	metric("problems", "check", "Problems and warnings that /readyz lists, by the check that found them.", problems),
+	ofNode("certificate_expiry_time_seconds",
+		"Earliest expiry of the node's certificate and its CA, in Unix seconds; 0 without TLS.", certificateExpiry),
+
+	metric("replica_role", "group role", "1 for the replica's current role, 0 for the other roles.", replicaRoles),
+	metric("replica_up", "group",
+		"1 while the replica works; 0 if it has stopped, failed to open or lost its state.", replicasUp),
+	ofReplicas("replica_has_leader", "1 while the replica knows a leader.",
+		func(s *Status) int { return oneIf(s.Role.Leader != "") }),
+	ofReplicas("replica_term", "Current Raft term.", func(s *Status) node.Term { return s.Role.Term }),
+	ofReplicas("replica_commit_index", "Highest index known to be committed.",
+		func(s *Status) node.Index { return s.Commit }),
+	ofReplicas("replica_applied_index", "Highest index applied.", func(s *Status) node.Index { return s.Applied }),
+	ofReplicas("replica_synced_index", "Highest index flushed to this node's disk.",
+		func(s *Status) node.Index { return s.Synced }),
+	ofReplicas("replica_first_index", "Lowest index still in the log.", func(s *Status) node.Index { return s.First }),
+	ofReplicas("replica_last_index", "Highest index in the log, committed or not.",
+		func(s *Status) node.Index { return s.Last }),
+	ofReplicas("replica_position_bytes", "Position of the end of the log.",
+		func(s *Status) uint64 { return uint64(s.Position) }),
+	ofReplicas("replica_log_bytes", "Size of the retained log.", (*Status).LogBytes),
+	ofReplicas("replica_disk_full", "1 while writes are refused because the disk is full.",
+		func(s *Status) int { return oneIf(s.DiskFull) }),
+	ofReplicas("replica_refuses_entries",
+		"1 while the replica falls behind because it has no space for the leader's entries.",
+		func(s *Status) int { return oneIf(fallsBehind(nil, &s.Group) != "") }),
+	ofReplicas("replica_format", "Active entry format.", func(s *Status) int { return int(s.Format) }),
+	ofReplicas("replica_damaged_pieces",
+		"Damaged places in the replica's files, as found by the scrubber or any other read.",
+		func(s *Status) int { return s.Damaged }),
+
+	ofFollowers("peer_match_index", "On a leader: highest index known to be durable on the peer.",
+		func(p *raft.PeerStatus) float64 { return float64(p.Match) }),
+	ofFollowers("peer_inflight_bytes", "On a leader: unacknowledged bytes sent to the peer.",
+		func(p *raft.PeerStatus) float64 { return float64(p.InflightBytes) }),
+	ofFollowers("peer_inflight_messages", "On a leader: unacknowledged messages sent to the peer.",
+		func(p *raft.PeerStatus) float64 { return float64(p.InflightMessages) }),
+
+	metric("flush_seconds", "group", "Time to write and flush a group's log.", flushSeconds),
+	ofGroups("flush_batches_total", "Write batches flushed; under load, several share one flush.",
+		func(g *groupCounters) *atomic.Uint64 { return &g.batches }),
+	ofGroups("role_changes_total", "Changes of role, term, leader or readiness.",
+		func(g *groupCounters) *atomic.Uint64 { return &g.roleChanges }),
+	ofGroups("replica_failures_total", "Fatal failures of the replica; at most 1 per process.",
+		func(g *groupCounters) *atomic.Uint64 { return &g.failures }),
+	ofGroups("images_made_total", "Snapshots taken on this node.",
+		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotMade] }),
+	ofGroups("images_sent_total", "Snapshots sent completely to a peer.",
+		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotSent] }),
+	ofGroups("images_installed_total", "Snapshots received from a leader and installed.",
+		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotInstalled] }),
+
+	ofPeers("peer_connections_total", "Connections established to the peer; there are three per peer.",
+		func(p *peerCounters) *atomic.Uint64 { return &p.connected }),
+	ofPeers("peer_disconnections_total", "Connections to or from the peer that broke.",
+		func(p *peerCounters) *atomic.Uint64 { return &p.disconnected }),
+	ofPeers("peer_messages_dropped_total",
+		"Messages to or from the peer dropped because of a missing connection or a full queue.",
+		func(p *peerCounters) *atomic.Uint64 { return &p.dropped }),
+
+	ofNode("client_connections", "Open connections on the client port.",
+		func(m *Monitor) float64 { return float64(m.clientPort.Load().conns()) }),
+	ofNode("client_connections_max", "Connection limit of the client port, which a low open-file limit reduces.",
+		func(m *Monitor) float64 { return float64(m.clientPort.Load().maxConns) }),
+	ofNode("client_connections_refused_total", "Connections refused because the client port was at its limit.",
+		func(m *Monitor) float64 { return float64(m.clientsRefused.Load()) }),
+	metric("port_refusals_total", "port",
+		"Callers refused as unknown or over a limit; on the peer port, by either side.", portRefusals),
+	metric("port_requests_total", "port verb code",
+		"Requests answered at each port, by operation and result. A series appears with its first request.", portRequests),
+	metric("port_errors_total", "port code", "Requests that failed or were refused, by port and result.", portErrors),
+	metric("requests_total", "verb code",
+		"Requests answered on the client port, by operation and result.", clientRequests),
+	metric("request_seconds", "verb", "Latency of requests on the client port, excluding streams.", clientSeconds),
+	metric("etcd_request_seconds", "verb", "Latency of requests on the etcd port, excluding streams.", etcdSeconds),
+}
+
+func stalledLoops(at *scrape) {
+	longest := map[string]time.Duration{} // names repeat for a moment when a peer leaves and returns
+	for _, l := range at.loopStates() {
+		longest[l.Name] = max(longest[l.Name], l.Stalled)
+	}
+	for name, d := range longest {
+		at.add(d.Seconds(), name)
+	}
+}
+
+func problems(at *scrape) {
+	found := map[string]int{}
+	for _, f := range at.Findings() {
+		found[f.Name]++
+	}
+	for _, c := range checks {
+		at.add(float64(found[c.Name]), c.Name)
+	}
+}
+
+func certificateExpiry(m *Monitor) float64 {
+	if m.opts.TLS == nil || m.opts.TLS.Expires().IsZero() {
+		return 0
+	}
+	return float64(m.opts.TLS.Expires().Unix())
+}
+
+func replicaRoles(at *scrape) {
+	for _, s := range at.statuses {
+		for role := raft.Follower; role <= raft.Learner; role++ {
+			has := s.Group.Group != nil && s.Role.Err == nil && s.Role.Role == role
+			at.add(float64(oneIf(has)), s.Group.Name, role.String())
+		}
+	}
+}
+
+func replicasUp(at *scrape) {
+	for _, s := range at.statuses {
+		if !s.opening() {
+			at.add(float64(oneIf(s.Err == nil && s.Role.Err == nil && s.StateLost == nil)), s.Group.Name)
+		}
+	}
+}
+
+func flushSeconds(at *scrape) {
+	for _, s := range at.statuses {
+		at.addHistogram(&at.group(s.Group.ID).flushes, s.Group.Name)
+	}
+}
+
+func portRefusals(at *scrape) {
+	for _, port := range []Port{Client, Etcd, Admin, Peer} {
+		at.add(float64(at.refusals[port].Load()), portNames[port])
+	}
+}
+
+// portRequests leaves out unused series, as there would be thousands. Each port has one from the start.
+func portRequests(at *scrape) {
+	for port := range Peer {
+		at.eachCount(port, func(verb rpc.Verb, code rpc.Code, n uint64) {
+			if n > 0 || verb == rpc.VerbStatus && code == rpc.CodeOK {
+				at.add(float64(n), portNames[port], verbName(verb), code.String())
+			}
+		})
+	}
+}
+
+func portErrors(at *scrape) {
+	for port := range Peer {
+		var sums [rpc.Codes]uint64
+		at.eachCount(port, func(_ rpc.Verb, code rpc.Code, n uint64) { sums[code] += n })
+		for code := rpc.CodeOK + 1; int(code) < len(sums); code++ {
+			at.add(float64(sums[code]), portNames[port], code.String())
+		}
+	}
+}
+
+func clientRequests(at *scrape) {
+	at.eachCount(Client, func(verb rpc.Verb, code rpc.Code, n uint64) {
+		if Client.known(verb) == verb {
+			at.add(float64(n), verbName(verb), code.String())
+		}
+	})
+}
+
+func clientSeconds(at *scrape) {
+	for verb := range rpc.Verb(rpc.Verbs) {
+		if !verb.Streams() {
+			at.addHistogram(&at.seconds[Client][verb], verbName(verb))
+		}
+	}
+}
+
+// etcdSeconds leaves out unused verbs other than range, as most nodes have no etcd port.
+func etcdSeconds(at *scrape) {
+	for verb := range verbs {
+		if h := &at.seconds[Etcd][verb]; h.nanos.Load() > 0 || verb == rpc.VerbRange {
+			at.addHistogram(h, verbName(verb))
+		}
+	}
+}
+
+func oneIf(yes bool) int {
+	if yes {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,108 @@
+package monitor
+
+// Check is one condition for the node to serve.
+type Check struct {
+	// Name identifies the check in the log and the metrics. It never changes.
+	Name string
+	// Level is how serious a failure is.
+	Level Level
+	// Etcd is the reason that the etcd port reports for a failure.
+	Etcd string
+	// node checks the node, or group one of its groups. It returns what is wrong and what to do, or
+	// "". What group returns continues the text "group NAME ". Neither blocks.
+	node  func(*Monitor) string
+	group func(*Monitor, *Group) string
+}
+
+// Level is how serious a finding is. Each level fails the probes of the lower ones, too.
+type Level uint8
+
+const (
+	// Warning is reported, and the node still counts as ready.
+	Warning Level = iota
+	// Unready fails /readyz.
+	Unready
+	// Unhealthy does not pass by itself, and fails /healthz.
+	Unhealthy
+	// NeedsRestart may be fixed by a restart, and fails /livez. A damaged log is not of this kind: the
+	// node's other groups continue without it.
+	NeedsRestart
+)
+
+// checks are in order of cause and effect: for each group only the first that fails is reported.
+var checks = []Check{
+	{Name: "loops", Level: NeedsRestart, Etcd: "STORE STOPPED", node: loopsStalled},
+	{Name: "stopping", Level: Unready, node: isStopping},
+	{Name: "opening", Level: Unready, node: isOpening},
+	{Name: "group_opening", Level: Unready, Etcd: "REPLAYING LOG", group: isBeingOpened},
+	{Name: "recognised", Level: Unready, node: notRecognised},
+	{Name: "opened", Level: Unhealthy, Etcd: "STORE STOPPED", group: notOpened},
+	{Name: "stopped", Level: NeedsRestart, Etcd: "STORE STOPPED", group: hasStopped},
+	{Name: "state", Level: Unhealthy, Etcd: "STORE STOPPED", group: withoutState},
+	{Name: "leader", Level: Unready, Etcd: "RAFT NO LEADER", group: withoutLeader},
+	{Name: "entries", Level: Unready, Etcd: "REPLICA BEHIND", group: refusesEntries},
+	{Name: "behind", Level: Unready, Etcd: "ALARM NOSPACE", group: fallsBehind},
+	{Name: "current", Level: Unready, Etcd: "REPLAYING LOG", group: notCaughtUp},
+	{Name: "applied", Level: Unready, Etcd: "REPLICA BEHIND", group: notApplied},
+	{Name: "lag", Level: Unready, Etcd: "REPLICA BEHIND", group: notKeepingUp},
+	{Name: "space", Level: Warning, group: withoutSpace},
+	{Name: "certificate", Level: Warning, node: certificateEnds},
+}
+
+// Finding is the result of a check that failed.
+type Finding struct {
+	*Check
+	// Group is empty if the finding concerns the whole node.
+	Group string
+	Text  string
+}
+
+// String returns the text with the name of the group.
+func (f *Finding) String() string {
+	if f.Group == "" {
+		return f.Text
+	}
+	return "group " + f.Group + " " + f.Text
+}
+
+// Findings runs all checks. It does not block.
+func (m *Monitor) Findings() []Finding {
+	var found []Finding
+	for i := range checks {
+		if c := &checks[i]; c.node != nil {
+			if text := c.node(m); text != "" {
+				found = append(found, Finding{Check: c, Text: text})
+			}
+		}
+	}
+	for _, g := range m.opts.Groups {
+		if f := m.GroupProblem(g.Name); f != nil {
+			found = append(found, *f)
+		}
+	}
+	return found
+}
+
+// GroupProblem returns the first failed check of one of Options.Groups, or nil if all pass.
+func (m *Monitor) GroupProblem(name string) *Finding {
+	g := m.byName[name].group.Load()
+	for i := range checks {
+		if c := &checks[i]; c.group != nil {
+			if text := c.group(m, g); text != "" {
+				return &Finding{Check: c, Group: name, Text: text}
+			}
+		}
+	}
+	return nil
+}
+
+// Problems returns a line for each finding of at least the given level, or nil.
+func (m *Monitor) Problems(level Level) []string {
+	var lines []string
+	for _, f := range m.Findings() {
+		if f.Level >= level {
+			lines = append(lines, f.String())
+		}
+	}
+	return lines
+}

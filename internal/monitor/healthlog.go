@@ -1,0 +1,80 @@
+package monitor
+
+import (
+	"log/slog"
+	"maps"
+	"strings"
+	"time"
+)
+
+const (
+	// healthInterval is how often the checks run for the log.
+	healthInterval = time.Second
+	// maxLogged bounds the lines per run: a node may have thousands of groups.
+	maxLogged = 16
+	// certificateReminder is how often the warning about a certificate is repeated.
+	certificateReminder = 24 * time.Hour
+)
+
+// logHealth logs why the node is not ready, when it is ready again, and expiring certificates.
+func (m *Monitor) logHealth() {
+	ticker := time.NewTicker(healthInterval)
+	defer ticker.Stop()
+	log := healthLog{logger: m.opts.Logger, logged: map[string]string{}}
+	for reminded := (time.Time{}); ; {
+		if time.Since(reminded) >= certificateReminder {
+			for line := range strings.Lines(certificateEnds(m)) {
+				m.opts.Logger.Warn(strings.TrimSpace(line))
+				reminded = time.Now()
+			}
+		}
+		select {
+		case <-ticker.C:
+		case <-m.ctx.Done():
+			return
+		}
+		if !m.stopping.Load() {
+			log.report(m.Findings())
+		}
+	}
+}
+
+// healthLog remembers what was found and logged. Reasons that differ only in their numbers, as
+// progress reports do, count as the same.
+type healthLog struct {
+	logger *slog.Logger
+	ready  bool
+	// previous holds the reasons of the last run.
+	previous map[string]bool
+	// logged maps each logged reason to its group ("" for the node), until that group is ready.
+	logged map[string]string
+}
+
+// report logs each reason once, when it is found twice in a row. An election has passed by then.
+func (l *healthLog) report(found []Finding) {
+	reasons, unready, lines := map[string]bool{}, map[string]bool{}, 0
+	for _, f := range found {
+		if f.Level == Warning {
+			continue
+		}
+		reason := f.Name + strings.Map(dropDigit, f.Text) + f.Group
+		reasons[reason], unready[f.Group] = true, true
+		if _, logged := l.logged[reason]; l.previous[reason] && !logged && lines < maxLogged {
+			l.logger.Warn("the node is not ready", "check", f.Name, "reason", f.String())
+			l.logged[reason] = f.Group
+			lines++
+		}
+	}
+	maps.DeleteFunc(l.logged, func(_, group string) bool { return !unready[group] })
+	if len(reasons) == 0 && !l.ready {
+		l.logger.Info("the node is ready")
+	}
+	l.previous, l.ready = reasons, len(reasons) == 0
+}
+
+func dropDigit(r rune) rune {
+	if r >= '0' && r <= '9' {
+		return -1
+	}
+	return r
+}

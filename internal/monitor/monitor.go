@@ -1,0 +1,145 @@
+package monitor
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/secure"
+)
+
+// Options describe the node that is monitored.
+type Options struct {
+	ID               node.NodeID
+	Cluster, Version string
+	// Peer is the address at which other nodes reach this one, for messages.
+	Peer string
+	// Groups are all groups of the node, open or not. Their names must be distinct.
+	Groups []Group
+	// TLS is the identity whose certificates are checked; nil without TLS.
+	TLS *secure.Identity
+	// Logger must not block. Default: slog.Default().
+	Logger *slog.Logger
+	// Counters are those whose hooks the node was opened with. Default: new ones.
+	Counters *Counters
+}
+
+// Group is a group of the node. While it is being opened, Group and Err are both nil.
+type Group struct {
+	ID    node.GroupID
+	Name  string
+	Group *node.Group
+	// Err is why the group could not be opened.
+	Err error
+}
+
+func (g *Group) opening() bool { return g.Group == nil && g.Err == nil }
+
+// replica is this node's part of a group.
+type replica struct {
+	// group is replaced once, by the result of opening it.
+	group atomic.Pointer[Group]
+	// caughtUp is set once the replica has applied what was committed when it was opened.
+	caughtUp atomic.Bool
+}
+
+// Monitor reports the metrics and health of a node, from before the node is opened until after it
+// is closed. All methods are safe for concurrent use.
+type Monitor struct {
+	*Counters
+	opts Options
+	// replicas are in the order of Options.Groups. Neither they nor byName change.
+	replicas []replica
+	byName   map[string]*replica
+	// node is nil while it is being opened.
+	node     atomic.Pointer[node.Node]
+	stopping atomic.Bool
+
+	// mu orders the start of a job against Close.
+	mu   sync.Mutex
+	ctx  context.Context
+	stop context.CancelFunc
+	jobs sync.WaitGroup
+}
+
+// New returns a monitor, which the caller must close.
+func New(opts Options) *Monitor {
+	if opts.Counters == nil {
+		opts.Counters = NewCounters()
+	}
+	opts.Logger = cmp.Or(opts.Logger, slog.Default())
+	m := &Monitor{Counters: opts.Counters, opts: opts, byName: map[string]*replica{}}
+	m.ctx, m.stop = context.WithCancel(context.Background())
+	m.replicas = make([]replica, len(opts.Groups))
+	for i, g := range opts.Groups {
+		m.byName[g.Name] = &m.replicas[i]
+		m.SetGroup(g)
+	}
+	return m
+}
+
+// Start logs changes of the node's health from now on, until Close.
+func (m *Monitor) Start() { m.run(m.logHealth) }
+
+// SetNode records that the node is open.
+func (m *Monitor) SetNode(n *node.Node) { m.node.Store(n) }
+
+// SetGroup records the result of opening one of Options.Groups.
+func (m *Monitor) SetGroup(g Group) {
+	r := m.byName[g.Name]
+	r.group.Store(&g)
+	if g.Group != nil {
+		m.run(func() { m.awaitCaughtUp(r) })
+	}
+}
+
+// Stopping makes the node unready for good.
+func (m *Monitor) Stopping() { m.stopping.Store(true) }
+
+// Close implies Stopping, and waits for the monitor's goroutines. Metrics and checks still work.
+func (m *Monitor) Close() {
+	m.Stopping()
+	m.mu.Lock()
+	m.stop()
+	m.mu.Unlock()
+	m.jobs.Wait()
+}
+
+// run starts a job that ends with m.ctx, unless the monitor is closed.
+func (m *Monitor) run(job func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.ctx.Err() == nil {
+		m.jobs.Go(job)
+	}
+}
+
+// CaughtUp reports whether a group's replica has applied what was committed when it was opened.
+func (m *Monitor) CaughtUp(group string) bool {
+	r := m.byName[group]
+	return r != nil && r.caughtUp.Load()
+}
+
+// catchUpRetry is the longest pause after a failed attempt to catch up.
+const catchUpRetry = 100 * time.Millisecond
+
+// awaitCaughtUp waits for a linearizable read to succeed. A follower that was down has no other way
+// to learn how far behind it is.
+func (m *Monitor) awaitCaughtUp(r *replica) {
+	g := r.group.Load().Group
+	for role := g.Role(); role.Err == nil && m.ctx.Err() == nil; role = g.Role() {
+		if _, err := g.Read(m.ctx); err == nil {
+			r.caughtUp.Store(true)
+			return
+		}
+		pause, cancel := context.WithTimeout(m.ctx, catchUpRetry)
+		if _, err := g.AwaitRole(pause, role.Seq); err != nil {
+			<-pause.Done() // a closed node fails at once
+		}
+		cancel()
+	}
+}
