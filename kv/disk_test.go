@@ -16,7 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
@@ -41,13 +41,13 @@ func (f *smallEngines) Open(p statemachine.Place) (statemachine.Machine, error) 
 	if err != nil {
 		return nil, err
 	}
-	return filled{kv.NewMachine(e), f}, nil
+	return filled{kvmachine.NewMachine(e), f}, nil
 }
 func (f *smallEngines) Drop(p statemachine.Place) error             { return f.Store.Drop(p.Group, p.Epoch) }
 func (f *smallEngines) Epochs(g uint64, _ string) ([]uint64, error) { return f.Store.Epochs(g) }
 
 type filled struct {
-	*kv.Machine
+	*kvmachine.Machine
 	engines *smallEngines
 }
 
@@ -99,7 +99,7 @@ func putMany(ctx context.Context, g *node.Group, n int) (err error) {
 		s, err = g.AwaitRole(ctx, s.Seq)
 	}
 	for i := 0; i < n && err == nil; i++ {
-		_, err = g.Propose(ctx, kv.AppendPut(nil, fmt.Appendf(nil, "k%d", i), make([]byte, 10<<10)))
+		_, err = g.Propose(ctx, kvmachine.AppendPut(nil, fmt.Appendf(nil, "k%d", i), make([]byte, 10<<10)))
 	}
 	return err
 }

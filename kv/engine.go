@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
@@ -80,7 +81,7 @@ func NewFactory(kind EngineKind, opts EngineOptions) (*Factory, error) {
 // Open opens a state machine; see statemachine.Factory. It fails while the same one is open.
 func (f *Factory) Open(at statemachine.Place) (statemachine.Machine, error) {
 	if f.kind == BTree {
-		return NewMachine(btree.New()), nil
+		return kvmachine.NewMachine(btree.New()), nil
 	}
 	store, err := f.shared()
 	if err != nil {
@@ -90,7 +91,7 @@ func (f *Factory) Open(at statemachine.Place) (statemachine.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return NewMachine(engine), nil
+	return kvmachine.NewMachine(engine), nil
 }
 
 // Drop deletes a state machine's data; see statemachine.Factory.

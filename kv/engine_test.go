@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -36,7 +37,7 @@ func TestPebbleMachinesSurviveARestart(t *testing.T) {
 		m, err := f.Open(at)
 		require.NoError(t, err)
 		for range i + 1 {
-			apply(t, m.(*kv.Machine), kv.AppendPut(nil, b("a"), b("1")))
+			apply(t, m.(*kvmachine.Machine), kvmachine.AppendPut(nil, b("a"), b("1")))
 		}
 		require.NoError(t, m.Flush())
 		require.Equal(t, m.Applied(), m.Durable())
@@ -48,7 +49,7 @@ func TestPebbleMachinesSurviveARestart(t *testing.T) {
 	m, err := f.Open(there)
 	require.NoError(t, err)
 	require.Equal(t, statemachine.Index(2), m.Applied())
-	got, err := m.(*kv.Machine).Get(b("a"), model.Latest)
+	got, err := m.(*kvmachine.Machine).Get(b("a"), model.Latest)
 	require.NoError(t, err)
 	require.Equal(t, uint64(2), got.Item.Version, "groups don't see each other")
 	require.NoError(t, m.Close())
@@ -75,7 +76,7 @@ func TestBTreeMachinesKeepNothingOnDisk(t *testing.T) {
 	f := factory(t, kv.BTree, dir)
 	m, err := f.Open(statemachine.Place{Group: 1, Epoch: 1, Dir: dir})
 	require.NoError(t, err)
-	apply(t, m.(*kv.Machine), kv.AppendPut(nil, b("a"), b("1")))
+	apply(t, m.(*kvmachine.Machine), kvmachine.AppendPut(nil, b("a"), b("1")))
 	require.NoError(t, m.Flush())
 	require.Equal(t, statemachine.Index(0), m.Durable())
 	epochs, err := f.Epochs(1, dir)
@@ -100,4 +101,13 @@ func TestPebbleDirectoryThatCannotBeMade(t *testing.T) {
 	require.Error(t, err)
 	require.Error(t, f.Drop(statemachine.Place{Group: 1, Epoch: 1}))
 	require.NoError(t, f.Close())
+}
+
+// apply applies one entry and returns its result.
+func apply(t testing.TB, m *kvmachine.Machine, body []byte) statemachine.Result {
+	t.Helper()
+	results := make([]statemachine.Result, 1)
+	next := m.Applied() + 1
+	require.NoError(t, m.Apply([]statemachine.Entry{{Index: next, Format: 1, Body: body}}, next, results))
+	return results[0]
 }

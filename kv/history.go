@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -26,8 +27,6 @@ const (
 	sampleBytes       = 8 << 20
 	// compactRetry is how often a compaction is returned again until it is applied.
 	compactRetry = 20 * time.Millisecond
-	// versionBytes is the memory that an old version takes besides its key and value.
-	versionBytes = 96
 )
 
 // KeepHistory compacts the store periodically. A replaced or deleted value stays readable for the
@@ -64,7 +63,7 @@ type maintainer struct {
 	leases       bool
 
 	// clock is the owner's.
-	clock leaseClock
+	clock kvmachine.LeaseClock
 
 	mu sync.Mutex
 	// compactAt is when compact is due, by the node's clock: leases need more frequent calls of
@@ -136,8 +135,8 @@ func (k *maintainer) end(h *retention) {
 // Urgent reports whether sampleBytes more were written, or the lease clock has to start, stop or
 // expire a lease; see node.Maintainer.
 func (k *maintainer) Urgent() bool {
-	m := machineOf(k.group)
-	steps := m.written.Load() / sampleBytes
+	m := kvmachine.Of(k.group)
+	steps := kvmachine.Written(m) / sampleBytes
 	urgent := steps != k.writtenSteps
 	k.writtenSteps = steps
 	if urgent {
@@ -145,7 +144,7 @@ func (k *maintainer) Urgent() bool {
 		k.compactAt = 0
 		k.mu.Unlock()
 	}
-	some, overdue := m.leases.any()
+	some, overdue := kvmachine.HasLeases(m)
 	urgent = urgent || some != k.leases || overdue
 	k.leases = some
 	return urgent
@@ -158,17 +157,17 @@ func (k *maintainer) Maintain(clock node.Clock, leads bool) (entry []byte, wait 
 	if leads {
 		term = k.group.Role().Term
 	}
-	entry, wait = k.clock.entry(machineOf(k.group).leases, now, term, k.group.Applied())
+	entry, wait = k.clock.Entry(kvmachine.Of(k.group), now, term, k.group.Applied())
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !leads || k.compactTo <= machineOf(k.group).Compacted() {
+	if !leads || k.compactTo <= kvmachine.Of(k.group).Compacted() {
 		k.compactTo = 0
 	}
 	next := k.compactAt - now
 	switch {
 	case k.compactTo != 0:
 		k.clockSkipped = k.clockSkipped || entry != nil
-		entry = AppendCompact(nil, k.compactTo)
+		entry = kvmachine.AppendCompact(nil, k.compactTo)
 	case entry != nil:
 		k.clockSkipped = false
 	case k.clockSkipped && leads && wait != 0:
@@ -179,7 +178,7 @@ func (k *maintainer) Maintain(clock node.Clock, leads bool) (entry []byte, wait 
 		}
 	case next <= 0:
 		entry, next = k.compact(clock, leads)
-		next = cmp.Or(next, clockInterval) // by then there are further entries
+		next = cmp.Or(next, kvmachine.ClockInterval) // by then there are further entries
 		k.compactAt = now + next
 	}
 	if k.compactTo != 0 {
@@ -191,10 +190,10 @@ func (k *maintainer) Maintain(clock node.Clock, leads bool) (entry []byte, wait 
 // compact samples the store. It returns an entry that compacts it, if one is due, and when to call
 // again; 0 means after further entries. REQUIRES: mu.
 func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait time.Duration) {
-	m := machineOf(k.group)
+	m := kvmachine.Of(k.group)
 	at := sample{revision: m.Revision()}
-	at.written, at.time = m.written.Load(), time.Duration(clock.Monotonic()) // read after the revision, which is then at least as old
-	held := k.group.SnapshotBytes() / 2                                      // a snapshot holds the history, too
+	at.written, at.time = kvmachine.Written(m), time.Duration(clock.Monotonic()) // read after the revision, which is then at least as old
+	held := k.group.SnapshotBytes() / 2                                          // a snapshot holds the history, too
 	histories := k.overrides
 	if len(histories) == 0 {
 		histories = []*retention{k.configured}
@@ -214,7 +213,7 @@ func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 		return nil, 0 // nothing to compact, or the leader does it
 	}
 	if forget > m.Compacted() && leads {
-		entry, k.compactTo = AppendCompact(nil, forget), forget
+		entry, k.compactTo = kvmachine.AppendCompact(nil, forget), forget
 	}
 	return entry, pause
 }
@@ -223,7 +222,7 @@ func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 type retention struct {
 	keep    time.Duration // negative: for ever
 	bytes   uint64
-	machine *Machine
+	machine *kvmachine.Machine
 	samples []sample
 }
 
@@ -240,7 +239,7 @@ type sample struct {
 
 // observe adds a sample and returns the newest revision that need not be kept, 0 if none is known.
 // held is the size of the store in bytes. REQUIRES: h.keep is not negative.
-func (h *retention) observe(m *Machine, now sample, held uint64) Revision {
+func (h *retention) observe(m *kvmachine.Machine, now sample, held uint64) Revision {
 	if m != h.machine {
 		h.machine, h.samples = m, nil // a new machine counts from 0
 	}

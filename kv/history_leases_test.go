@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -64,15 +65,15 @@ func TestHistoryIsCompactedWhileClockEntriesAreInFlight(t *testing.T) {
 		_, err = g.SubmitFormat(2)
 		require.NoError(t, err)
 		run(time.Second)
-		submit(AppendGrant(nil, 1, time.Hour))
-		some, _ := machineOf(g).leases.any()
+		submit(kvmachine.AppendGrant(nil, 1, time.Hour))
+		some, _ := kvmachine.HasLeases(kvmachine.Of(g))
 		require.True(t, some)
-		submit(AppendPut(nil, []byte("k"), []byte("1")))
-		submit(AppendPut(nil, []byte("k"), []byte("2")))
-		m := machineOf(g)
-		before := m.leases.reading()
+		submit(kvmachine.AppendPut(nil, []byte("k"), []byte("1")))
+		submit(kvmachine.AppendPut(nil, []byte("k"), []byte("2")))
+		m := kvmachine.Of(g)
+		before := m.Leases()[0].Left
 		run(keep + 2*time.Second)
-		require.Greater(t, m.leases.reading(), before+2000, "the lease clock goes on")
+		require.Less(t, m.Leases()[0].Left, before-2*time.Second, "the lease clock goes on")
 		require.Equal(t, m.Revision(), m.Compacted(), "a flush takes %d ticks", flushTicks)
 		require.NoError(t, n.Close())
 	}

@@ -8,13 +8,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
 
 func TestHistoryIsForgottenAfterItsTime(t *testing.T) {
 	t.Parallel()
-	h, m := retention{keep: 3 * time.Minute, bytes: 1}, NewMachine(btree.New())
+	h, m := retention{keep: 3 * time.Minute, bytes: 1}, kvmachine.NewMachine(btree.New())
 	for i, want := range []Revision{0, 0, 0, 10, 11, 12, 13} {
 		require.Equal(t, want, h.observe(m, sample{time.Duration(i) * time.Minute, 0, Revision(10 + i)}, 0))
 		require.LessOrEqual(t, len(h.samples), 4)
@@ -24,7 +25,7 @@ func TestHistoryIsForgottenAfterItsTime(t *testing.T) {
 
 func TestHistoryIsForgottenAfterItsBytes(t *testing.T) {
 	t.Parallel()
-	h, m := retention{keep: time.Minute, bytes: 300}, NewMachine(btree.New())
+	h, m := retention{keep: time.Minute, bytes: 300}, kvmachine.NewMachine(btree.New())
 	for i, want := range []Revision{0, 0, 0, 10, 11, 12, 13} {
 		require.Equal(t, want, h.observe(m, sample{0, uint64(7 + 100*i), Revision(10 + i)}, 0))
 		require.LessOrEqual(t, len(h.samples), 4)
@@ -38,8 +39,8 @@ func TestHistoryIsForgottenAfterItsBytes(t *testing.T) {
 func TestHistoryCountsAnewWithAnotherMachine(t *testing.T) {
 	t.Parallel()
 	h := retention{keep: time.Hour, bytes: 300}
-	require.Zero(t, h.observe(NewMachine(btree.New()), sample{0, 1 << 20, 10}, 0))
-	m := NewMachine(btree.New())
+	require.Zero(t, h.observe(kvmachine.NewMachine(btree.New()), sample{0, 1 << 20, 10}, 0))
+	m := kvmachine.NewMachine(btree.New())
 	for i, want := range []Revision{0, 0, 0, 20} {
 		require.Equal(t, want, h.observe(m, sample{time.Minute, uint64(100 * i), Revision(20 + i)}, 0))
 	}
@@ -53,13 +54,13 @@ func TestWhatTheHistoryTakesIsCounted(t *testing.T) {
 		_, err := s.Put(ctx, []byte{'k', i}, make([]byte, 100))
 		require.NoError(t, err)
 	}
-	require.EqualValues(t, 10*(versionBytes+2+100), r.current.written.Load())
+	require.EqualValues(t, 10*(kvmachine.VersionBytes+2+100), kvmachine.Written(r.current))
 	_, err := s.Delete(ctx, []byte("nobody"))
 	require.NoError(t, err)
-	require.EqualValues(t, 10*(versionBytes+2+100), r.current.written.Load())
+	require.EqualValues(t, 10*(kvmachine.VersionBytes+2+100), kvmachine.Written(r.current))
 	_, err = s.DeletePrefix(ctx, []byte("k"))
 	require.NoError(t, err)
-	require.EqualValues(t, 10*(versionBytes+2+100)+10*(versionBytes+2), r.current.written.Load())
+	require.EqualValues(t, 10*(kvmachine.VersionBytes+2+100)+10*(kvmachine.VersionBytes+2), kvmachine.Written(r.current))
 }
 
 // However long the history may be, it does not outgrow its bytes.
@@ -70,7 +71,7 @@ func TestAStoreForgetsWhatIsTooMuch(t *testing.T) {
 	const kept = 16 // values
 	value := make([]byte, sampleBytes/kept)
 	var last, compacted Revision
-	for ; compacted == 0 || last-compacted > 2*kept; compacted = s.replica.machine().Compacted() { // who forgets may be late
+	for ; compacted == 0 || last-compacted > 2*kept; compacted = s.replica.Current().Compacted() { // who forgets may be late
 		last, err = s.Put(t.Context(), []byte("k"), value)
 		require.NoError(t, err)
 	}
@@ -104,10 +105,10 @@ func TestALargeStoreKeepsMore(t *testing.T) {
 
 	ended := make(chan error)
 	go func() { ended <- s.KeepHistory(t.Context(), time.Hour, 1) }()
-	for s.replica.machine().Compacted() == 0 {
+	for s.replica.Current().Compacted() == 0 {
 		last, err := s.Put(t.Context(), []byte("k"), value)
 		require.NoError(t, err)
-		require.GreaterOrEqual(t, last, s.replica.machine().Compacted()+2*stretch-2)
+		require.GreaterOrEqual(t, last, s.replica.Current().Compacted()+2*stretch-2)
 	}
 	require.NoError(t, n.Close())
 	require.ErrorIs(t, <-ended, ErrClosed)
@@ -167,6 +168,6 @@ func TestAnIdleStoreForgetsWhatWasKept(t *testing.T) {
 	looked(func() bool { return s.maintainer.lastRevision == last })
 	stop()
 	require.ErrorIs(t, <-ended, context.Canceled)
-	require.Eventually(t, func() bool { return s.replica.machine().Compacted() == last }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool { return s.replica.Current().Compacted() == last }, time.Minute, time.Millisecond)
 	require.NoError(t, s.Close())
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -35,11 +36,11 @@ func (f slowFactory) Open(p statemachine.Place) (statemachine.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slowMachine{m.(*kv.Machine), f.delay}, nil
+	return slowMachine{m.(*kvmachine.Machine), f.delay}, nil
 }
 
 type slowMachine struct {
-	*kv.Machine
+	*kvmachine.Machine
 	delay *atomic.Int64
 }
 
@@ -71,7 +72,7 @@ func openStallingVoter(t *testing.T) *stallingVoter {
 // lifetime blocks until a lease has expired, and returns how long that took.
 func (v *stallingVoter) lifetime(t *testing.T, id kv.LeaseID) time.Duration {
 	began := time.Now()
-	for kv.LeaseTTL(v.Group(), id) != 0 {
+	for kvmachine.LeaseTTL(v.Group(), id) != 0 {
 		require.Less(t, time.Since(began), time.Minute, "the lease does not expire")
 		time.Sleep(10 * time.Millisecond)
 	}

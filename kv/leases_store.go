@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -23,7 +24,7 @@ func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions)
 	if err := model.ValidateKey(key); err != nil {
 		return 0, err
 	}
-	body := appendSingle(nil, model.PutWith(key, value, opts))
+	body := kvmachine.AppendSingle(nil, model.PutWith(key, value, opts))
 	if err := s.fits("value", len(body)); err != nil {
 		return 0, err
 	}
@@ -65,10 +66,10 @@ func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) erro
 	if err := errors.Join(model.ValidateLease(id), model.ValidateTTL(ttl)); err != nil {
 		return err
 	}
-	if err := s.raiseFormat(ctx, formatLeases); err != nil {
+	if err := s.raiseFormat(ctx, kvmachine.FormatLeases); err != nil {
 		return err
 	}
-	_, err := s.propose(ctx, AppendGrant(nil, id, ttl))
+	_, err := s.propose(ctx, kvmachine.AppendGrant(nil, id, ttl))
 	return err
 }
 
@@ -88,11 +89,11 @@ func (s *Store) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []Lea
 	if err := model.ValidateLeases(ids); err != nil {
 		return nil, err
 	}
-	result, err := s.propose(ctx, AppendRenew(nil, ids...))
+	result, err := s.propose(ctx, kvmachine.AppendRenew(nil, ids...))
 	if errors.Is(err, ErrUnsupported) { // in format 1 there is none
 		return slices.Clone(ids), nil
 	}
-	missing, _ = result.Data.(MissingLeases)
+	missing, _ = result.Data.(kvmachine.MissingLeases)
 	return missing, err
 }
 
@@ -102,7 +103,7 @@ func (s *Store) Revoke(ctx context.Context, id LeaseID) error {
 	if err := model.ValidateLease(id); err != nil {
 		return err
 	}
-	_, err := s.propose(ctx, AppendRevoke(nil, id))
+	_, err := s.propose(ctx, kvmachine.AppendRevoke(nil, id))
 	if errors.Is(err, ErrUnsupported) {
 		err = model.NoLease(id)
 	}
@@ -115,19 +116,7 @@ func (s *Store) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, error
 	if err := errors.Join(model.ValidateLease(id), s.reach(ctx, Linearizable)); err != nil {
 		return LeaseStatus{}, err
 	}
-	return s.replica.machine().LeaseStatus(id)
-}
-
-// LeaseTTL gives the time that a lease was granted for, 0 if the replica of a key-value group on
-// this node has no such lease. It does not block.
-func LeaseTTL(group *node.Group, id LeaseID) time.Duration {
-	t := machineOf(group).leases
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	if l := t.byID[id]; l != nil {
-		return t.status(l).TTL
-	}
-	return 0
+	return s.replica.Current().LeaseStatus(id)
 }
 
 // Leases gives all leases in order of their ids, without their keys.
@@ -135,7 +124,7 @@ func (s *Store) Leases(ctx context.Context) ([]LeaseStatus, error) {
 	if err := s.reach(ctx, Linearizable); err != nil {
 		return nil, err
 	}
-	return s.replica.machine().Leases(), nil
+	return s.replica.Current().Leases(), nil
 }
 
 const (

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/logqueue"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -140,14 +141,14 @@ func Attach(group *node.Group) (*Store, error) { return AttachWith(group, Attach
 
 // AttachWith is Attach with settings.
 func AttachWith(group *node.Group, opts AttachOptions) (*Store, error) {
-	if _, ok := group.Machine().(kvMachine); !ok {
+	if !kvmachine.Runs(group) {
 		return nil, fmt.Errorf("kv: group %q is no key-value group: expected a machine made by a Factory of this package, found %T", group.Name(), group.Machine())
 	}
 	maintainer, err := maintainerOf(group, opts.KeepHistory, opts.HistoryBytes)
 	if err != nil {
 		return nil, err
 	}
-	return &Store{replica: groupReplica{group, opts.LeaderOnly}, group: group, maintainer: maintainer}, nil
+	return &Store{replica: groupReplica{kvmachine.Group{Group: group}, opts.LeaderOnly}, group: group, maintainer: maintainer}, nil
 }
 
 // Group returns the store's group, for its roles and its log.
@@ -166,7 +167,7 @@ func (s *Store) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	m := s.replica.machine()
+	m := s.replica.Current()
 	return Status{Status: group, Revision: m.Revision(), Compacted: m.Compacted()}, nil
 }
 

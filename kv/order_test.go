@@ -7,6 +7,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/interleave"
 	"github.com/ledgerkv/ledgerkv/internal/harness/interleave/atomic"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
@@ -24,22 +25,22 @@ func TestEveryOrder(t *testing.T) {
 // replacedReplica is a replica whose machine is replaced while others read it.
 type replacedReplica struct {
 	*fakeReplica
-	machines atomic.Pointer[Machine]
+	machines atomic.Pointer[kvmachine.Machine]
 }
 
-func (r *replacedReplica) machine() *Machine { return r.machines.Load() }
+func (r *replacedReplica) Current() *kvmachine.Machine { return r.machines.Load() }
 
 // machineWith gives a machine in which so many puts of the key were applied.
-func machineWith(t *testing.T, puts int) *Machine {
-	m := NewMachine(btree.New())
+func machineWith(t *testing.T, puts int) *kvmachine.Machine {
+	m := kvmachine.NewMachine(btree.New())
 	apply(t, m, puts)
 	return m
 }
 
 // apply applies so many puts of the key, one after the other.
-func apply(t *testing.T, m *Machine, puts int) {
+func apply(t *testing.T, m *kvmachine.Machine, puts int) {
 	for range puts {
-		entry := statemachine.Entry{Index: m.Applied() + 1, Body: AppendPut(nil, key, nil)}
+		entry := statemachine.Entry{Index: m.Applied() + 1, Body: kvmachine.AppendPut(nil, key, nil)}
 		require.NoError(t, m.Apply([]statemachine.Entry{entry}, entry.Index, make([]statemachine.Result, 1)))
 	}
 }
@@ -65,14 +66,14 @@ func readWhileReplaced(t *testing.T, together func(...func())) {
 
 // watching is a watcher with what it has got.
 type watching struct {
-	*Watcher
+	*kvmachine.Watcher
 	woken atomic.Bool
 	next  Revision
 }
 
 func watchFrom(r replica, next Revision) *watching {
 	w := &watching{next: next}
-	w.Watcher = newWatcher(r, WatchOptions{Revision: next, Progress: true}, func() { w.woken.Store(true) })
+	w.Watcher = kvmachine.WatchReplica(r, WatchOptions{Revision: next, Progress: true}, func() { w.woken.Store(true) })
 	return w
 }
 

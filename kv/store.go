@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -48,18 +49,13 @@ type Store struct {
 
 // replica is what a Store needs of its group. Tests replace it.
 type replica interface {
+	kvmachine.Replica
 	// propose commits and applies an entry. body must not be modified afterwards.
 	propose(ctx context.Context, body []byte) (statemachine.Result, error)
-	// Serving returns why the replica can't serve reads, or nil.
-	Serving() error
 	// WaitReplayed blocks until the machine is as new as it was before a restart.
 	WaitReplayed(ctx context.Context) error
 	// reach blocks until the machine is new enough for level, which is not Local.
 	reach(ctx context.Context, level ReadLevel) error
-	// Fail stops the replica because its machine has failed, and returns an error that says so.
-	Fail(cause error) error
-	// machine returns the current machine. A snapshot from the leader replaces it.
-	machine() *Machine
 	// MaxBody is the size limit of entries in bytes.
 	MaxBody() int
 }
@@ -69,11 +65,11 @@ func (s *Store) Put(ctx context.Context, key, value []byte) (Revision, error) {
 	if err := model.ValidateKey(key); err != nil {
 		return 0, err
 	}
-	if err := s.fits("value", envelopeHeaderSize+putHeaderSize+len(key)+len(value)); err != nil {
+	if err := s.fits("value", kvmachine.PutSize(key, value)); err != nil {
 		return 0, err
 	}
 	b := bodies.Get().(*body)
-	b.bytes = AppendPut(b.bytes[:0], key, value)
+	b.bytes = kvmachine.AppendPut(b.bytes[:0], key, value)
 	result, err := s.proposePooled(ctx, b)
 	return Revision(result.Value), err
 }
@@ -129,7 +125,7 @@ func (s *Store) delete(ctx context.Context, op model.Op) (DeleteResult, error) {
 	}
 	var sum DeleteResult
 	for {
-		result, err := s.propose(ctx, appendSingle(nil, op))
+		result, err := s.propose(ctx, kvmachine.AppendSingle(nil, op))
 		if err != nil {
 			if sum.Deleted > 0 {
 				err = fmt.Errorf("%w: %d keys were removed: %w", ErrUncertain, sum.Deleted, fault.Reason(err))
@@ -165,15 +161,15 @@ func (s *Store) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 		if err := s.reach(ctx, txn.Level); err != nil {
 			return TxnResult{}, err
 		}
-		return read(s.replica, func(m *Machine) (TxnResult, error) { return m.ReadTxn(ctx, txn) })
+		return kvmachine.Read(s.replica, func(m *kvmachine.Machine) (TxnResult, error) { return m.ReadTxn(ctx, txn) })
 	}
 	b := bodies.Get().(*body)
-	b.bytes = AppendTxn(b.bytes[:0], txn)
+	b.bytes = kvmachine.AppendTxn(b.bytes[:0], txn)
 	if err := s.fits("transaction", len(b.bytes)); err != nil {
 		return TxnResult{}, err
 	}
-	if isNested(&txn) {
-		if err := s.raiseFormat(ctx, formatNested); err != nil {
+	if kvmachine.IsNested(&txn) {
+		if err := s.raiseFormat(ctx, kvmachine.FormatNested); err != nil {
 			return TxnResult{}, err
 		}
 	}
@@ -186,7 +182,8 @@ func (s *Store) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 		return *carriedOut, nil
 	}
 	if w := session.Of(ctx); w.ID != 0 {
-		return TxnResult{}, malformed("session", "expected a sequence for each write, found %d used for another one before", w.Sequence)
+		return TxnResult{}, &InvalidError{Field: "session", Err: model.ErrMalformed,
+			Problem: fmt.Sprintf("expected a sequence for each write, found %d used for another one before", w.Sequence)}
 	}
 	// Only the leader's program can have sent this, on another node.
 	return TxnResult{}, fmt.Errorf("%w: the transaction was committed, and the leader answered with the result of something else (%T)", ErrUncertain, result.Data)
@@ -216,17 +213,17 @@ func (s *Store) CompareAndSwap(ctx context.Context, key []byte, expected Revisio
 // a lower revision, does nothing. A revision above the newest fails with ErrFutureRevision
 // (*RevisionError).
 func (s *Store) Compact(ctx context.Context, revision Revision) error {
-	if err := validateCompact(revision); err != nil {
+	if err := kvmachine.ValidateCompact(revision); err != nil {
 		return err
 	}
-	_, err := s.propose(ctx, AppendCompact(nil, revision))
+	_, err := s.propose(ctx, kvmachine.AppendCompact(nil, revision))
 	return err
 }
 
 // propose commits an entry. A refusal is an error.
 func (s *Store) propose(ctx context.Context, body []byte) (statemachine.Result, error) {
 	if w := session.Of(ctx); w.ID != 0 || w.Allowed != 0 {
-		body = inSession(body, w)
+		body = kvmachine.Stamp(body, w)
 	}
 	result, err := s.replica.propose(ctx, body)
 	if err != nil {
@@ -270,7 +267,9 @@ func (s *Store) GetInto(ctx context.Context, buf, key []byte, opts GetOptions) (
 	if err := s.reach(ctx, opts.Level); err != nil {
 		return GetResult{}, err
 	}
-	_, err = read(s.replica, func(m *Machine) (struct{}, error) { return struct{}{}, m.get(buf, key, opts.Revision, &result) })
+	_, err = kvmachine.Read(s.replica, func(m *kvmachine.Machine) (struct{}, error) {
+		return struct{}{}, kvmachine.GetInto(m, buf, key, opts.Revision, &result)
+	})
 	return result, err
 }
 
@@ -283,7 +282,7 @@ func (s *Store) Range(ctx context.Context, opts RangeOptions) (RangeResult, erro
 	if err := s.reach(ctx, opts.Level); err != nil {
 		return RangeResult{}, err
 	}
-	return read(s.replica, func(m *Machine) (RangeResult, error) { return m.Range(ctx, opts) })
+	return kvmachine.Read(s.replica, func(m *kvmachine.Machine) (RangeResult, error) { return m.Range(ctx, opts) })
 }
 
 // reach blocks until the machine is new enough for level.
@@ -295,25 +294,6 @@ func (s *Store) reach(ctx context.Context, level ReadLevel) error {
 		return s.replica.WaitReplayed(ctx)
 	}
 	return s.replica.reach(ctx, level)
-}
-
-// read reads from the current machine, and again from its successor if a snapshot replaced it
-// meanwhile. A machine that has failed stops the replica: others can serve the same state.
-func read[T any](r replica, ask func(*Machine) (T, error)) (T, error) {
-	for {
-		m := r.machine()
-		result, err := ask(m)
-		if errors.Is(err, statemachine.ErrClosed) {
-			if r.machine() != m {
-				continue
-			}
-			err = ErrClosed
-		}
-		if errors.Is(err, statemachine.ErrFailed) {
-			err = r.Fail(err)
-		}
-		return result, err
-	}
 }
 
 // Close closes what Open has opened; on an attached store it does nothing. Waiting calls fail with

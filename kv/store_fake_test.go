@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -18,7 +19,7 @@ import (
 
 // fakeReplica applies what is proposed at once.
 type fakeReplica struct {
-	current *Machine
+	current *kvmachine.Machine
 	limit   int
 	// reads are the levels of reads that are not local. failure, if set, is what proposals and reads
 	// fail with.
@@ -63,7 +64,7 @@ func (r *fakeReplica) reach(_ context.Context, level ReadLevel) error {
 	return r.failure
 }
 
-func (r *fakeReplica) machine() *Machine {
+func (r *fakeReplica) Current() *kvmachine.Machine {
 	r.calls++
 	if r.onMachine != nil {
 		r.onMachine(r.calls)
@@ -74,7 +75,7 @@ func (r *fakeReplica) machine() *Machine {
 func (r *fakeReplica) MaxBody() int { return r.limit }
 
 func fakeStore() (*Store, *fakeReplica) {
-	r := &fakeReplica{current: NewMachine(btree.New()), limit: 1 << 14}
+	r := &fakeReplica{current: kvmachine.NewMachine(btree.New()), limit: 1 << 14}
 	return &Store{replica: r}, r
 }
 
@@ -165,7 +166,7 @@ func TestInvalidRequestsAreNotProposed(t *testing.T) {
 func TestLongestPut(t *testing.T) {
 	t.Parallel()
 	s, r := fakeStore()
-	value := make([]byte, r.limit-envelopeHeaderSize-putHeaderSize-len(key))
+	value := make([]byte, r.limit-kvmachine.PutSize(key, nil))
 	_, err := s.Put(ctx, key, value)
 	require.NoError(t, err)
 	_, err = s.Put(ctx, key, append(value, 0))
@@ -179,7 +180,7 @@ func TestReadsSurviveAnInstalledImage(t *testing.T) {
 	s, r := fakeStore()
 	_, err := s.Put(ctx, key, []byte("v"))
 	require.NoError(t, err)
-	old, next := r.current, NewMachine(btree.New())
+	old, next := r.current, kvmachine.NewMachine(btree.New())
 	img, err := old.Image()
 	require.NoError(t, err)
 	require.NoError(t, next.Restore(img))
@@ -281,7 +282,7 @@ func (brokenEngine) View(statemachine.Revision) (statemachine.View, error) {
 func TestAReadOfAFailedMachineStopsTheReplica(t *testing.T) {
 	t.Parallel()
 	s, r := fakeStore()
-	r.current = NewMachine(brokenEngine{btree.New()})
+	r.current = kvmachine.NewMachine(brokenEngine{btree.New()})
 	_, err := s.GetWith(ctx, key, GetOptions{Level: Local})
 	var failed *node.FailedError
 	require.ErrorAs(t, err, &failed, "so that clients ask another node")
@@ -293,7 +294,7 @@ func TestAReadOfAFailedMachineStopsTheReplica(t *testing.T) {
 // has the revision of the first, whoever writes in between.
 func TestADeleteHasItsOwnRevision(t *testing.T) {
 	t.Parallel()
-	r := &fakeReplica{current: NewMachine(btree.New()), limit: 1 << 24}
+	r := &fakeReplica{current: kvmachine.NewMachine(btree.New()), limit: 1 << 24}
 	s := &Store{replica: r}
 	var txn Txn
 	for i := range model.MaxDeleteKeys {
@@ -306,7 +307,7 @@ func TestADeleteHasItsOwnRevision(t *testing.T) {
 		if steps++; steps != 2 {
 			return nil
 		}
-		_, err := r.propose(t.Context(), AppendPut(nil, []byte("other"), nil))
+		_, err := r.propose(t.Context(), kvmachine.AppendPut(nil, []byte("other"), nil))
 		return err
 	}
 	deleted, err := s.DeletePrefix(t.Context(), []byte("k"))

@@ -463,3 +463,5 @@ func TestCallsWaitForALeader(t *testing.T) {
 	require.Equal(t, b("1"), local.Item.Value)
 	c.network.HealAll()
 }
+
+func b(s string) []byte { return []byte(s) }

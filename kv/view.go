@@ -3,6 +3,7 @@ package kv
 import (
 	"context"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -25,7 +26,7 @@ func (s *Store) View(ctx context.Context, opts GetOptions) (*View, error) {
 		return nil, err
 	}
 	nothing := RangeOptions{Revision: opts.Revision, From: []byte{1}, To: []byte{0}}
-	at, err := read(s.replica, func(m *Machine) (RangeResult, error) { return m.Range(ctx, nothing) })
+	at, err := kvmachine.Read(s.replica, func(m *kvmachine.Machine) (RangeResult, error) { return m.Range(ctx, nothing) })
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +47,7 @@ func (v *View) Get(key []byte) (Item, error) {
 	if v.revision == 0 {
 		return Item{}, ErrNotFound // revision 0 is empty; asked of the machine it would mean the newest
 	}
-	result, err := read(v.replica, func(m *Machine) (GetResult, error) { return m.Get(key, v.revision) })
+	result, err := kvmachine.Read(v.replica, func(m *kvmachine.Machine) (GetResult, error) { return m.Get(key, v.revision) })
 	return result.Item, err
 }
 
@@ -63,5 +64,5 @@ func (v *View) Range(ctx context.Context, opts RangeOptions) (RangeResult, error
 		return RangeResult{Applied: v.applied}, nil
 	}
 	opts.Revision = v.revision
-	return read(v.replica, func(m *Machine) (RangeResult, error) { return m.Range(ctx, opts) })
+	return kvmachine.Read(v.replica, func(m *kvmachine.Machine) (RangeResult, error) { return m.Range(ctx, opts) })
 }

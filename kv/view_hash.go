@@ -11,7 +11,7 @@ import (
 const hashPageBytes = 1 << 20
 
 // Hash returns a SHA-256 of the view's revision and its items. All replicas must return the same
-// hash for one revision. It does not cover leases, sessions and users; see Store.MetadataHash.
+// hash for one revision. It does not cover leases, sessions and users.
 func (view *View) Hash(ctx context.Context) ([]byte, error) {
 	sum := sha256.New()
 	var head [8]byte

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -17,7 +18,7 @@ func TestAWatchKeepsNoSliceOfItsCaller(t *testing.T) {
 		prefix, from, to := b("jobs/"), b("jobs/"), b("jobs0")
 		byPrefix := s.Watch(ctx, kv.WatchOptions{Prefix: prefix})
 		byBounds := s.Watch(ctx, kv.WatchOptions{From: from, To: to})
-		cursor := kv.NewWatcher(s.Group(), kv.WatchOptions{From: from, To: to}, func() {})
+		cursor := kvmachine.NewWatcher(s.Group(), kv.WatchOptions{From: from, To: to}, func() {})
 		defer cursor.Close()
 		copy(prefix, "mail/")
 		copy(from, "mail/")
@@ -45,7 +46,7 @@ func TestPreviousValuesCountTowardsTheSizeOfABatch(t *testing.T) {
 			require.NoError(t, err)
 		}
 		opts := kv.WatchOptions{Revision: keys + 1, Previous: true}
-		live := kv.NewWatcher(s.Group(), opts, func() {})
+		live := kvmachine.NewWatcher(s.Group(), opts, func() {})
 		_, _, err := live.Next()
 		require.NoError(t, err)
 		for i := range keys {
@@ -53,7 +54,7 @@ func TestPreviousValuesCountTowardsTheSizeOfABatch(t *testing.T) {
 			require.NoError(t, err)
 		}
 		// The second watcher begins after the first has ended, so it reads the history.
-		for _, w := range []*kv.Watcher{live, kv.NewWatcher(s.Group(), opts, func() {})} {
+		for _, w := range []*kvmachine.Watcher{live, kvmachine.NewWatcher(s.Group(), opts, func() {})} {
 			for next := opts.Revision; next <= 2*keys; {
 				batch, ok, err := w.Next()
 				require.NoError(t, err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -40,7 +41,7 @@ func apply(ctx context.Context, m statemachine.Machine, d time.Duration) (float6
 	for spent < d && ctx.Err() == nil {
 		for i := range entries {
 			index++
-			entries[i] = statemachine.Entry{Index: index, Body: kv.AppendPut(nil, load.AppendKey(nil, rng.Uint64N(keys)), values.Next())}
+			entries[i] = statemachine.Entry{Index: index, Body: kvmachine.AppendPut(nil, load.AppendKey(nil, rng.Uint64N(keys)), values.Next())}
 		}
 		start := time.Now()
 		if err := m.Apply(entries, index, results); err != nil {

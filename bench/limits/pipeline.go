@@ -9,7 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
-	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
@@ -60,7 +60,7 @@ const pipelineHistory = 128 << 20
 // replicate flushes and applies all that is queued as one batch, again and again.
 func replicate(queue <-chan pipelinePut, log fs.File) {
 	defer log.Close()
-	machine := kv.NewMachine(btree.New())
+	machine := kvmachine.NewMachine(btree.New())
 	var (
 		batch       []pipelinePut
 		entries     []statemachine.Entry
@@ -79,7 +79,7 @@ func replicate(queue <-chan pipelinePut, log fs.File) {
 		}
 		if age > pipelineHistory {
 			age = 0
-			add(kv.AppendCompact(nil, machine.Revision()))
+			add(kvmachine.AppendCompact(nil, machine.Revision()))
 		}
 		for _, put := range batch {
 			add(put.body)
@@ -95,7 +95,7 @@ func replicate(queue <-chan pipelinePut, log fs.File) {
 
 // Do does a put.
 func (p *pipeline) Do(_ context.Context, op *load.Op) (load.Done, error) {
-	put := pipelinePut{kv.AppendPut(nil, op.Key, op.Value), make(chan error, len(p.queues))}
+	put := pipelinePut{kvmachine.AppendPut(nil, op.Key, op.Value), make(chan error, len(p.queues))}
 	for _, queue := range p.queues {
 		queue <- put
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -78,7 +79,7 @@ func backupFromDisk(ctx context.Context, call *cli.Call, p place, in *ledger.Ins
 		fmt.Fprintf(call.Err, "%s: %v\n", p.named(in), explainFault(f))
 	}
 	fmt.Fprintf(call.Err, "%s: everything up to entry %d of term %d; the last entries may never have been committed\n", p.named(in), s.Last.Index, s.Last.Term)
-	machine := s.Machine.(*kv.Machine)
+	machine := s.Machine.(*kvmachine.Machine)
 	if err := backupTo(ctx, machine, client.Local, machine.Access(), call.Args[1:], call.Out); err != nil {
 		return err
 	}

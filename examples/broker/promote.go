@@ -182,7 +182,7 @@ func copyStore(ctx context.Context, old string, to *kv.Store) (copied int, err e
 		return 0, err
 	}
 	defer found.Machine.Close()
-	all, err := found.Machine.(*kv.Machine).Range(ctx, kv.RangeOptions{})
+	all, err := found.Machine.(keyReader).Range(ctx, kv.RangeOptions{})
 	if err != nil {
 		return 0, err
 	}
@@ -204,4 +204,9 @@ func copyStore(ctx context.Context, old string, to *kv.Store) (copied int, err e
 		copied += len(some)
 	}
 	return copied, nil
+}
+
+// keyReader is the part of a store's state machine that copyStore reads.
+type keyReader interface {
+	Range(context.Context, kv.RangeOptions) (kv.RangeResult, error)
 }

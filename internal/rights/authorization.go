@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -74,7 +75,7 @@ func (a *Authorization) Decide(k Known) (reach bool, denied *rpc.Error) {
 		return false, nil
 	}
 	// A change of the access state puts the format in force before it is proposed.
-	if a.Users && a.Verb.Writes() && (a.Verb == rpc.VerbChangeAccess || k.Replica.Format() >= kv.FormatAccess) {
+	if a.Users && a.Verb.Writes() && (a.Verb == rpc.VerbChangeAccess || k.Replica.Format() >= kvmachine.FormatAccess) {
 		a.allowed = k.State.Version + 1
 	}
 	if !k.State.Closed() {

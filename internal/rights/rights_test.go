@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -63,7 +64,7 @@ func TestNobodyIsDeniedByOldRights(t *testing.T) {
 	handed.HandOn, other.Users = true, false
 	change := request(rpc.VerbChangeAccess, &rpc.ChangeAccessArgs{})
 	change.HandOn = true
-	old, newer := replica{format: 1}, replica{format: kv.FormatAccess}
+	old, newer := replica{format: 1}, replica{format: kvmachine.FormatAccess}
 	for name, c := range map[string]struct {
 		request  rights.Request
 		state    *access.State
@@ -121,7 +122,7 @@ func TestWhatWasKnownBefore(t *testing.T) {
 		a := rights.Authorization{Request: c.request}
 		_, denied := a.Decide(rights.Known{HadUsers: c.users, HadNone: c.none})
 		require.Equal(t, c.without, denied == nil, name)
-		reach, _ := a.Decide(rights.Known{State: new(access.State), Replica: replica{format: kv.FormatAccess}, HadUsers: c.users, HadNone: c.none})
+		reach, _ := a.Decide(rights.Known{State: new(access.State), Replica: replica{format: kvmachine.FormatAccess}, HadUsers: c.users, HadNone: c.none})
 		require.Equal(t, c.reaches, reach, name)
 	}
 }
@@ -150,7 +151,7 @@ func TestWhatFollowsWhenRightsChange(t *testing.T) {
 		"one of another version":           {request(rpc.VerbChangeAccess, &rpc.ChangeAccessArgs{Seen: 7}), s[1], changed, rights.Finish},
 	} {
 		a := rights.Authorization{Request: c.request}
-		_, denied := a.Decide(rights.Known{State: s[1], Replica: replica{format: kv.FormatAccess}, CaughtUp: true})
+		_, denied := a.Decide(rights.Known{State: s[1], Replica: replica{format: kvmachine.FormatAccess}, CaughtUp: true})
 		require.Nil(t, denied, name)
 		require.Equal(t, c.next, a.After(c.now, c.err), name)
 	}
@@ -185,7 +186,7 @@ func TestNobodyIsAllowedByStaleRights(t *testing.T) {
 		"the status":           {rights.Request{Who: alice, Verb: rpc.VerbStatus}, false},
 	} {
 		for _, k := range []rights.Known{{}, {CaughtUp: true, CutOff: true}, {CutOff: true, Newest: true}} {
-			k.State, k.Replica = s[1], replica{format: kv.FormatAccess}
+			k.State, k.Replica = s[1], replica{format: kvmachine.FormatAccess}
 			a := rights.Authorization{Request: c.request}
 			reach, denied := a.Decide(k)
 			require.Nil(t, denied, name)

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -41,7 +42,7 @@ func (s *Server) allow(ctx context.Context, verb rpc.Verb, args rpc.Message, do 
 	switch who := senderOf(ctx); {
 	case who == rpc.Credentials{}:
 		return rpctypes.ErrGRPCUserEmpty
-	case who.Token != access.TokenHash{} && userOf(kv.AccessOf(s.group), who) == "":
+	case who.Token != access.TokenHash{} && userOf(kvmachine.AccessOf(s.group), who) == "":
 		return rpctypes.ErrGRPCInvalidAuthToken
 	}
 	return rpctypes.ErrGRPCPermissionDenied
@@ -68,7 +69,7 @@ func (s *Server) allowPatiently(ctx context.Context, request server.Foreign, do 
 }
 
 func (s *Server) checkNoUsers() error {
-	if kv.AccessOf(s.group).Closed() {
+	if kvmachine.AccessOf(s.group).Closed() {
 		return rpctypes.ErrGRPCPermissionDenied
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -50,7 +51,7 @@ func (a *auth) tokenOf(ctx context.Context, user, password string) (string, erro
 func (a *auth) newest(ctx context.Context) (state *access.State, err error) {
 	err = a.untilLeaderless(ctx, func(ctx context.Context) (err error) {
 		if _, err = a.store.View(ctx, kv.GetOptions{}); err == nil {
-			state = kv.AccessOf(a.group) // not a copy, as callers need not be authenticated
+			state = kvmachine.AccessOf(a.group) // not a copy, as callers need not be authenticated
 		}
 		return err
 	})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -90,7 +91,7 @@ func (x *countIndex) catchUp(revision kv.Revision) bool {
 	if revision <= x.newest {
 		return true
 	}
-	history := kv.NewWatcher(x.store.Group(), kv.WatchOptions{Revision: x.newest + 1}, func() {})
+	history := kvmachine.NewWatcher(x.store.Group(), kv.WatchOptions{Revision: x.newest + 1}, func() {})
 	defer history.Close()
 	for x.newest < revision {
 		batch, ok, err := history.Next()

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -23,7 +24,7 @@ type heldFactory struct {
 }
 
 type heldMachine struct {
-	*kv.Machine
+	*kvmachine.Machine
 	released <-chan struct{}
 }
 
@@ -32,7 +33,7 @@ func (f heldFactory) Open(place statemachine.Place) (statemachine.Machine, error
 	if err != nil {
 		return nil, err
 	}
-	return heldMachine{m.(*kv.Machine), f.released}, nil
+	return heldMachine{m.(*kvmachine.Machine), f.released}, nil
 }
 
 func (m heldMachine) Apply(entries []statemachine.Entry, to statemachine.Index, results []statemachine.Result) error {

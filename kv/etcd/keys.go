@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -135,7 +136,7 @@ func (s *Server) checkEmpty(ctx context.Context, level kv.ReadLevel) error {
 	if _, err := s.store.View(ctx, kv.GetOptions{Level: level}); err != nil {
 		return err
 	}
-	if compacted, _ := kv.Revisions(s.group); compacted > 0 {
+	if compacted, _ := kvmachine.Revisions(s.group); compacted > 0 {
 		return kv.ErrCompacted
 	}
 	return nil
@@ -293,7 +294,7 @@ func (s *Server) compact(ctx context.Context, revision int64) error {
 	if _, err := s.store.View(ctx, kv.GetOptions{}); err != nil { // waits until this node has what others have seen
 		return err
 	}
-	compacted, newest := kv.Revisions(s.group)
+	compacted, newest := kvmachine.Revisions(s.group)
 	switch {
 	case revision > outRevision(newest):
 		return kv.ErrFutureRevision
@@ -303,7 +304,7 @@ func (s *Server) compact(ctx context.Context, revision int64) error {
 	default:
 		return nil // what was before the first revision
 	}
-	if err := s.store.RaiseFormat(ctx, kv.FormatLeases); err != nil { // from which on watches can begin at the compacted revision
+	if err := s.store.RaiseFormat(ctx, kvmachine.FormatLeases); err != nil { // from which on watches can begin at the compacted revision
 		return err
 	}
 	return s.store.Compact(ctx, inRevision(revision))

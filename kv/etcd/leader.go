@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -46,7 +47,7 @@ func (a *leaderAbsence) tick() int {
 // endsForLeader reports whether a stream is to end with "no leader". etcd's clients report that
 // error to their caller instead of retrying. A node without a leader also misses revoked rights.
 func (s *Server) endsForLeader(ctx context.Context) bool {
-	return s.group.Role().Leader == "" && (requiresLeader(ctx) || kv.AccessOf(s.group).Closed())
+	return s.group.Role().Leader == "" && (requiresLeader(ctx) || kvmachine.AccessOf(s.group).Closed())
 }
 
 // streamError returns the error for a stream that ends with err. If the replica is behind, it is one

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -54,7 +55,7 @@ func (l *leases) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 
 // LeaseRevoke ends a lease and deletes its keys.
 func (l *leases) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
-	if kv.AccessOf(l.group).Closed() {
+	if kvmachine.AccessOf(l.group).Closed() {
 		lease, err := l.find(ctx, r.ID)
 		if err == nil {
 			err = l.allowKeys(ctx, lease.Keys, model.Delete)
@@ -126,7 +127,7 @@ func (l *leases) keepAlive(ctx context.Context, stream pb.Lease_LeaseKeepAliveSe
 			return err
 		}
 		for _, id := range ids {
-			ttl := kv.LeaseTTL(l.group, id) // 0 tells the client that it has ended
+			ttl := kvmachine.LeaseTTL(l.group, id) // 0 tells the client that it has ended
 			if err := stream.Send(&pb.LeaseKeepAliveResponse{Header: l.header(), ID: int64(id), TTL: int64(ttl / time.Second)}); err != nil {
 				return err
 			}

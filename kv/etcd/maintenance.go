@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/api/v3/version"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -96,7 +97,7 @@ func (m *maintenance) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.Hash
 	if err != nil {
 		return nil, err
 	}
-	compacted, _ := kv.Revisions(m.group)
+	compacted, _ := kvmachine.Revisions(m.group)
 	return &pb.HashKVResponse{Header: m.header(), Hash: binary.LittleEndian.Uint32(hash), CompactRevision: outRevision(compacted), HashRevision: outRevision(view.Revision())}, nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/listen"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
@@ -174,7 +175,7 @@ func idOf(name string) uint64 {
 
 // header tells the newest revision that this node has applied.
 func (s *Server) header() *pb.ResponseHeader {
-	_, newest := kv.Revisions(s.group)
+	_, newest := kvmachine.Revisions(s.group)
 	return s.headerAt(newest)
 }
 

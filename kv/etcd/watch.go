@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -201,7 +202,7 @@ func (s *watchStream) create(r *pb.WatchCreateRequest) error {
 		return refuse(err.Error())
 	}
 	w := &watcher{id: id, request: r, start: opts.Revision, told: time.Now(), allowed: s.server.allowStream(s.stream.Context(), rpc.VerbWatch, args)}
-	w.changes = kv.NewWatcher(s.server.group, opts, func() { s.wake(w) })
+	w.changes = kvmachine.NewWatcher(s.server.group, opts, func() { s.wake(w) })
 	s.all[id] = w
 	header := s.server.header()
 	if r.StartRevision == 0 {
@@ -233,7 +234,7 @@ func (s *watchStream) serve(w *watcher, upTo kv.Revision) error {
 		if !more {
 			return nil
 		}
-		compacted, _ := kv.Revisions(s.server.group)
+		compacted, _ := kvmachine.Revisions(s.server.group)
 		if wanted := w.convert(events, compacted); len(wanted) > 0 {
 			w.told = time.Now()
 			if err := w.send(s.stream, wanted, s.server.headerAt(w.sent)); err != nil {

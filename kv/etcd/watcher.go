@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -16,7 +17,7 @@ import (
 type watcher struct {
 	id      int64
 	request *pb.WatchCreateRequest
-	changes *kv.Watcher
+	changes *kvmachine.Watcher
 	// allowed fails once the client may not read the keys any more.
 	allowed func() error
 	// start is the first revision that the client wants. It has all events up to sent, and none

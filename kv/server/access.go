@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
@@ -87,7 +87,7 @@ func (h handler) throttle(r *rights.Request) error {
 	if g == nil || g.Store == nil || g.opening() {
 		return nil
 	}
-	quotas := kv.AccessOf(g.Group.Group).Quotas()
+	quotas := kvmachine.AccessOf(g.Group.Group).Quotas()
 	var needs []rights.Need
 	var touched []*access.Quota
 	for i := range quotas {

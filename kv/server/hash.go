@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -22,7 +23,7 @@ func (h handler) hash(ctx context.Context, g *served, call *rpc.Call) (rpc.Messa
 	}
 	var out rpc.HashResult
 	metadata := func(ctx context.Context) error {
-		sum, applied, err := g.Store.MetadataHash(ctx)
+		sum, applied, err := kvmachine.MetadataHash(ctx, g.Store.Group())
 		out.Metadata, out.MetadataApplied = sum, uint64(applied)
 		return err
 	}

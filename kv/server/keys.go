@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -195,7 +196,7 @@ func (h handler) reach(ctx context.Context, g *served, level *kv.ReadLevel, anyR
 			return err
 		}
 		defer func() { *level = kv.Local }()
-		return kv.Reach(ctx, g.Group.Group, *level)
+		return kvmachine.Reach(ctx, g.Group.Group, *level)
 	}
 	for try := 1; ; try++ {
 		if !level.OfReplica() {
@@ -203,7 +204,7 @@ func (h handler) reach(ctx context.Context, g *served, level *kv.ReadLevel, anyR
 				return err
 			}
 		}
-		err := kv.Reach(ctx, g.Group.Group, *level)
+		err := kvmachine.Reach(ctx, g.Group.Group, *level)
 		var elsewhere *node.NotLeaderError
 		if try == maxReachTries || !errors.As(err, &elsewhere) || elsewhere.Leader == "" {
 			*level = kv.Local

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -74,7 +75,7 @@ func (s *Server) accessState() *access.State {
 	if g.Group.Group == nil || g.Group.Group.Role().Err != nil || g.Group.Group.Serving() != nil {
 		return nil
 	}
-	state := kv.AccessOf(g.Group.Group)
+	state := kvmachine.AccessOf(g.Group.Group)
 	if closed := state.Closed(); closed != s.sawUsers.Load() && (closed || g.caughtUp.Load()) {
 		s.sawUsers.Store(closed)
 	}

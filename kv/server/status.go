@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -74,7 +74,7 @@ func (s *Server) groupStatus(r *replica) model.GroupStatus {
 	} else if err := errors.Join(st.StateLost, r.statusErr); err != nil {
 		out.Problem = err.Error()
 	}
-	if m, ok := r.Group.Group.Machine().(*kv.Machine); ok {
+	if m, ok := r.Group.Group.Machine().(*kvmachine.Machine); ok {
 		out.Revision, out.Compacted = uint64(m.Revision()), uint64(m.Compacted())
 	}
 	out.LogBytes = out.Position - min(out.Position, uint64(r.Group.Group.Ledger().Base().Position))

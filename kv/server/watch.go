@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -27,7 +28,7 @@ func (h handler) watch(ctx context.Context, g *served, call *rpc.Call) error {
 		return err
 	}
 	w := &remoteWatch{all: &h.watches, group: g, ctx: ctx, call: call, often: args.Progress, told: opts.Revision - 1}
-	w.changes, w.permission = kv.NewWatcher(g.Group.Group, opts, w.wake), h.permission(call, func(*rights.Stream) { w.wake() })
+	w.changes, w.permission = kvmachine.NewWatcher(g.Group.Group, opts, w.wake), h.permission(call, func(*rights.Stream) { w.wake() })
 	h.watches.add(w)
 	call.Keep(w.wake)
 	w.wake()
@@ -84,7 +85,7 @@ type watchCall interface {
 	End(err error)
 }
 
-// watchChanges is what a watch needs of its *kv.Watcher.
+// watchChanges is what a watch needs of its *kvmachine.Watcher.
 type watchChanges interface {
 	Next() (kv.WatchBatch, bool, error)
 	Report()
@@ -261,7 +262,7 @@ func (s *Server) tendWatches() {
 				continue
 			}
 			cut[g] = g.Group.Group.KeepingUp()
-			compacted, newest := kv.Revisions(g.Group.Group)
+			compacted, newest := kvmachine.Revisions(g.Group.Group)
 			half[g] = compacted + (newest-compacted)/2
 		}
 		s.watches.tend(func(w *remoteWatch) bool {

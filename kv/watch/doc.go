@@ -8,5 +8,5 @@
 //
 // The machine calls Changes and Publish on the goroutine that applies entries. Everything else may
 // be called from any goroutine, a Watcher's methods from one at a time. Package kv puts the two
-// together; see kv.Watcher.
+// together; see kv.Store.Watch.
 package watch

@@ -6,9 +6,9 @@ import (
 	"reflect"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -67,7 +67,7 @@ func (o *operation) admit(l *host) *admission {
 // accessState is what a node has applied of the access state, as kv/server has it.
 func (l *host) accessState() *access.State {
 	if g := l.groups[kvAt]; g.Role().Err == nil && g.Serving() == nil {
-		return kv.AccessOf(g)
+		return kvmachine.AccessOf(g)
 	}
 	return nil
 }
@@ -211,7 +211,7 @@ func (a *admission) stamp(body []byte) []byte {
 	if a.Allowed() == 0 {
 		return body
 	}
-	return kv.AllowedBy(body, a.Allowed()-1)
+	return kvmachine.AllowedBy(body, a.Allowed()-1)
 }
 
 // refuses counts why writes are refused.
@@ -257,7 +257,7 @@ func (w *World) rules(l *host, e *statemachine.Entry, body uint64, result *state
 	if !may {
 		w.violate(fmt.Errorf("rights: %s carries out entry %d, a %v, which change %d does not allow", l.id, e.Index, &authors[0].userRequest, number))
 	}
-	if version, changed := result.Data.(kv.AccessVersion); changed {
+	if version, changed := result.Data.(kvmachine.AccessVersion); changed {
 		if int(version) != number+1 {
 			w.violate(fmt.Errorf("rights: entry %d gives version %d of the access state on %s, and is change %d", e.Index, version, l.id, number+1))
 		}

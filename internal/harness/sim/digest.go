@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -13,11 +14,11 @@ func digest(r *statemachine.Result) uint64 {
 	h := mix(0x9e3779b97f4a7c15, r.Value)
 	switch d := r.Data.(type) {
 	case nil:
-	case kv.Deleted:
+	case kvmachine.Deleted:
 		h = mix(h, uint64(d))
-	case kv.AccessVersion:
+	case kvmachine.AccessVersion:
 		h = mix(h, uint64(d))
-	case kv.MissingLeases:
+	case kvmachine.MissingLeases:
 		for _, id := range d {
 			h = mix(h, uint64(id))
 		}

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
-	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
@@ -22,7 +22,7 @@ import (
 
 // expiries finds the entries at which leases end.
 type expiries struct {
-	machine *kv.Machine
+	machine *kvmachine.Machine
 	// live are the machine's leases after the last entry.
 	live []model.LeaseStatus
 }
@@ -54,7 +54,7 @@ func (w *World) recordEndedLeases(e *statemachine.Entry, revision uint64) {
 // and the number of keys that were deleted with them.
 func (x *expiries) apply(e statemachine.Entry, revision model.Revision) ([]model.LeaseID, uint64, error) {
 	if x.machine == nil {
-		x.machine = kv.NewMachine(btree.New())
+		x.machine = kvmachine.NewMachine(btree.New())
 	}
 	e.Unheard = false
 	before, results := x.machine.Revision(), make([]statemachine.Result, 1)

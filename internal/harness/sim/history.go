@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -48,7 +49,7 @@ func compactionOf(body []byte) (model.Revision, bool) {
 		return 0, false
 	}
 	revision := model.Revision(binary.LittleEndian.Uint64(body[len(body)-8:]))
-	return revision, bytes.Equal(body, kv.AppendCompact(nil, revision))
+	return revision, bytes.Equal(body, kvmachine.AppendCompact(nil, revision))
 }
 
 // forgets checks an entry that is committed for the first time: a store forgets by itself only what

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -69,7 +69,7 @@ func (c *client) hold() operation {
 	case n < 11:
 		txn := model.Do(model.PutWith(leaseKey(o.lease), c.value(), model.PutOptions{Lease: o.lease}))
 		done := func(out node.Proposed) { o.leased, o.known = true, max(o.known, out.Index) }
-		return c.leaseOperation(kv.AppendTxn(nil, txn), false, done).asksTxn(txn)
+		return c.leaseOperation(kvmachine.AppendTxn(nil, txn), false, done).asksTxn(txn)
 	case n < 15 && o.token == 0:
 		return c.lock()
 	case n < 15:
@@ -112,7 +112,7 @@ func (o operation) asksTxn(txn model.Txn) operation {
 
 // revoke ends a lease.
 func (c *client) revoke(id model.LeaseID) operation {
-	op := c.leaseOperation(kv.AppendRevoke(nil, id), false, nil).asks(rpc.VerbRevoke, &rpc.RevokeArgs{})
+	op := c.leaseOperation(kvmachine.AppendRevoke(nil, id), false, nil).asks(rpc.VerbRevoke, &rpc.RevokeArgs{})
 	op.request = check.Revoke{Lease: id}
 	op.answer = func(out node.Proposed) check.Result { return check.Revised{Revision: model.Revision(out.Result.Value)} }
 	return op
@@ -135,7 +135,7 @@ func (c *client) grant() operation {
 	o.grants++
 	id := model.LeaseID(c.number+1)<<32 | model.LeaseID(o.grants)
 	ttl := time.Second + time.Duration(c.random.IntN(2000))*time.Millisecond
-	return c.leaseOperation(kv.AppendGrant(nil, id, ttl), false, func(out node.Proposed) {
+	return c.leaseOperation(kvmachine.AppendGrant(nil, id, ttl), false, func(out node.Proposed) {
 		*o = owner{lease: id, ttl: ttl, grants: o.grants, known: out.Index}
 		c.promise()
 	}).asks(rpc.VerbGrant, &rpc.GrantArgs{})
@@ -143,8 +143,8 @@ func (c *client) grant() operation {
 
 // renew gives the lease its TTL again, counted from when the operation began.
 func (c *client) renew() operation {
-	return c.leaseOperation(kv.AppendRenew(nil, c.owner.lease), true, func(out node.Proposed) {
-		if missing, _ := out.Result.Data.(kv.MissingLeases); len(missing) > 0 {
+	return c.leaseOperation(kvmachine.AppendRenew(nil, c.owner.lease), true, func(out node.Proposed) {
+		if missing, _ := out.Result.Data.(kvmachine.MissingLeases); len(missing) > 0 {
 			c.ended()
 			return
 		}
@@ -164,7 +164,7 @@ func (c *client) promise() {
 func (c *client) once(txn model.Txn, done func(node.Proposed)) operation {
 	o := &c.owner
 	o.sequence++
-	return c.leaseOperation(kv.InSession(kv.AppendTxn(nil, txn), o.lease, o.sequence, o.sequence), true, done).asksTxn(txn)
+	return c.leaseOperation(kvmachine.InSession(kvmachine.AppendTxn(nil, txn), o.lease, o.sequence, o.sequence), true, done).asksTxn(txn)
 }
 
 // sessionWrite puts a key of its own, once.
@@ -291,7 +291,7 @@ func (w *World) grantLease(hosts []*host, id model.LeaseID, ttl time.Duration) e
 	grant := &ownRequest{world: w, group: kvAt}
 	return w.run("a lease", servedWithin, func() bool {
 		if l := w.leader(hosts, kvAt); l != nil && !grant.asked() && !grant.served {
-			grant.op = w.clients[0].leaseOperation(kv.AppendGrant(nil, id, ttl), false, func(node.Proposed) {})
+			grant.op = w.clients[0].leaseOperation(kvmachine.AppendGrant(nil, id, ttl), false, func(node.Proposed) {})
 			grant.submit(l)
 		}
 		return grant.asked() && grant.poll() && grant.served
@@ -316,7 +316,7 @@ func (w *World) formatted(hosts []*host) bool {
 }
 
 // compareSessions checks what sessions have written against what they were told.
-func (w *World) compareSessions(m *kv.Machine) error {
+func (w *World) compareSessions(m *kvmachine.Machine) error {
 	for _, told := range w.told {
 		got, err := m.Get(told.key, model.Latest)
 		if err != nil || got.Item.ModRevision != told.revision {

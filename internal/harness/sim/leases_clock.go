@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -58,7 +58,7 @@ func clockReadingOf(body []byte) (time.Duration, bool) {
 		return 0, false
 	}
 	reading := binary.LittleEndian.Uint64(body[len(body)-8:])
-	return time.Duration(reading) * time.Millisecond, bytes.Equal(body, kv.AppendClock(nil, reading))
+	return time.Duration(reading) * time.Millisecond, bytes.Equal(body, kvmachine.AppendClock(nil, reading))
 }
 
 // outlastStall checks that a lease survives a stall of all nodes that is longer than its TTL, and

@@ -3,7 +3,7 @@ package sim
 import (
 	"math/rand/v2"
 
-	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
@@ -14,7 +14,7 @@ import (
 type memoryMachines struct{}
 
 func (memoryMachines) Open(statemachine.Place) (statemachine.Machine, error) {
-	return kv.NewMachine(btree.New()), nil
+	return kvmachine.NewMachine(btree.New()), nil
 }
 func (memoryMachines) Drop(statemachine.Place) error           { return nil }
 func (memoryMachines) Epochs(uint64, string) ([]uint64, error) { return nil, nil }
@@ -24,7 +24,7 @@ func (memoryMachines) Epochs(uint64, string) ([]uint64, error) { return nil, nil
 type modelMachines struct{ models *smtest.Models }
 
 func (m modelMachines) Open(p statemachine.Place) (statemachine.Machine, error) {
-	return kv.NewMachine(m.models.Open(p)), nil
+	return kvmachine.NewMachine(m.models.Open(p)), nil
 }
 
 func (m modelMachines) Drop(p statemachine.Place) error {

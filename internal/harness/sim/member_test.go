@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine/image"
@@ -55,7 +55,7 @@ func (m *members) write(n int) {
 	m.t.Helper()
 	for end := m.acked + n; m.acked < end; {
 		key := []byte(fmt.Sprintf("key-%05d", m.acked))
-		body := kv.AppendPut(nil, key, bytes.Repeat(key, 40))
+		body := kvmachine.AppendPut(nil, key, bytes.Repeat(key, 40))
 		p, err := m.leader().node.Group(kvGroup).Submit(body, node.Checksum(body))
 		if err != nil {
 			m.Step()

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -60,7 +60,7 @@ func trueTime(d time.Duration, skew int) time.Duration {
 }
 
 // store gives a node's machine, and its name and life for the history.
-func (l *host) store() (*kv.Machine, check.Replica) {
+func (l *host) store() (*kvmachine.Machine, check.Replica) {
 	return l.groups[kvAt].Machine().(*recordedMachine).Machine, check.Replica{Node: string(l.id), Run: l.boots}
 }
 
@@ -204,7 +204,7 @@ func (o *operation) reach(l *host, w *wait) {
 			return
 		}
 	}
-	d := kv.DemandOf(g, o.level)
+	d := kvmachine.DemandOf(g, o.level)
 	switch {
 	case d.Round:
 		if w.pending, w.err = g.SubmitRead(); w.err == nil && g.Role().Role != raft.Leader {
@@ -273,7 +273,7 @@ func (o *operation) outcome(l *host, w *wait) (reply, bool) {
 		return reply{err: g.Role().Err}, true
 	}
 	if g.Applied() >= w.index && w.again {
-		d := kv.DemandOf(g, o.level)
+		d := kvmachine.DemandOf(g, o.level)
 		w.index, w.again = d.Index, d.Again
 	}
 	if g.Applied() < w.index {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine/image"
@@ -155,7 +155,7 @@ func (s *Scenario) submit(x *Server, group string) {
 	value := bytes.Repeat([]byte(key), 40+200*(s.written%3))
 	body := value
 	if group == kvGroup {
-		body = kv.AppendPut(nil, []byte(key), value)
+		body = kvmachine.AppendPut(nil, []byte(key), value)
 	}
 	if wait, err := x.node.Group(group).Submit(body, node.Checksum(body)); err == nil {
 		s.flights = append(s.flights, flight{group, key, value, wait})
@@ -345,7 +345,7 @@ func (s *Scenario) Check() error {
 	var faults []error
 	for _, x := range s.servers {
 		s.lookBack(x)
-		machine := x.node.Group(kvGroup).Machine().(*kv.Machine)
+		machine := x.node.Group(kvGroup).Machine().(*kvmachine.Machine)
 		for _, key := range s.keys {
 			got, err := machine.Get([]byte(key), 0)
 			if err != nil || !bytes.Equal(got.Item.Value, s.ackedKeys[key]) {

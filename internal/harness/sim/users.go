@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -110,7 +110,7 @@ func (c *client) administer() operation {
 		changes[i] = edits[i].Change
 	}
 	seen := number * uint64(c.random.IntN(2)) // 0: any
-	op := operation{request: nothing, body: kv.AppendAccess(nil, seen, changes...), edits: edits,
+	op := operation{request: nothing, body: kvmachine.AppendAccess(nil, seen, changes...), edits: edits,
 		userRequest: userRequest{who: administrator, verb: rpc.VerbChangeAccess, args: &rpc.ChangeAccessArgs{Seen: seen}},
 		answer: func(out node.Proposed) check.Result {
 			w.reach.add(rightsChanged)

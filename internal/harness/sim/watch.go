@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
-	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -250,12 +250,12 @@ func (f recordedFactory) Open(p statemachine.Place) (statemachine.Machine, error
 	if err != nil {
 		return nil, err
 	}
-	return &recordedMachine{Machine: m.(*kv.Machine), host: f.all.world.hosts[f.server], leaseClock: &f.all.leaseClock}, nil
+	return &recordedMachine{Machine: m.(*kvmachine.Machine), host: f.all.world.hosts[f.server], leaseClock: &f.all.leaseClock}, nil
 }
 
 // recordedMachine is a store that is watched.
 type recordedMachine struct {
-	*kv.Machine
+	*kvmachine.Machine
 	host       *host
 	leaseClock *leaseClockCheck
 	// uses are those of quotas when it had applied something last, with version usesOf of the access

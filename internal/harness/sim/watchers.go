@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -33,7 +33,7 @@ type watcher struct {
 	random *rand.Rand
 	opts   model.WatchOptions
 	// at is the watch on a life of host, nil while there is none.
-	at   *kv.Watcher
+	at   *kvmachine.Watcher
 	host *host
 	life int
 	// woken: there may be something.
@@ -111,7 +111,7 @@ func (x *watcher) join(l *host) {
 	opts := x.opts
 	opts.Revision = x.next
 	x.host, x.life, x.woken = l, l.life, true
-	x.at = kv.NewWatcher(l.groups[kvAt], opts, func() { x.woken = true })
+	x.at = kvmachine.NewWatcher(l.groups[kvAt], opts, func() { x.woken = true })
 }
 
 // read gives the keys that are watched as a node has them at a revision.

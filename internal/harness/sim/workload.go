@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -117,7 +117,7 @@ func (c *client) drawWithLeases() operation {
 		return c.scanPrefix("l") // the lock and the leases' own keys
 	case n < 6 && c.owner.lease != 0:
 		txn := model.Do(model.PutWith(c.key(), c.value(), model.PutOptions{Lease: c.owner.lease}))
-		return c.leaseOperation(kv.AppendTxn(nil, txn), false, func(node.Proposed) {}).asksTxn(txn)
+		return c.leaseOperation(kvmachine.AppendTxn(nil, txn), false, func(node.Proposed) {}).asksTxn(txn)
 	}
 	return c.hold()
 }
@@ -145,20 +145,20 @@ func (c *client) paddedValue(size int) []byte {
 func (c *client) put() operation { return putOf(c.key(), c.value()) }
 
 func putOf(key, value []byte) operation {
-	return operation{request: check.Put{Key: key, Value: value}, body: kv.AppendPut(nil, key, value),
+	return operation{request: check.Put{Key: key, Value: value}, body: kvmachine.AppendPut(nil, key, value),
 		answer: func(out node.Proposed) check.Result { return check.Revised{Revision: model.Revision(out.Result.Value)} }}
 }
 
 func (c *client) remove() operation {
 	op, body := model.Op{}, []byte(nil)
 	if key := c.key(); c.random.IntN(4) > 0 {
-		op, body = model.Delete(key), kv.AppendDelete(nil, key)
+		op, body = model.Delete(key), kvmachine.AppendDelete(nil, key)
 	} else {
 		to := []byte("key-9")
-		op, body = model.DeleteRange(key, to), kv.AppendDeleteRange(nil, key, to)
+		op, body = model.DeleteRange(key, to), kvmachine.AppendDeleteRange(nil, key, to)
 	}
 	return operation{request: check.Delete{Op: op}, body: body, answer: func(out node.Proposed) check.Result {
-		deleted, _ := out.Result.Data.(kv.Deleted)
+		deleted, _ := out.Result.Data.(kvmachine.Deleted)
 		return check.Deleted{DeleteResult: model.DeleteResult{Revision: model.Revision(out.Result.Value), Deleted: uint64(deleted)}}
 	}}
 }
@@ -170,7 +170,7 @@ func (c *client) swap() operation {
 		expected = model.Revision(c.seen.revisions[string(key)])
 	}
 	txn := model.If(model.ModRevision(key).Equals(expected)).Then(model.Put(key, value)).Else(model.Get(key))
-	return operation{request: check.Swap{Key: key, Expected: expected, Value: value}, body: kv.AppendTxn(nil, txn),
+	return operation{request: check.Swap{Key: key, Expected: expected, Value: value}, body: kvmachine.AppendTxn(nil, txn),
 		answer: func(out node.Proposed) check.Result {
 			r := out.Result.Data.(*model.TxnResult)
 			s := model.SwapResult{Swapped: r.Succeeded, Revision: r.Revision}
@@ -191,7 +191,7 @@ func (c *client) txn() operation {
 	if c.world.Plan.Nested && c.random.IntN(2) == 0 {
 		txn = c.nested(txn, a, b)
 	}
-	return operation{request: check.Txn{Txn: txn}, body: kv.AppendTxn(nil, txn), answer: func(out node.Proposed) check.Result {
+	return operation{request: check.Txn{Txn: txn}, body: kvmachine.AppendTxn(nil, txn), answer: func(out node.Proposed) check.Result {
 		if txn.Success[len(txn.Success)-1].Kind == model.OpRange {
 			c.world.reach.add(transactionNested)
 		}
@@ -220,7 +220,7 @@ func (c *client) oversized() operation {
 	c.serial++
 	key, value := []byte("big"), fmt.Appendf(bytes.Repeat([]byte{'.'}, 8000), "c%d-%d", c.number, c.serial)
 	txn := model.Do(model.Put(key, value)).Then(slices.Repeat([]model.Op{model.Get(key)}, model.MaxTxnReadBytes/len(value)+1)...)
-	return operation{request: check.Txn{Txn: txn}, body: kv.AppendTxn(nil, txn)}
+	return operation{request: check.Txn{Txn: txn}, body: kvmachine.AppendTxn(nil, txn)}
 }
 
 // unique says that nobody else writes the same entry.
@@ -245,7 +245,7 @@ func serveError(err error) error {
 func (c *client) compact() operation {
 	revision := model.Revision(1 + c.random.Uint64N(c.seen.revision+1))
 	c.world.laws.compactions[revision]++
-	return operation{request: check.Compact{Revision: revision}, rules: retry.Request{Repeatable: true}, body: kv.AppendCompact(nil, revision),
+	return operation{request: check.Compact{Revision: revision}, rules: retry.Request{Repeatable: true}, body: kvmachine.AppendCompact(nil, revision),
 		answer: func(out node.Proposed) check.Result {
 			if refused, ok := out.Result.Data.(*model.RevisionError); ok {
 				return check.RevisionRefused{RevisionError: *refused}

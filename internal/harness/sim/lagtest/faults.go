@@ -9,7 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
-	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -130,11 +130,11 @@ func (f gatedFactory) Open(at statemachine.Place) (statemachine.Machine, error) 
 	if err != nil {
 		return nil, err
 	}
-	return gatedMachine{m.(*kv.Machine), f.gate}, nil
+	return gatedMachine{m.(*kvmachine.Machine), f.gate}, nil
 }
 
 type gatedMachine struct {
-	*kv.Machine
+	*kvmachine.Machine
 	gate *gate
 }
 

@@ -99,13 +99,13 @@ var drivers = []driver{
 		},
 	},
 	{
-		name: "machine", dir: "kv", module: ".", first: from(1),
+		name: "machine", dir: "internal/kvmachine", module: ".", first: from(1),
 		args: func(n int) []string {
 			return []string{"-test.run", "^(TestMachineDoesWhatTheModelSays|TestBatchingDoesNotMatter|TestADeleteOfARangeIsBounded)$", "-seed", fmt.Sprint(from(1)(n))}
 		},
 	},
 	{
-		name: "leases", dir: "kv", module: ".", first: from(1), last: 1,
+		name: "leases", dir: "internal/kvmachine", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
 			return []string{"-test.run", "^(TestALeaseEndsByTheClock|TestARenewedLeaseHasItsWholeTTL|TestAKeyHasTheLeaseOfItsLastPut|TestAWriteOfASessionHappensOnce|TestACompactedRevisionIsTheFirstToWatch|TestTheLeaseClockKeepsTime|TestFormatOneHasNoLeases)$"}
 		},

@@ -1,0 +1,46 @@
+package kvmachine
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// appendNumbers appends the entry of a command that consists of numbers.
+func appendNumbers(dst []byte, kind uint8, numbers ...uint64) []byte {
+	dst = appendEnvelope(dst, 8+8*len(numbers))
+	dst = append(dst, kind, 0, 0, 0, 0, 0, 0, 0)
+	for _, n := range numbers {
+		dst = binary.LittleEndian.AppendUint64(dst, n)
+	}
+	return dst
+}
+
+// AppendGrant appends the log entry that grants a lease to dst.
+// REQUIRES: id is not 0, and model.ValidateTTL(ttl) returns nil.
+func AppendGrant(dst []byte, id model.LeaseID, ttl time.Duration) []byte {
+	return appendNumbers(dst, commandGrant, uint64(id), uint64(ttl/time.Millisecond))
+}
+
+// AppendRenew appends the log entry that gives leases their whole TTL again to dst.
+// REQUIRES: 1 to model.MaxRenewals ids, none of them 0.
+func AppendRenew(dst []byte, ids ...model.LeaseID) []byte {
+	dst = appendEnvelope(dst, renewHeaderSize+8*len(ids))
+	dst = append(dst, commandRenew, 0, 0, 0)
+	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(ids)))
+	for _, id := range ids {
+		dst = binary.LittleEndian.AppendUint64(dst, uint64(id))
+	}
+	return dst
+}
+
+// AppendRevoke appends the log entry that ends a lease and deletes its keys to dst.
+// REQUIRES: id is not 0.
+func AppendRevoke(dst []byte, id model.LeaseID) []byte {
+	return appendNumbers(dst, commandRevoke, uint64(id))
+}
+
+// AppendClock appends the log entry that moves the lease clock on to a reading, in milliseconds, to
+// dst. It ends the leases whose time is over. The leader alone proposes it.
+func AppendClock(dst []byte, reading uint64) []byte { return appendNumbers(dst, commandClock, reading) }

@@ -1,0 +1,130 @@
+package kvmachine
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// The entry envelope (docs/format.md, "Entry envelope") is the body of a data entry: header,
+// session, payload lengths, command, payloads.
+const (
+	envelopeVersion    = 1
+	envelopeHeaderSize = 8
+	sessionSize        = 24
+	allowedSize        = 8
+)
+
+const (
+	// FormatLeases is the entry format that has leases and sessions. From it on, a watch can begin at
+	// the compacted revision.
+	FormatLeases = 2
+	// FormatNested is the one that has nested transactions, and comparisons of leases and of
+	// intervals.
+	FormatNested = 3
+	// FormatAccess is the one that has users, roles, tokens and quotas.
+	FormatAccess = 4
+)
+
+// appendEnvelope starts an entry whose command, appended by the caller, has commandSize bytes.
+func appendEnvelope(dst []byte, commandSize int) []byte {
+	dst = append(dst, envelopeVersion, 0, 0, 0)
+	return binary.LittleEndian.AppendUint32(dst, uint32(commandSize))
+}
+
+// InSession returns a copy of an entry without a session that has one: a write with this sequence,
+// which is at or above the lowest one that the client has no answer to.
+func InSession(body []byte, id model.LeaseID, sequence, acknowledged uint64) []byte {
+	return Stamp(body, session.Write{ID: uint64(id), Sequence: sequence, Acknowledged: acknowledged})
+}
+
+// AllowedBy returns a copy of an entry that says which version of the access state has allowed it:
+// it is refused if another one is in force where it is applied. REQUIRES: the entry says nothing of
+// that, and its format is FormatAccess or a later one.
+func AllowedBy(body []byte, version uint64) []byte {
+	at := envelopeHeaderSize + int(body[1])
+	b := append(make([]byte, 0, len(body)+allowedSize), body[:at]...)
+	b = binary.LittleEndian.AppendUint64(b, version+1)
+	b[1] += allowedSize
+	return append(b, body[at:]...)
+}
+
+// Stamp returns a copy of an entry, which has neither, with the session of a write and what
+// allowed it.
+func Stamp(body []byte, w session.Write) []byte {
+	b := make([]byte, 0, len(body)+sessionSize+allowedSize)
+	b = append(b, body[:envelopeHeaderSize]...)
+	if w.ID != 0 {
+		b = binary.LittleEndian.AppendUint64(b, w.ID)
+		b = binary.LittleEndian.AppendUint64(b, w.Sequence)
+		b = binary.LittleEndian.AppendUint64(b, w.Acknowledged)
+	}
+	if w.Allowed != 0 {
+		b = binary.LittleEndian.AppendUint64(b, w.Allowed)
+	}
+	b[1] = uint8(len(b) - envelopeHeaderSize)
+	return append(b, body[envelopeHeaderSize:]...)
+}
+
+// openEnvelope returns the session and command of an entry. All replicas refuse what the entry
+// format in force doesn't have: sessions below FormatLeases, and payloads.
+func openEnvelope(body []byte, format uint32) (in session.Write, command []byte, err error) {
+	if len(body) < envelopeHeaderSize {
+		return in, nil, malformed("envelope", "expected at least %d bytes, found %d", envelopeHeaderSize, len(body))
+	}
+	if body[0] != envelopeVersion {
+		return in, nil, unsupported("envelope", "expected version %d, found %d", envelopeVersion, body[0])
+	}
+	sessionBytes := int(body[1])
+	allowed := sessionBytes%sessionSize == allowedSize
+	payloads := int(binary.LittleEndian.Uint16(body[2:]))
+	commandBytes := uint64(binary.LittleEndian.Uint32(body[4:]))
+	if sessionBytes > sessionSize+allowedSize || sessionBytes%sessionSize != 0 && !allowed {
+		return in, nil, malformed("session", "expected 0, %d, %d or %d bytes, found %d", allowedSize, sessionSize, sessionSize+allowedSize, sessionBytes)
+	}
+	commandAt := envelopeHeaderSize + sessionBytes + 4*payloads
+	if commandAt > len(body) {
+		return in, nil, malformed("envelope", "expected %d bytes before the command, found %d in all", commandAt, len(body))
+	}
+	end := uint64(commandAt) + commandBytes
+	for table := body[commandAt-4*payloads : commandAt]; len(table) > 0; table = table[4:] {
+		end += uint64(binary.LittleEndian.Uint32(table))
+	}
+	if end != uint64(len(body)) {
+		return in, nil, malformed("envelope", "expected %d bytes by its lengths, found %d", end, len(body))
+	}
+	if allowed {
+		if format < FormatAccess {
+			return in, nil, unsupported("access", "expected none below entry format %d, found one", FormatAccess)
+		}
+		if in.Allowed = binary.LittleEndian.Uint64(body[envelopeHeaderSize+sessionBytes-allowedSize:]); in.Allowed == 0 {
+			return in, nil, malformed("access", "expected a version, found none")
+		}
+	}
+	if sessionBytes >= sessionSize {
+		if format < FormatLeases {
+			return in, nil, unsupported("session", "expected none below entry format %d, found one", FormatLeases)
+		}
+		b := body[envelopeHeaderSize:]
+		in.ID, in.Sequence, in.Acknowledged = binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:]), binary.LittleEndian.Uint64(b[16:])
+		if in.ID == 0 || in.Acknowledged == 0 || in.Acknowledged > in.Sequence {
+			return in, nil, malformed("session", "expected a session, and a lowest sequence of 1 to that of the write, found session %d, lowest %d, sequence %d", in.ID, in.Acknowledged, in.Sequence)
+		}
+	}
+	if payloads != 0 {
+		return in, nil, unsupported("payloads", "expected none, found %d", payloads)
+	}
+	return in, body[commandAt:], nil
+}
+
+// malformed refuses an entry that can't be parsed.
+func malformed(field, format string, args ...any) error {
+	return &model.InvalidError{Field: field, Problem: fmt.Sprintf(format, args...), Err: model.ErrMalformed}
+}
+
+// unsupported refuses an entry that uses a reserved feature.
+func unsupported(field, format string, args ...any) error {
+	return &model.InvalidError{Field: field, Problem: fmt.Sprintf(format, args...), Err: model.ErrUnsupported}
+}

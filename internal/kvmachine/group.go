@@ -1,0 +1,156 @@
+package kvmachine
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// Reach blocks until the group's machine on this node is new enough for a read of a level. Unlike a
+// Store it does not wait for an election. Errors: as node.Group.Read, and ErrNotReady. REQUIRES:
+// the level is valid, and the group was opened with a Factory.
+func Reach(ctx context.Context, group *node.Group, level model.ReadLevel) error {
+	if err := group.Serving(); err != nil {
+		return err
+	}
+	for {
+		d := DemandOf(group, level)
+		if d.Round {
+			_, err := group.Read(ctx)
+			return err
+		}
+		err := ctx.Err()
+		if d.Index > 0 {
+			err = group.WaitApplied(ctx, d.Index)
+		}
+		if err != nil {
+			return err
+		}
+		if !d.Again {
+			return group.WaitReplayed(ctx)
+		}
+	}
+}
+
+// Demand is what a read has to wait for; the zero value is nothing.
+type Demand struct {
+	// Round: a round of messages that confirms the leader (node.Group.Read).
+	Round bool
+	// Index has to be applied first (node.Group.WaitApplied), if not 0. Again: call DemandOf again
+	// afterwards.
+	Index node.Index
+	Again bool
+}
+
+// DemandOf returns what a read of a level has to wait for on this node. It does not block. Most
+// callers use Reach. REQUIRES: as in Reach.
+func DemandOf(group *node.Group, level model.ReadLevel) Demand {
+	switch level.Kind {
+	case model.LevelLocal:
+		return Demand{}
+	case model.LevelAtLeastIndex:
+		return Demand{Index: node.Index(level.Bound)}
+	case model.LevelAtLeastRevision:
+		return demandRevision(group, model.Revision(level.Bound))
+	case model.LevelMaxStaleness:
+		if index, ok := group.FreshIndex(level.Staleness()); ok {
+			return Demand{Index: index}
+		}
+	case model.LevelLease:
+		if index, ok := group.LeaseRead(); ok {
+			return Demand{Index: index}
+		}
+	}
+	return Demand{Round: true}
+}
+
+// demandRevision is DemandOf for a revision. An entry raises the revision by at most one, so at
+// least as many entries are missing as revisions.
+func demandRevision(group *node.Group, revision model.Revision) Demand {
+	applied := group.Applied() // before the revision, which may only be newer then
+	at := group.Machine().(interface{ Revision() model.Revision }).Revision()
+	if at >= revision {
+		return Demand{}
+	}
+	missing := min(uint64(revision-at), math.MaxUint64-uint64(applied))
+	return Demand{Index: applied + node.Index(missing), Again: true}
+}
+
+// AccessOf returns the access state that a replica of a key-value group has applied, for checking
+// requests without a copy. The state is shared and must not be modified. It does not block.
+func AccessOf(group *node.Group) *access.State { return Of(group).Access() }
+
+// LeaseTTL gives the time that a lease was granted for, 0 if the replica of a key-value group on
+// this node has no such lease. It does not block.
+func LeaseTTL(group *node.Group, id model.LeaseID) time.Duration {
+	t := Of(group).leases
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if l := t.byID[id]; l != nil {
+		return t.status(l).TTL
+	}
+	return 0
+}
+
+// Revisions gives the oldest revision of a key-value group on this node that can be read, 0 before
+// the first compaction, and the newest. REQUIRES: the group was opened with a Factory.
+func Revisions(group *node.Group) (compacted, newest model.Revision) {
+	m := Of(group)
+	return m.Compacted(), m.Revision()
+}
+
+// Of returns the current machine of a key-value group. A snapshot from the leader replaces it.
+// REQUIRES: Runs(group).
+func Of(group *node.Group) *Machine { return group.Machine().(embedder).base() }
+
+// Runs reports whether group is a key-value group.
+func Runs(group *node.Group) bool {
+	_, ok := group.Machine().(embedder)
+	return ok
+}
+
+// embedder is a Machine or a type that embeds one.
+type embedder interface{ base() *Machine }
+
+func (m *Machine) base() *Machine { return m }
+
+// Replica is what a reader needs of a key-value group.
+type Replica interface {
+	// Current returns the current machine.
+	Current() *Machine
+	// Serving returns why the replica can't serve reads, or nil.
+	Serving() error
+	// Fail stops the replica because its machine has failed, and returns an error that says so.
+	Fail(cause error) error
+}
+
+// Group is the Replica of a running group.
+type Group struct{ *node.Group }
+
+// Current implements Replica.
+func (g Group) Current() *Machine { return Of(g.Group) }
+
+// Read reads from the current machine, and again from its successor if a snapshot replaced it
+// meanwhile. A machine that has failed stops the replica: others can serve the same state.
+func Read[T any](r Replica, ask func(*Machine) (T, error)) (T, error) {
+	for {
+		m := r.Current()
+		result, err := ask(m)
+		if errors.Is(err, statemachine.ErrClosed) {
+			if r.Current() != m {
+				continue
+			}
+			err = node.ErrClosed
+		}
+		if errors.Is(err, statemachine.ErrFailed) {
+			err = r.Fail(err)
+		}
+		return result, err
+	}
+}

@@ -1,0 +1,346 @@
+package kvmachine
+
+import (
+	"container/heap"
+	"encoding/binary"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// leaseTable is the leases of a machine, with the keys bound to them and the results of sessions.
+// It is a part of the replicated state; the engine keeps it as attributes.
+//
+// Leases end by the store's lease clock, a number in the state. While there are leases, the leader
+// moves it on with an entry every ClockInterval (LeaseClock), and applying that entry ends the
+// leases whose deadline has come. So all replicas end a lease at the same entry, no replica reads a
+// clock when it applies entries, and a leader that was deposed can't end or prolong anything.
+type leaseTable struct {
+	// mu is held for writing by the applier while it changes the table, and for reading by other
+	// goroutines. The applier reads without it.
+	mu sync.RWMutex
+	// clock is the reading of the lease clock, in milliseconds.
+	clock uint64
+	byID  map[model.LeaseID]*lease
+	// leased is the lease of each key that has one.
+	leased map[string]*lease
+	// due has each lease, at its deadline or earlier.
+	due dueQueue
+	// changed are the leases whose attribute has to be written.
+	changed []*lease
+}
+
+// lease is a lease, and the session that it may be used as.
+type lease struct {
+	id  model.LeaseID
+	ttl uint64 // milliseconds
+	// deadline is the reading of the lease clock at which the lease ends; see whole and advance.
+	deadline uint64
+	place    int  // in due, from 1
+	changed  bool // in leaseTable.changed
+	ended    bool
+	keys     map[string]struct{}
+	session  sessionState
+}
+
+// The attributes of leases: a tag, then what the attribute is about. Numbers are little-endian but
+// for those in keys. A lease comes before its keys and results.
+const (
+	clockAttribute  = 'c' // → reading (8)
+	leaseAttribute  = 'l' // id (8) → TTL (8), deadline (8)
+	keyAttribute    = 'm' // key → id (8)
+	oldestAttribute = 'o' // → the oldest revision that can be read (8)
+	resultAttribute = 'r' // id (8), place (2) → see keptResult
+)
+
+func attributeKey(tag byte, rest []byte) []byte {
+	return append(append(make([]byte, 0, 1+len(rest)), tag), rest...)
+}
+
+func leaseKey(id model.LeaseID) []byte {
+	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 9), leaseAttribute), uint64(id))
+}
+
+func newLeaseTable() *leaseTable {
+	return &leaseTable{byID: map[model.LeaseID]*lease{}, leased: map[string]*lease{}}
+}
+
+// replace takes over the contents of a table that was loaded, in one step for readers.
+func (t *leaseTable) replace(loaded *leaseTable) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.clock, t.byID, t.leased, t.due, t.changed = loaded.clock, loaded.byID, loaded.leased, loaded.due, nil
+}
+
+// grant adds a lease. REQUIRES: there is none with this id.
+func (t *leaseTable) grant(id model.LeaseID, ttl uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	l := &lease{id: id, ttl: ttl, keys: map[string]struct{}{}, session: sessionState{acknowledged: 1}}
+	l.deadline = t.whole(l)
+	t.byID[id] = l
+	t.queue(l)
+	t.change(l)
+}
+
+// clockSlack is how much later than the reading before it, in milliseconds, a reading of the lease
+// clock may be before the leases renewed in between need another deadline.
+const clockSlack = uint64(ClockInterval*11/10) / uint64(time.Millisecond)
+
+// whole is the deadline of a lease that is renewed now. That is somewhere between the last reading
+// of the clock and the next one, from which the TTL has to count, so that the lease never ends
+// early: clockSlack is for that.
+func (t *leaseTable) whole(l *lease) uint64 { return t.clock + l.ttl + clockSlack }
+
+// renew gives a lease its whole TTL again, and says whether it exists.
+func (t *leaseTable) renew(id model.LeaseID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	l := t.byID[id]
+	if l == nil {
+		return false
+	}
+	if whole := t.whole(l); l.deadline != whole {
+		l.deadline = whole
+		t.change(l)
+	}
+	return true
+}
+
+// change notes that a lease's attribute has to be written. mu is held.
+func (t *leaseTable) change(l *lease) {
+	if !l.changed {
+		l.changed = true
+		t.changed = append(t.changed, l)
+	}
+}
+
+// bind gives a key to a lease, 0 for none, and says whether that is a change. REQUIRES: the lease
+// exists.
+func (t *leaseTable) bind(key []byte, id model.LeaseID) bool {
+	was := t.leased[string(key)]
+	if was == nil && id == 0 || was != nil && was.id == id {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if was != nil {
+		delete(was.keys, string(key))
+		delete(t.leased, string(key))
+	}
+	if id != 0 {
+		l, k := t.byID[id], string(key)
+		l.keys[k], t.leased[k] = struct{}{}, l
+	}
+	return true
+}
+
+// advance moves the clock on, and gives leases that have ended, in order of deadline and id: those
+// whose keys are at most maxEndedKeys together, but at least one. The others end with the next
+// reading.
+func (t *leaseTable) advance(reading uint64) (ended []*lease) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if reading > t.clock+clockSlack { // rare: the entry is late
+		for _, l := range t.byID {
+			if l.deadline == t.whole(l) { // renewed since the last reading
+				l.deadline = reading + l.ttl
+				t.change(l)
+			}
+		}
+	}
+	t.clock = max(t.clock, reading)
+	for len(t.due) > 0 && t.due[0].at <= t.clock {
+		l := heap.Pop(&t.due).(dueLease).lease
+		if l.deadline > t.clock { // it was renewed since it was queued
+			t.queue(l)
+			continue
+		}
+		ended = append(ended, l)
+	}
+	slices.SortFunc(ended, byDeadline)
+	keys := 0
+	for i, l := range ended {
+		if keys += len(l.keys); i > 0 && keys > maxEndedKeys {
+			for _, l := range ended[i:] {
+				t.queue(l)
+			}
+			return ended[:i]
+		}
+	}
+	return ended
+}
+
+// maxEndedKeys is how many keys of expired leases go in one step, so that a replica is never busy
+// for long. One lease may have more.
+const maxEndedKeys = 2048
+
+// queue puts a lease into due. mu is held.
+func (t *leaseTable) queue(l *lease) { heap.Push(&t.due, dueLease{at: l.deadline, lease: l}) }
+
+// release gives the keys of a lease, which is to be removed, in order. They are no longer bound to
+// it: doing that one by one, with a lock for each, takes twice as long.
+func (t *leaseTable) release(l *lease) []string {
+	keys := l.sortedKeys()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, key := range keys {
+		delete(t.leased, key)
+	}
+	return keys
+}
+
+// remove forgets a lease. REQUIRES: it has no keys any more.
+func (t *leaseTable) remove(l *lease) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	l.ended = true
+	delete(t.byID, l.id)
+	if l.place > 0 {
+		heap.Remove(&t.due, l.place-1)
+	}
+	t.change(l)
+}
+
+// any says whether there are leases. overdue: some of them have ended, and their keys are still
+// there.
+func (t *leaseTable) any() (leases, overdue bool) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	overdue = len(t.due) > 0 && t.due[0].at <= t.clock
+	return len(t.byID) > 0, overdue
+}
+
+// reading is that of the lease clock.
+func (t *leaseTable) reading() uint64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.clock
+}
+
+// status gives a lease as callers know it. mu is held.
+func (t *leaseTable) status(l *lease) model.LeaseStatus {
+	left := min(l.ttl, l.deadline-min(t.clock, l.deadline))
+	return model.LeaseStatus{ID: l.id, TTL: milliseconds(l.ttl), Left: milliseconds(left)}
+}
+
+func milliseconds(n uint64) time.Duration { return time.Duration(n) * time.Millisecond }
+
+// Leases gives all leases in order of their ids, without their keys, as the machine has applied
+// them. Safe from any goroutine.
+func (m *Machine) Leases() []model.LeaseStatus {
+	t := m.leases
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	list := make([]model.LeaseStatus, 0, len(t.byID))
+	for _, id := range slices.Sorted(maps.Keys(t.byID)) {
+		list = append(list, t.status(t.byID[id]))
+	}
+	return list
+}
+
+// LeaseStatus gives a lease with its keys, as the machine has applied it. It fails with
+// model.ErrLeaseNotFound (*model.InvalidError). Safe from any goroutine.
+func (m *Machine) LeaseStatus(id model.LeaseID) (model.LeaseStatus, error) {
+	t := m.leases
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	l := t.byID[id]
+	if l == nil {
+		return model.LeaseStatus{}, model.NoLease(id)
+	}
+	status := t.status(l)
+	for _, key := range l.sortedKeys() {
+		status.Keys = append(status.Keys, []byte(key))
+	}
+	return status, nil
+}
+
+func (l *lease) sortedKeys() []string {
+	keys := slices.AppendSeq(make([]string, 0, len(l.keys)), maps.Keys(l.keys))
+	slices.Sort(keys)
+	return keys
+}
+
+// save writes the attributes of what has changed.
+func (t *leaseTable) save(batch statemachine.Batch) error {
+	for _, l := range t.changed {
+		l.changed = false
+		var value []byte
+		if !l.ended {
+			value = binary.LittleEndian.AppendUint64(make([]byte, 0, 16), l.ttl)
+			value = binary.LittleEndian.AppendUint64(value, l.deadline)
+		}
+		if err := setAttribute(batch, leaseKey(l.id), value); err != nil {
+			return err
+		}
+	}
+	clear(t.changed)
+	t.changed = t.changed[:0]
+	return nil
+}
+
+// load reads the table from the attributes of an engine.
+func (t *leaseTable) load(a statemachine.Attribute) bool {
+	if len(a.Key) == 0 {
+		return false
+	}
+	tag, rest := a.Key[0], a.Key[1:]
+	switch {
+	case tag == clockAttribute && len(rest) == 0 && len(a.Value) == 8:
+		t.clock = binary.LittleEndian.Uint64(a.Value)
+	case tag == leaseAttribute && len(rest) == 8 && len(a.Value) == 16:
+		l := &lease{id: model.LeaseID(binary.BigEndian.Uint64(rest)), keys: map[string]struct{}{}, session: sessionState{acknowledged: 1}}
+		l.ttl = binary.LittleEndian.Uint64(a.Value)
+		l.deadline = binary.LittleEndian.Uint64(a.Value[8:])
+		t.byID[l.id] = l
+		t.queue(l)
+	case tag == keyAttribute && len(a.Value) == 8:
+		l := t.byID[model.LeaseID(binary.LittleEndian.Uint64(a.Value))]
+		if l == nil {
+			return false
+		}
+		key := string(rest)
+		l.keys[key], t.leased[key] = struct{}{}, l
+	case tag == resultAttribute && len(rest) == 10 && len(a.Value) >= resultHeaderSize:
+		l := t.byID[model.LeaseID(binary.BigEndian.Uint64(rest))]
+		if l == nil {
+			return false
+		}
+		l.session.load(int(binary.BigEndian.Uint16(rest[8:])), a)
+	default:
+		return false
+	}
+	return true
+}
+
+// dueQueue is a heap of leases by time.
+type dueQueue []dueLease
+
+type dueLease struct {
+	at    uint64
+	lease *lease
+}
+
+func (q dueQueue) Len() int           { return len(q) }
+func (q dueQueue) Less(i, j int) bool { return q[i].at < q[j].at }
+func (q dueQueue) Swap(i, j int) {
+	q[i], q[j] = q[j], q[i]
+	q[i].lease.place, q[j].lease.place = i+1, j+1
+}
+func (q *dueQueue) Push(x any) {
+	*q = append(*q, x.(dueLease))
+	(*q)[len(*q)-1].lease.place = len(*q)
+}
+func (q *dueQueue) Pop() any {
+	last := len(*q) - 1
+	x := (*q)[last]
+	x.lease.place = 0
+	(*q)[last] = dueLease{}
+	*q = (*q)[:last]
+	return x
+}

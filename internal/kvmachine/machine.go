@@ -1,0 +1,240 @@
+package kvmachine
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/watch"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+	"github.com/ledgerkv/ledgerkv/statemachine/btree"
+)
+
+// Machine is the replicated state machine of a key-value group. It implements statemachine.Machine:
+// calls of those methods must not overlap. Get, Range, ReadTxn, Revision and Compacted are safe for
+// concurrent use.
+//
+// Results of entries (statemachine.Result); Value is always the store's revision:
+//
+//	put, compact          Data: nil
+//	grant, revoke, clock  Data: nil
+//	access                Data: AccessVersion
+//	renewal               Data: MissingLeases, nil if all exist
+//	delete                Data: nil if there was nothing, else Deleted, or DeletedPart if more keys are left
+//	transaction           Data: *model.TxnResult, or ErrUncertain if there was no memory for it
+//	refused               Data: *model.InvalidError or *model.RevisionError
+//
+// A transaction for which nobody waits (Entry.Unheard) has no Data.
+type Machine struct {
+	engine statemachine.Engine
+	// changing is a lock that Apply and Restore hold, for readers that need the leases, access state
+	// and applied index of one moment. It is a channel so that they can stop waiting.
+	changing chan struct{}
+	// failed is the engine's first error; nothing is applied after it. Guarded by changing.
+	failed error
+	// written is the number of bytes added to the history. Written by the applier, read by any
+	// goroutine.
+	written atomic.Uint64
+	// watchers are told of what is committed.
+	watchers *watch.Hub
+	leases   *leaseTable
+	// access says who may do what. Written by the applier.
+	access atomic.Pointer[access.State]
+	quotas *quotaTable
+	// oldest is the lowest revision that can be read, where that is above what the engine says.
+	oldest atomic.Uint64
+
+	// open is locked for reading during each step of a read, and for writing by Close, which thereby
+	// waits for such steps. Views may be closed after the engine. A get of the newest value in
+	// memory does not take it.
+	open   sync.RWMutex
+	closed bool
+}
+
+// Deleted, as Result.Data, is the number of keys that a delete removed.
+type Deleted uint64
+
+// DeletedPart, as Result.Data, is the result of a delete range that stopped after Keys keys,
+// model.MaxDeleteKeys. Another delete has to go on from Next.
+type DeletedPart struct {
+	Keys uint64
+	Next []byte
+}
+
+// NewMachine returns a machine on engine, which it owns and closes.
+func NewMachine(engine statemachine.Engine) *Machine {
+	m := &Machine{engine: engine, changing: make(chan struct{}, 1), leases: newLeaseTable(), quotas: new(quotaTable)}
+	m.access.Store(new(access.State))
+	if memory, ok := engine.(*btree.Engine); ok {
+		memory.ReuseMemory() // a machine copies the items that it keeps
+	}
+	m.watchers = watch.NewHub(past{m})
+	m.failed = m.load()
+	return m
+}
+
+// load reads the leases, sessions, access records and quotas from the engine's attributes.
+func (m *Machine) load() error {
+	engine, ok := m.engine.(statemachine.AttributeEngine)
+	if !ok {
+		return nil
+	}
+	leases := newLeaseTable()
+	var unknown error
+	var version uint64
+	var records []access.Change
+	var uses []statemachine.Attribute
+	err := engine.Attributes(func(a statemachine.Attribute) bool {
+		switch {
+		case len(a.Key) == 1 && a.Key[0] == oldestAttribute && len(a.Value) == 8:
+			m.oldest.Store(binary.LittleEndian.Uint64(a.Value))
+		case len(a.Key) == 1 && a.Key[0] == versionAttribute && len(a.Value) == 8:
+			version = binary.LittleEndian.Uint64(a.Value)
+		case len(a.Key) > 1 && a.Key[0] == accessAttribute:
+			records = append(records, access.Change{Kind: access.Kind(a.Key[1]), Name: string(a.Key[2:]), Record: bytes.Clone(a.Value)})
+		case len(a.Key) > 0 && a.Key[0] == useAttribute && len(a.Value) == 16:
+			uses = append(uses, statemachine.Attribute{Key: bytes.Clone(a.Key), Value: bytes.Clone(a.Value)})
+		case !leases.load(a):
+			unknown = fmt.Errorf("kv: attribute %x = %x of the engine is not one that this program knows", a.Key, a.Value)
+		}
+		return unknown == nil
+	})
+	if err != nil || unknown != nil {
+		return cmp.Or(err, unknown)
+	}
+	m.leases.replace(leases)
+	return m.loadAccess(version, records, uses)
+}
+
+// Apply applies entries in order; see statemachine.Machine. They are one engine batch, or several
+// if they change much. Entry bodies are neither kept nor changed. After an error every later call
+// returns it, too.
+func (m *Machine) Apply(entries []statemachine.Entry, applied statemachine.Index, results []statemachine.Result) error {
+	m.changing <- struct{}{}
+	defer func() { <-m.changing }()
+	if m.failed != nil {
+		return m.failed
+	}
+	if err := m.checkOrder(entries, applied, results); err != nil {
+		return err
+	}
+	if err := m.apply(entries, applied, results); err != nil {
+		m.failed = fmt.Errorf("kv: applying up to entry %d: %w", applied, err)
+	}
+	return m.failed
+}
+
+// maxBatchBytes is about the largest engine batch, counted as applier.written. A few bytes of log
+// can delete thousands of keys.
+const maxBatchBytes = 4 << 20
+
+func (m *Machine) apply(entries []statemachine.Entry, applied statemachine.Index, results []statemachine.Result) error {
+	s := applier{batch: m.engine.Begin(), leases: m.leases, access: &m.access, quotas: m.quotas, revision: m.engine.Revision(), compacted: statemachine.Revision(m.Compacted()), changes: m.watchers.Collect()}
+	s.prefetcher, _ = m.engine.(prefetcher)
+	for i := range entries {
+		if i%prefetchEntries == 0 {
+			s.prefetch(entries[i:])
+		}
+		if s.written >= maxBatchBytes {
+			if err := m.commit(&s, entries[i-1].Index); err != nil {
+				return err
+			}
+			s.batch = m.engine.Begin()
+		}
+		if err := s.apply(&entries[i], &results[i]); err != nil {
+			return err
+		}
+	}
+	return m.commit(&s, applied)
+}
+
+// commit commits the batch.
+func (m *Machine) commit(s *applier, applied statemachine.Index) error {
+	if err := cmp.Or(m.leases.save(s.batch), m.quotas.save(s.batch)); err != nil {
+		return err
+	}
+	if err := s.batch.Commit(applied); err != nil {
+		return err
+	}
+	m.oldest.Store(uint64(s.compacted))
+	m.written.Add(s.written)
+	s.written = 0
+	m.watchers.Publish(s.changes, s.revision)
+	s.changes = m.watchers.Collect()
+	return nil
+}
+
+// checkOrder fails if an entry would be applied twice or out of order: law 4 of
+// docs/architecture.md.
+func (m *Machine) checkOrder(entries []statemachine.Entry, applied statemachine.Index, results []statemachine.Result) error {
+	if len(results) != len(entries) {
+		return fmt.Errorf("kv: expected a result for each of %d entries, found room for %d", len(entries), len(results))
+	}
+	last := m.engine.Applied()
+	for i := range entries {
+		if entries[i].Index <= last {
+			return fmt.Errorf("kv: expected an entry above %d, found %d; it would be applied twice or out of order", last, entries[i].Index)
+		}
+		last = entries[i].Index
+	}
+	if applied < last {
+		return fmt.Errorf("kv: expected an applied index of at least %d, found %d", last, applied)
+	}
+	return nil
+}
+
+// Applied is the last applied index.
+func (m *Machine) Applied() statemachine.Index { return m.engine.Applied() }
+
+// Durable is the index that survives a crash now. Safe from any goroutine.
+func (m *Machine) Durable() statemachine.Index { return m.engine.Durable() }
+
+// Flush makes the state durable as far as the engine can.
+func (m *Machine) Flush() error { return m.engine.Flush() }
+
+// Image returns a snapshot of the state. Close it before the machine.
+func (m *Machine) Image() (statemachine.Image, error) { return m.engine.Image() }
+
+// Restore loads a snapshot into the empty machine.
+func (m *Machine) Restore(chunks statemachine.ChunkSource) error {
+	m.changing <- struct{}{}
+	defer func() { <-m.changing }()
+	err := m.engine.Restore(chunks)
+	if err == nil {
+		err = m.load()
+	}
+	m.watchers.Publish(nil, m.engine.Revision())
+	return err
+}
+
+// Close closes the engine. Running steps of reads are not disturbed; later reads fail.
+func (m *Machine) Close() error {
+	m.watchers.Close()
+	m.open.Lock()
+	defer m.open.Unlock()
+	if m.closed {
+		return nil
+	}
+	m.closed = true
+	return m.engine.Close()
+}
+
+// Revision is the newest revision. Safe from any goroutine.
+func (m *Machine) Revision() model.Revision { return model.Revision(m.engine.Revision()) }
+
+// Compacted is the oldest readable revision, 0 before the first compaction. Safe from any
+// goroutine.
+func (m *Machine) Compacted() model.Revision {
+	return max(model.Revision(m.engine.Compacted()), model.Revision(m.oldest.Load()))
+}
+
+// VersionBytes is the memory that an old version takes besides its key and value.
+const VersionBytes = 96
+
+// Written returns how many bytes m has added to its history. Safe from any goroutine.
+func Written(m *Machine) uint64 { return m.written.Load() }

@@ -1,0 +1,101 @@
+package kvmachine
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"io"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// MetadataHash returns a SHA-256 of what this replica holds besides keys: leases, sessions, users,
+// roles, tokens and quotas. These have no revisions, so the hash is of the present state, at the
+// returned applied index. Replicas at the same index must return the same hash. For keys see
+// View.Hash.
+//
+// It waits for the batch that is being applied. Errors: ErrClosed, ctx's error.
+func MetadataHash(ctx context.Context, group *node.Group) (hash []byte, applied model.Index, err error) {
+	state, err := Read(Group{group}, func(m *Machine) (*metadata, error) { return m.metadata(ctx) })
+	if err != nil {
+		return nil, 0, err
+	}
+	return state.hash(), state.applied, nil
+}
+
+// metadata is a copy of a machine's state besides its keys, so that hashing doesn't delay entries.
+type metadata struct {
+	applied model.Index
+	clock   uint64
+	leases  []leaseCopy
+	access  *access.State
+	uses    []access.Use
+}
+
+// leaseCopy has only the number of a lease's keys: View.Hash covers the lease of each key.
+type leaseCopy struct {
+	id                  model.LeaseID
+	ttl, deadline, keys uint64
+	session             sessionState
+}
+
+// metadata copies the state between two calls of Apply.
+func (m *Machine) metadata(ctx context.Context) (*metadata, error) {
+	select {
+	case m.changing <- struct{}{}:
+		defer func() { <-m.changing }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if m.failed != nil {
+		return nil, m.failed
+	}
+	state := &metadata{clock: m.leases.clock, access: m.Access(), uses: m.QuotaUse()}
+	state.leases = make([]leaseCopy, 0, len(m.leases.byID))
+	for _, l := range m.leases.byID {
+		session := sessionState{acknowledged: l.session.acknowledged, results: slices.Clone(l.session.results)}
+		state.leases = append(state.leases, leaseCopy{l.id, l.ttl, l.deadline, uint64(len(l.keys)), session})
+	}
+	return state, m.ifOpen(func() error {
+		state.applied = model.Index(m.engine.Applied())
+		return nil
+	})
+}
+
+// hash is specified in docs/format.md. Nodes of different versions must agree on it.
+func (s *metadata) hash() []byte {
+	sum := sha256.New()
+	slices.SortFunc(s.leases, func(a, b leaseCopy) int { return cmp.Compare(a.id, b.id) })
+	writeNumbers(sum, s.clock, uint64(len(s.leases)))
+	for _, l := range s.leases {
+		// A free place has no attribute, so a replica that was loaded from a snapshot may lack it.
+		results := slices.DeleteFunc(l.session.results, func(r keptResult) bool { return r.sequence == 0 })
+		writeNumbers(sum, uint64(l.id), l.ttl, l.deadline, l.keys, l.session.acknowledged, uint64(len(results)))
+		for _, r := range results {
+			writeNumbers(sum, uint64(len(r.value)))
+			sum.Write(r.value)
+		}
+	}
+	records := s.access.Records()
+	writeNumbers(sum, s.access.Version, uint64(len(records)))
+	for _, r := range records {
+		writeNumbers(sum, uint64(r.Kind), uint64(len(r.Name)), uint64(len(r.Record)))
+		sum.Write(append([]byte(r.Name), r.Record...))
+	}
+	for _, u := range s.uses {
+		writeNumbers(sum, u.Bytes, u.Keys)
+	}
+	return sum.Sum(nil)
+}
+
+func writeNumbers(sum io.Writer, numbers ...uint64) {
+	b := make([]byte, 0, 8*len(numbers))
+	for _, n := range numbers {
+		b = binary.LittleEndian.AppendUint64(b, n)
+	}
+	_, _ = sum.Write(b) // a hash does not fail
+}

@@ -1,0 +1,215 @@
+package kvmachine
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"sync"
+
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// quotaTable has how much there is below the prefixes that have a quota. It is a part of the
+// replicated state; the engine keeps it as attributes.
+type quotaTable struct {
+	// mu is held for writing by the applier while it changes uses, and for reading by other
+	// goroutines. The applier reads without it.
+	mu   sync.RWMutex
+	uses []quotaUse // by prefix
+}
+
+type quotaUse struct {
+	access.Use
+	changed bool // since the attribute was written
+}
+
+// useAttribute is how much there is below a prefix.
+const useAttribute = 'u' // prefix → bytes (8), keys (8)
+
+// QuotaUse gives how much there is below the prefixes that have a quota, as the machine has applied
+// it. Safe from any goroutine.
+func (m *Machine) QuotaUse() []access.Use {
+	m.quotas.mu.RLock()
+	defer m.quotas.mu.RUnlock()
+	list := make([]access.Use, len(m.quotas.uses))
+	for i := range list {
+		list[i] = m.quotas.uses[i].Use
+		list[i].Prefix = bytes.Clone(list[i].Prefix)
+	}
+	return list
+}
+
+// limits says whether a quota of bytes or keys applies to a key.
+func (t *quotaTable) limits(key []byte) bool {
+	for i := range t.uses {
+		if bytes.HasPrefix(key, t.uses[i].Prefix) {
+			return true
+		}
+	}
+	return false
+}
+
+// follow takes quotas that were changed. What is below a new prefix is counted once.
+func (t *quotaTable) follow(batch statemachine.Batch, quotas []access.Quota) error {
+	var next []quotaUse
+	for _, q := range quotas {
+		if q.MaxBytes == 0 && q.MaxKeys == 0 {
+			continue
+		}
+		use, known := t.find(q.Prefix)
+		use.Quota = q
+		if !known {
+			use.changed = true
+			err := batch.Range(q.Prefix, model.PrefixEnd(q.Prefix), func(item statemachine.Item) bool {
+				use.Keys++
+				use.Bytes += uint64(len(item.Key) + len(item.Value))
+				return true
+			})
+			if err != nil {
+				return err
+			}
+		}
+		next = append(next, use)
+	}
+	before := t.uses
+	t.mu.Lock()
+	t.uses = next
+	t.mu.Unlock()
+	for i := range before {
+		if _, kept := t.find(before[i].Prefix); !kept {
+			if err := setAttribute(batch, attributeKey(useAttribute, before[i].Prefix), nil); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (t *quotaTable) find(prefix []byte) (quotaUse, bool) {
+	for i := range t.uses {
+		if bytes.Equal(t.uses[i].Prefix, prefix) {
+			return t.uses[i], true
+		}
+	}
+	return quotaUse{}, false
+}
+
+// account notes that a key has a value of another length; -1 stands for no value.
+func (t *quotaTable) account(key []byte, before, now int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := range t.uses {
+		u := &t.uses[i]
+		if !bytes.HasPrefix(key, u.Prefix) {
+			continue
+		}
+		u.changed = true
+		if before >= 0 {
+			u.Keys--
+			u.Bytes -= uint64(len(key) + before)
+		}
+		if now >= 0 {
+			u.Keys++
+			u.Bytes += uint64(len(key) + now)
+		}
+	}
+}
+
+// save writes the attributes of what has changed.
+func (t *quotaTable) save(batch statemachine.Batch) error {
+	for i := range t.uses {
+		u := &t.uses[i]
+		if !u.changed {
+			continue
+		}
+		u.changed = false
+		value := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, u.Bytes), u.Keys)
+		if err := setAttribute(batch, attributeKey(useAttribute, u.Prefix), value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// load reads the table from the attributes of an engine.
+func (t *quotaTable) load(quotas []access.Quota, uses []statemachine.Attribute) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.uses = nil
+	for _, q := range quotas {
+		if q.MaxBytes == 0 && q.MaxKeys == 0 {
+			continue
+		}
+		use, found := quotaUse{Use: access.Use{Quota: q}}, false
+		for _, a := range uses {
+			if found = bytes.Equal(a.Key[1:], q.Prefix); found {
+				use.Bytes, use.Keys = binary.LittleEndian.Uint64(a.Value), binary.LittleEndian.Uint64(a.Value[8:])
+				break
+			}
+		}
+		if !found {
+			return fmt.Errorf("kv: the engine does not say how much there is below %q, which has a quota", q.Prefix)
+		}
+		t.uses = append(t.uses, use)
+	}
+	return nil
+}
+
+// account notes that a key is about to get a value of so many bytes, or, if that is -1, to go.
+func (s *applier) account(key []byte, now int) error {
+	if !s.quotas.limits(key) {
+		return nil
+	}
+	before, err := s.size(key)
+	if err == nil {
+		s.quotas.account(key, before, now)
+	}
+	return err
+}
+
+// size gives the length of a key's value, -1 if there is none.
+func (s *applier) size(key []byte) (int, error) {
+	item, found, err := s.batch.Get(key)
+	if !found || err != nil {
+		return -1, err
+	}
+	return len(item.Value), nil
+}
+
+// refuseQuota gives the reason to refuse puts because of a quota. What the same transaction deletes
+// is not set off against them. Puts that take no more than what they replace are never refused.
+func (s *applier) refuseQuota(ops ...model.Op) (refusal, err error) {
+	for i := range s.quotas.uses {
+		u := &s.quotas.uses[i]
+		bytesMore, keysMore := 0, 0
+		for j := range ops {
+			op := &ops[j]
+			if op.Kind != model.OpPut || !bytes.HasPrefix(op.Key, u.Prefix) {
+				continue
+			}
+			before, err := s.size(op.Key)
+			if err != nil {
+				return nil, err
+			}
+			if before < 0 {
+				keysMore++
+				before = -len(op.Key)
+			}
+			bytesMore += len(op.Value) - before
+		}
+		if u.MaxKeys > 0 && keysMore > 0 && u.Keys+uint64(keysMore) > u.MaxKeys {
+			return overQuota(u, "keys", u.Keys+uint64(keysMore), u.MaxKeys), nil
+		}
+		if u.MaxBytes > 0 && bytesMore > 0 && u.Bytes+uint64(bytesMore) > u.MaxBytes {
+			return overQuota(u, "bytes", u.Bytes+uint64(bytesMore), u.MaxBytes), nil
+		}
+	}
+	return nil, nil
+}
+
+func overQuota(u *quotaUse, what string, would, most uint64) error {
+	return &model.InvalidError{Field: "quota", Err: model.ErrQuota,
+		Problem: fmt.Sprintf("expected at most %d %s below %q, found %d with this write: delete some, or raise the quota", most, what, u.Prefix, would)}
+}

@@ -1,0 +1,146 @@
+package kvmachine
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// sessionState has the results of a session's writes, so that a write which is repeated isn't
+// carried out again. A session is a lease: it ends with it.
+//
+// A client numbers the writes of a session from 1, and says with each the lowest one that it has no
+// answer to. Results below that are not needed any more.
+type sessionState struct {
+	acknowledged uint64 // the lowest sequence that the client has no answer to
+	// results has a place for each write that was ever under way at the same time. A result takes the
+	// first place whose result is acknowledged.
+	results []keptResult
+}
+
+// keptResult is what applying a write gave.
+type keptResult struct {
+	sequence uint64 // 0: the place has no attribute
+	// key and value are the attribute of the place: sequence (8), lowest sequence not acknowledged
+	// (8), revision (8), and the result as appendResult gives it.
+	key, value []byte
+}
+
+const resultHeaderSize = 24
+
+// answer gives the revision and the result again.
+func (r *keptResult) answer() (revision statemachine.Revision, data any, err error) {
+	data, err = decodeResult(r.value[resultHeaderSize:])
+	if refusal, refused := data.(*model.InvalidError); refused {
+		refusal.Field, refusal.Problem = "write of a session", fmt.Sprintf("an earlier attempt was refused: %v", refusal.Err)
+	}
+	return statemachine.Revision(binary.LittleEndian.Uint64(r.value[16:])), data, err
+}
+
+func resultKey(id model.LeaseID, place int) []byte {
+	key := binary.BigEndian.AppendUint64(append(make([]byte, 0, 11), resultAttribute), uint64(id))
+	return binary.BigEndian.AppendUint16(key, uint16(place))
+}
+
+// find gives the result of a write that is not acknowledged, nil if there is none.
+func (s *sessionState) find(sequence uint64) *keptResult {
+	for i := range s.results {
+		if s.results[i].sequence == sequence {
+			return &s.results[i]
+		}
+	}
+	return nil
+}
+
+// largeResult is the size in bytes from which a result's attribute is removed when the result is
+// acknowledged. A smaller one stays until another takes its place, which is less work.
+const largeResult = 512
+
+// keep adds the result of a write to the state. Those below lowest are acknowledged.
+func (s *sessionState) keep(batch statemachine.Batch, id model.LeaseID, lowest, sequence uint64, revision statemachine.Revision, data any) error {
+	s.acknowledged = lowest
+	place := len(s.results)
+	for i := range s.results {
+		r := &s.results[i]
+		if r.sequence >= lowest {
+			continue
+		}
+		place = min(place, i)
+		if len(r.value) >= largeResult {
+			if err := setAttribute(batch, r.key, nil); err != nil {
+				return err
+			}
+			r.sequence, r.value = 0, nil
+		}
+	}
+	if place == len(s.results) {
+		s.results = append(s.results, keptResult{})
+	}
+	r := &s.results[place]
+	if r.key == nil {
+		r.key = resultKey(id, place)
+	}
+	value := binary.LittleEndian.AppendUint64(make([]byte, 0, resultHeaderSize), sequence)
+	value = binary.LittleEndian.AppendUint64(value, lowest)
+	value = binary.LittleEndian.AppendUint64(value, uint64(revision))
+	r.sequence, r.value = sequence, appendResult(value, withoutWords(data))
+	return setAttribute(batch, r.key, r.value)
+}
+
+// load takes a result from its attribute. The last one that was written says what is acknowledged.
+func (s *sessionState) load(place int, a statemachine.Attribute) {
+	for len(s.results) <= place {
+		s.results = append(s.results, keptResult{})
+	}
+	s.results[place] = keptResult{sequence: binary.LittleEndian.Uint64(a.Value), key: bytes.Clone(a.Key), value: bytes.Clone(a.Value)}
+	s.acknowledged = max(s.acknowledged, binary.LittleEndian.Uint64(a.Value[8:]))
+}
+
+// forget removes the attributes.
+func (s *sessionState) forget(batch statemachine.Batch) error {
+	for _, r := range s.results {
+		if r.sequence == 0 {
+			continue
+		}
+		if err := setAttribute(batch, r.key, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withoutWords gives a result as the state keeps it: without the words of a refusal, in which
+// programs differ.
+func withoutWords(data any) any {
+	if refusal, refused := data.(*model.InvalidError); refused {
+		return &model.InvalidError{Err: refusal.Err}
+	}
+	return data
+}
+
+// once carries the command at hand out unless its session has done so before; then it gives the
+// result of that time. What changed nothing is remembered as well: an earlier attempt may still be
+// on its way, and must not change anything once the client has been told that nothing was.
+func (s *applier) once() (revision statemachine.Revision, data any, err error) {
+	c := &s.command
+	l := s.leases.byID[model.LeaseID(c.session.ID)]
+	if l == nil {
+		return s.revision, &model.InvalidError{Field: "session", Problem: fmt.Sprintf("%d has ended", c.session.ID), Err: model.ErrSessionEnded}, nil
+	}
+	w, session := c.session, &l.session
+	lowest := max(session.acknowledged, w.Acknowledged)
+	if w.Sequence < lowest || w.Sequence-lowest >= model.MaxSessionWrites {
+		return s.revision, malformed("session", "expected a sequence of %d to %d, found %d", lowest, lowest+model.MaxSessionWrites-1, w.Sequence), nil
+	}
+	if kept := session.find(w.Sequence); kept != nil {
+		return kept.answer()
+	}
+	data, err = s.execute()
+	if err != nil || l.ended { // one that has ended itself keeps nothing
+		return s.revision, data, err
+	}
+	return s.revision, data, session.keep(s.batch, l.id, lowest, w.Sequence, s.revision, data)
+}

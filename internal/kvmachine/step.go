@@ -1,0 +1,214 @@
+package kvmachine
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/watch"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// deleteChunk is how many keys of a range are collected before they are deleted: a batch must not
+// be written to while it is iterated over.
+const deleteChunk = 256
+
+// maxResultBytes limits the memory for the results of transactions in one call of Machine.Apply.
+// Later transactions are applied, too, but return errNotReturned.
+const maxResultBytes = 64 << 20
+
+var errNotReturned = fmt.Errorf("%w: the transaction was carried out, but what others returned at the same time left no memory for its results", node.ErrUncertain)
+
+// applier applies the entries of one call of Machine.Apply.
+type applier struct {
+	batch  statemachine.Batch
+	leases *leaseTable
+	access *atomic.Pointer[access.State]
+	quotas *quotaTable
+	// revision and compacted are those of the store after the last applied entry.
+	revision  statemachine.Revision
+	compacted statemachine.Revision
+	// advanced says that the command at hand has begun its revision.
+	advanced bool
+	// noWaiter: the command's result is not needed.
+	noWaiter bool
+	// format is the entry format in force at the current entry.
+	format uint32
+	// written is the number of bytes added to the history since the last commit.
+	written uint64
+	// changes are those since the last commit, nil if nobody watches.
+	changes *watch.Changes
+	// returned is the size of the transactions' results in bytes.
+	returned int
+	command  command
+	// prefetcher is the engine, if it is one, and upcoming memory for the keys that it is told.
+	prefetcher prefetcher
+	upcoming   [][]byte
+}
+
+// apply applies one entry. A refused command changes nothing and has the reason as its result; err
+// is the engine's.
+func (s *applier) apply(e *statemachine.Entry, result *statemachine.Result) (err error) {
+	*result = statemachine.Result{}
+	s.advanced, s.noWaiter, s.format = false, e.Unheard || s.returned > maxResultBytes, e.Format
+	c := &s.command
+	revision, data := s.revision, any(nil)
+	if refusal := c.decode(e.Body, e.Format); refusal != nil {
+		data = refusal
+	} else if version := s.access.Load().Version; c.session.Allowed > 0 && c.session.Allowed != version+1 {
+		data = accessChanged(c.session.Allowed-1, version)
+	} else if c.session.ID != 0 {
+		revision, data, err = s.once()
+	} else {
+		data, err = s.execute()
+		revision = s.revision
+	}
+	if err != nil {
+		return err
+	}
+	if s.noWaiter && !e.Unheard && data == nil && c.kind == commandTxn {
+		data = errNotReturned
+	}
+	result.Value, result.Data = uint64(revision), data
+	return nil
+}
+
+// execute carries out the command at hand.
+func (s *applier) execute() (data any, err error) {
+	c := &s.command
+	switch c.kind {
+	case commandCompact:
+		return s.compact(statemachine.Revision(c.revision))
+	case commandTxn:
+		return s.txn(&c.txn)
+	case commandPut:
+		if refusal := s.refuseLeases(c.op); refusal != nil {
+			return refusal, nil
+		}
+		if refusal, err := s.refuseQuota(c.op); refusal != nil || err != nil {
+			return refusal, err
+		}
+		return nil, s.put(&c.op)
+	case commandAccess:
+		return s.changeAccess(c)
+	case commandGrant, commandRenew, commandRevoke, commandClock:
+		return s.leaseCommand(c)
+	}
+	deleted, next, err := s.delete(&c.op, model.MaxDeleteKeys)
+	switch {
+	case deleted == 0 || err != nil:
+		return nil, err
+	case next != nil:
+		return DeletedPart{Keys: deleted, Next: next}, nil
+	}
+	return Deleted(deleted), nil
+}
+
+// write starts a new revision with the command's first change.
+func (s *applier) write() {
+	if !s.advanced {
+		s.advanced = true
+		s.revision = s.batch.Advance()
+	}
+}
+
+func (s *applier) put(op *model.Op) error {
+	s.write()
+	s.written += uint64(VersionBytes + len(op.Key) + len(op.Value))
+	if err := s.account(op.Key, len(op.Value)); err != nil {
+		return err
+	}
+	item, err := s.batch.Put(op.Key, op.Value, uint64(op.Lease))
+	if err != nil {
+		return err
+	}
+	s.changes.Put(op.Key, op.Value, item)
+	return s.bind(op.Key, op.Lease)
+}
+
+// delete executes a delete or delete range of at most most keys. next is where the rest begins, nil
+// if nothing is left.
+func (s *applier) delete(op *model.Op, most uint64) (deleted uint64, next []byte, err error) {
+	if op.Kind == model.OpDeleteRange {
+		from, to := op.Range.Bounds()
+		return s.deleteRange(from, to, most)
+	}
+	if _, found, err := s.batch.Get(op.Key); !found || err != nil {
+		return 0, nil, err
+	}
+	return 1, nil, s.remove(op.Key)
+}
+
+// remove deletes an existing key.
+func (s *applier) remove(key []byte) error {
+	s.write()
+	s.written += uint64(VersionBytes + len(key))
+	if err := s.account(key, -1); err != nil {
+		return err
+	}
+	if _, err := s.batch.Delete(key); err != nil {
+		return err
+	}
+	s.changes.Delete(key, s.revision)
+	return s.bind(key, 0)
+}
+
+// deleteRange deletes the keys in [from, to), at most most of them: a multiple of deleteChunk.
+func (s *applier) deleteRange(from, to []byte, most uint64) (deleted uint64, next []byte, err error) {
+	for deleted < most {
+		keys, err := s.keys(from, to)
+		if err != nil {
+			return deleted, nil, err
+		}
+		for _, key := range keys {
+			if err := s.remove(key); err != nil {
+				return deleted, nil, err
+			}
+		}
+		deleted += uint64(len(keys))
+		if len(keys) < deleteChunk {
+			return deleted, nil, nil
+		}
+		from = append(keys[len(keys)-1], 0)
+	}
+	return deleted, from, nil
+}
+
+// keys returns the first keys in [from, to), at most deleteChunk.
+func (s *applier) keys(from, to []byte) ([][]byte, error) {
+	if isEmpty(from, to) {
+		return nil, nil
+	}
+	var keys [][]byte
+	err := s.batch.Range(from, to, func(item statemachine.Item) bool {
+		keys = append(keys, bytes.Clone(item.Key))
+		return len(keys) < deleteChunk
+	})
+	return keys, err
+}
+
+// compact makes revisions below revision unreadable. Repeating it changes nothing.
+func (s *applier) compact(revision statemachine.Revision) (data any, err error) {
+	if revision > s.revision {
+		return &model.RevisionError{Asked: model.Revision(revision), Bound: model.Revision(s.revision), Err: model.ErrFutureRevision}, nil
+	}
+	if revision <= s.compacted {
+		return nil, nil
+	}
+	s.compacted = revision
+	if _, ok := s.batch.(statemachine.AttributeBatch); !ok || s.format < FormatLeases {
+		return nil, s.batch.Compact(revision)
+	}
+	// The changes of the revision itself are kept, so that a watch can begin at it.
+	if err := s.batch.Compact(revision - 1); err != nil {
+		return nil, err
+	}
+	return nil, setAttribute(s.batch, []byte{oldestAttribute}, binary.LittleEndian.AppendUint64(nil, uint64(revision)))
+}
+
+// isEmpty reports whether no key can be in [from, to).
+func isEmpty(from, to []byte) bool { return to != nil && bytes.Compare(from, to) >= 0 }

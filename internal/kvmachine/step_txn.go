@@ -1,0 +1,236 @@
+package kvmachine
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// txn executes a transaction. Comparisons see the state before it, each operation what those before
+// it did.
+func (s *applier) txn(t *model.Txn) (data any, err error) {
+	taken, err := chooseBranch(s, t)
+	if err != nil {
+		if refusal := (*model.InvalidError)(nil); errors.As(err, &refusal) {
+			return refusal, nil
+		}
+		return nil, err
+	}
+	ops := taken.ops
+	s.prefetchOps(ops)
+	// Everything that can refuse the transaction comes before its first write: a batch has no way
+	// back.
+	if refusal := s.refuseLeases(ops...); refusal != nil {
+		return refusal, nil
+	}
+	if refusal, err := s.refuseQuota(ops...); refusal != nil || err != nil {
+		return refusal, err
+	}
+	limit := model.MaxTxnReadBytes
+	if s.command.session.ID != 0 { // the result is kept, by every replica
+		limit, s.noWaiter = model.MaxSessionReadBytes, false
+	}
+	if refusal, err := s.refuseReads(ops, limit); refusal != nil || err != nil {
+		return refusal, err
+	}
+	if refusal, err := s.refuseVisits(ops); refusal != nil || err != nil {
+		return refusal, err
+	}
+	if s.noWaiter {
+		return nil, s.writes(ops)
+	}
+	results := make([]model.OpResult, len(ops))
+	rangeBytes := limit
+	for i := range ops {
+		if err := s.executeOp(&ops[i], &results[i], &rangeBytes); err != nil {
+			return nil, err
+		}
+		s.returned += len(results[i].Item.Value)
+	}
+	s.returned += limit - rangeBytes
+	return taken.result(t, results, model.Revision(s.revision)), nil
+}
+
+// writes executes only the writes of a branch. Results can be thousands of times as large as their
+// entry, and a restart applies thousands of entries at a time.
+func (s *applier) writes(ops []model.Op) (err error) {
+	for i := 0; i < len(ops) && err == nil; i++ {
+		switch op := &ops[i]; op.Kind {
+		case model.OpPut:
+			err = s.put(op)
+		case model.OpDelete, model.OpDeleteRange:
+			_, _, err = s.delete(op, math.MaxUint64)
+		}
+	}
+	return err
+}
+
+func (s *applier) get(key []byte) (statemachine.Item, bool, error) { return s.batch.Get(key) }
+
+func (s *applier) scan(from, to []byte, fn func(statemachine.Item) bool) error {
+	return s.batch.Range(from, to, fn)
+}
+
+func (s *applier) executeOp(op *model.Op, result *model.OpResult, rangeBytes *int) (err error) {
+	result.Kind = op.Kind
+	switch op.Kind {
+	case model.OpPut:
+		return s.put(op)
+	case model.OpDelete, model.OpDeleteRange:
+		result.Deleted, _, err = s.delete(op, math.MaxUint64)
+		return err
+	case model.OpGet:
+		item, found, err := s.batch.Get(op.Key)
+		if found && err == nil {
+			result.Found, result.Item = true, ownItem(item, false)
+		}
+		return err
+	}
+	result.Range, err = s.readRange(op.Range, rangeBytes)
+	return err
+}
+
+// refuseReads refuses a branch whose gets would return more than limit, since every replica holds
+// the result in memory. A single get never exceeds MaxTxnReadBytes.
+func (s *applier) refuseReads(ops []model.Op, limit int) (refusal any, err error) {
+	if n := gets(ops); n == 0 || n == 1 && limit == model.MaxTxnReadBytes {
+		return nil, nil
+	}
+	total := 0
+	sizes := map[string]int{} // what the operations before have written or read, by key; looked up, never iterated over
+	for i := range ops {
+		op := &ops[i]
+		switch op.Kind {
+		case model.OpPut:
+			sizes[string(op.Key)] = itemBytes(len(op.Key), len(op.Value))
+		case model.OpGet:
+			size, ok := sizes[string(op.Key)]
+			if !ok {
+				item, found, err := s.batch.Get(op.Key)
+				if err != nil {
+					return nil, err
+				}
+				if found {
+					size = itemBytes(len(item.Key), len(item.Value))
+				}
+				sizes[string(op.Key)] = size
+			}
+			if total += size; total > limit { // the others need not be read
+				return errTxnReads(limit), nil
+			}
+		}
+	}
+	return nil, nil
+}
+
+// errTxnReads refuses a transaction for the size of its gets' results.
+func errTxnReads(limit int) *model.InvalidError {
+	return &model.InvalidError{Field: "transaction", Err: model.ErrTooLarge,
+		Problem: fmt.Sprintf("expected its gets to return at most %d bytes, found more", limit)}
+}
+
+// gets counts the gets of a branch.
+func gets(ops []model.Op) (n int) {
+	for i := range ops {
+		if ops[i].Kind == model.OpGet {
+			n++
+		}
+	}
+	return n
+}
+
+// refuseVisits refuses a branch whose deletes and ranges would visit more than MaxTxnVisits keys.
+// Ascending ranges that return what they visit are limited by that. Only the state before the
+// transaction and the operations count, so that all replicas agree.
+func (s *applier) refuseVisits(ops []model.Op) (refusal any, err error) {
+	left, puts := model.MaxTxnVisits, 0
+	for i := range ops {
+		switch op := &ops[i]; {
+		case op.Kind == model.OpPut:
+			puts++
+		case op.Kind == model.OpDeleteRange || op.Kind == model.OpRange && (op.Range.CountOnly || op.Range.Reverse):
+			n, err := s.visits(&op.Range, puts, left+1)
+			if err != nil {
+				return nil, err
+			}
+			if left -= n; left < 0 {
+				return &model.InvalidError{Field: "transaction", Err: model.ErrTooLarge,
+					Problem: fmt.Sprintf("expected its counts, descending ranges and deletes of ranges to visit at most %d keys, found more by operation %d: give counts a limit, read outside the transaction, or delete in parts",
+						model.MaxTxnVisits, i+1)}, nil
+			}
+		}
+	}
+	return nil, nil
+}
+
+// visits returns what a range adds to MaxTxnVisits, at most bound. puts is the number of puts
+// before it in its branch.
+func (s *applier) visits(opts *model.RangeOptions, puts, bound int) (int, error) {
+	if opts.CountOnly && opts.Limit > 0 {
+		bound = min(bound, opts.Limit)
+	}
+	from, to := opts.Bounds()
+	if puts >= bound || isEmpty(from, to) {
+		return min(puts, bound), nil
+	}
+	n := puts
+	err := s.batch.Range(from, to, func(statemachine.Item) bool {
+		n++
+		return n < bound
+	})
+	return n, err
+}
+
+// readRange reads a range from the batch and subtracts what it returns from budget, in bytes. It
+// stops when that is used up.
+func (s *applier) readRange(opts model.RangeOptions, budget *int) (*model.RangeResult, error) {
+	from, to := opts.Bounds()
+	result := &model.RangeResult{}
+	if isEmpty(from, to) {
+		return result, nil
+	}
+	skip := 0
+	if opts.Reverse && !opts.CountOnly {
+		// Batches iterate in ascending order only, so skip what a descending range leaves out.
+		var err error
+		if skip, err = s.beforeTail(from, to, opts, *budget); err != nil {
+			return nil, err
+		}
+		result.More, opts.Limit = skip > 0, 0
+	}
+	sink := rangeSink{opts: opts, result: result, budget: *budget}
+	err := s.batch.Range(from, to, func(item statemachine.Item) bool {
+		if skip > 0 {
+			skip--
+			return true
+		}
+		return sink.add(item)
+	})
+	if opts.Reverse {
+		slices.Reverse(result.Items)
+	}
+	*budget = sink.budget
+	return result, err
+}
+
+// beforeTail counts the items of [from, to) before the last ones that fit into limit and budget.
+func (s *applier) beforeTail(from, to []byte, opts model.RangeOptions, budget int) (int, error) {
+	var sizes []int // of the last items, the oldest first
+	skipped, total := 0, 0
+	err := s.batch.Range(from, to, func(item statemachine.Item) bool {
+		size := resultBytes(item, opts.KeysOnly)
+		sizes = append(sizes, size)
+		total += size
+		for len(sizes) > 0 && (total > budget || opts.Limit > 0 && len(sizes) > opts.Limit) {
+			total -= sizes[0]
+			sizes = sizes[1:]
+			skipped++
+		}
+		return true
+	})
+	return skipped, err
+}

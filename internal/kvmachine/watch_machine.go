@@ -1,0 +1,111 @@
+package kvmachine
+
+import (
+	"errors"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/watch"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// Watch begins to watch what the machine changes; see watch.Hub.Watch. It fails with
+// statemachine.ErrClosed when the machine is closed (its group may have a newer one). Safe from any
+// goroutine.
+func (m *Machine) Watch(opts model.WatchOptions, wake func()) (*watch.Watcher, error) {
+	return m.watchers.Watch(opts, wake)
+}
+
+// past gives a machine's history to its watchers.
+type past struct{ *Machine }
+
+var _ watch.History = past{}
+
+// Oldest is the first revision whose changes the engine has.
+func (p past) Oldest() model.Revision { return model.Revision(p.engine.Compacted()) + 1 }
+
+// visitedEvents is how many changes one step of a read of the history visits at most, unless a
+// revision has more, so that it takes well below a millisecond.
+const visitedEvents = 4096
+
+// Since reads changes of the history in one step; see watch.History.
+func (p past) Since(since model.Revision, wanted func(key []byte) bool) (batch model.WatchBatch, err error) {
+	view, err := p.at(model.Latest)
+	if err != nil {
+		return model.WatchBatch{}, err
+	}
+	defer p.open.RUnlock()
+	batch.Revision = model.Revision(view.Revision())
+	visited, bytes, last := 0, 0, statemachine.Revision(0)
+	err = view.Events(statemachine.Revision(since), func(e statemachine.Event) bool {
+		if e.Item.Mod != last && (visited >= visitedEvents || bytes >= stepBytes) {
+			batch.Revision = model.Revision(last)
+			return false
+		}
+		visited, last = visited+1, e.Item.Mod
+		if wanted(e.Item.Key) {
+			batch.Events = append(batch.Events, model.Event{Item: ownItem(e.Item, e.Deleted), Deleted: e.Deleted})
+			bytes += itemBytes(len(e.Item.Key), len(e.Item.Value))
+		}
+		return true
+	})
+	return batch, p.compacted(since, errors.Join(err, view.Close()))
+}
+
+// Previous reads what the keys of events were before; see watch.History.
+func (p past) Previous(events []model.Event) error {
+	for len(events) > 0 {
+		revision, n := events[0].Item.ModRevision, 1
+		for n < len(events) && events[n].Item.ModRevision == revision {
+			n++
+		}
+		if revision > 1 { // nothing was there before the first
+			if err := p.before(revision, events[:n]); err != nil {
+				return err
+			}
+		}
+		events = events[n:]
+	}
+	return nil
+}
+
+// before reads what the keys of the events of a revision, which is not the first, were before it.
+func (p past) before(revision model.Revision, events []model.Event) error {
+	view, err := p.at(revision - 1)
+	if err != nil {
+		return p.compacted(revision, err)
+	}
+	defer p.open.RUnlock()
+	for i := range events {
+		item, found, readErr := view.Get(events[i].Item.Key)
+		if err = readErr; err != nil {
+			break
+		}
+		if found {
+			previous := ownItem(item, false)
+			events[i].Previous = &previous
+		}
+	}
+	return errors.Join(err, view.Close())
+}
+
+// at opens a view of the engine, which may have a revision that reads are refused already, and
+// unless it fails holds the machine open until the caller releases it.
+func (p past) at(revision model.Revision) (statemachine.View, error) {
+	p.open.RLock()
+	view, err := statemachine.View(nil), statemachine.ErrClosed
+	if !p.closed {
+		view, err = p.engine.View(statemachine.Revision(revision))
+	}
+	if err != nil {
+		p.open.RUnlock()
+	}
+	return view, err
+}
+
+// compacted puts an engine's error about a revision into the store's words.
+func (p past) compacted(asked model.Revision, err error) error {
+	if errors.Is(err, statemachine.ErrCompacted) {
+		return &model.RevisionError{Asked: asked, Bound: p.Oldest(), Err: model.ErrCompacted}
+	}
+	return err
+}

@@ -1,0 +1,103 @@
+package kvmachine
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/watch"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// WithOwnKeys returns opts with copies of its slices.
+func WithOwnKeys(opts model.WatchOptions) model.WatchOptions {
+	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
+	return opts
+}
+
+// Watcher is a watch for callers that wait in a way of their own; others call Store.Watch. One
+// goroutine at a time calls its methods.
+type Watcher struct {
+	replica Replica
+	wake    func()
+	// opts.Revision is where to begin with the next machine.
+	opts model.WatchOptions
+	// at is the place in the changes of machine, nil before the first call of Next.
+	at      *watch.Watcher
+	machine *Machine
+	// told is the revision up to which the caller knows that it has everything; it has heard nothing
+	// yet while begun is false. report says that it is to be told of a newer one.
+	told          model.Revision
+	begun, report bool
+}
+
+// NewWatcher begins a watch of a key-value group on this node. With Revision 0 it begins behind
+// what is applied here: call Reach before. wake is called once after each time that Next had
+// nothing, when there may be something; it must not block, and may be called once more after Close.
+// A replica that is behind does not call wake, so opts.FailIfBehind has no effect here: poll
+// node.Group.KeepingUp. REQUIRES: opts are valid, and the group was opened with a Factory.
+func NewWatcher(group *node.Group, opts model.WatchOptions, wake func()) *Watcher {
+	return WatchReplica(Group{group}, WithOwnKeys(opts), wake)
+}
+
+// WatchReplica is NewWatcher for any Replica. It keeps the slices of opts.
+func WatchReplica(r Replica, opts model.WatchOptions, wake func()) *Watcher {
+	if opts.Revision == 0 {
+		opts.Revision = r.Current().Revision() + 1
+	}
+	return &Watcher{replica: r, opts: opts, wake: wake, told: opts.Revision - 1, report: opts.Progress}
+}
+
+// Report has Next give a batch without events when there are none and the store is at a newer
+// revision, if opts.Progress asks for such batches. The first comes by itself.
+func (w *Watcher) Report() { w.report = w.opts.Progress }
+
+// Next gives the next batch, and false when there is none for now. It does not wait. Errors are
+// those of Store.Watch. Keys and values are shared with others: nobody may change them.
+func (w *Watcher) Next() (model.WatchBatch, bool, error) {
+	for {
+		batch, ok, err := w.next()
+		switch {
+		case errors.Is(err, statemachine.ErrClosed):
+			if closed := w.machine; w.replica.Current() == closed {
+				return model.WatchBatch{}, false, node.ErrClosed
+			}
+			w.Close() // A snapshot has replaced the machine; the next one has what comes after the cursor.
+			continue
+		case errors.Is(err, statemachine.ErrFailed):
+			err = w.replica.Fail(err)
+		case err == nil && !ok && w.report:
+			w.report, ok = false, batch.Revision > w.told || batch.Revision == w.told && !w.begun
+		}
+		if ok {
+			w.told, w.begun = batch.Revision, true
+		}
+		return batch, ok, err
+	}
+}
+
+// next asks the machine at hand, the group's current one if there is none.
+func (w *Watcher) next() (model.WatchBatch, bool, error) {
+	if w.at == nil {
+		if err := w.replica.Serving(); err != nil {
+			return model.WatchBatch{}, false, err
+		}
+		w.machine = w.replica.Current()
+		at, err := w.machine.Watch(w.opts, w.wake)
+		if err != nil {
+			return model.WatchBatch{}, false, err
+		}
+		w.at = at
+	}
+	return w.at.Next()
+}
+
+// Close ends the watch. After that Next would begin it again where it was.
+func (w *Watcher) Close() {
+	if w.at != nil {
+		w.opts.Revision = w.at.Cursor()
+		w.at.Close()
+		w.at = nil
+	}
+}

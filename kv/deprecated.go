@@ -1,0 +1,165 @@
+package kv
+
+import (
+	"context"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// Machine is the replicated state machine of a key-value group.
+//
+// Deprecated: Use a Store, or a Factory for a node of your own.
+type Machine = kvmachine.Machine
+
+// Deleted is the result of an entry that deleted keys.
+//
+// Deprecated: Use Store.Delete.
+type Deleted = kvmachine.Deleted
+
+// DeletedPart is the result of an entry that deleted a part of a range.
+//
+// Deprecated: Use Store.DeleteRange.
+type DeletedPart = kvmachine.DeletedPart
+
+// MissingLeases is the result of a renewal.
+//
+// Deprecated: Use Store.KeepAliveAll.
+type MissingLeases = kvmachine.MissingLeases
+
+// AccessVersion is the result of a change to the access state.
+//
+// Deprecated: Use Store.ChangeAccess.
+type AccessVersion = kvmachine.AccessVersion
+
+// Demand is what a read has to wait for.
+//
+// Deprecated: Use the read methods of Store, which wait for their level.
+type Demand = kvmachine.Demand
+
+// Watcher is a watch that does not block.
+//
+// Deprecated: Use Store.Watch.
+type Watcher = kvmachine.Watcher
+
+// FormatLeases is the first entry format with leases and sessions.
+//
+// Deprecated: Use Store.Grant, which activates the format that it needs.
+const FormatLeases = kvmachine.FormatLeases
+
+// FormatAccess is the first entry format with users, roles, tokens and quotas.
+//
+// Deprecated: Use Store.ChangeAccess, which activates the format that it needs.
+const FormatAccess = kvmachine.FormatAccess
+
+// NewMachine returns a machine that owns engine.
+//
+// Deprecated: Use NewFactory.
+func NewMachine(engine statemachine.Engine) *Machine { return kvmachine.NewMachine(engine) }
+
+// AppendPut appends the entry of a put to dst.
+//
+// Deprecated: Use Store.Put.
+func AppendPut(dst, key, value []byte) []byte { return kvmachine.AppendPut(dst, key, value) }
+
+// AppendDelete appends the entry of a delete to dst.
+//
+// Deprecated: Use Store.Delete.
+func AppendDelete(dst, key []byte) []byte { return kvmachine.AppendDelete(dst, key) }
+
+// AppendDeleteRange appends the entry that deletes the keys in [from, to) to dst.
+//
+// Deprecated: Use Store.DeleteRange.
+func AppendDeleteRange(dst, from, to []byte) []byte {
+	return kvmachine.AppendDeleteRange(dst, from, to)
+}
+
+// AppendCompact appends the entry of a compaction to dst.
+//
+// Deprecated: Use Store.Compact.
+func AppendCompact(dst []byte, revision Revision) []byte {
+	return kvmachine.AppendCompact(dst, revision)
+}
+
+// AppendTxn appends the entry of a valid transaction to dst.
+//
+// Deprecated: Use Store.Txn.
+func AppendTxn(dst []byte, txn Txn) []byte { return kvmachine.AppendTxn(dst, txn) }
+
+// AppendGrant appends the entry that grants a lease to dst.
+//
+// Deprecated: Use Store.GrantID.
+func AppendGrant(dst []byte, id LeaseID, ttl time.Duration) []byte {
+	return kvmachine.AppendGrant(dst, id, ttl)
+}
+
+// AppendRenew appends the entry that renews leases to dst.
+//
+// Deprecated: Use Store.KeepAliveAll.
+func AppendRenew(dst []byte, ids ...LeaseID) []byte { return kvmachine.AppendRenew(dst, ids...) }
+
+// AppendRevoke appends the entry that revokes a lease to dst.
+//
+// Deprecated: Use Store.Revoke.
+func AppendRevoke(dst []byte, id LeaseID) []byte { return kvmachine.AppendRevoke(dst, id) }
+
+// AppendClock appends the entry that advances the lease clock to a reading in milliseconds.
+//
+// Deprecated: Use a Store, which advances the clock by itself.
+func AppendClock(dst []byte, reading uint64) []byte { return kvmachine.AppendClock(dst, reading) }
+
+// AppendAccess appends the entry that changes the access state to dst.
+//
+// Deprecated: Use Store.ChangeAccess.
+func AppendAccess(dst []byte, seen uint64, changes ...access.Change) []byte {
+	return kvmachine.AppendAccess(dst, seen, changes...)
+}
+
+// InSession returns a copy of an entry as a write of a session.
+//
+// Deprecated: Use the sessions of package kv/coord.
+func InSession(body []byte, id LeaseID, sequence, acknowledged uint64) []byte {
+	return kvmachine.InSession(body, id, sequence, acknowledged)
+}
+
+// AllowedBy returns a copy of an entry that applies only at this version of the access state.
+//
+// Deprecated: Use a port of package kv/server, which checks rights.
+func AllowedBy(body []byte, version uint64) []byte { return kvmachine.AllowedBy(body, version) }
+
+// Reach blocks until the group's machine is new enough for a read at level.
+//
+// Deprecated: Use the read methods of Store, which wait for their level.
+func Reach(ctx context.Context, group *node.Group, level ReadLevel) error {
+	return kvmachine.Reach(ctx, group, level)
+}
+
+// DemandOf returns what a read at level has to wait for.
+//
+// Deprecated: Use the read methods of Store, which wait for their level.
+func DemandOf(group *node.Group, level ReadLevel) Demand { return kvmachine.DemandOf(group, level) }
+
+// AccessOf returns the access state that the replica has applied. It must not be modified.
+//
+// Deprecated: Use Store.Access.
+func AccessOf(group *node.Group) *access.State { return kvmachine.AccessOf(group) }
+
+// LeaseTTL returns the TTL of a lease, or 0 if the replica has no such lease.
+//
+// Deprecated: Use Store.LeaseStatus.
+func LeaseTTL(group *node.Group, id LeaseID) time.Duration { return kvmachine.LeaseTTL(group, id) }
+
+// Revisions returns the oldest readable revision of the replica and the newest.
+//
+// Deprecated: Use Store.Status.
+func Revisions(group *node.Group) (compacted, newest Revision) { return kvmachine.Revisions(group) }
+
+// NewWatcher starts a watch that calls wake when Watcher.Next may have a batch.
+//
+// Deprecated: Use Store.Watch.
+func NewWatcher(group *node.Group, opts WatchOptions, wake func()) *Watcher {
+	return kvmachine.NewWatcher(group, opts, wake)
+}

@@ -1,7 +1,0 @@
-package kv
-
-// For tests from outside, which have the generator of commands.
-var (
-	AppendResult = appendResult
-	DecodeResult = decodeResult
-)
