@@ -46,6 +46,8 @@ type knownNode struct {
 	// don't count, as the end of one may be noticed only after the next has begun.
 	answered         bool
 	format, protocol uint32
+	// lastFormat is the highest entry format in its last hello, whether or not it is still connected.
+	lastFormat uint32
 	// at is the address at which that link reached it; empty where the transport doesn't say.
 	at string
 	// recognised: it has taken a connection of ours since this process began.
@@ -199,7 +201,7 @@ func (n *Node) checkDirectory(h transport.Hello, remember bool) error {
 		return fmt.Errorf("node %s has met %d nodes and remembers no more: restart it", n.opts.ID, maxKnownNodes)
 	}
 	if remember {
-		known.directory, known.client = directory, h.Client
+		known.directory, known.client, known.lastFormat = directory, h.Client, h.Format.Max
 		if h.Address != "" {
 			known.address = h.Address
 		}
@@ -288,6 +290,7 @@ func (n *Node) tryAdmit() {
 		return
 	}
 	n.identity = &next
+	n.noteFounding()
 	n.admit()
 }
 

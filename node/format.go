@@ -15,7 +15,7 @@ import (
 // The format of an entry is what the last Format entry below it says (docs/format.md, "Format
 // entries"). A leader appends one when it is asked to, and only if every member has announced that
 // it knows the format. From then on only nodes that know it are added, so every member can read
-// every entry.
+// every entry. A new group may start at a higher format (format_start.go).
 
 // Laggard is a member that keeps a format from being raised.
 type Laggard struct {
@@ -135,7 +135,10 @@ func (r *replica) raiseFormat(p *Pending, to uint32) error {
 	if err := r.core.MayReconfigure(); err != nil {
 		return err
 	}
-	if behind := r.laggards(to); len(behind) > 0 {
+	if start := r.startFormat(); start >= to { // a new group: go there at once
+		binary.LittleEndian.PutUint32(p.body, start)
+		p.crc = Checksum(p.body)
+	} else if behind := r.laggards(to); len(behind) > 0 {
 		return &FormatRefusedError{Asked: to, InForce: inForce, Laggards: behind}
 	}
 	r.propose([]*Pending{p})

@@ -30,8 +30,10 @@ const forwardingFormat = 2
 const (
 	// batchProtocol is the first version of the peer protocol in which a call can carry a batch.
 	batchProtocol = ProtocolVersion + 1
+	// changeProtocol is the first one in which a call can carry a membership change.
+	changeProtocol = batchProtocol + 1
 	// highestProtocol is the newest version of the peer protocol that this program speaks.
-	highestProtocol = batchProtocol
+	highestProtocol = changeProtocol
 )
 
 // errCallLost is why nobody knows what became of a call.
@@ -192,6 +194,8 @@ func (s *calls) send(r *replica, leader raft.NodeID, p *Pending) error {
 	switch {
 	case p.kind == raft.KindFormat:
 		kind = callFormat
+	case p.kind == raft.KindConfig:
+		kind = callChange
 	case p.batch != nil:
 		kind, body = callBatch, p.batch.appendBodies(nil)
 	}
@@ -295,6 +299,10 @@ func (r *replica) handleAnswer(from raft.NodeID, h *callHead, body []byte) {
 	c := r.calls.find(h.number)
 	if h.boot != r.node.boot || c == nil || c.to != from || !r.calls.take(c) {
 		return // it was given up, or is a call of an earlier process
+	}
+	if h.kind == callChanged {
+		c.pending.complete(decodeChangeAnswer(body))
+		return
 	}
 	out, err := h.decodeOutcome(body)
 	if err == nil && r.opts.Factory != nil {

@@ -21,6 +21,8 @@ const (
 	callRefused   = 8
 	callPending   = 9
 	callBatch     = 10 // body: for each entry its length, in 4 bytes, and its body
+	callChange    = 11 // body: a changeCall
+	callChanged   = 12 // body: a changeAnswer
 
 	callHeadSize = 32 // kind, ack, fingerprint 2, length 4, group 8, boot 8, number 8
 	callDoneSize = 32 // index 8, term 8, position 8, value 8

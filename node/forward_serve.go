@@ -32,13 +32,16 @@ func (v receiver) call(from raft.NodeID, head, body []byte) error {
 	if err != nil {
 		return err
 	}
-	r, isRequest := v.node.replica(h.group), h.kind == callPropose || h.kind == callFormat || h.kind == callBatch
+	r := v.node.replica(h.group)
+	isRequest := h.kind == callPropose || h.kind == callFormat || h.kind == callBatch || h.kind == callChange
 	switch {
 	case r == nil && isRequest:
 		v.node.answerCall(from, callHead{kind: callNotLeader, group: h.group, boot: h.boot, number: h.number}, nil)
 	case r == nil:
 	case isRequest && h.kind == callFormat && len(body) != 4:
 		return fmt.Errorf("a call: expected a format of 4 bytes, found %d", len(body))
+	case h.kind == callChange:
+		return r.changeMembersFor(&remoteCaller{replica: r, node: from, boot: h.boot, number: h.number}, &h, body)
 	case h.kind == callBatch:
 		bodies, err := decodeBodies(body)
 		if err != nil {

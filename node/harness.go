@@ -52,12 +52,23 @@ func (g *Group) StartTransfer(to NodeID) error {
 
 // Poll gives the outcome, once, if it is known. It never blocks.
 func (p *PendingChange) Poll() (entry raft.ConfigurationEntry, known bool, err error) {
+	if p.forwarded != nil {
+		out, known, err := p.forwarded.Poll()
+		entry, _ = out.Result.Data.(raft.ConfigurationEntry)
+		return entry, known, err
+	}
 	select {
 	case out := <-p.done:
 		return cloneEntry(out.entry), true, out.err
 	default:
 		return raft.ConfigurationEntry{}, false, nil
 	}
+}
+
+// SubmitChangeAnywhere is SubmitChange on any member. It asks the leader that this replica knows
+// now, once.
+func (g *Group) SubmitChangeAnywhere(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
+	return g.submitChangeAnywhere(changeRequest{changes: changes, seen: cloneID(seen)}, 0)
 }
 
 // SubmitFormat is RaiseFormat without the wait.

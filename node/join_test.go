@@ -2,7 +2,6 @@ package node_test
 
 import (
 	"context"
-	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -32,13 +31,8 @@ func startTCP(t *testing.T, id node.NodeID, join bool) (*node.Node, string) {
 	return n, tcp.Addr()
 }
 
-// changeMember makes one change, as soon as the promotion before it is committed: there is one
-// change at a time.
 func changeMember(ctx context.Context, t *testing.T, g *node.Group, change node.MemberChange) {
-	err := raft.ErrConfigurationPending
-	for errors.Is(err, raft.ErrConfigurationPending) {
-		_, err = g.ChangeMembers(ctx, []node.MemberChange{change}, nil)
-	}
+	_, err := g.ChangeMembers(ctx, []node.MemberChange{change}, nil)
 	require.NoError(t, err)
 }
 

@@ -19,84 +19,89 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 
 // ChangeMembers makes all the changes in one step, and blocks until a configuration that has them
 // and isn't joint is committed, which it returns, or ctx is done. If the changes are made already,
-// the configuration in force is returned. AddLearner with Promote is complete when the learner is
-// added; it gets its vote later, when it has caught up.
+// it returns the active configuration. AddLearner with Promote is complete when the learner is
+// added; it gets its vote later, when it has caught up. It changes this group only; the function
+// ChangeMembers changes several.
 //
-// seen, unless nil, is the entry of a configuration that Members or Status gave: nothing is done
-// unless that one is still in force.
+// It works on any member of the cluster, which forwards the changes to the leader. It waits while
+// there is no leader, while another change is under way, and until a node that is added answers at
+// its Address. An ID belongs to one directory forever, so a node that lost its directory comes back
+// under another ID (docs/adr/0005).
 //
-// This node has to know the directory of a node that is added: from an Invite on this node, or from
-// Directory in the change. An id belongs to one directory for ever, so a node that lost its
-// directory comes back under another id (docs/adr/0005).
+// seen, unless nil, is the entry of a configuration that Members or Status returned: nothing is
+// done unless that one is still active.
 //
 // If the voters change, the leader first checks that a majority of the new voters answers and can
 // store entries. That takes one round trip. If there is no such majority within two
 // ElectionTimeouts, it fails with ErrNoMajority. Force in any of the changes skips the check.
 //
-// Errors: *NotLeaderError, raft.ErrConfigurationPending, ErrBusy, ErrNotAdmitted, ErrClosed,
-// *FailedError: nothing was done, try again, here or there. *raft.ChangeError,
-// *raft.ConfigurationChangedError, raft.ErrNoVoterLeft, ErrNoMajority: nothing was done, and the
-// same request would fail again. ErrUncertain: the outcome is unknown; the same request may be
-// repeated, here or at another leader.
+// Errors: ErrUncertain: the outcome is unknown; the same request may be repeated on any node. After
+// any other error nothing was done: *raft.ChangeError, *raft.ConfigurationChangedError,
+// raft.ErrNoVoterLeft, ErrNoMajority, ErrBusy, ErrClosed, *FailedError, ctx's error with what the
+// call was waiting for, or *NotLeaderError if this node was removed or the leader's release is too
+// old to take changes from other nodes.
 func (g *Group) ChangeMembers(ctx context.Context, changes []MemberChange, seen *raft.EntryID) (raft.ConfigurationEntry, error) {
-	p, err := g.SubmitChange(changes, seen)
-	if err != nil {
-		return raft.ConfigurationEntry{}, err
-	}
-	return p.Wait(ctx)
+	return g.requestChange(ctx, changeRequest{changes: changes, seen: cloneID(seen)})
 }
 
 // CheckMemberChanges returns the error with which ChangeMembers would refuse the changes now, or
-// nil. It leaves the members as they are, so a caller can check several groups before it changes
-// the first. A node that would be added as a voter is invited and sent heartbeats. It blocks for up
-// to two ElectionTimeouts, and fails with ctx's error when ctx is done.
+// nil. It waits as ChangeMembers does, and leaves the members as they are. A node that would be
+// added is invited, and sent heartbeats if it would vote.
 func (g *Group) CheckMemberChanges(ctx context.Context, changes []MemberChange) error {
-	p, err := g.submitChange(&changeRequest{changes: slices.Clone(changes), checkOnly: true})
-	if err != nil {
-		return err
-	}
-	select {
-	case out := <-p.done:
-		return out.err
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-p.stop:
-		return ErrClosed
-	}
+	_, err := g.requestChange(ctx, changeRequest{changes: changes, checkOnly: true})
+	return err
 }
 
 // PendingChange is a membership change that is under way. One goroutine waits for it.
 type PendingChange struct {
 	done chan changeOutcome
 	stop <-chan struct{}
+	// forwarded is the call to the leader, if that is another node. The other fields are nil then.
+	forwarded *Pending
 }
 
-// SubmitChange is ChangeMembers without the wait. It copies changes and seen.
+// SubmitChange starts a change on the leader and does not wait. It copies changes and seen. This
+// node has to know the directory of a node that is added: from an Invite, or from Directory in the
+// change. Besides the outcomes of ChangeMembers, *NotLeaderError and raft.ErrConfigurationPending
+// mean that nothing was done and the change may be tried again.
 func (g *Group) SubmitChange(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
-	request := &changeRequest{changes: slices.Clone(changes)}
-	if seen != nil {
-		id := *seen
-		request.seen = &id
-	}
-	return g.submitChange(request)
+	return g.submitChange(changeRequest{changes: slices.Clone(changes), seen: cloneID(seen)})
 }
 
-func (g *Group) submitChange(request *changeRequest) (*PendingChange, error) {
+func cloneID(id *raft.EntryID) *raft.EntryID {
+	if id == nil {
+		return nil
+	}
+	clone := *id
+	return &clone
+}
+
+func (g *Group) submitChange(request changeRequest) (*PendingChange, error) {
 	if err := g.usable(); err != nil {
 		return nil, err
 	}
 	p := &PendingChange{done: make(chan changeOutcome, 1), stop: g.r.node.stop}
-	request.done = p.done
-	g.r.runOnOwner(func(r *replica) {
+	request.finish = func(out changeOutcome) { p.done <- out }
+	g.r.startChange(&request)
+	return p, nil
+}
+
+// startChange hands a request to the owner. Any goroutine.
+func (r *replica) startChange(request *changeRequest) {
+	r.runOnOwner(func(r *replica) {
 		if err := r.beginChange(request); err != nil {
-			p.done <- changeOutcome{err: err}
+			request.finish(changeOutcome{err: err})
 		}
 	})
-	return p, nil
 }
 
 // Wait blocks until the outcome is known or ctx is done; then the error is ErrUncertain.
 func (p *PendingChange) Wait(ctx context.Context) (raft.ConfigurationEntry, error) {
+	if p.forwarded != nil {
+		out, err := p.forwarded.Wait(ctx)
+		entry, _ := out.Result.Data.(raft.ConfigurationEntry)
+		return entry, err
+	}
 	select {
 	case out := <-p.done:
 		return cloneEntry(out.entry), out.err
@@ -128,7 +133,12 @@ type changeRequest struct {
 	seen    *raft.EntryID
 	// checkOnly: the request ends after the check.
 	checkOnly bool
-	done      chan<- changeOutcome
+	// invite: the leader dials the nodes that are added, and refuses the request until they answer.
+	invite bool
+	// recheck, unless nil, may still refuse the change just before it is appended. Owner.
+	recheck func() error
+	// finish receives the outcome, once. It must not block. Owner.
+	finish func(changeOutcome)
 }
 
 // beginChange has the core check a change, or appends it if it needs no check. Owner.
@@ -143,6 +153,11 @@ func (r *replica) beginChange(request *changeRequest) error {
 	if slices.ContainsFunc(r.changes, changeWait.checking) {
 		return raft.ErrConfigurationPending
 	}
+	if request.invite {
+		if err := r.inviteAdded(request.changes); err != nil {
+			return err
+		}
+	}
 	named, err := r.withDirectories(request.changes)
 	if err != nil {
 		return err
@@ -156,7 +171,7 @@ func (r *replica) beginChange(request *changeRequest) error {
 	request.changes = named
 	switch {
 	case errors.Is(err, raft.ErrUnchanged):
-		request.done <- changeOutcome{entry: r.core.Configuration()}
+		request.finish(changeOutcome{entry: r.core.Configuration()})
 	case err != nil:
 		return err
 	case checking:
@@ -197,7 +212,7 @@ func (r *replica) continueChange() {
 		err = r.appendChange(request)
 	}
 	if err != nil {
-		request.done <- changeOutcome{err: err}
+		request.finish(changeOutcome{err: err})
 	}
 }
 
@@ -216,8 +231,13 @@ func (r *replica) checkFormatsOfAdded(changes []MemberChange) error {
 // appendChange appends a change that has passed its check or needs none. Owner.
 func (r *replica) appendChange(request *changeRequest) error {
 	if request.checkOnly {
-		request.done <- changeOutcome{}
+		request.finish(changeOutcome{})
 		return nil
+	}
+	if request.recheck != nil {
+		if err := request.recheck(); err != nil {
+			return err
+		}
 	}
 	at, err := r.core.ChangeMembers(request.changes, request.seen)
 	if err != nil {
@@ -235,7 +255,7 @@ func (r *replica) endChanges(out *raft.Output) {
 		if w.checking() {
 			kept = append(kept, w)
 		} else if o, known := r.changeOutcomeAt(w.at, out); known {
-			w.done <- o
+			w.finish(o)
 		} else {
 			kept = append(kept, w)
 		}
@@ -275,7 +295,7 @@ func (r *replica) abandonChanges(why error) {
 				err = &raft.NotLeaderError{}
 			}
 		}
-		w.done <- changeOutcome{err: err}
+		w.finish(changeOutcome{err: err})
 	}
 	r.changes = nil
 }

@@ -135,7 +135,7 @@ func TestAnOpenMembershipChangeIsUncertain(t *testing.T) {
 	h.lead()
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err = (&Group{h.r}).ChangeMembers(ended, []MemberChange{{Kind: raft.DemoteMember, ID: "n3"}}, nil)
+	_, err = h.change(MemberChange{Kind: raft.DemoteMember, ID: "n3"}).Wait(ended)
 	require.ErrorIs(t, err, ErrUncertain)
 	require.ErrorIs(t, err, context.Canceled)
 }

@@ -70,6 +70,10 @@ type Node struct {
 	// ticks counts the ticks since then, ticksBeforeAdmission those before.
 	ticks, ticksBeforeAdmission atomic.Uint64
 
+	// foundingFormat is the newest format that all initial members knew when this process started the
+	// cluster with them; 0 if the cluster is older.
+	foundingFormat atomic.Uint32
+
 	// joined: the directory was made to be added to a running cluster; fixed.
 	joined     bool
 	knownNodes *knownNodes

@@ -118,7 +118,7 @@ func (r *replica) openCore() error {
 	if err != nil {
 		return err
 	}
-	r.core = core
+	r.core, r.format = core, newFormatState(r)
 	r.appendedAt = r.node.opts.Clock.Monotonic()
 	r.tickedAt = r.appendedAt
 	core.DiskStalled(r.snapshots.lostState.Load() != nil) // then it leaves leadership to others

@@ -240,6 +240,10 @@ type GroupOptions struct {
 	// nobody for this long, and a broken connection to the leader no longer starts an election early.
 	// Default 0: off.
 	Lease time.Duration
+	// NewestFormat starts the group of a new cluster at the newest entry format that all initial
+	// members know, instead of format 1. A group that is added to an existing cluster starts at the
+	// highest format that its other groups have. It has no effect on a group that has entries.
+	NewestFormat bool
 }
 
 // setDefaults fills zero values in.

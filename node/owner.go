@@ -78,7 +78,9 @@ func (r *replica) turn() (more bool) {
 	r.continueChange()
 	r.takeReads(now)
 	more = r.takeProposals()
-	r.takeOutput(nil, nil)
+	if r.takeOutput(nil, nil) {
+		r.updateFormat()
+	}
 	r.publishLease()
 	r.answerVoters(now)
 	r.submitWrites(now)

@@ -128,6 +128,7 @@ type replica struct {
 	// not stuck.
 	stuckAt     uint64
 	maintenance maintenance
+	format      formatState
 	// active: the replica is on its owner's list of replicas with timers.
 	active bool
 	// leaderAcks are proposals that wait for this disk alone, ascending by index.

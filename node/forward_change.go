@@ -1,0 +1,190 @@
+package node
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// A replica forwards a membership change to its leader as a call, like a write. These calls are
+// rare, so their bodies are JSON (docs/format.md, "Membership calls").
+
+// maxChangeBytes bounds the body of a forwarded membership change.
+const maxChangeBytes = 256 << 10
+
+// changeCall is the body of a callChange.
+type changeCall struct {
+	Changes []wireChange `json:"changes"`
+	Seen    *wireEntry   `json:"seen,omitempty"`
+	Check   bool         `json:"check,omitempty"`
+}
+
+// wireChange and wireEntry are MemberChange and EntryID with their names on the wire.
+type (
+	wireChange struct {
+		Kind      raft.ChangeKind `json:"kind"`
+		ID        NodeID          `json:"id"`
+		Address   string          `json:"address,omitempty"`
+		Priority  uint16          `json:"priority,omitempty"`
+		Promote   bool            `json:"promote,omitempty"`
+		Replaces  NodeID          `json:"replaces,omitempty"`
+		Directory [16]byte        `json:"directory,omitzero"`
+		Force     bool            `json:"force,omitempty"`
+	}
+	wireEntry struct {
+		Index Index `json:"index"`
+		Term  Term  `json:"term"`
+	}
+)
+
+// changeAnswer is the body of a callChanged: a configuration, or why the change was refused.
+type changeAnswer struct {
+	Entry         wireEntry `json:"entry,omitzero"`
+	Configuration []byte    `json:"configuration,omitempty"`
+	// Refusal is the kind of error, and Text its message or, for a ChangeError, its reason.
+	Refusal  string     `json:"refusal,omitempty"`
+	Text     string     `json:"text,omitempty"`
+	Position int        `json:"position,omitempty"`
+	Change   wireChange `json:"change,omitzero"`
+	Seen     wireEntry  `json:"seen,omitzero"`
+}
+
+// refusalKinds are the errors without fields that errors.Is still finds on the caller's node.
+var refusalKinds = map[string]error{"majority": ErrNoMajority, "voter": raft.ErrNoVoterLeft, "member": errOutsider}
+
+// remoteError is an error in the words of another node.
+type remoteError struct {
+	text string
+	kind error // may be nil
+}
+
+func (e *remoteError) Error() string { return e.text }
+func (e *remoteError) Unwrap() error { return e.kind }
+
+// forwardChange sends a request to the leader. With an error nothing was done.
+func (r *replica) forwardChange(leader NodeID, request *changeRequest) (*PendingChange, error) {
+	call := changeCall{Seen: (*wireEntry)(request.seen), Check: request.checkOnly}
+	for _, c := range request.changes {
+		call.Changes = append(call.Changes, wireChange(c))
+	}
+	body := mustJSON(call)
+	if len(body) > maxChangeBytes {
+		return nil, fmt.Errorf("%w: membership changes of %d bytes, at most %d", ErrTooLarge, len(body), maxChangeBytes)
+	}
+	p, err := (&Group{r}).forward(r.node.newPending(raft.KindConfig, body, 0), leader)
+	if err != nil {
+		return nil, err
+	}
+	return &PendingChange{forwarded: p}, nil
+}
+
+// changeMembersFor begins a membership change that another node has forwarded. Receiver.
+func (r *replica) changeMembersFor(c *remoteCaller, h *callHead, body []byte) error {
+	var call changeCall
+	if err := decodeJSON(body, maxChangeBytes, &call); err != nil {
+		return fmt.Errorf("a membership change: %w", err)
+	}
+	request := changeRequest{seen: (*EntryID)(call.Seen), checkOnly: call.Check, invite: true, finish: c.answerChange}
+	for _, change := range call.Changes {
+		request.changes = append(request.changes, MemberChange(change))
+	}
+	isCallersGroup := func(x *replica) bool {
+		_, member := x.configuration.Load().Configuration.Member(c.node)
+		return member
+	}
+	switch {
+	case !r.isSameGroup(c.node, h.fingerprint) || r.roles.load().Role != raft.Leader:
+		c.answer(Proposed{}, &raft.NotLeaderError{Leader: r.roles.load().Leader})
+	case !slices.ContainsFunc(r.node.replicas(), isCallersGroup): // it must not add itself this way
+		c.answerChange(changeOutcome{err: fmt.Errorf("node: %w, and %s is none; nothing was done", errOutsider, c.node)})
+	default:
+		r.startChange(&request)
+	}
+	return nil
+}
+
+// answerChange sends the outcome of a membership change to the node that forwarded it.
+func (c *remoteCaller) answerChange(out changeOutcome) {
+	if out.err != nil {
+		if kind, _ := encodeOutcome(out.err); kind != callUncertain || errors.Is(out.err, ErrUncertain) {
+			c.answer(Proposed{}, out.err) // a write can end in the same way
+			return
+		}
+	}
+	h := callHead{kind: callChanged, group: c.replica.opts.ID, boot: c.boot, number: c.number}
+	c.replica.node.answerCall(c.node, h, mustJSON(newChangeAnswer(out)))
+}
+
+func newChangeAnswer(out changeOutcome) changeAnswer {
+	if out.err == nil {
+		a := changeAnswer{Entry: wireEntry(out.entry.ID)}
+		if len(out.entry.Configuration.Members) > 0 {
+			a.Configuration = raft.AppendConfiguration(nil, out.entry.Configuration)
+		}
+		return a
+	}
+	if e, ok := errors.AsType[*raft.ChangeError](out.err); ok {
+		return changeAnswer{Refusal: "change", Text: e.Reason, Position: e.Position, Change: wireChange(e.Change)}
+	}
+	if e, ok := errors.AsType[*raft.ConfigurationChangedError](out.err); ok {
+		return changeAnswer{Refusal: "seen", Seen: wireEntry(e.Seen), Entry: wireEntry(e.InForce)}
+	}
+	a := changeAnswer{Refusal: "other", Text: out.err.Error()}
+	if _, ok := errors.AsType[invitingError](out.err); ok {
+		a.Refusal = "inviting"
+	}
+	for name, kind := range refusalKinds {
+		if errors.Is(out.err, kind) {
+			a.Refusal = name
+		}
+	}
+	return a
+}
+
+// decodeChangeAnswer returns the outcome of a forwarded change. Its Result.Data is the
+// ConfigurationEntry.
+func decodeChangeAnswer(body []byte) (Proposed, error) {
+	var a changeAnswer
+	err := decodeJSON(body, maxChangeBytes, &a)
+	entry := ConfigurationEntry{ID: EntryID(a.Entry)}
+	if err == nil && a.Configuration != nil {
+		entry.Configuration, err = raft.DecodeConfiguration(a.Configuration)
+	}
+	if err != nil {
+		return Proposed{}, uncertain(fmt.Errorf("the leader's answer can't be read: %w", err))
+	}
+	var out Proposed
+	switch a.Refusal {
+	case "":
+		out.Result.Data = entry
+	case "change":
+		err = &raft.ChangeError{Position: a.Position, Change: MemberChange(a.Change), Reason: a.Text}
+	case "seen":
+		err = &raft.ConfigurationChangedError{Seen: EntryID(a.Seen), InForce: entry.ID}
+	case "inviting":
+		err = invitingError(a.Text)
+	default:
+		err = &remoteError{a.Text, refusalKinds[a.Refusal]}
+	}
+	return out, err
+}
+
+// mustJSON encodes a message of this package.
+func mustJSON(message any) []byte {
+	b, err := json.Marshal(message)
+	if err != nil {
+		panic(err) // the messages have no field that JSON can't hold
+	}
+	return b
+}
+
+// decodeJSON decodes a message of at most limit bytes.
+func decodeJSON(b []byte, limit int, message any) error {
+	if len(b) > limit {
+		return fmt.Errorf("expected at most %d bytes, found %d", limit, len(b))
+	}
+	return json.Unmarshal(b, message)
+}

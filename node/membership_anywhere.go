@@ -1,0 +1,226 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// ChangeMembers makes the same changes in several groups of one node, as Group.ChangeMembers does
+// in one. It checks every group before it changes the first, so a refusal by any group changes
+// none. seen and the result refer to groups[0]. seen is ignored if that group has the changes
+// already and another one does not, so that an interrupted call can be repeated as it was.
+//
+// If the call fails after it has changed a group, the error is ErrUncertain and names the groups
+// that are done. The same call then does the rest. After any other error nothing was done.
+func ChangeMembers(
+	ctx context.Context, groups []*Group, changes []MemberChange, seen *EntryID,
+) (ConfigurationEntry, error) {
+	if len(groups) == 0 {
+		return ConfigurationEntry{}, errors.New("node: expected a group whose members are to change, found none")
+	}
+	if len(groups) == 1 {
+		return groups[0].ChangeMembers(ctx, changes, seen)
+	}
+	var todo []*Group
+	for i, g := range groups {
+		active, err := g.requestChange(ctx, changeRequest{changes: changes, checkOnly: true})
+		if _, old := errors.AsType[*oldLeaderError](err); old && i > 0 {
+			err = errors.New(err.Error()) // its leader may not lead groups[0], so don't send the caller there
+		}
+		if err != nil {
+			return ConfigurationEntry{}, fmt.Errorf("group %q: %w", g.Name(), err)
+		}
+		if len(active.Configuration.Members) == 0 {
+			todo = append(todo, g)
+		}
+	}
+	if len(todo) == 0 {
+		todo = groups[:1] // for seen and the result
+	}
+	entry := groups[0].Members()
+	for i, g := range todo {
+		if g != groups[0] {
+			seen = nil
+		}
+		changed, err := g.ChangeMembers(ctx, changes, seen)
+		if err != nil {
+			return ConfigurationEntry{}, stoppedAt(todo, i, err)
+		}
+		if g == groups[0] {
+			entry = changed
+		}
+	}
+	return entry, nil
+}
+
+// stoppedAt returns the error of a change that was made in groups[:failed] and failed in the next.
+func stoppedAt(groups []*Group, failed int, err error) error {
+	if failed == 0 {
+		return fmt.Errorf("group %q: %w", groups[0].Name(), err)
+	}
+	var names []string
+	for _, g := range groups {
+		names = append(names, fmt.Sprintf("%q", g.Name()))
+	}
+	partial := fault.New(fault.Uncertain, fmt.Sprintf("node: the members were changed in %s but not yet in %s; "+
+		"repeat the call to finish", strings.Join(names[:failed], ", "), strings.Join(names[failed:], ", ")))
+	return fmt.Errorf("%w: group %s: %w", partial, names[failed], fault.Reason(err))
+}
+
+// requestChange repeats a request until a leader has decided on it, or ctx is done. A check returns
+// the active configuration if that has the changes already, and otherwise a zero one.
+func (g *Group) requestChange(ctx context.Context, request changeRequest) (ConfigurationEntry, error) {
+	refusal := error(&raft.NotLeaderError{Leader: g.Role().Leader})
+	for attempt := 0; ctx.Err() == nil; attempt++ {
+		if g.r.hasLeft() && g.r.isRemovalDone(request.changes) {
+			return g.Members(), nil
+		}
+		var entry ConfigurationEntry
+		p, err := g.submitChangeAnywhere(request, attempt)
+		if err == nil {
+			entry, err = p.Wait(ctx)
+		}
+		switch {
+		case err == nil:
+			g.awaitConfiguration(ctx, entry.ID)
+			return entry, nil
+		case request.checkOnly && errors.Is(err, ErrUncertain): // a check changes nothing
+		case ctx.Err() != nil && err == ctx.Err(): // it was never sent
+		case mayRepeatChange(err):
+			refusal = err
+		default:
+			return ConfigurationEntry{}, err
+		}
+		g.pause(ctx)
+	}
+	return ConfigurationEntry{}, fmt.Errorf("%w (gave up waiting: %w)", refusal, ctx.Err())
+}
+
+// mayRepeatChange reports whether a change was refused for a reason that passes by itself.
+func mayRepeatChange(err error) bool {
+	_, old := errors.AsType[*oldLeaderError](err)
+	_, inviting := errors.AsType[invitingError](err)
+	if old || errors.Is(err, ErrUncertain) || errors.Is(err, errOutsider) {
+		return false
+	}
+	return inviting || errors.Is(err, ErrNotLeader) || errors.Is(err, raft.ErrConfigurationPending) ||
+		errors.Is(err, ErrNotAdmitted)
+}
+
+// pause waits between two attempts or polls.
+func (g *Group) pause(ctx context.Context) {
+	select {
+	case <-time.After(g.r.node.opts.TickInterval):
+	case <-ctx.Done():
+	}
+}
+
+// awaitConfiguration waits until Members shows a committed configuration. The change is made either
+// way, so the wait is short.
+func (g *Group) awaitConfiguration(ctx context.Context, id EntryID) {
+	ctx, cancel := context.WithTimeout(ctx, g.r.node.opts.ElectionTimeout)
+	defer cancel()
+	for ctx.Err() == nil && g.Committed() < id.Index && !g.r.hasLeft() {
+		g.pause(ctx)
+	}
+}
+
+// hasLeft reports whether this replica knows that its node was removed from the group.
+func (r *replica) hasLeft() bool {
+	return len(r.configuration.Load().Configuration.Members) > 0 && !r.isMember()
+}
+
+// isMember reports whether this node is a member of the group, as far as the replica knows.
+func (r *replica) isMember() bool {
+	c := r.configuration.Load()
+	return len(c.Configuration.Members) > 0 && r.takesPart(c)
+}
+
+// isRemovalDone reports whether changes only remove this node, and nodes that it does not know as
+// members. REQUIRES: hasLeft.
+func (r *replica) isRemovalDone(changes []MemberChange) bool {
+	removesSelf := false
+	for _, c := range changes {
+		_, member := r.configuration.Load().Configuration.Member(c.ID)
+		if c.Kind != raft.RemoveMember || member && c.ID != r.node.opts.ID {
+			return false
+		}
+		removesSelf = removesSelf || c.ID == r.node.opts.ID
+	}
+	return removesSelf
+}
+
+// errOutsider refuses a membership change that comes from outside the cluster.
+var errOutsider = errors.New("only a member of the cluster can change its members")
+
+// oldLeaderError says that the leader's release takes no membership changes from other nodes.
+type oldLeaderError struct{ leader NodeID }
+
+func (e *oldLeaderError) Error() string {
+	return fmt.Sprintf("node: the leader %s runs an older release that takes no membership changes from other nodes; "+
+		"nothing was done, make the change on %[1]s, transfer leadership or finish the upgrade", e.leader)
+}
+
+func (e *oldLeaderError) Unwrap() error { return &raft.NotLeaderError{Leader: e.leader} }
+
+// submitChangeAnywhere hands a request to the leader, which may be this replica. A replica that is
+// no member hears from no leader, so it asks one peer after the other, chosen by attempt.
+func (g *Group) submitChangeAnywhere(request changeRequest, attempt int) (*PendingChange, error) {
+	if err := g.usable(); err != nil {
+		return nil, err
+	}
+	r, n := g.r, g.r.node
+	request.changes, request.invite = slices.Clone(request.changes), true
+	leader := g.Role().Leader
+	if r.hasLeft() && !slices.ContainsFunc(n.replicas(), (*replica).isMember) {
+		return nil, fmt.Errorf("%w: %w, and %s was removed", &raft.NotLeaderError{}, errOutsider, n.opts.ID)
+	}
+	if !r.isMember() {
+		peers := n.peers.table.Load().order
+		if leader = raft.None; len(peers) > 0 {
+			leader = peers[attempt%len(peers)].id
+		}
+	}
+	switch protocol := n.announcedProtocol(leader); {
+	case leader == n.opts.ID || leader == raft.None:
+		return g.submitChange(request)
+	case protocol >= changeProtocol:
+		return r.forwardChange(leader, &request)
+	case protocol > 0 && leader == g.Role().Leader:
+		return nil, &oldLeaderError{leader}
+	}
+	r.wakeIfQuiet()
+	return nil, &raft.NotLeaderError{Leader: g.Role().Leader}
+}
+
+// invitingError says that a node that is to be added has not answered the leader yet.
+type invitingError string
+
+func (e invitingError) Error() string { return string(e) }
+
+// inviteAdded dials the nodes that changes would add, to learn their directories and formats. It
+// returns nil once all have answered. Owner.
+func (r *replica) inviteAdded(changes []MemberChange) (waiting error) {
+	for _, c := range changes {
+		_, member := r.core.Configuration().Configuration.Member(c.ID)
+		described := c.Directory != [16]byte{} && r.tooOld(c.ID) == ""
+		if c.Kind != raft.AddLearner && c.Kind != raft.AddVoter || member || described || c.Address == "" {
+			continue
+		}
+		if err := r.node.StartInvite(c.ID, c.Address); err != nil {
+			return err
+		}
+		if _, _, refusal := r.node.invited(c.ID, c.Address); refusal != "" && waiting == nil {
+			waiting = invitingError(fmt.Sprintf("node: %s at %s could not be invited: %s; nothing was done",
+				c.ID, c.Address, refusal))
+		}
+	}
+	return waiting
+}
