@@ -11,10 +11,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/wire"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -57,34 +59,38 @@ func TestBatchesCountWhatTheyBecome(t *testing.T) {
 }
 
 func TestRequestsOfAllConnectionsAreBounded(t *testing.T) {
-	g := newGate()
-	p := listen(t, rpc.ServerOptions{Handler: g, MaxPortBytes: 256 << 10})
-	first, second := p.dial(rpc.ConnOptions{}), p.dial(rpc.ConnOptions{})
-	long, other := strings.Repeat("a", 160<<10), strings.Repeat("b", 160<<10)
-	close(g.door(other))
-	close(g.door("x"))
-	done := make(chan error, 1)
-	go func() {
-		_, err := put(first, long)
-		done <- err
-	}()
-	require.Equal(t, long, await(t, g.came))
-	_, err := put(second, other)
-	require.Equal(t, rpc.CodeBusy, code(err), "%v", err)
-	_, err = put(second, "x")
-	require.NoError(t, err, "there is room for this, and the connection is as it was")
-	close(g.door(long))
-	require.NoError(t, await(t, done))
-	require.Eventually(t, func() bool { _, err := put(second, other); return err == nil }, patience, time.Millisecond)
-	requirePortEmpty(t, p)
+	synctest.Test(t, func(t *testing.T) {
+		g, l, memory := newGate(), newPipes(), budget.New(3<<20)
+		p := serve(t, l, rpc.ServerOptions{Handler: g, Budget: memory})
+		first, second := p.dial(rpc.ConnOptions{Dial: l.dial}), p.dial(rpc.ConnOptions{Dial: l.dial})
+		long, other := strings.Repeat("a", 160<<10), strings.Repeat("b", 160<<10)
+		close(g.door(other))
+		close(g.door("x"))
+		done := make(chan error, 1)
+		go func() {
+			_, err := put(first, long)
+			done <- err
+		}()
+		require.Equal(t, long, await(t, g.came))
+		_, err := put(second, other)
+		require.Equal(t, rpc.CodeBusy, code(err), "%v", err)
+		require.ErrorContains(t, err, "memory budget")
+		_, err = put(second, "x")
+		require.NoError(t, err, "there is room for this, and the connection is as it was")
+		close(g.door(long))
+		require.NoError(t, await(t, done))
+		_, err = put(second, other)
+		require.NoError(t, err)
+		requireUnused(t, memory)
+	})
 }
 
-// requirePortEmpty waits until nothing is counted.
-func requirePortEmpty(t *testing.T, p *port) {
+// requireUnused waits until nothing is reserved.
+func requireUnused(t *testing.T, memory *budget.Budget) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		requests, answers := rpc.PortBytes(p.server)
-		return requests == 0 && answers == 0
+		used := memory.Stats().Used
+		return used["requests"]+used["answers"]+used["streams"]+used["waiting"] == 0
 	}, patience, time.Millisecond)
 }
 
@@ -123,81 +129,71 @@ func (p *pipes) dial(ctx context.Context, _ string) (net.Conn, error) {
 	}
 }
 
-func TestAnswersOfAllConnectionsAreBounded(t *testing.T) {
-	l := newPipes()
-	p := serve(t, l, rpc.ServerOptions{MaxPortBytes: 1 << 20, Handler: handlerFunc(func(_ context.Context, call *rpc.Call) (rpc.Message, error) {
-		if call.Verb == rpc.VerbGet {
-			return &rpc.GetResult{Found: true, GetResult: model.GetResult{Item: model.Item{Value: make([]byte, 400<<10)}}}, nil
-		}
-		if call.Verb == rpc.VerbSwap {
-			return &rpc.SwapResult{Found: true, Current: model.Item{Value: make([]byte, 400<<10)}}, nil
-		}
-		return &rpc.PutResult{}, nil
-	})})
-	w, slow := introduced(t, l)
-	for id := range 4 { // It asks and does not read.
-		require.NoError(t, w.Append(3, true, msgpackOf(t, []any{id, 2, 0, "g", 0}), msgpackOf(t, []any{[]byte("k")})))
+// largeAnswers answers with 400 KiB: gets as the store does, and swaps without reserving them.
+func largeAnswers(ctx context.Context, call *rpc.Call) (rpc.Message, error) {
+	const size = 400 << 10
+	switch call.Verb {
+	case rpc.VerbGet:
+		return budget.Read(ctx, func(hold *budget.Hold) (rpc.Message, error) {
+			if !hold.Charge(1, size) {
+				return nil, nil
+			}
+			return &rpc.GetResult{Found: true, GetResult: model.GetResult{Item: model.Item{Value: make([]byte, size)}}}, nil
+		})
+	case rpc.VerbSwap:
+		return &rpc.SwapResult{Found: true, Current: model.Item{Value: make([]byte, size)}}, nil
+	}
+	return &rpc.PutResult{}, nil
+}
+
+// askWithoutReading opens a connection that sends requests and reads no answer.
+func askWithoutReading(t *testing.T, l *pipes, verb rpc.Verb, requests int) net.Conn {
+	w, conn := introduced(t, l)
+	for id := range requests {
+		require.NoError(t, w.Append(3, true, msgpackOf(t, []any{id, verb, 0, "g", 0}), msgpackOf(t, []any{[]byte("k")})))
 	}
 	require.NoError(t, w.Flush())
-	require.Eventually(t, func() bool {
-		_, answers := rpc.PortBytes(p.server)
-		return answers > 800<<10
-	}, patience, time.Millisecond, "two are kept for it")
-
-	c := p.dial(rpc.ConnOptions{Dial: l.dial})
-	get := func() error {
-		return c.Call(context.Background(), "g", rpc.VerbGet, &rpc.GetArgs{}, &rpc.GetResult{})
-	}
-	require.Equal(t, rpc.CodeBusy, code(get()))
-	_, err := put(c, "x")
-	require.NoError(t, err, "what a write gave is always told")
-	err = c.Call(context.Background(), "g", rpc.VerbSwap, &rpc.SwapArgs{Key: []byte("k")}, &rpc.SwapResult{})
-	require.Equal(t, rpc.CodeUncertain, code(err), "unless that takes much: %v", err)
-	slow.Close()
-	require.Eventually(t, func() bool { return get() == nil }, patience, time.Millisecond, "what nobody will read counts no more")
-	requirePortEmpty(t, p)
+	synctest.Wait()
+	return conn
 }
 
-// Who asks for much and reads slowly takes its own share of the answers that may wait, and no more.
-func TestASlowReaderLeavesRoomForOthers(t *testing.T) {
-	l := newPipes()
-	p := serve(t, l, rpc.ServerOptions{MaxPortBytes: 4 << 20, MaxQueueBytes: 512 << 10, Handler: handlerFunc(func(context.Context, *rpc.Call) (rpc.Message, error) {
-		return &rpc.GetResult{Found: true, GetResult: model.GetResult{Item: model.Item{Value: make([]byte, 400<<10)}}}, nil
-	})})
-	slow, _ := introduced(t, l)
-	for id := range 20 {
-		require.NoError(t, slow.Append(3, true, msgpackOf(t, []any{id, 2, 0, "g", 0}), msgpackOf(t, []any{[]byte("k")})))
-	}
-	require.NoError(t, slow.Flush())
-	c := p.dial(rpc.ConnOptions{Dial: l.dial})
-	for range 200 {
-		require.NoError(t, c.Call(context.Background(), "g", rpc.VerbGet, &rpc.GetArgs{}, &rpc.GetResult{}))
-		_, answers := rpc.PortBytes(p.server)
-		require.LessOrEqual(t, answers, int64(2<<20))
-	}
+func TestClientsThatDoNotReadCannotStarveOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, memory := newPipes(), budget.New(8<<20)
+		p := serve(t, l, rpc.ServerOptions{Budget: memory, Handler: handlerFunc(largeAnswers)})
+		var slow []net.Conn
+		for range 20 {
+			slow = append(slow, askWithoutReading(t, l, rpc.VerbGet, 4))
+		}
+		require.InDelta(t, 5<<20, memory.Stats().Used["answers"], 1<<20)
+
+		c, start := p.dial(rpc.ConnOptions{Dial: l.dial}), time.Now()
+		_, err := put(c, "x")
+		require.NoError(t, err)
+		require.Zero(t, time.Since(start), "a small request does not wait")
+		require.NoError(t, c.Call(t.Context(), "g", rpc.VerbGet, &rpc.GetArgs{}, &rpc.GetResult{}))
+		require.Less(t, time.Since(start), 4*time.Second)
+		require.NotZero(t, memory.Stats().Evictions)
+		for _, conn := range slow {
+			conn.Close()
+		}
+		requireUnused(t, memory)
+	})
 }
 
-// A read whose answer is dropped is counted as what its client is told instead, or as given up
-// where the client has gone.
-func TestDroppedAnswersAreNotCountedAsSent(t *testing.T) {
-	l := newPipes()
-	answered := make(chan rpc.Code, 20)
-	count := func(_ rpc.Verb, code rpc.Code) { answered <- code }
-	serve(t, l, rpc.ServerOptions{MaxQueueBytes: 512 << 10, Answered: count, Handler: handlerFunc(func(context.Context, *rpc.Call) (rpc.Message, error) {
-		return &rpc.GetResult{Found: true, GetResult: model.GetResult{Item: model.Item{Value: make([]byte, 400<<10)}}}, nil
-	})})
-	slow, conn := introduced(t, l)
-	for id := range 20 {
-		require.NoError(t, slow.Append(3, true, msgpackOf(t, []any{id, 2, 0, "g", 0}), msgpackOf(t, []any{[]byte("k")})))
-	}
-	require.NoError(t, slow.Flush())
-	counts := map[rpc.Code]int{}
-	for range 19 { // one answer is being written, one waits for room, and there is no room to wait for the others
-		counts[await(t, answered)]++
-	}
-	require.Equal(t, map[rpc.Code]int{rpc.CodeOK: 1, rpc.CodeBusy: 18}, counts)
-	conn.Close()
-	require.Equal(t, rpc.CodeTimeout, await(t, answered))
+// An answer that is dropped is counted as what its client is told instead.
+func TestALargeAnswerOfAWriteWithoutMemoryIsUncertain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, answered := newPipes(), make(chan rpc.Code, 20)
+		count := func(_ rpc.Verb, code rpc.Code) { answered <- code }
+		serve(t, l, rpc.ServerOptions{Budget: budget.New(3 << 20), Answered: count, Handler: handlerFunc(largeAnswers)})
+		askWithoutReading(t, l, rpc.VerbSwap, 20)
+		counts := map[rpc.Code]int{}
+		for range 20 {
+			counts[await(t, answered)]++
+		}
+		require.Equal(t, map[rpc.Code]int{rpc.CodeOK: 2, rpc.CodeUncertain: 18}, counts)
+	})
 }
 
 // introduced is a connection of a client that has said hello, and reads nothing more.
@@ -213,10 +209,11 @@ func introduced(t *testing.T, l *pipes) (*wire.Writer, net.Conn) {
 	return w, conn
 }
 
-// A request with many answers stays for long, and counts nowhere: it is short. One with a list
+// A request with many answers stays for long, so it has to be short. One with a list
 // counts what that becomes.
 func TestWhatStaysIsShort(t *testing.T) {
-	p := listen(t, rpc.ServerOptions{Handler: handlerFunc(func(ctx context.Context, _ *rpc.Call) (rpc.Message, error) {
+	memory := budget.New(0)
+	p := listen(t, rpc.ServerOptions{Budget: memory, Handler: handlerFunc(func(ctx context.Context, _ *rpc.Call) (rpc.Message, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	})})
@@ -235,9 +232,9 @@ func TestWhatStaysIsShort(t *testing.T) {
 	args := rpc.ChangeArgs{Changes: make([]rpc.MemberChange, 1000)}
 	ctx, cancel := context.WithCancel(context.Background())
 	go c.Call(ctx, "g", rpc.VerbChange, &args, &rpc.Empty{})
-	require.Eventually(t, func() bool { requests, _ := rpc.PortBytes(p.server); return requests > 1000*rpc.ElementBytes }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return memory.Stats().Used["requests"] > 1000*rpc.ElementBytes }, patience, time.Millisecond)
 	cancel()
-	requirePortEmpty(t, p)
+	requireUnused(t, memory)
 }
 
 func TestIdleConnectionsAreClosed(t *testing.T) {
@@ -343,7 +340,8 @@ func TestAConnectionDrainedRightAfterItsWelcomeGetsAGoodbye(t *testing.T) {
 }
 
 func TestLongBodiesHaveToArrive(t *testing.T) {
-	p := listen(t, rpc.ServerOptions{BodyTimeout: 10 * time.Millisecond})
+	memory := budget.New(0)
+	p := listen(t, rpc.ServerOptions{Budget: memory, BodyTimeout: 10 * time.Millisecond})
 	conn := dialRaw(t, p.address)
 	w := wire.NewWriter(conn, wire.Limits{})
 	require.NoError(t, w.Append(1, true, msgpackOf(t, []any{1, 1})))
@@ -360,7 +358,7 @@ func TestLongBodiesHaveToArrive(t *testing.T) {
 	_, err = reader.Next()
 	require.Error(t, err)
 	require.NotErrorIs(t, err, context.DeadlineExceeded, "the node hung up, not the test")
-	requirePortEmpty(t, p)
+	requireUnused(t, memory)
 }
 
 // linesWith is how many lines of a log have all of these words.

@@ -23,8 +23,6 @@ type Call struct {
 	body   []byte
 	life   requestContext
 	stream bool
-	// held is given back when the call has been answered.
-	held reservation
 
 	// kept: Keep was called. Goroutine of Handle.
 	kept bool
@@ -34,9 +32,10 @@ type Call struct {
 	more   chan struct{} // of a stream: holds one token when credit has come
 }
 
-func newCall(c *serverConn, head *requestHead, body []byte, held reservation) *Call {
-	call := &Call{Verb: head.Verb, Group: head.Group, HandOn: head.HandOn, conn: c, id: head.ID, body: body, life: newRequestContext(head.Millis), stream: head.Verb.Streams(),
-		credit: uint64(head.Credit), held: held}
+func newCall(c *serverConn, head *requestHead) *Call {
+	call := &Call{Verb: head.Verb, Group: head.Group, HandOn: head.HandOn, conn: c, id: head.ID, life: newRequestContext(head.Millis), stream: head.Verb.Streams(),
+		credit: uint64(head.Credit)}
+	call.life.hold = c.memory.Hold(answerCopies)
 	if head.Session != nil {
 		call.Session = session.Write{ID: head.Session.ID, Sequence: head.Session.Sequence, Acknowledged: head.Session.Acknowledged}
 	}
@@ -57,8 +56,8 @@ func (c *Call) serve() {
 func (c *Call) end(result Message, err error) {
 	defer c.conn.handlers.Done()
 	c.conn.finish(c)
+	c.body = nil // the call stays until its answer has left
 	c.conn.reply(c, result, err)
-	c.held.release()
 }
 
 // Keep lets a stream go on after Handle has returned, so that one with nothing to send needs no
@@ -114,27 +113,41 @@ func (c *Call) Await(ctx context.Context) error {
 }
 
 // Offer is Send without waiting. It returns false, and sends nothing, if the client has granted no
-// part or too many answers are queued.
+// part or there is no memory for it.
 func (c *Call) Offer(part Message) (bool, error) {
 	if !c.Wanted() {
 		return false, nil
 	}
-	sent, err := c.conn.offer(answerHead{ID: c.id, More: true}, part)
-	if sent {
-		c.spend()
+	f, err := c.conn.answerFrame(answerHead{ID: c.id, More: true}, part)
+	if err != nil {
+		return false, err
 	}
-	return sent, err
+	if f.hold = c.life.hold.TrySendPart(f.size()); f.hold == nil {
+		f.recycle()
+		return false, nil
+	}
+	c.spend()
+	c.conn.out.push(f)
+	return true, nil
 }
 
-// Send sends a part of a stream, waiting until the client grants one. part is encoded before Send
-// returns. It fails with ctx's error, or with an *Error, to be returned, when the part is too long
-// or too many answers are queued.
+// Send sends a part of a stream, waiting until the client grants one and there is memory for it.
+// part is encoded before Send returns. It fails with ctx's error, or with an *Error, to be returned,
+// when the part is too long.
 func (c *Call) Send(ctx context.Context, part Message) error {
 	if err := c.Await(ctx); err != nil {
 		return err
 	}
+	f, err := c.conn.answerFrame(answerHead{ID: c.id, More: true}, part)
+	if err != nil {
+		return err
+	}
+	if f.hold, err = c.life.hold.SendPart(ctx, f.size()); err != nil {
+		return err
+	}
 	c.spend()
-	return c.conn.send(c.Verb, answerHead{ID: c.id, More: true}, false, part)
+	c.conn.out.push(f)
+	return nil
 }
 
 func (c *Call) spend() {

@@ -260,7 +260,7 @@ func FuzzDecode(f *testing.F) {
 }
 
 func TestABudgetIsFairAndCanBeLeft(t *testing.T) {
-	b := newBudget(10)
+	b := newSemaphore(10)
 	n, ok := b.take(100, nil, nil)
 	require.True(t, ok)
 	require.Equal(t, 10, n, "more than all is all")

@@ -9,8 +9,3 @@ func IdleLook(s *Server) func() {
 // IdleLooks is how many looks find a connection idle before it is closed, the first included, which
 // knows nothing of before.
 const IdleLooks = idleChecks + 1
-
-// PortBytes gives what is counted at the port.
-func PortBytes(s *Server) (requests, answers int64) {
-	return s.requests.used.Load(), s.answers.used.Load()
-}

@@ -116,7 +116,7 @@ func leaveWhileAnswered(t *testing.T, together func(...func())) {
 // roomWhileGivenUp: whatever was granted to somebody who had given up is there again, and who waits
 // behind him gets it.
 func roomWhileGivenUp(t *testing.T, together func(...func())) {
-	b := newBudget(2)
+	b := newSemaphore(2)
 	b.take(2, nil, nil)
 	cancel := make(chan struct{})
 	together(func() {
@@ -151,21 +151,17 @@ func queueWhileResting(t *testing.T, together func(...func())) {
 	require.NoError(t, <-ended)
 }
 
-// countWhileEnding: what waited in an outbox that has ended counts no more at the port.
+// countWhileEnding: an answer to a connection that has ended holds no memory.
 func countWhileEnding(t *testing.T, together func(...func())) {
-	c := idleConn()
-	port := &sharedLimit{size: 1 << 20}
-	c.out.port = port
+	s := NewServer(ServerOptions{Handler: served{}})
+	c := newServerConn(s, sink{})
 	together(func() {
-		f := newFrame(kindAnswer, &answerHead{ID: 1}, nil)
-		if c.out.reserve(&f, true) {
-			c.out.put(f, nil)
-		}
+		c.reply(newCall(c, &requestHead{ID: 1, Verb: VerbStatus}), nil, nil)
 	}, func() {
 		require.NoError(t, c.out.write(c.out.swap(nil)))
-		c.out.close()
+		c.fail(ErrClosed)
 	})
-	require.Zero(t, port.used.Load())
+	require.Zero(t, s.opts.Budget.Stats().Used["requests"])
 }
 
 // served counts what it handles.
@@ -182,7 +178,7 @@ func serveWhileClosing(t *testing.T, together func(...func())) {
 	s := NewServer(ServerOptions{Handler: h})
 	c := newServerConn(s, sink{})
 	begin := func(id uint64) {
-		call := newCall(c, &requestHead{ID: id, Verb: VerbStatus}, nil, reservation{conn: c})
+		call := newCall(c, &requestHead{ID: id, Verb: VerbStatus})
 		refusal, err := c.admit(call)
 		require.NoError(t, err)
 		require.Nil(t, refusal)
@@ -201,7 +197,7 @@ func serveWhileClosing(t *testing.T, together func(...func())) {
 // grantWhileAwaited: a stream that was granted a part goes on.
 func grantWhileAwaited(t *testing.T, together func(...func())) {
 	c := newServerConn(NewServer(ServerOptions{Handler: served{}}), sink{})
-	call := newCall(c, &requestHead{ID: 1, Verb: VerbLogFollow}, nil, reservation{conn: c})
+	call := newCall(c, &requestHead{ID: 1, Verb: VerbLogFollow})
 	together(func() {
 		for range 2 {
 			require.NoError(t, call.Await(t.Context()))
@@ -219,7 +215,7 @@ func grantWhileAwaited(t *testing.T, together func(...func())) {
 // cancelWhileKept: whoever keeps a stream is woken when its client has left, so that it can end it.
 func cancelWhileKept(t *testing.T, together func(...func())) {
 	c := newServerConn(NewServer(ServerOptions{Handler: served{}}), sink{})
-	call := newCall(c, &requestHead{ID: 1, Verb: VerbLogFollow}, nil, reservation{conn: c})
+	call := newCall(c, &requestHead{ID: 1, Verb: VerbLogFollow})
 	refusal, err := c.admit(call)
 	require.NoError(t, err)
 	require.Nil(t, refusal)

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/wire"
 )
 
@@ -25,10 +26,10 @@ type outgoing struct {
 	headBytes int
 	// claim, when not nil, is the state of a request. A withdrawn one is not written.
 	claim *atomic.Uint32
-	// took is how many bytes the frame holds of the outbox's room, counted how many of the port's
-	// limit.
-	took    int
-	counted int
+	// took is how many bytes a client's frame holds of the outbox's room.
+	took int
+	// hold is the memory of a node's frame, which is released once the frame is written.
+	hold *budget.Hold
 }
 
 // maxPooledBytes bounds what is kept in a buffer for the next frame.
@@ -69,89 +70,45 @@ const (
 )
 
 // outbox queues frames; one goroutine writes all that are queued in one system call. If other calls
-// are about to add frames, it yields first, since a write costs more than that. It is limited in
-// bytes: put waits while it is full, and a peer that doesn't read ends the connection.
+// are about to add frames, it yields first, since a write costs more than that. A peer that
+// doesn't read ends the connection. A client's outbox is limited in bytes, and put waits while it is
+// full. A node's is bounded by its memory budget instead.
 type outbox struct {
 	conn    net.Conn
 	writer  *wire.Writer
 	limits  wire.Limits
 	timeout time.Duration
-	room    *budget
+	room    *semaphore
 	// stop ends put and run at once.
 	stop <-chan struct{}
 	wake chan struct{}
 
 	// otherCalls reports whether there are calls whose frames may come soon.
 	otherCalls func() bool
-	// port, when not nil, bounds what waits in all outboxes of a port.
-	port *sharedLimit
 
-	mu    sync.Mutex
-	queue []outgoing
-	// counted is what the outbox holds of the port. Once closed is set it holds nothing.
-	counted int
-	closed  bool
+	mu     sync.Mutex
+	queue  []outgoing
+	closed bool
 }
 
 func newOutbox(conn net.Conn, limits wire.Limits, room int, timeout time.Duration, stop <-chan struct{}, otherCalls func() bool) *outbox {
-	return &outbox{conn: conn, writer: wire.NewWriter(conn, limits), limits: limits, timeout: timeout, room: newBudget(room),
+	return &outbox{conn: conn, writer: wire.NewWriter(conn, limits), limits: limits, timeout: timeout, room: newSemaphore(room),
 		stop: stop, otherCalls: otherCalls, wake: make(chan struct{}, 1)}
 }
 
-// reserve takes a frame's bytes from the port's limit. Unless always is set it returns false if too
-// much is queued in all outboxes or in this one, so that one slow client can't block the others.
-func (o *outbox) reserve(f *outgoing, always bool) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.closed {
-		return true // put will refuse it, or nobody will take it
-	}
-	n, ok := f.size(), true
-	switch {
-	case always:
-		f.counted = o.port.take(n)
-	case o.counted > 0 && o.counted+n > 2*o.room.size:
-		return false
-	default:
-		f.counted, ok = o.port.try(n)
-	}
-	o.counted += f.counted
-	return ok
-}
-
-// release gives back the bytes of frames that were written.
-func (o *outbox) release(counted int) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if counted > 0 && !o.closed {
-		o.counted -= counted
-		o.port.give(counted)
-	}
-}
-
-// close drops the queue and gives back its bytes.
+// close drops the queue.
 func (o *outbox) close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.counted > 0 {
-		o.port.give(o.counted)
-	}
-	o.counted, o.closed, o.queue = 0, true, nil
+	o.closed, o.queue = true, nil
 }
 
 // put queues a frame, waiting for room. It returns false if the connection has ended or cancel was
 // closed before.
-func (o *outbox) put(f outgoing, cancel <-chan struct{}) bool {
-	ok := o.waitForRoom(&f, cancel)
-	if ok {
+func (o *outbox) put(f outgoing, cancel <-chan struct{}) (ok bool) {
+	if f.took, ok = o.room.take(f.size(), o.stop, cancel); ok {
 		o.push(f)
 	}
-	return ok
-}
-
-// waitForRoom is put without queueing: push follows.
-func (o *outbox) waitForRoom(f *outgoing, cancel <-chan struct{}) (ok bool) {
-	f.took, ok = o.room.take(f.size(), o.stop, cancel)
 	return ok
 }
 
@@ -165,7 +122,7 @@ func (o *outbox) offer(f outgoing) bool {
 	return ok
 }
 
-// push queues a frame even if there is no room. It is for small frames about a request under way.
+// push queues a frame even if there is no room.
 func (o *outbox) push(f outgoing) {
 	o.mu.Lock()
 	if !o.closed {
@@ -205,38 +162,32 @@ func (o *outbox) run() error {
 		} else if err := o.write(batch); err != nil {
 			return err
 		}
-		for i := range batch {
-			batch[i].recycle()
-		}
-		clear(batch)
 		spare = batch
 	}
 }
 
 // write writes a batch with as few system calls as its size allows.
 func (o *outbox) write(batch []outgoing) error {
-	var staged outgoing // the sums of what is staged
+	flushed := 0
 	for i := range batch {
 		f := &batch[i]
-		if f.claim != nil && !f.claim.CompareAndSwap(claimWaiting, claimWritten) {
-			o.room.give(f.took)
-			continue
-		}
-		if err := o.writer.Append(f.kind, true, f.head(), f.body()); err != nil {
-			return err
-		}
-		staged.took += f.took
-		staged.counted += f.counted
-		if o.writer.Staged() >= flushBytes {
-			if err := o.flush(&staged); err != nil {
+		if f.claim == nil || f.claim.CompareAndSwap(claimWaiting, claimWritten) {
+			if err := o.writer.Append(f.kind, true, f.head(), f.body()); err != nil {
 				return err
 			}
 		}
+		if o.writer.Staged() >= flushBytes || i == len(batch)-1 {
+			if err := o.flush(batch[flushed : i+1]); err != nil {
+				return err
+			}
+			flushed = i + 1
+		}
 	}
-	return o.flush(&staged)
+	return nil
 }
 
-func (o *outbox) flush(staged *outgoing) error {
+// flush writes the staged frames and releases their memory.
+func (o *outbox) flush(staged []outgoing) error {
 	if err := o.conn.SetWriteDeadline(time.Now().Add(o.timeout)); err != nil {
 		return err
 	}
@@ -246,8 +197,18 @@ func (o *outbox) flush(staged *outgoing) error {
 		}
 		return err
 	}
-	o.room.give(staged.took)
-	o.release(staged.counted)
-	*staged = outgoing{}
+	took := 0
+	for i := range staged {
+		f := &staged[i]
+		took += f.took
+		f.recycle()
+		if f.hold != nil {
+			f.hold.Release()
+		}
+	}
+	clear(staged)
+	if took > 0 {
+		o.room.give(took)
+	}
 	return nil
 }

@@ -1,6 +1,10 @@
 package rpc
 
-import "time"
+import (
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/budget"
+)
 
 // answerMargin is the part of the client's timeout that is kept for the answer. So the client still
 // learns that nothing was done.
@@ -16,6 +20,8 @@ type requestContext struct {
 	err error
 	// wake, if set, is called when it ends. It is guarded by the connection's lock.
 	wake func()
+	// hold is the request's memory.
+	hold budget.Hold
 }
 
 // newRequestContext starts the timeout. millis is the client's, 0 for none.
@@ -54,5 +60,10 @@ func (l *requestContext) Err() error {
 	}
 }
 
-// Value gives nothing: a request brings no values.
-func (l *requestContext) Value(any) any { return nil }
+// Value returns the request's *budget.Hold, which is its only value.
+func (l *requestContext) Value(key any) any {
+	if key == (budget.Key{}) {
+		return &l.hold
+	}
+	return nil
+}

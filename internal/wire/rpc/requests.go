@@ -1,16 +1,21 @@
 package rpc
 
 import (
-	"context"
+	"cmp"
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/wire"
 )
 
 const (
-	// requestOverhead is what a request under way counts beside its frame, in bytes.
-	requestOverhead = 4 << 10
+	// requestCopies is how often a request is in memory: as a frame, decoded, and as an entry.
+	// answerCopies is the same for an answer: as the store's result, and as a frame.
+	requestCopies = 3
+	answerCopies  = 2
+	// watchBytes is what a watch takes besides its request. Other streams keep a goroutine.
+	watchBytes = 768
 	// ElementBytes is what each comparison and operation of a transaction, each change of members, and
 	// each entry of a batch counts beside its frame, in bytes: about what it takes once it is decoded
 	// and handed on.
@@ -19,7 +24,7 @@ const (
 	// ServerOptions.BodyTimeout.
 	freeBodyBytes = 64 << 10
 	// streamBodyBytes is the longest body of a request with many answers: it stays as long as they
-	// come, and counts nowhere. Those of a watch may have two keys.
+	// come. Those of a watch may have two keys.
 	streamBodyBytes = 9 << 10
 )
 
@@ -54,42 +59,6 @@ func (c *serverConn) read() error {
 	}
 }
 
-// reservation is the memory that is reserved for a request while it is served.
-type reservation struct {
-	conn *serverConn
-	own  int // of the connection's budget
-	port int // of the port's
-}
-
-func (h reservation) release() {
-	h.conn.inflight.give(h.own)
-	h.conn.server.requests.give(h.port)
-}
-
-// add reserves n more bytes, waiting for the connection's other requests. It returns an *Error if
-// all connections together use too much, and the cause if the connection has ended. REQUIRES: the
-// reading goroutine, so that only one waits.
-func (h *reservation) add(n int) (*Error, error) {
-	share := min(n, h.conn.inflight.size-h.own)
-	own, ok := h.conn.inflight.try(share)
-	if !ok {
-		stop := h.conn.sendKeepAlives()
-		own, ok = h.conn.inflight.take(share, h.conn.ctx.Done(), nil)
-		stop()
-	}
-	if !ok {
-		return nil, context.Cause(h.conn.ctx)
-	}
-	h.own += own
-	requests := &h.conn.server.requests
-	port, ok := requests.try(n)
-	if !ok {
-		return &Error{Code: CodeBusy, Message: fmt.Sprintf("the requests under way of all clients of this node take %d MiB", requests.size>>20)}, nil
-	}
-	h.port += port
-	return nil, nil
-}
-
 // keepAliveInterval is how often a node sends a keep-alive while it reads nothing.
 const keepAliveInterval = time.Second
 
@@ -118,51 +87,90 @@ func (c *serverConn) request(f wire.Frame, bodyBytes int) error {
 	if err := decode(f.Head, &head, requestShape); err != nil {
 		return err
 	}
-	if head.Verb.Streams() && bodyBytes > streamBodyBytes {
-		c.refuse(head.Verb, head.ID, &Error{Code: CodeTooLarge, Field: "request", Problem: fmt.Sprintf("expected at most %d bytes, found %d", streamBodyBytes, bodyBytes)})
-		return c.reader.Skip()
+	call := newCall(c, &head)
+	refusal, err := c.receive(call, &f, bodyBytes)
+	if refusal == nil && err == nil {
+		refusal, err = c.admit(call)
 	}
-	held := reservation{conn: c}
-	busy, err := held.add(bodyBytes + requestOverhead)
 	switch {
 	case err != nil:
-	case busy != nil:
-		err = c.reader.Skip()
+		call.life.hold.Release()
+	case refusal != nil:
+		call.body = nil
+		c.refuse(call, refusal)
 	default:
-		if err = c.body(&f, bodyBytes); err == nil && head.Verb.hasLists() {
-			busy, err = c.reserveDecoded(&held, f.Body)
-		}
-	}
-	if busy == nil && err == nil {
-		return c.begin(&head, f.Body, held)
-	}
-	held.release()
-	if err == nil {
-		c.refuse(head.Verb, head.ID, busy)
+		c.server.workers.serve(call)
 	}
 	return err
 }
 
+// receive reserves the memory of a request and reads its body. It returns an *Error if the request
+// is refused, and an error if the connection has to end.
+func (c *serverConn) receive(call *Call, f *wire.Frame, bodyBytes int) (refusal *Error, err error) {
+	hold, bytes := &call.life.hold, requestCopies*bodyBytes
+	if call.stream && bodyBytes > streamBodyBytes {
+		bytes, refusal = 0, &Error{Code: CodeTooLarge, Field: "request",
+			Problem: fmt.Sprintf("expected at most %d bytes, found %d", streamBodyBytes, bodyBytes)}
+	}
+	if refusal = cmp.Or(c.reserve(hold, bytes, 0), refusal); refusal != nil {
+		return refusal, c.reader.Skip()
+	}
+	if err := c.body(hold, f, bodyBytes); err != nil {
+		return nil, err
+	}
+	call.body = f.Body
+	switch {
+	case call.Verb == VerbWatch:
+		return busy(hold.Keep(watchBytes + bytes)), nil
+	case call.stream:
+		return busy(hold.Keep(budget.Overhead + bytes)), nil
+	case call.Verb.hasLists():
+		return c.reserveDecoded(hold, f.Body), nil
+	}
+	return nil, nil
+}
+
+// reserve is Hold.Reserve. The client gets keep-alives while it waits.
+func (c *serverConn) reserve(hold *budget.Hold, bytes, occupied int) *Error {
+	if hold.TryReserve(bytes) {
+		return nil
+	}
+	defer c.sendKeepAlives()()
+	return busy(hold.Reserve(c.ctx, bytes, occupied))
+}
+
+// busy converts a refusal of the budget, which may be nil.
+func busy(err error) *Error {
+	if err == nil {
+		return nil
+	}
+	return &Error{Code: CodeBusy, Message: err.Error()}
+}
+
 // reserveDecoded reserves the memory for the decoded lists of a request before they are allocated.
-func (c *serverConn) reserveDecoded(held *reservation, body []byte) (*Error, error) {
+func (c *serverConn) reserveDecoded(hold *budget.Hold, body []byte) *Error {
 	listed, err := requestShape.count(body)
 	if err != nil {
-		return nil, nil // Decode will say so.
+		return nil // Decode will say so.
 	}
-	if decoded := len(body) + listed*ElementBytes; decoded > c.server.opts.MaxDecodedBytes {
-		return &Error{Code: CodeTooLarge, Field: "request", Problem: fmt.Sprintf("expected at most %d bytes in memory, found %d bytes with lists of %d elements together, %d more for each",
-			c.server.opts.MaxDecodedBytes, len(body), listed, ElementBytes)}, nil
+	if limit := c.server.opts.MaxDecodedBytes; len(body)+listed*ElementBytes > limit {
+		return &Error{Code: CodeTooLarge, Field: "request", Problem: fmt.Sprintf(
+			"expected at most %d bytes in memory, found %d bytes with lists of %d elements together, %d more for each",
+			limit, len(body), listed, ElementBytes)}
 	}
-	return held.add(listed * ElementBytes)
+	return c.reserve(hold, requestCopies*len(body)+listed*ElementBytes, len(body))
 }
 
 // body reads a request's body. A long one has a deadline, since memory is reserved for it.
-func (c *serverConn) body(f *wire.Frame, bytes int) error {
-	if bytes <= freeBodyBytes {
-		return c.reader.Body(f)
+func (c *serverConn) body(hold *budget.Hold, f *wire.Frame, bytes int) error {
+	if bytes > c.reader.Buffered() {
+		hold.BeginTransfer()
+		defer hold.EndTransfer()
 	}
-	c.setReadDeadline(time.Now().Add(c.server.opts.BodyTimeout + time.Duration(bytes>>20)*time.Second))
-	defer c.setReadDeadline(time.Time{})
+	if bytes > freeBodyBytes {
+		c.setReadDeadline(time.Now().Add(c.server.opts.BodyTimeout + time.Duration(bytes>>20)*time.Second))
+		defer c.setReadDeadline(time.Time{})
+	}
 	return c.reader.Body(f)
 }
 
@@ -174,25 +182,6 @@ func (c *serverConn) setReadDeadline(by time.Time) {
 	if !c.draining {
 		c.conn.SetReadDeadline(by)
 	}
-}
-
-// begin starts to serve a request, which then releases its reservation.
-func (c *serverConn) begin(head *requestHead, body []byte, held reservation) error {
-	call := newCall(c, head, body, held)
-	refusal, err := c.admit(call)
-	if err != nil || refusal != nil {
-		held.release()
-		if refusal != nil {
-			c.refuse(call.Verb, call.id, refusal)
-		}
-		return err
-	}
-	if call.stream { // Streams stay; they are counted, and their requests are small.
-		held.release()
-		call.held = reservation{conn: c}
-	}
-	c.server.workers.serve(call)
-	return nil
 }
 
 // admit registers a call or returns why it is refused.
@@ -207,11 +196,8 @@ func (c *serverConn) admit(call *Call) (*Error, error) {
 	case c.draining:
 		return &Error{Code: CodeClosed, Message: "the node closes the connection"}, nil
 	case call.Verb == VerbWatch:
-		if _, ok := c.server.watches.try(1); !ok || c.watches >= c.server.opts.MaxWatches {
-			if ok {
-				c.server.watches.give(1)
-			}
-			return &Error{Code: CodeBusy, Message: fmt.Sprintf("this connection has %d watches, and all of this node have %d", c.watches, c.server.watches.used.Load())}, nil
+		if c.watches >= c.server.opts.MaxWatches {
+			return &Error{Code: CodeBusy, Message: fmt.Sprintf("this connection has %d watches", c.watches)}, nil
 		}
 		c.watches++
 	case call.stream && c.streams-c.watches >= c.server.opts.MaxStreams:

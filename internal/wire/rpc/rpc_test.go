@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/wire"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -89,7 +90,7 @@ func TestAnswersComeInAnyOrder(t *testing.T) {
 }
 
 func TestManyAtOnce(t *testing.T) {
-	p := listen(t, rpc.ServerOptions{MaxInflightBytes: 64 << 10, MaxQueueBytes: 64 << 10})
+	p := listen(t, rpc.ServerOptions{Budget: budget.New(384 << 10)})
 	c := p.dial(rpc.ConnOptions{MaxQueueBytes: 64 << 10})
 	var wg sync.WaitGroup
 	failed := make(chan error, 64)
@@ -261,7 +262,7 @@ func TestClosingTheClientsEnd(t *testing.T) {
 // What is being served is bounded in bytes: past it the node reads no more.
 func TestRequestsInFlightAreBounded(t *testing.T) {
 	g := newGate()
-	p := listen(t, rpc.ServerOptions{Handler: g, MaxInflightBytes: 64 << 10})
+	p := listen(t, rpc.ServerOptions{Handler: g, Budget: budget.New(6 * 120 << 10)})
 	c := p.dial(rpc.ConnOptions{})
 	done := make(chan error, 50)
 	for range 50 {
@@ -270,7 +271,7 @@ func TestRequestsInFlightAreBounded(t *testing.T) {
 			done <- err
 		}()
 	}
-	for range 15 { // 64 KiB by what a small request counts, at 4 KiB and a little each
+	for range 15 { // the connection's share of 120 KiB, at a little over 8 KiB each
 		await(t, g.came)
 	}
 	select {
@@ -330,7 +331,7 @@ func (j *journal) String() string {
 
 func TestAClientThatDoesNotReadIsDisconnected(t *testing.T) {
 	var log journal
-	p := listen(t, rpc.ServerOptions{WriteTimeout: 20 * time.Millisecond, MaxQueueBytes: 16 << 20,
+	p := listen(t, rpc.ServerOptions{WriteTimeout: 20 * time.Millisecond,
 		Log: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Handler: handlerFunc(func(context.Context, *rpc.Call) (rpc.Message, error) {
 			return &rpc.GetResult{GetResult: model.GetResult{Item: model.Item{Value: make([]byte, 1<<20)}}}, nil

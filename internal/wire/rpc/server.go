@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/listen"
 	"github.com/ledgerkv/ledgerkv/internal/wire"
 	"github.com/ledgerkv/ledgerkv/secure"
@@ -46,26 +47,17 @@ type ServerOptions struct {
 	// Surplus is told of each connection that is refused because there are too many. It must not
 	// block. May be nil.
 	Surplus func()
-	// MaxPortBytes bounds the requests of all connections that are being served, and in the same way
-	// the answers of all connections that wait to be written: requests past it, and reads whose answer
-	// would be past it, are answered CodeBusy. Default 256 MiB.
-	MaxPortBytes int
-	// MaxInflightBytes bounds the requests of a connection that are being served; past it nothing more
-	// is read from the connection. Default 48 MiB. A request counts its frame, and ElementBytes for
-	// each element of its lists besides: comparisons, operations, changes of members.
-	MaxInflightBytes int
+	// Budget bounds the memory of requests and answers. While it has none for a request, nothing more
+	// is read from that connection. Default: a budget of the server's own.
+	Budget *budget.Budget
 	// MaxDecodedBytes bounds what one transaction or change of members counts; more is answered
 	// CodeTooLarge. Default 48 MiB, which any transaction that the store takes keeps to.
 	MaxDecodedBytes int
-	// MaxQueueBytes bounds the answers of a connection that wait to be written, and those that wait
-	// for room among them: reads beyond both are answered CodeBusy. Default 32 MiB.
-	MaxQueueBytes int
 	// MaxStreams bounds the verbs with many answers under way on a connection; more are answered
 	// CodeBusy. Default 64.
 	MaxStreams int
-	// MaxWatches bounds the watches on a connection, which are not among MaxStreams, and eight times
-	// as many are those of all connections; more are answered CodeBusy. Default 16,384. One that has
-	// nothing to say takes less than 2 KiB.
+	// MaxWatches bounds the watches on a connection, which are not among MaxStreams; more are
+	// answered CodeBusy. Default 16,384.
 	MaxWatches int
 	// MaxFrame bounds a request's or an answer's body, in bytes. Default DefaultMaxFrame.
 	MaxFrame int
@@ -87,10 +79,7 @@ type ServerOptions struct {
 func (o ServerOptions) withDefaults() ServerOptions {
 	orDefault(&o.MaxConns, 1024)
 	orDefault(&o.MaxSurplus, o.MaxConns)
-	orDefault(&o.MaxPortBytes, 256<<20)
-	orDefault(&o.MaxInflightBytes, 48<<20)
 	orDefault(&o.MaxDecodedBytes, 48<<20)
-	orDefault(&o.MaxQueueBytes, 32<<20)
 	orDefault(&o.MaxStreams, 64)
 	orDefault(&o.MaxWatches, 16<<10)
 	orDefault(&o.MaxFrame, DefaultMaxFrame)
@@ -99,6 +88,9 @@ func (o ServerOptions) withDefaults() ServerOptions {
 	orDefault(&o.IdleTimeout, 10*time.Minute)
 	orDefault(&o.LingerTimeout, 2*time.Second)
 	orDefault(&o.WriteTimeout, 20*time.Second)
+	if o.Budget == nil {
+		o.Budget = budget.New(0)
+	}
 	if o.Answered == nil {
 		o.Answered = func(Verb, Code) {}
 	}
@@ -110,15 +102,9 @@ func (o ServerOptions) withDefaults() ServerOptions {
 
 // Server serves the client port of a node. All methods are safe for concurrent use.
 type Server struct {
-	opts ServerOptions
-	wg   sync.WaitGroup
-	stop chan struct{}
-	// requests are the bytes of requests being served, and answers those of answers that wait to be
-	// written, over all connections.
-	requests sharedLimit
-	answers  sharedLimit
-	// watches is the number of watches of all connections.
-	watches sharedLimit
+	opts    ServerOptions
+	wg      sync.WaitGroup
+	stop    chan struct{}
 	warned  warnings
 	workers workerPool
 
@@ -134,10 +120,7 @@ func NewServer(opts ServerOptions) *Server {
 	if opts.Handler == nil {
 		panic("rpc: NewServer without a Handler")
 	}
-	s := &Server{opts: opts.withDefaults(), stop: make(chan struct{}), listeners: map[net.Listener]bool{}, conns: map[*serverConn]bool{}}
-	s.requests.size, s.answers.size = int64(s.opts.MaxPortBytes), int64(s.opts.MaxPortBytes)
-	s.watches.size = 8 * int64(s.opts.MaxWatches)
-	return s
+	return &Server{opts: opts.withDefaults(), stop: make(chan struct{}), listeners: map[net.Listener]bool{}, conns: map[*serverConn]bool{}}
 }
 
 // Serve takes connections from a listener, which it closes in the end, until Shutdown or Close. It
@@ -205,7 +188,7 @@ func (s *Server) serveConn(conn net.Conn) {
 			s.warn(conn, "a connection was closed at once: there are too many, even of those that are refused with a reason", "connections", open, "allowed", s.opts.MaxConns,
 				"reason", s.opts.ConnsReason)
 		}
-		wire.Close(conn)
+		c.fail(ErrClosed)
 		return
 	}
 	go func() {

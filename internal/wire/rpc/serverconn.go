@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/wire"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -20,8 +21,8 @@ type serverConn struct {
 	conn   net.Conn
 	reader *wire.Reader
 	out    *outbox
-	// inflight bounds the requests being served.
-	inflight *budget
+	// memory is the connection's part of the node's budget.
+	memory   *budget.Conn
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	handlers sync.WaitGroup
@@ -43,14 +44,16 @@ type serverConn struct {
 }
 
 func newServerConn(s *Server, conn net.Conn) *serverConn {
-	c := &serverConn{server: s, conn: conn, inflight: newBudget(s.opts.MaxInflightBytes), calls: map[uint64]*Call{}}
+	c := &serverConn{server: s, conn: conn, calls: map[uint64]*Call{}}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.reader = wire.NewReader(conn, helloLimits)
-	c.out = newOutbox(conn, frameLimits(s.opts.MaxFrame), s.opts.MaxQueueBytes, s.opts.WriteTimeout, c.ctx.Done(), c.otherCalls)
-	c.out.port = &s.answers
+	c.out = newOutbox(conn, frameLimits(s.opts.MaxFrame), 0, s.opts.WriteTimeout, c.ctx.Done(), c.otherCalls)
 	c.timer.fire = c.expire
+	c.memory = s.opts.Budget.Conn(func() { go c.fail(errEvicted) })
 	return c
 }
+
+var errEvicted = errors.New("rpc: the client was too slow while the node was short of memory")
 
 // serve runs the connection to its end.
 func (c *serverConn) serve() error {
@@ -142,6 +145,7 @@ func (c *serverConn) fail(err error) {
 		}
 		c.cancel(c.failure)
 		wire.Close(c.conn)
+		c.memory.Close()
 		c.timer.stop()
 		for _, call := range c.calls {
 			call.life.end(context.Canceled)
@@ -216,7 +220,6 @@ func (c *serverConn) finish(call *Call) {
 	}
 	if call.Verb == VerbWatch {
 		c.watches--
-		c.server.watches.give(1)
 	}
 }
 
@@ -237,41 +240,37 @@ func (c *serverConn) cancelCall(id uint64) {
 }
 
 // reply sends a call's answer. An answer that can't be sent becomes an error; after a write that
-// does not mean that nothing was done, so that a write's answer is sent even where the answers that
-// wait are too many, unless it is a large one.
+// does not mean that nothing was done.
 func (c *serverConn) reply(call *Call, result Message, err error) {
 	if err == nil {
 		if call.stream || result == nil {
 			result = &Empty{}
 		}
-		if err = c.send(call.Verb, answerHead{ID: call.id, Code: CodeOK}, call.Verb.Writes(), result); err == nil {
+		if err = c.send(call, CodeOK, result); err == nil {
 			return
 		}
 		if call.Verb.Writes() {
 			err = &Error{Code: CodeUncertain, Message: "the request was carried out, but its answer could not be sent: " + err.Error()}
 		}
 	}
-	c.refuse(call.Verb, call.id, asError(err))
+	c.refuse(call, asError(err))
 }
 
 // refuse answers a request with an error, which fits. When the connection is gone there is nobody
 // to tell.
-func (c *serverConn) refuse(verb Verb, id uint64, e *Error) {
+func (c *serverConn) refuse(call *Call, e *Error) {
 	if len(e.Message) > maxMessageBytes {
 		shorter := *e
 		shorter.Message = e.Message[:maxMessageBytes]
 		e = &shorter
 	}
-	c.server.opts.Answered(verb, e.Code)
-	_ = c.send(verb, answerHead{ID: id, Code: e.Code}, true, e)
+	if c.send(call, e.Code, e) != nil { // only with long fields besides the message
+		_ = c.send(call, e.Code, &Error{Code: e.Code, Message: e.Message})
+	}
 }
 
-// maxMessageBytes bounds the text of an error on the wire. smallAnswer is more than writes usually
-// give.
-const (
-	maxMessageBytes = 4 << 10
-	smallAnswer     = 2 * maxMessageBytes
-)
+// maxMessageBytes bounds the text of an error on the wire.
+const maxMessageBytes = 4 << 10
 
 // answerFrame encodes an answer, and gives an *Error where it is too long.
 func (c *serverConn) answerFrame(h answerHead, result Message) (outgoing, error) {
@@ -282,43 +281,17 @@ func (c *serverConn) answerFrame(h answerHead, result Message) (outgoing, error)
 	return f, nil
 }
 
-// offer queues a part of an answer if there is room for it now.
-func (c *serverConn) offer(h answerHead, part Message) (bool, error) {
-	f, err := c.answerFrame(h, part)
-	if err != nil {
-		return false, err
-	}
-	if took, ok := c.out.room.try(f.size()); ok {
-		f.took = took
-		if c.out.reserve(&f, false) {
-			c.out.push(f)
-			return true, nil
-		}
-		c.out.room.give(took)
-	}
-	f.recycle()
-	return false, nil
-}
-
-// send queues an answer or a part of one, waiting for room in the outbox: a client that reads
-// nothing is disconnected by then, and it fails with context.Canceled. When the answers of all
-// connections that wait take too much, or those of this one, it fails with CodeBusy, unless it is
-// to be sent always and is small, or an error.
-func (c *serverConn) send(verb Verb, h answerHead, always bool, result Message) error {
-	f, err := c.answerFrame(h, result)
+// send queues a call's last answer, which takes over the call's memory. It fails with an *Error if
+// the answer is too long, or is large and was not reserved and there is no memory for it.
+func (c *serverConn) send(call *Call, code Code, result Message) error {
+	f, err := c.answerFrame(answerHead{ID: call.id, Code: code}, result)
 	if err != nil {
 		return err
 	}
-	if !c.out.reserve(&f, always && (h.Code != CodeOK || f.size() <= smallAnswer)) {
-		return &Error{Code: CodeBusy, Message: fmt.Sprintf("the answers that wait to be sent take %d MiB to this client, or %d MiB to all clients of this node",
-			2*c.server.opts.MaxQueueBytes>>20, c.server.answers.size>>20)}
+	if f.hold = &call.life.hold; f.hold.Send(f.size()) != nil {
+		return &Error{Code: CodeBusy, Message: "the node's memory budget has no room for the answer; try again later"}
 	}
-	if !c.out.waitForRoom(&f, nil) {
-		return context.Canceled
-	}
-	if !h.More && h.Code == CodeOK {
-		c.server.opts.Answered(verb, CodeOK) // before it leaves, so that its client finds it counted
-	}
+	c.server.opts.Answered(call.Verb, code) // before it leaves, so that its client finds it counted
 	c.out.push(f)
 	return nil
 }

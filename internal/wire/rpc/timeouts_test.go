@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/wire"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
@@ -38,11 +39,11 @@ func TestASilentNodeIsAsked(t *testing.T) {
 func TestABusyNodeShowsLife(t *testing.T) {
 	t.Parallel()
 	g := newGate()
-	p := listen(t, rpc.ServerOptions{Handler: g, MaxInflightBytes: 8 << 10})
+	p := listen(t, rpc.ServerOptions{Handler: g, Budget: budget.New(128 << 10)})
 	conn := dialRaw(t, p.address)
 	w := wire.NewWriter(conn, wire.Limits{MaxBody: 1 << 20})
 	require.NoError(t, w.Append(1, true, msgpackOf(t, []any{1, 1})))
-	for id := range 3 { // of which two fit
+	for id := range 5 { // of which three fit
 		require.NoError(t, w.Append(3, true, msgpackOf(t, []any{id + 1, 1, 0, "g", 0}), msgpackOf(t, []any{nil, []byte("x")})))
 	}
 	require.NoError(t, w.Flush())

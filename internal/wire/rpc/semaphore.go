@@ -2,8 +2,8 @@ package rpc
 
 import "sync"
 
-// budget limits the bytes in use. take waits in order of arrival while too few are left.
-type budget struct {
+// semaphore limits the bytes that a client queues. take waits in order of arrival while too few are left.
+type semaphore struct {
 	mu      sync.Mutex
 	size    int
 	left    int
@@ -15,17 +15,17 @@ type claim struct {
 	ready chan struct{}
 }
 
-func newBudget(size int) *budget { return &budget{size: size, left: size} }
+func newSemaphore(size int) *semaphore { return &semaphore{size: size, left: size} }
 
 // try is take without waiting.
-func (b *budget) try(n int) (int, bool) {
+func (b *semaphore) try(n int) (int, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.grab(min(n, b.size))
 }
 
 // grab takes n bytes if nobody waits and they are left. REQUIRES: mu.
-func (b *budget) grab(n int) (int, bool) {
+func (b *semaphore) grab(n int) (int, bool) {
 	if len(b.waiting) > 0 || b.left < n {
 		return 0, false
 	}
@@ -33,9 +33,9 @@ func (b *budget) grab(n int) (int, bool) {
 	return n, true
 }
 
-// take waits for n bytes, at most the whole budget, and takes them. It returns their number, for
+// take waits for n bytes, at most the whole size, and takes them. It returns their number, for
 // give, or false once stop or cancel is closed; either may be nil.
-func (b *budget) take(n int, stop, cancel <-chan struct{}) (int, bool) {
+func (b *semaphore) take(n int, stop, cancel <-chan struct{}) (int, bool) {
 	n = min(n, b.size)
 	b.mu.Lock()
 	if took, ok := b.grab(n); ok {
@@ -56,7 +56,7 @@ func (b *budget) take(n int, stop, cancel <-chan struct{}) (int, bool) {
 }
 
 // withdraw removes a claim, granted or not.
-func (b *budget) withdraw(c *claim) {
+func (b *semaphore) withdraw(c *claim) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	select {
@@ -74,14 +74,14 @@ func (b *budget) withdraw(c *claim) {
 }
 
 // give returns n bytes.
-func (b *budget) give(n int) {
+func (b *semaphore) give(n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.left += n
 	b.grant()
 }
 
-func (b *budget) grant() {
+func (b *semaphore) grant() {
 	for len(b.waiting) > 0 && b.waiting[0].n <= b.left {
 		c := b.waiting[0]
 		b.waiting = b.waiting[1:]

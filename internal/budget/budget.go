@@ -1,0 +1,245 @@
+package budget
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// DefaultBytes and MinBytes are the default and the smallest size that a node's settings accept.
+const (
+	DefaultBytes = 192 << 20
+	MinBytes     = 64 << 20
+)
+
+const (
+	// allowance is what a connection may hold in each pool even if that is full.
+	allowance = 32 << 10
+	// maxWait is how long a request waits for memory before it is refused.
+	maxWait = 10 * time.Second
+)
+
+// kind names a pool.
+type kind int
+
+const (
+	requests kind = iota // requests that are being received or served
+	answers              // answers that are being built or sent
+	streams              // watches, streams and lock waiters, which stay for long
+	waiting              // what requests occupy while they wait for another pool
+	kinds
+)
+
+var kindNames = [kinds]string{"requests", "answers", "streams", "waiting"}
+
+// Budget is the memory of one node for its clients. It is safe for concurrent use.
+type Budget struct {
+	size int
+	// loads has a token for each running call of Load.
+	loads chan struct{}
+
+	mu    sync.Mutex
+	pools [kinds]pool
+	conns map[*Conn]struct{}
+	// reaping is set while a timer is due to look for slow connections.
+	reaping           bool
+	refusals, evicted uint64
+}
+
+// pool is a part of the budget.
+type pool struct {
+	size, used int
+	// share is the usage from which a connection's further requests wait for its earlier ones.
+	share int
+	// queue is sorted by finish. blocked reports that a claim in it waits for other connections.
+	queue   []*claim
+	blocked bool
+	// clock is the virtual time of fair queueing: the bytes served per waiting connection.
+	clock, waitingConns int
+	// missed is the largest claim that was refused since the last look for slow connections.
+	missed int
+}
+
+// claim is a hold's wait for memory.
+type claim struct {
+	hold          *Hold
+	bytes, finish int
+	granted       chan struct{}
+}
+
+// New returns a budget of size bytes, or of DefaultBytes if size is 0. Requests get a quarter of it
+// and answers the rest. Streams may take two thirds of the size in addition.
+func New(size int) *Budget {
+	size = cmp.Or(size, DefaultBytes)
+	return &Budget{size: size, loads: make(chan struct{}, maxLoads), conns: map[*Conn]struct{}{}, pools: [kinds]pool{
+		requests: {size: size / 4, share: size / 6},
+		answers:  {size: size - size/4, share: size / 6},
+		streams:  {size: size / 3 * 2, share: size / 3},
+		waiting:  {size: size / 8, share: size / 12},
+	}}
+}
+
+// Validate checks a size from a node's settings. 0 means the default.
+func Validate(size int64) error {
+	if size != 0 && size < MinBytes || int64(int(size)) != size {
+		return fmt.Errorf("expected 0 for the default or at least %d MiB, found %d bytes", MinBytes>>20, size)
+	}
+	return nil
+}
+
+// Stats is the state of a budget.
+type Stats struct {
+	// Used and Size are bytes, by the name of the pool.
+	Used, Size map[string]int
+	// Refusals counts refused requests, and Evictions the connections closed for being slow.
+	Refusals, Evictions uint64
+}
+
+// Stats returns the current state.
+func (b *Budget) Stats() Stats {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := Stats{Used: map[string]int{}, Size: map[string]int{}, Refusals: b.refusals, Evictions: b.evicted}
+	for k, name := range kindNames {
+		s.Used[name], s.Size[name] = b.pools[k].used, b.pools[k].size
+	}
+	return s
+}
+
+// set changes what h holds in a pool, without checking any limit. REQUIRES: mu.
+func (b *Budget) set(h *Hold, k kind, bytes int) {
+	more := bytes - h.held[k]
+	h.held[k] = bytes
+	h.conn.held[k] += more
+	b.pools[k].used += more
+	if more < 0 && len(b.pools[k].queue) > 0 {
+		b.grant(k)
+	}
+}
+
+// try raises what h holds in a pool to bytes if that is possible now. A hold that already has memory
+// there may overtake the queue, since finishing it frees that memory. REQUIRES: mu.
+func (b *Budget) try(h *Hold, k kind, bytes int) bool {
+	p, more := &b.pools[k], bytes-h.held[k]
+	fits := p.used+more <= p.size && h.conn.held[k]-h.held[k] < p.share && (!p.blocked || h.held[k] > 0)
+	if !fits && more > 0 && h.conn.held[k]+more > allowance {
+		return false
+	}
+	b.set(h, k, bytes)
+	return true
+}
+
+// wait blocks until h holds bytes in a pool. It first returns what h has there. Meanwhile h counts
+// occupied bytes as waiting, and is refused if there is no room for those. REQUIRES: mu, which is
+// released while waiting.
+func (b *Budget) wait(ctx context.Context, h *Hold, k kind, bytes, occupied int) error {
+	b.set(h, k, 0)
+	if b.try(h, k, bytes) {
+		return nil
+	}
+	if h.conn.held[waiting] == 0 && occupied <= 4*allowance { // every connection can have one waiter
+		b.set(h, waiting, occupied)
+	} else if !b.try(h, waiting, occupied) {
+		return b.refuse(k, bytes)
+	}
+	defer b.set(h, waiting, 0)
+	var timeout <-chan time.Time
+	if h.held[streams] == 0 { // clients don't repeat a part of a stream
+		timeout = time.After(maxWait)
+	}
+	c := b.enqueue(h, k, bytes)
+	b.mu.Unlock()
+	select {
+	case <-c.granted:
+	case <-ctx.Done():
+	case <-timeout:
+	}
+	b.mu.Lock()
+	if h.held[k] > 0 {
+		return nil
+	}
+	b.dequeue(k, slices.Index(b.pools[k].queue, c))
+	b.grant(k)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return b.refuse(k, bytes)
+}
+
+// enqueue adds a claim after the earlier ones of its connection. REQUIRES: mu.
+func (b *Budget) enqueue(h *Hold, k kind, bytes int) *claim {
+	p, turn := &b.pools[k], &h.conn.turns[k]
+	if turn.claims++; turn.claims == 1 {
+		p.waitingConns++
+		turn.finish = p.clock + h.conn.held[k]
+	}
+	turn.finish = max(turn.finish, p.clock) + bytes
+	c := &claim{hold: h, bytes: bytes, finish: turn.finish, granted: make(chan struct{})}
+	at, _ := slices.BinarySearchFunc(p.queue, c.finish+1, func(c *claim, finish int) int { return c.finish - finish })
+	p.queue = slices.Insert(p.queue, at, c)
+	b.grant(k)
+	return c
+}
+
+// dequeue removes the claim at index i. REQUIRES: mu.
+func (b *Budget) dequeue(k kind, i int) {
+	p := &b.pools[k]
+	turn := &p.queue[i].hold.conn.turns[k]
+	if turn.claims--; turn.claims == 0 {
+		p.waitingConns--
+	}
+	p.queue = slices.Delete(p.queue, i, i+1)
+}
+
+// grant serves the queue in order, as far as there is memory. REQUIRES: mu.
+func (b *Budget) grant(k kind) {
+	p := &b.pools[k]
+	p.blocked = false
+	for i := 0; i < len(p.queue); {
+		c := p.queue[i]
+		if !b.try(c.hold, k, c.bytes) {
+			p.blocked = p.blocked || c.hold.conn.held[k] < p.share
+			i++
+			continue
+		}
+		p.clock += c.bytes / p.waitingConns
+		b.dequeue(k, i)
+		close(c.granted)
+	}
+	if p.blocked {
+		b.reapSoon()
+	}
+}
+
+// refuse counts a refusal and returns its error. The client will try again, so slow connections
+// have to make room for it. REQUIRES: mu.
+func (b *Budget) refuse(k kind, bytes int) error {
+	b.refusals++
+	b.pools[k].missed = max(b.pools[k].missed, bytes)
+	b.reapSoon()
+	return busyError(fmt.Sprintf("the node's memory budget of %d MiB has no room for more %s; try again later",
+		b.size>>20, kindNames[k]))
+}
+
+// busyError is ErrBusy with a message of its own.
+type busyError string
+
+// Error implements error.
+func (e busyError) Error() string { return string(e) }
+
+// Unwrap returns ErrBusy.
+func (busyError) Unwrap() error { return raft.ErrBusy }
+
+// tooLarge counts and returns the refusal of an answer that could never fit. REQUIRES: mu.
+func (b *Budget) tooLarge() error {
+	b.refusals++
+	return &model.InvalidError{Field: "answer", Err: model.ErrTooLarge, Problem: fmt.Sprintf(
+		"it needs more than the %d MiB that the node's memory budget has for answers: "+
+			"read in pages, or raise memory_budget", b.pools[answers].size>>20)}
+}

@@ -1,0 +1,155 @@
+package budget
+
+import "context"
+
+const (
+	// ItemBytes is what an item of an answer takes besides its key and value, in the structs of the
+	// store and of a port.
+	ItemBytes = 256
+	// eagerBytes is how much a read copies before it has measured the rest.
+	eagerBytes = 16 << 20
+	// maxLoads is how many calls of Load read at once. Their results are not reserved yet.
+	maxLoads = 4
+)
+
+// reading is the state of a hold's reads. It belongs to the hold's owner.
+type reading struct {
+	copies int
+	// charged is what the results need. reserved is what the hold has for them, and measured is how
+	// much of that was reserved in one piece.
+	charged, reserved, measured int
+	// short reports that a charge has failed, so the current read only measures.
+	short      bool
+	accumulate bool
+	refusal    error
+}
+
+// Read calls read with the hold of ctx, which may be nil. read must call Charge before it copies
+// anything. If a charge fails, Read drops the result, waits for all the memory that was charged, and
+// calls read again. It fails with read's error or as Await does.
+//
+// The result takes the place of the request's previous one, so reading in pages needs memory for one
+// page. See Accumulate.
+func Read[T any](ctx context.Context, read func(*Hold) (T, error)) (T, error) {
+	h := From(ctx)
+	if h == nil {
+		return read(nil)
+	}
+	earlier := 0
+	if h.read.accumulate {
+		earlier = h.read.charged
+	}
+	for {
+		h.read.charged, h.read.short = earlier, false
+		if result, err := read(h); err != nil || !h.read.short {
+			return result, err
+		}
+		if err := h.await(ctx, earlier > smallAnswer); err != nil {
+			var none T
+			return none, err
+		}
+	}
+}
+
+// Load is Read for a source that can't tell its size in advance. load charges after it has read, and
+// must leave the source as it was if that fails. Only a few loads run at once, so load must not
+// wait for other nodes or for clients.
+func Load[T any](ctx context.Context, load func(*Hold) (T, error)) (T, error) {
+	return Read(ctx, func(h *Hold) (none T, _ error) {
+		if h != nil {
+			select {
+			case h.conn.budget.loads <- struct{}{}:
+				defer func() { <-h.conn.budget.loads }()
+			case <-ctx.Done():
+				return none, ctx.Err()
+			}
+		}
+		return load(h)
+	})
+}
+
+// Charge reserves memory for items of an answer whose keys and values have so many bytes. It doesn't
+// wait. After it has returned false, the caller must copy nothing more, but should go on charging
+// until Hopeless, so that the hold learns how much is needed. A nil hold has no limit.
+func (h *Hold) Charge(items, bytes int) bool {
+	return h == nil || h.charge(items*ItemBytes+bytes*h.read.copies)
+}
+
+func (h *Hold) charge(bytes int) bool {
+	r := &h.read
+	r.charged += bytes
+	if r.short || r.charged <= max(r.reserved, smallAnswer) {
+		return !r.short
+	}
+	if r.short = r.charged > r.measured+eagerBytes; r.short {
+		return false
+	}
+	want := r.charged + min(r.reserved/4, 1<<20) // so that small items don't each take the lock
+	b := h.lock()
+	defer b.mu.Unlock()
+	if r.short = !b.try(h, answers, want); !r.short {
+		r.reserved = want
+	}
+	return !r.short
+}
+
+// Hopeless reports whether the charges exceed what any answer can have.
+func (h *Hold) Hopeless() bool { return h != nil && h.read.charged > h.conn.budget.pools[answers].size }
+
+// Await waits for the memory of a charge that has failed outside Read. The caller must have dropped
+// what it has read, and then reads and charges again. It fails with ErrBusy, ErrTooLarge or ctx's
+// error.
+func (h *Hold) Await(ctx context.Context) error {
+	err := h.await(ctx, false)
+	h.read.charged, h.read.short = 0, false
+	return err
+}
+
+// await reserves what was charged. A request that holds earlier results can't wait, since two of
+// them could wait for each other.
+func (h *Hold) await(ctx context.Context, holding bool) (err error) {
+	r, b := &h.read, h.lock()
+	defer b.mu.Unlock()
+	occupied := Overhead
+	if h.held[streams] > 0 {
+		occupied = 0 // counted there
+	}
+	switch p := &b.pools[answers]; {
+	case h.Hopeless():
+		err = b.tooLarge()
+	case !holding:
+		err = b.wait(ctx, h, answers, r.charged, occupied)
+	case p.used-h.held[answers]+r.charged <= p.size:
+		b.set(h, answers, r.charged)
+	default:
+		err = b.refuse(answers, r.charged)
+	}
+	r.reserved, r.measured = h.held[answers], h.held[answers]
+	if ctx.Err() == nil {
+		r.refusal = err
+	}
+	return err
+}
+
+// Refusal returns why the request's last read got no memory, or nil.
+func (h *Hold) Refusal() error { return h.read.refusal }
+
+// Accumulate sets whether the results of the following reads add up, as the parts of one answer.
+func (h *Hold) Accumulate(on bool) {
+	if h != nil {
+		h.read.accumulate, h.read.charged = on, 0
+	}
+}
+
+// Drop returns the memory of the request's reads, whose results are no longer in use.
+func (h *Hold) Drop() {
+	if h == nil {
+		return
+	}
+	if h.read.reserved > 0 {
+		b := h.lock()
+		b.set(h, answers, 0)
+		b.mu.Unlock()
+	}
+	h.read = reading{copies: h.read.copies}
+}
