@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -215,11 +216,28 @@ func (c *diskCursor) fault(err error) error {
 	case c.stale():
 		return errStale
 	}
+	if failed := c.failedFlush(); failed != nil {
+		return failed
+	}
 	err = faultAt(c.l.names.segment(c.at.epoch, c.at.number), c.at.tip, c.l.segmentSize, err)
 	if o := c.l.opts.Damage; o != nil && !errors.Is(err, ErrNoSpace) {
 		o.Damaged(err)
 	}
 	return err
+}
+
+// failedFlush returns a *FailedError if a flush of the cursor's segment has failed. The kernel may
+// then have dropped pages that only the node's journal holds. That is not damage: the next start
+// writes them again.
+func (c *diskCursor) failedFlush() error {
+	if err := c.l.Failed(); err != nil || c.rf == nil {
+		return err
+	}
+	// The journal also flushes this ledger's files on behalf of other groups.
+	if f, ok := c.rf.f.(interface{ FlushError() error }); ok && f.FlushError() != nil {
+		return &FailedError{Op: "datasync", Path: c.rf.path, Err: fs.Lost(f.FlushError())}
+	}
+	return nil
 }
 
 // faultAt says that what follows tip in a segment file is not what it should be, or can't be read

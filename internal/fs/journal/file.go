@@ -122,10 +122,19 @@ func (f *file) live() bool { return f.inode.live.Load() }
 // unsettled says that no journal can tell all that was done to the file since it was flushed.
 func (f *file) unsettled() bool { return f.uncopied.Load() || f.inode.unsettled.Load() }
 
-// flush flushes the file itself.
-func (f *file) flush() error {
+// FlushError returns the error of a failed flush of this file, through any handle, or nil. After
+// one, reads may miss writes that the journal has made durable.
+func (f *file) FlushError() error {
 	if err := f.inode.broken.Load(); err != nil {
 		return *err
+	}
+	return nil
+}
+
+// flush flushes the file itself.
+func (f *file) flush() error {
+	if err := f.FlushError(); err != nil {
+		return err
 	}
 	size, err := f.File.Size()
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/ledger/topics"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -81,9 +82,10 @@ func (x *topicIndex) open() {
 	}
 }
 
-// failed takes an error, which only a power cut explains. The index is opened again.
+// failed takes an error, which only a power cut or a failed flush of the log explains. The index is
+// opened again, and has to find every message once the node has restarted.
 func (x *topicIndex) failed(err error) {
-	if !errors.Is(err, disk.ErrCrashed) {
+	if _, flush := errors.AsType[*ledger.FailedError](err); !flush && !errors.Is(err, disk.ErrCrashed) {
 		x.violate("fails: %v", err)
 	}
 	x.disk, x.index = x.disk.Crash(disk.Cut{Seed: x.random.Uint64(), Garbage: true}), nil
