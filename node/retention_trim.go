@@ -31,6 +31,8 @@ type trimState struct {
 	target raft.Index
 	// proposed is the highest keepFrom that this replica has proposed as leader.
 	proposed raft.Index
+	// forced is the highest keepFrom that a nearly full disk has called for; see keepForPeers.
+	forced raft.Index
 	// running: the syncer has a trim to do, and has not answered yet.
 	running bool
 	// retry: the last attempt found no space for the new base.
@@ -123,9 +125,11 @@ func (r *replica) trimHead() {
 }
 
 // keepForPeers lowers the first entry to keep to what follows the snapshots that are being sent.
+// In a log group a nearly full disk takes precedence: keeping the entries would stop all writes,
+// and sending the peer a newer base costs little.
 func (r *replica) keepForPeers(keep raft.Index) raft.Index {
 	if sending := raft.Index(r.snapshots.sending.Load()); sending != 0 {
-		keep = min(keep, sending+1)
+		keep = min(keep, max(sending+1, r.trim.forced))
 	}
 	return keep
 }
@@ -136,6 +140,9 @@ func (r *replica) keepForPeers(keep raft.Index) raft.Index {
 func (r *replica) proposeTrim(disk diskUse) {
 	if !r.leading || r.failed() {
 		return
+	}
+	if r.opts.Factory == nil {
+		r.trim.forced = max(r.trim.forced, r.limitByDisk(disk))
 	}
 	keep := r.retentionLimit(disk)
 	keep = r.keepForPeers(keep)
