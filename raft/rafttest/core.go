@@ -7,7 +7,7 @@ import (
 )
 
 // Core is what a replica runs: a *raft.Core, or something that answers like one, such as another
-// implementation behind a translation (raft/rafttest/interop). Each method does what raft.Core's
+// implementation behind a translation (interop/etcd/raft). Each method does what raft.Core's
 // method of that name does. One goroutine uses it.
 type Core interface {
 	// Tick tells the time.

@@ -7,7 +7,7 @@
 // reordered, disks flush late or stall, processes crash and lose what they had not synced, clocks
 // drift apart, the membership changes, and the clients pause at times so that the group goes quiet.
 // The laws of docs/safety.md are checked after every step. Schedule.Run does the same with cores
-// that need not be raft.Core: the module in raft/rafttest/interop runs them beside etcd/raft.
+// that need not be raft.Core: the module in interop/etcd/raft runs them beside etcd/raft.
 //
 // The pieces are a ledger in memory (ledger.go), a replica that carries out a core's outputs
 // (replica.go), the cluster with its network (cluster.go), and the checker (checker.go). Everything

@@ -157,7 +157,7 @@ var drivers = []driver{
 		},
 	},
 	{
-		name: "etcd", dir: "kv/etcd/clients", module: "kv/etcd/clients", first: from(1),
+		name: "etcd", dir: "interop/etcd/clients", module: "interop/etcd/clients", first: from(1),
 		args: func(n int) []string {
 			// A subtest named etcd tries etcd itself.
 			return []string{"-test.failfast", "-test.run", "Same|Watch|Progress|Fragments|Renewals|^TestLeases|Large|Header|WithoutALeader", "-test.skip", "Test/^etcd$", "-seed", fmt.Sprint(from(1)(n))}
@@ -176,7 +176,7 @@ var drivers = []driver{
 	everyOrder("ledger", "ledger"),
 	everyOrder("snapshot", "snapshot"),
 	{
-		name: "interop", dir: "raft/rafttest/interop", module: "raft/rafttest/interop", first: from(49),
+		name: "interop", dir: "interop/etcd/raft", module: "interop/etcd/raft", first: from(49),
 		args: func(n int) []string { return seeds("^TestInterop$", "seed", "seeds", n, 49) },
 	},
 }

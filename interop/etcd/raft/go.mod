@@ -1,4 +1,4 @@
-module github.com/ledgerkv/ledgerkv/raft/rafttest/interop
+module github.com/ledgerkv/ledgerkv/interop/etcd/raft
 
 go 1.26.8
 

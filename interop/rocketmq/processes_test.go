@@ -40,7 +40,7 @@ func runTests() error {
 	defer os.RemoveAll(dir)
 	program = filepath.Join(dir, "broker")
 	build := exec.Command("go", "build", "-o", program, ".")
-	build.Dir, build.Stderr = "..", os.Stderr
+	build.Dir, build.Stderr = "../../examples/broker", os.Stderr
 	if err := build.Run(); err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ type cluster struct {
 // ports are what a configuration file has besides that of the name server.
 var ports = regexp.MustCompile(`(127\.0\.0\.1:|listenPort=)([34]0\d{3}|1[01]\d{3})`)
 
-// startCluster starts a name server and a broker for each configuration file of ../conf. Their
+// startCluster starts a name server and a broker for each file in examples/broker/conf. Their
 // ports and paths are replaced by free ones.
 func startCluster(t *testing.T, files ...string) *cluster {
 	t.Helper()
@@ -136,7 +136,7 @@ func (c *cluster) startBrokers(files ...string) {
 	t, dir, replaced := c.t, c.t.TempDir(), map[string]string{}
 	t.Helper()
 	for _, file := range files {
-		text, err := os.ReadFile(filepath.Join("..", "conf", file))
+		text, err := os.ReadFile(filepath.Join("..", "..", "examples", "broker", "conf", file))
 		require.NoError(t, err)
 		changed := ports.ReplaceAllStringFunc(string(text), func(found string) string {
 			parts := ports.FindStringSubmatch(found)

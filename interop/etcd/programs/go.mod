@@ -1,4 +1,4 @@
-module github.com/ledgerkv/ledgerkv/kv/etcd/programs
+module github.com/ledgerkv/ledgerkv/interop/etcd/programs
 
 go 1.26.8
 

@@ -1,4 +1,4 @@
-module github.com/ledgerkv/ledgerkv/examples/broker/clients
+module github.com/ledgerkv/ledgerkv/interop/rocketmq
 
 go 1.26.8
 

@@ -1,4 +1,4 @@
-module github.com/ledgerkv/ledgerkv/kv/server/overview/browser
+module github.com/ledgerkv/ledgerkv/interop/browser
 
 go 1.26.8
 
@@ -16,4 +16,4 @@ require (
 	go.yaml.in/yaml/v3 v3.0.5 // indirect
 )
 
-replace github.com/ledgerkv/ledgerkv => ../../../..
+replace github.com/ledgerkv/ledgerkv => ../..

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	_ "github.com/ledgerkv/ledgerkv/kv/etcd/kubernetes/server"
+	_ "github.com/ledgerkv/ledgerkv/interop/etcd/kubernetes/server"
 )
 
 // TestStorage runs Kubernetes' own tests, with another server in the place of the one that they

@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	}
 	program = filepath.Join(dir, "ledgerkv")
 	build := exec.Command("go", "build", "-o", program, "./cmd/ledgerkv")
-	build.Dir, build.Stderr = "../../../..", os.Stderr
+	build.Dir, build.Stderr = "../..", os.Stderr
 	if err := build.Run(); err != nil {
 		panic(err)
 	}
