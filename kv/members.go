@@ -41,8 +41,8 @@ func (s *Store) Members() ConfigurationEntry { return s.group.Members() }
 // Only the leader does it. Errors: as a write's, and those of node.Group.ChangeMembers and
 // node.Node.Invite.
 func (s *Store) ChangeMembers(ctx context.Context, changes []MemberChange, seen *EntryID) (ConfigurationEntry, error) {
-	if s.node != nil {
-		if err := Invite(ctx, s.node, s.group, changes); err != nil {
+	if s.host != nil {
+		if err := Invite(ctx, s.host.Node(), s.group, changes); err != nil {
 			return ConfigurationEntry{}, err
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
@@ -14,114 +12,67 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// Open opens a node with the groups of opts and returns its store. It blocks while the logs are
-// recovered. Closing the store closes the node.
+// Open opens a Host with the store "kv" and the further groups of opts, and returns that store. It
+// blocks while the logs are recovered. Closing the store closes the host.
 //
 // A new cluster elects a leader once every initial member has been started; until then calls wait.
-// Open fails, and changes nothing, if the directory is in use, damaged, or belongs to another node
-// or cluster, or if the port of opts.Serve can't be opened.
+// Open fails, and changes nothing, if the directory is in use or belongs to another node or
+// cluster, if the store "kv" is damaged, or if a port can't be bound. A damaged group of
+// opts.Stores or opts.Logs is logged and left out; Host.Groups reports it. A group that the
+// directory holds and opts omit is logged and stays closed.
 func Open(opts Options) (*Store, error) {
 	if err := opts.Validate(); err != nil {
+		closeListeners(opts.Frontends)
 		return nil, err
 	}
-	opts.setDefaults()
-	var flushLog func()
-	opts.Logger, flushLog = logqueue.Wrap(opts.Logger) // one queue for all keeps the order
+	settings := opts.host()
+	settings.setDefaults()
+	log, flushLog := logqueue.Wrap(settings.Node.Logger) // before Serve, whose port logs too
 	defer flushLog()
-	e := &embedded{stores: map[string]*Store{}, flushLog: flushLog}
-	s, err := e.open(&opts)
-	if err != nil {
-		return nil, errors.Join(err, e.close())
+	settings.Node.Logger, settings.flushLog = log, flushLog
+	abandonPort := func() error { return nil }
+	if opts.Serve != nil {
+		port, err := opts.Serve(settings.Node)
+		if err != nil {
+			closeListeners(opts.Frontends)
+			return nil, err
+		}
+		var f Frontend
+		f, abandonPort = frontendOf(port)
+		settings.Node.Client = cmp.Or(settings.Node.Client, port.Address())
+		settings.Frontends = append([]Frontend{f}, settings.Frontends...)
 	}
-	s.embedded, s.release = e, sync.OnceValue(e.close)
+	h, err := NewHost(settings)
+	if err != nil {
+		return nil, errors.Join(err, abandonPort())
+	}
+	if err := h.Open(context.Background()); err != nil {
+		return nil, err
+	}
+	s := h.Store(groupName)
+	s.ownsHost = true
 	return s, nil
 }
 
-// embedded is what Open has opened. Fields are nil until then.
-type embedded struct {
-	port    Port
-	factory *Factory
-	node    *node.Node
-	// stores are all stores by name.
-	stores   map[string]*Store
-	flushLog func()
-}
+// Host returns the host that runs the store, or nil for a store from Attach.
+func (s *Store) Host() *Host { return s.host }
 
-// open opens everything and returns the store with groupName. After an error close is due.
-func (e *embedded) open(opts *Options) (*Store, error) {
-	settings := opts.node()
-	var err error
-	if opts.Serve != nil { // first, as a port in use is the likeliest fault
-		if e.port, err = opts.Serve(settings); err != nil {
-			return nil, err
-		}
-		settings.Client = cmp.Or(settings.Client, e.port.Address())
-	}
-	engines := EngineOptions{Dir: filepath.Join(opts.Dir, "engines"), CacheBytes: opts.CacheBytes, Logger: opts.Logger}
-	if e.factory, err = NewFactory(opts.Engine, engines); err != nil {
-		return nil, err
-	}
-	if e.node, err = node.Open(settings); err != nil {
-		return nil, err
-	}
-	var served []Served
-	for _, g := range opts.stores() {
-		g.Factory = e.factory
-		group, err := e.node.OpenGroup(g)
-		if err != nil {
-			return nil, err
-		}
-		s, err := AttachWith(group, AttachOptions{KeepHistory: cmp.Or(opts.KeepHistory, DefaultKeepHistory), HistoryBytes: opts.HistoryBytes, LeaderOnly: opts.LeaderOnly})
-		if err != nil {
-			return nil, err
-		}
-		s.node, e.stores[g.Name] = e.node, s
-		served = append(served, Served{Group: group, Store: s, Engine: opts.Engine})
-	}
-	for _, g := range opts.Logs {
-		group, err := e.node.OpenGroup(g)
-		if err != nil {
-			return nil, err
-		}
-		served = append(served, Served{Group: group})
-	}
-	if e.port != nil {
-		err = e.port.Serve(e.node, served)
-	}
-	return e.stores[groupName], err
-}
-
-// close closes what was opened, the port first.
-func (e *embedded) close() error {
-	defer e.flushLog()
-	var errs []error
-	if e.port != nil {
-		errs = append(errs, e.port.Close())
-	}
-	if e.node != nil {
-		errs = append(errs, e.node.Close())
-	}
-	if e.factory != nil {
-		errs = append(errs, e.factory.Close())
-	}
-	return errors.Join(errs...)
-}
-
-// Other returns a store that Options.Stores names, nil if there is none. Closing it does nothing:
-// it is closed with s.
+// Other returns a store that Options.Stores names, or nil if there is none or it is damaged.
+// Closing it does nothing: it is closed with s.
 func (s *Store) Other(name string) *Store {
-	if s.embedded == nil || name == groupName {
+	if !s.ownsHost || name == groupName {
 		return nil
 	}
-	return s.embedded.stores[name]
+	return s.host.Store(name)
 }
 
-// Log returns a log that Options.Logs names, nil if there is none. It is closed with s.
+// Log returns a log that Options.Logs names, or nil if there is none or it is damaged. It is closed
+// with s.
 func (s *Store) Log(name string) *node.Group {
-	if s.embedded == nil || s.embedded.stores[name] != nil {
+	if !s.ownsHost || s.host.Store(name) != nil {
 		return nil
 	}
-	return s.embedded.node.Group(name)
+	return s.host.Group(name)
 }
 
 // AttachOptions configure a store on an existing node. Zero values mean the defaults.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/node"
@@ -26,7 +25,8 @@ const (
 type Options struct {
 	// Dir is the node's directory, created if necessary. Required.
 	Dir string
-	// Node names this node in its cluster. Default "n1".
+	// Node names this node in its cluster. Required with Peers or Join; a node that is alone is "n1"
+	// by default.
 	Node NodeID
 	// Cluster names the cluster; nodes of different clusters refuse each other. Default "ledgerkv".
 	Cluster string
@@ -66,52 +66,25 @@ type Options struct {
 	// Each needs an ID, from 2 on, and a Name, the same on every node. The stores have the Engine and
 	// the history bounds of this one.
 	Stores, Logs []node.GroupOptions
+	// Frontends serve all groups to other processes, such as server.Frontend and etcd.Frontend.
+	// Default: none.
+	Frontends []Frontend
 	// Serve opens a port at which other processes reach all groups, as server.ClientPort(":7411") of
 	// package kv/server does. Open calls it with the node's settings before it opens anything.
 	// Default: no port.
 	Serve func(node.Options) (Port, error)
 }
 
-// Port is a port at which other processes reach the groups of a node. See Options.Serve.
-type Port interface {
-	// Address is where clients reach it, host:port. Peers are told, unless NodeOptions.Client is set.
-	Address() string
-	// Serve begins to serve the groups, that of the store first. It does not block.
-	Serve(n *node.Node, groups []Served) error
-	// Close ends it, served or not. The node is closed afterwards.
-	Close() error
-}
-
-// Served is a group that a Port serves. For a log Store is nil and Engine is empty.
-type Served struct {
-	Group  *node.Group
-	Store  *Store
-	Engine EngineKind
-}
-
-// Validate reports every fault at once. Zero values are valid, but for Dir.
+// Validate reports every problem at once. Zero values are valid, except for Dir, and for Node in a
+// cluster.
 func (o Options) Validate() error {
-	o.setDefaults()
-	faults := []error{o.node().Validate(), o.Engine.Validate(), o.validateUnset()}
-	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("kv: "+format, args...)) }
-	if o.CacheBytes != 0 && o.CacheBytes < 1<<20 {
-		fault("Options.CacheBytes is %d, expected at least %d", o.CacheBytes, 1<<20)
-	}
-	ids, names := map[node.GroupID]bool{}, map[string]bool{}
-	for _, g := range slices.Concat(o.stores(), o.Logs) {
-		if err := g.Validate(); err != nil {
-			fault("group %q: %w", g.Name, err)
-		}
-		if ids[g.ID] || names[g.Name] {
-			fault("Options.Stores and Options.Logs: expected another id and name for each group than %d and %q, which the store itself has, found id %d, name %q twice",
-				groupID, groupName, g.ID, g.Name)
-		}
+	p := problems{o.host().Validate(), o.validateUnset()}
+	for _, g := range o.Logs {
 		if g.Factory != nil {
-			fault("group %q has a Factory, expected none: Options.Engine gives the stores theirs", g.Name)
+			p.addf("log %q has a Factory, expected none: use OpenHost for your own state machine", g.Name)
 		}
-		ids[g.ID], names[g.Name] = true, true
 	}
-	return errors.Join(faults...)
+	return errors.Join(p...)
 }
 
 // validateUnset reports settings that have a field in Options and were given elsewhere.
@@ -129,7 +102,6 @@ func (o *Options) validateUnset() error {
 		{n.Join, "NodeOptions.Join", "set Options.Join"},
 		{n.Listen != "", "NodeOptions.Listen", "set Options.Listen"},
 		{n.Logger != nil, "NodeOptions.Logger", "set Options.Logger"},
-		{n.Manual, "NodeOptions.Manual", "use node.Open and AttachWith"},
 		{g.ID != 0, "GroupOptions.ID", "it is always 1"},
 		{g.Name != "", "GroupOptions.Name", `it is always "kv"`},
 		{g.Lease != 0, "GroupOptions.Lease", "set Options.Lease"},
@@ -141,25 +113,27 @@ func (o *Options) validateUnset() error {
 	return errors.Join(faults...)
 }
 
-func (o *Options) setDefaults() {
-	if o.Engine == "" {
-		o.Engine = BTree
-	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
-}
-
-// node returns all settings of the node.
-func (o *Options) node() node.Options {
+// host returns the options of the host, without the port of o.Serve.
+func (o *Options) host() HostOptions {
 	n := o.NodeOptions
-	n.Dir, n.ID, n.Cluster, n.Peers, n.Join, n.Listen, n.Logger = o.Dir, o.Node, o.Cluster, o.Peers, o.Join, o.Listen, o.Logger
-	return n
-}
-
-// stores returns the settings of all stores, those of the one that Open returns first.
-func (o *Options) stores() []node.GroupOptions {
-	first := o.GroupOptions
-	first.ID, first.Name, first.Lease = groupID, groupName, o.Lease
-	return append([]node.GroupOptions{first}, o.Stores...)
+	n.Dir, n.ID, n.Cluster, n.Peers = o.Dir, o.Node, o.Cluster, o.Peers
+	n.Join, n.Listen, n.Logger = o.Join, o.Listen, o.Logger
+	if n.ID == "" && n.Dir != "" {
+		// A directory that was created under the default name keeps working without one.
+		if held, err := node.ReadIdentity(n.FS, n.Dir); err == nil && held.Node == defaultNode {
+			n.ID = defaultNode
+		}
+	}
+	h := HostOptions{Node: n, Engine: o.Engine, CacheBytes: o.CacheBytes, Frontends: o.Frontends, allowOmitted: true}
+	own := o.GroupOptions
+	own.ID, own.Name, own.Lease = groupID, groupName, o.Lease
+	attach := AttachOptions{KeepHistory: o.KeepHistory, HistoryBytes: o.HistoryBytes, LeaderOnly: o.LeaderOnly}
+	h.Groups = []GroupOptions{{GroupOptions: own, Store: true, AttachOptions: attach, Required: true}}
+	for _, g := range o.Stores {
+		h.Groups = append(h.Groups, GroupOptions{GroupOptions: g, Store: true, AttachOptions: attach})
+	}
+	for _, g := range o.Logs {
+		h.Groups = append(h.Groups, GroupOptions{GroupOptions: g})
+	}
+	return h
 }

@@ -40,11 +40,9 @@ type Store struct {
 	replica    replica
 	group      *node.Group
 	maintainer *maintainer
-	// node is set for all stores that Open has opened; embedded and release, which closes everything,
-	// for the one that it returned.
-	node     *node.Node
-	embedded *embedded
-	release  func() error
+	// host is nil for an attached store. ownsHost is set for the store that Open returned.
+	host     *Host
+	ownsHost bool
 }
 
 // replica is what a Store needs of its group. Tests replace it.
@@ -296,11 +294,11 @@ func (s *Store) reach(ctx context.Context, level ReadLevel) error {
 	return s.replica.reach(ctx, level)
 }
 
-// Close closes what Open has opened; on an attached store it does nothing. Waiting calls fail with
-// ErrClosed, or ErrUncertain if their write may have happened. Further calls wait for the first.
+// Close calls Host.Close if Open returned this store: it hands over leadership, lets writes in
+// flight finish and closes the node. On any other store it does nothing.
 func (s *Store) Close() error {
-	if s.release == nil {
+	if !s.ownsHost {
 		return nil
 	}
-	return s.release()
+	return s.host.Close()
 }

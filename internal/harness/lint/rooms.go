@@ -42,7 +42,7 @@ var Rooms = []Room{
 	{Dir: "statemachine/smtest", Ours: []string{"statemachine", "statemachine/image"}},
 	{Dir: "node", Ours: []string{"raft", "ledger", "snapshot", "statemachine", "node/transport", "secure", "internal/fault", "internal/fs", "internal/clock", "internal/logqueue"}},
 	{Dir: "node/transport", Ours: []string{"raft", "secure", "internal/wire", "internal/listen", "internal/logqueue"}},
-	{Dir: "kv", Ours: []string{"kv/access", "kv/model", "node", "raft", "statemachine", "statemachine/image", "statemachine/btree", "statemachine/pebble", "internal/kvmachine",
+	{Dir: "kv", Ours: []string{"ledger", "internal/listen", "kv/access", "kv/model", "node", "raft", "statemachine", "statemachine/image", "statemachine/btree", "statemachine/pebble", "internal/kvmachine",
 		"internal/backup", "internal/fault", "internal/session", "internal/wire", "internal/logqueue"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
 	{Dir: "kv/access", Ours: []string{"kv/model"}},
 	{Dir: "kv/etcd", Ours: []string{"internal/kvmachine", "kv", "kv/access", "kv/model", "kv/server", "node", "raft", "secure", "internal/backup", "internal/listen", "internal/lockqueue", "internal/rights", "internal/wire"},

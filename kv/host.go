@@ -1,0 +1,163 @@
+package kv
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/internal/logqueue"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// Host runs one node of a cluster: its groups, its ports and its background jobs. NewHost binds the
+// ports, Open loads the groups, and Close hands over leadership and shuts everything down. All
+// methods are safe for concurrent use. See docs/embedding.md.
+type Host struct {
+	opts     HostOptions // with defaults; fixed once NewHost returns
+	log      *slog.Logger
+	flushLog func()
+
+	// listeners are the bound endpoints, and addrs their advertised addresses, by name. Both are
+	// fixed once NewHost returns, and so is servers.
+	listeners map[string]net.Listener
+	addrs     map[string]string
+	servers   []FrontendServer
+	failed    chan error
+
+	// opening is held while the groups are opened. It guards factory.
+	opening    sync.Mutex
+	openCalled atomic.Bool
+	factory    *Factory
+	node       atomic.Pointer[node.Node]
+
+	mu     sync.Mutex
+	groups []HostedGroup // in the order of opts.Groups
+	jobs   sync.WaitGroup
+
+	// closing ends when Close or Stop is called, patient when Stop is called, and running when the
+	// jobs have to return.
+	closing, patient, running phase
+	closeOnce                 sync.Once
+	closeErr                  error
+}
+
+// phase is a part of a host's life. Its context is done when it has ended.
+type phase struct {
+	ctx context.Context
+	end context.CancelFunc
+}
+
+func newPhase() phase {
+	ctx, cancel := context.WithCancel(context.Background())
+	return phase{ctx, cancel}
+}
+
+// HostedGroup is the state of one of a Host's groups. Group and Err are both nil until the host
+// has tried to open it.
+type HostedGroup struct {
+	ID   node.GroupID
+	Name string
+	// Group is the open replica. Store is its store, or nil for another kind of group.
+	Group *node.Group
+	Store *Store
+	// Engine is empty unless the group is a store.
+	Engine EngineKind
+	// Err is set if the replica is damaged and was left out. It wraps a *ledger.CorruptionError.
+	Err error
+}
+
+// OpenHost calls NewHost and Host.Open.
+func OpenHost(ctx context.Context, opts HostOptions) (*Host, error) {
+	h, err := NewHost(opts)
+	if err != nil {
+		return nil, err
+	}
+	if err := h.Open(ctx); err != nil {
+		return nil, err
+	}
+	return h, nil
+}
+
+// NewHost validates opts, binds the ports of the frontends and starts to serve them. Until Open
+// has loaded a group, they answer health probes and send its clients to other nodes. NewHost does
+// not modify the directory. A port that can't be bound is reported as a *ListenError.
+//
+// The caller must call Close or Stop, unless Open fails.
+func NewHost(opts HostOptions) (*Host, error) {
+	if err := opts.Validate(); err != nil {
+		closeListeners(opts.Frontends)
+		return nil, err
+	}
+	opts.setDefaults()
+	h := &Host{
+		opts: opts, listeners: map[string]net.Listener{}, addrs: map[string]string{}, failed: make(chan error, 1),
+		closing: newPhase(), patient: newPhase(), running: newPhase(),
+	}
+	h.log, h.flushLog = logqueue.Wrap(opts.Node.Logger) // one queue for all keeps the order
+	if opts.flushLog != nil {
+		h.flushLog = opts.flushLog
+	}
+	defer h.flushLog()
+	h.opts.Node.Logger = h.log
+	for _, g := range opts.Groups {
+		hosted := HostedGroup{ID: g.ID, Name: g.Name}
+		if g.Store {
+			hosted.Engine = opts.Engine
+		}
+		h.groups = append(h.groups, hosted)
+	}
+	if err := h.startFrontends(); err != nil {
+		return nil, errors.Join(err, h.Stop())
+	}
+	return h, nil
+}
+
+// Options returns the host's settings, with defaults filled in. Don't modify their slices.
+func (h *Host) Options() HostOptions { return h.opts }
+
+// Node returns the host's node, or nil until Open has opened it. Don't close it.
+func (h *Host) Node() *node.Node { return h.node.Load() }
+
+// Groups returns the current state of all groups, in the order of HostOptions.Groups.
+func (h *Host) Groups() []HostedGroup {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.groups)
+}
+
+// Store returns the named store. It returns nil if there is no such store, or if it is damaged or
+// not open yet; Groups tells which. Closing the store does nothing.
+func (h *Host) Store(name string) *Store { return h.hosted(name).Store }
+
+// Group returns the named group of any kind. It returns nil in the same cases as Store.
+func (h *Host) Group(name string) *node.Group { return h.hosted(name).Group }
+
+func (h *Host) hosted(name string) HostedGroup {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if i := slices.IndexFunc(h.groups, func(g HostedGroup) bool { return g.Name == name }); i >= 0 {
+		return h.groups[i]
+	}
+	return HostedGroup{}
+}
+
+// Go runs job on a goroutine that the host owns. When the host closes, it cancels ctx after the
+// writes in flight have finished, and waits for job to return. So job must not call Close or Stop.
+// An error is logged with the job's name, unless the host is closing. After Close or Stop has been
+// called, Go does nothing.
+func (h *Host) Go(name string, job func(ctx context.Context) error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.closing.ctx.Err() != nil {
+		return
+	}
+	h.jobs.Go(func() {
+		if err := job(h.running.ctx); err != nil && h.closing.ctx.Err() == nil {
+			h.log.Error("a background job has failed", "job", name, "err", err)
+		}
+	})
+}

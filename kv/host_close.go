@@ -1,0 +1,117 @@
+package kv
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// Time limits of the steps of Close.
+const (
+	handOverTimeout = 2 * time.Second
+	requestTimeout  = 3 * time.Second
+)
+
+// Close shuts the host down gracefully. It hands over the leadership of its groups, lets the
+// requests at its ports and the writes in flight finish, stops its jobs, and closes the node. New
+// calls fail with ErrClosed. As long as each group keeps a working majority, no write on any node
+// ends with ErrUncertain because of Close. Each step has a time limit (docs/limits.md).
+//
+// Close interrupts a running Open. Further calls wait for the first and return the same error.
+func (h *Host) Close() error {
+	h.closeOnce.Do(func() { h.closeErr = h.close() })
+	return h.closeErr
+}
+
+// Stop is Close without the hand-over and without waiting for requests, so writes in flight may
+// end with ErrUncertain. Acknowledged writes are as safe as after Close. Use it when the whole
+// cluster stops, or to cut a running Close short.
+func (h *Host) Stop() error {
+	h.patient.end()
+	return h.Close()
+}
+
+func (h *Host) close() error {
+	defer h.flushLog()
+	h.mu.Lock() // Go starts no job from here on
+	h.closing.end()
+	h.mu.Unlock()
+	h.opening.Lock()
+	defer h.opening.Unlock()
+
+	n := h.Node()
+	if n != nil && h.patient.ctx.Err() == nil {
+		h.handOver(n)
+		h.shutDownFrontends()
+	}
+	h.patient.end()
+	h.running.end()
+	errs := []error{h.closeFrontends()}
+	if n != nil {
+		errs = append(errs, n.Close())
+	}
+	h.jobs.Wait()
+	if h.factory != nil {
+		errs = append(errs, h.factory.Close())
+	}
+	return errors.Join(errs...)
+}
+
+// handOver transfers the leadership of each group that this node leads.
+func (h *Host) handOver(n *node.Node) {
+	ctx, cancel := context.WithTimeout(h.patient.ctx, handOverTimeout)
+	defer cancel()
+	var transfers sync.WaitGroup
+	for _, g := range n.Groups() {
+		transfers.Go(func() { h.handOverGroup(ctx, n, g) })
+	}
+	transfers.Wait()
+}
+
+// handOverGroup tries the other voters in turn until one takes over, each for its share of the time.
+func (h *Host) handOverGroup(ctx context.Context, n *node.Node, g *node.Group) {
+	status, err := g.Status(ctx)
+	if err != nil {
+		return // it has stopped
+	}
+	log := h.log.With("group", g.Name())
+	targets := successors(status, n.Peers())
+	var errs []error
+	for _, to := range targets {
+		attempt, cancel := context.WithTimeout(ctx, handOverTimeout/time.Duration(len(targets)))
+		err := g.Transfer(attempt, to)
+		cancel()
+		if now := g.Role().Leader; err == nil || now != "" && now != n.ID() {
+			log.Info("leadership was handed over", "to", now)
+			return
+		}
+		errs = append(errs, err)
+	}
+	if len(errs) > 0 {
+		log.Warn("leadership was not handed over; the others will elect a leader", "err", errors.Join(errs...))
+	}
+}
+
+// successors returns the connected voters of a group that this node leads: first those with most of
+// the log, then those heard from last. It includes voters that have acknowledged nothing, as this
+// node may have led for a moment only. It is empty when this node doesn't lead.
+func successors(s node.Status, links []node.PeerState) []NodeID {
+	peers := slices.Clone(s.Peers) // only a leader has them
+	slices.SortStableFunc(peers, func(a, b raft.PeerStatus) int {
+		return cmp.Or(cmp.Compare(b.Match, a.Match), cmp.Compare(b.Heard, a.Heard))
+	})
+	var voters []NodeID
+	for _, peer := range peers {
+		connected := slices.ContainsFunc(links, func(l node.PeerState) bool { return l.ID == peer.ID && l.Connected })
+		if connected && s.Members.Configuration.IsVoter(peer.ID) {
+			voters = append(voters, peer.ID)
+		}
+	}
+	return voters
+}

@@ -1,0 +1,166 @@
+package kv
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+
+	"github.com/ledgerkv/ledgerkv/internal/listen"
+)
+
+// Frontend serves a Host's groups to other processes. Packages kv/server and kv/etcd provide one
+// each; most programs only pass those to HostOptions.Frontends.
+type Frontend struct {
+	// Endpoints are the ports that the host binds for the frontend.
+	Endpoints []Endpoint
+	// Validate, if set, reports every problem with the frontend's settings on such a host.
+	Validate func(HostOptions) error
+	// Start creates the server. The host calls it when all ports are bound and no group is open.
+	// Required. The server must secure its ports with the node's TLS identity, if there is one.
+	Start func(*Host) (FrontendServer, error)
+}
+
+// Endpoint is a port of a Frontend. Set either Address or Listener.
+type Endpoint struct {
+	// Name is unique within the host. Peers direct clients to the endpoint named "client".
+	Name string
+	// Address is where to listen, host:port. Port 0 selects a free port.
+	Address string
+	// Listener is a port that is already bound. NewHost takes ownership of it, even if it fails.
+	Listener net.Listener
+	// Advertise is where others reach the port, host:port. Default: the listener's address.
+	Advertise string
+}
+
+// FrontendServer is a running Frontend. Only the Host calls its methods.
+type FrontendServer interface {
+	// Serve serves the named endpoint. It blocks until Shutdown or Close, or until l fails.
+	Serve(endpoint string, l net.Listener) error
+	// Update is called during Host.Open, whenever the result of Host.Node or Host.Groups has changed.
+	// An error fails the start.
+	Update() error
+	// Shutdown refuses new requests and waits for the running ones, until ctx is done. The groups are
+	// still open. Host.Stop skips it.
+	Shutdown(ctx context.Context) error
+	// Close ends all connections and waits for the server's goroutines.
+	Close() error
+}
+
+// ListenError reports a port that could not be bound.
+type ListenError struct {
+	// Name is that of the Endpoint, or "peer".
+	Name, Address string
+	Err           error
+}
+
+func (e *ListenError) Error() string {
+	return fmt.Sprintf("kv: opening the %s port at %q: %v", e.Name, e.Address, e.Err)
+}
+
+func (e *ListenError) Unwrap() error { return e.Err }
+
+// Addr returns the advertised address of an endpoint such as "client", "admin" or "etcd". It
+// returns "" if the host has no such endpoint.
+func (h *Host) Addr(endpoint string) string { return h.addrs[endpoint] }
+
+// Servers returns the servers of the frontends that have been started, in their order.
+func (h *Host) Servers() []FrontendServer { return slices.Clone(h.servers) }
+
+// Failed returns a channel that receives the error of the first port that fails. The host logs the
+// error and keeps running; a program that is useless without its ports should close it.
+func (h *Host) Failed() <-chan error { return h.failed }
+
+// startFrontends binds all ports before it starts any server, so that each knows every address.
+func (h *Host) startFrontends() error {
+	for _, e := range endpoints(h.opts.Frontends) {
+		l := e.Listener
+		if l == nil {
+			var err error
+			if l, err = listen.Open(e.Name, e.Address, h.opts.Node.TLS.TakesPlain(), h.log); err != nil {
+				closeListeners(h.opts.Frontends)
+				return &ListenError{Name: e.Name, Address: e.Address, Err: err}
+			}
+		}
+		h.listeners[e.Name], h.addrs[e.Name] = l, cmp.Or(e.Advertise, l.Addr().String())
+	}
+	h.opts.Node.Client = cmp.Or(h.opts.Node.Client, h.addrs["client"])
+	for _, f := range h.opts.Frontends {
+		s, err := f.Start(h)
+		if err != nil {
+			return err
+		}
+		h.servers = append(h.servers, s)
+	}
+	for i, f := range h.opts.Frontends {
+		for _, e := range f.Endpoints {
+			h.jobs.Go(func() { h.serve(h.servers[i], e.Name) })
+		}
+	}
+	return nil
+}
+
+func (h *Host) serve(s FrontendServer, endpoint string) {
+	err := s.Serve(endpoint, h.listeners[endpoint])
+	if err == nil || h.closing.ctx.Err() != nil {
+		return
+	}
+	h.log.Error("a port has failed", "port", endpoint, "err", err)
+	select {
+	case h.failed <- fmt.Errorf("kv: serving the %s port: %w", endpoint, err):
+	default:
+	}
+}
+
+func (h *Host) updateFrontends() error {
+	for _, s := range h.servers {
+		if err := s.Update(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (h *Host) shutDownFrontends() {
+	ctx, cancel := context.WithTimeout(h.patient.ctx, requestTimeout)
+	defer cancel()
+	var servers sync.WaitGroup
+	for _, s := range h.servers {
+		servers.Go(func() {
+			if err := s.Shutdown(ctx); err != nil {
+				h.log.Warn("some requests were cut off", "err", err)
+			}
+		})
+	}
+	servers.Wait()
+}
+
+func (h *Host) closeFrontends() error {
+	var errs []error
+	for _, s := range slices.Backward(h.servers) {
+		errs = append(errs, s.Close())
+	}
+	for _, l := range h.listeners {
+		_ = listen.Close(l) // already closed if it was served
+	}
+	return errors.Join(errs...)
+}
+
+func endpoints(frontends []Frontend) (all []Endpoint) {
+	for _, f := range frontends {
+		all = append(all, f.Endpoints...)
+	}
+	return all
+}
+
+// closeListeners closes the listeners that were passed in for a host that does not start.
+func closeListeners(frontends []Frontend) {
+	for _, e := range endpoints(frontends) {
+		if e.Listener != nil {
+			_ = listen.Close(e.Listener) // the caller reports why the host does not start
+		}
+	}
+}

@@ -1,0 +1,177 @@
+package kv
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// Open opens the node and then its groups, one after the other. It blocks while their logs are
+// recovered, but does not wait for a leader. Each group is served as soon as it is open.
+//
+// A damaged group is logged and left out, and Groups reports it. Open fails if every group is
+// damaged, if the directory is in use or belongs to another node or cluster, or if it holds a group
+// that HostOptions.Groups omits. If ctx is done or the host is closed first, Open fails with an
+// error that wraps ErrClosed, as soon as the current disk operation returns. Once Open has
+// returned, ctx has no effect.
+//
+// When Open fails, it closes the host.
+func (h *Host) Open(ctx context.Context) error {
+	if h.openCalled.Swap(true) {
+		return errors.New("kv: Host.Open was called twice")
+	}
+	defer h.flushLog()
+	stop := context.AfterFunc(ctx, h.closing.end)
+	if ctx.Err() != nil {
+		h.closing.end() // AfterFunc does so on another goroutine
+	}
+	err := h.open()
+	if !stop() {
+		err = fmt.Errorf("kv: the start was interrupted: %w: %w", ErrClosed, ctx.Err())
+	}
+	if err != nil {
+		return errors.Join(err, h.Stop())
+	}
+	return nil
+}
+
+func (h *Host) open() error {
+	h.opening.Lock()
+	defer h.opening.Unlock()
+	if h.closing.ctx.Err() != nil {
+		return ErrClosed
+	}
+	n, err := h.openNode()
+	if err != nil {
+		return err
+	}
+	// Closing the node interrupts the recovery of a log. Host.close reports the error.
+	stop := context.AfterFunc(h.closing.ctx, func() { _ = n.Close() })
+	err = h.openGroups(n)
+	if !stop() {
+		return ErrClosed
+	}
+	return err
+}
+
+func (h *Host) openNode() (n *node.Node, err error) {
+	opts := h.opts.Node
+	engines := EngineOptions{Dir: filepath.Join(opts.Dir, "engines"), CacheBytes: h.opts.CacheBytes, Logger: h.log}
+	if h.factory, err = NewFactory(h.opts.Engine, engines); err != nil {
+		return nil, err
+	}
+	n, err = node.Open(opts)
+	if errors.Is(err, syscall.EADDRINUSE) {
+		err = &ListenError{Name: "peer", Address: h.opts.peerAddress(), Err: err}
+	}
+	if err != nil {
+		return nil, err
+	}
+	h.node.Store(n)
+	return n, errors.Join(h.checkOmittedGroups(), h.updateFrontends())
+}
+
+func (h *Host) openGroups(n *node.Node) error {
+	var damaged []error
+	for i, opts := range h.opts.Groups {
+		group, store, err := h.openGroup(n, opts)
+		if _, corrupt := errors.AsType[*ledger.CorruptionError](err); corrupt && !opts.Required {
+			h.log.Error("a group could not be opened; the others are served, /healthz fails", "group", opts.Name, "err", err)
+			damaged = append(damaged, err)
+		} else if err != nil {
+			return err
+		}
+		h.mu.Lock()
+		h.groups[i].Group, h.groups[i].Store, h.groups[i].Err = group, store, err
+		h.mu.Unlock()
+		if err := h.updateFrontends(); err != nil {
+			return err
+		}
+	}
+	if len(damaged) == len(h.opts.Groups) {
+		return fmt.Errorf("kv: no group could be opened: %w", errors.Join(damaged...))
+	}
+	return nil
+}
+
+func (h *Host) openGroup(n *node.Node, opts GroupOptions) (group *node.Group, store *Store, err error) {
+	if opts.Store {
+		opts.Factory = h.factory
+	}
+	if group, err = n.OpenGroup(opts.GroupOptions); err != nil {
+		return nil, nil, err
+	}
+	if opts.Store {
+		opts.KeepHistory = cmp.Or(opts.KeepHistory, DefaultKeepHistory)
+		if store, err = AttachWith(group, opts.AttachOptions); err != nil {
+			return nil, nil, err
+		}
+		store.host = h
+	}
+	h.Go("log leader changes", func(ctx context.Context) error { return h.logLeaders(ctx, group) })
+	return group, store, nil
+}
+
+// checkOmittedGroups refuses options that omit a group of which the directory holds a replica. The
+// group would lose this replica's vote without any sign of it.
+func (h *Host) checkOmittedGroups() error {
+	opts := &h.opts.Node
+	identity, err := node.ReadIdentity(opts.FS, opts.Dir)
+	if err != nil {
+		return err
+	}
+	var omitted []error
+	for _, held := range identity.Groups {
+		if slices.ContainsFunc(h.opts.Groups, func(g GroupOptions) bool { return g.ID == held.ID }) {
+			continue
+		}
+		dir := filepath.Join(opts.Dir, "groups", fmt.Sprintf("%016x", uint64(held.ID)))
+		if opts.FS == nil {
+			_, err = os.Stat(dir)
+		} else {
+			_, err = opts.FS.List(dir)
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			omitted = append(omitted, fmt.Errorf("kv: %s holds %s, %w: add it to the groups. If it is given up on "+
+				"every node, remove %s; its id and name can't be used again", opts.Dir, held, ErrGroupOmitted, dir))
+		}
+	}
+	if err = errors.Join(omitted...); err != nil && h.opts.allowOmitted {
+		h.log.Warn("a replica in the directory stays closed, so its group tolerates one failure less", "err", err)
+		return nil
+	}
+	return err
+}
+
+// ErrGroupOmitted is wrapped by the error of Host.Open if the directory holds a replica of a group
+// that HostOptions.Groups does not list.
+var ErrGroupOmitted = errors.New("which the configuration does not name")
+
+// logLeaders logs each change of a group's leader.
+func (h *Host) logLeaders(ctx context.Context, g *node.Group) error {
+	log := h.log.With("group", g.Name())
+	var last node.RoleState
+	for {
+		s, err := g.AwaitRole(ctx, last.Seq)
+		switch {
+		case err != nil || s.Err != nil:
+			return nil // the node logs why a replica stops
+		case s.Ready && !last.Ready:
+			log.Info("this node leads the group and serves it", "term", s.Term)
+		case s.Leader == "" && last.Leader != "":
+			log.Info("the group has no leader", "term", s.Term)
+		case s.Leader != "" && s.Leader != h.opts.Node.ID && (s.Leader != last.Leader || s.Term != last.Term):
+			log.Info("another node leads the group", "leader", s.Leader, "term", s.Term)
+		}
+		last = s
+	}
+}

@@ -1,0 +1,193 @@
+package kv
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// HostOptions configure a Host. Zero values mean the defaults.
+type HostOptions struct {
+	// Node has the directory, the node's name, its peers, the logger and the timeouts. Node.Dir is
+	// required, and so is Node.ID unless the node is alone. Node.TLS secures every port of the host.
+	Node node.Options
+	// Groups are opened in this order. At least one is required. All nodes of a cluster list the same
+	// IDs, names and kinds.
+	Groups []GroupOptions
+	// Engine is BTree (the default) or Pebble, for all stores. Nodes of one cluster may differ. Pebble
+	// uses the operating system's files even if Node.FS is set.
+	Engine EngineKind
+	// CacheBytes is Pebble's memory for its cache and memtables. Default 48 MiB; at least 1 MiB.
+	CacheBytes int64
+	// Frontends serve the groups to other processes. Default: none.
+	Frontends []Frontend
+
+	// The function Open sets these. allowOmitted makes ErrGroupOmitted a warning, and flushLog
+	// flushes Node.Logger, which is then already queued.
+	allowOmitted bool
+	flushLog     func()
+}
+
+// GroupOptions configure one group of a Host. Start from StoreGroup, LogGroup or MachineGroup.
+type GroupOptions struct {
+	node.GroupOptions
+	// Store makes the group a key-value store. Its Factory stays nil, as the host provides one.
+	Store bool
+	// AttachOptions apply only to a store.
+	AttachOptions
+	// Required makes Host.Open fail if the replica is damaged. By default it is left out.
+	Required bool
+}
+
+// StoreGroup returns the default options of a key-value store.
+func StoreGroup(id node.GroupID, name string) GroupOptions {
+	return GroupOptions{GroupOptions: node.GroupOptions{ID: id, Name: name}, Store: true}
+}
+
+// LogGroup returns the default options of a log, which has no state machine.
+func LogGroup(id node.GroupID, name string) GroupOptions { return MachineGroup(id, name, nil) }
+
+// MachineGroup returns the default options of a group with the program's own state machine. If the
+// factory has to be closed, close it after the host.
+func MachineGroup(id node.GroupID, name string, factory statemachine.Factory) GroupOptions {
+	return GroupOptions{GroupOptions: node.GroupOptions{ID: id, Name: name, Factory: factory}}
+}
+
+func (o *HostOptions) setDefaults() {
+	o.Node.ID = cmp.Or(o.Node.ID, defaultNode)
+	o.Node.Logger = cmp.Or(o.Node.Logger, slog.Default())
+	o.Engine = cmp.Or(o.Engine, BTree)
+	o.Groups, o.Frontends = slices.Clone(o.Groups), slices.Clone(o.Frontends)
+}
+
+// defaultNode is the name of a node that is alone.
+const defaultNode = "n1"
+
+// problems collects what is wrong with options.
+type problems []error
+
+func (p *problems) addf(format string, args ...any) {
+	*p = append(*p, fmt.Errorf("kv: "+format, args...))
+}
+
+// Validate reports every problem at once.
+func (o HostOptions) Validate() error {
+	p := problems{o.Node.Validate(), cmp.Or(o.Engine, BTree).Validate()}
+	if o.Node.ID == "" && (len(o.Node.Peers) > 1 || o.Node.Join) {
+		p.addf("the node has no name: set Options.Node or HostOptions.Node.ID, as the default %q is only for a "+
+			"node that is alone", defaultNode)
+	}
+	if o.Node.Manual {
+		p.addf("Options.NodeOptions.Manual or HostOptions.Node.Manual is set: use node.Open and AttachWith")
+	}
+	if o.CacheBytes != 0 && o.CacheBytes < 1<<20 {
+		p.addf("Options.CacheBytes is %d, expected at least %d", o.CacheBytes, 1<<20)
+	}
+	o.validateGroups(&p)
+	o.validatePeers(&p)
+	o.validateFrontends(&p)
+	return errors.Join(p...)
+}
+
+func (o *HostOptions) validateGroups(p *problems) {
+	if len(o.Groups) == 0 {
+		p.addf("HostOptions.Groups is empty, expected at least one group")
+	}
+	ids, names := map[node.GroupID]bool{}, map[string]bool{}
+	for _, g := range o.Groups {
+		if g.Store && g.Factory != nil {
+			p.addf("store %q has a Factory, expected none: Engine selects it", g.Name)
+		}
+		if g.Store {
+			g.Factory = (*Factory)(nil) // the rules for groups with a machine apply
+		} else if g.AttachOptions != (AttachOptions{}) {
+			p.addf("group %q is not a store, but has KeepHistory, HistoryBytes or LeaderOnly", g.Name)
+		}
+		if err := g.GroupOptions.Validate(); err != nil {
+			p.addf("group %q: %w", g.Name, err)
+		}
+		if ids[g.ID] || names[g.Name] {
+			p.addf("expected a different id and name for each group, found id %d, name %q twice", g.ID, g.Name)
+		}
+		ids[g.ID], names[g.Name] = true, true
+	}
+}
+
+// validatePeers checks the addresses that the default transport dials.
+func (o *HostOptions) validatePeers(p *problems) {
+	if o.Node.Transport != nil {
+		return
+	}
+	owners := map[string]NodeID{}
+	for _, peer := range o.Node.Peers {
+		if peer.Address == "" {
+			continue // node.Options.Validate reports it where it matters
+		}
+		if _, _, err := net.SplitHostPort(peer.Address); err != nil {
+			p.addf("peer %s has the address %q, expected host:port", peer.ID, peer.Address)
+		}
+		if other, taken := owners[peer.Address]; taken {
+			p.addf("peers %s and %s have the same address %s", other, peer.ID, peer.Address)
+		}
+		owners[peer.Address] = peer.ID
+	}
+}
+
+func (o *HostOptions) validateFrontends(p *problems) {
+	for i, f := range o.Frontends {
+		if f.Start == nil {
+			p.addf("frontend %d has no Start function", i)
+		}
+		if f.Validate != nil {
+			*p = append(*p, f.Validate(*o))
+		}
+	}
+	seen := []Endpoint{{Name: "peer", Address: o.peerAddress()}}
+	for _, e := range endpoints(o.Frontends) {
+		if _, _, err := net.SplitHostPort(e.Address); e.Listener == nil && err != nil {
+			p.addf("the %s port has the address %q, expected host:port", e.Name, e.Address)
+		}
+		if e.Listener != nil && e.Address != "" {
+			p.addf("the %s port has both an address and a listener, expected one of them", e.Name)
+		}
+		for _, other := range seen {
+			if other.Name == e.Name {
+				p.addf("two ports are named %q", e.Name)
+			} else if overlap(other.Address, e.Address) {
+				p.addf("the %s port (%s) and the %s port (%s) need different addresses",
+					other.Name, other.Address, e.Name, e.Address)
+			}
+		}
+		seen = append(seen, e)
+	}
+}
+
+// peerAddress returns where the default transport listens, or "" if it does not.
+func (o *HostOptions) peerAddress() string {
+	if o.Node.Transport != nil {
+		return ""
+	}
+	for _, peer := range o.Node.Peers {
+		if peer.ID == cmp.Or(o.Node.ID, defaultNode) {
+			return cmp.Or(o.Node.Listen, peer.Address)
+		}
+	}
+	return o.Node.Listen
+}
+
+// overlap reports whether two listeners can't be bound to a and b at the same time.
+func overlap(a, b string) bool {
+	hostA, portA, errA := net.SplitHostPort(a)
+	hostB, portB, errB := net.SplitHostPort(b)
+	if errA != nil || errB != nil || portA != portB || portA == "0" || portA == "" {
+		return false
+	}
+	anyHost := func(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
+	return hostA == hostB || anyHost(hostA) || anyHost(hostB)
+}

@@ -1,0 +1,68 @@
+package kv
+
+import (
+	"context"
+	"net"
+	"slices"
+	"sync"
+
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// Port is a port at which other processes reach the groups of a node. See Options.Serve. Unlike a
+// Frontend, it is served only when all groups have been opened.
+type Port interface {
+	// Address is where clients reach it, host:port. Peers are told, unless NodeOptions.Client is set.
+	Address() string
+	// Serve begins to serve the groups, that of the store first. It does not block.
+	Serve(n *node.Node, groups []Served) error
+	// Close ends it, served or not. The node is closed afterwards.
+	Close() error
+}
+
+// Served is a group that a Port serves. For a log Store is nil and Engine is empty.
+type Served struct {
+	Group  *node.Group
+	Store  *Store
+	Engine EngineKind
+}
+
+// portServer runs a Port as a frontend without endpoints.
+type portServer struct {
+	port  Port
+	host  *Host
+	close func() error
+}
+
+// frontendOf returns the frontend that runs a port, and a function that closes the port if the
+// host could not be created. The ports of package kv/server bring their own frontend.
+func frontendOf(port Port) (f Frontend, abandon func() error) {
+	if own, ok := port.(interface{ Frontend() Frontend }); ok {
+		return own.Frontend(), func() error { return nil }
+	}
+	closePort := sync.OnceValue(port.Close)
+	start := func(h *Host) (FrontendServer, error) { return &portServer{port, h, closePort}, nil }
+	return Frontend{Start: start}, closePort
+}
+
+func (p *portServer) Update() error {
+	groups := p.host.Groups()
+	if slices.ContainsFunc(groups, func(g HostedGroup) bool { return g.Group == nil && g.Err == nil }) {
+		return nil
+	}
+	var served []Served
+	for _, g := range groups {
+		if g.Group != nil {
+			served = append(served, Served{Group: g.Group, Store: g.Store, Engine: g.Engine})
+		}
+	}
+	return p.port.Serve(p.host.Node(), served)
+}
+
+func (p *portServer) Serve(string, net.Listener) error { return nil }
+func (p *portServer) Close() error                     { return p.close() }
+
+func (p *portServer) Shutdown(context.Context) error {
+	_ = p.close() // Close returns the error
+	return nil
+}

@@ -1,0 +1,160 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"path/filepath"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/server/overview"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// PortOptions configure the client port and the admin port of a kv.Host.
+type PortOptions struct {
+	// Client is the address of the client port, host:port; port 0 selects a free one. Required, unless
+	// ClientListener is set. The admin pages of other nodes query this one there.
+	Client string
+	// Admin is the address of the pages of Server.Admin, host:port. Default: no admin port.
+	Admin string
+	// ClientListener and AdminListener are ports that are already bound, in place of the addresses.
+	// The host closes them.
+	ClientListener, AdminListener net.Listener
+	// Serving, if set, receives the server when all groups have been opened. See also Of.
+	Serving func(*Server)
+	// Users names the store that holds the users. Default: the store "kv", or else the first store.
+	Users string
+	// Members lists the client and admin addresses of the nodes, where they are known in advance.
+	// Default: the node's peers, which announce their client ports when they connect.
+	Members []Member
+	// The remaining fields are those of Options. Etcd defaults to the host's etcd port.
+	Etcd        string
+	AdminAccess AdminAccess
+	Identify    func(r *http.Request) (user string, err error)
+	Tables      func(ctx context.Context) []overview.Table
+	Metrics     *Metrics
+	ClientOf    func(peer string) string
+	Version     string
+}
+
+// Frontend serves the groups of a kv.Host to package client and to the command line:
+//
+//	Frontends: []kv.Frontend{server.Frontend(server.PortOptions{Client: ":7411", Admin: ":7413"})}
+//
+// Its endpoints are named "client" and "admin".
+func Frontend(ports PortOptions) kv.Frontend {
+	return kv.Frontend{
+		Endpoints: ports.endpoints(),
+		Validate:  ports.validate,
+		Start: func(h *kv.Host) (kv.FrontendServer, error) {
+			ports := ports
+			ports.Etcd = cmp.Or(ports.Etcd, h.Addr("etcd"))
+			s, err := ports.newServer(h.Options().Node, h.Groups(), h.Addr("admin"))
+			if err != nil {
+				return nil, err
+			}
+			return &frontend{Server: s, host: h, serving: ports.Serving}, nil
+		},
+	}
+}
+
+// Of returns the server behind a host's client port, or nil if the host has no such port.
+func Of(h *kv.Host) *Server {
+	for _, s := range h.Servers() {
+		if f, ok := s.(*frontend); ok {
+			return f.Server
+		}
+	}
+	return nil
+}
+
+func (p PortOptions) endpoints() []kv.Endpoint {
+	all := []kv.Endpoint{{Name: "client", Address: p.Client, Listener: p.ClientListener}}
+	if p.Admin != "" || p.AdminListener != nil {
+		all = append(all, kv.Endpoint{Name: "admin", Address: p.Admin, Listener: p.AdminListener})
+	}
+	return all
+}
+
+func (p PortOptions) validate(host kv.HostOptions) error {
+	var problems []error
+	if err := p.AdminAccess.Validate(host.Node.TLS != nil || p.Identify != nil); err != nil {
+		problems = append(problems, fmt.Errorf("server: PortOptions.AdminAccess: %w", err))
+	}
+	holdsUsers := func(g kv.GroupOptions) bool { return g.Store && g.Name == p.Users }
+	if p.Users != "" && !slices.ContainsFunc(host.Groups, holdsUsers) {
+		problems = append(problems, fmt.Errorf("server: PortOptions.Users is %q, expected the name of a store", p.Users))
+	}
+	return errors.Join(problems...)
+}
+
+// newServer creates the server of a node whose groups are not open yet.
+func (p PortOptions) newServer(n node.Options, groups []kv.HostedGroup, admin string) (*Server, error) {
+	dir, err := filepath.Abs(n.Dir)
+	if err != nil {
+		return nil, err
+	}
+	opts := Options{
+		ID: n.ID, Cluster: n.Cluster, Dir: dir, TLS: n.TLS, Logger: n.Logger,
+		Users: p.Users, Members: slices.Clone(p.Members), Etcd: p.Etcd, AdminAccess: p.AdminAccess,
+		Identify: p.Identify, Tables: p.Tables, Metrics: p.Metrics, ClientOf: p.ClientOf, Version: p.Version,
+	}
+	for _, g := range groups {
+		opts.Groups = append(opts.Groups, Group{ID: g.ID, Name: g.Name})
+		if isStore := g.Engine != ""; isStore && p.Users == "" && (opts.Users == "" || g.Name == "kv") {
+			opts.Users = g.Name
+		}
+	}
+	for _, peer := range slices.Concat(n.Peers, []node.Peer{{ID: n.ID, Address: n.Listen}}) {
+		if slices.ContainsFunc(opts.Members, func(m Member) bool { return m.ID == peer.ID }) {
+			continue
+		}
+		m := Member{ID: peer.ID, Peer: peer.Address}
+		if m.ID == n.ID {
+			m.Client, m.Admin = n.Client, admin
+		}
+		opts.Members = append(opts.Members, m)
+	}
+	return New(opts)
+}
+
+// frontend is a Server as its host sees it.
+type frontend struct {
+	*Server
+	host    *kv.Host
+	serving func(*Server)
+	// told counts the groups that the server has been told about. They are opened in order.
+	told int
+}
+
+func (f *frontend) Serve(endpoint string, l net.Listener) error {
+	if endpoint == "admin" {
+		return f.ServeAdmin(l)
+	}
+	return f.Server.Serve(l)
+}
+
+func (f *frontend) Update() error { return f.update(f.host.Node(), f.host.Groups()) }
+
+func (f *frontend) update(n *node.Node, groups []kv.HostedGroup) error {
+	f.SetNode(n)
+	for _, g := range groups[f.told:] {
+		if g.Group == nil && g.Err == nil {
+			return nil
+		}
+		err := f.SetGroup(Group{ID: g.ID, Name: g.Name, Group: g.Group, Err: g.Err, Store: g.Store, Engine: string(g.Engine)})
+		if err != nil {
+			return err
+		}
+		f.told++
+	}
+	if f.serving != nil {
+		f.serving(f.Server)
+	}
+	return nil
+}

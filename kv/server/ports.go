@@ -1,0 +1,114 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/listen"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// ClientPort serves an embedded store to package client and the command line, at host:port:
+//
+//	kv.Open(kv.Options{Dir: "data", Serve: server.ClientPort(":7411")})
+//
+// A port in use, or an address that is not of this machine, is an error of kv.Open.
+func ClientPort(address string) func(node.Options) (kv.Port, error) {
+	return Ports(PortOptions{Client: address})
+}
+
+// Ports is Frontend in the form that kv.Options.Serve takes.
+func Ports(ports PortOptions) func(node.Options) (kv.Port, error) {
+	return func(opts node.Options) (kv.Port, error) {
+		p := &boundPorts{node: opts, ports: ports, endpoints: ports.endpoints()}
+		for i, e := range p.endpoints {
+			if e.Listener != nil {
+				continue
+			}
+			var l net.Listener
+			err := errors.New("expected host:port") // an empty address would listen on every interface
+			if e.Address != "" {
+				l, err = listen.Open(e.Name, e.Address, opts.TLS.TakesPlain(), opts.Logger)
+			}
+			if err != nil {
+				return nil, errors.Join(&kv.ListenError{Name: e.Name, Address: e.Address, Err: err}, p.Close())
+			}
+			p.endpoints[i] = kv.Endpoint{Name: e.Name, Listener: l}
+		}
+		return p, nil
+	}
+}
+
+// boundPorts is the kv.Port of Ports. kv.Open runs it as a frontend. Serve and Close are for
+// programs that wrap it or call it themselves.
+type boundPorts struct {
+	node      node.Options
+	ports     PortOptions
+	endpoints []kv.Endpoint // the client port first
+	server    *Server       // nil before Serve
+	serving   sync.WaitGroup
+}
+
+func (p *boundPorts) Frontend() kv.Frontend {
+	f := Frontend(p.ports)
+	f.Endpoints = p.endpoints
+	return f
+}
+
+func (p *boundPorts) Address() string { return p.endpoints[0].Listener.Addr().String() }
+
+func (p *boundPorts) Serve(n *node.Node, served []kv.Served) (err error) {
+	var groups []kv.HostedGroup
+	for _, g := range served {
+		groups = append(groups,
+			kv.HostedGroup{ID: g.Group.ID(), Name: g.Group.Name(), Group: g.Group, Store: g.Store, Engine: g.Engine})
+	}
+	settings, admin := p.node, ""
+	settings.ID, settings.Client = n.ID(), cmp.Or(settings.Client, p.Address())
+	if len(p.endpoints) > 1 {
+		admin = p.endpoints[1].Listener.Addr().String()
+	}
+	ports := p.ports
+	ports.Users = cmp.Or(ports.Users, "kv")
+	if p.server, err = ports.newServer(settings, groups, admin); err != nil {
+		return err
+	}
+	f := &frontend{Server: p.server, serving: ports.Serving}
+	if err := f.update(n, groups); err != nil {
+		return err
+	}
+	for _, e := range p.endpoints {
+		p.serving.Go(func() {
+			if err := f.Serve(e.Name, e.Listener); err != nil {
+				p.server.opts.Logger.Error("a port has failed", "port", e.Name, "err", err)
+			}
+		})
+	}
+	return nil
+}
+
+// drainTimeout is how long Close waits for running requests.
+const drainTimeout = 3 * time.Second
+
+func (p *boundPorts) Close() (err error) {
+	if p.server != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+		defer cancel()
+		if err := p.server.Shutdown(ctx); err != nil {
+			p.server.opts.Logger.Warn("some requests were cut off", "err", err)
+		}
+		err = p.server.Close()
+		p.serving.Wait()
+	}
+	for _, e := range p.endpoints {
+		if e.Listener != nil {
+			_ = listen.Close(e.Listener) // already closed if it was served
+		}
+	}
+	return err
+}
