@@ -146,3 +146,16 @@ func TestLevelsOfTransactions(t *testing.T) {
 	require.Equal(t, []string{"lease", "at least index 7", "at least revision 8", "at most 1s old"},
 		[]string{kv.Lease.String(), kv.AtLeastIndex(7).String(), kv.AtLeastRevision(8).String(), kv.MaxStaleness(time.Second).String()})
 }
+
+// The index of a group is the index of a read level, without a conversion.
+func TestAReadAtTheIndexOfTheGroup(t *testing.T) {
+	t.Parallel()
+	onOneNode(t, func(ctx context.Context, t *testing.T, s *kv.Store) {
+		_, err := s.Put(ctx, b("k"), nil)
+		require.NoError(t, err)
+		applied := s.Group().Applied()
+		got, err := s.GetWith(ctx, b("k"), kv.GetOptions{Level: kv.AtLeastIndex(applied)})
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, got.Applied, applied)
+	})
+}

@@ -1,7 +1,9 @@
 package statemachine
 
+import "github.com/ledgerkv/ledgerkv/raft"
+
 // Index is the index of a log entry.
-type Index uint64
+type Index = raft.Index
 
 // Entry is a committed entry with a body for the machine.
 type Entry struct {

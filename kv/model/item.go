@@ -1,14 +1,16 @@
 package model
 
+import "github.com/ledgerkv/ledgerkv/statemachine"
+
 // Revision is a version of the store. The empty store has 0, and each transaction that changes
 // something, or single put or delete, adds 1.
-type Revision uint64
+type Revision = statemachine.Revision
 
 // Latest, as a revision to read, is the newest one.
 const Latest Revision = 0
 
 // Index is the index of a log entry.
-type Index uint64
+type Index = statemachine.Index
 
 // Item is a key and its value at a revision.
 type Item struct {
