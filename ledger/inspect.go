@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
 // Inspection looks at a group's directory without changing anything in it, and makes the best of
@@ -57,7 +58,7 @@ type SegmentFile struct {
 // Inspect looks around in a group's directory; a nil fsys is the operating system's files. It fails
 // only when there is nothing to go by, no group file or none that can be read, and, with an error
 // that wraps ErrNoSpace, when a file can't be opened for now.
-func Inspect(fsys fs.FS, dir string) (*Inspection, error) {
+func Inspect(fsys vfs.FS, dir string) (*Inspection, error) {
 	fsys = cmp.Or(fsys, fs.OS)
 	names := layout{dir}
 	g, err := readGroup(fsys, names.group())

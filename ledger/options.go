@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
 // Sizes in bytes.
@@ -85,7 +86,7 @@ func (id Identity) check(file string, found Identity) error {
 // Options say where a ledger is, whose it is and how it uses space. Zero values mean the defaults.
 type Options struct {
 	// FS is the file system. Default: the operating system's.
-	FS fs.FS
+	FS vfs.FS
 	// Dir is the group's directory; required.
 	Dir string
 	// Identity is whose log it is; Group, Incarnation and Node are required.

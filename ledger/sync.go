@@ -7,6 +7,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
 // syncerState is what the syncer knows of the disk. Only the syncer touches it.
@@ -115,7 +116,7 @@ func (l *Ledger) Flush() (Synced, error) {
 // together. It writes what Flush writes, and appends to files those that are to be made durable.
 // Call EndFlush once all of them are. If making them durable fails, call Flush, which tells whether
 // this ledger is concerned. Errors are those of Flush. Syncer; it may block on the device.
-func (l *Ledger) BeginFlush(files []fs.File) ([]fs.File, error) {
+func (l *Ledger) BeginFlush(files []vfs.File) ([]vfs.File, error) {
 	files, err := l.beginFlush(files)
 	l.noteShortage(&l.shortage.flush, err)
 	return files, err

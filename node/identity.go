@@ -15,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
 // UUID names a directory. A node that comes back with a new directory is another member, whatever
@@ -93,7 +94,7 @@ func (g HeldGroup) String() string {
 // ReadIdentity reads the node file in dir without changing anything; a nil fsys is the operating
 // system's files. It fails with an error that wraps fs.ErrNotExist when there is none. It blocks on
 // the device; any goroutine.
-func ReadIdentity(fsys fs.FS, dir string) (*Identity, error) {
+func ReadIdentity(fsys vfs.FS, dir string) (*Identity, error) {
 	fsys = cmp.Or(fsys, fs.OS)
 	name := nodeFile(dir)
 	raw, err := fs.ReadFile(fsys, name)

@@ -8,6 +8,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
 	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
 // openJournal opens a directory's journal and replays it: what a power cut may have taken from the
@@ -46,7 +47,7 @@ func asLedgerCorruption(err error) error {
 // the journal replayed, and changes nothing on disk. It is for tools that only read. A nil fsys is
 // the operating system's files. REQUIRES: the node does not run. Errors: those of ReadIdentity,
 // *ledger.CorruptionError where the journal is damaged or missing. It blocks on the device.
-func View(fsys fs.FS, dir string) (fs.FS, error) {
+func View(fsys vfs.FS, dir string) (vfs.FS, error) {
 	fsys = cmp.Or(fsys, fs.OS)
 	id, err := ReadIdentity(fsys, dir)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/secure"
 	"github.com/ledgerkv/ledgerkv/statemachine"
+	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
 // The vocabulary of the core, so that users of node need not import raft.
@@ -81,7 +82,7 @@ type Options struct {
 	// alone.
 	Transport transport.Transport
 	// FS is the file system. Default: the operating system's.
-	FS fs.FS
+	FS vfs.FS
 	// Clock gives the time. Default: the system's, which on Linux, macOS and Windows goes on while the
 	// computer is suspended.
 	Clock Clock

@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
 	"github.com/ledgerkv/ledgerkv/statemachine"
+	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
 // Salvaged is the state of a group as a directory holds it.
@@ -40,7 +41,7 @@ type Salvaged struct {
 // in the directory. in is the result of ledger.Inspect for the same directory, and the factory's
 // machines should be in memory. It fails when there is nothing to begin with, and with ctx's error.
 // It blocks on the device.
-func Salvage(ctx context.Context, fsys fs.FS, dir string, in *ledger.Inspection, factory statemachine.Factory) (*Salvaged, error) {
+func Salvage(ctx context.Context, fsys vfs.FS, dir string, in *ledger.Inspection, factory statemachine.Factory) (*Salvaged, error) {
 	fsys = cmp.Or(fsys, fs.OS)
 	s := &Salvaged{}
 	end, err := s.fill(fsys, path.Join(dir, "images"), in, factory)

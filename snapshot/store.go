@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
 const (
@@ -53,7 +54,7 @@ type image struct {
 // chunks are checked when they are read (Verify reads them all). Images that are not sound or not
 // this group's are named by Problems and left alone. It blocks on the disk and fails only when the
 // directory itself can't be used, or, with ErrNoSpace, when a snapshot can't be opened for now.
-func Open(fsys fs.FS, dir string, id Identity) (*Store, error) {
+func Open(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 	s := &Store{fsys: fsys, dir: dir, identity: id, receiving: map[string]bool{}}
 	if err := fsys.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("snapshot: making the directory %s: %w", dir, err)
@@ -85,7 +86,7 @@ func Open(fsys fs.FS, dir string, id Identity) (*Store, error) {
 // View opens a group's directory of snapshots, which need not exist, for who only reads: it sees
 // what Open would see, and changes nothing. Of the store's methods those that write must not be
 // called. It blocks on the disk.
-func View(fsys fs.FS, dir string, id Identity) (*Store, error) {
+func View(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 	s := &Store{fsys: fsys, dir: dir, identity: id}
 	names, err := fsys.List(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
 // Log is a replica of a log group. *node.Group is one.
@@ -52,7 +53,7 @@ type Options struct {
 	// read again. Default 512 MiB, at least 64 KiB.
 	FileBytes uint64
 	// FS is the file system. Default: the operating system's.
-	FS fs.FS
+	FS vfs.FS
 	// Logger gets what happens rarely: damage, a full disk, messages that are left out. Default:
 	// slog.Default(). No goroutine of the index waits for it.
 	Logger *slog.Logger

@@ -33,8 +33,9 @@ type TCPOptions struct {
 	// TLS, when not nil, secures the connections of the default Listen and Dial, and says whose
 	// certificate is a node's.
 	TLS *secure.Identity
-	// Limits bound a frame. They must be the same on all nodes. The defaults are those of package
-	// wire.
+	// Limits bound a frame. They must be the same on all nodes.
+	//
+	// Deprecated: Leave it zero. The defaults fit every frame that a node sends.
 	Limits wire.Limits
 	// HandshakeTimeout bounds dialing a peer at all its addresses once, and each step of a handshake,
 	// the peer's disk included. Default 10 s.
