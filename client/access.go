@@ -7,23 +7,20 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
-// Access gives the users, roles, tokens and quotas of the store, and how much there is below the
-// prefixes that have a quota.
+// Access returns the users, roles, tokens and quotas of the store, and the usage of the quotas that
+// limit bytes or keys.
 func (c *Client) Access(ctx context.Context) (*access.State, []access.Use, error) {
 	var result rpc.AccessResult
 	if err := c.do(ctx, c.newRead(Linearizable, rpc.VerbAccess, &rpc.AccessArgs{}, &result)); err != nil {
 		return nil, nil, err
 	}
-	records := make([]access.Change, len(result.Records))
-	for i, r := range result.Records {
-		records[i] = access.Change{Kind: access.Kind(r.Kind), Name: string(r.Name), Record: r.Record}
+	var records []access.Change
+	for _, r := range append(result.Records, result.Newer...) {
+		records = append(records, access.Change{Kind: access.Kind(r.Kind), Name: string(r.Name), Record: r.Record})
 	}
-	state := &access.State{Version: result.Version}
-	if len(records) > 0 {
-		var err error
-		if state, err = access.Load(result.Version, records); err != nil {
-			return nil, nil, err
-		}
+	state, err := access.Load(result.Version, records)
+	if err != nil {
+		return nil, nil, err
 	}
 	var uses []access.Use
 	for _, u := range result.Uses {
@@ -36,7 +33,7 @@ func (c *Client) Access(ctx context.Context) (*access.State, []access.Use, error
 	return state, uses, nil
 }
 
-// ChangeAccess makes changes to users, roles, tokens and quotas in one step, and gives the state's
+// ChangeAccess makes changes to users, roles, tokens and quotas in one step, and returns the state's
 // new version. If seen is not 0, it is the version that the caller has seen: if there is a newer
 // one, nothing is done (ErrAccessChanged). Users, roles and tokens are those of one store for all
 // groups, the first of the cluster.

@@ -23,21 +23,24 @@ func (s *Store) Access(ctx context.Context) (*access.State, error) {
 // one, nothing is done (ErrAccessChanged). Rights bind the clients of a port; whoever embeds a
 // store may do everything.
 //
-// The first change puts entry format 4 in force, as the first lease does format 2 (Grant).
+// The first change puts entry format 4 in force, as the first lease does format 2 (Grant). The first
+// user quota or salted password puts format 5 in force.
 func (s *Store) ChangeAccess(ctx context.Context, seen uint64, changes ...access.Change) (version uint64, err error) {
 	if len(changes) == 0 || len(changes) > access.MaxChanges {
 		return 0, &model.InvalidError{Field: "access", Problem: fmt.Sprintf("expected 1 to %d changes, found %d", access.MaxChanges, len(changes))}
 	}
+	var format uint32
 	for _, c := range changes {
 		if err := c.Validate(); err != nil {
 			return 0, err
 		}
+		format = max(format, c.Format())
 	}
 	body := kvmachine.AppendAccess(nil, seen, changes...)
 	if err := s.fits("access", len(body)); err != nil {
 		return 0, err
 	}
-	if err := s.raiseFormat(ctx, kvmachine.FormatAccess); err != nil {
+	if err := s.raiseFormat(ctx, format); err != nil {
 		return 0, err
 	}
 	result, err := s.propose(ctx, body)

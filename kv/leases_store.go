@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -66,8 +67,20 @@ func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) erro
 	if err := errors.Join(model.ValidateLease(id), model.ValidateTTL(ttl)); err != nil {
 		return err
 	}
-	if err := s.raiseFormat(ctx, kvmachine.FormatLeases); err != nil {
+	// Only a limit raises the format for an owner: a cluster that merely grants leases can still be
+	// downgraded.
+	owner, format := session.OwnerOf(ctx), uint32(kvmachine.FormatLeases)
+	if owner.MaxLeases > 0 {
+		format = kvmachine.FormatOwners
+	}
+	if err := s.raiseFormat(ctx, format); err != nil {
 		return err
+	}
+	if owner.User != "" && (owner.MaxLeases > 0 || s.group.Format() >= kvmachine.FormatOwners) {
+		_, err := s.propose(ctx, kvmachine.AppendOwnedGrant(nil, id, ttl, owner))
+		if owner.MaxLeases > 0 || !errors.Is(err, ErrUnsupported) { // else the raise was not committed
+			return err
+		}
 	}
 	_, err := s.propose(ctx, kvmachine.AppendGrant(nil, id, ttl))
 	return err

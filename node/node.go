@@ -25,7 +25,7 @@ import (
 
 // HighestFormat is the highest entry format that this program knows. The log of each group says
 // which format is in force there (docs/format.md, "Format entries").
-const HighestFormat = 4
+const HighestFormat = 5
 
 // ProtocolVersion is the lowest version of the peer protocol that this program speaks. Nodes can
 // only connect if they have one in common.

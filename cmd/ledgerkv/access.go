@@ -5,7 +5,9 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"slices"
+	"text/tabwriter"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
@@ -36,7 +38,7 @@ func (a *accessCommand) with(ctx context.Context, f func(context.Context, *clien
 		if errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrUnavailable) {
 			return err
 		}
-		if err != nil || !state.Closed() {
+		if err != nil || !state.AuthEnabled() {
 			if other, err = firstStore(ctx, c); err != nil || other != "kv" {
 				return err
 			}
@@ -51,7 +53,31 @@ func (a *accessCommand) with(ctx context.Context, f func(context.Context, *clien
 	return err
 }
 
-// firstStore gives the key-value group with the lowest id.
+// defineList returns the cli.Verb.Define of a verb that prints rows of the access state: as a JSON
+// object with the member name, or with printTable.
+func defineList[T any](name string, rows func(state *access.State, args []string) []T,
+	printTable func(io.Writer, []T)) func(*flag.FlagSet) func(context.Context, *cli.Call) error {
+	return func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+		var cmd accessCommand
+		cmd.define(flags)
+		return func(ctx context.Context, call *cli.Call) error {
+			return cmd.with(ctx, func(ctx context.Context, c *client.Client) error {
+				state, _, err := c.Access(ctx)
+				if err != nil {
+					return err
+				}
+				if cmd.out == asJSON {
+					return writeJSON(call.Out, map[string][]T{name: rows(state, call.Args)})
+				}
+				table := tabwriter.NewWriter(call.Out, 0, 0, 2, ' ', 0)
+				printTable(table, rows(state, call.Args))
+				return table.Flush()
+			})
+		}
+	}
+}
+
+// firstStore returns the key-value group with the lowest id.
 func firstStore(ctx context.Context, c *client.Client) (string, error) {
 	nodes, err := c.Status(ctx)
 	if err != nil {
@@ -71,8 +97,8 @@ func firstStore(ctx context.Context, c *client.Client) (string, error) {
 	return first.Name, nil
 }
 
-// changeAccess makes changes to the access state. want says which, for the state as it is; it is
-// asked again if somebody else has changed that meanwhile.
+// changeAccess applies the changes that want returns for the current access state. It calls want
+// again if another client has changed the state meanwhile.
 func changeAccess(ctx context.Context, c *client.Client, want func(*access.State) ([]access.Change, error)) (err error) {
 	var unanswered []access.Change
 	defer func() {
@@ -130,7 +156,7 @@ func (a *accessCommand) change(ctx context.Context, call *cli.Call, done string,
 // nothing else: this command has shown no certificate, either.
 func (a *accessCommand) checkAdmin(state *access.State, changes []access.Change) error {
 	next, _, err := state.Apply(changes)
-	if err != nil || !next.Closed() || !state.Closed() || a.conn.identity.Name() != "" {
+	if err != nil || !next.AuthEnabled() || !state.AuthEnabled() || a.conn.identity.Name() != "" {
 		return nil // the cluster says what is wrong
 	}
 	admin := ""
@@ -139,10 +165,8 @@ func (a *accessCommand) checkAdmin(state *access.State, changes []access.Change)
 			continue
 		}
 		admin = u.Name
-		for _, t := range next.Tokens() {
-			if t.User == admin && (t.Expires.IsZero() || time.Now().Before(t.Expires)) {
-				return nil
-			}
+		if slices.ContainsFunc(next.User(admin).Tokens, func(t access.Token) bool { return !t.Expired(time.Now()) }) {
+			return nil
 		}
 	}
 	if admin == "" {

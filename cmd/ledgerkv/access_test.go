@@ -166,6 +166,24 @@ func TestQuotaVerbs(t *testing.T) {
 	}
 }
 
+func TestQuotasOfUsers(t *testing.T) {
+	t.Parallel()
+	s := closed(t)
+	s.good("role", "set", "all", "read,write,lease kv")
+	s.good("user", "add", "alice=all")
+	s.good("quota", "set", "--user", "alice", "--leases", "1", "--watches", "20")
+	require.Regexp(t, `\nalice +1 +- +64 KiB\n$`, s.good("quota", "set", "--user", "alice", "--watches", "0", "--write-rate", "64KiB"))
+	require.JSONEq(t, `{"quotas": [], "user_quotas": [{"user": "alice", "max_leases": 1, "max_watches": 0, "write_rate": 65536}]}`,
+		s.good("quota", "list", "-o", "json"))
+	s.good("quota", "remove", "--user", "alice")
+	s.refused(cli.ExitNotFound, `there is no quota for the user "alice"`, "quota", "remove", "--user", "alice")
+	s.refused(cli.ExitNotFound, `there is no user "bob"`, "quota", "set", "--user", "bob", "--leases", "1")
+	for _, args := range []string{"a/ --leases 1", "--user alice --keys 1", "--user alice", "a/ --user alice --leases 1",
+		"--user alice --leases 4294967296"} {
+		require.Equal(t, cli.ExitMisuse, s.run(strings.Fields("quota set "+args)...).status, args)
+	}
+}
+
 // TestWhoIsNotLetIn learns why at once, on one line, and what to do.
 func TestWhoIsNotLetIn(t *testing.T) {
 	t.Parallel()

@@ -63,7 +63,7 @@ func (c *cluster) addFirstUser(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWait)
 	defer cancel()
 	err := changeAccess(ctx, c.client, func(state *access.State) ([]access.Change, error) {
-		if state.Closed() {
+		if state.AuthEnabled() {
 			return nil, nil
 		}
 		return []access.Change{access.SetUser(access.User{Name: devUser, Roles: []string{access.AdminRole}})}, nil

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -26,6 +29,20 @@ type quotaJSON struct {
 	Keys         uint64  `json:"keys"`
 	MaxKeys      uint64  `json:"max_keys"`
 	Rate         uint32  `json:"rate"`
+}
+
+// userQuotaJSON is an access.UserQuota as it is printed.
+type userQuotaJSON struct {
+	User       string `json:"user"`
+	MaxLeases  uint32 `json:"max_leases"`
+	MaxWatches uint32 `json:"max_watches"`
+	WriteRate  uint64 `json:"write_rate"`
+}
+
+// quotasJSON are all quotas of a store as they are printed.
+type quotasJSON struct {
+	Quotas []quotaJSON     `json:"quotas"`
+	Users  []userQuotaJSON `json:"user_quotas,omitempty"`
 }
 
 // byteSize is a flag for a number of bytes, such as 10GiB.
@@ -72,6 +89,7 @@ type quotaCommand struct {
 	conn connection
 	out  format
 	all  bool
+	user string
 }
 
 func (q *quotaCommand) define(flags *flag.FlagSet) {
@@ -79,12 +97,29 @@ func (q *quotaCommand) define(flags *flag.FlagSet) {
 	q.out.define(flags)
 }
 
-// prefix gives the prefix that the arguments name.
+// defineTarget defines the flags that select a quota, instead of a PREFIX.
+func (q *quotaCommand) defineTarget(flags *flag.FlagSet, action string) {
+	q.define(flags)
+	flags.BoolVar(&q.all, "all", false, action+" the quota of the whole store")
+	flags.StringVar(&q.user, "user", "", action+" the quota of the user with this `name`")
+}
+
+// prefix returns the prefix that the arguments name. It is empty with --all and --user.
 func (q *quotaCommand) prefix(call *cli.Call) ([]byte, error) {
-	if q.all == (len(call.Args) > 0) {
-		return nil, cli.Misuse("expected a PREFIX, or --all for the whole store")
+	if hasPrefix := len(call.Args) > 0; q.user == "" && q.all == hasPrefix || q.user != "" && (q.all || hasPrefix) {
+		return nil, cli.Misuse("expected a PREFIX, or --all for the whole store, or --user NAME")
 	}
 	return []byte(strings.Join(call.Args, "")), nil
+}
+
+// quotaOf returns the quota of a prefix. If there is none, the result has no limits.
+func quotaOf(state *access.State, prefix []byte) (quota access.Quota, found bool) {
+	for _, q := range state.Quotas() {
+		if bytes.Equal(q.Prefix, prefix) {
+			return q, true
+		}
+	}
+	return access.Quota{Prefix: prefix}, false
 }
 
 // change makes changes to a quota, and prints the quotas then.
@@ -105,52 +140,44 @@ func (q *quotaCommand) print(ctx context.Context, call *cli.Call, c *client.Clie
 	if err != nil {
 		return err
 	}
-	if q.out == asJSON {
-		return writeJSON(call.Out, map[string][]quotaJSON{"quotas": describeQuotas(state, uses)})
-	}
-	return printQuotas(call.Out, state, uses)
-}
-
-// useOf finds what is used of a quota; a rate alone is not counted.
-func useOf(quota access.Quota, uses []access.Use) access.Use {
-	for _, u := range uses {
-		if string(u.Prefix) == string(quota.Prefix) {
-			return u
-		}
-	}
-	return access.Use{Quota: quota}
-}
-
-func describeQuotas(state *access.State, uses []access.Use) []quotaJSON {
-	all := []quotaJSON{}
+	all := quotasJSON{Quotas: []quotaJSON{}}
 	for _, quota := range state.Quotas() {
-		use := useOf(quota, uses)
-		j := quotaJSON{Bytes: use.Bytes, MaxBytes: quota.MaxBytes, Keys: use.Keys, MaxKeys: quota.MaxKeys, Rate: quota.Rate}
+		j := quotaJSON{MaxBytes: quota.MaxBytes, MaxKeys: quota.MaxKeys, Rate: quota.Rate}
 		j.Prefix, j.PrefixBase64 = text.OrBase64(quota.Prefix)
-		all = append(all, j)
+		if i := slices.IndexFunc(uses, func(u access.Use) bool { return bytes.Equal(u.Prefix, quota.Prefix) }); i >= 0 {
+			j.Bytes, j.Keys = uses[i].Bytes, uses[i].Keys
+		}
+		all.Quotas = append(all.Quotas, j)
 	}
-	return all
+	for _, quota := range state.UserQuotas() {
+		all.Users = append(all.Users, userQuotaJSON(quota))
+	}
+	if q.out == asJSON {
+		return writeJSON(call.Out, all)
+	}
+	return printQuotas(call.Out, state, all)
 }
 
-func printQuotas(w io.Writer, state *access.State, uses []access.Use) error {
+func printQuotas(w io.Writer, state *access.State, all quotasJSON) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "PREFIX\tBYTES\tKEYS\tREQUESTS/S PER NODE")
-	of := func(counted bool, used, most string) string {
-		switch {
-		case !counted:
-			return "-"
-		case most == "0":
-			return used
+	size := func(n uint64) string { return (*byteSize)(&n).String() }
+	limit := func(most any) string { return orDash(strings.TrimLeft(fmt.Sprint(most), "0")) }
+	for i, q := range all.Quotas {
+		usage := func(used, most any) string {
+			if q.MaxBytes == 0 && q.MaxKeys == 0 { // usage is not counted for a rate alone
+				return "-"
+			}
+			return strings.TrimSuffix(fmt.Sprint(used, " of ", most), " of 0")
 		}
-		return used + " of " + most
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", text.OnLine(state.Quotas()[i].Prefix),
+			usage(size(q.Bytes), size(q.MaxBytes)), usage(q.Keys, q.MaxKeys), limit(q.Rate))
 	}
-	for _, quota := range state.Quotas() {
-		use, counted := useOf(quota, uses), quota.MaxBytes+quota.MaxKeys > 0
-		used, most, rate := byteSize(use.Bytes), byteSize(quota.MaxBytes), "-"
-		if quota.Rate > 0 {
-			rate = fmt.Sprint(quota.Rate)
-		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", text.OnLine(quota.Prefix), of(counted, used.String(), most.String()), of(counted, fmt.Sprint(use.Keys), fmt.Sprint(quota.MaxKeys)), rate)
+	if len(all.Users) > 0 {
+		fmt.Fprintln(t, "\nUSER\tLEASES\tWATCHES PER NODE\tBYTES WRITTEN/S PER NODE")
+	}
+	for _, q := range all.Users {
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", q.User, limit(q.MaxLeases), limit(q.MaxWatches), limit(size(q.WriteRate)))
 	}
 	return t.Flush()
 }
@@ -159,7 +186,8 @@ func quotaListVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "quota list",
 		Short: "list quotas and their usage",
-		Long:  `Prints a store's quotas, with the usage and the limits for each prefix. Requires admin rights.`,
+		Long: `Prints a store's quotas: the usage and the limits for each prefix, and the limits for each user.
+With -o json, the limits of users are in "user_quotas". Requires admin rights.`,
 		Examples: [][2]string{
 			{"@ quota list", "print a table"},
 			{"@ quota list -o json", `prints {"quotas":[{"prefix","bytes","max_bytes","keys","max_keys","rate"}]}`},
@@ -174,55 +202,86 @@ func quotaListVerb() cli.Verb {
 	}
 }
 
+// quotaLimits are the flags of "quota set".
+type quotaLimits struct {
+	bytes, writeRate            byteSize
+	keys, rate, leases, watches uint64
+}
+
+func (l *quotaLimits) define(flags *flag.FlagSet) {
+	flags.Var(&l.bytes, "bytes", "maximum total `size` of keys and values, such as 500MB or 2GiB")
+	flags.Uint64Var(&l.keys, "keys", 0, "maximum `number` of keys")
+	flags.Uint64Var(&l.rate, "rate", 0, "maximum `number` of requests per second, for each user on each node")
+	flags.Uint64Var(&l.leases, "leases", 0, "maximum `number` of the user's leases and sessions in each store")
+	flags.Uint64Var(&l.watches, "watches", 0, "maximum `number` of the user's watches on each node")
+	flags.Var(&l.writeRate, "write-rate", "maximum `size` that the user writes per second through each node")
+}
+
+func (l *quotaLimits) validate(call *cli.Call, forUser bool) error {
+	ofPrefix, ofUser := call.AnyGiven("bytes", "keys", "rate"), call.AnyGiven("leases", "watches", "write-rate")
+	if ofUser != forUser || ofPrefix == forUser {
+		return cli.Misuse("expected a limit: --bytes, --keys or --rate; with --user: --leases, --watches or --write-rate")
+	}
+	if most := max(l.rate, l.leases, l.watches); most > math.MaxUint32 {
+		return cli.Misuse("--rate, --leases, --watches: expected less than 2^32, found %d", most)
+	}
+	return nil
+}
+
+// ifGiven returns value if the flag was given, and otherwise current.
+func ifGiven[T uint32 | uint64](call *cli.Call, name string, value uint64, current T) T {
+	if call.AnyGiven(name) {
+		return T(value)
+	}
+	return current
+}
+
 func quotaSetVerb() cli.Verb {
 	return cli.Verb{
 		Name: "quota set", Args: "[PREFIX]", Max: 1,
-		Short: "set a quota for a key prefix",
-		Long: `Sets limits for the keys that start with PREFIX, or with --all for the whole store. Limits that you
-omit are unchanged, and 0 removes a limit.
+		Short: "set a quota for a key prefix or a user",
+		Long: `Sets limits for the keys that start with PREFIX, with --all for the whole store, or with --user for
+a user. Limits that you omit are unchanged, and 0 removes a limit.
 
-Puts that would exceed --bytes or --keys are refused; deletes never are. --rate counts all kinds of
-requests, separately on each node. Clients that exceed it are told to retry.`,
+A prefix takes --bytes, --keys and --rate. Puts that would exceed --bytes or --keys are refused;
+deletes never are. --rate counts all kinds of requests, separately for each user and each node.
+
+A user takes --leases, --watches and --write-rate, which apply in all groups. The first such quota
+raises the entry format to 5. Clients that exceed a rate are told to retry.`,
 		Examples: [][2]string{
-			{"@ quota set tenants/a/ --bytes 2GiB --keys 100000", "limit one tenant"},
+			{"@ quota set tenants/a/ --bytes 2GiB --keys 100000", "limit one tenant's data"},
 			{"@ quota set --all --bytes 50GiB", "limit the whole store"},
-			{"@ quota set tenants/a/ --rate 500", "allow 500 requests per second on each node"},
+			{"@ quota set tenants/a/ --rate 500", "allow each user 500 requests per second on each node"},
+			{"@ quota set --user alice --leases 1000 --watches 500 --write-rate 64KiB", "limit a user"},
 		},
+		Exits: map[int]string{cli.ExitNotFound: "the user does not exist"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd quotaCommand
-			var bytes byteSize
-			cmd.define(flags)
-			flags.BoolVar(&cmd.all, "all", false, "set the quota of the whole store")
-			flags.Var(&bytes, "bytes", "maximum total `size` of keys and values, such as 500MB or 2GiB")
-			keys := flags.Uint64("keys", 0, "maximum `number` of keys")
-			rate := flags.Uint("rate", 0, "maximum `number` of requests per second on each node")
+			var limits quotaLimits
+			cmd.defineTarget(flags, "set")
+			limits.define(flags)
 			return func(ctx context.Context, call *cli.Call) error {
 				prefix, err := cmd.prefix(call)
-				switch {
-				case err != nil:
+				if err = cmp.Or(err, limits.validate(call, cmd.user != "")); err != nil {
 					return err
-				case !call.AnyGiven("bytes", "keys", "rate"):
-					return cli.Misuse("expected a limit: --bytes, --keys or --rate")
-				case *rate > math.MaxUint32:
-					return cli.Misuse("--rate: expected less than 2^32, found %d", *rate)
 				}
 				return cmd.change(ctx, call, func(state *access.State) ([]access.Change, error) {
-					next := access.Quota{Prefix: prefix}
-					for _, q := range state.Quotas() {
-						if string(q.Prefix) == string(prefix) {
-							next = q
-						}
+					if cmd.user == "" {
+						q, _ := quotaOf(state, prefix)
+						q.MaxBytes = ifGiven(call, "bytes", uint64(limits.bytes), q.MaxBytes)
+						q.MaxKeys = ifGiven(call, "keys", limits.keys, q.MaxKeys)
+						q.Rate = ifGiven(call, "rate", limits.rate, q.Rate)
+						return []access.Change{access.SetQuota(q)}, nil
 					}
-					if call.AnyGiven("bytes") {
-						next.MaxBytes = uint64(bytes)
+					user, err := userOf(state, cmd.user)
+					if err != nil {
+						return nil, err
 					}
-					if call.AnyGiven("keys") {
-						next.MaxKeys = *keys
-					}
-					if call.AnyGiven("rate") {
-						next.Rate = uint32(*rate)
-					}
-					return []access.Change{access.SetQuota(next)}, nil
+					return []access.Change{access.SetUserQuota(access.UserQuota{User: user.Name,
+						MaxLeases:  ifGiven(call, "leases", limits.leases, user.Quota.MaxLeases),
+						MaxWatches: ifGiven(call, "watches", limits.watches, user.Quota.MaxWatches),
+						WriteRate:  ifGiven(call, "write-rate", uint64(limits.writeRate), user.Quota.WriteRate),
+					})}, nil
 				})
 			}
 		},
@@ -233,28 +292,31 @@ func quotaRemoveVerb() cli.Verb {
 	return cli.Verb{
 		Name: "quota remove", Args: "[PREFIX]", Max: 1,
 		Short: "remove a quota",
-		Long: `Removes the quota of PREFIX, or with --all the quota of the whole store. Quotas of longer and
-shorter prefixes remain.`,
+		Long: `Removes the quota of PREFIX, with --all that of the whole store, or with --user that of a user.
+Quotas of longer and shorter prefixes remain.`,
 		Examples: [][2]string{
 			{"@ quota remove tenants/a/", "remove a quota"},
 		},
 		Exits: map[int]string{cli.ExitNotFound: "the quota does not exist"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd quotaCommand
-			cmd.define(flags)
-			flags.BoolVar(&cmd.all, "all", false, "remove the quota of the whole store")
+			cmd.defineTarget(flags, "remove")
 			return func(ctx context.Context, call *cli.Call) error {
 				prefix, err := cmd.prefix(call)
 				if err != nil {
 					return err
 				}
 				return cmd.change(ctx, call, func(state *access.State) ([]access.Change, error) {
-					for _, q := range state.Quotas() {
-						if string(q.Prefix) == string(prefix) {
-							return []access.Change{access.RemoveQuota(prefix)}, nil
+					if cmd.user != "" {
+						if user := state.User(cmd.user); user == nil || user.Quota.User == "" {
+							return nil, noSuch("there is no quota for the user %q", cmd.user)
 						}
+						return []access.Change{access.RemoveUserQuota(cmd.user)}, nil
 					}
-					return nil, noSuch("there is no quota for %q", prefix)
+					if _, found := quotaOf(state, prefix); !found {
+						return nil, noSuch("there is no quota for %q", prefix)
+					}
+					return []access.Change{access.RemoveQuota(prefix)}, nil
 				})
 			}
 		},

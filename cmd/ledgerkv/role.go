@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
@@ -32,7 +31,7 @@ type ruleJSON struct {
 	ToBase64   *string  `json:"to_base64,omitempty"`
 }
 
-func describeRoles(state *access.State) []roleJSON {
+func describeRoles(state *access.State, _ []string) []roleJSON {
 	var roles []roleJSON
 	for _, r := range state.Roles() {
 		j := roleJSON{Name: r.Name, Rules: []ruleJSON{}}
@@ -51,20 +50,18 @@ func describeRoles(state *access.State) []roleJSON {
 	return roles
 }
 
-func printRoles(w io.Writer, roles []roleJSON) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "ROLE\tRULE")
+func printRoles(w io.Writer, roles []roleJSON) {
+	fmt.Fprintln(w, "ROLE\tRULE")
 	for _, r := range roles {
 		name := r.Name
 		for _, rule := range r.Rules {
-			fmt.Fprintf(t, "%s\t%s\n", name, rule.Rule)
+			fmt.Fprintf(w, "%s\t%s\n", name, rule.Rule)
 			name = ""
 		}
 		if len(r.Rules) == 0 {
-			fmt.Fprintf(t, "%s\t-\n", name)
+			fmt.Fprintf(w, "%s\t-\n", name)
 		}
 	}
-	return t.Flush()
 }
 
 func roleListVerb() cli.Verb {
@@ -76,23 +73,7 @@ func roleListVerb() cli.Verb {
 			{"@ role list", "print a table"},
 			{"@ role list -o json", `prints {"roles":[{"name","rules":[{"rule","rights","group","from","to"}]}]}`},
 		},
-		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
-			var cmd accessCommand
-			cmd.define(flags)
-			return func(ctx context.Context, call *cli.Call) error {
-				return cmd.with(ctx, func(ctx context.Context, c *client.Client) error {
-					state, _, err := c.Access(ctx)
-					if err != nil {
-						return err
-					}
-					if roles := describeRoles(state); cmd.out == asJSON {
-						return writeJSON(call.Out, map[string][]roleJSON{"roles": roles})
-					} else {
-						return printRoles(call.Out, roles)
-					}
-				})
-			}
-		},
+		Define: defineList("roles", describeRoles, printRoles),
 	}
 }
 
@@ -181,7 +162,6 @@ func (a *accessCommand) setRole(ctx context.Context, call *cli.Call, role access
 		case !add && !drop:
 			next = role
 		}
-		next.Rules = slices.Clone(next.Rules)
 		for _, rule := range role.Rules {
 			has := slices.ContainsFunc(next.Rules, same(rule))
 			switch {

@@ -7,9 +7,10 @@ import (
 	"encoding/hex"
 	"flag"
 	"fmt"
+	"io"
+	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
@@ -20,19 +21,18 @@ import (
 // tokenJSON is a token as it is printed. Token is the token itself, which only the command that has
 // made it knows.
 type tokenJSON struct {
-	ID      string     `json:"id"`
-	User    string     `json:"user"`
-	Created time.Time  `json:"created"`
-	Expires *time.Time `json:"expires,omitempty"`
-	Token   string     `json:"token,omitempty"`
+	ID      string    `json:"id"`
+	User    string    `json:"user"`
+	Created time.Time `json:"created"`
+	Expires time.Time `json:"expires,omitzero"`
+	Token   string    `json:"token,omitempty"`
 }
 
 func describeToken(t access.Token) tokenJSON {
-	j := tokenJSON{ID: t.Hash.ID(), User: t.User, Created: t.Created}
-	if !t.Expires.IsZero() {
-		j.Expires = &t.Expires
+	if t.IsPassword() {
+		t.Created = time.Time{}
 	}
-	return j
+	return tokenJSON{ID: t.ID(), User: t.User, Created: t.Created, Expires: t.Expires}
 }
 
 // newToken is a token that this command makes. text is empty until make was called.
@@ -154,51 +154,35 @@ func tokenListVerb() cli.Verb {
 		Name: "token list", Args: "[USER]", Max: 1,
 		Short: "list tokens",
 		Long: `Prints the ID, user and expiry of all tokens, or of those of USER. "token revoke" takes the ID. The
-tokens themselves are not stored.`,
+tokens themselves are not stored. A password for etcd clients has the ID password:USER.`,
 		Examples: [][2]string{
 			{"@ token list", "print a table"},
 			{"@ token list alice -o json", `prints {"tokens":[{"id","user","created","expires"}]}`},
 		},
-		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
-			var cmd accessCommand
-			cmd.define(flags)
-			return func(ctx context.Context, call *cli.Call) error {
-				return cmd.with(ctx, func(ctx context.Context, c *client.Client) error {
-					state, _, err := c.Access(ctx)
-					if err != nil {
-						return err
-					}
-					tokens := []access.Token{}
-					for _, t := range state.Tokens() {
-						if len(call.Args) == 0 || t.User == call.Args[0] {
-							tokens = append(tokens, t)
-						}
-					}
-					return printTokens(call, cmd.out, tokens)
-				})
-			}
-		},
+		Define: defineList("tokens", describeTokens, printTokens),
 	}
 }
 
-func printTokens(call *cli.Call, out format, tokens []access.Token) error {
-	if out == asJSON {
-		all := []tokenJSON{}
-		for _, t := range tokens {
-			all = append(all, describeToken(t))
+// describeTokens returns the tokens of the given users, or of all if there are none.
+func describeTokens(state *access.State, users []string) []tokenJSON {
+	tokens := []tokenJSON{}
+	for _, t := range state.Tokens() {
+		if len(users) == 0 || slices.Contains(users, t.User) {
+			tokens = append(tokens, describeToken(t))
 		}
-		return writeJSON(call.Out, map[string][]tokenJSON{"tokens": all})
 	}
-	t := tabwriter.NewWriter(call.Out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "ID\tUSER\tCREATED\tEXPIRES")
-	for _, token := range tokens {
-		expires := day(token.Expires, "never")
-		if !token.Expires.IsZero() && time.Now().After(token.Expires) {
+	return tokens
+}
+
+func printTokens(w io.Writer, tokens []tokenJSON) {
+	fmt.Fprintln(w, "ID\tUSER\tCREATED\tEXPIRES")
+	for _, t := range tokens {
+		expires := day(t.Expires, "never")
+		if !t.Expires.IsZero() && time.Now().After(t.Expires) {
 			expires += " (expired)"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", token.Hash.ID(), token.User, day(token.Created, "-"), expires)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", t.ID, t.User, day(t.Created, "-"), expires)
 	}
-	return t.Flush()
 }
 
 func tokenRevokeVerb() cli.Verb {
@@ -231,14 +215,18 @@ streams that use them end within a second.`,
 	}
 }
 
-// findToken finds a token by itself, or by the beginning of its hash, at least as long as its ID.
+// findToken finds a token by itself, by its ID, or by a longer prefix of its hash.
 func findToken(state *access.State, arg string) (access.Token, error) {
 	if t, ok := state.Token(access.HashToken(arg)); ok {
 		return t, nil
 	}
 	var found []access.Token
 	for _, t := range state.Tokens() {
-		if hash := hex.EncodeToString(t.Hash[:]); len(arg) >= len(t.Hash.ID()) && strings.HasPrefix(hash, strings.ToLower(arg)) {
+		matches := len(arg) >= len(t.Hash.ID()) && strings.HasPrefix(hex.EncodeToString(t.Hash[:]), strings.ToLower(arg))
+		if t.IsPassword() && arg == t.ID() {
+			return t, nil
+		}
+		if matches && !t.IsPassword() {
 			found = append(found, t)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
@@ -35,51 +34,27 @@ func userListVerb() cli.Verb {
 			{"@ user list", "print a table"},
 			{"@ user list -o json", `prints {"users":[{"name","roles","tokens"}]}`},
 		},
-		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
-			var cmd accessCommand
-			cmd.define(flags)
-			return func(ctx context.Context, call *cli.Call) error {
-				return cmd.with(ctx, func(ctx context.Context, c *client.Client) error {
-					state, _, err := c.Access(ctx)
-					if err != nil {
-						return err
-					}
-					users := describeUsers(state)
-					if cmd.out == asJSON {
-						return writeJSON(call.Out, map[string][]userJSON{"users": users})
-					}
-					return printUsers(call.Out, users)
-				})
-			}
-		},
+		Define: defineList("users", describeUsers, printUsers),
 	}
 }
 
-func describeUsers(state *access.State) []userJSON {
+func describeUsers(state *access.State, _ []string) []userJSON {
 	users := []userJSON{}
 	for _, u := range state.Users() {
-		j := userJSON{Name: u.Name, Roles: append([]string{}, u.Roles...)}
-		for _, t := range state.Tokens() {
-			if t.User == u.Name {
-				j.Tokens++
-			}
-		}
-		users = append(users, j)
+		users = append(users, userJSON{u.Name, append([]string{}, u.Roles...), len(state.User(u.Name).Tokens)})
 	}
 	return users
 }
 
-func printUsers(w io.Writer, users []userJSON) error {
+func printUsers(w io.Writer, users []userJSON) {
 	if len(users) == 0 {
-		_, err := fmt.Fprintln(w, "no users: whoever reaches the cluster may do everything")
-		return err
+		fmt.Fprintln(w, "no users: whoever reaches the cluster may do everything")
+		return
 	}
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "USER\tROLES\tTOKENS")
+	fmt.Fprintln(w, "USER\tROLES\tTOKENS")
 	for _, u := range users {
-		fmt.Fprintf(t, "%s\t%s\t%d\n", u.Name, orDash(strings.Join(u.Roles, ",")), u.Tokens)
+		fmt.Fprintf(w, "%s\t%s\t%d\n", u.Name, orDash(strings.Join(u.Roles, ",")), u.Tokens)
 	}
-	return t.Flush()
 }
 
 func userAddVerb() cli.Verb {
@@ -147,7 +122,7 @@ func addUsers(ctx context.Context, c *client.Client, cmd *accessCommand, users [
 			}
 			changes = append(changes, access.SetUser(u))
 		}
-		if admin = ""; state.Closed() {
+		if admin = ""; state.AuthEnabled() {
 			return changes, nil
 		}
 		if admin = firstAdmin(users, cmd.conn.identity.Name()); admin == "" {
@@ -220,8 +195,8 @@ func userRemoveVerb() cli.Verb {
 	return cli.Verb{
 		Name: "user remove", Args: "NAME...", Min: 1, Max: -1,
 		Short: "remove users",
-		Long: `Removes users and their tokens. Their running requests, watches and log streams end within a second.
-Their certificates can still open a connection, but nothing more.
+		Long: `Removes users with their tokens and quotas. Their running requests, watches and log streams end
+within a second. Their certificates can still open a connection, but nothing more.
 
 At least one administrator must remain. Removing all users disables authentication and requires
 --open.`,
@@ -254,11 +229,11 @@ At least one administrator must remain. Removing all users disables authenticati
 	}
 }
 
-func userOf(state *access.State, name string) (access.User, error) {
+func userOf(state *access.State, name string) (*access.Subject, error) {
 	if u := state.User(name); u != nil {
-		return u.User, nil
+		return u, nil
 	}
-	return access.User{}, noSuch("there is no user %q", name)
+	return nil, noSuch("there is no user %q", name)
 }
 
 func userGrantVerb() cli.Verb {
@@ -303,10 +278,8 @@ func userRolesVerb(name, short, long, example string, roles func(before []string
 					if err != nil {
 						return nil, err
 					}
-					if u.Roles, err = roles(slices.Clone(u.Roles), state, call.Args[1:]); err != nil {
-						return nil, err
-					}
-					return []access.Change{access.SetUser(u)}, nil
+					next, err := roles(slices.Clone(u.Roles), state, call.Args[1:])
+					return []access.Change{access.SetUser(access.User{Name: u.Name, Roles: next})}, err
 				})
 			}
 		},

@@ -26,6 +26,13 @@ type (
 		User    string `json:"user"`
 		Created string `json:"created,omitempty"`
 		Expires string `json:"expires,omitempty"`
+		Salt    string `json:"salt,omitempty"`
+	}
+	userQuotaJSON struct {
+		User       string `json:"user"`
+		MaxLeases  uint32 `json:"max_leases"`
+		MaxWatches uint32 `json:"max_watches"`
+		WriteRate  uint64 `json:"write_rate"`
 	}
 	quotaJSON struct {
 		Prefix       *string `json:"prefix,omitempty"`
@@ -43,7 +50,7 @@ type section struct {
 }
 
 func sectionsOf(s *access.State) []section {
-	all := []section{{name: "roles"}, {name: "users"}, {name: "tokens"}, {name: "quotas"}}
+	all := []section{{name: "roles"}, {name: "users"}, {name: "tokens"}, {name: "quotas"}, {name: "user_quotas"}}
 	add := func(i int, record any) { all[i].records = append(all[i].records, record) }
 	for _, r := range s.Roles() {
 		j := roleJSON{Name: r.Name, Rules: []string{}}
@@ -58,12 +65,19 @@ func sectionsOf(s *access.State) []section {
 		add(1, userJSON{u.Name, append([]string{}, u.Roles...)})
 	}
 	for _, t := range s.Tokens() {
-		add(2, tokenJSON{hex.EncodeToString(t.Hash[:]), t.User, timeText(t.Created), timeText(t.Expires)})
+		j := tokenJSON{hex.EncodeToString(t.Hash[:]), t.User, timeText(t.Created), timeText(t.Expires), ""}
+		if t.Salt != [len(t.Salt)]byte{} {
+			j.Salt = hex.EncodeToString(t.Salt[:])
+		}
+		add(2, j)
 	}
 	for _, q := range s.Quotas() {
 		j := quotaJSON{MaxBytes: q.MaxBytes, MaxKeys: q.MaxKeys, Rate: q.Rate}
 		j.Prefix, j.PrefixBase64 = text.OrBase64(q.Prefix)
 		add(3, j)
+	}
+	for _, q := range s.UserQuotas() {
+		add(4, userQuotaJSON(q))
 	}
 	return all
 }

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -37,4 +39,22 @@ func FuzzAccess(f *testing.F) {
 			t.Fatalf("%q is written as %q, which is read as something else (%v)", b, &out, err)
 		}
 	}))
+}
+
+func TestBackupsKeepPasswordsAndQuotasOfUsers(t *testing.T) {
+	state, err := access.Load(1, []access.Change{
+		access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}),
+		access.SetToken(access.Password("root", access.HashToken("salted"), [16]byte{7})),
+		access.SetToken(access.Password("root", access.HashToken("unsalted"), [16]byte{})),
+		access.SetUserQuota(access.UserQuota{User: "root", MaxLeases: 1, MaxWatches: 2, WriteRate: 1 << 40}),
+	})
+	require.NoError(t, err)
+	var out bytes.Buffer
+	w := bufio.NewWriter(&out)
+	require.NoError(t, writeAccess(w, state))
+	require.NoError(t, w.Flush())
+	out.Next(len(`"access":`))
+	changes, err := readAccess(text.NewJSON(text.NewReader(bufio.NewReader(&out)), maxText))
+	require.NoError(t, err)
+	require.Equal(t, state.Records(), changes)
 }

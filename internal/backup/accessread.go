@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
@@ -14,7 +15,8 @@ import (
 // readAccess reads what writeAccess has written, as changes that make it. Sections that it does not
 // know are skipped.
 func readAccess(j *text.JSON) (all []access.Change, err error) {
-	kinds := map[string]func(*fields) (access.Change, error){"roles": (*fields).role, "users": (*fields).user, "tokens": (*fields).token, "quotas": (*fields).quota}
+	kinds := map[string]func(*fields) (access.Change, error){"roles": (*fields).role, "users": (*fields).user,
+		"tokens": (*fields).token, "quotas": (*fields).quota, "user_quotas": (*fields).userQuota}
 	err = j.Members(func(name string) error {
 		change := kinds[name]
 		if change == nil {
@@ -26,7 +28,7 @@ func readAccess(j *text.JSON) (all []access.Change, err error) {
 				return err
 			}
 			c, err := change(&f)
-			if err != nil {
+			if err = cmp.Or(f.err, err); err != nil {
 				return j.Fault("%s: %w", name, err)
 			}
 			all = append(all, c)
@@ -40,6 +42,26 @@ func readAccess(j *text.JSON) (all []access.Change, err error) {
 type fields struct {
 	texts map[string]string
 	lists map[string][]string
+	// err is the first error of number and hex.
+	err error
+}
+
+// number returns a field that is an integer of at most so many bits, 0 if it is missing.
+func (f *fields) number(name string, bits int) uint64 {
+	n, err := strconv.ParseUint(cmp.Or(f.texts[name], "0"), 10, bits)
+	if err != nil && f.err == nil {
+		f.err = fmt.Errorf("%s: expected a whole number, found %s", name, f.texts[name])
+	}
+	return n
+}
+
+// hex decodes a field that fills dst. The error omits the text, which may derive from a password.
+func (f *fields) hex(name string, dst []byte) {
+	b, err := hex.DecodeString(f.texts[name])
+	if (err != nil || len(b) != len(dst)) && f.err == nil {
+		f.err = fmt.Errorf("%s: expected %d digits in hex, found %d characters", name, 2*len(dst), len(f.texts[name]))
+	}
+	copy(dst, b)
 }
 
 func (f *fields) read(j *text.JSON) error {
@@ -83,13 +105,12 @@ func (f *fields) user() (access.Change, error) {
 	return access.SetUser(access.User{Name: f.texts["name"], Roles: f.lists["roles"]}), nil
 }
 
-func (f *fields) token() (access.Change, error) {
+func (f *fields) token() (_ access.Change, err error) {
 	t := access.Token{User: f.texts["user"]}
-	hash, err := hex.DecodeString(f.texts["sha256"])
-	if err != nil || len(hash) != len(t.Hash) {
-		return access.Change{}, fmt.Errorf("sha256: expected %d digits in hex, found %q", 2*len(t.Hash), f.texts["sha256"])
+	f.hex("sha256", t.Hash[:])
+	if f.texts["salt"] != "" {
+		f.hex("salt", t.Salt[:])
 	}
-	t.Hash = access.TokenHash(hash)
 	for name, to := range map[string]*time.Time{"created": &t.Created, "expires": &t.Expires} {
 		if written := f.texts[name]; written != "" {
 			if *to, err = time.Parse(time.RFC3339, written); err != nil { // a token without its end would be good for ever
@@ -108,19 +129,11 @@ func (f *fields) quota() (access.Change, error) {
 			return access.Change{}, fmt.Errorf("prefix_base64: %w", err)
 		}
 	}
-	var rate uint64
-	for name, to := range map[string]*uint64{"max_bytes": &q.MaxBytes, "max_keys": &q.MaxKeys, "rate": &rate} {
-		bits := 64
-		if name == "rate" {
-			bits = 32
-		}
-		if written := f.texts[name]; written != "" {
-			var err error
-			if *to, err = strconv.ParseUint(written, 10, bits); err != nil {
-				return access.Change{}, fmt.Errorf("%s: expected a whole number, found %s", name, written)
-			}
-		}
-	}
-	q.Rate = uint32(rate)
+	q.MaxBytes, q.MaxKeys, q.Rate = f.number("max_bytes", 64), f.number("max_keys", 64), uint32(f.number("rate", 32))
 	return access.SetQuota(q), nil
+}
+
+func (f *fields) userQuota() (access.Change, error) {
+	return access.SetUserQuota(access.UserQuota{User: f.texts["user"], MaxLeases: uint32(f.number("max_leases", 32)),
+		MaxWatches: uint32(f.number("max_watches", 32)), WriteRate: f.number("write_rate", 64)}), nil
 }

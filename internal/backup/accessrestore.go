@@ -36,6 +36,10 @@ func (r *restore) checkAccess(ctx context.Context, changes []access.Change) erro
 	}
 	for _, c := range state.Records() {
 		if !r.opts.Overwrite && !bytes.Equal(records[c.Kind.String()+c.Name], c.Record) {
+			if c.Kind == access.KindToken {
+				token, _ := state.Token(access.TokenHash([]byte(c.Name)))
+				c.Name = token.ID()
+			}
 			return fmt.Errorf("the %v %q is there already, and not as in the backup", c.Kind, c.Name)
 		}
 	}

@@ -29,6 +29,12 @@ func (s *applier) changeAccess(c *command) (data any, err error) {
 	if c.number != 0 && c.number != before.Version {
 		return accessChanged(c.number, before.Version), nil
 	}
+	for _, change := range c.access {
+		if change.Format() > s.format { // without a reason, as older programs refuse it
+			return &model.InvalidError{Field: change.Kind.String(),
+				Problem: fmt.Sprintf("expected entry format %d, found %d", change.Format(), s.format)}, nil
+		}
+	}
 	next, all, refusal := before.Apply(c.access)
 	if refusal != nil {
 		return refusal, nil
@@ -58,12 +64,9 @@ func accessChanged(seen, found uint64) error {
 
 // loadAccess makes the access state from the attributes of an engine.
 func (m *Machine) loadAccess(version uint64, records []access.Change, uses []statemachine.Attribute) error {
-	state := &access.State{Version: version}
-	if len(records) > 0 {
-		var err error
-		if state, err = access.Load(version, records); err != nil {
-			return fmt.Errorf("kv: the access records of the engine don't fit together: %w", err)
-		}
+	state, err := access.Load(version, records)
+	if err != nil {
+		return fmt.Errorf("kv: the access records of the engine don't fit together: %w", err)
 	}
 	m.access.Store(state)
 	return m.quotas.load(state.Quotas(), uses)

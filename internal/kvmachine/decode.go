@@ -22,6 +22,8 @@ type command struct {
 	lease  model.LeaseID
 	number uint64
 	leases []model.LeaseID
+	// owner is that of a grant; zero if it has none.
+	owner session.Owner
 	// access are the changes of the access state, number the version that it has to have, 0 for any.
 	access []access.Change
 	// session is the one that the write is in.
@@ -48,6 +50,11 @@ func (c *command) decode(body []byte, format uint32) (err error) {
 		r.txn(&c.txn, 0)
 	case commandGrant, commandRenew, commandRevoke, commandClock:
 		if format < FormatLeases {
+			return unsupported("command", "expected a kind that entry format %d knows, found %d", max(format, 1), c.kind)
+		}
+		r.leaseCommand(c)
+	case commandOwnedGrant:
+		if format < FormatOwners {
 			return unsupported("command", "expected a kind that entry format %d knows, found %d", max(format, 1), c.kind)
 		}
 		r.leaseCommand(c)

@@ -4,12 +4,18 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// leaseCommand reads a command about leases.
+// leaseCommand reads a command about leases. An owned grant becomes a commandGrant with an owner.
 func (r *cursor) leaseCommand(c *command) {
-	c.lease, c.number = 0, 0
+	c.lease, c.number, c.owner = 0, 0, session.Owner{}
+	owned := c.kind == commandOwnedGrant
+	if owned {
+		c.kind = commandGrant
+	}
 	if c.kind == commandRenew {
 		r.renew(c)
 		return
@@ -22,7 +28,15 @@ func (r *cursor) leaseCommand(c *command) {
 	if h == nil {
 		return
 	}
-	r.zero("command", h[1:8])
+	if owned {
+		r.zero("command", h[2:4])
+		c.owner = session.Owner{User: string(r.take("owner", int(h[1]))), MaxLeases: binary.LittleEndian.Uint32(h[4:])}
+		if h[1] == 0 || h[1] > access.MaxNameBytes {
+			r.fail("owner", "expected 1 to %d bytes, found %d", access.MaxNameBytes, h[1])
+		}
+	} else {
+		r.zero("command", h[1:8])
+	}
 	first := binary.LittleEndian.Uint64(h[8:])
 	if c.kind == commandClock {
 		c.number = first

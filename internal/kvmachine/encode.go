@@ -20,6 +20,7 @@ const (
 	commandRevoke      = 12
 	commandClock       = 13
 	commandAccess      = 14
+	commandOwnedGrant  = 15
 
 	putHeaderSize         = 16     // kind, 0, key length 2, value length 4, lease 8
 	keyHeaderSize         = 8      // kind, 0, key length 2, 0 (4); delete and get

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -21,6 +22,17 @@ func appendNumbers(dst []byte, kind uint8, numbers ...uint64) []byte {
 // REQUIRES: id is not 0, and model.ValidateTTL(ttl) returns nil.
 func AppendGrant(dst []byte, id model.LeaseID, ttl time.Duration) []byte {
 	return appendNumbers(dst, commandGrant, uint64(id), uint64(ttl/time.Millisecond))
+}
+
+// AppendOwnedGrant is AppendGrant for a lease that belongs to a user. It needs FormatOwners.
+// REQUIRES: owner.User has 1 to access.MaxNameBytes bytes.
+func AppendOwnedGrant(dst []byte, id model.LeaseID, ttl time.Duration, owner session.Owner) []byte {
+	dst = appendEnvelope(dst, grantSize+len(owner.User))
+	dst = append(dst, commandOwnedGrant, uint8(len(owner.User)), 0, 0)
+	dst = binary.LittleEndian.AppendUint32(dst, owner.MaxLeases)
+	dst = binary.LittleEndian.AppendUint64(dst, uint64(id))
+	dst = binary.LittleEndian.AppendUint64(dst, uint64(ttl/time.Millisecond))
+	return append(dst, owner.User...)
 }
 
 // AppendRenew appends the log entry that gives leases their whole TTL again to dst.

@@ -26,6 +26,8 @@ const (
 	FormatNested = 3
 	// FormatAccess is the one that has users, roles, tokens and quotas.
 	FormatAccess = 4
+	// FormatOwners is the one that has owners of leases, quotas of users, and salted passwords.
+	FormatOwners = 5
 )
 
 // appendEnvelope starts an entry whose command, appended by the caller, has commandSize bytes.

@@ -28,6 +28,8 @@ type leaseTable struct {
 	byID  map[model.LeaseID]*lease
 	// leased is the lease of each key that has one.
 	leased map[string]*lease
+	// owned is the number of leases of each user that has any.
+	owned map[string]uint32
 	// due has each lease, at its deadline or earlier.
 	due dueQueue
 	// changed are the leases whose attribute has to be written.
@@ -38,6 +40,8 @@ type leaseTable struct {
 type lease struct {
 	id  model.LeaseID
 	ttl uint64 // milliseconds
+	// owner is the user who granted it, or empty.
+	owner string
 	// deadline is the reading of the lease clock at which the lease ends; see whole and advance.
 	deadline uint64
 	place    int  // in due, from 1
@@ -51,7 +55,7 @@ type lease struct {
 // for those in keys. A lease comes before its keys and results.
 const (
 	clockAttribute  = 'c' // → reading (8)
-	leaseAttribute  = 'l' // id (8) → TTL (8), deadline (8)
+	leaseAttribute  = 'l' // id (8) → TTL (8), deadline (8), owner
 	keyAttribute    = 'm' // key → id (8)
 	oldestAttribute = 'o' // → the oldest revision that can be read (8)
 	resultAttribute = 'r' // id (8), place (2) → see keptResult
@@ -66,7 +70,7 @@ func leaseKey(id model.LeaseID) []byte {
 }
 
 func newLeaseTable() *leaseTable {
-	return &leaseTable{byID: map[model.LeaseID]*lease{}, leased: map[string]*lease{}}
+	return &leaseTable{byID: map[model.LeaseID]*lease{}, leased: map[string]*lease{}, owned: map[string]uint32{}}
 }
 
 // replace takes over the contents of a table that was loaded, in one step for readers.
@@ -74,17 +78,27 @@ func (t *leaseTable) replace(loaded *leaseTable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.clock, t.byID, t.leased, t.due, t.changed = loaded.clock, loaded.byID, loaded.leased, loaded.due, nil
+	t.owned = loaded.owned
 }
 
 // grant adds a lease. REQUIRES: there is none with this id.
-func (t *leaseTable) grant(id model.LeaseID, ttl uint64) {
+func (t *leaseTable) grant(id model.LeaseID, ttl uint64, owner string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	l := &lease{id: id, ttl: ttl, keys: map[string]struct{}{}, session: sessionState{acknowledged: 1}}
+	l := &lease{id: id, ttl: ttl, owner: owner}
 	l.deadline = t.whole(l)
-	t.byID[id] = l
-	t.queue(l)
+	t.add(l)
 	t.change(l)
+}
+
+// add enters a lease that has no keys and no results yet. mu is held.
+func (t *leaseTable) add(l *lease) {
+	l.keys, l.session = map[string]struct{}{}, sessionState{acknowledged: 1}
+	t.byID[l.id] = l
+	if l.owner != "" {
+		t.owned[l.owner]++
+	}
+	t.queue(l)
 }
 
 // clockSlack is how much later than the reading before it, in milliseconds, a reading of the lease
@@ -200,6 +214,11 @@ func (t *leaseTable) remove(l *lease) {
 	defer t.mu.Unlock()
 	l.ended = true
 	delete(t.byID, l.id)
+	if t.owned[l.owner] > 1 {
+		t.owned[l.owner]--
+	} else {
+		delete(t.owned, l.owner)
+	}
 	if l.place > 0 {
 		heap.Remove(&t.due, l.place-1)
 	}
@@ -225,7 +244,7 @@ func (t *leaseTable) reading() uint64 {
 // status gives a lease as callers know it. mu is held.
 func (t *leaseTable) status(l *lease) model.LeaseStatus {
 	left := min(l.ttl, l.deadline-min(t.clock, l.deadline))
-	return model.LeaseStatus{ID: l.id, TTL: milliseconds(l.ttl), Left: milliseconds(left)}
+	return model.LeaseStatus{ID: l.id, TTL: milliseconds(l.ttl), Left: milliseconds(left), Owner: l.owner}
 }
 
 func milliseconds(n uint64) time.Duration { return time.Duration(n) * time.Millisecond }
@@ -260,6 +279,17 @@ func (m *Machine) LeaseStatus(id model.LeaseID) (model.LeaseStatus, error) {
 	return status, nil
 }
 
+// LeaseOwner returns the user who granted a lease; see model.LeaseStatus.Owner. Safe from any
+// goroutine.
+func LeaseOwner(m *Machine, id model.LeaseID) (owner string, found bool) {
+	m.leases.mu.RLock()
+	defer m.leases.mu.RUnlock()
+	if l := m.leases.byID[id]; l != nil {
+		return l.owner, true
+	}
+	return "", false
+}
+
 func (l *lease) sortedKeys() []string {
 	keys := slices.AppendSeq(make([]string, 0, len(l.keys)), maps.Keys(l.keys))
 	slices.Sort(keys)
@@ -272,8 +302,8 @@ func (t *leaseTable) save(batch statemachine.Batch) error {
 		l.changed = false
 		var value []byte
 		if !l.ended {
-			value = binary.LittleEndian.AppendUint64(make([]byte, 0, 16), l.ttl)
-			value = binary.LittleEndian.AppendUint64(value, l.deadline)
+			value = binary.LittleEndian.AppendUint64(make([]byte, 0, 16+len(l.owner)), l.ttl)
+			value = append(binary.LittleEndian.AppendUint64(value, l.deadline), l.owner...)
 		}
 		if err := setAttribute(batch, leaseKey(l.id), value); err != nil {
 			return err
@@ -293,12 +323,11 @@ func (t *leaseTable) load(a statemachine.Attribute) bool {
 	switch {
 	case tag == clockAttribute && len(rest) == 0 && len(a.Value) == 8:
 		t.clock = binary.LittleEndian.Uint64(a.Value)
-	case tag == leaseAttribute && len(rest) == 8 && len(a.Value) == 16:
-		l := &lease{id: model.LeaseID(binary.BigEndian.Uint64(rest)), keys: map[string]struct{}{}, session: sessionState{acknowledged: 1}}
+	case tag == leaseAttribute && len(rest) == 8 && len(a.Value) >= 16:
+		l := &lease{id: model.LeaseID(binary.BigEndian.Uint64(rest)), owner: string(a.Value[16:])}
 		l.ttl = binary.LittleEndian.Uint64(a.Value)
 		l.deadline = binary.LittleEndian.Uint64(a.Value[8:])
-		t.byID[l.id] = l
-		t.queue(l)
+		t.add(l)
 	case tag == keyAttribute && len(a.Value) == 8:
 		l := t.byID[model.LeaseID(binary.LittleEndian.Uint64(a.Value))]
 		if l == nil {

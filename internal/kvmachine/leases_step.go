@@ -37,7 +37,12 @@ func (s *applier) leaseCommand(c *command) (data any, err error) {
 		if t.byID[c.lease] != nil {
 			return &model.InvalidError{Field: "lease", Problem: fmt.Sprintf("%d exists already", c.lease), Err: model.ErrLeaseExists}, nil
 		}
-		t.grant(c.lease, c.number)
+		if has, most := t.owned[c.owner.User], c.owner.MaxLeases; most > 0 && has >= most {
+			return &model.InvalidError{Field: "quota", Err: model.ErrQuota, Problem: fmt.Sprintf(
+				"the user %s may have %d leases and sessions, and has %d: revoke some, or raise the quota",
+				c.owner.User, most, has)}, nil
+		}
+		t.grant(c.lease, c.number, c.owner.User)
 	case commandRenew:
 		var missing MissingLeases
 		for _, id := range c.leases {

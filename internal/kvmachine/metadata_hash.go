@@ -41,6 +41,7 @@ type leaseCopy struct {
 	id                  model.LeaseID
 	ttl, deadline, keys uint64
 	session             sessionState
+	owner               string
 }
 
 // metadata copies the state between two calls of Apply.
@@ -58,7 +59,7 @@ func (m *Machine) metadata(ctx context.Context) (*metadata, error) {
 	state.leases = make([]leaseCopy, 0, len(m.leases.byID))
 	for _, l := range m.leases.byID {
 		session := sessionState{acknowledged: l.session.acknowledged, results: slices.Clone(l.session.results)}
-		state.leases = append(state.leases, leaseCopy{l.id, l.ttl, l.deadline, uint64(len(l.keys)), session})
+		state.leases = append(state.leases, leaseCopy{l.id, l.ttl, l.deadline, uint64(len(l.keys)), session, l.owner})
 	}
 	return state, m.ifOpen(func() error {
 		state.applied = model.Index(m.engine.Applied())
@@ -88,6 +89,12 @@ func (s *metadata) hash() []byte {
 	}
 	for _, u := range s.uses {
 		writeNumbers(sum, u.Bytes, u.Keys)
+	}
+	for _, l := range s.leases { // last, so that a state without owners hashes as on older nodes
+		if l.owner != "" {
+			writeNumbers(sum, uint64(l.id), uint64(len(l.owner)))
+			sum.Write([]byte(l.owner))
+		}
 	}
 	return sum.Sum(nil)
 }

@@ -164,3 +164,30 @@ func FuzzRecord(f *testing.F) {
 		}
 	}))
 }
+
+func TestPasswordsAndQuotasOfUsers(t *testing.T) {
+	t.Parallel()
+	password := access.Password("ann", access.HashToken("key"), [16]byte{1, 2, 3})
+	quota := access.UserQuota{User: "ann", MaxLeases: 1, MaxWatches: 2, WriteRate: 1 << 40}
+	s := apply(t, new(access.State), root, access.SetUser(access.User{Name: "ann"}), access.SetToken(password), access.SetUserQuota(quota))
+	s = apply(t, s, access.SetUser(access.User{Name: "ann", Roles: []string{access.AdminRole}}))
+	loaded, err := access.Load(s.Version, s.Records())
+	require.NoError(t, err)
+	require.Equal(t, []access.Token{password}, loaded.User("ann").Tokens)
+	require.Equal(t, quota, loaded.User("ann").Quota)
+	require.Equal(t, `set token "password:ann": user ann`, access.SetToken(password).String())
+
+	for _, bad := range []access.Change{
+		access.SetUserQuota(access.UserQuota{User: "ann"}),
+		access.SetUserQuota(access.UserQuota{User: "nobody", MaxLeases: 1}),
+		access.SetToken(access.Token{User: "ann", Salt: password.Salt}),
+	} {
+		_, _, err := s.Apply([]access.Change{bad})
+		require.ErrorAs(t, err, new(*model.InvalidError), "%v", bad)
+	}
+
+	s, all, err := s.Apply([]access.Change{access.RemoveUser("ann")})
+	require.NoError(t, err)
+	require.Equal(t, []access.Change{access.RemoveUser("ann"), access.RemoveUserQuota("ann"), access.RemoveToken(password.Hash)}, all)
+	require.Equal(t, []access.Change{root}, s.Records())
+}

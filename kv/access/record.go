@@ -3,6 +3,7 @@ package access
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -19,11 +20,14 @@ const (
 	KindRole  Kind = 2
 	KindToken Kind = 3
 	KindQuota Kind = 4
+	// KindUserQuota needs entry format 5.
+	KindUserQuota Kind = 5
 )
 
-// String gives the kind's name.
+// String returns the kind's name.
 func (k Kind) String() string {
-	names := [...]string{KindUser: "user", KindRole: "role", KindToken: "token", KindQuota: "quota"}
+	names := [...]string{KindUser: "user", KindRole: "role", KindToken: "token", KindQuota: "quota",
+		KindUserQuota: "user quota"}
 	if k == 0 || int(k) >= len(names) {
 		return fmt.Sprintf("record of kind %d", uint8(k))
 	}
@@ -60,7 +64,20 @@ func (c Change) Validate() error {
 	return nil
 }
 
-// String says what the change does, for logs. Of a damaged record it has what can be read.
+// Format returns the lowest entry format that has the change: 4 or 5.
+func (c Change) Format() uint32 {
+	if c.Kind == KindUserQuota || c.salted() {
+		return 5
+	}
+	return 4
+}
+
+func (c Change) salted() bool {
+	return c.Kind == KindToken && len(c.Record) > 0 && c.Record[0] == saltedVersion
+}
+
+// String describes the change for logs, with as much of a damaged record as can be read. It reveals
+// nothing about a password.
 func (c Change) String() string {
 	name, content := c.Name, ""
 	switch c.Kind {
@@ -72,7 +89,10 @@ func (c Change) String() string {
 		content = fmt.Sprintf("rules %q", r.Rules)
 	case KindToken:
 		t, _ := c.token()
-		name, content = t.Hash.ID(), "user "+t.User
+		name, content = t.ID(), "user "+t.User
+	case KindUserQuota:
+		q, _ := c.userQuota()
+		content = fmt.Sprintf("leases %d, watches %d, write rate %d", q.MaxLeases, q.MaxWatches, q.WriteRate)
 	case KindQuota:
 		q, _ := c.quota()
 		content = fmt.Sprintf("bytes %d, keys %d, rate %d", q.MaxBytes, q.MaxKeys, q.Rate)
@@ -83,7 +103,11 @@ func (c Change) String() string {
 	return fmt.Sprintf("set %v %q: %s", c.Kind, name, content)
 }
 
-const recordVersion = 1
+const (
+	recordVersion = 1
+	// saltedVersion is that of a token record with a salt.
+	saltedVersion = 2
+)
 
 // SetUser makes or replaces a user.
 func SetUser(u User) Change {
@@ -107,16 +131,29 @@ func SetRole(r Role) Change {
 // SetToken makes or replaces a token.
 func SetToken(t Token) Change {
 	b := binary.LittleEndian.AppendUint64([]byte{recordVersion, 0}, seconds(t.Created))
-	return Change{KindToken, string(t.Hash[:]), appendText(binary.LittleEndian.AppendUint64(b, seconds(t.Expires)), t.User)}
+	b = appendText(binary.LittleEndian.AppendUint64(b, seconds(t.Expires)), t.User)
+	if t.Salt != [16]byte{} {
+		b[0] = saltedVersion
+		b = append(b, t.Salt[:]...)
+	}
+	return Change{KindToken, string(t.Hash[:]), b}
 }
 
 // SetQuota makes or replaces a quota.
 func SetQuota(q Quota) Change {
 	b := binary.LittleEndian.AppendUint32([]byte{recordVersion, 0}, q.Rate)
-	return Change{KindQuota, string(q.Prefix), binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, q.MaxBytes), q.MaxKeys)}
+	b = binary.LittleEndian.AppendUint64(b, q.MaxBytes)
+	return Change{KindQuota, string(q.Prefix), binary.LittleEndian.AppendUint64(b, q.MaxKeys)}
 }
 
-// RemoveUser removes a user and its tokens.
+// SetUserQuota makes or replaces the quota of a user.
+func SetUserQuota(q UserQuota) Change {
+	b := binary.LittleEndian.AppendUint32([]byte{recordVersion, 0}, q.MaxLeases)
+	b = binary.LittleEndian.AppendUint32(b, q.MaxWatches)
+	return Change{KindUserQuota, q.User, binary.LittleEndian.AppendUint64(b, q.WriteRate)}
+}
+
+// RemoveUser removes a user with its tokens, its password and its quota.
 func RemoveUser(name string) Change { return Change{Kind: KindUser, Name: name} }
 
 // RemoveRole removes a role.
@@ -128,7 +165,10 @@ func RemoveToken(hash TokenHash) Change { return Change{Kind: KindToken, Name: s
 // RemoveQuota removes a quota.
 func RemoveQuota(prefix []byte) Change { return Change{Kind: KindQuota, Name: string(prefix)} }
 
-// Records gives the state as the changes that make it out of nothing.
+// RemoveUserQuota removes the quota of a user.
+func RemoveUserQuota(user string) Change { return Change{Kind: KindUserQuota, Name: user} }
+
+// Records returns the changes that build the state from an empty one.
 func (s *State) Records() []Change {
 	var all []Change
 	for _, r := range s.Roles() {
@@ -145,10 +185,13 @@ func (s *State) Records() []Change {
 	for _, q := range s.quotas {
 		all = append(all, SetQuota(q))
 	}
+	for _, q := range s.UserQuotas() {
+		all = append(all, SetUserQuota(q))
+	}
 	return all
 }
 
-// Load gives the state that has these records, as Records or the state of a store has them.
+// Load returns the state with the given version and records. It is the inverse of State.Records.
 func Load(version uint64, records []Change) (*State, error) {
 	s, _, err := new(State).Apply(records)
 	if err == nil {
@@ -181,7 +224,7 @@ type reader struct {
 // read begins to read the record of a change.
 func (c *Change) read() *reader {
 	r := &reader{rest: c.Record}
-	if h := r.take(2); h != nil && (h[0] != recordVersion || h[1] != 0) {
+	if h := r.take(2); h != nil && (h[0] != recordVersion && !c.salted() || h[1] != 0) {
 		r.err = fmt.Errorf("expected a record of version %d, found %x", recordVersion, h)
 	}
 	return r
@@ -199,21 +242,18 @@ func (r *reader) take(n int) []byte {
 	return taken
 }
 
-func (r *reader) uint16() uint16 {
-	if b := r.take(2); b != nil {
-		return binary.LittleEndian.Uint16(b)
-	}
-	return 0
+// number reads an integer of size bytes.
+func (r *reader) number(size int) uint64 {
+	var b [8]byte
+	copy(b[:], r.take(size))
+	return binary.LittleEndian.Uint64(b[:])
 }
 
-func (r *reader) uint64() uint64 {
-	if b := r.take(8); b != nil {
-		return binary.LittleEndian.Uint64(b)
-	}
-	return 0
-}
+func (r *reader) uint16() uint16 { return uint16(r.number(2)) }
+func (r *reader) uint32() uint32 { return uint32(r.number(4)) }
+func (r *reader) uint64() uint64 { return r.number(8) }
 
-// lastSecond is the end of the year 9999, behind which times have no common form.
+// lastSecond is the end of the year 9999, after which times have no common form.
 const lastSecond = 253402300799
 
 func (r *reader) time() time.Time {
@@ -285,25 +325,39 @@ func (c *Change) role() (Role, error) {
 func (c *Change) token() (Token, error) {
 	r := c.read()
 	t := Token{Created: r.time(), Expires: r.time(), User: r.text()}
+	var fault error
+	if c.salted() {
+		if copy(t.Salt[:], r.take(len(t.Salt))); t.Salt == [16]byte{} || !t.IsPassword() {
+			fault = errors.New("expected a password with a salt in a record of version 2")
+		}
+	}
 	if len(c.Name) != len(t.Hash) {
 		return t, fmt.Errorf("expected a hash of %d bytes, found %d", len(t.Hash), len(c.Name))
 	}
 	copy(t.Hash[:], c.Name)
-	return t, r.check(nil)
+	return t, r.check(fault)
 }
 
 func (c *Change) quota() (Quota, error) {
 	r, q := c.read(), Quota{Prefix: []byte(c.Name)}
-	if b := r.take(4); b != nil {
-		q.Rate = binary.LittleEndian.Uint32(b)
-	}
-	q.MaxBytes, q.MaxKeys = r.uint64(), r.uint64()
+	q.Rate, q.MaxBytes, q.MaxKeys = r.uint32(), r.uint64(), r.uint64()
 	var fault error
 	switch {
 	case len(q.Prefix) > model.MaxKeyBytes:
 		fault = fmt.Errorf("prefix: expected at most %d bytes, found %d", model.MaxKeyBytes, len(q.Prefix))
 	case q.MaxBytes == 0 && q.MaxKeys == 0 && q.Rate == 0:
-		fault = fmt.Errorf("expected a limit, found none: remove the quota instead")
+		fault = errNoLimit
 	}
 	return q, r.check(fault)
+}
+
+var errNoLimit = errors.New("expected a limit, found none: remove the quota instead")
+
+func (c *Change) userQuota() (UserQuota, error) {
+	r := c.read()
+	q := UserQuota{User: c.Name, MaxLeases: r.uint32(), MaxWatches: r.uint32(), WriteRate: r.uint64()}
+	if q == (UserQuota{User: c.Name}) {
+		return q, r.check(errNoLimit)
+	}
+	return q, r.check(nil)
 }

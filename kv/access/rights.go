@@ -28,7 +28,7 @@ const (
 
 var rightNames = [...]string{"read", "write", "lease", "members", "admin"}
 
-// String gives the names of the rights, with commas between them.
+// String returns the names of the rights, separated by commas.
 func (r Right) String() string {
 	var names []string
 	for i, name := range rightNames {
@@ -39,7 +39,7 @@ func (r Right) String() string {
 	return strings.Join(names, ",")
 }
 
-// ParseRight is the other half of Right.String.
+// ParseRight is the inverse of Right.String.
 func ParseRight(text string) (Right, error) {
 	var all Right
 	for name := range strings.SplitSeq(text, ",") {
@@ -67,9 +67,13 @@ func (r *Rule) applies(right Right, group string) bool {
 	return (r.Rights&right != 0 || r.Rights&Admin != 0) && (r.Group == "" || r.Group == group)
 }
 
-// Subject is a user with the rules of all its roles.
+// Subject is a user with everything needed to check its requests.
 type Subject struct {
 	User
+	// Tokens are the user's tokens and passwords, oldest first.
+	Tokens []Token
+	// Quota is zero if the user has none.
+	Quota UserQuota
 	rules []Rule
 }
 

@@ -31,8 +31,8 @@ const (
 // AdminRole is the role that has the right Admin in all groups. It is always there.
 const AdminRole = "admin"
 
-// User is somebody who may use the cluster. A client certificate with its name, or a token, proves
-// who it is.
+// User is a client identity. A client certificate with its name, a token or a password
+// authenticates it.
 type User struct {
 	Name string
 	// Roles are the names of its roles.
@@ -48,53 +48,100 @@ type Role struct {
 // TokenHash is the SHA-256 of a token: the state does not hold the token itself.
 type TokenHash [sha256.Size]byte
 
-// HashToken gives a token's hash.
+// HashToken returns a token's hash.
 func HashToken(token string) TokenHash { return sha256.Sum256([]byte(token)) }
 
-// ID is a short name for a token, by which people find it.
+// ID returns a short name for a token. Use Token.ID where the token may be a password.
 func (h TokenHash) ID() string { return fmt.Sprintf("%x", h[:4]) }
 
-// Token says whose a token is. Nodes judge by their own clocks whether it has expired.
+// Token is the record of a token or a password. Each node decides by its own clock whether a token
+// has expired.
 type Token struct {
 	Hash TokenHash
 	User string
 	// Created and Expires are in whole seconds. A zero Expires is never.
 	Created, Expires time.Time
+	// Salt is the random salt of a password. It needs entry format 5. If it is zero, a password is
+	// salted with the user's name.
+	Salt [16]byte
 }
 
-// Quota limits what is below a prefix of a store's keys. A limit of 0 is none.
+// passwordCreated, as Token.Created, marks a password in a way that programs without entry format 5
+// accept and preserve.
+const passwordCreated = 1
+
+// Password returns the record of a password. hash is that of the key derived from it
+// (docs/format.md, "Passwords").
+func Password(user string, hash TokenHash, salt [16]byte) Token {
+	return Token{Hash: hash, User: user, Created: time.Unix(passwordCreated, 0).UTC(), Salt: salt}
+}
+
+// IsPassword reports whether the record is that of a password. Its Created is then meaningless, and
+// its Hash must not be shown, because it helps to check guesses.
+func (t Token) IsPassword() bool { return t.Created.Unix() == passwordCreated }
+
+// ID returns a short name for logs and listings. It reveals nothing about a password.
+func (t Token) ID() string {
+	if t.IsPassword() {
+		return "password:" + t.User
+	}
+	return t.Hash.ID()
+}
+
+// Expired reports whether the token has expired at the given time.
+func (t Token) Expired(now time.Time) bool { return !t.Expires.IsZero() && !now.Before(t.Expires) }
+
+// Quota limits the keys of a store that have a prefix. 0 means no limit.
 type Quota struct {
 	Prefix []byte
 	// MaxBytes limits the keys and values together, MaxKeys the number of keys.
 	MaxBytes, MaxKeys uint64
-	// Rate limits the requests a second, on each node.
+	// Rate limits the requests per second, separately for each user and each node.
 	Rate uint32
 }
 
-// Use is how much there is below the prefix of a quota.
+// UserQuota limits what one user can consume, in all groups and at all ports. 0 means no limit. It
+// needs entry format 5.
+type UserQuota struct {
+	User string
+	// MaxLeases limits the user's leases, including sessions, in each store.
+	MaxLeases uint32
+	// MaxWatches limits the user's watches on each node.
+	MaxWatches uint32
+	// WriteRate limits the bytes per second that the user writes through each node.
+	WriteRate uint64
+}
+
+// Use is the current usage of a quota.
 type Use struct {
 	Quota
 	Bytes, Keys uint64
 }
 
-// State is who may do what, at one entry of the log. It never changes. The zero value has nobody.
+// State is who may do what at one index of the log. It is immutable. The zero value has no users.
 type State struct {
 	// Version counts the changes.
 	Version uint64
 	users   map[string]*Subject
 	roles   map[string]Role
 	tokens  map[TokenHash]Token
+	limits  map[string]UserQuota
 	quotas  []Quota // by prefix
 }
 
-// Closed says whether there are users, so that nobody gets in without being one.
-func (s *State) Closed() bool { return len(s.users) > 0 }
+// AuthEnabled reports whether there are users, so that every client must authenticate.
+func (s *State) AuthEnabled() bool { return len(s.users) > 0 }
+
+// Closed reports whether there are users.
+//
+// Deprecated: use AuthEnabled.
+func (s *State) Closed() bool { return s.AuthEnabled() }
 
 // User returns a user, nil if there is none of this name. It is for checking requests and makes no
 // copy: the result must not be modified.
 func (s *State) User(name string) *Subject { return s.users[name] }
 
-// Token gives whose a token is.
+// Token returns the record of a token.
 func (s *State) Token(hash TokenHash) (Token, bool) {
 	t, ok := s.tokens[hash]
 	return t, ok
@@ -141,7 +188,7 @@ func (s *State) Roles() []Role {
 	return list
 }
 
-// Tokens gives all tokens, by user and then by when they were made.
+// Tokens returns all tokens and passwords, sorted by user and then by creation time.
 func (s *State) Tokens() []Token {
 	return slices.SortedFunc(maps.Values(s.tokens), func(a, b Token) int {
 		return cmp.Or(strings.Compare(a.User, b.User), a.Created.Compare(b.Created), bytes.Compare(a.Hash[:], b.Hash[:]))
@@ -152,20 +199,23 @@ func (s *State) Tokens() []Token {
 // result must not be modified.
 func (s *State) Quotas() []Quota { return s.quotas }
 
-// Apply gives the state after some changes, and what they come to: with a user its tokens go, too.
-// It fails with *model.InvalidError, and changes nothing then.
+// UserQuotas returns the quotas of all users that have one, sorted by user.
+func (s *State) UserQuotas() []UserQuota {
+	return slices.SortedFunc(maps.Values(s.limits), func(a, b UserQuota) int { return strings.Compare(a.User, b.User) })
+}
+
+// Apply returns the state after the changes, and all changes including the implied ones: removing a
+// user also removes its tokens and its quota. It fails with *model.InvalidError.
 func (s *State) Apply(changes []Change) (next *State, all []Change, err error) {
-	next = &State{Version: s.Version + 1, users: maps.Clone(s.users), roles: maps.Clone(s.roles), tokens: maps.Clone(s.tokens), quotas: slices.Clone(s.quotas)}
-	if next.users == nil {
-		next.users, next.roles, next.tokens = map[string]*Subject{}, map[string]Role{}, map[TokenHash]Token{}
-	}
+	next = &State{Version: s.Version + 1, users: clone(s.users), roles: clone(s.roles), tokens: clone(s.tokens),
+		limits: clone(s.limits), quotas: slices.Clone(s.quotas)}
 	for i, c := range changes {
 		if err := next.set(c); err != nil {
 			return nil, nil, refuse(c.Kind, "change %d: %v", i+1, err)
 		}
 		all = append(all, c)
 		if c.Kind == KindUser && c.Record == nil { // also if the same changes make a new user of this name
-			all = next.dropTokens(c.Name, all)
+			all = next.dropRecordsOf(c.Name, all)
 		}
 	}
 	if err := next.complete(); err != nil {
@@ -174,67 +224,70 @@ func (s *State) Apply(changes []Change) (next *State, all []Change, err error) {
 	return next, all, nil
 }
 
+// clone returns a copy of m that is never nil.
+func clone[K comparable, V any](m map[K]V) map[K]V {
+	c := make(map[K]V, len(m))
+	maps.Copy(c, m)
+	return c
+}
+
 func refuse(kind Kind, problem string, args ...any) error {
 	return &model.InvalidError{Field: kind.String(), Problem: fmt.Sprintf(problem, args...)}
 }
 
-// set makes one change.
-func (s *State) set(c Change) error {
-	switch {
-	case c.Kind == KindUser && c.Record == nil:
-		delete(s.users, c.Name)
-	case c.Kind == KindRole && c.Record == nil:
-		delete(s.roles, c.Name)
-	case c.Kind == KindToken && c.Record == nil:
-		if len(c.Name) == len(TokenHash{}) {
-			delete(s.tokens, TokenHash([]byte(c.Name)))
-		}
-	case c.Kind == KindQuota && c.Record == nil:
-		s.quotas = slices.DeleteFunc(s.quotas, func(q Quota) bool { return string(q.Prefix) == c.Name })
-	default:
-		return s.put(c)
-	}
-	return nil
-}
-
-func (s *State) put(c Change) error {
+// set applies one change. After an error s must be discarded.
+func (s *State) set(c Change) (err error) {
 	switch c.Kind {
 	case KindUser:
-		u, err := c.user()
-		if err == nil {
-			s.users[u.Name] = &Subject{User: u}
-		}
-		return err
+		return setRecord(s.users, c.Name, c, func() (*Subject, error) {
+			u, err := c.user()
+			return &Subject{User: u}, err
+		})
 	case KindRole:
-		r, err := c.role()
-		if err == nil {
-			s.roles[r.Name] = r
-		}
-		return err
+		return setRecord(s.roles, c.Name, c, c.role)
+	case KindUserQuota:
+		return setRecord(s.limits, c.Name, c, c.userQuota)
 	case KindToken:
-		t, err := c.token()
-		if err == nil {
-			s.tokens[t.Hash] = t
+		if len(c.Name) == len(TokenHash{}) {
+			return setRecord(s.tokens, TokenHash([]byte(c.Name)), c, c.token)
+		}
+		if c.Record != nil {
+			_, err = c.token() // reports the length
 		}
 		return err
 	case KindQuota:
-		q, err := c.quota()
-		if err != nil {
-			return err
-		}
-		at, found := slices.BinarySearchFunc(s.quotas, q, func(a, b Quota) int { return bytes.Compare(a.Prefix, b.Prefix) })
+		at, found := slices.BinarySearchFunc(s.quotas, []byte(c.Name), func(q Quota, prefix []byte) int {
+			return bytes.Compare(q.Prefix, prefix)
+		})
 		if found {
-			s.quotas[at] = q
-		} else {
-			s.quotas = slices.Insert(s.quotas, at, q)
+			s.quotas = slices.Delete(s.quotas, at, at+1)
 		}
-		return nil
+		if c.Record == nil {
+			return nil
+		}
+		q, err := c.quota()
+		s.quotas = slices.Insert(s.quotas, at, q)
+		return err
 	}
 	return fmt.Errorf("expected a kind that this format knows, found %d", c.Kind)
 }
 
-// dropTokens removes the tokens of a user, and adds those changes to all.
-func (s *State) dropTokens(user string, all []Change) []Change {
+// setRecord removes key from records, or sets it to the decoded record.
+func setRecord[K comparable, V any](records map[K]V, key K, c Change, decode func() (V, error)) (err error) {
+	if c.Record == nil {
+		delete(records, key)
+	} else {
+		records[key], err = decode()
+	}
+	return err
+}
+
+// dropRecordsOf removes the tokens and the quota of a user, and appends those changes to all.
+func (s *State) dropRecordsOf(user string, all []Change) []Change {
+	if _, found := s.limits[user]; found {
+		delete(s.limits, user)
+		all = append(all, RemoveUserQuota(user))
+	}
 	for _, t := range s.Tokens() { // in order, as every replica has to write the same
 		if t.User == user {
 			delete(s.tokens, t.Hash)
@@ -244,19 +297,26 @@ func (s *State) dropTokens(user string, all []Change) []Change {
 	return all
 }
 
-// complete checks what has to hold for the state as a whole, and gives the users their rules.
+// complete validates the state as a whole, and attaches rules, tokens and quotas to the users.
 func (s *State) complete() error {
-	if n := len(s.users) + len(s.roles) + len(s.tokens) + len(s.quotas); n > MaxRecords {
+	if n := len(s.users) + len(s.roles) + len(s.tokens) + len(s.limits) + len(s.quotas); n > MaxRecords {
 		return &model.InvalidError{Field: "access", Err: model.ErrTooLarge, Problem: fmt.Sprintf("expected at most %d users, roles, tokens and quotas together, found %d", MaxRecords, n)}
 	}
-	for _, t := range s.tokens {
+	tokens := map[string][]Token{}
+	for _, t := range s.Tokens() {
 		if s.users[t.User] == nil {
 			return refuse(KindToken, "there is no user %q", t.User)
+		}
+		tokens[t.User] = append(tokens[t.User], t)
+	}
+	for _, q := range s.UserQuotas() {
+		if s.users[q.User] == nil {
+			return refuse(KindUserQuota, "there is no user %q", q.User)
 		}
 	}
 	admin := false
 	for _, name := range slices.Sorted(maps.Keys(s.users)) {
-		u := &Subject{User: s.users[name].User}
+		u := &Subject{User: s.users[name].User, Tokens: tokens[name], Quota: s.limits[name]}
 		for _, role := range u.Roles {
 			r, ok := s.sharedRole(role)
 			if !ok {
@@ -267,7 +327,7 @@ func (s *State) complete() error {
 		}
 		s.users[name] = u
 	}
-	if s.Closed() && !admin {
+	if s.AuthEnabled() && !admin {
 		return refuse(KindUser, "expected at least one with the role %s, found none: nobody could change rights any more", AdminRole)
 	}
 	return nil

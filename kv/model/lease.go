@@ -44,6 +44,9 @@ type LeaseStatus struct {
 	TTL, Left time.Duration
 	// Keys are those bound to the lease, in order. A list of all leases leaves them out.
 	Keys [][]byte
+	// Owner is the user who granted the lease. It is empty if an embedding program granted it, if
+	// there were no users, or below entry format 5. Only an embedded store reports it.
+	Owner string
 }
 
 // PutOptions say how a key is set.

@@ -59,6 +59,9 @@ func (c *client) hold() operation {
 	if o.lease == 0 {
 		return c.grant()
 	}
+	if c.world.Plan.Owners && c.random.IntN(8) == 0 {
+		return c.grantSpare()
+	}
 	switch n := c.random.IntN(20); {
 	case n < 7:
 		return c.renew()
@@ -135,7 +138,7 @@ func (c *client) grant() operation {
 	o.grants++
 	id := model.LeaseID(c.number+1)<<32 | model.LeaseID(o.grants)
 	ttl := time.Second + time.Duration(c.random.IntN(2000))*time.Millisecond
-	return c.leaseOperation(kvmachine.AppendGrant(nil, id, ttl), false, func(out node.Proposed) {
+	return c.leaseOperation(c.grantEntry(id, ttl), false, func(out node.Proposed) {
 		*o = owner{lease: id, ttl: ttl, grants: o.grants, known: out.Index}
 		c.promise()
 	}).asks(rpc.VerbGrant, &rpc.GrantArgs{})

@@ -64,6 +64,8 @@ type Plan struct {
 	Nested bool
 	// Users: the clients are users, and administrators change what they may do.
 	Users bool
+	// Owners: leases have owners and users have quotas, once the entry format for that is in force.
+	Owners bool
 	// Acks: the clients choose how appends to the log are acknowledged, and append batches.
 	Acks bool
 	// Oversized: clients now and then send a transaction that reads more than one may, and is
@@ -283,6 +285,7 @@ func Draw(seed uint64) Plan {
 	p.drawFiles(rand.New(rand.NewPCG(seed, 0xf11e5)))
 	p.drawFullReturn(rand.New(rand.NewPCG(seed, 0xf0115)))
 	p.drawUsers(rand.New(rand.NewPCG(seed, 0x05e45)))
+	p.drawOwners(rand.New(rand.NewPCG(seed, 0x03e45)))
 	if p.Rough {
 		p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool { return f.Kind.ofData() || f.Kind.ofMembers() })
 	}

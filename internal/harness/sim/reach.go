@@ -108,6 +108,7 @@ const (
 	readLookedAtAgain
 	quotaReached
 	watchDenied
+	leaseQuotaReached
 	situations
 )
 
@@ -137,7 +138,8 @@ var situationNames = [situations]string{"leader elected", "leader stalled on its
 	"watch resumed at another node", "watch overtaken by a compaction",
 	"append acknowledged by the leader alone", "append acknowledged by all voters", "append for all voters acknowledged by a quorum", "entry lost that the leader had acknowledged", "batch appended",
 	"topic index opened again", "log trimmed for want of space", "log trimmed by a follower without space",
-	"rights changed", "request denied", "newest rights asked for", "write refused by changed rights", "read decided again by changed rights", "write refused by a quota", "watch ended with its right"}
+	"rights changed", "request denied", "newest rights asked for", "write refused by changed rights", "read decided again by changed rights", "write refused by a quota", "watch ended with its right",
+	"lease refused by a quota"}
 
 // Reached counts the situations that runs have been in, and the faults that struck.
 type Reached struct {

@@ -144,6 +144,9 @@ func (c *client) edits() []edit {
 	r := c.random
 	who := r.IntN(len(c.world.clients))
 	name, role := userName(who), roleName(r.IntN(rolesCount))
+	if c.usesOwners() && r.IntN(3) == 0 {
+		return []edit{c.ownersEdit(name)}
+	}
 	switch n := r.IntN(16); {
 	case n < 3:
 		return c.firstEdits()

@@ -7,6 +7,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -270,7 +271,14 @@ func (m *recordedMachine) Apply(entries []statemachine.Entry, applied statemachi
 	for i := range entries {
 		entries[i].Unheard = entries[i].Unheard && m.host.number%2 == 1
 	}
+	var leases []model.LeaseStatus
+	if m.host.world.Plan.Owners {
+		leases = m.Leases()
+	}
 	err := m.Machine.Apply(entries, applied, results)
+	if err == nil && m.host.world.Plan.Owners {
+		m.host.world.checkOwners(m, leases, entries, results)
+	}
 	if err == nil {
 		m.host.world.laws.applies(m.host, entries, results)
 		m.host.world.keepsLeases(m)

@@ -39,6 +39,9 @@ type World struct {
 	// authors are those of the store's entries, by the checksum of the body.
 	rulings []*ruling
 	authors map[uint64][]author
+	// ownedGrants are the grants with an owner, by their command, and leaseOwners those owners.
+	ownedGrants map[string]ownedGrant
+	leaseOwners map[model.LeaseID]string
 	// newestToken is the newest one that a client was given the lock with.
 	newestToken model.Revision
 	// unsettled: the checker could not decide whether all keys of the history fit at once.
@@ -225,6 +228,9 @@ func (w *World) found() error {
 	if format := w.Plan.storeFormat(); format > 0 {
 		w.raises = append(w.raises, &raising{at: kvAt, format: format, until: w.Now() + w.Plan.Length})
 		w.agenda.add(w.Now(), raiseEvent, 0, len(w.raises)-1)
+	}
+	if w.Plan.Owners {
+		w.raiseForOwners()
 	}
 	return nil
 }

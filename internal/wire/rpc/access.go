@@ -2,9 +2,12 @@ package rpc
 
 import (
 	"crypto/sha256"
+	"encoding/base64"
+	"encoding/binary"
 	"errors"
 	"net"
 	"reflect"
+	"strings"
 
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -17,6 +20,49 @@ type Credentials struct {
 	Node bool
 	// Token is the SHA-256 of its token, zero without one.
 	Token [sha256.Size]byte
+	// Login is the content of the token if that is a login token.
+	Login *Login
+}
+
+// WithToken returns the credentials with a token added. An empty token changes nothing.
+func (c Credentials) WithToken(token string) Credentials {
+	if token != "" {
+		c.Token, c.Login = sha256.Sum256([]byte(token)), parseLogin(token)
+	}
+	return c
+}
+
+// Login is a token that a node issues for a password (docs/format.md, "Passwords").
+type Login struct {
+	User string
+	// Expires is in seconds since the Unix epoch.
+	Expires int64
+	Proof   [sha256.Size]byte
+	// Pinned means that the token is not checked for expiry any more: it was valid when the stream that
+	// uses it began. It is not part of the token.
+	Pinned bool
+}
+
+const loginPrefix = "lkl_"
+
+// Token returns the text that the client presents.
+func (l *Login) Token() string {
+	b := append(binary.LittleEndian.AppendUint64(nil, uint64(l.Expires)), l.Proof[:]...)
+	return loginPrefix + base64.RawURLEncoding.EncodeToString(append(b, l.User...))
+}
+
+// parseLogin returns nil unless token has the form of a login token.
+func parseLogin(token string) *Login {
+	const userAt, maxTokenBytes = 8 + sha256.Size, 256
+	text, found := strings.CutPrefix(token, loginPrefix)
+	if !found || len(token) > maxTokenBytes {
+		return nil
+	}
+	b, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil || len(b) <= userAt {
+		return nil
+	}
+	return &Login{Expires: int64(binary.LittleEndian.Uint64(b)), Proof: [sha256.Size]byte(b[8:]), User: string(b[userAt:])}
 }
 
 // Decoded are arguments that came another way.
@@ -37,10 +83,7 @@ func (c *Call) Credentials() Credentials { return c.conn.credentials }
 // credentialsOf takes them from a connection whose hello was read.
 func credentialsOf(conn net.Conn, h *hello) (c Credentials) {
 	c.Name, c.Node = secure.NameOf(conn)
-	if h.Token != "" {
-		c.Token = sha256.Sum256([]byte(h.Token))
-	}
-	return c
+	return c.WithToken(h.Token)
 }
 
 // Warn logs something about the client, as Server.Warn does.
@@ -70,6 +113,9 @@ type AccessResult struct {
 	Version uint64
 	Records []AccessRecord
 	Uses    []QuotaUse
+	// Newer are the records of entry format 5. Older clients skip this list; in Records they would
+	// reject them.
+	Newer []AccessRecord
 }
 
 // AccessRecord sets a record, or removes it.
@@ -101,6 +147,7 @@ func (a *AccessResult) fields(c *codec) {
 	number(c, &a.Version)
 	list(c, &a.Records)
 	list(c, &a.Uses)
+	list(c, &a.Newer)
 }
 
 func (a *AccessRecord) fields(c *codec) {

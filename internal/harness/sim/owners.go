@@ -1,0 +1,152 @@
+package sim
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// In some plans with leases or users (Plan.Owners) the store is raised to entry format 5 while the
+// clients run. Leases then have owners with limits, and users have quotas and salted passwords. Every
+// replica is checked for these laws, after restarts and snapshots too:
+//
+//   - a lease has the owner to whom it was granted;
+//   - a grant is refused for a quota if and only if its owner has that many leases;
+//   - nothing of format 5 is accepted before that format is in force.
+
+// ownersFormat is the entry format that Plan.Owners needs.
+const ownersFormat = 5
+
+func (p *Plan) drawOwners(r *rand.Rand) { p.Owners = (p.Leases || p.Users) && r.IntN(2) == 0 }
+
+// raiseForOwners raises the format after a quarter of the plan, so that leases with and without an
+// owner exist together.
+func (w *World) raiseForOwners() {
+	w.raises = append(w.raises, &raising{at: kvAt, format: ownersFormat, until: w.Now() + w.Plan.Length})
+	w.agenda.add(w.Now()+w.Plan.Length/4, raiseEvent, 0, len(w.raises)-1)
+}
+
+// usesOwners decides whether a client's next entry needs ownersFormat. A few do too early.
+func (c *client) usesOwners() bool {
+	laws := &c.world.laws
+	return c.world.Plan.Owners &&
+		(laws.formatAt(kvAt, node.Index(len(laws.committed[kvAt]))) >= ownersFormat || c.random.IntN(4) == 0)
+}
+
+// ownedGrant is a grant that a client has sent.
+type ownedGrant struct {
+	lease model.LeaseID
+	session.Owner
+}
+
+// grantEntry returns the entry that grants a lease to the client.
+func (c *client) grantEntry(id model.LeaseID, ttl time.Duration) []byte {
+	if !c.usesOwners() {
+		return kvmachine.AppendGrant(nil, id, ttl)
+	}
+	w, owner := c.world, session.Owner{User: userName(c.number), MaxLeases: uint32(c.random.IntN(6))}
+	body := kvmachine.AppendOwnedGrant(nil, id, ttl, owner)
+	if w.ownedGrants == nil {
+		w.ownedGrants, w.leaseOwners = map[string]ownedGrant{}, map[model.LeaseID]string{}
+	}
+	w.ownedGrants[commandOf(body)], w.leaseOwners[id] = ownedGrant{id, owner}, owner.User
+	return body
+}
+
+// commandOf returns an entry without its envelope.
+func commandOf(body []byte) string {
+	if len(body) < 8 {
+		return ""
+	}
+	return string(body[max(0, len(body)-int(binary.LittleEndian.Uint32(body[4:]))):])
+}
+
+// grantSpare grants a lease that the client never renews. It uses up the quota until it expires.
+func (c *client) grantSpare() operation {
+	c.owner.grants++
+	id := model.LeaseID(c.number+1)<<32 | model.LeaseID(c.owner.grants)
+	return c.leaseOperation(c.grantEntry(id, time.Second), false, func(node.Proposed) {}).asks(rpc.VerbGrant, &rpc.GrantArgs{})
+}
+
+// ownersEdit draws an access record of format 5.
+func (c *client) ownersEdit(user string) edit {
+	change := access.SetUserQuota(access.UserQuota{User: user, MaxLeases: uint32(1 + c.random.IntN(5))})
+	switch c.random.IntN(4) {
+	case 0:
+		change = access.RemoveUserQuota(user)
+	case 1:
+		change = access.SetToken(access.Password(user, access.HashToken("password of "+user), [16]byte{1}))
+	}
+	return edit{change, func(*ruling) {}}
+}
+
+// checkOwners checks a machine that has applied entries. before are the leases that it had.
+func (w *World) checkOwners(m *recordedMachine, before []model.LeaseStatus, entries []statemachine.Entry, results []statemachine.Result) {
+	violate := func(format string, args ...any) {
+		w.violate(fmt.Errorf("owners: %s, up to entry %d: %s", m.host.id, m.Applied(), fmt.Sprintf(format, args...)))
+	}
+	// stayed are the leases that exist now, with the position of their last grant in entries.
+	stayed := map[model.LeaseID]int{}
+	for _, l := range m.Leases() {
+		if stayed[l.ID] = -1; l.Owner != w.leaseOwners[l.ID] {
+			violate("lease %d has the owner %q, and was granted to %q", l.ID, l.Owner, w.leaseOwners[l.ID])
+		}
+	}
+	for i := range entries {
+		g := w.ownedGrants[commandOf(entries[i].Body)]
+		if _, exists := stayed[g.lease]; exists && results[i].Data == nil {
+			stayed[g.lease] = i
+		}
+	}
+	seen := map[model.LeaseID]bool{} // the leases that have existed since the first entry
+	for _, l := range before {
+		seen[l.ID] = true
+	}
+	for i := range entries {
+		e := &entries[i]
+		if _, changed := results[i].Data.(kvmachine.AccessVersion); changed && entries[len(entries)-1].Format < ownersFormat {
+			for _, c := range m.Access().Records() {
+				if c.Kind == access.KindUserQuota || c.Record[0] > 1 {
+					violate("%q is accepted in format %d", c, e.Format)
+				}
+			}
+		}
+		g, owned := w.ownedGrants[commandOf(e.Body)]
+		if !owned {
+			continue
+		}
+		// Leases may have ended within the batch, so the owner's count at this entry is only bounded.
+		var least, most uint32
+		for id := range seen {
+			if w.leaseOwners[id] == g.User {
+				most++
+				if granted, exists := stayed[id]; exists && granted < i {
+					least++
+				}
+			}
+		}
+		refusal, _ := results[i].Data.(error)
+		switch {
+		case refusal == nil && e.Format < ownersFormat:
+			violate("entry %d grants a lease with an owner in format %d", e.Index, e.Format)
+		case refusal == nil && g.MaxLeases > 0 && least >= g.MaxLeases:
+			violate("entry %d grants %s a lease, who has %d and may have %d", e.Index, g.User, least, g.MaxLeases)
+		case refusal == nil:
+			seen[g.lease] = true
+		case errors.Is(refusal, model.ErrQuota) && (g.MaxLeases == 0 || most < g.MaxLeases):
+			violate("entry %d refuses %s a lease, who has at most %d and may have %d", e.Index, g.User, most, g.MaxLeases)
+		case errors.Is(refusal, model.ErrQuota):
+			w.reach.add(leaseQuotaReached)
+		}
+	}
+}
