@@ -37,7 +37,9 @@ type CorruptionError struct {
 
 // Error names the file, the offset and the entry.
 func (e *CorruptionError) Error() string {
-	return fmt.Sprintf("ledger: corruption in %s at offset %d, entry %d: %v; nothing was removed: keep the directory as it is, 'ledgerkv ledger verify' shows the extent, and docs/operations.md, \"Damage\", what to do",
+	return fmt.Sprintf("ledger: corruption in %s at offset %d, entry %d: %v; nothing was removed: "+
+		"keep the directory as it is; 'ledgerkv ledger verify' shows the extent, "+
+		`and "Damaged files" in docs/recovery.md says what to do`,
 		e.Path, e.Offset, e.Index, e.Err)
 }
 

@@ -120,6 +120,6 @@ func (s *scrubber) reportDamage() {
 				h(r.opts.ID, r.opts.Name, d.err)
 			}
 		}
-		log.Error(`a file is damaged or missing; see "Damage" in docs/operations.md`, "err", d.err)
+		log.Error(`a file is damaged or missing; see "Damaged files" in docs/recovery.md`, "err", d.err)
 	}
 }

@@ -26,7 +26,7 @@ permanently. A new cluster starts working once all its nodes are running; after 
 enough.
 
 The node prints one line to standard output once it has started, and logs to standard error.
-docs/operations.md explains how to run a cluster.`,
+docs/deploy.md explains how to run a cluster.`,
 		Examples: [][2]string{
 			{"@ server --dir data --id n1", "run a single node on the ports 7411 to 7413"},
 			{"@ server --dir data/n1 --id n1 --peers n1=host-a:7412,n2=host-b:7412,n3=host-c:7412",

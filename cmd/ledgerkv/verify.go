@@ -102,7 +102,7 @@ type verifiedJSON struct {
 
 const advice = `Leave the node stopped and its directory as it is: nothing in it may be removed, made anew or taken from an older copy. The group goes on without this replica while a majority
 is well. If the file system or the device has another copy of a damaged file, put back that very file and verify again; a directory that was moved, put back. Otherwise
-"Damage" in docs/operations.md says how to go on without this node. Snapshots and the directory engines are the exception: they can be made again, see there.
+"Damaged files" in docs/recovery.md says how to go on without this node. Snapshots and the directory engines are the exception: they can be made again, see there.
 Keep engines, though, if a log has lost entries or a group has no intact snapshot: it may be the only copy of the data.`
 
 func newFaultJSON(err error) faultJSON {
@@ -126,7 +126,7 @@ For each group it checks the records and their checksum chain, the group file, t
 snapshots. For each node it checks the node file, the journal, config.json and Pebble's files.
 It prints the file of each fault, and for a log the offset and the entry. Bytes past the end of a log are shown and are
 not damage: a power cut, a truncation or a reused file leaves them. The node must not be running. Nothing is changed.
-What to do about damage is printed with it, and is in docs/operations.md.`,
+What to do about damage is printed with it, and is in docs/recovery.md.`,
 		Examples: [][2]string{{"@ ledger verify ledgerkv-dev/n1", "all ledgers of a node"}, {"@ ledger verify ledgerkv-dev", "those of all nodes"}},
 		Exits:    map[int]string{cli.ExitFailed: "something is damaged, or could not be read"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {

@@ -85,7 +85,8 @@ func (p passing) Unwrap() error { return p.error }
 
 // LateSpace says what a flush means that finds no space, and what to do.
 const LateSpace = "this file system takes a write before it has found space for it, and what was written may be lost; " +
-	"free some space and start the node again, which writes it once more (docs/operations.md, \"A full disk\")"
+	"free some space and start the node again, which writes it once more " +
+	`(docs/disk-space.md, "When a flush runs out of space")`
 
 // Lost is what a failed flush of data comes to that nobody can write again: final, whatever the
 // cause. The kernel may have dropped what it could not write, and the next flush would not tell.

@@ -34,7 +34,7 @@ func fill(ctx context.Context, t *testing.T, c *process.Cluster) {
 	}
 }
 
-// TestDamagedNodeIsReplaced goes through what docs/operations.md says of a replica with a fault: it
+// TestDamagedNodeIsReplaced goes through what docs/recovery.md says of a replica with a fault: it
 // does not start, verify names the fault, and one command puts a new node in its place.
 func TestDamagedNodeIsReplaced(t *testing.T) {
 	t.Parallel()
