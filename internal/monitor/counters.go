@@ -9,10 +9,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// Counters records what happens on a node. All methods are safe for concurrent use; none blocks.
+// Counters records what happens on a node. The zero value is ready. All methods are safe for
+// concurrent use, and none blocks.
 type Counters struct {
 	requests
-	start time.Time
 	// groups maps a node.GroupID to its *groupCounters, peers a node.NodeID to its *peerCounters.
 	groups, peers sync.Map
 }
@@ -28,16 +28,6 @@ type groupCounters struct {
 type peerCounters struct {
 	connected, disconnected, dropped atomic.Uint64
 }
-
-// NewCounters returns counters that are all zero.
-func NewCounters() *Counters {
-	c := &Counters{start: time.Now()}
-	c.SetClientPort(func() int { return 0 }, 0)
-	return c
-}
-
-// Uptime returns the time since the counters were created.
-func (c *Counters) Uptime() time.Duration { return time.Since(c.start) }
 
 // Hooks returns hooks for node.Open that count each event and then call the user's hook, if any.
 func (c *Counters) Hooks(user node.Hooks) node.Hooks {

@@ -152,7 +152,7 @@ func flushSeconds(at *scrape) {
 
 func portRefusals(at *scrape) {
 	for _, port := range []Port{Client, Etcd, Admin, Peer} {
-		at.add(float64(at.refusals[port].Load()), portNames[port])
+		at.add(float64(at.refusals[port].Load()), port.String())
 	}
 }
 
@@ -161,7 +161,7 @@ func portRequests(at *scrape) {
 	for port := range Peer {
 		at.eachCount(port, func(verb rpc.Verb, code rpc.Code, n uint64) {
 			if n > 0 || verb == rpc.VerbStatus && code == rpc.CodeOK {
-				at.add(float64(n), portNames[port], verbName(verb), code.String())
+				at.add(float64(n), port.String(), VerbName(verb), code.String())
 			}
 		})
 	}
@@ -172,7 +172,7 @@ func portErrors(at *scrape) {
 		var sums [rpc.Codes]uint64
 		at.eachCount(port, func(_ rpc.Verb, code rpc.Code, n uint64) { sums[code] += n })
 		for code := rpc.CodeOK + 1; int(code) < len(sums); code++ {
-			at.add(float64(sums[code]), portNames[port], code.String())
+			at.add(float64(sums[code]), port.String(), code.String())
 		}
 	}
 }
@@ -180,7 +180,7 @@ func portErrors(at *scrape) {
 func clientRequests(at *scrape) {
 	at.eachCount(Client, func(verb rpc.Verb, code rpc.Code, n uint64) {
 		if Client.known(verb) == verb {
-			at.add(float64(n), verbName(verb), code.String())
+			at.add(float64(n), VerbName(verb), code.String())
 		}
 	})
 }
@@ -188,7 +188,7 @@ func clientRequests(at *scrape) {
 func clientSeconds(at *scrape) {
 	for verb := range rpc.Verb(rpc.Verbs) {
 		if !verb.Streams() {
-			at.addHistogram(&at.seconds[Client][verb], verbName(verb))
+			at.addHistogram(&at.seconds[Client][verb], VerbName(verb))
 		}
 	}
 }
@@ -197,7 +197,7 @@ func clientSeconds(at *scrape) {
 func etcdSeconds(at *scrape) {
 	for verb := range verbs {
 		if h := &at.seconds[Etcd][verb]; h.nanos.Load() > 0 || verb == rpc.VerbRange {
-			at.addHistogram(h, verbName(verb))
+			at.addHistogram(h, VerbName(verb))
 		}
 	}
 }

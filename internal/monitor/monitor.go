@@ -51,13 +51,15 @@ type replica struct {
 // is closed. All methods are safe for concurrent use.
 type Monitor struct {
 	*Counters
-	opts Options
+	opts  Options
+	start time.Time
 	// replicas are in the order of Options.Groups. Neither they nor byName change.
 	replicas []replica
 	byName   map[string]*replica
 	// node is nil while it is being opened.
-	node     atomic.Pointer[node.Node]
-	stopping atomic.Bool
+	node       atomic.Pointer[node.Node]
+	stopping   atomic.Bool
+	clientPort atomic.Pointer[clientPort]
 
 	// mu orders the start of a job against Close.
 	mu   sync.Mutex
@@ -66,14 +68,20 @@ type Monitor struct {
 	jobs sync.WaitGroup
 }
 
+type clientPort struct {
+	conns    func() int
+	maxConns int
+}
+
 // New returns a monitor, which the caller must close.
 func New(opts Options) *Monitor {
 	if opts.Counters == nil {
-		opts.Counters = NewCounters()
+		opts.Counters = new(Counters)
 	}
 	opts.Logger = cmp.Or(opts.Logger, slog.Default())
-	m := &Monitor{Counters: opts.Counters, opts: opts, byName: map[string]*replica{}}
+	m := &Monitor{Counters: opts.Counters, opts: opts, start: time.Now(), byName: map[string]*replica{}}
 	m.ctx, m.stop = context.WithCancel(context.Background())
+	m.SetClientPort(func() int { return 0 }, 0)
 	m.replicas = make([]replica, len(opts.Groups))
 	for i, g := range opts.Groups {
 		m.byName[g.Name] = &m.replicas[i]
@@ -88,14 +96,21 @@ func (m *Monitor) Start() { m.run(m.logHealth) }
 // SetNode records that the node is open.
 func (m *Monitor) SetNode(n *node.Node) { m.node.Store(n) }
 
-// SetGroup records the result of opening one of Options.Groups.
+// SetGroup records the result of opening one of Options.Groups. Repeating it is harmless.
 func (m *Monitor) SetGroup(g Group) {
 	r := m.byName[g.Name]
-	r.group.Store(&g)
-	if g.Group != nil {
+	if was := r.group.Swap(&g); g.Group != nil && (was == nil || was.Group == nil) {
 		m.run(func() { m.awaitCaughtUp(r) })
 	}
 }
+
+// SetClientPort adds the client port's connections and their limit to the metrics.
+func (m *Monitor) SetClientPort(conns func() int, maxConns int) {
+	m.clientPort.Store(&clientPort{conns, maxConns})
+}
+
+// Uptime returns the time since New.
+func (m *Monitor) Uptime() time.Duration { return time.Since(m.start) }
 
 // Stopping makes the node unready for good.
 func (m *Monitor) Stopping() { m.stopping.Store(true) }

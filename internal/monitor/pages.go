@@ -20,8 +20,8 @@ import (
 // Probes maps the path of each probe to the lowest level that fails it.
 var Probes = map[string]Level{"/readyz": Unready, "/healthz": Unhealthy, "/livez": NeedsRestart}
 
-// Handler returns a mux with the probes and /metrics. Its requests count as those of the admin port.
-func (m *Monitor) Handler() *http.ServeMux {
+// Handler serves the probes and /metrics. Its requests count as those of the admin port.
+func (m *Monitor) Handler() http.Handler {
 	mux := http.NewServeMux()
 	for path, level := range Probes {
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) { m.probe(w, level) })

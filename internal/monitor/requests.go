@@ -22,6 +22,9 @@ const (
 
 var portNames = [...]string{"client", "etcd", "admin", "embedded", "peer"}
 
+// String returns the port's label.
+func (p Port) String() string { return portNames[p] }
+
 // The operations that the client port doesn't have.
 const (
 	VerbLogin = rpc.Verb(rpc.Verbs) + iota
@@ -37,7 +40,8 @@ const (
 var verbNames = [verbs]string{0: "unknown", VerbLogin: "login", VerbLock: "lock", VerbSnapshot: "snapshot",
 	VerbMetrics: "metrics", VerbProbe: "probe", VerbProfile: "profile", VerbOther: "other"}
 
-func verbName(v rpc.Verb) string {
+// VerbName returns a verb's label.
+func VerbName(v rpc.Verb) string {
 	if name := verbNames[v]; name != "" {
 		return name
 	}
@@ -64,13 +68,8 @@ type requests struct {
 		_            [64]byte // keeps the next shard off the last cache line
 	}
 
-	clientPort     atomic.Pointer[clientPort]
+	// clientsRefused counts connections over the client port's limit.
 	clientsRefused atomic.Uint64
-}
-
-type clientPort struct {
-	conns    func() int
-	maxConns int
 }
 
 const shardBits = 5
@@ -110,11 +109,6 @@ func (r *requests) Refused(port Port) { r.refusals[port].Add(1) }
 func (r *requests) RefusedClient() {
 	r.clientsRefused.Add(1)
 	r.Refused(Client)
-}
-
-// SetClientPort adds the client port's connections and their limit to the metrics.
-func (r *requests) SetClientPort(conns func() int, maxConns int) {
-	r.clientPort.Store(&clientPort{conns, maxConns})
 }
 
 // eachCount calls f with the count of every verb and code of a port.

@@ -4,57 +4,69 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/http/pprof"
-	"strings"
+
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/monitor/profiles"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
-// Admin is the handler of the admin port. Options.AdminAccess says who gets its pages; unless it is
-// set, bind the port where only operators reach it. All pages answer while the node is being
-// opened, too.
+// Admin returns the handler of the admin port. Options.AdminAccess restricts its pages; without it,
+// bind the port where only operators can reach it. All pages work while the node is being opened.
 //
-//	/          the whole cluster, for people, with links to the others
+//	/          a view of the whole cluster
 //	/cluster   the same as JSON: overview.Cluster
-//	/healthz   200 while no replica has stopped, otherwise 503 and why; 200 while the node is being opened
-//	/livez     the same for what a restart may mend
-//	/readyz    200 when the node takes part and every group has a leader and is applied, otherwise 503 and why
-//	/metrics   for Prometheus
-//	/status    what the node says of itself, as JSON
+//	/healthz   503 with the reasons if Unhealthy has any, otherwise 200
+//	/livez     the same for NeedsRestart
+//	/readyz    the same for Unready
+//	/metrics   Prometheus metrics
+//	/status    Report as JSON
 //	/debug/pprof/
 func (s *Server) Admin() http.Handler {
-	mux, access := http.NewServeMux(), &s.opts.AdminAccess
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, s.Unhealthy()) })
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, s.NeedsRestart()) })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, s.Unready(), s.warnings()...) })
-	mux.Handle("GET /metrics", s.guard("metrics", access.Metrics, s.metrics()))
-	for path, page := range map[string]http.Handler{"/{$}": s.overview, "/cluster": http.HandlerFunc(s.overview.ServeJSON), "/status": http.HandlerFunc(s.statusPage)} {
-		mux.Handle("GET "+path, s.guard("status", access.Status, page))
+	mux, access, monitored := http.NewServeMux(), &s.opts.AdminAccess, s.monitor.Handler()
+	for path := range monitor.Probes {
+		mux.Handle("GET "+path, monitored)
 	}
-	for name, page := range map[string]http.HandlerFunc{"": pprof.Index, "cmdline": pprof.Cmdline, "profile": pprof.Profile, "symbol": pprof.Symbol, "trace": pprof.Trace} {
-		mux.Handle("/debug/pprof/"+name, s.guard("profiles", access.Profiles, s.limitProfiles(page)))
+	mux.Handle("GET /metrics", s.guard("metrics", access.Metrics, monitor.VerbMetrics, monitored.ServeHTTP))
+	mux.Handle(profiles.Path, s.guard("profiles", access.Profiles, monitor.VerbProfile, s.profilePages))
+	for path, page := range map[string]http.HandlerFunc{
+		"/{$}": s.overview.ServeHTTP, "/cluster": s.overview.ServeJSON, "/status": s.statusPage,
+	} {
+		mux.Handle("GET "+path, s.guard("status", access.Status, rpc.VerbStatus, func(w http.ResponseWriter, r *http.Request) {
+			s.monitor.Request(monitor.Admin, rpc.VerbStatus, rpc.CodeOK)
+			page(w, r)
+		}))
 	}
 	return mux
 }
 
-// writeHealth writes ok, or the problems and warnings. Problems make it an error.
-func writeHealth(w http.ResponseWriter, problems []string, warnings ...string) {
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	w.Header().Set("Cache-Control", "no-store")
-	if len(problems)+len(warnings) == 0 {
-		fmt.Fprintln(w, "ok")
-		return
-	}
-	if len(problems) > 0 {
-		w.WriteHeader(http.StatusServiceUnavailable)
-	}
-	fmt.Fprintln(w, strings.Join(append(problems, warnings...), "\n"))
+func (s *Server) statusPage(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", "application/json")
+	out := json.NewEncoder(w)
+	out.SetIndent("", "  ")
+	_ = out.Encode(s.Report(r.Context())) // fails only if the client is gone
 }
 
-func (s *Server) statusPage(w http.ResponseWriter, r *http.Request) {
-	b, err := json.MarshalIndent(s.Report(r.Context()), "", "  ")
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusInternalServerError)
-		return
+// profilePages serves at most maxProfiles requests at a time.
+func (s *Server) profilePages(w http.ResponseWriter, r *http.Request) {
+	select {
+	case s.profiles <- struct{}{}:
+		defer func() { <-s.profiles }()
+		s.monitor.Request(monitor.Admin, monitor.VerbProfile, rpc.CodeOK)
+		profiles.Serve(w, r)
+	default:
+		reason := fmt.Sprintf("%d profiles are being taken: try again later", maxProfiles)
+		s.refusePage(w, monitor.VerbProfile, http.StatusServiceUnavailable, reason)
 	}
-	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(append(b, '\n'))
+}
+
+// refusePage answers a request of the admin port with an error, and counts it.
+func (s *Server) refusePage(w http.ResponseWriter, verb rpc.Verb, status int, reason string) {
+	code := rpc.CodeDenied
+	if status == http.StatusServiceUnavailable {
+		code = rpc.CodeBusy
+	}
+	s.monitor.Refused(monitor.Admin)
+	s.monitor.Request(monitor.Admin, verb, code)
+	w.Header().Set("Cache-Control", "no-store")
+	http.Error(w, reason, status)
 }

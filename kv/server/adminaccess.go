@@ -71,29 +71,24 @@ func (a AdminAccess) port() secure.Port {
 	return secure.ForAnybody
 }
 
-// guard serves pages to those who may have them. key is that of AdminAccess.
-func (s *Server) guard(key string, access Access, pages http.Handler) http.Handler {
-	refuse := func(w http.ResponseWriter, status int, reason string) {
-		s.opts.Metrics.refusals[portAdmin].Add(1)
-		w.Header().Set("Cache-Control", "no-store")
-		http.Error(w, fmt.Sprintf("%s (admin_access.%s in the node's settings)", reason, key), status)
-	}
-	switch access {
-	case AccessOff:
-		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			refuse(w, http.StatusForbidden, "this page is switched off")
-		})
-	case AccessIdentity:
-		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+// guard serves page to the callers whom access admits. key is its name in the configuration.
+func (s *Server) guard(key string, access Access, verb rpc.Verb, page http.HandlerFunc) http.HandlerFunc {
+	setting := " (admin_access." + key + " in the node's settings)"
+	return func(w http.ResponseWriter, r *http.Request) {
+		if access == AccessOff {
+			s.refusePage(w, verb, http.StatusForbidden, "this page is switched off"+setting)
+			return
+		}
+		if access == AccessIdentity {
 			if _, err := s.opts.Identify(r); err != nil {
 				w.Header().Set("WWW-Authenticate", "Bearer")
-				refuse(w, http.StatusUnauthorized, "this page is for known users: "+strings.ReplaceAll(err.Error(), "\n", "; "))
+				reason := "this page is for known users: " + strings.ReplaceAll(err.Error(), "\n", "; ")
+				s.refusePage(w, verb, http.StatusUnauthorized, reason+setting)
 				return
 			}
-			pages.ServeHTTP(w, r)
-		})
+		}
+		page(w, r)
 	}
-	return pages
 }
 
 // identifyCaller is the default of Options.Identify. A token counts before a certificate, as it

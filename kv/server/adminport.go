@@ -9,12 +9,13 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/listen"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/wire"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -34,8 +35,7 @@ const (
 type adminTimes struct {
 	// header is until the header of a request is there, and body from then on until its body is.
 	header, body time.Duration
-	// answer is from a request's header to the end of the answer. Package pprof adds the length of a
-	// profile.
+	// answer is from a request's header to the end of the answer. A profile adds its own duration.
 	answer time.Duration
 	// idle is how long a connection stays without a request.
 	idle time.Duration
@@ -43,15 +43,11 @@ type adminTimes struct {
 
 var defaultAdminTimes = adminTimes{header: 5 * time.Second, body: 10 * time.Second, answer: time.Minute, idle: time.Minute}
 
-// probes are served on connections over the limit, too: a supervisor would restart a process that
-// doesn't answer them.
-var probes = []string{"/healthz", "/livez", "/readyz"}
-
 // ServeAdmin serves the pages of Admin on a listener, which it closes in the end. It limits the
 // connections, so that they can't use up the files that the node needs, and lets go of clients that
 // are slow or gone. It blocks until Close, and returns nil then, or why the listener failed.
 func (s *Server) ServeAdmin(l net.Listener) error {
-	refused := s.opts.Metrics.refuses(portAdmin)
+	refused := func() { s.monitor.Refused(monitor.Admin) }
 	l = s.opts.TLS.Listener(l, s.opts.AdminAccess.port(), refused)
 	web := &http.Server{ReadHeaderTimeout: s.adminTimes.header, WriteTimeout: s.adminTimes.answer, IdleTimeout: s.adminTimes.idle, MaxHeaderBytes: maxHeaderBytes,
 		ErrorLog: slog.NewLogLogger(s.opts.Logger.Handler(), slog.LevelWarn), Handler: s.adminRequests(),
@@ -77,12 +73,13 @@ func (s *Server) adminRequests() http.Handler {
 	pages := s.Admin()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		v := r.Context().Value(connKey{}).(*limitedConn)
+		// Probes are served over the limit, too: a supervisor restarts a process that fails them.
 		if v.overLimit {
 			w.Header().Set("Connection", "close")
-			if !slices.Contains(probes, r.URL.Path) {
-				s.opts.Metrics.refusals[portAdmin].Add(1)
-				http.Error(w, strings.TrimSuffix(fmt.Sprintf("this port has its %d connections, or most of them with your host: try again later; %s", s.limits.admin, s.limits.reason), "; "),
-					http.StatusServiceUnavailable)
+			if _, probe := monitor.Probes[r.URL.Path]; !probe {
+				reason := fmt.Sprintf("this port has its %d connections, or most of them with your host: try again later; %s",
+					s.limits.admin, s.limits.reason)
+				s.refusePage(w, monitor.VerbOther, http.StatusServiceUnavailable, strings.TrimSuffix(reason, "; "))
 				return
 			}
 		}
@@ -91,7 +88,9 @@ func (s *Server) adminRequests() http.Handler {
 		}
 		if err := takeBody(w, r, s.adminTimes.body); err != nil {
 			w.Header().Set("Connection", "close")
-			http.Error(w, fmt.Sprintf("expected a request of at most %d bytes within %v: %v", maxBodyBytes, s.adminTimes.body, err), http.StatusBadRequest)
+			reason := fmt.Sprintf("expected a request of at most %d bytes within %v: %v", maxBodyBytes, s.adminTimes.body, err)
+			s.monitor.Request(monitor.Admin, monitor.VerbOther, rpc.CodeBadRequest)
+			http.Error(w, reason, http.StatusBadRequest)
 			return
 		}
 		pages.ServeHTTP(w, r)
@@ -114,20 +113,6 @@ func takeBody(w http.ResponseWriter, r *http.Request, within time.Duration) erro
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	return conn.SetReadDeadline(time.Time{})
-}
-
-// limitProfiles serves at most maxProfiles requests at a time.
-func (s *Server) limitProfiles(pages http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case s.profiles <- struct{}{}:
-			defer func() { <-s.profiles }()
-			pages.ServeHTTP(w, r)
-		default:
-			s.opts.Metrics.refusals[portAdmin].Add(1)
-			http.Error(w, fmt.Sprintf("%d profiles are being taken: try again later", maxProfiles), http.StatusServiceUnavailable)
-		}
-	})
 }
 
 // limitedListener is the listener of the admin port. Connections over the limit are answered with

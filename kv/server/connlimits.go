@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -49,14 +50,11 @@ func (s *Server) clientPort() rpc.ServerOptions {
 			"files", a.limit, "clients", a.clients)
 	}
 	return rpc.ServerOptions{MaxConns: s.limits.clients, MaxSurplus: s.limits.refusals, ConnsReason: s.limits.reason,
-		Surplus: func() {
-			s.opts.Metrics.clientsRefused.Add(1)
-			s.opts.Metrics.refusals[portClient].Add(1)
-		}}
+		Surplus: s.monitor.RefusedClient}
 }
 
 // EtcdLimits gives how many connections the port for etcd's clients may have beside the other
 // ports, 0 without Options.Etcd. refused counts a refusal of that port in the metrics.
 func (s *Server) EtcdLimits() (conns int, refused func()) {
-	return s.limits.etcd, s.opts.Metrics.refuses(portEtcd)
+	return s.limits.etcd, func() { s.monitor.Refused(monitor.Etcd) }
 }

@@ -75,7 +75,7 @@ func (s *Server) rememberUsers() error {
 	if state != nil && state.Closed() {
 		now = usersThere
 	}
-	if s.opts.Dir == "" || state == nil || now == usersNone && !s.users.Load().caughtUp.Load() || lastUsers(s.lastUsers.Load()) == now {
+	if s.opts.Dir == "" || state == nil || now == usersNone && !s.monitor.CaughtUp(s.users.Load().Name) || lastUsers(s.lastUsers.Load()) == now {
 		return nil
 	}
 	if err := fs.WriteFileAtomic(fs.OS, s.opts.Dir, filepath.Join(s.opts.Dir, usersFile), []byte(usersTexts[now])); err != nil {

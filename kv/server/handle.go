@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -16,9 +17,7 @@ type handler struct{ *Server }
 func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error) {
 	start := time.Now()
 	result, err := h.allowed(ctx, call)
-	if !call.Verb.Streams() {
-		h.opts.Metrics.seconds[metricVerb(call.Verb)].observe(time.Since(start))
-	}
+	h.monitor.Latency(monitor.Client, call.Verb, time.Since(start))
 	if err != nil {
 		return nil, h.translate(err)
 	}
@@ -41,7 +40,7 @@ func (h handler) dispatch(ctx context.Context, call *rpc.Call) (rpc.Message, err
 		return nil, &rpc.Error{Code: rpc.CodeUnavailable, Message: "group " + g.Name + " could not be opened on this node: " + g.Err.Error()}
 	}
 	if g.opening() {
-		return nil, &rpc.Error{Code: rpc.CodeUnavailable, Message: "on this node " + h.findingOf(g).String()}
+		return nil, &rpc.Error{Code: rpc.CodeUnavailable, Message: "on this node " + h.monitor.GroupProblem(g.Name).String()}
 	}
 	if call.Session.ID != 0 || call.Session.Allowed != 0 {
 		ctx = session.With(ctx, call.Session)

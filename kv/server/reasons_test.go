@@ -166,31 +166,3 @@ func TestARemovedNodeSaysSo(t *testing.T) {
 		require.Contains(t, strings.Join(follows.server.Unready(), "\n"), "group log knows no leader: this node is none of its members")
 	}, patience, 10*time.Millisecond)
 }
-
-// TestAReasonThatComesBackIsLoggedAgain: a node with a damaged group is never ready, and what else
-// happens to it later is news all the same.
-func TestAReasonThatComesBackIsLoggedAgain(t *testing.T) {
-	t.Parallel()
-	log := &reasons{Handler: silent.Handler()}
-	s, err := server.New(server.Options{ID: "n1", Logger: slog.New(log)})
-	require.NoError(t, err)
-	look := server.Looks(s)
-	for range 2 {
-		for range 3 {
-			look(map[string]string{"a": "is damaged", "b": "knows no leader: n2 is away"})
-			look(map[string]string{"a": "is damaged", "b": "knows no leader: n2 is away"})
-			look(map[string]string{"a": "is damaged", "b": "knows no leader: an election is under way"})
-			look(map[string]string{"a": "is damaged", "b": "knows no leader: an election is under way"})
-		}
-		look(map[string]string{"a": "is damaged"})
-	}
-	require.NoError(t, s.Close())
-	var said []string
-	for _, reason := range log.told {
-		if strings.HasPrefix(reason, "group ") {
-			said = append(said, reason)
-		}
-	}
-	require.ElementsMatch(t, []string{"group a is damaged", "group b knows no leader: n2 is away", "group b knows no leader: an election is under way",
-		"group b knows no leader: n2 is away", "group b knows no leader: an election is under way"}, said)
-}

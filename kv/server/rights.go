@@ -76,7 +76,7 @@ func (s *Server) accessState() *access.State {
 		return nil
 	}
 	state := kvmachine.AccessOf(g.Group.Group)
-	if closed := state.Closed(); closed != s.sawUsers.Load() && (closed || g.caughtUp.Load()) {
+	if closed := state.Closed(); closed != s.sawUsers.Load() && (closed || s.monitor.CaughtUp(g.Name)) {
 		s.sawUsers.Store(closed)
 	}
 	return state
@@ -89,7 +89,7 @@ func (s *Server) hadUsers() bool {
 
 // known is what the node knows of the users now.
 func (h handler) known() rights.Known {
-	k := rights.Known{CaughtUp: h.users.Load().caughtUp.Load()} // first: the state must be as new
+	k := rights.Known{CaughtUp: h.monitor.CaughtUp(h.users.Load().Name)} // first: the state must be as new
 	k.State, k.HadUsers = h.accessState(), h.hadUsers()
 	k.HadNone = !k.HadUsers && lastUsers(h.lastUsers.Load()) == usersNone
 	users := h.users.Load() // it is open if there is a state
@@ -126,7 +126,7 @@ func (h handler) permit(ctx context.Context, warn func(message string, attrs ...
 		reach, denied := a.Decide(known)
 		switch {
 		case denied != nil && denied.Code == rpc.CodeUnavailable:
-			if f := h.findingOf(users); f != nil { // the store may be back by now
+			if f := h.monitor.GroupProblem(users.Name); f != nil { // the store may be back by now
 				denied.Message += ": " + f.String()
 			}
 			return denied

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/listen"
 	"github.com/ledgerkv/ledgerkv/internal/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -29,6 +29,7 @@ type Server struct {
 	// flushLog waits until what was logged is written, within a bound.
 	flushLog func()
 	rpc      *rpc.Server
+	monitor  *monitor.Monitor
 	// node is nil while it is being opened.
 	node atomic.Pointer[node.Node]
 	// groups are those of Options.Groups, in that order. Each is replaced as a whole when it has been
@@ -62,20 +63,16 @@ type Server struct {
 	// limits are the limits of connections, and adminTimes those of the admin port's clients; fixed.
 	limits     connLimits
 	adminTimes adminTimes
-	// mu guards what SetGroup and ServeAdmin start against the end.
+	// mu guards what ServeAdmin starts against the end.
 	mu           sync.Mutex
 	ended        bool
 	adminServers []*http.Server
-	// stopping: Shutdown or Close was called.
-	stopping atomic.Bool
 }
 
 // served is a group and what is kept for serving it.
 type served struct {
 	Group
 	progress progress
-	// caughtUp: since the start the replica has applied what was committed then.
-	caughtUp atomic.Bool
 }
 
 // New makes a server. It listens nowhere yet.
@@ -94,7 +91,8 @@ func New(opts Options) (*Server, error) {
 	if s.opts.Identify == nil {
 		s.opts.Identify = s.identifyCaller
 	}
-	s.node.Store(opts.Node)
+	s.monitor = newMonitor(&opts)
+	s.SetNode(opts.Node)
 	for i, g := range opts.Groups {
 		s.groupIndex[g.Name] = i
 		s.serve(i, g)
@@ -103,14 +101,12 @@ func New(opts Options) (*Server, error) {
 		}
 	}
 	port := s.clientPort()
-	port.Cluster, port.Node, port.Handler, port.Answered, port.Log = opts.Cluster, string(opts.ID), handler{s}, opts.Metrics.answered, opts.Logger
+	port.Cluster, port.Node, port.Handler, port.Log = opts.Cluster, string(opts.ID), handler{s}, opts.Logger
+	port.Answered = func(verb rpc.Verb, code rpc.Code) { s.monitor.Request(monitor.Client, verb, code) }
 	s.rpc = rpc.NewServer(port)
+	s.monitor.SetClientPort(s.rpc.Conns, s.limits.clients)
 	s.overview = overview.New(overview.Options{Cluster: opts.Cluster, Node: string(opts.ID), Members: s.overviewMembers, Status: s.Report, Tables: opts.Tables, TLS: opts.TLS})
-	s.loops.Go(s.logHealth)
 	s.loops.Go(s.watchDisk)
-	if opts.TLS != nil {
-		s.loops.Go(s.watchCertificate)
-	}
 	s.loops.Go(s.tendWatches)
 	if s.users != nil {
 		s.lastUsers.Store(int32(recallUsers(opts.Dir)))
@@ -121,7 +117,10 @@ func New(opts Options) (*Server, error) {
 }
 
 // SetNode says that the node has been opened, which Options.Node did not give.
-func (s *Server) SetNode(n *node.Node) { s.node.Store(n) }
+func (s *Server) SetNode(n *node.Node) {
+	s.node.Store(n)
+	s.monitor.SetNode(n)
+}
 
 // SetGroup says how the opening of a group ended that Options.Groups names without a Group and an
 // Err: g has one of them. The group is served at once, whether or not others are still being
@@ -143,13 +142,8 @@ func (g *Group) opening() bool { return g.Group == nil && g.Err == nil }
 
 // serve puts a group into its place.
 func (s *Server) serve(place int, g Group) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	x := &served{Group: g, progress: progress{group: g.Group}}
-	s.groups[place].Store(x)
-	if g.Group != nil && !s.ended {
-		s.loops.Go(func() { s.awaitCaughtUp(x) })
-	}
+	s.groups[place].Store(&served{Group: g, progress: progress{group: g.Group}})
+	s.monitor.SetGroup(monitor.Group{ID: g.ID, Name: g.Name, Group: g.Group, Err: g.Err})
 }
 
 // group finds a group by its name, nil when there is none.
@@ -176,7 +170,8 @@ func (s *Server) Serve(l net.Listener) error {
 		s.opts.Logger.Warn("other machines can reach this port, it needs no certificate (open_to_clients), and this node knows of no users: add some (docs/security.md)",
 			"port", "client", "address", l.Addr())
 	}
-	if err := s.rpc.Serve(s.opts.TLS.Listener(l, secure.ForClients, s.opts.Metrics.refuses(portClient))); err != rpc.ErrClosed {
+	l = s.opts.TLS.Listener(l, secure.ForClients, func() { s.monitor.Refused(monitor.Client) })
+	if err := s.rpc.Serve(l); err != rpc.ErrClosed {
 		return err
 	}
 	return nil
@@ -186,7 +181,7 @@ func (s *Server) Serve(l net.Listener) error {
 // way, until ctx is done; then it closes at once and returns ctx's error. The pages of ServeAdmin
 // go on until Close. The node is to be closed after it.
 func (s *Server) Shutdown(ctx context.Context) error {
-	s.stopping.Store(true)
+	s.monitor.Stopping()
 	err := s.rpc.Shutdown(ctx)
 	s.end()
 	return err
@@ -194,7 +189,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 
 // Close ends everything at once: requests under way are given up.
 func (s *Server) Close() error {
-	s.stopping.Store(true)
+	s.monitor.Stopping()
 	err := s.rpc.Close()
 	s.end()
 	s.mu.Lock()
@@ -205,30 +200,13 @@ func (s *Server) Close() error {
 	return err
 }
 
-// awaitCaughtUp waits until the replica has caught up, by a linearizable read: a follower that was
-// away can't tell by itself.
-func (s *Server) awaitCaughtUp(g *served) {
-	ticker := time.NewTicker(100 * time.Millisecond)
-	defer ticker.Stop()
-	for {
-		if _, err := g.Group.Group.Read(s.ctx); err == nil {
-			g.caughtUp.Store(true)
-			return
-		}
-		select {
-		case <-ticker.C:
-		case <-s.ctx.Done():
-			return
-		}
-	}
-}
-
 // end stops what runs beside the requests, and blocks until it has ended.
 func (s *Server) end() {
 	s.mu.Lock()
 	s.ended = true
 	s.mu.Unlock()
 	s.stop()
+	s.monitor.Close()
 	s.overview.Close()
 	s.loops.Wait()
 	s.watches.running.Wait()

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -74,22 +75,12 @@ func (s stuck) Handle(context.Context, slog.Record) error {
 // TestALogThatNobodyTakes: a server looks at its health and ends all the same.
 func TestALogThatNobodyTakes(t *testing.T) {
 	t.Parallel()
-	log := stuck{silent.Handler(), make(chan struct{})}
-	defer close(log.open)
-	s, err := server.New(server.Options{ID: "n1", Logger: slog.New(log)})
-	require.NoError(t, err)
-	closed := make(chan error, 1)
-	go func() {
-		look := server.Looks(s)
-		for range 2 { // what is found twice is logged
-			look(map[string]string{"a": "is damaged"})
-		}
-		closed <- s.Close()
-	}()
-	select {
-	case err := <-closed:
+	synctest.Test(t, func(t *testing.T) {
+		log := stuck{silent.Handler(), make(chan struct{})}
+		defer close(log.open)
+		s, err := server.New(server.Options{ID: "n1", Logger: slog.New(log)})
 		require.NoError(t, err)
-	case <-time.After(patience):
-		require.Fail(t, "the server waits for the log")
-	}
+		time.Sleep(5 * time.Second)   // it logs that the node is still starting
+		require.NoError(t, s.Close()) // synctest reports a deadlock if this waits for the log
+	})
 }

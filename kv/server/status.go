@@ -5,9 +5,9 @@ import (
 	"errors"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -22,9 +22,6 @@ const (
 	RoleOpening = "opening"
 )
 
-// statusWait bounds the wait for a group's owner: a status is wanted most when something is stuck.
-const statusWait = time.Second
-
 // Report says how the node and its groups are. It waits for replicas that stand still, a second at
 // most.
 func (s *Server) Report(ctx context.Context) model.NodeStatus {
@@ -35,19 +32,22 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 		out.Format = n.Format()
 	}
 	out.DiskFree, out.DiskTotal = s.diskFree.Load(), s.diskTotal.Load()
-	out.Requests, out.UptimeSeconds = s.opts.Metrics.allAnswered(), uint64(time.Since(s.opts.Metrics.start).Seconds())
+	out.Requests, out.UptimeSeconds = s.monitor.Answered(), uint64(s.monitor.Uptime().Seconds())
 	reasons, warnings := map[string]string{}, map[string]string{} // by group, "" for the node
-	for _, f := range s.findings() {
+	for _, f := range s.monitor.Findings() {
 		to := reasons
-		if f.warning {
+		if f.Level == monitor.Warning {
 			to = warnings
 		}
-		to[f.groupName] = strings.TrimPrefix(to[f.groupName]+"\n"+f.text, "\n")
+		to[f.Group] = strings.TrimPrefix(to[f.Group]+"\n"+f.Text, "\n")
 	}
 	out.Unready, out.Warning = reasons[""], warnings[""]
-	for _, r := range s.replicas(ctx) {
+	for _, r := range s.monitor.Statuses(ctx) {
 		st := s.groupStatus(&r)
-		st.Unready, st.Warning = reasons[r.Name], warnings[r.Name]
+		st.Unready, st.Warning = reasons[r.Group.Name], warnings[r.Group.Name]
+		if st.Role == RoleOpening {
+			st.Problem = st.Unready
+		}
 		out.Groups = append(out.Groups, st)
 	}
 	return out
@@ -55,29 +55,29 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 
 // groupStatus says how a replica is, as far as it can be told: a replica that is stopped or stuck
 // has a status too.
-func (s *Server) groupStatus(r *replica) model.GroupStatus {
-	out := model.GroupStatus{ID: uint64(r.ID), Name: r.Name, Engine: r.Engine}
-	if !r.open() {
-		if out.Role, out.Problem = RoleOpening, s.findingOf(r.served).text; r.Err != nil {
+func (s *Server) groupStatus(r *monitor.Status) model.GroupStatus {
+	out := model.GroupStatus{ID: uint64(r.Group.ID), Name: r.Group.Name, Engine: s.group(r.Group.Name).Engine}
+	if r.Group.Group == nil {
+		if out.Role = RoleOpening; r.Err != nil {
 			out.Role, out.Problem = RoleStopped, r.Err.Error()
 		}
 		out.Members = s.membersOf(raft.Configuration{})
 		return out
 	}
-	st := &r.status
+	st := &r.Status
 	out.Role, out.Term, out.Leader, out.Ready = st.Role.Role.String(), uint64(st.Role.Term), string(st.Role.Leader), st.Role.Ready
 	out.Commit, out.Applied, out.Synced = uint64(st.Commit), uint64(st.Applied), uint64(st.Synced)
 	out.First, out.Last, out.Position, out.Checksum = uint64(st.First), uint64(st.Last), uint64(st.Position), st.Checksum
 	out.DiskFull, out.Format = st.DiskFull, st.Format
 	if st.Role.Err != nil {
 		out.Role, out.Problem = RoleStopped, st.Role.Err.Error()
-	} else if err := errors.Join(st.StateLost, r.statusErr); err != nil {
+	} else if err := errors.Join(st.StateLost, r.StatusErr); err != nil {
 		out.Problem = err.Error()
 	}
 	if m, ok := r.Group.Group.Machine().(*kvmachine.Machine); ok {
 		out.Revision, out.Compacted = uint64(m.Revision()), uint64(m.Compacted())
 	}
-	out.LogBytes = out.Position - min(out.Position, uint64(r.Group.Group.Ledger().Base().Position))
+	out.LogBytes = r.LogBytes()
 	out.Members = s.membersOf(st.Members.Configuration)
 	if st.Role.Role == raft.Leader {
 		s.addProgress(out.Members, st)

@@ -52,7 +52,7 @@ var Rooms = []Room{
 		Theirs: []string{"go.etcd.io/bbolt", "go.etcd.io/etcd/api/v3", "google.golang.org/grpc", "google.golang.org/protobuf"}},
 	{Dir: "kv/watch", Ours: []string{"kv/model", "statemachine"}},
 	{Dir: "kv/coord", Ours: []string{"kv/model", "internal/clock", "internal/fault", "internal/lockqueue", "internal/paging", "internal/session"}},
-	{Dir: "kv/server", Ours: []string{"internal/kvmachine", "secure", "kv", "kv/access", "kv/model", "node", "ledger", "raft", "statemachine", "statemachine/image", "internal/fs", "internal/rights", "internal/session", "internal/wire",
+	{Dir: "kv/server", Ours: []string{"internal/kvmachine", "secure", "kv", "kv/access", "kv/model", "node", "ledger", "raft", "statemachine", "statemachine/image", "internal/fs", "internal/monitor", "internal/rights", "internal/session", "internal/wire",
 		"internal/listen", "internal/logqueue"}, Theirs: []string{"github.com/prometheus"}},
 	{Dir: "client", Ours: []string{"secure", "kv/access", "kv/model", "internal/fault", "internal/session", "internal/wire", "internal/clock"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
 	{Dir: "cmd", Ours: []string{"secure", "client", "kv", "kv/access", "kv/etcd", "kv/etcd/importer", "kv/coord", "kv/model", "kv/server", "node", "ledger", "raft", "snapshot", "statemachine", "statemachine/pebble",
