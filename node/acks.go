@@ -91,30 +91,30 @@ func (g *Group) checkAck(a Ack) error {
 
 // answerSynced completes the proposals that wait for this disk alone. The flush may have committed
 // them, and on the only voter it always has. So the commit index is published first: a read that
-// begins after the acknowledgement must cover the entry. Owner.
-func (r *replica) answerSynced() {
-	if len(r.leaderAcks) == 0 || !r.takeOutput(nil, nil) {
+// begins after the acknowledgement must cover the entry.
+func (pr *proposer) answerSynced() {
+	if len(pr.leaderAcks) == 0 || !pr.driver.takeOutput(nil, nil) {
 		return
 	}
-	synced, n := raft.Index(r.synced.Load()), 0
-	for ; n < len(r.leaderAcks) && r.leaderAcks[n].at.Index <= synced; n++ {
-		w := &r.leaderAcks[n]
+	synced, n := raft.Index(pr.progress.synced.Load()), 0
+	for ; n < len(pr.leaderAcks) && pr.leaderAcks[n].at.Index <= synced; n++ {
+		w := &pr.leaderAcks[n]
 		out := w.proposed()
 		out.Ack = AckLeader
 		w.pending.complete(out, nil)
 	}
-	rest := copy(r.leaderAcks, r.leaderAcks[n:])
-	clear(r.leaderAcks[rest:])
-	r.leaderAcks = r.leaderAcks[:rest]
+	rest := copy(pr.leaderAcks, pr.leaderAcks[n:])
+	clear(pr.leaderAcks[rest:])
+	pr.leaderAcks = pr.leaderAcks[:rest]
 }
 
 // requeueLeaderAcks moves the proposals that wait for this disk alone to those that wait for a
 // quorum, as this replica does not lead any more. If it has stopped, nobody may wait there any
 // more, and the proposals end with ErrUncertain. Owner, Close.
-func (r *replica) requeueLeaderAcks() {
-	if len(r.leaderAcks) > 0 {
-		r.waiting.add(r.leaderAcks)
-		r.leaderAcks = nil
+func (pr *proposer) requeueLeaderAcks() {
+	if len(pr.leaderAcks) > 0 {
+		pr.r.waiting.add(pr.leaderAcks)
+		pr.leaderAcks = nil
 	}
 }
 
@@ -135,15 +135,15 @@ type voterAcks struct {
 	waiting []voterAck
 }
 
-// awaitVoters has a proposal that a quorum has wait for the other voters. Applier.
-func (r *replica) awaitVoters(p *Pending, out Proposed) {
+// awaitVoters has a proposal that a quorum has wait for the other voters.
+func (s *applyState) awaitVoters(p *Pending, out Proposed) {
 	p.committed.Store(&out)
-	x := voterAck{pending: p, out: out, until: r.node.opts.Clock.Monotonic() + raft.Monotonic(r.node.opts.ElectionTimeout)}
-	if !r.voterAcks.add(x) {
+	x := voterAck{pending: p, out: out, until: s.r.node.opts.Clock.Monotonic() + raft.Monotonic(s.r.node.opts.ElectionTimeout)}
+	if !s.r.voterAcks.add(x) {
 		p.complete(out, nil)
 		return
 	}
-	r.owner.work.add(r)
+	s.r.owner.work.add(s.r)
 }
 
 // maxVoterAcks bounds the proposals that wait for a voter that lags.
@@ -206,26 +206,26 @@ const maxIndex = ^raft.Index(0)
 // answerVoters completes the proposals that all voters have. If one has waited for an
 // ElectionTimeout, a voter lags: from then on proposals complete as soon as a quorum has them,
 // until the voters have caught up with what was committed at that time. They also do on a replica
-// that does not lead any more. Owner.
-func (r *replica) answerVoters(now raft.Monotonic) {
-	if !r.voterAcks.any.Load() {
+// that does not lead any more.
+func (pr *proposer) answerVoters(now raft.Monotonic) {
+	if !pr.r.voterAcks.any.Load() {
 		return
 	}
-	synced := r.core.SyncedByVoters()
-	for _, x := range r.voterAcks.take(synced) {
+	synced := pr.core.SyncedByVoters()
+	for _, x := range pr.r.voterAcks.take(synced) {
 		x.out.Ack = AckAll
 		x.pending.complete(x.out, nil)
 	}
 	switch {
-	case now >= r.voterAcks.due():
-		r.votersLagTo = raft.Index(r.commit.load())
-	case synced >= r.votersLagTo || !r.leading:
-		r.votersLagTo = 0
+	case now >= pr.r.voterAcks.due():
+		pr.votersLagTo = raft.Index(pr.progress.commit.load())
+	case synced >= pr.votersLagTo || !pr.driver.leads():
+		pr.votersLagTo = 0
 	}
-	if r.votersLagTo == 0 && r.leading {
+	if pr.votersLagTo == 0 && pr.driver.leads() {
 		return
 	}
-	for _, x := range r.voterAcks.take(maxIndex) {
+	for _, x := range pr.r.voterAcks.take(maxIndex) {
 		x.pending.complete(x.out, nil)
 	}
 }

@@ -109,7 +109,7 @@ func TestAllVotersHaveTheEntry(t *testing.T) {
 	h.settle()
 	h.ackedBy("n2")
 	h.undecided(p)
-	require.EqualValues(t, 2, h.r.commit.load())
+	require.EqualValues(t, 2, h.r.progress.commit.load())
 	h.ackedBy("n3")
 	require.Equal(t, AckAll, h.reached(p))
 }

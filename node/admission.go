@@ -179,7 +179,7 @@ func (v receiver) Admit(h transport.Hello, dialed bool) error {
 //
 // It reads the configurations and remembers the node under one lock. An owner that puts a
 // configuration into force publishes it first and then checks the known nodes
-// (replica.checkMemberDirectories). So if a node and a configuration contradict each other, one of
+// (memberTrust.checkDirectories). So if a node and a configuration contradict each other, one of
 // the two sees it.
 func (n *Node) checkDirectory(h transport.Hello, remember bool) error {
 	directory := UUID(h.Directory)

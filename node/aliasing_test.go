@@ -25,7 +25,7 @@ func TestMembersAndPeersAreCopies(t *testing.T) {
 	require.True(t, known)
 	require.NoError(t, err)
 	unchanged.Configuration.Members[0].ID = "changed"
-	require.Equal(t, want.Voters(), h.r.core.Configuration().Configuration.Voters())
+	require.Equal(t, want.Voters(), h.r.driver.core.Configuration().Configuration.Voters())
 
 	n := newHandNode(t, 3, handLog()).r.node
 	n.Peers()[0].Addresses[0] = "changed"

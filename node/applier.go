@@ -12,8 +12,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// applyState is what the applier works on for one group.
+// applyState applies one group's entries, completes their callers and begins snapshots. Applier.
 type applyState struct {
+	r         *replica
+	ledger    *ledger.Ledger
+	progress  *progress
+	snapshots *snapshotState
+	waiting   *waiters
+
 	// machine is nil in a log-only group. Users read it through the replica's current pointer.
 	machine statemachine.Machine
 	reader  *ledger.Reader
@@ -49,7 +55,7 @@ func newApplier(n *Node) *applier {
 
 func (a *applier) turn() (more bool) {
 	for _, r := range a.work.take() {
-		if r.applyTurn() {
+		if r.apply.turn() {
 			a.work.add(r)
 			more = true
 		}
@@ -70,61 +76,60 @@ func (a *applier) retry() {
 // applyBytes bounds what one step applies at a time, in bytes of records.
 const applyBytes = 1 << 20
 
-// applyTurn applies up to the owner's limit, one batch a turn.
-func (r *replica) applyTurn() (more bool) {
-	r.switchMachine()
-	if r.failed() || r.apply.ended || r.snapshots.lostState.Load() != nil {
+// turn applies up to the owner's limit, one batch a turn.
+func (s *applyState) turn() (more bool) {
+	s.switchMachine()
+	if s.r.failed() || s.ended || s.snapshots.lostState.Load() != nil {
 		return false
 	}
-	limit, applied := raft.Index(r.applyLimit.load()), raft.Index(r.applied.load())
+	limit, applied := raft.Index(s.progress.applyLimit.load()), raft.Index(s.progress.applied.load())
 	if limit <= applied {
-		if r.snapshots.wanted.Load() {
-			r.maybeSnapshot()
+		if s.snapshots.wanted.Load() {
+			s.maybeSnapshot()
 		}
 		return false
 	}
 	var err error
-	if r.apply.machine == nil {
-		err = r.completeLog(limit)
+	if s.machine == nil {
+		err = s.completeLog(limit)
 	} else {
-		limit, err = r.applyBatch(limit)
+		limit, err = s.applyBatch(limit)
 	}
 	var compacted *ledger.CompactedError
-	if errors.As(err, &compacted) && r.snapshots.installing.Load() {
+	if errors.As(err, &compacted) && s.snapshots.installing.Load() {
 		return false // the log has just been replaced, and the new machine is about to follow
 	}
-	if errors.Is(err, statemachine.ErrClosed) && r.node.stopping() {
-		r.apply.ended = true // the rest is applied after the next start
+	if errors.Is(err, statemachine.ErrClosed) && s.r.node.stopping() {
+		s.ended = true // the rest is applied after the next start
 		return false
 	}
 	// Reading fails with ErrNoSpace when the process can't open more files.
-	if unread := errors.Is(err, ledger.ErrNoSpace); r.apply.unreadable.Swap(unread) != unread && unread {
-		r.log.Warn("committed entries can't be read for now; they are applied once that has passed", "err", err)
+	if unread := errors.Is(err, ledger.ErrNoSpace); s.unreadable.Swap(unread) != unread && unread {
+		s.r.log.Warn("committed entries can't be read for now; they are applied once that has passed", "err", err)
 	}
 	if errors.Is(err, ledger.ErrNoSpace) {
 		return false
 	}
 	if err != nil {
-		r.fail(err)
+		s.r.fail(err)
 		return false
 	}
-	r.readWaiting.completeUpTo(raft.Index(r.applied.load()))
-	if s, changed := r.roles.applied(raft.Index(r.applied.load())); changed {
-		r.notifyRoleChange(s)
+	s.r.readWaiting.completeUpTo(raft.Index(s.progress.applied.load()))
+	if role, changed := s.r.roles.applied(raft.Index(s.progress.applied.load())); changed {
+		s.r.notifyRoleChange(role)
 	}
-	r.maybeSnapshot()
-	if m := r.maintainer.Load(); m != nil && (*m).Urgent() {
-		r.runOnOwner((*replica).maintain)
+	s.maybeSnapshot()
+	if m := s.r.maintainer.Load(); m != nil && (*m).Urgent() {
+		s.r.maintainSoon()
 	}
-	if r.throttled.Load() {
-		r.owner.work.add(r)
+	if s.progress.throttled.Load() {
+		s.r.owner.work.add(s.r)
 	}
-	return raft.Index(r.applyLimit.load()) > limit
+	return raft.Index(s.progress.applyLimit.load()) > limit
 }
 
 // applyBatch applies one batch and completes whoever waits for its entries.
-func (r *replica) applyBatch(limit raft.Index) (raft.Index, error) {
-	s := &r.apply
+func (s *applyState) applyBatch(limit raft.Index) (raft.Index, error) {
 	var err error
 	defer s.loan.Return()
 	s.records, err = s.reader.BorrowBatch(&s.loan, limit, applyBytes, s.records[:0])
@@ -132,11 +137,12 @@ func (r *replica) applyBatch(limit raft.Index) (raft.Index, error) {
 		return 0, err
 	}
 	if len(s.records) == 0 {
-		return 0, fmt.Errorf("node: no entry at %d in the ledger, though %d is committed and synced", r.applied.load()+1, limit)
+		return 0, fmt.Errorf("node: no entry at %d in the ledger, though %d is committed and synced",
+			s.progress.applied.load()+1, limit)
 	}
 	s.entries = s.entries[:0]
 	// Entries below the first waiter are Unheard: no caller here waits for their results.
-	firstWaiter, format := r.waiting.first(), r.ledger.FormatAt(s.records[0].ID.Index-1)
+	firstWaiter, format := s.waiting.first(), s.ledger.FormatAt(s.records[0].ID.Index-1)
 	for i := range s.records {
 		switch rec := &s.records[i]; rec.Kind {
 		case raft.KindData:
@@ -155,18 +161,17 @@ func (r *replica) applyBatch(limit raft.Index) (raft.Index, error) {
 	if err := s.machine.Apply(s.entries, statemachine.Index(end.ID.Index), s.results); err != nil {
 		return 0, fmt.Errorf("node: applying entries %d to %d: %w", s.records[0].ID.Index, end.ID.Index, err)
 	}
-	r.applied.raise(uint64(end.ID.Index))
-	r.appliedEnd.raise(uint64(end.Position) + uint64(len(end.Raw)))
-	r.completeBatch(end.ID.Index)
+	s.progress.applied.raise(uint64(end.ID.Index))
+	s.progress.appliedEnd.raise(uint64(end.Position) + uint64(len(end.Raw)))
+	s.completeBatch(end.ID.Index)
 	clear(s.records)
 	return end.ID.Index, nil
 }
 
 // completeBatch completes the proposals among the records just applied. An entry of another term in
 // a proposal's place means that the proposal was replaced for good.
-func (r *replica) completeBatch(last raft.Index) {
-	s := &r.apply
-	s.done = r.waiting.takeUpTo(last, s.done[:0])
+func (s *applyState) completeBatch(last raft.Index) {
+	s.done = s.waiting.takeUpTo(last, s.done[:0])
 	i, result := 0, 0
 	for _, w := range s.done {
 		for i < len(s.records) && s.records[i].ID.Index < w.at.Index {
@@ -179,7 +184,7 @@ func (r *replica) completeBatch(last raft.Index) {
 		case i == len(s.records) || s.records[i].ID.Index != w.at.Index:
 			w.pending.complete(Proposed{}, uncertain(errReplaced))
 		case s.records[i].ID.Term != w.at.Term:
-			w.pending.complete(Proposed{}, r.notLeaderError())
+			w.pending.complete(Proposed{}, s.r.notLeaderError())
 		default:
 			out := w.proposed()
 			if s.records[i].Kind == raft.KindData {
@@ -189,7 +194,7 @@ func (r *replica) completeBatch(last raft.Index) {
 		}
 	}
 	clear(s.done)
-	r.completeReplaced(s.records[len(s.records)-1].ID.Term)
+	s.completeReplaced(s.records[len(s.records)-1].ID.Term)
 }
 
 // notLeaderError tells a caller to ask the present leader. If this node leads again by now it names
@@ -204,27 +209,25 @@ func (r *replica) notLeaderError() error {
 
 // completeReplaced completes the proposals that can't be committed any more, now that an entry of a
 // term is applied. Those up to that entry were completed before.
-func (r *replica) completeReplaced(term raft.Term) {
-	s := &r.apply
+func (s *applyState) completeReplaced(term raft.Term) {
 	if term == s.term {
 		return
 	}
 	s.term = term
-	s.done = r.waiting.takeReplaced(term, s.done[:0])
+	s.done = s.waiting.takeReplaced(term, s.done[:0])
 	for _, w := range s.done {
-		w.pending.complete(Proposed{}, r.replacedError(&w))
+		w.pending.complete(Proposed{}, s.r.replacedError(&w))
 	}
 	clear(s.done)
 }
 
 // completeLog is applyBatch for a group without a state machine: committed entries count as
 // applied.
-func (r *replica) completeLog(limit raft.Index) error {
-	r.applied.raise(uint64(limit))
-	s := &r.apply
-	s.done = r.waiting.takeUpTo(limit, s.done[:0])
+func (s *applyState) completeLog(limit raft.Index) error {
+	s.progress.applied.raise(uint64(limit))
+	s.done = s.waiting.takeUpTo(limit, s.done[:0])
 	for _, w := range s.done {
-		term, err := r.ledger.TermAt(w.at.Index)
+		term, err := s.ledger.TermAt(w.at.Index)
 		var compacted *ledger.CompactedError
 		switch {
 		case errors.As(err, &compacted):
@@ -232,16 +235,16 @@ func (r *replica) completeLog(limit raft.Index) error {
 		case err != nil:
 			return err
 		case term != w.at.Term:
-			w.pending.complete(Proposed{}, r.replacedError(&w))
+			w.pending.complete(Proposed{}, s.r.replacedError(&w))
 		case w.pending.ack == AckAll:
-			r.awaitVoters(w.pending, w.proposed())
+			s.awaitVoters(w.pending, w.proposed())
 		default:
 			w.pending.complete(w.proposed(), nil)
 		}
 	}
 	clear(s.done)
-	if term, err := r.ledger.TermAt(limit); err == nil { // otherwise a snapshot is replacing the log
-		r.completeReplaced(term)
+	if term, err := s.ledger.TermAt(limit); err == nil { // otherwise a snapshot is replacing the log
+		s.completeReplaced(term)
 	}
 	return nil
 }

@@ -140,7 +140,7 @@ func (r *replica) replacedError(w *waiter) error {
 	}
 	first := w.at.Index - raft.Index(len(w.pending.batch.bodies)-1)
 	// An installed snapshot raises the applied index before the commit index.
-	if first > raft.Index(max(r.commit.load(), r.applied.load())) {
+	if first > raft.Index(max(r.progress.commit.load(), r.progress.applied.load())) {
 		return r.notLeaderError()
 	}
 	term, err := r.ledger.TermAt(first)

@@ -75,7 +75,7 @@ func (g *Group) RaiseFormat(ctx context.Context, to uint32) (uint32, error) {
 		return 0, err
 	}
 	p := g.r.node.newFormatProposal(to)
-	if err := g.ask(ctx, func(r *replica) error { return r.raiseFormat(p, to) }); err != nil {
+	if err := g.ask(ctx, func(d *driver) error { return d.format.raise(p, to) }); err != nil {
 		if ctx.Err() != nil || errors.Is(err, ErrClosed) { // the owner may have run the request
 			err = uncertain(err)
 		}
@@ -113,18 +113,18 @@ func (n *Node) newFormatProposal(to uint32) *Pending {
 	return n.newPending(raft.KindFormat, body, Checksum(body))
 }
 
-// raiseFormat appends a Format entry, or completes p where its format is in force. With an error
-// nothing was done, and p is not completed. Owner.
-func (r *replica) raiseFormat(p *Pending, to uint32) error {
-	if failure := r.failure.Load(); failure != nil {
+// raise appends a Format entry, or completes p where its format is in force. With an error
+// nothing was done, and p is not completed.
+func (s *formatState) raise(p *Pending, to uint32) error {
+	if failure := s.r.failure.Load(); failure != nil {
 		return failure
 	}
-	if !r.leading {
-		return &raft.NotLeaderError{Leader: r.roles.load().Leader}
+	if !s.driver.leads() {
+		return &raft.NotLeaderError{Leader: s.r.roles.load().Leader}
 	}
-	inForce := r.ledger.Format()
+	inForce := s.ledger.Format()
 	switch {
-	case r.committedFormat() != inForce:
+	case s.r.committedFormat() != inForce:
 		return raft.ErrConfigurationPending
 	case to < inForce:
 		return &FormatRefusedError{Asked: to, InForce: inForce}
@@ -132,24 +132,24 @@ func (r *replica) raiseFormat(p *Pending, to uint32) error {
 		p.complete(Proposed{}, nil)
 		return nil
 	}
-	if err := r.core.MayReconfigure(); err != nil {
+	if err := s.core.MayReconfigure(); err != nil {
 		return err
 	}
-	if start := r.startFormat(); start >= to { // a new group: go there at once
+	if start := s.startFormat(); start >= to { // a new group: go there at once
 		binary.LittleEndian.PutUint32(p.body, start)
 		p.crc = Checksum(p.body)
-	} else if behind := r.laggards(to); len(behind) > 0 {
+	} else if behind := s.laggards(to); len(behind) > 0 {
 		return &FormatRefusedError{Asked: to, InForce: inForce, Laggards: behind}
 	}
-	r.propose([]*Pending{p})
+	s.proposer.propose([]*Pending{p})
 	return nil
 }
 
 // laggards are the members of the configuration in force that have not announced that they know a
-// format. Owner.
-func (r *replica) laggards(format uint32) (behind []Laggard) {
-	for _, m := range r.core.Configuration().Configuration.Members {
-		if knows := r.node.announcedFormat(m.ID); knows < format {
+// format.
+func (s *formatState) laggards(format uint32) (behind []Laggard) {
+	for _, m := range s.core.Configuration().Configuration.Members {
+		if knows := s.r.node.announcedFormat(m.ID); knows < format {
 			behind = append(behind, Laggard{m.ID, knows})
 		}
 	}
@@ -157,10 +157,10 @@ func (r *replica) laggards(format uint32) (behind []Laggard) {
 }
 
 // tooOld says why a node can't be added because of the format in force, committed or not; empty if
-// it can. Owner.
-func (r *replica) tooOld(id raft.NodeID) string {
-	inForce := r.ledger.Format()
-	switch knows := r.node.announcedFormat(id); {
+// it can.
+func (mc *memberChanges) tooOld(id raft.NodeID) string {
+	inForce := mc.ledger.Format()
+	switch knows := mc.node.announcedFormat(id); {
 	case inForce == ledger.FormatInitial || knows >= inForce: // every program knows the first format
 		return ""
 	case knows == 0:
@@ -172,15 +172,17 @@ func (r *replica) tooOld(id raft.NodeID) string {
 
 // committedFormat is the format in force after the last entry that is known to be committed. Any
 // goroutine.
-func (r *replica) committedFormat() uint32 { return r.ledger.FormatAt(raft.Index(r.commit.load())) }
+func (r *replica) committedFormat() uint32 {
+	return r.ledger.FormatAt(raft.Index(r.progress.commit.load()))
+}
 
 // checkFormats refuses records that put a format in force which this node does not know: after
 // them it could not read the log any more. Owner.
-func (r *replica) checkFormats(records []ledger.Record) error {
+func (n *Node) checkFormats(records []ledger.Record) error {
 	for i := range records {
 		if rec := &records[i]; rec.Kind == raft.KindFormat {
-			if f := binary.LittleEndian.Uint32(rec.Body); f > r.node.opts.Format {
-				return fmt.Errorf("entry %s: %w", rec.ID, r.node.newerFormat(f))
+			if f := binary.LittleEndian.Uint32(rec.Body); f > n.opts.Format {
+				return fmt.Errorf("entry %s: %w", rec.ID, n.newerFormat(f))
 			}
 		}
 	}

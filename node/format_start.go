@@ -1,37 +1,40 @@
 package node
 
-import "github.com/ledgerkv/ledgerkv/ledger"
+import (
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
 
-// formatState is what a replica remembers about the entry format of its group. Owner.
+// formatState raises the entry format of a group. Owner.
 type formatState struct {
+	r        *replica
+	driver   coreDriver
+	core     *raft.Core
+	ledger   *ledger.Ledger
+	proposer *proposer
+
 	// starting: the group is new and has GroupOptions.NewestFormat, and its format is not raised yet.
 	starting bool
 	// logged is the format that was last reported in the log, or found when the group was opened.
 	logged uint32
 }
 
-func newFormatState(r *replica) formatState {
-	isNew := !r.node.joined && r.ledger.Last().Index == 0
-	return formatState{starting: r.opts.NewestFormat && isNew, logged: r.ledger.Format()}
-}
-
-// updateFormat logs a format that was raised, and has the leader of a new group raise its own.
-// Owner.
-func (r *replica) updateFormat() {
-	s, active := &r.format, r.ledger.Format()
-	if active != s.logged && active == r.committedFormat() {
+// update logs a format that was raised, and has the leader of a new group raise its own.
+func (s *formatState) update() {
+	active := s.ledger.Format()
+	if active != s.logged && active == s.r.committedFormat() {
 		if active > s.logged {
-			r.log.Info("the entry format was raised; releases that do not support it can no longer open this group",
+			s.r.log.Info("the entry format was raised; releases that do not support it can no longer open this group",
 				"from", s.logged, "to", active)
 			s.starting = false
 		}
 		s.logged = active
 	}
-	if !s.starting || !r.leading || active != s.logged || r.core.MayReconfigure() != nil {
+	if !s.starting || !s.driver.leads() || active != s.logged || s.core.MayReconfigure() != nil {
 		return
 	}
-	if to := r.startFormat(); to > active {
-		r.propose([]*Pending{r.node.newFormatProposal(to)}) // if it fails, the next turn tries again
+	if to := s.startFormat(); to > active {
+		s.proposer.propose([]*Pending{s.r.node.newFormatProposal(to)}) // if it fails, the next turn tries again
 	} else {
 		s.starting = false
 	}
@@ -39,17 +42,17 @@ func (r *replica) updateFormat() {
 
 // startFormat returns the format at which a new group starts, or 0 if the group is not new. Members
 // count with the format that they last announced, so one that has stopped since does not hold the
-// group back. Owner.
-func (r *replica) startFormat() uint32 {
-	if !r.format.starting {
+// group back.
+func (s *formatState) startFormat() uint32 {
+	if !s.starting {
 		return 0
 	}
-	n := r.node
+	n := s.r.node
 	format := n.foundingFormat.Load()
 	for _, other := range n.replicas() { // in an older cluster, rule out no release that still works
 		format = max(format, other.committedFormat())
 	}
-	for _, m := range r.core.Configuration().Configuration.Members {
+	for _, m := range s.core.Configuration().Configuration.Members {
 		format = min(format, n.lastFormat(m.ID))
 	}
 	return format

@@ -84,7 +84,8 @@ func (g *Group) mayRetry(err error, protocol uint32) bool {
 	var elsewhere *raft.NotLeaderError
 	if errors.As(err, &elsewhere) {
 		leader := elsewhere.Leader
-		return leader == raft.None || leader == g.r.node.opts.ID || g.r.node.announcedFormat(leader) == 0 || g.r.canForwardTo(leader, protocol)
+		return leader == raft.None || leader == g.r.node.opts.ID || g.r.node.announcedFormat(leader) == 0 ||
+			g.r.calls.canForwardTo(leader, protocol)
 	}
 	return errors.Is(err, ErrNotAdmitted)
 }
@@ -113,7 +114,8 @@ func (g *Group) submitAnywhere(body []byte, crc uint64, ack Ack) (*Pending, erro
 // protocol is what it has to know, 0 for an entry alone.
 func (g *Group) leaderFor(refusal error, protocol uint32) (raft.NodeID, error) {
 	var elsewhere *raft.NotLeaderError
-	if !errors.As(refusal, &elsewhere) || elsewhere.Leader == g.r.node.opts.ID || !g.r.canForwardTo(elsewhere.Leader, protocol) {
+	if !errors.As(refusal, &elsewhere) || elsewhere.Leader == g.r.node.opts.ID ||
+		!g.r.calls.canForwardTo(elsewhere.Leader, protocol) {
 		return raft.None, refusal
 	}
 	return elsewhere.Leader, g.Serving()
@@ -130,22 +132,24 @@ func (g *Group) forward(p *Pending, leader raft.NodeID) (*Pending, error) {
 
 // forwardsTo reports whether this replica hands writes to the leader.
 func (g *Group) forwardsTo(role RoleState) bool {
-	return role.Leader != g.r.node.opts.ID && g.r.canForwardTo(role.Leader, 0)
+	return role.Leader != g.r.node.opts.ID && g.r.calls.canForwardTo(role.Leader, 0)
 }
 
 // canForwardTo reports whether a leader takes writes of this replica: its program knows calls and
 // the protocol, and the machine's results can be sent. Any goroutine.
-func (r *replica) canForwardTo(leader raft.NodeID, protocol uint32) bool {
-	if r.opts.Factory != nil {
-		if _, ok := (&Group{r}).Machine().(statemachine.ResultCodec); !ok {
+func (s *calls) canForwardTo(leader raft.NodeID, protocol uint32) bool {
+	if s.r.opts.Factory != nil {
+		if _, ok := (&Group{s.r}).Machine().(statemachine.ResultCodec); !ok {
 			return false
 		}
 	}
-	return leader != raft.None && r.node.announcedFormat(leader) >= forwardingFormat && r.node.announcedProtocol(leader) >= protocol
+	return leader != raft.None && s.r.node.announcedFormat(leader) >= forwardingFormat &&
+		s.r.node.announcedProtocol(leader) >= protocol
 }
 
 // calls are a replica's calls that are not answered, bounded in bytes.
 type calls struct {
+	r     *replica
 	limit int
 
 	mu         sync.Mutex
@@ -295,9 +299,9 @@ func (c *call) giveUp(p *Pending) bool {
 }
 
 // handleAnswer takes the leader's answer to a call of this replica. Receiver.
-func (r *replica) handleAnswer(from raft.NodeID, h *callHead, body []byte) {
-	c := r.calls.find(h.number)
-	if h.boot != r.node.boot || c == nil || c.to != from || !r.calls.take(c) {
+func (s *calls) handleAnswer(from raft.NodeID, h *callHead, body []byte) {
+	c := s.find(h.number)
+	if h.boot != s.r.node.boot || c == nil || c.to != from || !s.take(c) {
 		return // it was given up, or is a call of an earlier process
 	}
 	if h.kind == callChanged {
@@ -305,8 +309,8 @@ func (r *replica) handleAnswer(from raft.NodeID, h *callHead, body []byte) {
 		return
 	}
 	out, err := h.decodeOutcome(body)
-	if err == nil && r.opts.Factory != nil {
-		codec, ok := (&Group{r}).Machine().(statemachine.ResultCodec)
+	if err == nil && s.r.opts.Factory != nil {
+		codec, ok := (&Group{s.r}).Machine().(statemachine.ResultCodec)
 		if !ok {
 			err = uncertain(errNoCodec)
 		} else if out.Result.Data, err = codec.DecodeResult(body); err != nil {
@@ -317,7 +321,7 @@ func (r *replica) handleAnswer(from raft.NodeID, h *callHead, body []byte) {
 		err = b.decodePlaces(body)
 	}
 	if err != nil {
-		r.wakeIfQuiet() // the leader may be none any more
+		s.r.wakeIfQuiet() // the leader may be none any more
 		c.pending.complete(Proposed{}, err)
 		return
 	}
@@ -325,7 +329,7 @@ func (r *replica) handleAnswer(from raft.NodeID, h *callHead, body []byte) {
 		c.pending.complete(out, nil)
 		return
 	}
-	if !r.readWaiting.wait(readWait{index: out.Index, caller: c.pending, servableElsewhere: true, answer: &out}, &r.applied) {
+	if !s.r.readWaiting.wait(readWait{index: out.Index, caller: c.pending, servableElsewhere: true, answer: &out}, &s.r.progress.applied) {
 		c.pending.complete(out, nil)
 	}
 }

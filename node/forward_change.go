@@ -65,7 +65,7 @@ func (e *remoteError) Error() string { return e.text }
 func (e *remoteError) Unwrap() error { return e.kind }
 
 // forwardChange sends a request to the leader. With an error nothing was done.
-func (r *replica) forwardChange(leader NodeID, request *changeRequest) (*PendingChange, error) {
+func (s *calls) forwardChange(leader NodeID, request *changeRequest) (*PendingChange, error) {
 	call := changeCall{Seen: (*wireEntry)(request.seen), Check: request.checkOnly}
 	for _, c := range request.changes {
 		call.Changes = append(call.Changes, wireChange(c))
@@ -74,7 +74,7 @@ func (r *replica) forwardChange(leader NodeID, request *changeRequest) (*Pending
 	if len(body) > maxChangeBytes {
 		return nil, fmt.Errorf("%w: membership changes of %d bytes, at most %d", ErrTooLarge, len(body), maxChangeBytes)
 	}
-	p, err := (&Group{r}).forward(r.node.newPending(raft.KindConfig, body, 0), leader)
+	p, err := (&Group{s.r}).forward(s.r.node.newPending(raft.KindConfig, body, 0), leader)
 	if err != nil {
 		return nil, err
 	}

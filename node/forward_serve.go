@@ -51,7 +51,7 @@ func (v receiver) call(from raft.NodeID, head, body []byte) error {
 	case isRequest:
 		r.proposeFor(&remoteCaller{replica: r, node: from, boot: h.boot, number: h.number}, &h, body)
 	default:
-		r.handleAnswer(from, &h, body)
+		r.calls.handleAnswer(from, &h, body)
 	}
 	return nil
 }
@@ -67,11 +67,11 @@ func (r *replica) proposeFor(c *remoteCaller, h *callHead, body []byte) {
 		return
 	}
 	if h.kind == callFormat {
-		r.runOnOwner(func(r *replica) {
+		r.runOnOwner(func(d *driver) {
 			to := binary.LittleEndian.Uint32(body)
-			p := r.node.newFormatProposal(to)
+			p := d.r.node.newFormatProposal(to)
 			p.remoteCaller = c
-			if err := r.raiseFormat(p, to); err != nil {
+			if err := d.format.raise(p, to); err != nil {
 				p.complete(Proposed{}, err)
 			}
 		})

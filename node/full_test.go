@@ -27,14 +27,14 @@ func TestAFullFollowerTakesWhatIsNoData(t *testing.T) {
 		h.say(m, records...)
 		h.settle()
 	}
-	require.True(t, h.r.diskFull.Load())
+	require.True(t, h.r.space.full.Load())
 	for left := true; left; {
 		left = h.r.ledger.Room(0) >= raft.RecordHeaderSize
 		m, records := h.appended(2, h.r.ledger.Last().Index, 0, raft.KindEmpty)
 		h.say(m, records...)
 		h.settle()
 		require.Equal(t, m.Last, h.r.ledger.Last())
-		require.Equal(t, uint64(m.Last.Index), h.r.synced.Load())
+		require.Equal(t, uint64(m.Last.Index), h.r.progress.synced.Load())
 	}
 	require.NoError(t, h.r.roles.load().Err)
 }
@@ -55,7 +55,7 @@ func TestTheDiskFillsDuringAnAppend(t *testing.T) {
 		for h.provisioner.loop.Ready() {
 			h.provisioner.loop.Turn()
 		}
-		require.True(t, h.r.diskFull.Load())
+		require.True(t, h.r.space.full.Load())
 	}
 	h.owners[0].loop.Turn()
 	require.Nil(t, h.clock.wall, "nothing was appended")
@@ -119,21 +119,21 @@ func TestAFlushWaitsForSpace(t *testing.T) {
 			remove := h.disk.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpWrite}, Path: file, Err: fs.ErrNoSpace})
 			m, records := h.appended(5, h.r.ledger.Last().Index, 0, raft.KindEmpty)
 			h.say(m, records...)
-			before := h.r.synced.Load()
+			before := h.r.progress.synced.Load()
 			for range 40 {
 				h.tick()
 				h.settle()
 			}
 			require.NoError(t, h.r.roles.load().Err)
-			require.Equal(t, before, h.r.synced.Load(), "nothing of it is durable")
+			require.Equal(t, before, h.r.progress.synced.Load(), "nothing of it is durable")
 			remove()
 			for range 40 {
 				h.tick()
 				h.settle()
 			}
 			require.NoError(t, h.r.roles.load().Err)
-			require.Equal(t, uint64(m.Last.Index), h.r.synced.Load())
-			require.False(t, h.r.diskFull.Load())
+			require.Equal(t, uint64(m.Last.Index), h.r.progress.synced.Load())
+			require.False(t, h.r.space.full.Load())
 		})
 	}
 }
@@ -159,7 +159,7 @@ func TestATrimMakesSpaceOnAFullDisk(t *testing.T) {
 	g.KeepBytes = 2 << 16 // as docs/disk-space.md says
 	h.open(1, g, false)
 	h.lead()
-	for h.r.diskFull.Load() || h.r.ledger.Base().ID.Index == 0 {
+	for h.r.space.full.Load() || h.r.ledger.Base().ID.Index == 0 {
 		h.tick()
 		h.settle()
 	}
@@ -189,7 +189,7 @@ func TestATrimMakesSpaceForAWriteThatWaits(t *testing.T) {
 		follow(raft.KindData)
 	}
 	h.settle()
-	require.Less(t, h.r.synced.Load(), uint64(h.r.ledger.Last().Index))
+	require.Less(t, h.r.progress.synced.Load(), uint64(h.r.ledger.Last().Index))
 	follow(raft.KindTrim)
 	follow()
 	for range 40 {
@@ -197,8 +197,8 @@ func TestATrimMakesSpaceForAWriteThatWaits(t *testing.T) {
 		h.settle()
 	}
 	require.NoError(t, h.r.roles.load().Err)
-	require.Equal(t, uint64(h.r.ledger.Last().Index), h.r.synced.Load())
-	require.False(t, h.r.diskFull.Load())
+	require.Equal(t, uint64(h.r.ledger.Last().Index), h.r.progress.synced.Load())
+	require.False(t, h.r.space.full.Load())
 }
 
 // A write waits for space on a follower, and its leader goes on asking how far it is: the answers,
@@ -213,7 +213,7 @@ func TestAnswersBehindAWriteWithoutSpaceDoNotPileUp(t *testing.T) {
 		h.owners[0].loop.Turn()
 	}
 	h.settle()
-	require.True(t, h.r.diskFull.Load())
+	require.True(t, h.r.space.full.Load())
 	last := h.r.ledger.Last().Index
 	probe, _ := h.appended(1, last, 0)
 	for range 2 * maxQueuedWrites {
@@ -222,7 +222,7 @@ func TestAnswersBehindAWriteWithoutSpaceDoNotPileUp(t *testing.T) {
 	}
 	require.LessOrEqual(t, len(h.r.writes.items), maxQueuedWrites)
 	h.disk.SetCapacity(0)
-	for h.r.synced.Load() < uint64(last) {
+	for h.r.progress.synced.Load() < uint64(last) {
 		h.tick()
 		h.settle()
 	}
@@ -243,10 +243,10 @@ func TestAFailureToTidyUpStopsNobody(t *testing.T) {
 	}
 	grow()
 	require.NoError(t, h.r.roles.load().Err)
-	require.True(t, h.r.cleanupFailed)
+	require.True(t, h.r.provision.cleanupFailed)
 	remove()
 	grow()
-	require.False(t, h.r.cleanupFailed)
+	require.False(t, h.r.provision.cleanupFailed)
 }
 
 // A trimmed segment whose file can't be removed is removed later.
@@ -289,7 +289,7 @@ func TestTheEndOfASegmentCountsOnAFullDisk(t *testing.T) {
 		before = h.r.ledger.Last().Index
 		follow(1, before, raft.KindData)
 	}
-	require.True(t, h.r.diskFull.Load())
+	require.True(t, h.r.space.full.Load())
 	back := h.r.ledger.Last().Index - 1500
 	follow(2, back, raft.KindEmpty)
 	h.campaign()

@@ -73,8 +73,8 @@ func (g *Group) submit(p *Pending) (*Pending, error) {
 		return nil, err
 	}
 	if wake {
-		if r.concurrentWriters.Load() {
-			r.yieldForBatch()
+		if r.yield.concurrentWriters.Load() {
+			r.yield.toOthers()
 		}
 		r.owner.work.add(r)
 	}
@@ -137,7 +137,7 @@ func (g *Group) Serving() error {
 // AppendError says why this replica refused the leader's last entries: they are of a newer format,
 // or differ from this log. It is nil when they were taken. It does not block.
 func (g *Group) AppendError() error {
-	if refused := g.r.refusedBecause.Load(); refused != nil {
+	if refused := g.r.status.refusedBecause.Load(); refused != nil {
 		return *refused
 	}
 	return nil
@@ -156,7 +156,7 @@ func (g *Group) MismatchedPeers() (peers []NodeID) {
 
 // Removed reports whether the leader has said that this node is no member any more. It does not
 // block.
-func (g *Group) Removed() bool { return g.r.removed.Load() }
+func (g *Group) Removed() bool { return g.r.status.removed.Load() }
 
 // Fail stops the replica, for a caller who finds that its machine can't be read any more. An entry
 // that can't be applied stops it in the same way. Fail returns the *FailedError that says so, and
@@ -173,7 +173,7 @@ func (g *Group) WaitApplied(ctx context.Context, index Index) error {
 		return err
 	}
 	p := g.r.node.newPending(0, nil, 0)
-	if !g.r.readWaiting.wait(readWait{index: index, caller: p}, &g.r.applied) {
+	if !g.r.readWaiting.wait(readWait{index: index, caller: p}, &g.r.progress.applied) {
 		p.recycle()
 		return nil
 	}
@@ -188,12 +188,12 @@ func (g *Group) WaitApplied(ctx context.Context, index Index) error {
 
 // Applied is the index up to which this replica has applied; Committed the one up to which it knows
 // entries to be committed.
-func (g *Group) Applied() Index   { return Index(g.r.applied.load()) }
-func (g *Group) Committed() Index { return Index(g.r.commit.load()) }
+func (g *Group) Applied() Index   { return Index(g.r.progress.applied.load()) }
+func (g *Group) Committed() Index { return Index(g.r.progress.commit.load()) }
 
 // Synced is the last entry that is durable on this replica. It may go back where an uncommitted
 // entry is replaced.
-func (g *Group) Synced() Index { return Index(g.r.synced.Load()) }
+func (g *Group) Synced() Index { return Index(g.r.progress.synced.Load()) }
 
 // SnapshotBytes is the size in bytes of the newest snapshot from which this replica can start
 // again; 0 without one.
@@ -232,7 +232,7 @@ func (g *Group) Record(index Index) (ledger.Record, error) {
 }
 
 // ask runs f on the owner and waits for its answer.
-func (g *Group) ask(ctx context.Context, f func(r *replica) error) error {
+func (g *Group) ask(ctx context.Context, f func(*driver) error) error {
 	if err := g.usable(); err != nil {
 		return err
 	}
@@ -248,14 +248,14 @@ func (g *Group) ask(ctx context.Context, f func(r *replica) error) error {
 
 // askOwner has the owner run f and gives its answer, or why the replica has stopped before. Any
 // goroutine.
-func (r *replica) askOwner(f func(r *replica) error) <-chan error {
+func (r *replica) askOwner(f func(*driver) error) <-chan error {
 	answer := make(chan error, 1)
-	r.runOnOwner(func(r *replica) {
-		if failure := r.failure.Load(); failure != nil {
+	r.runOnOwner(func(d *driver) {
+		if failure := d.r.failure.Load(); failure != nil {
 			answer <- failure
 			return
 		}
-		answer <- f(r)
+		answer <- f(d)
 	})
 	return answer
 }
@@ -268,7 +268,7 @@ func (g *Group) Transfer(ctx context.Context, to NodeID) error {
 	if before.Role == raft.Leader && to == g.r.node.opts.ID {
 		return nil
 	}
-	if err := g.ask(ctx, func(r *replica) error { return r.core.Transfer(to) }); err != nil {
+	if err := g.ask(ctx, func(d *driver) error { return d.core.Transfer(to) }); err != nil {
 		return err
 	}
 	for s := before; ; {
@@ -299,8 +299,8 @@ func (g *Group) awaitTransfer(ctx context.Context, after uint64) (RoleState, err
 			return s, err
 		}
 		givenUp := false
-		err = g.ask(ctx, func(r *replica) error {
-			status := r.core.Status()
+		err = g.ask(ctx, func(d *driver) error {
+			status := d.core.Status()
 			givenUp = status.Role == raft.Leader && status.Transfer == raft.None
 			return nil
 		})
@@ -355,16 +355,16 @@ func (g *Group) Status(ctx context.Context) (Status, error) {
 	var s Status
 	r := g.r
 	var core raft.Status
-	err := g.ask(ctx, func(r *replica) error {
-		core = r.core.Status()
+	err := g.ask(ctx, func(d *driver) error {
+		core = d.core.Status()
 		return nil
 	})
 	if err == nil { // otherwise the owner may still write to core
 		s.Members, s.Peers, s.Now = core.Configuration, core.Peers, r.node.opts.Clock.Monotonic()
 	}
 	s.Group, s.Name, s.Role = r.opts.ID, r.opts.Name, r.roles.load()
-	s.Commit, s.Applied, s.Synced = g.Committed(), g.Applied(), Index(r.synced.Load())
-	s.DiskFull, s.Damaged = r.diskFull.Load() || r.noSpace() || r.ledger.Shortage() != nil, r.damagedPlaces()
+	s.Commit, s.Applied, s.Synced = g.Committed(), g.Applied(), Index(r.progress.synced.Load())
+	s.DiskFull, s.Damaged = r.space.full.Load() || r.noSpace() || r.ledger.Shortage() != nil, r.damagedPlaces()
 	s.StateLost, s.Format = g.Serving(), g.Format()
 	tip := r.ledger.Tip()
 	s.First, s.Last, s.Position, s.Checksum = r.ledger.Base().ID.Index+1, tip.ID.Index, tip.End, tip.Checksum

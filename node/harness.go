@@ -77,8 +77,8 @@ func (g *Group) SubmitFormat(to uint32) (*Pending, error) {
 		return nil, err
 	}
 	p := g.r.node.newFormatProposal(to)
-	g.r.runOnOwner(func(r *replica) {
-		if err := r.raiseFormat(p, to); err != nil {
+	g.r.runOnOwner(func(d *driver) {
+		if err := d.format.raise(p, to); err != nil {
 			p.complete(Proposed{}, err)
 		}
 	})

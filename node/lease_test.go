@@ -23,19 +23,19 @@ func TestPromiseOfASleeperCounts(t *testing.T) {
 		h.tick()
 		h.settle()
 	}
-	require.True(t, h.r.quiet.Load())
-	h.r.runOnOwner(func(r *replica) { r.core.Wake() })
+	require.True(t, h.r.status.quiet.Load())
+	h.r.runOnOwner(func(d *driver) { d.core.Wake() })
 	h.owners[0].loop.Turn()
-	require.True(t, h.r.active)
+	require.True(t, h.r.driver.active)
 
-	h.r.runOnOwner(func(*replica) {
+	h.r.runOnOwner(func(*driver) {
 		h.clock.now += 10 * time.Second
 		h.peers.noteContact("n2")
 		h.say(beat)
 	})
 	h.tick()
 	h.settle()
-	require.True(t, h.r.quiet.Load())
+	require.True(t, h.r.status.quiet.Load())
 	h.say(raft.Message{Type: raft.MsgVote, From: "n3", Term: 2, Force: true}) // by a transfer that was given up before
 	h.tick()
 	h.settle()
@@ -55,7 +55,7 @@ func TestALeaseComesAfterTheCommitIndex(t *testing.T) {
 	m, records := h.appended(1, 0, 1, raft.KindEmpty, raft.KindData, raft.KindData)
 	h.say(m, records...)
 	h.settle()
-	require.EqualValues(t, 1, h.r.commit.load())
+	require.EqualValues(t, 1, h.r.progress.commit.load())
 	h.campaign()
 	s.sent = nil
 	h.say(raft.Message{Type: raft.MsgVoteResp, From: "n2", Term: 2})

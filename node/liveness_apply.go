@@ -33,11 +33,11 @@ type applyStall struct {
 }
 
 // watchApply acts on a replica that has applied nothing for waited. Ticker.
-func (r *replica) watchApply(waited, elapsed time.Duration) {
-	if r.failed() || r.snapshots.lostState.Load() != nil {
+func (w *lagWatch) watchApply(waited, elapsed time.Duration) {
+	if w.r.failed() || w.r.snapshots.lostState.Load() != nil {
 		waited = 0 // the replica has left leadership to others already
 	}
-	s, role := &r.lag.stall, r.roles.load()
+	s, role := &w.stall, w.r.roles.load()
 	leads, slow := role.Role == raft.Leader, waited >= followerStall
 	if s.declineFor = max(0, s.declineFor-elapsed); slow {
 		s.declineFor = followerStall
@@ -45,34 +45,34 @@ func (r *replica) watchApply(waited, elapsed time.Duration) {
 	stuck := waited >= lagTimeout || !leads && s.declineFor > 0
 	if s.stuck.Swap(stuck) != stuck {
 		if stuck && leads {
-			r.log.Warn("committed entries are not being applied; leadership goes to a replica that does apply them",
+			w.r.log.Warn("committed entries are not being applied; leadership goes to a replica that does apply them",
 				"for", waited)
 		}
-		r.runOnOwner((*replica).reportDisk)
+		w.r.runOnOwner((*driver).reportDisk)
 	}
 	if s.following += elapsed; !slow || leads || role.Leader == raft.None {
 		s.following = 0
 	}
 	if s.following >= lagTimeout {
-		r.releaseApplyWaiters(role.Leader)
+		w.releaseApplyWaiters(role.Leader)
 	}
 }
 
 // releaseApplyWaiters ends the wait of the proposals that this replica accepted as leader, and sends
 // reads to the new leader. Forwarded writes keep waiting: they are committed, and no other node
 // could show them here. Ticker.
-func (r *replica) releaseApplyWaiters(leader raft.NodeID) {
-	reads := r.readWaiting.take(func(x readWait) bool { return x.batch != nil })
+func (w *lagWatch) releaseApplyWaiters(leader raft.NodeID) {
+	reads := w.r.readWaiting.take(func(x readWait) bool { return x.batch != nil })
 	endWaits(reads, &raft.NotLeaderError{Leader: leader})
-	if r.waiting.first() == 0 {
+	if w.r.waiting.first() == 0 {
 		return
 	}
-	r.runOnOwner(func(r *replica) {
-		if r.leading {
+	w.r.runOnOwner(func(d *driver) {
+		if d.leading {
 			return
 		}
-		for _, w := range r.waiting.takeAbove(raft.Index(r.applied.load())) {
-			w.pending.complete(r.outcome(w, errMachineStuck))
+		for _, w := range d.r.waiting.takeAbove(raft.Index(d.progress.applied.load())) {
+			w.pending.complete(d.r.outcome(w, errMachineStuck))
 		}
 	})
 }

@@ -43,9 +43,9 @@ func (o *owner) watchDisk() {
 	if stalled := o.node.disk.stalled.Load(); stalled != o.stalled {
 		o.stalled = stalled
 		for _, r := range o.node.ownedBy(o) {
-			r.reportDisk()
-			if stalled && r.leading && r.quiet.Load() {
-				r.core.Wake()
+			r.driver.reportDisk()
+			if stalled && r.driver.leading && r.status.quiet.Load() {
+				r.driver.core.Wake()
 				o.work.add(r)
 			}
 		}

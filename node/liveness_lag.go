@@ -42,6 +42,9 @@ var (
 // lagWatch detects that a replica is behind. It counts ticks, not time, so that a process that was
 // stopped gets the whole timeout to catch up.
 type lagWatch struct {
+	r        *replica
+	progress *progress
+
 	// leaderCommit is the commit index in the leader's latest heartbeat. Written by the receiver,
 	// so that it stays current when the owner hangs.
 	leaderCommit atomic.Uint64
@@ -62,9 +65,9 @@ type lagWatch struct {
 }
 
 // noteHeartbeat records the leader's commit index. Any goroutine.
-func (r *replica) noteHeartbeat(m *raft.Message) {
-	if m.Term >= r.roles.load().Term {
-		r.lag.leaderCommit.Store(uint64(max(m.Commit, m.Hint.Index)))
+func (w *lagWatch) noteHeartbeat(m *raft.Message) {
+	if m.Term >= w.r.roles.load().Term {
+		w.leaderCommit.Store(uint64(max(m.Commit, m.Hint.Index)))
 	}
 }
 
@@ -75,17 +78,16 @@ func (n *Node) sampleLag(tick uint64) {
 		return
 	}
 	for _, r := range n.replicas() {
-		r.sampleLag(every * n.opts.TickInterval)
+		r.lag.sample(every * n.opts.TickInterval)
 	}
 }
 
-// sampleLag updates the reason why the replica is behind. Ticker.
-func (r *replica) sampleLag(elapsed time.Duration) {
-	w := &r.lag
-	applied := r.applied.load()
-	stored := max(r.applyLimit.load(), applied) // an installed snapshot raises applied first
-	committed := max(r.commit.load(), w.leaderCommit.Load())
-	obstacle := r.obstacle()
+// sample updates the reason why the replica is behind. Ticker.
+func (w *lagWatch) sample(elapsed time.Duration) {
+	applied := w.progress.applied.load()
+	stored := max(w.progress.applyLimit.load(), applied) // an installed snapshot raises applied first
+	committed := max(w.progress.commit.load(), w.leaderCommit.Load())
+	obstacle := w.obstacle()
 
 	// After a long outage the old target is reached long before the log has caught up, so only a
 	// target that is reached in time ends the lateness.
@@ -100,7 +102,7 @@ func (r *replica) sampleLag(elapsed time.Duration) {
 	if w.applyWait += elapsed; applied != w.applied || applied == stored {
 		w.applied, w.applyWait = applied, 0
 	}
-	r.watchApply(w.applyWait, elapsed)
+	w.watchApply(w.applyWait, elapsed)
 
 	switch {
 	case w.applyWait >= lagTimeout:
@@ -114,15 +116,15 @@ func (r *replica) sampleLag(elapsed time.Duration) {
 
 // obstacle returns why new entries can't reach the log at the moment, or nil. Leaders of older
 // releases don't tell a follower what it is missing, so local causes are checked as well.
-func (r *replica) obstacle() *error {
-	role := r.roles.load()
-	_, member := r.configuration.Load().Configuration.Member(r.node.opts.ID)
+func (w *lagWatch) obstacle() *error {
+	role := w.r.roles.load()
+	_, member := w.r.configuration.Load().Configuration.Member(w.r.node.opts.ID)
 	switch {
-	case !member || r.removed.Load():
+	case !member || w.r.status.removed.Load():
 		return &errNotMember
 	case role.Leader == raft.None:
 		return &errCutOff
-	case r.missesEntriesForSpace(), role.Role != raft.Leader && r.refusedBecause.Load() != nil:
+	case w.r.missesEntriesForSpace(), role.Role != raft.Leader && w.r.status.refusedBecause.Load() != nil:
 		return &errLogLags
 	}
 	return nil

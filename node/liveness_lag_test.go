@@ -19,7 +19,8 @@ func (h *handNode) followFor(d time.Duration, leaderCommit func(last raft.Index)
 		m, records := h.appended(1, last, last+1, raft.KindEmpty)
 		h.say(m, records...)
 		h.settle()
-		h.r.noteHeartbeat(&raft.Message{Term: 1, Commit: last + 1, Hint: raft.EntryID{Index: leaderCommit(last + 1)}})
+		h.r.lag.noteHeartbeat(&raft.Message{Term: 1, Commit: last + 1,
+			Hint: raft.EntryID{Index: leaderCommit(last + 1)}})
 		h.pass(100 * time.Millisecond)
 	}
 }

@@ -15,19 +15,19 @@ import (
 // once.
 
 // noteQuiet notes whether the group is quiet. If its leader's node counted as dead before the group
-// went quiet, nothing else would tell the core, so it is told here. Owner.
-func (r *replica) noteQuiet(out *raft.Output) {
-	if out.Quiet && !r.quiet.Load() && r.node.peers.dead(out.Leader) {
-		r.peerDied(out.Leader)
+// went quiet, nothing else would tell the core, so it is told here.
+func (d *driver) noteQuiet(out *raft.Output) {
+	if out.Quiet && !d.r.status.quiet.Load() && d.r.node.peers.dead(out.Leader) {
+		d.r.peerDied(out.Leader)
 	}
-	r.quiet.Store(out.Quiet)
+	d.r.status.quiet.Store(out.Quiet)
 }
 
 // peerDied tells a quiet group that a node is dead: a follower looks for another leader if it was
 // on that node, and a leader checks whether it still has a quorum. Any goroutine.
 func (r *replica) peerDied(peer raft.NodeID) {
 	r.tellCore(func(core *raft.Core) {
-		if r.quiet.Load() {
+		if r.status.quiet.Load() {
 			core.Unreachable(peer)
 		}
 	})
@@ -37,7 +37,7 @@ func (r *replica) peerDied(peer raft.NodeID) {
 // replica for something that only a leader can do, and a node that stopped leading may have told
 // nobody. Any goroutine.
 func (r *replica) wakeIfQuiet() {
-	if r.quiet.Load() {
+	if r.status.quiet.Load() {
 		r.tellCore((*raft.Core).Wake)
 	}
 }

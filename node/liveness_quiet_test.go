@@ -19,7 +19,7 @@ func newQuietFollower(t *testing.T) (*handNode, *recorder) {
 		h.tick()
 		h.settle()
 	}
-	require.True(t, h.r.quiet.Load())
+	require.True(t, h.r.status.quiet.Load())
 	s.sent = nil
 	return h, s
 }
@@ -98,12 +98,12 @@ func TestALeaderThatSleepsNoticesThatItIsAlone(t *testing.T) {
 	for range 3 * h.opts.QuietAfter / h.opts.TickInterval {
 		hear("n2", "n3")
 	}
-	require.True(t, h.r.quiet.Load())
+	require.True(t, h.r.status.quiet.Load())
 	for range 2 * h.opts.ElectionTimeout / h.opts.TickInterval {
 		hear("n2", "n3")
 	}
 	require.Equal(t, raft.Leader, h.r.roles.load().Role, "others live")
-	require.True(t, h.r.quiet.Load())
+	require.True(t, h.r.status.quiet.Load())
 
 	for range 3 * h.opts.ElectionTimeout / h.opts.TickInterval {
 		h.tick()

@@ -11,10 +11,10 @@ import (
 // liveness_disk.go for groups that have nothing to write.
 
 // resign gives up leadership, to the voter that has most of the log if one was active lately. It
-// fails when this replica does not lead. Owner.
-func (r *replica) resign(reason string) error {
-	err := r.core.Resign(reason)
-	r.takeOutput(nil, nil)
+// fails when this replica does not lead.
+func (d *driver) resign(reason string) error {
+	err := d.core.Resign(reason)
+	d.takeOutput(nil, nil)
 	return err
 }
 
@@ -28,10 +28,10 @@ func (n *Node) resignAll() {
 	var answers []<-chan error
 	for _, r := range n.replicas() {
 		if r.roles.load().Role == raft.Leader {
-			answers = append(answers, r.askOwner(func(r *replica) error {
-				r.failWaiters(ErrClosed) // first, so that callers get ErrClosed and not a NotLeaderError
-				r.abandonReads()
-				return r.resign("the node closes")
+			answers = append(answers, r.askOwner(func(d *driver) error {
+				d.r.failWaiters(ErrClosed) // first, so that callers get ErrClosed and not a NotLeaderError
+				d.rounds.abandon()
+				return d.resign("the node closes")
 			}))
 		}
 	}
@@ -55,20 +55,20 @@ func (n *Node) resignAll() {
 }
 
 // resignStopped is resign for a replica that has stopped. Of the core's output only the message to
-// the successor is sent, as it needs nothing durable. Owner.
-func (r *replica) resignStopped() {
-	if !r.leading {
+// the successor is sent, as it needs nothing durable.
+func (d *driver) resignStopped() {
+	if !d.leading {
 		return
 	}
-	r.leading = false
-	r.node.snapshots.cancelSending(r)
-	if r.core.Resign("its replica has stopped") != nil {
+	d.leading = false
+	d.r.node.snapshots.cancelSending(d.r)
+	if d.core.Resign("its replica has stopped") != nil {
 		return
 	}
-	out := r.core.Output()
+	out := d.core.Output()
 	for i := range out.Send {
 		if out.Send[i].Type == raft.MsgTransfer {
-			r.node.send(r, out.Send[i:i+1])
+			d.r.node.send(d.r, out.Send[i:i+1])
 		}
 	}
 }

@@ -18,7 +18,7 @@ import (
 //     space all the same.
 //  2. The provisioner tries again every retryTicks. Once it has prepared space, the syncer writes
 //     what it has kept.
-//  3. If space is lacking for a spaceTimeout, the provisioner sets lacksSpace, and the owner tells
+//  3. If space is lacking for a spaceTimeout, the provisioner sets lacking, and the owner tells
 //     the core (reportDisk). Leadership goes to a node that has space (raft.Core.DiskFull).
 //  4. Callers whom only a replica with space can answer are told to ask the new leader, or that the
 //     outcome is unknown (releaseStuckWaiters).
@@ -39,6 +39,21 @@ var errWaitsForSpace = errors.New("this node has no space for it, and another on
 // being written takes space and gives it back, on all nodes at the same time; meanwhile the log
 // uses the space that was prepared.
 const spaceTimeout = time.Second
+
+// spaceState is what the loops tell each other about a replica's disk space.
+type spaceState struct {
+	// full: the last attempt to write or to prepare space met a full device, or something else that is
+	// lacking for now. The ledger logs that, and says what. Any loop.
+	full atomic.Bool
+	// writeBlocked: a write waits for space. Syncer to provisioner.
+	writeBlocked atomic.Bool
+	// lacking: space has been lacking for a while. Provisioner to anyone.
+	lacking atomic.Bool
+	// refusesAppends: there is no space for what the leader sends. Owner to anyone.
+	refusesAppends atomic.Bool
+	// useWanted: the owner wants to know how full the disk is. Owner to provisioner.
+	useWanted atomic.Bool
+}
 
 // spaceWatch tells a lasting lack of space from a short one. One goroutine.
 type spaceWatch struct {
@@ -80,41 +95,41 @@ func (w *engineWatch) observe(n *Node) {
 		return
 	}
 	for _, r := range n.replicas() {
-		r.runOnOwner((*replica).reportDisk)
+		r.runOnOwner((*driver).reportDisk)
 	}
 }
 
 // noSpace reports whether the replica has been unable to take writes for a while, as there is no
 // space. Any goroutine.
-func (r *replica) noSpace() bool { return r.lacksSpace.Load() || r.node.engines.waiting.Load() }
+func (r *replica) noSpace() bool { return r.space.lacking.Load() || r.node.engines.waiting.Load() }
 
 // releaseStuckWaiters ends the wait of callers whom this replica can't answer before it has space,
 // once another replica leads. Space may be lacking for hours, and the leader can answer reads now.
 // It is called every few ticks while space is lacking, and does nothing while the replica makes
-// progress. Owner.
-func (r *replica) releaseStuckWaiters() {
-	leader, limit := r.roles.load().Leader, r.applyLimit.load()
-	stuck := r.lacksSpace.Load() && (r.writeBlocked.Load() || r.refusesAppends.Load())
-	if r.node.engines.waiting.Load() {
-		stuck, limit = true, r.applied.load()
+// progress.
+func (d *driver) releaseStuckWaiters() {
+	leader, limit := d.r.roles.load().Leader, d.progress.applyLimit.load()
+	stuck := d.r.space.lacking.Load() && (d.r.space.writeBlocked.Load() || d.r.space.refusesAppends.Load())
+	if d.r.node.engines.waiting.Load() {
+		stuck, limit = true, d.progress.applied.load()
 	}
-	if !stuck || leader == raft.None || leader == r.node.opts.ID {
-		r.stuckAt = 0
+	if !stuck || leader == raft.None || leader == d.r.node.opts.ID {
+		d.stuckAt = 0
 		return
 	}
-	before := r.stuckAt
-	if r.stuckAt = limit + 1; before != r.stuckAt {
+	before := d.stuckAt
+	if d.stuckAt = limit + 1; before != d.stuckAt {
 		return
 	}
-	for _, w := range r.waiting.takeAbove(raft.Index(limit)) {
-		w.pending.complete(r.outcome(w, errWaitsForSpace))
+	for _, w := range d.r.waiting.takeAbove(raft.Index(limit)) {
+		w.pending.complete(d.r.outcome(w, errWaitsForSpace))
 	}
-	r.readWaiting.abandon(raft.Index(limit), &raft.NotLeaderError{Leader: leader})
+	d.r.readWaiting.abandon(raft.Index(limit), &raft.NotLeaderError{Leader: leader})
 }
 
 // outcome is what is known of a write that is not applied here because of reason. Owner.
 func (r *replica) outcome(w waiter, reason error) (Proposed, error) {
-	commit := raft.Index(r.commit.load())
+	commit := raft.Index(r.progress.commit.load())
 	term, err := r.ledger.TermAt(min(w.at.Index, commit))
 	committed := err == nil && w.at.Index <= commit && term == w.at.Term
 	switch {
@@ -130,11 +145,21 @@ func (r *replica) outcome(w waiter, reason error) (Proposed, error) {
 // being stored: the replica refuses them, or they are queued after a write that waits. A leader
 // whose write waits misses nothing yet, and hands over if another node has space. Any goroutine.
 func (r *replica) missesEntriesForSpace() bool {
-	blocked := r.writeBlocked.Load() && r.roles.load().Role != raft.Leader
-	return r.noSpace() && (r.refusesAppends.Load() || blocked)
+	blocked := r.space.writeBlocked.Load() && r.roles.load().Role != raft.Leader
+	return r.noSpace() && (r.space.refusesAppends.Load() || blocked)
 }
 
 // NoSpace reports whether this replica has had no space for writes for a while, or an engine of its
 // node waits for some. behind reports that it therefore can't store what its leader sends, so that
 // linearizable reads wait here, too. KeepingUp covers this and every other reason to be behind.
 func (g *Group) NoSpace() (full, behind bool) { return g.r.noSpace(), g.r.missesEntriesForSpace() }
+
+// reportDisk tells the core whether others should rather lead: this replica's disk stalls or is
+// full, or its state machine can't apply entries.
+func (d *driver) reportDisk() {
+	cannotApply := d.r.snapshots.lostState.Load() != nil || d.r.node.engines.waiting.Load() ||
+		d.r.lag.stall.stuck.Load()
+	d.core.DiskStalled(d.r.owner.stalled || cannotApply)
+	d.core.DiskFull(d.r.space.lacking.Load())
+	d.releaseStuckWaiters()
+}

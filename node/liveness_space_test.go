@@ -42,7 +42,7 @@ func (h *handNode) pass(d time.Duration, full ...raft.NodeID) {
 func (h *handNode) fill() {
 	h.t.Helper()
 	h.disk.SetCapacity(h.disk.Used())
-	for !h.r.diskFull.Load() {
+	for !h.r.space.full.Load() {
 		h.submit(strings.Repeat("x", 8000))
 		h.settle()
 		h.acked()
@@ -102,7 +102,7 @@ func TestAShortShortageMovesNobody(t *testing.T) {
 		h.pass(900 * time.Millisecond)
 		h.disk.SetCapacity(0)
 		h.pass(200 * time.Millisecond)
-		require.False(t, h.r.diskFull.Load())
+		require.False(t, h.r.space.full.Load())
 	}
 	require.Empty(t, s.transfers())
 }
@@ -143,7 +143,7 @@ func TestAFollowerWithoutSpaceDeclines(t *testing.T) {
 	require.True(t, answer.Reject)
 
 	h.disk.SetCapacity(0)
-	for h.r.diskFull.Load() {
+	for h.r.space.full.Load() {
 		h.tick()
 		h.settle()
 	}

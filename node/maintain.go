@@ -28,6 +28,9 @@ const maintenanceDelay = 2 * time.Millisecond
 
 // maintenance is the state of a replica's Maintainer. Owner.
 type maintenance struct {
+	r      *replica
+	driver coreDriver
+
 	// at is when Maintain was called last, wait what it gave, and applied how far the machine was by
 	// then.
 	at      raft.Monotonic
@@ -41,58 +44,60 @@ type maintenance struct {
 // has from then on.
 func (g *Group) Maintain(m Maintainer) Maintainer {
 	if g.r.maintainer.CompareAndSwap(nil, &m) {
-		g.r.runOnOwner((*replica).maintain)
+		g.r.maintainSoon()
 	}
 	return *g.r.maintainer.Load()
 }
 
 // MaintainNow has the owner call the replica's Maintainer soon. Call it when the Maintainer's
 // settings have changed.
-func (g *Group) MaintainNow() { g.r.runOnOwner((*replica).maintain) }
+func (g *Group) MaintainNow() { g.r.maintainSoon() }
 
-// maintain asks the Maintainer for an entry and queues it behind the callers' proposals. Owner.
-func (r *replica) maintain() {
-	m := r.maintainer.Load()
-	if m == nil || r.failed() {
+// maintainSoon has the owner call the Maintainer. Any goroutine.
+func (r *replica) maintainSoon() { r.runOnOwner(func(d *driver) { d.maintenance.run() }) }
+
+// run asks the Maintainer for an entry and queues it behind the callers' proposals.
+func (s *maintenance) run() {
+	m := s.r.maintainer.Load()
+	if m == nil || s.r.failed() {
 		return
 	}
-	clock, state := r.node.opts.Clock, &r.maintenance
-	state.at, state.applied = clock.Monotonic(), raft.Index(r.applied.load())
-	leads := r.leading && r.roles.load().Ready
+	clock := s.r.node.opts.Clock
+	s.at, s.applied = clock.Monotonic(), raft.Index(s.r.progress.applied.load())
+	leads := s.driver.leads() && s.r.roles.load().Ready
 	entry, wait := (*m).Maintain(clock, leads)
-	state.wait = wait
-	if p := state.proposed; p != nil {
+	s.wait = wait
+	if p := s.proposed; p != nil {
 		if _, known, _ := p.Poll(); !known {
 			return
 		}
 		p.recycle()
-		state.proposed = nil
+		s.proposed = nil
 	}
 	if entry == nil || !leads {
 		return
 	}
-	p := r.node.newPending(raft.KindData, entry, Checksum(entry))
-	timely := func() bool { return clock.Monotonic().Sub(state.at) <= maintenanceDelay }
-	if pushed, _ := r.proposals.pushIf(p, timely); !pushed {
+	p := s.r.node.newPending(raft.KindData, entry, Checksum(entry))
+	timely := func() bool { return clock.Monotonic().Sub(s.at) <= maintenanceDelay }
+	if pushed, _ := s.r.proposals.pushIf(p, timely); !pushed {
 		p.recycle()
-		state.wait = maintenanceDelay
+		s.wait = maintenanceDelay
 		return
 	}
-	state.proposed = p
-	r.owner.work.add(r)
+	s.proposed = p
+	s.r.owner.work.add(s.r)
 }
 
-// maintenanceDue is when the Maintainer is to be called again.
-func (r *replica) maintenanceDue() raft.Monotonic {
-	s := &r.maintenance
+// due is when the Maintainer is to be called again.
+func (s *maintenance) due() raft.Monotonic {
 	switch {
-	case r.maintainer.Load() == nil:
+	case s.r.maintainer.Load() == nil:
 		return raft.Forever
 	case s.wait > 0:
 		return s.at.Add(s.wait)
-	case raft.Index(r.commit.load()) > s.applied:
+	case raft.Index(s.r.progress.commit.load()) > s.applied:
 		// Entries were committed since. As with retention, a look every few ticks is enough.
-		return r.ticksAfter(s.at, retentionTicks)
+		return s.r.node.ticksAfter(s.at, retentionTicks)
 	}
 	return raft.Forever
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -88,8 +89,8 @@ func (g *Group) submitChange(request changeRequest) (*PendingChange, error) {
 
 // startChange hands a request to the owner. Any goroutine.
 func (r *replica) startChange(request *changeRequest) {
-	r.runOnOwner(func(r *replica) {
-		if err := r.beginChange(request); err != nil {
+	r.runOnOwner(func(d *driver) {
+		if err := d.members.begin(request); err != nil {
 			request.finish(changeOutcome{err: err})
 		}
 	})
@@ -141,28 +142,40 @@ type changeRequest struct {
 	finish func(changeOutcome)
 }
 
-// beginChange has the core check a change, or appends it if it needs no check. Owner.
-func (r *replica) beginChange(request *changeRequest) error {
-	if failure := r.failure.Load(); failure != nil {
+// memberChanges carries out changes of a group's members. Owner.
+type memberChanges struct {
+	r      *replica
+	node   *Node
+	driver coreDriver
+	core   *raft.Core
+	ledger *ledger.Ledger
+
+	// pending are the changes whose outcome is open.
+	pending []changeWait
+}
+
+// begin has the core check a change, or appends it if it needs no check.
+func (mc *memberChanges) begin(request *changeRequest) error {
+	if failure := mc.r.failure.Load(); failure != nil {
 		return failure
 	}
-	if !r.leading {
-		r.wakeIfQuiet()
-		return &raft.NotLeaderError{Leader: r.roles.load().Leader}
+	if !mc.driver.leads() {
+		mc.r.wakeIfQuiet()
+		return &raft.NotLeaderError{Leader: mc.r.roles.load().Leader}
 	}
-	if slices.ContainsFunc(r.changes, changeWait.checking) {
+	if slices.ContainsFunc(mc.pending, changeWait.checking) {
 		return raft.ErrConfigurationPending
 	}
 	if request.invite {
-		if err := r.inviteAdded(request.changes); err != nil {
+		if err := mc.inviteAdded(request.changes); err != nil {
 			return err
 		}
 	}
-	named, err := r.withDirectories(request.changes)
+	named, err := mc.withDirectories(request.changes)
 	if err != nil {
 		return err
 	}
-	checking, err := r.core.CheckChange(named, request.seen)
+	checking, err := mc.core.CheckChange(named, request.seen)
 	// withDirectories may have put changes before the caller's, which the position must not count.
 	var refused *raft.ChangeError
 	if errors.As(err, &refused) {
@@ -171,45 +184,45 @@ func (r *replica) beginChange(request *changeRequest) error {
 	request.changes = named
 	switch {
 	case errors.Is(err, raft.ErrUnchanged):
-		request.finish(changeOutcome{entry: r.core.Configuration()})
+		request.finish(changeOutcome{entry: mc.core.Configuration()})
 	case err != nil:
 		return err
 	case checking:
-		r.changes = append(r.changes, changeWait{changeRequest: request})
-		r.dialNewVoters(named)
+		mc.pending = append(mc.pending, changeWait{changeRequest: request})
+		mc.dialNewVoters(named)
 	default:
-		return r.appendChange(request)
+		return mc.appendChange(request)
 	}
 	return nil
 }
 
 // dialNewVoters connects to the nodes that are to be added as voters and were not invited, so that
-// they can answer the check. Owner.
-func (r *replica) dialNewVoters(changes []MemberChange) {
+// they can answer the check.
+func (mc *memberChanges) dialNewVoters(changes []MemberChange) {
 	for _, c := range changes {
-		if c.Kind == raft.AddVoter && c.Address != "" && r.node.peers.find(c.ID) == nil {
-			_ = r.node.StartInvite(c.ID, c.Address) // if it fails, the check reports the node as silent
+		if c.Kind == raft.AddVoter && c.Address != "" && mc.node.peers.find(c.ID) == nil {
+			_ = mc.node.StartInvite(c.ID, c.Address) // if it fails, the check reports the node as silent
 		}
 	}
 }
 
-// continueChange appends or refuses the change that is being checked, if the check is over. Owner.
-func (r *replica) continueChange() {
-	i := slices.IndexFunc(r.changes, changeWait.checking)
-	if i < 0 || r.failed() {
+// proceed appends or refuses the change that is being checked, if the check is over.
+func (mc *memberChanges) proceed() {
+	i := slices.IndexFunc(mc.pending, changeWait.checking)
+	if i < 0 || mc.r.failed() {
 		return
 	}
-	done, err := r.core.ChangeChecked()
+	done, err := mc.core.ChangeChecked()
 	if !done {
 		return
 	}
-	request := r.changes[i].changeRequest
-	r.changes = slices.Delete(r.changes, i, i+1)
+	request := mc.pending[i].changeRequest
+	mc.pending = slices.Delete(mc.pending, i, i+1)
 	if err == nil {
-		err = r.checkFormatsOfAdded(request.changes)
+		err = mc.checkFormatsOfAdded(request.changes)
 	}
 	if err == nil {
-		err = r.appendChange(request)
+		err = mc.appendChange(request)
 	}
 	if err != nil {
 		request.finish(changeOutcome{err: err})
@@ -217,19 +230,19 @@ func (r *replica) continueChange() {
 }
 
 // checkFormatsOfAdded refuses to add a node that does not know the active entry format, which may
-// have been raised during the check. Owner.
-func (r *replica) checkFormatsOfAdded(changes []MemberChange) error {
+// have been raised during the check.
+func (mc *memberChanges) checkFormatsOfAdded(changes []MemberChange) error {
 	for _, c := range changes {
-		_, member := r.core.Configuration().Configuration.Member(c.ID)
-		if !member && (c.Kind == raft.AddLearner || c.Kind == raft.AddVoter) && r.tooOld(c.ID) != "" {
+		_, member := mc.core.Configuration().Configuration.Member(c.ID)
+		if !member && (c.Kind == raft.AddLearner || c.Kind == raft.AddVoter) && mc.tooOld(c.ID) != "" {
 			return raft.ErrConfigurationPending // a repeated request is refused with the reason
 		}
 	}
 	return nil
 }
 
-// appendChange appends a change that has passed its check or needs none. Owner.
-func (r *replica) appendChange(request *changeRequest) error {
+// appendChange appends a change that has passed its check or needs none.
+func (mc *memberChanges) appendChange(request *changeRequest) error {
 	if request.checkOnly {
 		request.finish(changeOutcome{})
 		return nil
@@ -239,40 +252,40 @@ func (r *replica) appendChange(request *changeRequest) error {
 			return err
 		}
 	}
-	at, err := r.core.ChangeMembers(request.changes, request.seen)
+	at, err := mc.core.ChangeMembers(request.changes, request.seen)
 	if err != nil {
 		return err
 	}
-	r.changes = append(r.changes, changeWait{request, at})
-	r.takeOutput(nil, nil) // the rest of this turn has to see the new configuration
+	mc.pending = append(mc.pending, changeWait{request, at})
+	mc.driver.takeOutput(nil, nil) // the rest of this turn has to see the new configuration
 	return nil
 }
 
-// endChanges completes the membership changes whose outcome is certain by now. Owner.
-func (r *replica) endChanges(out *raft.Output) {
-	kept := r.changes[:0]
-	for _, w := range r.changes {
+// end completes the membership changes whose outcome is certain by now.
+func (mc *memberChanges) end(out *raft.Output) {
+	kept := mc.pending[:0]
+	for _, w := range mc.pending {
 		if w.checking() {
 			kept = append(kept, w)
-		} else if o, known := r.changeOutcomeAt(w.at, out); known {
+		} else if o, known := mc.outcomeAt(w.at, out); known {
 			w.finish(o)
 		} else {
 			kept = append(kept, w)
 		}
 	}
-	clear(r.changes[len(kept):])
-	r.changes = kept
+	clear(mc.pending[len(kept):])
+	mc.pending = kept
 }
 
-// changeOutcomeAt says what became of a configuration that was appended at an entry. It is lost for
+// outcomeAt says what became of a configuration that was appended at an entry. It is lost for
 // certain once another entry is committed in its place, or one of a later term below it (see
 // waiters).
-func (r *replica) changeOutcomeAt(at raft.EntryID, out *raft.Output) (changeOutcome, bool) {
+func (mc *memberChanges) outcomeAt(at raft.EntryID, out *raft.Output) (changeOutcome, bool) {
 	if out.Commit < at.Index {
-		term, err := r.ledger.TermAt(out.Commit)
+		term, err := mc.ledger.TermAt(out.Commit)
 		return changeOutcome{err: &raft.NotLeaderError{Leader: out.Leader}}, err == nil && term > at.Term
 	}
-	now, err := r.ledger.BaseAt(at.Index)
+	now, err := mc.ledger.BaseAt(at.Index)
 	inForce := out.Configuration
 	switch {
 	case err != nil: // a snapshot has replaced the log
@@ -285,17 +298,17 @@ func (r *replica) changeOutcomeAt(at raft.EntryID, out *raft.Output) (changeOutc
 	return changeOutcome{entry: inForce}, true
 }
 
-// abandonChanges ends the wait for every membership change: the replica has stopped, or was
-// removed. Owner.
-func (r *replica) abandonChanges(why error) {
-	for _, w := range r.changes {
+// abandon ends the wait for every membership change: the replica has stopped, or was
+// removed.
+func (mc *memberChanges) abandon(why error) {
+	for _, w := range mc.pending {
 		err := uncertain(why)
 		if w.checking() { // it was never appended
-			if err = why; !r.failed() {
+			if err = why; !mc.r.failed() {
 				err = &raft.NotLeaderError{}
 			}
 		}
 		w.finish(changeOutcome{err: err})
 	}
-	r.changes = nil
+	mc.pending = nil
 }

@@ -192,7 +192,7 @@ func (g *Group) submitChangeAnywhere(request changeRequest, attempt int) (*Pendi
 	case leader == n.opts.ID || leader == raft.None:
 		return g.submitChange(request)
 	case protocol >= changeProtocol:
-		return r.forwardChange(leader, &request)
+		return r.calls.forwardChange(leader, &request)
 	case protocol > 0 && leader == g.Role().Leader:
 		return nil, &oldLeaderError{leader}
 	}
@@ -206,18 +206,18 @@ type invitingError string
 func (e invitingError) Error() string { return string(e) }
 
 // inviteAdded dials the nodes that changes would add, to learn their directories and formats. It
-// returns nil once all have answered. Owner.
-func (r *replica) inviteAdded(changes []MemberChange) (waiting error) {
+// returns nil once all have answered.
+func (mc *memberChanges) inviteAdded(changes []MemberChange) (waiting error) {
 	for _, c := range changes {
-		_, member := r.core.Configuration().Configuration.Member(c.ID)
-		described := c.Directory != [16]byte{} && r.tooOld(c.ID) == ""
+		_, member := mc.core.Configuration().Configuration.Member(c.ID)
+		described := c.Directory != [16]byte{} && mc.tooOld(c.ID) == ""
 		if c.Kind != raft.AddLearner && c.Kind != raft.AddVoter || member || described || c.Address == "" {
 			continue
 		}
-		if err := r.node.StartInvite(c.ID, c.Address); err != nil {
+		if err := mc.node.StartInvite(c.ID, c.Address); err != nil {
 			return err
 		}
-		if _, _, refusal := r.node.invited(c.ID, c.Address); refusal != "" && waiting == nil {
+		if _, _, refusal := mc.node.invited(c.ID, c.Address); refusal != "" && waiting == nil {
 			waiting = invitingError(fmt.Sprintf("node: %s at %s could not be invited: %s; nothing was done",
 				c.ID, c.Address, refusal))
 		}

@@ -210,9 +210,9 @@ func TestAnotherDirectoryIsNotBelieved(t *testing.T) {
 	config := (&Group{h.r}).Members().Configuration.Clone()
 	config.Members = append(config.Members, raft.Member{ID: "n4", Voter: true, Directory: [16]byte{5}})
 	h.r.configuration.Store(&raft.ConfigurationEntry{Configuration: config})
-	h.r.checkMemberDirectories()
-	require.False(t, h.r.isTrusted(&raft.Message{From: "n4"}))
-	require.True(t, h.r.isTrusted(&raft.Message{From: "n2"}))
+	h.r.driver.trust.checkDirectories()
+	require.False(t, h.r.driver.trust.isTrusted(&raft.Message{From: "n4"}))
+	require.True(t, h.r.driver.trust.isTrusted(&raft.Message{From: "n2"}))
 	require.ErrorContains(t, v.Admit(transport.Hello{Node: "n4", Directory: [16]byte{4}}, false), "choose a new id")
 	require.ErrorContains(t, v.Admit(transport.Hello{Node: "n4", Directory: [16]byte{5}}, false), "choose a new id")
 }

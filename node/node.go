@@ -491,8 +491,8 @@ func (n *Node) close() error {
 			r.roles.fail(ErrClosed)
 		}
 		r.failWaiters(ErrClosed)
-		r.abandonReads()
-		r.requeueLeaderAcks()
+		r.driver.rounds.abandon()
+		r.driver.proposer.requeueLeaderAcks()
 	}
 	n.syncer.turn()
 	n.snapshots.close()

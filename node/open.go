@@ -7,6 +7,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // OpenGroup opens this node's replica of a group, making it if it is not there yet. Every node of
@@ -55,9 +56,8 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 	dir := n.groupDir(opts.ID)
 	r := &replica{node: n, opts: opts, log: n.opts.Logger.With("group", opts.Name), roles: newRoles()}
 	r.owner = n.owners[uint64(opts.ID)%uint64(len(n.owners))]
-	r.lease.Store(int64(noLease))
+	r.lease.until.Store(int64(noLease))
 	r.proposals.limit, r.inbox.limit = opts.QueueBytes, 2*maxInflightBytes
-	r.calls.limit = opts.QueueBytes
 	lo := ledger.Options{
 		FS: n.files, Dir: dir, SegmentSize: opts.SegmentSize, TailBytes: opts.TailBytes, Logger: r.log,
 		Format:   n.opts.Format,
@@ -79,17 +79,34 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 	if err = errors.Join(err, n.checkInitialMembers(tip.Configuration)); err != nil {
 		return nil, errors.Join(err, r.ledger.Close())
 	}
-	r.loadAges()
-	if err := r.openMachine(dir); err != nil {
+	r.connectParts(dir)
+	ages := &ageTracker{r: r, ledger: r.ledger, opts: &r.opts, clock: n.opts.Clock, file: &r.provision.ages}
+	ages.load()
+	if err := r.machines.load(dir); err != nil {
 		return nil, errors.Join(err, r.ledger.Close())
 	}
 	if opts.Factory != nil {
-		r.beginReplay()
+		r.replay.begin()
 	}
-	if err := r.openCore(); err != nil {
+	if err := r.openCore(ages); err != nil {
 		return nil, errors.Join(err, r.machines.closeAll(), r.ledger.Close())
 	}
 	return r, nil
+}
+
+// connectParts hands each part of a replica what it depends on. REQUIRES: the ledger is open.
+func (r *replica) connectParts(dir string) {
+	n, l := r.node, r.ledger
+	r.calls = calls{r: r, limit: r.opts.QueueBytes}
+	r.yield = batchYield{node: n}
+	r.snapshots = snapshotState{ledger: l, log: r.log, clock: n.opts.Clock,
+		identity: snapshot.Identity{Cluster: n.cluster, Group: r.opts.ID, Incarnation: incarnation}}
+	r.replay = replay{ledger: l, progress: &r.progress, log: r.log, fs: n.opts.FS, dir: dir}
+	r.apply = applyState{r: r, ledger: l, progress: &r.progress, snapshots: &r.snapshots, waiting: &r.waiting}
+	r.provision = provisionState{r: r, ledger: l, opts: &r.opts,
+		ages: agesFile{fs: n.opts.FS, path: path.Join(dir, agesFileName), log: r.log}}
+	r.machines = machineSet{r: r, factory: r.opts.Factory, ledger: l, snapshots: &r.snapshots, log: r.log}
+	r.lag = lagWatch{r: r, progress: &r.progress}
 }
 
 // logProgress reports how much of a log is read.
@@ -106,9 +123,9 @@ const (
 	maxAppendBytes   = 1 << 20
 )
 
-func (r *replica) openCore() error {
+func (r *replica) openCore(ages *ageTracker) error {
 	at := r.ledger.Restart()
-	at.Commit = max(at.Base.ID.Index, raft.Index(r.applied.load()), r.replay.committed)
+	at.Commit = max(at.Base.ID.Index, raft.Index(r.progress.applied.load()), r.replay.committed)
 	core, err := raft.New(raft.Config{
 		ID: r.node.opts.ID, Seed: r.node.rng.Uint64(), Boot: r.node.boot,
 		ElectionTimeout: r.node.opts.ElectionTimeout, HeartbeatInterval: r.node.opts.HeartbeatInterval, CommitTimeout: r.node.opts.CommitTimeout,
@@ -118,20 +135,18 @@ func (r *replica) openCore() error {
 	if err != nil {
 		return err
 	}
-	r.core, r.format = core, newFormatState(r)
-	r.appendedAt = r.node.opts.Clock.Monotonic()
-	r.tickedAt = r.appendedAt
+	r.driver = newDriver(r, core, ages)
 	core.DiskStalled(r.snapshots.lostState.Load() != nil) // then it leaves leadership to others
-	r.directoryNamed = r.node.directoryWasNamed(&at)
+	r.driver.trust.directoryNamed = r.node.directoryWasNamed(&at)
 	entry := core.Configuration()
 	r.configuration.Store(&entry)
-	r.checkMemberDirectories()
-	r.commit.raise(uint64(at.Commit))
-	r.synced.Store(uint64(at.Last.Index))
+	r.driver.trust.checkDirectories()
+	r.progress.commit.raise(uint64(at.Commit))
+	r.progress.synced.Store(uint64(at.Last.Index))
 	for _, t := range r.ledger.Trims() {
-		r.noteTrim(t.At, t.KeepFrom)
+		r.driver.retention.noteTrim(t.At, t.KeepFrom)
 	}
-	r.runOnOwner(func(r *replica) { r.takeTrims(raft.Index(r.commit.load())) })
+	r.runOnOwner(func(d *driver) { d.retention.takeTrims(raft.Index(d.progress.commit.load())) })
 	return nil
 }
 
@@ -139,12 +154,12 @@ func (r *replica) openCore() error {
 func (r *replica) close() error {
 	var errs []error
 	if !r.failed() {
-		errs = append(errs, r.updateDurableMark())
-		r.queueAges(r.node.opts.Clock.Monotonic())
-		r.writeAges()
+		errs = append(errs, r.driver.writer.updateDurableMark())
+		r.driver.retention.ages.queue(r.node.opts.Clock.Monotonic())
+		r.provision.ages.write()
 		if r.apply.machine != nil {
 			errs = append(errs, r.apply.machine.Flush())
-			r.saveApplied()
+			r.replay.saveApplied(r.apply.machine)
 		}
 	}
 	if r.apply.reader != nil {

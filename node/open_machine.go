@@ -12,42 +12,43 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// openMachine opens the machine where the group file says it is, removes what an interrupted
+// load opens the machine where the group file says it is, removes what an interrupted
 // install has left, and, where the machine's own state is older than a snapshot, fills it from the
 // snapshot.
-func (r *replica) openMachine(dir string) error {
-	base := r.ledger.Base()
-	if r.opts.Factory == nil {
-		r.applied.raise(uint64(base.ID.Index))
-		r.appliedEnd.raise(uint64(base.Position))
+func (ms *machineSet) load(dir string) error {
+	base := ms.ledger.Base()
+	if ms.factory == nil {
+		ms.r.progress.applied.raise(uint64(base.ID.Index))
+		ms.r.progress.appliedEnd.raise(uint64(base.Position))
 		return nil
 	}
 	var err error
-	if r.snapshots.store, err = snapshot.Open(r.node.opts.FS, path.Join(dir, "images"), r.snapshotIdentity()); err != nil {
+	if ms.snapshots.store, err = snapshot.Open(ms.r.node.opts.FS, path.Join(dir, "images"),
+		ms.snapshots.identity); err != nil {
 		return err
 	}
-	for _, problem := range r.snapshots.store.Problems() {
-		r.log.Error("a snapshot is unusable; it is left in place", "err", problem)
+	for _, problem := range ms.snapshots.store.Problems() {
+		ms.log.Error("a snapshot is unusable; it is left in place", "err", problem)
 	}
-	place := r.machinePlace(r.ledger.EngineEpoch())
-	stored, err := r.dropOtherEpochs(dir, place)
+	place := ms.place(ms.ledger.EngineEpoch())
+	stored, err := ms.dropOtherEpochs(dir, place)
 	if err != nil {
 		return err
 	}
-	machine, err := r.openAt(place)
+	machine, err := ms.openAt(place)
 	if err != nil {
 		return err
 	}
-	applied, last := raft.Index(machine.Applied()), r.ledger.Last().Index
+	applied, last := raft.Index(machine.Applied()), ms.ledger.Last().Index
 	if applied == 0 {
-		if machine, applied, err = r.rebuildMachine(machine, place, stored); err != nil {
+		if machine, applied, err = ms.rebuild(machine, place, stored); err != nil {
 			return err
 		}
 	}
 	if applied == 0 && base.ID.Index > 0 {
-		r.snapshots.current.Store(&currentMachine{machine})
-		r.machines.add(machine)
-		r.markStateLost(fmt.Errorf("no snapshot at or above %s, where the log begins, can be read, "+
+		ms.snapshots.current.Store(&currentMachine{machine})
+		ms.add(machine)
+		ms.markStateLost(fmt.Errorf("no snapshot at or above %s, where the log begins, can be read, "+
 			"and the machine has applied nothing", base.ID), stored)
 		return nil
 	}
@@ -55,19 +56,19 @@ func (r *replica) openMachine(dir string) error {
 		return errors.Join(machine.Close(), &ledger.CorruptionError{Path: place.Dir, Index: applied, Err: fmt.Errorf(
 			"the machine has applied entry %d, expected %d to %d, the range of the ledger: one of the two is not this replica's, or is damaged; a machine that is behind, as after a time with another engine, is made anew once its engine's files are moved away", applied, base.ID.Index, last)})
 	}
-	at, err := r.ledger.BaseAt(applied)
-	fitting, unreadErr := r.usableSnapshots()
+	at, err := ms.ledger.BaseAt(applied)
+	fitting, unreadErr := ms.usableSnapshots()
 	if err = errors.Join(err, unreadErr); err != nil {
 		return errors.Join(err, machine.Close())
 	}
-	r.applied.raise(uint64(applied))
-	r.appliedEnd.raise(uint64(at.Position))
-	r.snapshots.current.Store(&currentMachine{machine})
-	r.apply.machine, r.apply.reader = machine, r.ledger.Reader(applied+1)
-	r.machines.add(machine)
+	ms.r.progress.applied.raise(uint64(applied))
+	ms.r.progress.appliedEnd.raise(uint64(at.Position))
+	ms.snapshots.current.Store(&currentMachine{machine})
+	ms.r.apply.machine, ms.r.apply.reader = machine, ms.ledger.Reader(applied+1)
+	ms.add(machine)
 	for _, meta := range fitting {
 		if meta.Base.ID.Index <= applied {
-			r.noteSnapshot(meta.Base)
+			ms.snapshots.note(meta.Base)
 			break
 		}
 	}
@@ -76,12 +77,12 @@ func (r *replica) openMachine(dir string) error {
 
 // openAt opens the machine at a place. If an earlier process ended while it was filling the machine
 // from a snapshot, the partial state is dropped first.
-func (r *replica) openAt(place statemachine.Place) (statemachine.Machine, error) {
-	machine, err := r.opts.Factory.Open(place)
+func (ms *machineSet) openAt(place statemachine.Place) (statemachine.Machine, error) {
+	machine, err := ms.factory.Open(place)
 	if errors.Is(err, statemachine.ErrIncomplete) {
-		r.log.Info("the machine was being filled when the process ended; it begins anew")
-		if err = r.opts.Factory.Drop(place); err == nil {
-			machine, err = r.opts.Factory.Open(place)
+		ms.log.Info("the machine was being filled when the process ended; it begins anew")
+		if err = ms.factory.Drop(place); err == nil {
+			machine, err = ms.factory.Open(place)
 		}
 	}
 	if err != nil {
@@ -92,9 +93,9 @@ func (r *replica) openAt(place statemachine.Place) (statemachine.Machine, error)
 
 // usableSnapshots are the snapshots that end within this log, newest first. One that was received
 // but not installed before a crash ends beyond it. Errors are those of covers.
-func (r *replica) usableSnapshots() (fitting []snapshot.Meta, err error) {
-	for _, meta := range slices.Backward(r.snapshots.store.List()) {
-		covered, err := r.covers(meta.Base)
+func (ms *machineSet) usableSnapshots() (fitting []snapshot.Meta, err error) {
+	for _, meta := range slices.Backward(ms.snapshots.store.List()) {
+		covered, err := ms.covers(meta.Base)
 		if err != nil {
 			return nil, err
 		}
@@ -105,17 +106,17 @@ func (r *replica) usableSnapshots() (fitting []snapshot.Meta, err error) {
 	return fitting, nil
 }
 
-// machinePlace is where the machine of an epoch is. Each snapshot that is installed begins a new
+// place is where the machine of an epoch is. Each snapshot that is installed begins a new
 // epoch, with a new machine.
-func (r *replica) machinePlace(epoch uint64) statemachine.Place {
-	dir := path.Join(r.node.groupDir(r.opts.ID), fmt.Sprintf("engine-%08x", epoch))
-	return statemachine.Place{Group: uint64(r.opts.ID), Epoch: epoch, Dir: dir}
+func (ms *machineSet) place(epoch uint64) statemachine.Place {
+	dir := path.Join(ms.r.node.groupDir(ms.r.opts.ID), fmt.Sprintf("engine-%08x", epoch))
+	return statemachine.Place{Group: uint64(ms.r.opts.ID), Epoch: epoch, Dir: dir}
 }
 
 // dropOtherEpochs removes the machines at all places but the current one. It reports whether
 // anything is stored there.
-func (r *replica) dropOtherEpochs(dir string, current statemachine.Place) (stored bool, err error) {
-	epochs, err := r.opts.Factory.Epochs(uint64(r.opts.ID), dir)
+func (ms *machineSet) dropOtherEpochs(dir string, current statemachine.Place) (stored bool, err error) {
+	epochs, err := ms.factory.Epochs(uint64(ms.r.opts.ID), dir)
 	if err != nil {
 		return false, fmt.Errorf("listing the machine's epochs: %w", err)
 	}
@@ -124,38 +125,38 @@ func (r *replica) dropOtherEpochs(dir string, current statemachine.Place) (store
 		if e == current.Epoch {
 			continue
 		}
-		if err := r.opts.Factory.Drop(r.machinePlace(e)); err != nil {
+		if err := ms.factory.Drop(ms.place(e)); err != nil {
 			return false, fmt.Errorf("dropping the machine's epoch %d: %w", e, err)
 		}
 	}
-	files, _ := r.node.opts.FS.List(current.Dir) // the directory need not exist
+	files, _ := ms.r.node.opts.FS.List(current.Dir) // the directory need not exist
 	return slices.Contains(epochs, current.Epoch) || len(files) > 0, nil
 }
 
-// rebuildMachine fills a machine that reports no applied entry from the newest snapshot that fits
+// rebuild fills a machine that reports no applied entry from the newest snapshot that fits
 // the ledger. It returns the machine and the snapshot's index, or 0 if there is no such snapshot.
 // After an error the machine is closed.
 //
 // If something is stored at its place, the machine may hold state without knowing its index. That
 // state is dropped first, provided that a snapshot or the log can replace it.
-func (r *replica) rebuildMachine(
+func (ms *machineSet) rebuild(
 	machine statemachine.Machine, place statemachine.Place, stored bool,
 ) (statemachine.Machine, raft.Index, error) {
-	fitting, err := r.usableSnapshots()
+	fitting, err := ms.usableSnapshots()
 	if err != nil {
 		return nil, 0, errors.Join(err, machine.Close())
 	}
-	wholeLog := r.ledger.BaseID().Index == 0 && r.ledger.Last().Index > 0
+	wholeLog := ms.ledger.BaseID().Index == 0 && ms.ledger.Last().Index > 0
 	if stored && (len(fitting) > 0 || wholeLog) {
-		if machine, err = r.reopenEmpty(machine, place); err != nil {
+		if machine, err = ms.reopenEmpty(machine, place); err != nil {
 			return nil, 0, err
 		}
 	}
 	for _, meta := range fitting {
 		progress := Opening{Step: "loading the snapshot", Total: meta.Bytes}
-		err := r.restore(machine, meta, func(struct{}) bool {
+		err := ms.restore(machine, meta, func(struct{}) bool {
 			progress.Done = min(progress.Done+fillBytes, progress.Total)
-			return r.reportOpening(progress) == nil
+			return ms.r.reportOpening(progress) == nil
 		})
 		switch {
 		case err == nil:
@@ -163,15 +164,15 @@ func (r *replica) rebuildMachine(
 		case errors.Is(err, errClosing): // the next start drops the partial state, as after a crash
 			return nil, 0, errors.Join(ErrClosed, machine.Close())
 		case errors.Is(err, errAheadOfSnapshot): // the machine is at fault, so other snapshots won't help
-			return nil, 0, errors.Join(err, machine.Close(), r.opts.Factory.Drop(place))
+			return nil, 0, errors.Join(err, machine.Close(), ms.factory.Drop(place))
 		case errors.Is(err, statemachine.ErrNoSpace) || errors.Is(err, ledger.ErrNoSpace):
 			// Nothing is wrong with the snapshot.
 			err = fmt.Errorf("filling the machine from its snapshot takes something that is lacking for now; "+
 				"see to that and start again: %w", err)
 			return nil, 0, errors.Join(err, machine.Close())
 		}
-		r.log.Error("a snapshot could not be loaded; trying an older one", "image", meta, "err", err)
-		if machine, err = r.reopenEmpty(machine, place); err != nil {
+		ms.log.Error("a snapshot could not be loaded; trying an older one", "image", meta, "err", err)
+		if machine, err = ms.reopenEmpty(machine, place); err != nil {
 			return nil, 0, err
 		}
 	}
@@ -179,11 +180,13 @@ func (r *replica) rebuildMachine(
 }
 
 // reopenEmpty closes a machine, drops its state and opens an empty one at the same place.
-func (r *replica) reopenEmpty(machine statemachine.Machine, place statemachine.Place) (statemachine.Machine, error) {
-	if err := errors.Join(machine.Close(), r.opts.Factory.Drop(place)); err != nil {
+func (ms *machineSet) reopenEmpty(
+	machine statemachine.Machine, place statemachine.Place,
+) (statemachine.Machine, error) {
+	if err := errors.Join(machine.Close(), ms.factory.Drop(place)); err != nil {
 		return nil, err
 	}
-	return r.openAt(place)
+	return ms.openAt(place)
 }
 
 // errAheadOfSnapshot: it is unknown whether the machine holds the entries after its snapshot, so
@@ -194,8 +197,8 @@ var errAheadOfSnapshot = errors.New("the machine is ahead of the snapshot from w
 // restore fills a machine from a snapshot, and leaves it at the snapshot's index. It calls pause
 // now and then, and gives up when that returns false. The parameter of pause has no meaning:
 // iter.Pull, which runs installations, asks for one.
-func (r *replica) restore(machine statemachine.Machine, meta snapshot.Meta, pause func(struct{}) bool) error {
-	reader, err := r.snapshots.store.Open(meta)
+func (ms *machineSet) restore(machine statemachine.Machine, meta snapshot.Meta, pause func(struct{}) bool) error {
+	reader, err := ms.snapshots.store.Open(meta)
 	if err != nil {
 		return err
 	}

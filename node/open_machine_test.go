@@ -163,7 +163,7 @@ func TestOwnMachineThatIsAheadOfItsSnapshotIsRefused(t *testing.T) {
 	h := newHandNode(t, 3, g)
 	h.imageHere(raft.EntryID{Index: 50, Term: 2}, 40)
 	h.settle()
-	require.Zero(t, h.r.applied.load(), "the snapshot is not installed")
+	require.Zero(t, h.r.progress.applied.load(), "the snapshot is not installed")
 
 	h = &handNode{t: t, disk: disk.New(1), clock: &handClock{}}
 	h.open(1, g, false)

@@ -60,7 +60,7 @@ func TestNoMoreFilesForAWhile(t *testing.T) {
 		require.True(t, known, i)
 	}
 	require.Empty(t, g.Shortage())
-	require.False(t, h.r.diskFull.Load())
+	require.False(t, h.r.space.full.Load())
 }
 
 // What is committed and no more in memory waits until the log can be read.
@@ -78,10 +78,10 @@ func TestEntriesAreAppliedOnceTheLogCanBeRead(t *testing.T) {
 	h.settle()
 	h.ticksOn()
 	require.NoError(t, h.r.roles.load().Err)
-	require.Zero(t, h.r.applied.load())
+	require.Zero(t, h.r.progress.applied.load())
 	remove()
 	h.ticksOn()
-	require.Equal(t, uint64(3), h.r.applied.load())
+	require.Equal(t, uint64(3), h.r.progress.applied.load())
 }
 
 // A follower that can't look at its log takes no entries that replace others, until it can.

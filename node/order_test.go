@@ -96,7 +96,7 @@ func readWhileAloneAgain(t *testing.T, together func(...func())) {
 			require.GreaterOrEqual(t, index, acknowledged)
 		}
 	}, func() { h.owners[0].loop.Turn() })
-	require.True(t, h.r.leadsAlone.Load())
+	require.True(t, h.r.lease.leadsAlone.Load())
 }
 
 // waitWhileApplied: who waits for an entry is told, however far the applier is when he begins.
@@ -106,7 +106,7 @@ func waitWhileApplied(t *testing.T, together func(...func())) {
 	h.submit("a")
 	h.turning = []*Loop{h.applier.loop}
 	h.settle()
-	index := Index(h.r.applyLimit.load())
+	index := Index(h.r.progress.applyLimit.load())
 	together(func() {
 		require.NoError(t, (&Group{h.r}).WaitApplied(t.Context(), index))
 	}, func() { h.applier.loop.Turn() })
@@ -303,8 +303,8 @@ func transferWhileObeyed(t *testing.T, together func(...func())) {
 		require.NoError(t, group.Transfer(ctx, "n2"))
 	}, func() {
 		for asked := false; !asked; time.Sleep(time.Millisecond) {
-			require.NoError(t, group.ask(ctx, func(r *replica) error {
-				asked = r.core.Status().Transfer == "n2"
+			require.NoError(t, group.ask(ctx, func(d *driver) error {
+				asked = d.core.Status().Transfer == "n2"
 				return nil
 			}))
 		}
@@ -339,9 +339,9 @@ func meetWhileNamed(t *testing.T, together func(...func())) {
 		refused = h.checkDirectory(transport.Hello{Node: "n9", Directory: [16]byte{9}}, true)
 	}, func() {
 		h.r.configuration.Store(&c)
-		h.r.checkMemberDirectories()
+		h.r.driver.trust.checkDirectories()
 	})
-	require.True(t, refused != nil || h.r.distrusted["n9"])
+	require.True(t, refused != nil || h.r.driver.trust.distrusted["n9"])
 }
 
 // waitWhileEnded: whoever comes to a queue that closes is told, once.

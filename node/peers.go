@@ -232,9 +232,9 @@ func (n *Node) addressOf(m raft.Member) string {
 // takesPart reports whether the replica still exchanges messages with the members in force. It
 // stops once it knows that this node is no member.
 func (r *replica) takesPart(c *raft.ConfigurationEntry) bool {
-	if r.removed.Load() {
+	if r.status.removed.Load() {
 		return false
 	}
 	_, isMember := c.Configuration.Member(r.node.opts.ID)
-	return isMember || c.ID.Index > raft.Index(r.commit.load())
+	return isMember || c.ID.Index > raft.Index(r.progress.commit.load())
 }

@@ -241,9 +241,9 @@ func (l *link) resolve(o *outbound) (size int, ok bool) {
 // reportLostAppend tells a leader's core that an append was not sent. A replica that no longer
 // leads is told nothing: it would take its own leader for unreachable and call an election.
 func (l *link) reportLostAppend(r *replica) {
-	r.tellCore(func(core *raft.Core) {
-		if r.leading {
-			core.Unreachable(l.peer)
+	r.runOnOwner(func(d *driver) {
+		if d.leading && !d.r.failed() {
+			d.core.Unreachable(l.peer)
 		}
 	})
 }
@@ -255,20 +255,20 @@ func (l *link) reportUnreadable(r *replica, damage *ledger.CorruptionError, last
 	if damage.Index != 0 {
 		last = damage.Index
 	}
-	r.runOnOwner(func(r *replica) {
-		if !r.leading || r.failed() {
+	r.runOnOwner(func(d *driver) {
+		if !d.leading || d.r.failed() {
 			return
 		}
-		if r.unreadable != last {
-			r.unreadable = last
-			r.log.Error("the disk has lost an entry that a peer needs; another node is asked to lead, or the peer gets a snapshot", "peer", l.peer, "err", damage)
+		if d.unreadable != last {
+			d.unreadable = last
+			d.r.log.Error("the disk has lost an entry that a peer needs; another node is asked to lead, or the peer gets a snapshot", "peer", l.peer, "err", damage)
 		}
-		hasSnapshot := r.opts.Factory != nil && r.snapshots.newest().index >= last
-		if r.opts.Factory != nil && !hasSnapshot {
-			r.snapshots.wanted.Store(true)
-			r.node.applier.work.add(r)
+		hasSnapshot := d.r.opts.Factory != nil && d.r.snapshots.newest().index >= last
+		if d.r.opts.Factory != nil && !hasSnapshot {
+			d.r.snapshots.wanted.Store(true)
+			d.r.node.applier.work.add(d.r)
 		}
-		r.core.Unreadable(l.peer, hasSnapshot)
+		d.core.Unreadable(l.peer, hasSnapshot)
 	})
 }
 

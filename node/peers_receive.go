@@ -77,7 +77,7 @@ func (v receiver) messages(from raft.NodeID, head, body []byte) error {
 			continue
 		}
 		if m.Type == raft.MsgHeartbeat {
-			r.noteHeartbeat(&in.message)
+			r.lag.noteHeartbeat(&in.message)
 		}
 		if r.inbox.push(in) {
 			r.owner.work.add(r)

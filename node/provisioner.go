@@ -28,38 +28,12 @@ func (p *provisioner) turn() (more bool) {
 		if r.failed() {
 			continue
 		}
-		unfinished, err := r.ledger.Provision()
+		unfinished, full := r.provision.turn()
 		p.loop.step()
-		full := errors.Is(err, fs.ErrNoSpace)
 		if full {
 			withoutSpace = append(withoutSpace, r)
 		}
-		if r.diskFull.Swap(full) && !full {
-			p.node.syncer.work.add(r) // it has kept what found no space
-		}
-		lacksSpace := r.spaceWatch.observe(p.node.opts.Clock.Monotonic(), full || r.writeBlocked.Load())
-		if r.lacksSpace.Swap(lacksSpace) != lacksSpace || lacksSpace {
-			r.runOnOwner((*replica).reportDisk)
-		}
-		if failed := (*ledger.FailedError)(nil); errors.As(err, &failed) {
-			r.fail(err)
-			continue
-		}
-		if cleanupFailed := err != nil && !full; cleanupFailed != r.cleanupFailed {
-			if r.cleanupFailed = cleanupFailed; cleanupFailed {
-				r.log.Warn("could not tidy up the log; it is tried again after the next write", "err", err)
-			}
-		}
-		r.writeAges()
-		if unfinished {
-			p.work.add(r)
-			more = true
-		} else if r.diskUseWanted.Swap(false) {
-			r.measureDisk()
-		}
-		if r.throttled.Load() {
-			r.owner.work.add(r)
-		}
+		more = more || unfinished
 	}
 	if len(withoutSpace) > 0 && p.removeSpares() {
 		for _, r := range withoutSpace {
@@ -67,6 +41,52 @@ func (p *provisioner) turn() (more bool) {
 		}
 	}
 	return more
+}
+
+// provisionState prepares space for one group's log and tidies it up. Provisioner.
+type provisionState struct {
+	r      *replica
+	ledger *ledger.Ledger
+	opts   *GroupOptions
+
+	shortage spaceWatch
+	ages     agesFile
+	// diskUseUnknown: the last attempt to measure the disk failed. cleanupFailed: files that the log no
+	// longer needs could not be removed the last time.
+	diskUseUnknown, cleanupFailed bool
+}
+
+// turn does one piece of work. It reports whether more is left, and whether the disk was full.
+func (p *provisionState) turn() (more, full bool) {
+	r := p.r
+	unfinished, err := p.ledger.Provision()
+	full = errors.Is(err, fs.ErrNoSpace)
+	if r.space.full.Swap(full) && !full {
+		r.node.syncer.work.add(r) // it has kept what found no space
+	}
+	lacksSpace := p.shortage.observe(r.node.opts.Clock.Monotonic(), full || r.space.writeBlocked.Load())
+	if r.space.lacking.Swap(lacksSpace) != lacksSpace || lacksSpace {
+		r.runOnOwner((*driver).reportDisk)
+	}
+	if failed := (*ledger.FailedError)(nil); errors.As(err, &failed) {
+		r.fail(err)
+		return false, full
+	}
+	if cleanupFailed := err != nil && !full; cleanupFailed != p.cleanupFailed {
+		if p.cleanupFailed = cleanupFailed; cleanupFailed {
+			r.log.Warn("could not tidy up the log; it is tried again after the next write", "err", err)
+		}
+	}
+	p.ages.write()
+	if unfinished {
+		r.node.provisioner.work.add(r)
+	} else if r.space.useWanted.Swap(false) {
+		p.measureDisk()
+	}
+	if r.progress.throttled.Load() {
+		r.owner.work.add(r)
+	}
+	return unfinished, full
 }
 
 // removeSpares removes the segment files that the groups keep to write again, and reports whether
@@ -82,7 +102,7 @@ func (p *provisioner) removeSpares() (removed bool) {
 // retry looks again at the groups that met a full disk. Ticker.
 func (p *provisioner) retry() {
 	for _, r := range p.node.replicas() {
-		if r.diskFull.Load() {
+		if r.space.full.Load() {
 			p.work.add(r)
 		}
 	}

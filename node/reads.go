@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -47,7 +48,7 @@ func (g *Group) SubmitRead() (*Pending, error) {
 // linearizable for the reasons given at publishLease, as a lease that needs no clock: nobody else
 // can be elected before this leader has sent a configuration that gives away a vote.
 func (g *Group) readAlone() (Index, bool) {
-	if !g.r.leadsAlone.Load() {
+	if !g.r.lease.leadsAlone.Load() {
 		return 0, false
 	}
 	index := g.Committed()
@@ -65,7 +66,7 @@ func (g *Group) queueRead() (joined, error) {
 	}
 	read, err := r.reads.join()
 	if read.othersFollow {
-		r.yieldForBatch()
+		r.yield.toOthers()
 	}
 	if read.wake {
 		r.owner.work.add(r)
@@ -80,7 +81,7 @@ func (g *Group) queueRead() (joined, error) {
 // round trip to the owner, and does not block.
 func (g *Group) LeaseRead() (Index, bool) {
 	r := g.r
-	until := raft.Monotonic(r.lease.Load())
+	until := raft.Monotonic(r.lease.until.Load())
 	index := g.Committed()
 	// The clock is read last: whoever was stopped above finds the lease gone.
 	if until == noLease || r.node.opts.Clock.Monotonic() >= until || g.usable() != nil {
@@ -112,7 +113,7 @@ func (g *Group) FreshIndex(d time.Duration) (Index, bool) {
 		return index, true
 	}
 	now := g.r.node.opts.Clock.Monotonic()
-	if last := g.r.lastRound.Load(); last != nil && now.Sub(last.began) <= d {
+	if last := g.r.lease.lastRound.Load(); last != nil && now.Sub(last.began) <= d {
 		return last.index, true
 	}
 	return 0, false
@@ -123,6 +124,34 @@ func (g *Group) FreshIndex(d time.Duration) (Index, bool) {
 type confirmedRound struct {
 	began raft.Monotonic
 	index raft.Index
+}
+
+// readLease is what lets reads do without a round. The owner writes it; any goroutine reads it.
+type readLease struct {
+	// until is when the lease ends, a raft.Monotonic.
+	until atomic.Int64
+	// lastRound is the confirmed round that began last.
+	lastRound atomic.Pointer[confirmedRound]
+	// leadsAlone is raft.Core.LeadsAlone.
+	leadsAlone atomic.Bool
+}
+
+// readRounds has the core confirm batches of reads, and publishes the lease. Owner.
+type readRounds struct {
+	core      *raft.Core
+	boot      uint64
+	leaseTime time.Duration
+	queue     *readQueue
+	waiting   *readWaiters
+	applied   *watermark
+	replay    *replay
+	lease     *readLease
+	failure   *atomic.Pointer[FailedError]
+
+	// batches wait for the core to confirm their rounds, and hold so many reads. next numbers them.
+	batches []*readBatch
+	reads   int
+	next    uint64
 }
 
 // noLease is published when there is no lease.
@@ -141,19 +170,19 @@ const noLease = raft.Monotonic(math.MinInt64)
 //     acknowledged, and a lease is published only after an entry of this term is committed.
 //   - A commit index is sent to others only after it is published here, so no follower has served a
 //     read of a later state before.
-func (r *replica) publishLease() {
-	if alone := !r.failed() && r.core.LeadsAlone(); r.leadsAlone.Load() != alone {
-		r.leadsAlone.Store(alone)
+func (rr *readRounds) publishLease() {
+	if alone := rr.failure.Load() == nil && rr.core.LeadsAlone(); rr.lease.leadsAlone.Load() != alone {
+		rr.lease.leadsAlone.Store(alone)
 	}
-	if r.opts.Lease == 0 {
+	if rr.leaseTime == 0 {
 		return
 	}
 	until := noLease
-	if !r.failed() {
-		until = r.core.LeaseUntil()
+	if rr.failure.Load() == nil {
+		until = rr.core.LeaseUntil()
 	}
-	if raft.Monotonic(r.lease.Load()) != until {
-		r.lease.Store(int64(until))
+	if raft.Monotonic(rr.lease.until.Load()) != until {
+		rr.lease.until.Store(int64(until))
 	}
 }
 
@@ -161,74 +190,74 @@ func (r *replica) publishLease() {
 // given up still counts.
 const maxReads = 1 << 16
 
-// takeReads starts one read round for all reads that have arrived. While more reads wait for the
+// start starts one read round for all reads that have arrived. While more reads wait for the
 // rounds in progress than are queued, the queued ones stay, so that more of them share the next
 // round.
-func (r *replica) takeReads(now raft.Monotonic) {
-	batch := r.reads.take(r.readsInRounds)
+func (rr *readRounds) start(now raft.Monotonic) {
+	batch := rr.queue.take(rr.reads)
 	if batch == nil {
 		return
 	}
-	if r.readsInRounds+r.readWaiting.count()+batch.reads > maxReads {
+	if rr.reads+rr.waiting.count()+batch.reads > maxReads {
 		batch.complete(0, ErrBusy)
 		return
 	}
-	batch.counter, batch.began = r.nextRead, now
-	r.nextRead++
-	if err := r.core.ForwardRead(raft.ReadID{Boot: r.node.boot, Counter: batch.counter}); err != nil {
+	batch.counter, batch.began = rr.next, now
+	rr.next++
+	if err := rr.core.ForwardRead(raft.ReadID{Boot: rr.boot, Counter: batch.counter}); err != nil {
 		batch.complete(0, err)
 		return
 	}
-	r.readBatches = append(r.readBatches, batch)
-	r.readsInRounds += batch.reads
+	rr.batches = append(rr.batches, batch)
+	rr.reads += batch.reads
 }
 
-// endReads serves the reads that are confirmed, or has them wait for the applier, and ends those
-// that failed. Owner.
-func (r *replica) endReads(out *raft.Output) {
+// end serves the reads that are confirmed, or has them wait for the applier, and ends those
+// that failed.
+func (rr *readRounds) end(out *raft.Output) {
 	for _, read := range out.Reads {
-		batch := r.takeBatch(read.ID)
+		batch := rr.takeBatch(read.ID)
 		if batch == nil {
 			continue
 		}
-		r.replay.limit(read.Index)
-		if last := r.lastRound.Load(); last == nil || last.began < batch.began {
-			r.lastRound.Store(&confirmedRound{batch.began, read.Index})
+		rr.replay.limit(read.Index)
+		if last := rr.lease.lastRound.Load(); last == nil || last.began < batch.began {
+			rr.lease.lastRound.Store(&confirmedRound{batch.began, read.Index})
 		}
-		if !r.readWaiting.wait(readWait{index: read.Index, batch: batch, servableElsewhere: true}, &r.applied) {
+		if !rr.waiting.wait(readWait{index: read.Index, batch: batch, servableElsewhere: true}, rr.applied) {
 			batch.complete(read.Index, nil)
 		}
 	}
 	for _, id := range out.ReadsFailed {
-		if batch := r.takeBatch(id); batch != nil {
+		if batch := rr.takeBatch(id); batch != nil {
 			batch.complete(0, &raft.NotLeaderError{Leader: out.Leader})
 		}
 	}
 	if out.Removed { // last, as this output may also have confirmed reads
-		r.readWaiting.abandon(out.Commit, &raft.NotLeaderError{})
+		rr.waiting.abandon(out.Commit, &raft.NotLeaderError{})
 	}
 }
 
 // takeBatch removes and returns the batch of a read id, nil if there is none.
-func (r *replica) takeBatch(id raft.ReadID) *readBatch {
-	for i, b := range r.readBatches {
-		if b.counter == id.Counter && id.Boot == r.node.boot {
-			r.readBatches = slices.Delete(r.readBatches, i, i+1)
-			r.readsInRounds -= b.reads
+func (rr *readRounds) takeBatch(id raft.ReadID) *readBatch {
+	for i, b := range rr.batches {
+		if b.counter == id.Counter && id.Boot == rr.boot {
+			rr.batches = slices.Delete(rr.batches, i, i+1)
+			rr.reads -= b.reads
 			return b
 		}
 	}
 	return nil
 }
 
-// abandonReads fails the reads that wait for a round that will not be confirmed any more.
-func (r *replica) abandonReads() {
+// abandon fails the reads that wait for a round that will not be confirmed any more.
+func (rr *readRounds) abandon() {
 	err := error(ErrClosed)
-	if f := r.failure.Load(); f != nil {
+	if f := rr.failure.Load(); f != nil {
 		err = f
 	}
-	for _, b := range r.readBatches {
+	for _, b := range rr.batches {
 		b.complete(0, err)
 	}
-	r.readBatches, r.readsInRounds = nil, 0
+	rr.batches, rr.reads = nil, 0
 }

@@ -152,7 +152,8 @@ func TestFresh(t *testing.T) {
 	s.answer(h)
 	_, known, err := p.Poll()
 	require.True(t, known && err == nil)
-	require.Equal(t, &confirmedRound{raft.Monotonic(began), 1}, h.r.lastRound.Load(), "it counts from when it began")
+	require.Equal(t, &confirmedRound{raft.Monotonic(began), 1}, h.r.lease.lastRound.Load(),
+		"it counts from when it began")
 	index, err := g.Fresh(t.Context(), 20*time.Millisecond)
 	require.NoError(t, err)
 	require.Equal(t, Index(1), index)
@@ -223,7 +224,7 @@ func TestTheOnlyVoterReadsWhatItHasAcknowledgedAlone(t *testing.T) {
 	h.owners[0].loop.Turn()
 	h.syncer.loop.Turn()
 	var read *Pending
-	h.r.runOnOwner(func(*replica) { // runs between the two
+	h.r.runOnOwner(func(*driver) { // runs between the two
 		_, known, err := p.Poll()
 		require.True(t, known && err == nil)
 		read, err = (&Group{h.r}).SubmitRead()
@@ -245,7 +246,7 @@ func TestEveryReadCoversAnAppendThatTheOnlyVoterAcknowledged(t *testing.T) {
 	h.owners[0].loop.Turn()
 	h.syncer.loop.Turn()
 	checked := false
-	h.r.runOnOwner(func(*replica) { // runs in the middle of the turn that acknowledges
+	h.r.runOnOwner(func(*driver) { // runs in the middle of the turn that acknowledges
 		out, known, err := p.Poll()
 		require.True(t, known && err == nil)
 		index, ok := g.LeaseRead()

@@ -35,7 +35,7 @@ func (f droppers) Drop(p statemachine.Place) error {
 // machine has lost its state.
 func newLostState(t *testing.T, g GroupOptions) *handNode {
 	h := newHandNode(t, 3, g)
-	h.r.markStateLost(errors.New("lost"), false)
+	h.r.machines.markStateLost(errors.New("lost"), false)
 	h.settle()
 	m, records := h.appended(1, 0, 0, raft.KindEmpty, raft.KindData)
 	h.say(m, records...)
@@ -94,14 +94,14 @@ func TestALostStateIsNotFilledBeyondTheDurableLog(t *testing.T) {
 		h.snapshots.loop.Turn()
 		h.applier.loop.Turn()
 	}
-	require.Zero(t, h.r.applied.load())
+	require.Zero(t, h.r.progress.applied.load())
 	require.ErrorIs(t, (&Group{h.r}).Serving(), ErrStateLost)
 
 	h.settle()
-	require.EqualValues(t, 2, h.r.synced.Load())
+	require.EqualValues(t, 2, h.r.progress.synced.Load())
 	h.refill(meta)
 	require.NoError(t, (&Group{h.r}).Serving())
-	require.EqualValues(t, 2, h.r.applied.load())
+	require.EqualValues(t, 2, h.r.progress.applied.load())
 }
 
 // An image proves rotten when it has gone into the machine in part. The next one goes into an empty
@@ -178,7 +178,7 @@ func TestAnInstallationOvertakesTheFillingOfALostState(t *testing.T) {
 	machine := (&Group{h.r}).Machine().(*counter)
 	require.False(t, machine.closed)
 	require.EqualValues(t, 40, machine.n)
-	require.EqualValues(t, 50, h.r.applied.load())
+	require.EqualValues(t, 50, h.r.progress.applied.load())
 	require.Equal(t, []uint64{2, 1}, dropped)
 }
 

@@ -6,12 +6,15 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"log/slog"
 	"path"
 	"slices"
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // After a restart a state machine may be older than it was before: it starts from a snapshot, or
@@ -32,6 +35,12 @@ var ErrNotReady = errors.New("node: this replica is not ready: it has not replay
 
 // replay is how far a restarted replica has to apply its log.
 type replay struct {
+	ledger   *ledger.Ledger
+	progress *progress
+	log      *slog.Logger
+	fs       fs.FS
+	dir      string
+
 	// target is at or above every index that earlier runs have applied. It only falls. Any goroutine.
 	target atomic.Uint64
 	// committed is the index from the applied file, or 0. It is fixed once the replica is open.
@@ -58,8 +67,8 @@ func (p *replay) limit(index raft.Index) {
 // Other errors: ErrStateLost, ErrClosed, *FailedError, or ctx's.
 func (g *Group) WaitReplayed(ctx context.Context) error {
 	r := g.r
-	for !r.replayed() {
-		if g.mayReplay() && g.awaitApplyProgress(ctx) || r.replayed() {
+	for !r.replay.done() {
+		if g.mayReplay() && g.awaitApplyProgress(ctx) || r.replay.done() {
 			continue
 		}
 		return cmp.Or(ctx.Err(), g.usable(), g.Serving(), ErrNotReady)
@@ -67,20 +76,20 @@ func (g *Group) WaitReplayed(ctx context.Context) error {
 	return nil
 }
 
-// replayed reports whether the machine has reached the target. Any goroutine.
-func (r *replica) replayed() bool { return r.applied.load() >= r.replay.target.Load() }
+// done reports whether the machine has reached the target. Any goroutine.
+func (p *replay) done() bool { return p.progress.applied.load() >= p.target.Load() }
 
 // mayReplay reports whether the replay can finish without waiting for other nodes to return.
 func (g *Group) mayReplay() bool {
 	otherVoter := func(m raft.Member) bool { return m.ID != g.r.node.opts.ID && (m.Voter || m.WasVoter) }
-	return g.r.commit.load() >= g.r.replay.target.Load() || g.Role().Leader != raft.None ||
+	return g.r.progress.commit.load() >= g.r.replay.target.Load() || g.Role().Leader != raft.None ||
 		!slices.ContainsFunc(g.Members().Configuration.Members, otherVoter)
 }
 
 // awaitApplyProgress waits for the next entry to be applied, for as long as an election may take.
 func (g *Group) awaitApplyProgress(ctx context.Context) bool {
 	next := g.Applied() + 1
-	if g.r.replayed() { // checked after Applied, so that next is not past the target
+	if g.r.replay.done() { // checked after Applied, so that next is not past the target
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*g.r.node.opts.ElectionTimeout+g.r.opts.Lease)
@@ -96,51 +105,50 @@ const (
 
 // encodeApplied returns the content of the applied file. It names the end of the log, so that it is
 // ignored if a release that doesn't know the file has continued the log.
-func (r *replica) encodeApplied(applied raft.Index) []byte {
-	le, tip := binary.LittleEndian, r.ledger.Tip()
+func (p *replay) encodeApplied(applied raft.Index) []byte {
+	le, tip := binary.LittleEndian, p.ledger.Tip()
 	b := le.AppendUint64([]byte(appliedMagic), uint64(applied))
 	b = le.AppendUint64(b, uint64(tip.ID.Index))
 	b = le.AppendUint32(b, tip.Checksum)
 	return le.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// beginReplay sets the target of the replay. It removes the applied file, which is outdated as soon
+// begin sets the target of the replay. It removes the applied file, which is outdated as soon
 // as this run applies more. A file that is missing or damaged means a crash. REQUIRES: the replica
 // is being opened.
-func (r *replica) beginReplay() {
-	last := r.ledger.Last().Index
-	r.replay.target.Store(uint64(last))
-	fsys, dir := r.node.opts.FS, r.node.groupDir(r.opts.ID)
+func (p *replay) begin() {
+	last := p.ledger.Last().Index
+	p.target.Store(uint64(last))
+	fsys, dir := p.fs, p.dir
 	b, err := fs.ReadFile(fsys, path.Join(dir, appliedFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
 	if err = errors.Join(err, fsys.Remove(path.Join(dir, appliedFile)), fsys.SyncDir(dir)); err != nil {
-		r.log.Warn("the applied file can't be used; local reads may have to wait for a leader", "err", err)
+		p.log.Warn("the applied file can't be used; local reads may have to wait for a leader", "err", err)
 		return
 	}
 	if len(b) < len(appliedMagic)+8 {
 		return
 	}
 	applied := raft.Index(binary.LittleEndian.Uint64(b[len(appliedMagic):]))
-	if applied <= last && slices.Equal(b, r.encodeApplied(applied)) {
-		r.replay.committed = applied
-		r.replay.limit(applied)
+	if applied <= last && slices.Equal(b, p.encodeApplied(applied)) {
+		p.committed = applied
+		p.limit(applied)
 	}
 }
 
 // saveApplied writes the applied file, unless the machine has stored the whole log's state, or it is
 // not known how far earlier runs got. Without the file local reads only wait for a leader, so an
 // error is just logged. REQUIRES: every loop has ended, and the machine is flushed.
-func (r *replica) saveApplied() {
-	applied := r.applied.load()
-	reached := max(applied, r.replay.target.Load())
-	if reached > max(applied, r.commit.load()) || raft.Index(r.apply.machine.Durable()) >= r.ledger.Last().Index {
+func (p *replay) saveApplied(machine statemachine.Machine) {
+	applied := p.progress.applied.load()
+	reached := max(applied, p.target.Load())
+	if reached > max(applied, p.progress.commit.load()) || raft.Index(machine.Durable()) >= p.ledger.Last().Index {
 		return
 	}
-	dir := r.node.groupDir(r.opts.ID)
-	err := fs.WriteFileAtomic(r.node.opts.FS, dir, path.Join(dir, appliedFile), r.encodeApplied(raft.Index(reached)))
+	err := fs.WriteFileAtomic(p.fs, p.dir, path.Join(p.dir, appliedFile), p.encodeApplied(raft.Index(reached)))
 	if err != nil {
-		r.log.Warn("the applied file can't be written; after the next start local reads wait for a leader", "err", err)
+		p.log.Warn("the applied file can't be written; after the next start local reads wait for a leader", "err", err)
 	}
 }

@@ -18,7 +18,7 @@ func followerWithTail(t *testing.T) *handNode {
 	m, records := h.appended(1, 0, 3, raft.KindEmpty, raft.KindData, raft.KindData, raft.KindData, raft.KindData)
 	h.say(m, records...)
 	h.settle()
-	require.EqualValues(t, 3, h.r.applied.load())
+	require.EqualValues(t, 3, h.r.progress.applied.load())
 	return h
 }
 
@@ -50,7 +50,7 @@ func TestReplayAfterACleanStopNeedsNoLeader(t *testing.T) {
 	require.False(t, h.isReplayed())
 	h.settle()
 	require.True(t, h.isReplayed())
-	require.EqualValues(t, 3, h.r.applied.load(), "the tail is not known to be committed")
+	require.EqualValues(t, 3, h.r.progress.applied.load(), "the tail is not known to be committed")
 }
 
 func TestReplayAfterACrashNeedsALeader(t *testing.T) {
@@ -102,7 +102,7 @@ func TestReplayIgnoresAnOutdatedAppliedFile(t *testing.T) {
 	})
 	t.Run("an older release has continued the log", func(t *testing.T) {
 		h := followerWithTail(t)
-		old := h.r.encodeApplied(3)
+		old := h.r.replay.encodeApplied(3)
 		m, records := h.appended(1, 5, 6, raft.KindData)
 		h.say(m, records...)
 		h.settle()
@@ -118,7 +118,7 @@ func TestReplayIgnoresAnOutdatedAppliedFile(t *testing.T) {
 			h.open(3, handStore(), false)
 			h.settle()
 			require.False(t, h.isReplayed())
-			require.Zero(t, h.r.commit.load())
+			require.Zero(t, h.r.progress.commit.load())
 		}
 	})
 }

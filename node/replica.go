@@ -10,145 +10,73 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// replica is a group on this node: the state that only its owner touches, and the queues and
-// watermarks through which the other loops reach it.
+// replica is a group on this node. Its methods and its shared parts are safe for any goroutine. The
+// remaining parts belong to one loop each, and other goroutines reach them through the queues.
 type replica struct {
-	node   *Node
-	opts   GroupOptions
-	log    *slog.Logger
-	owner  *owner
-	ledger *ledger.Ledger
-	roles  *roles
-	// fingerprint tells the group from another one of the same id (HeldGroup.fingerprint).
-	// mismatchedPeers have opened such another one.
-	fingerprint     uint16
-	mismatchedPeers sync.Map
-	// refusedBecause is why the leader's last entries were refused, nil when they were taken. Owner to
-	// anyone.
-	refusedBecause atomic.Pointer[error]
+	// Fixed once the replica is open. fingerprint tells the group from another one of the same id.
+	node        *Node
+	opts        GroupOptions
+	log         *slog.Logger
+	owner       *owner
+	ledger      *ledger.Ledger
+	fingerprint uint16
 
-	// listed says which worklists the replica is on.
-	listed [stages]atomic.Bool
-	// failure is why the replica has stopped; nil while it works.
-	failure atomic.Pointer[FailedError]
+	// State that the loops share. failure is why the replica has stopped, nil while it works.
+	failure         atomic.Pointer[FailedError]
+	configuration   atomic.Pointer[raft.ConfigurationEntry] // the one in force; nobody changes it
+	maintainer      atomic.Pointer[Maintainer]              // set once
+	mismatchedPeers sync.Map                                // those with another fingerprint
+	listed          [stages]atomic.Bool                     // the worklists that the replica is on
+	roles           *roles
+	progress        progress
+	status          status
+	space           spaceState
+	lease           readLease
+	snapshots       snapshotState
+	replay          replay
 
-	// Queues to the owner, bounded in bytes.
+	// Queues to the owner, and from there to the syncer.
 	proposals pendingQueue
+	yield     batchYield
 	reads     readQueue
 	inbox     inbox
 	control   controlQueue
-	// writes go to the syncer.
-	writes writeQueue
+	writes    writeQueue
 
-	// Watermarks. syncedSeq: syncer to owner, the last durable Output. applyLimit: owner to applier,
-	// min(commit, synced). commit: owner to anyone. applied and appliedEnd: applier to anyone. synced
-	// is the last durable entry; it goes back when uncommitted entries are replaced: owner to anyone.
-	syncedSeq  watermark
-	applyLimit watermark
-	commit     watermark
-	synced     atomic.Uint64
-	applied    watermark
-	appliedEnd watermark
-	// throttled: the owner waits for the applier or the syncer to catch up and wants to be woken by
-	// their progress.
-	throttled atomic.Bool
-	// configuration is the one in force; nobody changes it. lease is until when LeaseRead serves, a
-	// raft.Monotonic. lastRound is the confirmed read round that began last. Owner to anyone.
-	configuration atomic.Pointer[raft.ConfigurationEntry]
-	lease         atomic.Int64
-	lastRound     atomic.Pointer[confirmedRound]
-	// leadsAlone is raft.Core.LeadsAlone. Owner to anyone.
-	leadsAlone atomic.Bool
-	// removed: a committed configuration leaves this node out. Owner to anyone.
-	removed atomic.Bool
-	// diskFull: the last attempt to write or to prepare space met a full device, or something else
-	// that is lacking for now. The ledger logs that, and says what.
-	diskFull atomic.Bool
-	// writeBlocked: a write waits for space. Syncer to provisioner. lacksSpace: space has been lacking
-	// for a while. Provisioner to anyone. refusesAppends: there is no space for what the leader sends.
-	// Owner to anyone.
-	writeBlocked, lacksSpace, refusesAppends atomic.Bool
-	spaceWatch                               spaceWatch // provisioner
-	// diskUseWanted: the owner wants to know how full the disk is. Owner to provisioner.
-	// diskUseUnknown: the last attempt to find out failed. Provisioner.
-	diskUseWanted  atomic.Bool
-	diskUseUnknown bool
-	// cleanupFailed: files that the log no longer needs could not be removed the last time.
-	// Provisioner.
-	cleanupFailed bool
-	// quiet: the group is quiet (raft.Config.QuietAfter). Owner writes, any goroutine reads.
-	quiet atomic.Bool
-	// lag detects that the replica is behind.
-	lag lagWatch
-
-	// concurrentWriters: at the owner's last turn several proposals waited for their outcome. Until
-	// noYieldUntil, a raft.Monotonic, yieldForBatch does nothing.
-	concurrentWriters atomic.Bool
-	noYieldUntil      atomic.Int64
-
+	// Callers who wait: for the applier, for all voters, for an index, for the leader's answer.
 	waiting     waiters
 	voterAcks   voterAcks
 	readWaiting readWaiters
-	// calls are the writes that the leader was handed for callers of this replica.
-	calls calls
+	calls       calls
 
-	// maintainer looks after the state machine; nil when there is none. It is set once, by any
-	// goroutine.
-	maintainer atomic.Pointer[Maintainer]
-
-	// Owner only from here on.
-	core *raft.Core
-	// seq is that of the core's last output. unsynced are the outputs that the syncer has and that are
-	// not durable yet. hardState and sendSynced are the state to write and the messages to send once
-	// that is durable, collected for the syncer's next batch.
-	seq        uint64
-	unsynced   []unsyncedOutput
-	hardState  *raft.HardState
-	sendSynced []raft.Message
-	// readBatches wait for the core to confirm their rounds. nextRead numbers them.
-	nextRead      uint64
-	readBatches   []*readBatch
-	readsInRounds int          // reads in readBatches
-	changes       []changeWait // membership changes whose outcome is open
-	// directoryNamed: a configuration in the log has named this node's directory. distrusted are the
-	// members that this node knows by another directory than the configuration does.
-	directoryNamed bool
-	distrusted     map[raft.NodeID]bool
-	trims          []trimEntry // in the log, and not committed yet
-	trim           trimState
-	leading        bool
-	// tickedAt is when the core was last told the time, appendedAt when something was last appended,
-	// retainedAt when retention was last checked. nextTimerAt is when a timer is due next.
-	// markCurrent: the ledger's durable mark has been updated since the last append.
-	tickedAt, appendedAt, retainedAt, nextTimerAt raft.Monotonic
-	markCurrent                                   bool
-	// unreadable is the damaged entry that a peer last needed.
-	unreadable raft.Index
-	// stuckAt is one above the index at which releaseStuckWaiters last found this replica stuck; 0:
-	// not stuck.
-	stuckAt     uint64
-	maintenance maintenance
-	format      formatState
-	// active: the replica is on its owner's list of replicas with timers.
-	active bool
-	// leaderAcks are proposals that wait for this disk alone, ascending by index.
-	leaderAcks []waiter
-	// votersLagTo: a voter lacks entries up to this one, and nobody waits for it. 0: none is known to
-	// lag.
-	votersLagTo raft.Index
-	entries     []raft.Entry // scratch
-	newWaiters  []waiter     // scratch
-
-	apply     applyState
-	replay    replay
-	snapshots snapshotState
-	machines  openMachines
+	// What each loop owns.
+	driver    *driver        // owner
+	apply     applyState     // applier
+	provision provisionState // provisioner
+	machines  machineSet     // snapshots
+	lag       lagWatch       // ticker
 }
 
-// unsyncedOutput is an output that the syncer has, and the last entry of the log at that time.
-type unsyncedOutput struct {
-	seq  uint64
-	last raft.Index
+// progress is how far each loop has got with a replica's log.
+type progress struct {
+	// syncedSeq is the last durable output of the core. Syncer to owner.
+	syncedSeq watermark
+	// synced is the last durable entry; it goes back when uncommitted entries are replaced. applyLimit
+	// is min(commit, synced). Owner to anyone.
+	synced             atomic.Uint64
+	commit, applyLimit watermark
+	// applied is the last applied entry, and appliedEnd where it ends in the log. Applier to anyone.
+	applied, appliedEnd watermark
+	// throttled: the owner waits for the applier or the syncer, and wants to be woken by their progress.
+	throttled atomic.Bool
+}
+
+// status is what the owner publishes of a replica besides its role and configuration.
+type status struct {
+	// removed: a committed configuration leaves this node out. quiet: see raft.Config.QuietAfter.
+	removed, quiet atomic.Bool
+	// refusedBecause is why the leader's last entries were refused, nil when they were taken.
+	refusedBecause atomic.Pointer[error]
 }
 
 // inbound is a peer's message that the receiver has checked.
@@ -166,11 +94,10 @@ type inbound struct {
 type inbox struct {
 	limit int // bytes
 
-	mu      sync.Mutex
-	items   []inbound
-	spare   []inbound
-	bytes   int
-	dropped uint64
+	mu    sync.Mutex
+	items []inbound
+	spare []inbound
+	bytes int
 }
 
 const inboundCost = 256
@@ -179,7 +106,6 @@ func (q *inbox) push(m inbound) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.bytes+inboundCost+m.bytes > q.limit && len(q.items) > 0 {
-		q.dropped++
 		return false
 	}
 	q.items = append(q.items, m)
@@ -204,10 +130,10 @@ func (q *inbox) take() []inbound {
 // each peer and each waiting caller.
 type controlQueue struct {
 	mu    sync.Mutex
-	items []func(*replica)
+	items []func(*driver)
 }
 
-func (q *controlQueue) take() []func(*replica) {
+func (q *controlQueue) take() []func(*driver) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	taken := q.items
@@ -216,7 +142,7 @@ func (q *controlQueue) take() []func(*replica) {
 }
 
 // runOnOwner runs f on the owner, some time later. Any goroutine.
-func (r *replica) runOnOwner(f func(*replica)) {
+func (r *replica) runOnOwner(f func(*driver)) {
 	r.control.mu.Lock()
 	r.control.items = append(r.control.items, f)
 	r.control.mu.Unlock()
@@ -226,9 +152,9 @@ func (r *replica) runOnOwner(f func(*replica)) {
 // tellCore calls f with the core on the owner, some time later, unless the replica has stopped. Any
 // goroutine.
 func (r *replica) tellCore(f func(*raft.Core)) {
-	r.runOnOwner(func(r *replica) {
-		if !r.failed() {
-			f(r.core)
+	r.runOnOwner(func(d *driver) {
+		if !d.r.failed() {
+			f(d.core)
 		}
 	})
 }
@@ -268,7 +194,7 @@ func (r *replica) failWaiters(reason error) {
 // notifyRoleChange calls the hook for a role change, and has a new leader's Maintainer begin.
 func (r *replica) notifyRoleChange(s RoleState) {
 	if s.Ready {
-		r.runOnOwner((*replica).maintain)
+		r.maintainSoon()
 	}
 	if h := r.node.opts.Hooks.RoleChanged; h != nil {
 		h(r.opts.ID, r.opts.Name, s)

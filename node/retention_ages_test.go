@@ -67,13 +67,13 @@ func TestEntriesCountAsNewWithoutAUsableAgesFile(t *testing.T) {
 		},
 	} {
 		h, g := agedFollower(t)
-		data, err := fs.ReadFile(h.disk, h.r.agesPath())
+		data, err := fs.ReadFile(h.disk, h.r.provision.ages.path)
 		require.NoError(t, err)
-		require.NoError(t, fs.WriteFileAtomic(h.disk, "data", h.r.agesPath(), change(data)))
+		require.NoError(t, fs.WriteFileAtomic(h.disk, "data", h.r.provision.ages.path, change(data)))
 		h.open(3, g, false)
-		require.LessOrEqual(t, h.r.retentionLimit(diskUse{}), Index(1), name)
+		require.LessOrEqual(t, h.r.driver.retention.limit(diskUse{}), Index(1), name)
 		h.clock.now += g.KeepFor
-		require.Greater(t, h.r.retentionLimit(diskUse{}), Index(1), name)
+		require.Greater(t, h.r.driver.retention.limit(diskUse{}), Index(1), name)
 	}
 }
 
@@ -82,7 +82,7 @@ func TestSavedAgesDoNotApplyToReplacedEntries(t *testing.T) {
 	t.Parallel()
 	h, g := agedFollower(t)
 	h.open(3, g, false)
-	require.Greater(t, h.r.retentionLimit(diskUse{}), Index(1))
+	require.Greater(t, h.r.driver.retention.limit(diskUse{}), Index(1))
 	m, records := h.appended(2, 0, 0, slices.Repeat([]raft.Kind{raft.KindData}, 70)...)
 	h.say(m, records...)
 	h.settle()
@@ -91,5 +91,5 @@ func TestSavedAgesDoNotApplyToReplacedEntries(t *testing.T) {
 	require.NoError(t, h.Close())
 	remove()
 	h.open(3, g, false)
-	require.LessOrEqual(t, h.r.retentionLimit(diskUse{}), Index(1))
+	require.LessOrEqual(t, h.r.driver.retention.limit(diskUse{}), Index(1))
 }

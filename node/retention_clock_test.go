@@ -72,10 +72,10 @@ func TestNewLeaderWithAnotherClockKeepsYoungEntries(t *testing.T) {
 	}
 	h.clock.ahead = month
 	h.lead()
-	require.LessOrEqual(t, h.r.retentionLimit(diskUse{}), Index(1))
+	require.LessOrEqual(t, h.r.driver.retention.limit(diskUse{}), Index(1))
 	require.NoError(t, h.Close())
 	h.open(3, g, false)
-	require.LessOrEqual(t, h.r.retentionLimit(diskUse{}), Index(1), "after a restart")
+	require.LessOrEqual(t, h.r.driver.retention.limit(diskUse{}), Index(1), "after a restart")
 }
 
 // A node that restarts more often than KeepFor still removes old entries, and no younger ones.
@@ -126,5 +126,5 @@ func TestIdleFollowerRecordsAges(t *testing.T) {
 	h.first()
 	h.disk = h.disk.Clone()
 	h.open(3, g, false)
-	require.Greater(t, h.r.retentionLimit(diskUse{}), Index(1))
+	require.Greater(t, h.r.driver.retention.limit(diskUse{}), Index(1))
 }

@@ -29,24 +29,23 @@ func (o *GroupOptions) trimsAt(wall int64) bool {
 }
 
 // requestDiskUse has the provisioner look how full the disk is (measureDisk), as that may block. If
-// too full, proposeTrim is called with the result. Owner.
-func (r *replica) requestDiskUse() {
-	if r.leading && r.opts.watchesDisk() && !r.diskUseWanted.Swap(true) {
-		r.node.provisioner.work.add(r)
+// too full, proposeTrim is called with the result.
+func (rt *retention) requestDiskUse() {
+	if rt.driver.leads() && rt.opts.watchesDisk() && !rt.r.space.useWanted.Swap(true) {
+		rt.r.node.provisioner.work.add(rt.r)
 	}
 }
 
 // measureDisk finds out how full the disk is, and has the owner trim the log if that is too full.
-// Provisioner.
-func (r *replica) measureDisk() {
-	base := uint64(r.ledger.Base().Position)
-	space, err := r.ledger.DiskSpace()
+func (p *provisionState) measureDisk() {
+	base := uint64(p.ledger.Base().Position)
+	space, err := p.ledger.DiskSpace()
 	if err == nil && space.Total == 0 {
 		err = errors.New("the file system gives no size")
 	}
-	if unknown := err != nil; unknown != r.diskUseUnknown {
-		if r.diskUseUnknown = unknown; unknown {
-			r.log.Warn("can't tell how full the disk is; until that has passed, the log is trimmed by its size and age alone", "err", err)
+	if unknown := err != nil; unknown != p.diskUseUnknown {
+		if p.diskUseUnknown = unknown; unknown {
+			p.r.log.Warn("can't tell how full the disk is; until that has passed, the log is trimmed by its size and age alone", "err", err)
 		}
 	}
 	if err != nil {
@@ -54,23 +53,24 @@ func (r *replica) measureDisk() {
 	}
 	taken, total := float64(space.Total-min(space.Free, space.Total)), float64(space.Total)
 	use := diskUse{used: taken / total}
-	use.crowded = r.opts.TrimAnyHourFrom > 0 && use.used > r.opts.TrimAnyHourFrom
+	use.crowded = p.opts.TrimAnyHourFrom > 0 && use.used > p.opts.TrimAnyHourFrom
 	// Leaving is space of segments that are no longer part of the log: it will be free soon.
-	if surplus := taken - total*r.opts.TrimAnyAgeFrom - float64(space.Leaving); r.opts.TrimAnyAgeFrom > 0 && surplus > 0 {
+	if surplus := taken - total*p.opts.TrimAnyAgeFrom - float64(space.Leaving); p.opts.TrimAnyAgeFrom > 0 &&
+		surplus > 0 {
 		use.freeTo = base + uint64(surplus) + 1
 	}
 	if use.crowded || use.freeTo > 0 {
-		r.runOnOwner(func(r *replica) { r.proposeTrim(use) })
+		p.r.runOnOwner(func(d *driver) { d.retention.proposeTrim(use) })
 	}
 }
 
 // limitByDisk is the limit at which a trim removes the segments below disk.freeTo; 0 when all may
 // stay. It is one above the first entry that is to stay, so that a trim removes the segment before
 // that entry.
-func (r *replica) limitByDisk(disk diskUse) raft.Index {
-	end := uint64(r.ledger.End())
+func (rt *retention) limitByDisk(disk diskUse) raft.Index {
+	end := uint64(rt.ledger.End())
 	if disk.freeTo == 0 || end == 0 {
 		return 0
 	}
-	return r.segmentAt(min(disk.freeTo+r.opts.SegmentSize-1, end-1)) + 1
+	return rt.segmentAt(min(disk.freeTo+rt.opts.SegmentSize-1, end-1)) + 1
 }

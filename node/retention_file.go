@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"log/slog"
 	"math"
 	"path"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -31,90 +33,97 @@ const (
 
 // agesFile passes the content of the ages file from the owner to the provisioner, which writes it.
 type agesFile struct {
+	fs   fs.FS
+	path string
+	log  *slog.Logger
+
 	pending atomic.Pointer[[]byte]
 	// failed: the last write failed. Provisioner.
 	failed bool
 }
 
-// noteAge records the end of the log and the time if entries are removed by age, and has the
-// provisioner save the ages when that is due. Owner.
-func (r *replica) noteAge() {
-	if r.opts.KeepFor == 0 || r.failed() {
+// ageTracker keeps the ages of a log's entries up to date, and has them saved. Owner.
+type ageTracker struct {
+	ages
+	r      *replica
+	ledger *ledger.Ledger
+	opts   *GroupOptions
+	clock  Clock
+	file   *agesFile
+}
+
+// update records the end of the log and the time if entries are removed by age, and has the
+// provisioner save the ages when that is due.
+func (t *ageTracker) update() {
+	if t.opts.KeepFor == 0 || t.r.failed() {
 		return
 	}
-	now, a := r.node.opts.Clock.Monotonic(), &r.trim.ages
-	a.note(now, r.ledger.Tip(), r.opts.KeepFor)
-	if now.Sub(a.savedAt) >= min(r.opts.KeepFor/agesSavesPerPeriod, maxAgesSaveInterval) && r.queueAges(now) {
-		r.node.provisioner.work.add(r)
+	now := t.clock.Monotonic()
+	t.note(now, t.ledger.Tip(), t.opts.KeepFor)
+	if now.Sub(t.savedAt) >= min(t.opts.KeepFor/agesSavesPerPeriod, maxAgesSaveInterval) && t.queue(now) {
+		t.r.node.provisioner.work.add(t.r)
 	}
 }
 
-// queueAges prepares the ages file for writeAges, and reports whether it needs to be written. It
+// queue prepares the ages file for the provisioner, and reports whether it needs to be written. It
 // doesn't while the log is in its first segment, or once it shows that all entries are old enough.
 // Owner, Close.
-func (r *replica) queueAges(now raft.Monotonic) bool {
-	a := &r.trim.ages
-	if len(a.samples) == 0 {
+func (t *ageTracker) queue(now raft.Monotonic) bool {
+	if len(t.samples) == 0 {
 		return false
 	}
-	newest := a.samples[len(a.samples)-1]
-	if uint64(newest.end) < r.opts.SegmentSize || a.savedAt.Sub(newest.at) >= r.opts.KeepFor {
+	newest := t.samples[len(t.samples)-1]
+	if uint64(newest.end) < t.opts.SegmentSize || t.savedAt.Sub(newest.at) >= t.opts.KeepFor {
 		return false
 	}
 	// Only the index and term of a durable entry can never name another entry after a crash.
-	synced := raft.Index(r.synced.Load())
-	durable := slices.DeleteFunc(slices.Clone(a.samples), func(s ageSample) bool { return s.last.Index > synced })
-	data := appendAges(r.agesHeader(), durable, now)
-	r.trim.file.pending.Store(&data)
-	a.savedAt = now
+	synced := raft.Index(t.r.progress.synced.Load())
+	durable := slices.DeleteFunc(slices.Clone(t.samples), func(s ageSample) bool { return s.last.Index > synced })
+	data := appendAges(t.header(), durable, now)
+	t.file.pending.Store(&data)
+	t.savedAt = now
 	return true
 }
 
-// writeAges writes the ages file if queueAges has prepared one. Provisioner, Close.
-func (r *replica) writeAges() {
-	f := &r.trim.file
+// write writes the ages file if the owner has prepared one. Provisioner, Close.
+func (f *agesFile) write() {
 	data := f.pending.Swap(nil)
 	if data == nil {
 		return
 	}
-	name := r.agesPath()
-	err := fs.WriteFileAtomic(r.node.opts.FS, path.Dir(name), name, *data)
+	err := fs.WriteFileAtomic(f.fs, path.Dir(f.path), f.path, *data)
 	if err != nil && !f.failed {
-		r.log.Warn("could not save the ages of the log's entries; after a restart they may be kept longer", "err", err)
+		f.log.Warn("could not save the ages of the log's entries; after a restart they may be kept longer", "err", err)
 	}
 	f.failed = err != nil
 }
 
-// loadAges continues with the saved ages of the entries that the log still holds. All other entries
+// load continues with the saved ages of the entries that the log still holds. All other entries
 // count as new.
-func (r *replica) loadAges() {
-	if r.opts.KeepFor == 0 {
+func (t *ageTracker) load() {
+	if t.opts.KeepFor == 0 {
 		return
 	}
-	now := r.node.opts.Clock.Monotonic()
+	now := t.clock.Monotonic()
 	var samples []ageSample
-	data, err := fs.ReadFile(r.node.opts.FS, r.agesPath())
+	data, err := fs.ReadFile(t.file.fs, t.file.path)
 	if err == nil {
-		samples, err = decodeAges(data, r.agesHeader(), now)
+		samples, err = decodeAges(data, t.header(), now)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		r.log.Warn("could not read the ages of the log's entries; they count as new", "file", r.agesPath(), "err", err)
+		t.r.log.Warn("could not read the ages of the log's entries; they count as new", "file", t.file.path, "err", err)
 	}
 	// Two logs with the same entry are the same up to it, so a sample holds if its entry is there.
 	samples = slices.DeleteFunc(samples, func(s ageSample) bool {
-		term, err := r.ledger.TermAt(s.last.Index)
+		term, err := t.ledger.TermAt(s.last.Index)
 		return err != nil || term != s.last.Term
 	})
-	r.trim.ages = ages{samples: samples, savedAt: now}
-	r.trim.ages.note(now, r.ledger.Tip(), r.opts.KeepFor)
+	t.ages = ages{samples: samples, savedAt: now}
+	t.note(now, t.ledger.Tip(), t.opts.KeepFor)
 }
 
-func (r *replica) agesPath() string {
-	return path.Join(r.node.groupDir(r.opts.ID), agesFileName)
-}
-
-func (r *replica) agesHeader() []byte {
-	return binary.LittleEndian.AppendUint64(append([]byte(agesMagic), r.node.directory[:]...), uint64(r.opts.ID))
+func (t *ageTracker) header() []byte {
+	return binary.LittleEndian.AppendUint64(append([]byte(agesMagic), t.r.node.directory[:]...), uint64(t.opts.ID))
 }
 
 // appendAges appends the samples, with their ages at now, and the checksum to a header.

@@ -22,7 +22,7 @@ func (h *handNode) follow(n int, commit Index) {
 func (h *handNode) followUntilFull(commit Index) {
 	h.t.Helper()
 	h.disk.SetCapacity(h.disk.Used())
-	for !h.r.refusesAppends.Load() {
+	for !h.r.space.refusesAppends.Load() {
 		h.follow(1, commit)
 	}
 }
@@ -46,7 +46,7 @@ func TestAFullFollowerTrimsToItsLeadersBase(t *testing.T) {
 	blockWrite := func(h *handNode) {
 		h.disk.SetCapacity(h.disk.Used())
 		h.follow(30, 100)
-		require.True(h.t, h.r.writeBlocked.Load())
+		require.True(h.t, h.r.space.writeBlocked.Load())
 		h.pass(markTicks * h.opts.TickInterval) // the update of the durable mark waits, too
 	}
 	for name, fill := range map[string]func(h *handNode){
@@ -65,7 +65,7 @@ func TestAFullFollowerTrimsToItsLeadersBase(t *testing.T) {
 			h := newHandNode(t, 3, handLog())
 			h.follow(100, 100)
 			fill(h)
-			base := h.r.segmentAt(5*h.r.opts.SegmentSize) - 1
+			base := h.r.driver.retention.segmentAt(5*h.r.opts.SegmentSize) - 1
 			h.hearBase(2*time.Second, base)
 			require.Equal(t, base, h.r.ledger.BaseID().Index)
 			full, _ := (&Group{h.r}).NoSpace()
@@ -75,7 +75,7 @@ func TestAFullFollowerTrimsToItsLeadersBase(t *testing.T) {
 			m, records := h.appended(last.Term, last.Index, 100, raft.KindData)
 			h.say(m, records...)
 			h.settle()
-			require.EqualValues(t, last.Index+1, h.r.synced.Load())
+			require.EqualValues(t, last.Index+1, h.r.progress.synced.Load())
 		})
 	}
 }
@@ -87,7 +87,7 @@ func TestAFullFollowerTrimsAheadOfAnInstallation(t *testing.T) {
 	h.follow(100, 100)
 	h.disk.SetCapacity(h.disk.Used())
 	h.follow(60, 100)
-	require.True(t, h.r.writeBlocked.Load())
+	require.True(t, h.r.space.writeBlocked.Load())
 	h.disk.SetCapacity(h.disk.Used() + 48<<10) // enough for an empty log, and not for the write
 	base := raft.Base{ID: raft.EntryID{Index: 1000, Term: 1}, Position: 1 << 24, Configuration: h.opts.members()}
 	h.say(raft.Message{Type: raft.MsgSnapshot, From: "n3", Term: 1, Image: &raft.SnapshotMeta{Base: base}})
@@ -123,7 +123,7 @@ func TestAFullFollowerKeepsWhatIsNotCommitted(t *testing.T) {
 	h.follow(100, 40)
 	h.followUntilFull(40)
 	h.hearBase(2*time.Second, 1000)
-	require.Equal(t, h.r.segmentAt(2*h.r.opts.SegmentSize)-1, h.r.ledger.BaseID().Index)
+	require.Equal(t, h.r.driver.retention.segmentAt(2*h.r.opts.SegmentSize)-1, h.r.ledger.BaseID().Index)
 	require.Less(t, h.r.ledger.BaseID().Index, Index(40))
 }
 
@@ -144,10 +144,10 @@ func TestTrimsInVainLeaveNothingQueued(t *testing.T) {
 		h := newHandNode(t, 3, handLog())
 		h.follow(100, 5)
 		h.disk.SetCapacity(h.disk.Used())
-		for !h.r.diskFull.Load() {
+		for !h.r.space.full.Load() {
 			h.follow(more, 5)
 		}
-		require.Equal(t, more > 1, h.r.writeBlocked.Load())
+		require.Equal(t, more > 1, h.r.space.writeBlocked.Load())
 		h.hearBase(2*time.Second, 90)
 		queued := len(h.r.writes.items)
 		h.hearBase(2*time.Second, 90)

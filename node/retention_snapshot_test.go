@@ -26,7 +26,7 @@ func TestFollowerKeepsTheLogAfterItsOwnSnapshot(t *testing.T) {
 	h.r.opts.ImageEveryEntries = math.MaxInt64
 	receive(60, data...)
 	receive(120, raft.KindTrim) // it allows removing all entries before it
-	require.EqualValues(t, 121, h.r.commit.load())
+	require.EqualValues(t, 121, h.r.progress.commit.load())
 	require.EqualValues(t, 60, h.r.snapshots.newest().index)
 	base := h.r.ledger.Base().ID.Index
 	require.NotZero(t, base, "what the snapshot covers is removed")

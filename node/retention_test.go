@@ -64,7 +64,7 @@ func TestAReplacedLogSaysNothingOfTheNewOne(t *testing.T) {
 	require.Equal(t, base.ID, h.r.ledger.Base().ID)
 	follow(h.appended(2, 5, 5, slices.Concat(data, data)...))
 	follow(raft.Message{Type: raft.MsgHeartbeat, From: "n3", Term: 2, Commit: 110}, nil)
-	require.EqualValues(t, 110, h.r.applied.load())
+	require.EqualValues(t, 110, h.r.progress.applied.load())
 	require.Equal(t, base.ID, h.r.ledger.Base().ID, "nobody has trimmed this log")
-	require.LessOrEqual(t, h.r.retentionLimit(diskUse{}), base.ID.Index+1, "nor would this node, if it led")
+	require.LessOrEqual(t, h.r.driver.retention.limit(diskUse{}), base.ID.Index+1, "nor would this node, if it led")
 }

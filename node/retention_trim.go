@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -25,8 +26,21 @@ type trimEntry struct {
 	keepFrom raft.Index
 }
 
-// trimState is a replica's progress with removing the head of its log. Owner.
-type trimState struct {
+// retention decides how much of the head of a replica's log may go, and has it removed. Owner.
+type retention struct {
+	r         *replica
+	driver    coreDriver
+	core      *raft.Core
+	ledger    *ledger.Ledger
+	progress  *progress
+	snapshots *snapshotState
+	opts      *GroupOptions
+	clock     Clock
+
+	// trims are in the log, and not committed yet.
+	trims []trimEntry
+	// checkedAt is when the rules were last applied.
+	checkedAt raft.Monotonic
 	// target is the highest keepFrom that is committed, or that a leader's base allows.
 	target raft.Index
 	// proposed is the highest keepFrom that this replica has proposed as leader.
@@ -37,99 +51,113 @@ type trimState struct {
 	running bool
 	// retry: the last attempt found no space for the new base.
 	retry bool
-	// ages say how old entries are, for KeepFor, and file saves them.
-	ages ages
-	file agesFile
+	ages  *ageTracker
+}
+
+// due returns when the rules are to be applied next. A leader decides what is removed, and a replica
+// that found no space tries again. With a state machine little changes between two snapshots, but
+// what the leader could not propose when the last one was made must not wait for the next.
+func (rt *retention) due() raft.Monotonic {
+	if rt.driver.leads() && !rt.r.status.quiet.Load() || rt.retry || rt.mayTrimToLeaderBase() {
+		return rt.r.node.ticksAfter(rt.checkedAt, retentionTicks)
+	}
+	return raft.Forever
+}
+
+// truncate forgets the entries from an index on, which the log has lost.
+func (rt *retention) truncate(from raft.Index) {
+	rt.ages.truncate(rt.ledger.Tip())
+	rt.trims = slices.DeleteFunc(rt.trims, func(t trimEntry) bool { return t.at >= from })
 }
 
 // noteTrim notes a trim entry in the log. keepFrom is at most the entry's own index, so that it
 // never removes entries that aren't committed.
-func (r *replica) noteTrim(at, keep raft.Index) {
-	r.trims = append(r.trims, trimEntry{at: at, keepFrom: min(keep, at)})
+func (rt *retention) noteTrim(at, keep raft.Index) {
+	rt.trims = append(rt.trims, trimEntry{at: at, keepFrom: min(keep, at)})
 }
 
 // takeTrims carries out the trims that are committed now, including those from before this process
 // started.
-func (r *replica) takeTrims(commit raft.Index) {
+func (rt *retention) takeTrims(commit raft.Index) {
 	n := 0
-	for n < len(r.trims) && r.trims[n].at <= commit {
-		r.trim.target = max(r.trim.target, r.trims[n].keepFrom)
+	for n < len(rt.trims) && rt.trims[n].at <= commit {
+		rt.target = max(rt.target, rt.trims[n].keepFrom)
 		n++
 	}
 	if n > 0 {
-		r.trims = append(r.trims[:0], r.trims[n:]...)
-		r.trimHead()
+		rt.trims = append(rt.trims[:0], rt.trims[n:]...)
+		rt.trimHead()
 	}
 }
 
 // mayTrimToLeaderBase says that this replica has no space, and holds entries that a leader has
-// removed. Owner.
-func (r *replica) mayTrimToLeaderBase() bool {
-	return r.lacksSpace.Load() && r.core.LeaderBase() > r.ledger.BaseID().Index
+// removed.
+func (rt *retention) mayTrimToLeaderBase() bool {
+	return rt.r.space.lacking.Load() && rt.core.LeaderBase() > rt.ledger.BaseID().Index
 }
 
 // trimToLeaderBase removes what a leader has removed, as far as this replica knows its own entries
-// to be committed. Owner.
-func (r *replica) trimToLeaderBase() {
+// to be committed.
+func (rt *retention) trimToLeaderBase() {
 	// A trim keeps the last segment that begins below its limit, here the one behind the base.
-	keep := min(r.core.LeaderBase()+2, raft.Index(r.commit.load())+1)
-	r.trim.target = max(r.trim.target, keep)
-	r.trimHead()
+	keep := min(rt.core.LeaderBase()+2, raft.Index(rt.progress.commit.load())+1)
+	rt.target = max(rt.target, keep)
+	rt.trimHead()
 }
 
 // proposedTrims is the highest keepFrom that a new leader need not propose again: that of the
 // committed trims, and of those in its log, which it will commit.
-func (r *replica) proposedTrims() raft.Index {
-	keep := r.trim.target
-	for _, t := range r.trims {
+func (rt *retention) proposedTrims() raft.Index {
+	keep := rt.target
+	for _, t := range rt.trims {
 		keep = max(keep, t.keepFrom)
 	}
 	return keep
 }
 
 // freeLog tries again to remove the head of the log after what it was kept for is gone: a newer
-// snapshot exists, or a transfer to a peer has ended. Owner.
-func (r *replica) freeLog() {
-	r.trimHead()
-	r.proposeTrim(diskUse{})
+// snapshot exists, or a transfer to a peer has ended.
+func (rt *retention) freeLog() {
+	rt.trimHead()
+	rt.proposeTrim(diskUse{})
 }
 
 // trimHead has the syncer remove what committed trims allow. A state machine's replica keeps what
 // follows its newest snapshot. A leader also keeps what follows the snapshots that it sends: an
 // earlier leader's trim doesn't know of them.
-func (r *replica) trimHead() {
-	keep := r.trim.target
-	if r.opts.Factory != nil {
-		keep = min(keep, r.snapshots.newest().index+1)
+func (rt *retention) trimHead() {
+	keep := rt.target
+	if rt.opts.Factory != nil {
+		keep = min(keep, rt.snapshots.newest().index+1)
 	}
-	keep = r.keepForPeers(keep)
-	if r.trim.running || r.failed() || keep <= r.ledger.Base().ID.Index+1 {
+	keep = rt.keepForPeers(keep)
+	if rt.running || rt.r.failed() || keep <= rt.ledger.Base().ID.Index+1 {
 		return
 	}
-	r.trim.running = true
-	r.writes.push(writeBatch{frees: true, job: func() error {
-		base, moved, err := r.ledger.Trim(keep)
+	rt.running = true
+	rt.r.writes.push(writeBatch{frees: true, job: func() error {
+		base, moved, err := rt.ledger.Trim(keep)
 		if err != nil && !errors.Is(err, ledger.ErrNoSpace) {
 			return err
 		}
-		r.runOnOwner(func(r *replica) {
-			r.trim.running, r.trim.retry = false, err != nil
-			if moved && !r.failed() {
-				r.core.Compacted(base)
-				r.trimHead() // more may have been committed meanwhile
+		rt.r.runOnOwner(func(*driver) {
+			rt.running, rt.retry = false, err != nil
+			if moved && !rt.r.failed() {
+				rt.core.Compacted(base)
+				rt.trimHead() // more may have been committed meanwhile
 			}
 		})
 		return nil
 	}})
-	r.node.syncer.work.add(r)
+	rt.r.node.syncer.work.add(rt.r)
 }
 
 // keepForPeers lowers the first entry to keep to what follows the snapshots that are being sent.
 // In a log group a nearly full disk takes precedence: keeping the entries would stop all writes,
 // and sending the peer a newer base costs little.
-func (r *replica) keepForPeers(keep raft.Index) raft.Index {
-	if sending := raft.Index(r.snapshots.sending.Load()); sending != 0 {
-		keep = min(keep, max(sending+1, r.trim.forced))
+func (rt *retention) keepForPeers(keep raft.Index) raft.Index {
+	if sending := raft.Index(rt.snapshots.sending.Load()); sending != 0 {
+		keep = min(keep, max(sending+1, rt.forced))
 	}
 	return keep
 }
@@ -137,58 +165,70 @@ func (r *replica) keepForPeers(keep raft.Index) raft.Index {
 // proposeTrim has the leader propose to remove the head of the log, as far as the retention rules
 // and the snapshots on their way allow. All replicas trim by that entry, so the log begins at the
 // same place everywhere.
-func (r *replica) proposeTrim(disk diskUse) {
-	if !r.leading || r.failed() {
+func (rt *retention) proposeTrim(disk diskUse) {
+	if !rt.driver.leads() || rt.r.failed() {
 		return
 	}
-	if r.opts.Factory == nil {
-		r.trim.forced = max(r.trim.forced, r.limitByDisk(disk))
+	if rt.opts.Factory == nil {
+		rt.forced = max(rt.forced, rt.limitByDisk(disk))
 	}
-	keep := r.retentionLimit(disk)
-	keep = r.keepForPeers(keep)
-	keep = min(keep, raft.Index(r.commit.load()))
-	if keep <= r.trim.proposed || keep <= r.ledger.Base().ID.Index+1 {
+	keep := rt.limit(disk)
+	keep = rt.keepForPeers(keep)
+	keep = min(keep, raft.Index(rt.progress.commit.load()))
+	if keep <= rt.proposed || keep <= rt.ledger.Base().ID.Index+1 {
 		return
 	}
 	body := raft.AppendTrim(nil, keep)
-	if r.core.Propose([]raft.Entry{{Kind: raft.KindTrim, Size: raft.RecordSize(len(body)), Body: body}}) == nil {
-		r.trim.proposed = keep
+	if rt.core.Propose([]raft.Entry{{Kind: raft.KindTrim, Size: raft.RecordSize(len(body)), Body: body}}) == nil {
+		rt.proposed = keep
 		if disk.freeTo > 0 {
-			r.log.Warn("the disk is nearly full: the oldest entries of the log are removed, however young they are", "used", disk.used, "first", uint64(keep))
+			rt.r.log.Warn("the disk is nearly full: the oldest entries of the log are removed, however young they are",
+				"used", disk.used, "first", uint64(keep))
 		}
-		r.takeOutput(nil, nil)
+		rt.driver.takeOutput(nil, nil)
 	}
 }
 
-// retentionLimit is the limit up to which the retention rules allow a trim; 0 when they keep
+// limit is the limit up to which the retention rules allow a trim; 0 when they keep
 // everything. ledger.Ledger.Trim keeps the last segment that begins below the limit.
-func (r *replica) retentionLimit(disk diskUse) raft.Index {
-	r.noteAge()
-	return max(r.limitBySizeAndAge(disk), r.limitByDisk(disk))
+func (rt *retention) limit(disk diskUse) raft.Index {
+	rt.ages.update()
+	return max(rt.limitBySizeAndAge(disk), rt.limitByDisk(disk))
 }
 
 // limitBySizeAndAge is the first entry that KeepBytes and KeepFor keep. The segment before it stays
 // as well.
-func (r *replica) limitBySizeAndAge(disk diskUse) raft.Index {
-	end := uint64(r.ledger.End())
-	if r.opts.Factory != nil {
-		end = r.snapshots.newest().end
+func (rt *retention) limitBySizeAndAge(disk diskUse) raft.Index {
+	end := uint64(rt.ledger.End())
+	if rt.opts.Factory != nil {
+		end = rt.snapshots.newest().end
 	}
-	if r.opts.KeepFor > 0 && !disk.crowded && !r.opts.trimsAt(r.node.opts.Clock.Wall()) {
+	if rt.opts.KeepFor > 0 && !disk.crowded && !rt.opts.trimsAt(rt.clock.Wall()) {
 		return 0
 	}
-	if r.opts.KeepBytes == 0 && r.opts.KeepFor == 0 || end <= r.opts.KeepBytes {
+	if rt.opts.KeepBytes == 0 && rt.opts.KeepFor == 0 || end <= rt.opts.KeepBytes {
 		return 0
 	}
-	keep := r.segmentAt(end - r.opts.KeepBytes)
-	if r.opts.KeepFor > 0 {
-		old := r.trim.ages.olderThan(r.node.opts.Clock.Monotonic(), r.opts.KeepFor)
-		keep = min(keep, r.segmentAt(uint64(old)))
+	keep := rt.segmentAt(end - rt.opts.KeepBytes)
+	if rt.opts.KeepFor > 0 {
+		old := rt.ages.olderThan(rt.clock.Monotonic(), rt.opts.KeepFor)
+		keep = min(keep, rt.segmentAt(uint64(old)))
 	}
 	return keep
 }
 
 // segmentAt is the first entry of the segment that holds a position.
-func (r *replica) segmentAt(at uint64) raft.Index {
-	return r.ledger.IndexAt(raft.Position(at &^ (r.opts.SegmentSize - 1)))
+func (rt *retention) segmentAt(at uint64) raft.Index {
+	return rt.ledger.IndexAt(raft.Position(at &^ (rt.opts.SegmentSize - 1)))
+}
+
+// apply removes the head of the log as far as the retention rules allow.
+func (rt *retention) apply() {
+	rt.proposeTrim(diskUse{})
+	rt.requestDiskUse()
+	if rt.mayTrimToLeaderBase() {
+		rt.trimToLeaderBase()
+	} else if rt.retry {
+		rt.trimHead()
+	}
 }

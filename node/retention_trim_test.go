@@ -34,11 +34,11 @@ func TestATrimThatFindsNoSpaceIsRepeated(t *testing.T) {
 	ticks()
 	require.NoError(t, h.r.roles.load().Err)
 	require.Zero(t, h.r.ledger.Base().ID.Index)
-	require.NotZero(t, h.r.trim.target, "a trim is committed")
+	require.NotZero(t, h.r.driver.retention.target, "a trim is committed")
 	remove()
 	ticks()
 	require.NotZero(t, h.r.ledger.Base().ID.Index)
-	require.False(t, h.r.trim.retry)
+	require.False(t, h.r.driver.retention.retry)
 }
 
 // A trim that asks for more than what lies below it removes nothing that is not committed.
@@ -50,9 +50,9 @@ func TestATrimDoesNotReachBeyondItself(t *testing.T) {
 	h.say(raft.Message{Type: raft.MsgHeartbeat, From: "n3", Term: 1, Commit: 1})
 	h.settle()
 	require.NoError(t, h.r.roles.load().Err)
-	require.Equal(t, uint64(1), h.r.commit.load())
+	require.Equal(t, uint64(1), h.r.progress.commit.load())
 	require.LessOrEqual(t, h.r.ledger.Base().ID.Index, raft.Index(1))
-	require.Equal(t, uint64(61), h.r.synced.Load())
+	require.Equal(t, uint64(61), h.r.progress.synced.Load())
 }
 
 // A trim that an earlier leader has committed knows nothing of the snapshots that this one sends.
@@ -75,8 +75,8 @@ func TestACommittedTrimWaitsForWhoGetsASnapshot(t *testing.T) {
 	require.NotZero(t, sent)
 	write()
 	require.Greater(t, h.r.snapshots.newest().index, sent)
-	h.r.trim.target = h.r.snapshots.newest().index
-	h.r.trimHead()
+	h.r.driver.retention.target = h.r.snapshots.newest().index
+	h.r.driver.retention.trimHead()
 	h.settle()
 	require.LessOrEqual(t, h.r.ledger.Base().ID.Index, sent)
 	h.snapshots.disconnected("n2")
@@ -96,7 +96,7 @@ func TestUnansweredReadsAreBounded(t *testing.T) {
 		require.NoError(t, err)
 		if reads = append(reads, p); len(reads)%1000 == 0 {
 			h.owners[0].loop.Turn()
-			require.LessOrEqual(t, h.r.readsInRounds, maxReads)
+			require.LessOrEqual(t, h.r.driver.rounds.reads, maxReads)
 		}
 	}
 	h.say(raft.Message{Type: raft.MsgHeartbeat, From: "n3", Term: 2})
@@ -115,7 +115,7 @@ func TestUnansweredReadsAreBounded(t *testing.T) {
 		require.ErrorAs(t, err, new(*NotLeaderError))
 	}
 	require.GreaterOrEqual(t, refused, maxReads)
-	require.Zero(t, h.r.readsInRounds)
+	require.Zero(t, h.r.driver.rounds.reads)
 }
 
 // A store's leader asks for the trim that was not possible when its newest snapshot was made: the

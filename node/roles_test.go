@@ -65,7 +65,7 @@ func TestAClosedReplicaSaysSo(t *testing.T) {
 func TestQuestionsToAStoppingReplicaAreAnswered(t *testing.T) {
 	h := newHandNode(t, 1, handLog())
 	h.lead()
-	answer := h.r.askOwner(func(*replica) error { return nil })
+	answer := h.r.askOwner(func(*driver) error { return nil })
 	h.r.fail(errors.New("the flush has failed"))
 	h.owners[0].loop.Turn()
 	var failed *FailedError

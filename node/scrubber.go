@@ -125,7 +125,7 @@ func (s *scrubber) addTargets() {
 		for _, scope := range scopesOf(&r.opts) {
 			if !have[scope] {
 				have[scope], s.nextPass = true, 0
-				s.waiting = append(s.waiting, &scrubTarget{scope: scope, begin: r.checksFor(scope)})
+				s.waiting = append(s.waiting, &scrubTarget{scope: scope, begin: (&replicaChecks{r}).forScope(scope)})
 			}
 		}
 	}

@@ -13,15 +13,18 @@ import (
 // errScrubLater is returned by a check that is to be repeated in a later tick.
 var errScrubLater = errors.New("the file is being written")
 
-// checksFor returns the function that begins a pass over one of the replica's scopes.
-func (r *replica) checksFor(scope scrubScope) func() []scrubCheck {
+// replicaChecks makes the checks of the files on which a replica depends. Scrubber.
+type replicaChecks struct{ r *replica }
+
+// forScope returns the function that begins a pass over one of the replica's scopes.
+func (c *replicaChecks) forScope(scope scrubScope) func() []scrubCheck {
 	switch scope := scope.(type) {
 	case GroupID:
-		return r.checks
+		return c.ownFiles
 	case statemachine.Scrubber:
 		return func() []scrubCheck { return []scrubCheck{scope.Scrub()} }
 	}
-	return func() []scrubCheck { return []scrubCheck{once(r.node.checkNodeFile), once(r.node.checkJournal)} }
+	return func() []scrubCheck { return []scrubCheck{once(c.r.node.checkNodeFile), once(c.r.node.checkJournal)} }
 }
 
 // once makes a check that ends after one call of f, not counting calls that could not read.
@@ -53,25 +56,25 @@ func (n *Node) checkJournal() (int, error) {
 	return read, asLedgerCorruption(err)
 }
 
-// checks returns the checks of the replica's own files.
-func (r *replica) checks() (checks []scrubCheck) {
-	if store := r.snapshots.store; store != nil {
+// ownFiles returns the checks of the replica's own files.
+func (c *replicaChecks) ownFiles() (checks []scrubCheck) {
+	if store := c.r.snapshots.store; store != nil {
 		for _, meta := range store.List() {
-			checks = append(checks, r.checkSnapshot(meta))
+			checks = append(checks, c.checkSnapshot(meta))
 		}
-		checks = append(checks, once(r.checkSnapshotList))
+		checks = append(checks, once(c.checkSnapshotList))
 	}
 	// A factory that can't be compared has no scope of its own.
-	if f, ok := r.opts.Factory.(statemachine.Scrubber); ok && len(scopesOf(&r.opts)) == 2 {
+	if f, ok := c.r.opts.Factory.(statemachine.Scrubber); ok && len(scopesOf(&c.r.opts)) == 2 {
 		checks = append(checks, f.Scrub())
 	}
-	return append(checks, r.ledger.FullScrubber().Next)
+	return append(checks, c.r.ledger.FullScrubber().Next)
 }
 
 // checkSnapshot reads a snapshot, a chunk at a time. It opens the snapshot for each chunk, so that
 // a slow pass doesn't keep it from being removed.
-func (r *replica) checkSnapshot(meta snapshot.Meta) scrubCheck {
-	store, next := r.snapshots.store, uint32(0)
+func (c *replicaChecks) checkSnapshot(meta snapshot.Meta) scrubCheck {
+	store, next := c.r.snapshots.store, uint32(0)
 	return func() (int, error) {
 		if next == max(meta.Chunks, 1) || !store.Has(meta) {
 			return 0, nil
@@ -100,16 +103,16 @@ func (r *replica) checkSnapshot(meta snapshot.Meta) scrubCheck {
 
 // checkSnapshotList reports the snapshots that are known to be bad, and fails if none is left from
 // which the log goes on. Where the newest one is affected, it asks for a new one.
-func (r *replica) checkSnapshotList() (n int, err error) {
-	store, base, newest := r.snapshots.store, r.ledger.BaseID().Index, r.snapshots.newest().index
+func (c *replicaChecks) checkSnapshotList() (n int, err error) {
+	store, base, newest := c.r.snapshots.store, c.r.ledger.BaseID().Index, c.r.snapshots.newest().index
 	bad := store.Damaged()
 	for _, err := range bad {
-		r.node.scrubber.damage.note(r.opts.ID, err)
+		c.r.node.scrubber.damage.note(c.r.opts.ID, err)
 	}
 	good, _ := store.Newest()
 	if good.Base.ID.Index < max(base, newest) {
-		r.snapshots.wanted.Store(true)
-		r.node.applier.work.add(r)
+		c.r.snapshots.wanted.Store(true)
+		c.r.node.applier.work.add(c.r)
 	}
 	if good.Base.ID.Index < base && len(bad) == 0 {
 		return 0, fmt.Errorf("node: %s has no snapshot at or above entry %d, where the log begins", store.Dir(), base)

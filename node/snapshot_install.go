@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"log/slog"
 	"slices"
 	"sync"
 
@@ -31,38 +32,44 @@ type installedMachine struct {
 	sameLog bool
 }
 
-// openMachines are a replica's open state machines: the one in force and, during an installation,
-// the old or new one beside it. Closing the replica closes them all.
-type openMachines struct {
+// machineSet opens, fills and closes a replica's state machines: the one in force and, during an
+// installation, the old or new one beside it. OpenGroup uses it first, and then the snapshots loop.
+type machineSet struct {
+	r         *replica
+	factory   statemachine.Factory
+	ledger    *ledger.Ledger
+	snapshots *snapshotState
+	log       *slog.Logger
+
 	mu   sync.Mutex
 	open []statemachine.Machine
 }
 
-func (o *openMachines) add(m statemachine.Machine) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.open = append(o.open, m)
+func (ms *machineSet) add(m statemachine.Machine) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	ms.open = append(ms.open, m)
 }
 
 // close closes a machine, unless that was done before.
-func (o *openMachines) close(m statemachine.Machine) error {
-	o.mu.Lock()
-	i := slices.Index(o.open, m)
+func (ms *machineSet) close(m statemachine.Machine) error {
+	ms.mu.Lock()
+	i := slices.Index(ms.open, m)
 	if i >= 0 {
-		o.open = slices.Delete(o.open, i, i+1)
+		ms.open = slices.Delete(ms.open, i, i+1)
 	}
-	o.mu.Unlock()
+	ms.mu.Unlock()
 	if i < 0 {
 		return nil
 	}
 	return m.Close()
 }
 
-func (o *openMachines) closeAll() error {
-	o.mu.Lock()
-	open := o.open
-	o.open = nil
-	o.mu.Unlock()
+func (ms *machineSet) closeAll() error {
+	ms.mu.Lock()
+	open := ms.open
+	ms.open = nil
+	ms.mu.Unlock()
 	var errs []error
 	for _, m := range open {
 		errs = append(errs, m.Close())
@@ -146,7 +153,7 @@ func (m *snapshots) installationPrepared(f *installation) {
 	if f.err != nil {
 		r.log.Error("a snapshot could not be installed; the log and the machine stay as they were", "image", f.base.ID, "err", f.err)
 		r.snapshots.installing.Store(false)
-		m.reportLater(r, false, func(r *replica) { r.core.Installed(f.base, false) })
+		m.reportLater(r, false, func(d *driver) { d.core.Installed(f.base, false) })
 		return
 	}
 	r.writes.push(writeBatch{job: func() error { return r.commitInstallation(f.reset, f.next) }})
@@ -156,9 +163,9 @@ func (m *snapshots) installationPrepared(f *installation) {
 // prepare makes the new state machine and the new ledger, both durable, beside those in force. It
 // pauses so that others can go on. Snapshots loop.
 func (m *snapshots) prepare(r *replica, base raft.Base, pause func(struct{}) bool) (*ledger.Reset, *installedMachine, error) {
-	next := &installedMachine{base: base, old: r.machinePlace(r.ledger.EngineEpoch())}
+	next := &installedMachine{base: base, old: r.machines.place(r.ledger.EngineEpoch())}
 	if r.opts.Factory != nil {
-		machine, err := r.openFrom(base, r.machinePlace(next.old.Epoch+1), pause)
+		machine, err := r.machines.openFrom(base, r.machines.place(next.old.Epoch+1), pause)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -173,20 +180,22 @@ func (m *snapshots) prepare(r *replica, base raft.Base, pause func(struct{}) boo
 }
 
 // openFrom fills the machine at a new place from the snapshot that ends at base.
-func (r *replica) openFrom(base raft.Base, place statemachine.Place, pause func(struct{}) bool) (statemachine.Machine, error) {
-	if err := r.opts.Factory.Drop(place); err != nil { // what an earlier attempt has left
+func (ms *machineSet) openFrom(
+	base raft.Base, place statemachine.Place, pause func(struct{},
+	) bool) (statemachine.Machine, error) {
+	if err := ms.factory.Drop(place); err != nil { // what an earlier attempt has left
 		return nil, fmt.Errorf("dropping the machine's epoch %d: %w", place.Epoch, err)
 	}
-	for _, meta := range r.snapshots.store.List() {
+	for _, meta := range ms.snapshots.store.List() {
 		if meta.Base.ID != base.ID {
 			continue
 		}
-		machine, err := r.opts.Factory.Open(place)
+		machine, err := ms.factory.Open(place)
 		if err != nil {
 			return nil, fmt.Errorf("opening the machine: %w", err)
 		}
-		if err := r.restore(machine, meta, pause); err != nil {
-			return nil, errors.Join(err, machine.Close(), r.opts.Factory.Drop(place))
+		if err := ms.restore(machine, meta, pause); err != nil {
+			return nil, errors.Join(err, machine.Close(), ms.factory.Drop(place))
 		}
 		return machine, nil
 	}
@@ -207,35 +216,35 @@ func (r *replica) commitInstallation(reset *ledger.Reset, next *installedMachine
 	return nil
 }
 
-// switchMachine switches to an installed state machine. Applier.
-func (r *replica) switchMachine() {
-	next := r.snapshots.installed.Swap(nil)
+// switchMachine switches to an installed state machine.
+func (s *applyState) switchMachine() {
+	next := s.snapshots.installed.Swap(nil)
 	if next == nil {
 		return
 	}
 	if next.sameLog {
-		r.takeRestoredMachine(next)
+		s.takeRestoredMachine(next)
 		return
 	}
 	if next.machine != nil {
-		old := r.snapshots.current.Load().machine
-		if r.apply.reader != nil {
-			_ = r.apply.reader.Close() // gives files back that are no longer part of the log
+		old := s.snapshots.current.Load().machine
+		if s.reader != nil {
+			_ = s.reader.Close() // gives files back that are no longer part of the log
 		}
-		r.apply.machine, r.apply.reader = next.machine, r.ledger.Reader(next.base.ID.Index+1)
-		r.snapshots.current.Store(&currentMachine{next.machine})
-		r.noteSnapshot(next.base)
-		r.node.snapshots.runOnLoop(func() { r.node.snapshots.closeReplaced(r, old, next.old) })
+		s.machine, s.reader = next.machine, s.ledger.Reader(next.base.ID.Index+1)
+		s.snapshots.current.Store(&currentMachine{next.machine})
+		s.snapshots.note(next.base)
+		s.r.node.snapshots.runOnLoop(func() { s.r.node.snapshots.closeReplaced(s.r, old, next.old) })
 	}
-	r.stateRecovered(next.base)
-	r.replay.limit(next.base.ID.Index)  // the old log lacked this entry, so nothing after it was applied
-	r.snapshots.installing.Store(false) // after lostState was cleared: see restoreLostState
-	for _, w := range r.waiting.takeUpTo(next.base.ID.Index, nil) {
+	s.stateRecovered(next.base)
+	s.r.replay.limit(next.base.ID.Index) // the old log lacked this entry, so nothing after it was applied
+	s.snapshots.installing.Store(false)  // after lostState was cleared: see restoreLostState
+	for _, w := range s.waiting.takeUpTo(next.base.ID.Index, nil) {
 		w.pending.complete(Proposed{}, uncertain(errReplaced))
 	}
-	r.completeReplaced(next.base.ID.Term)
-	r.readWaiting.completeUpTo(next.base.ID.Index)
-	r.runOnOwner(func(r *replica) { r.installed(next.base) })
+	s.completeReplaced(next.base.ID.Term)
+	s.r.readWaiting.completeUpTo(next.base.ID.Index)
+	s.r.runOnOwner(func(d *driver) { d.installed(next.base) })
 }
 
 // closeReplaced closes a state machine that is no longer in force, and aborts the snapshot that is
@@ -254,14 +263,14 @@ func (m *snapshots) closeReplaced(r *replica, old statemachine.Machine, place st
 	}
 }
 
-// installed tells the core that its log now begins at the snapshot's base. Owner.
-func (r *replica) installed(base raft.Base) {
-	r.unsynced, r.trims = nil, nil
-	r.refusedBecause.Store(nil) // the snapshot covers what was refused
-	r.synced.Store(uint64(base.ID.Index))
+// installed tells the core that its log now begins at the snapshot's base.
+func (d *driver) installed(base raft.Base) {
+	d.writer.unsynced, d.retention.trims = nil, nil
+	d.r.status.refusedBecause.Store(nil) // the snapshot covers what was refused
+	d.progress.synced.Store(uint64(base.ID.Index))
 	// The old log may have been longer, with uncommitted entries.
-	r.trim.ages.truncate(r.ledger.Tip())
-	r.core.Installed(base, true)
-	r.node.reportSnapshot(r.opts.ID, SnapshotInstalled, base.ID.Index)
-	r.log.Info("installed a snapshot", "at", base.ID)
+	d.retention.ages.truncate(d.ledger.Tip())
+	d.core.Installed(base, true)
+	d.r.node.reportSnapshot(d.r.opts.ID, SnapshotInstalled, base.ID.Index)
+	d.r.log.Info("installed a snapshot", "at", base.ID)
 }

@@ -118,7 +118,7 @@ func TestTheLogIsReplacedWhileTheApplierIsBehind(t *testing.T) {
 	h.settle()
 	h.say(raft.Message{Type: raft.MsgAppendResp, From: "n2", Term: 1, Last: h.r.ledger.Last()})
 	h.owners[0].loop.Turn()
-	require.Greater(t, h.r.applyLimit.load(), h.r.applied.load())
+	require.Greater(t, h.r.progress.applyLimit.load(), h.r.progress.applied.load())
 	base := h.imageHere(raft.EntryID{Index: 50, Term: 2}, 40)
 	h.owners[0].loop.Turn()
 	h.snapshots.loop.Turn()
@@ -131,7 +131,7 @@ func TestTheLogIsReplacedWhileTheApplierIsBehind(t *testing.T) {
 	require.False(t, known)
 
 	h.settle()
-	require.Equal(t, raft.Index(50), raft.Index(h.r.applied.load()))
+	require.Equal(t, raft.Index(50), raft.Index(h.r.progress.applied.load()))
 	require.Equal(t, uint64(40), h.r.apply.machine.(*counter).n)
 	_, known, err = p.Poll()
 	require.True(t, known)
@@ -184,7 +184,7 @@ func TestAFailedInstallationIsRepeatedAfterAPause(t *testing.T) {
 	broken = false
 	announce()
 	require.Len(t, opened, 3)
-	require.Equal(t, uint64(50), h.r.applied.load())
+	require.Equal(t, uint64(50), h.r.progress.applied.load())
 	require.True(t, opened[1].closed)
 }
 
@@ -208,11 +208,11 @@ func TestALargeImageIsInstalledInTurns(t *testing.T) {
 		if closes {
 			require.NoError(t, h.Close())
 			require.True(t, opened[1].closed)
-			require.Zero(t, h.r.applied.load())
+			require.Zero(t, h.r.progress.applied.load())
 			continue
 		}
 		h.settle()
-		require.Equal(t, uint64(50), h.r.applied.load())
+		require.Equal(t, uint64(50), h.r.progress.applied.load())
 		require.Equal(t, uint64(40), opened[1].n)
 	}
 }
@@ -225,7 +225,7 @@ func TestInstalledImagesReplaceOlderOnes(t *testing.T) {
 	for i := range 5 {
 		h.imageHere(raft.EntryID{Index: raft.Index(50 * (i + 1)), Term: 2}, 40)
 		h.settle()
-		require.EqualValues(t, 50*(i+1), h.r.applied.load())
+		require.EqualValues(t, 50*(i+1), h.r.progress.applied.load())
 		require.Len(t, h.r.snapshots.store.List(), min(i+1, 2))
 	}
 }
@@ -250,7 +250,7 @@ func TestTheFlipToAnImageWaitsForSpace(t *testing.T) {
 				h.tick()
 			}
 			require.NoError(t, h.r.roles.load().Err)
-			require.True(t, h.r.diskFull.Load())
+			require.True(t, h.r.space.full.Load())
 			remove()
 			for range 40 {
 				h.settle()
@@ -258,7 +258,7 @@ func TestTheFlipToAnImageWaitsForSpace(t *testing.T) {
 			}
 			require.NoError(t, h.r.roles.load().Err)
 			require.Equal(t, base.ID, h.r.ledger.Base().ID)
-			require.Equal(t, uint64(50), h.r.applied.load())
+			require.Equal(t, uint64(50), h.r.progress.applied.load())
 
 			require.NoError(t, h.Close())
 			h.open(3, handStore(), false)
@@ -271,9 +271,9 @@ func TestTheFlipToAnImageWaitsForSpace(t *testing.T) {
 // An idle group sends no further append that would clear the reason.
 func TestAnInstalledSnapshotEndsTheRefusalOfEntries(t *testing.T) {
 	h := newHandNode(t, 3, handStore())
-	h.r.refusedBecause.Store(&errDiverged)
+	h.r.status.refusedBecause.Store(&errDiverged)
 	h.imageHere(raft.EntryID{Index: 50, Term: 2}, 40)
 	h.settle()
-	require.EqualValues(t, 50, h.r.applied.load())
-	require.Nil(t, h.r.obstacle())
+	require.EqualValues(t, 50, h.r.progress.applied.load())
+	require.Nil(t, h.r.lag.obstacle())
 }

@@ -3,11 +3,13 @@ package node
 import (
 	"errors"
 	"io"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -21,8 +23,14 @@ import (
 //  3. It flushes the state machine, too. From then on the replica can start without the log below.
 //  4. The owner removes that part of the log, as far as retention allows (freeLog).
 
-// snapshotState is a replica's part in making, sending and installing snapshots.
+// snapshotState is a replica's part in making, sending and installing snapshots. The applier, the
+// owner and the snapshots loop share it.
 type snapshotState struct {
+	identity snapshot.Identity
+	ledger   *ledger.Ledger
+	log      *slog.Logger
+	clock    Clock
+
 	// store holds this replica's snapshots; nil in a log-only group.
 	store *snapshot.Store
 	// current is the state machine in force, nil in a log-only group. While lostState is set it is an
@@ -93,7 +101,7 @@ type delayedReport struct {
 	until   raft.Monotonic
 	// sendFailed: a snapshot could not be sent.
 	sendFailed bool
-	tell       func(*replica)
+	tell       func(*driver)
 }
 
 // snapshotInProgress is a snapshot that is being written, a stretch at a time.
@@ -205,7 +213,7 @@ func (m *snapshots) takeEvents() bool {
 }
 
 // reportLater tells a core of a failure after a pause. sendFailed: a snapshot could not be sent.
-func (m *snapshots) reportLater(r *replica, sendFailed bool, tell func(*replica)) {
+func (m *snapshots) reportLater(r *replica, sendFailed bool, tell func(*driver)) {
 	m.delayedReports = append(m.delayedReports, delayedReport{r, m.node.opts.Clock.Monotonic().Add(failurePause), sendFailed, tell})
 }
 
@@ -246,7 +254,7 @@ func (m *snapshots) fetchTarget(group raft.GroupID) (snapshot.Target, bool) {
 	if r == nil || r.failed() {
 		return snapshot.Target{}, false
 	}
-	return snapshot.Target{Identity: r.snapshotIdentity(), Store: r.snapshots.store}, true
+	return snapshot.Target{Identity: r.snapshots.identity, Store: r.snapshots.store}, true
 }
 
 // receive hands a peer's frame to the sending or receiving side. Receiver.
@@ -298,7 +306,7 @@ func (m *snapshots) arrived(a snapshot.Arrival) {
 // After a failed flush of the state machine there always is.
 func (k *snapshotInProgress) pausing(now raft.Monotonic) bool {
 	// Nothing is durable of a state machine in memory.
-	slow := k.machine.Durable() == 0 && k.replica.appliedEnd.load() > k.pace
+	slow := k.machine.Durable() == 0 && k.replica.progress.appliedEnd.load() > k.pace
 	return now < k.resume && (k.made != nil || !slow && !k.replica.snapshots.wanted.Load())
 }
 
@@ -333,7 +341,7 @@ func (m *snapshots) writeNext(k *snapshotInProgress) (more bool) {
 			err = m.commit(k)
 		}
 		if err != nil {
-			k.replica.snapshotFailed(err)
+			k.replica.snapshots.noteFailure(err)
 			m.endWriting(k)
 			return false
 		}
@@ -399,7 +407,7 @@ func (m *snapshots) removeOldSnapshots(r *replica, b raft.Base) {
 // snapshotDurable lets the log below a snapshot be removed: snapshot and state machine are durable.
 func (m *snapshots) snapshotDurable(k *snapshotInProgress) {
 	r, base := k.replica, k.made.Base
-	r.noteSnapshot(base)
+	r.snapshots.note(base)
 	r.snapshots.wanted.Store(false)
 	for i := range m.delayedReports { // the cores that wait for a snapshot are told at once
 		if d := &m.delayedReports[i]; d.sendFailed && d.replica == r {
@@ -407,7 +415,7 @@ func (m *snapshots) snapshotDurable(k *snapshotInProgress) {
 		}
 	}
 	m.node.reportSnapshot(r.opts.ID, SnapshotMade, base.ID.Index)
-	r.runOnOwner((*replica).freeLog)
+	r.runOnOwner(func(d *driver) { d.retention.freeLog() })
 }
 
 // snapshotEnd is the last entry in a snapshot, and where it ends in the log.
@@ -426,70 +434,68 @@ func (s *snapshotState) newest() snapshotEnd {
 	return snapshotEnd{}
 }
 
-// noteSnapshot records that this replica can start again from a snapshot. An older one changes
+// note records that this replica can start again from a snapshot. An older one changes
 // nothing.
-func (r *replica) noteSnapshot(b raft.Base) {
+func (s *snapshotState) note(b raft.Base) {
 	next := &snapshotEnd{index: b.ID.Index, end: uint64(b.Position)}
-	for _, meta := range r.snapshots.store.List() {
+	for _, meta := range s.store.List() {
 		if meta.Base.ID == b.ID {
 			next.bytes = meta.Bytes
 		}
 	}
 	for {
-		last := r.snapshots.last.Load()
-		if last != nil && last.index >= next.index || r.snapshots.last.CompareAndSwap(last, next) {
+		last := s.last.Load()
+		if last != nil && last.index >= next.index || s.last.CompareAndSwap(last, next) {
 			return
 		}
 	}
 }
 
-func (r *replica) snapshotIdentity() snapshot.Identity {
-	return snapshot.Identity{Cluster: r.node.cluster, Group: r.opts.ID, Incarnation: incarnation}
-}
-
 // maybeSnapshot begins a snapshot when the log has grown enough since the last one
-// (GroupOptions.ImageEveryBytes). Applier.
-func (r *replica) maybeSnapshot() {
-	s := &r.snapshots
-	if r.apply.machine == nil || s.lostState.Load() != nil || s.inProgress.Load() || r.failed() || int64(r.node.opts.Clock.Monotonic()) < s.notBefore.Load() {
+// (GroupOptions.ImageEveryBytes).
+func (s *applyState) maybeSnapshot() {
+	if s.machine == nil || s.snapshots.lostState.Load() != nil || s.snapshots.inProgress.Load() || s.r.failed() ||
+		int64(s.r.node.opts.Clock.Monotonic()) < s.snapshots.notBefore.Load() {
 		return
 	}
-	applied := r.applied.load()
-	last := s.newest()
-	due := applied-uint64(last.index) >= r.opts.ImageEveryEntries || r.appliedEnd.load()-last.end >= max(r.opts.ImageEveryBytes, last.bytes)
-	if wanted := s.wanted.Load() && applied > 0; !wanted && (!due || applied == uint64(last.index)) {
+	applied := s.progress.applied.load()
+	last := s.snapshots.newest()
+	due := applied-uint64(last.index) >= s.r.opts.ImageEveryEntries ||
+		s.progress.appliedEnd.load()-last.end >= max(s.r.opts.ImageEveryBytes, last.bytes)
+	wanted := s.snapshots.wanted.Load() && applied > 0
+	if !wanted && (!due || applied == uint64(last.index)) {
 		return
 	}
-	base, err := r.ledger.BaseAt(raft.Index(applied))
+	base, err := s.ledger.BaseAt(raft.Index(applied))
 	if err == nil && len(base.Configuration.Members) == 0 {
 		// A node that has just joined doesn't know the members yet, and a snapshot has to name them.
 		return
 	}
-	s.wanted.Store(false)
+	s.snapshots.wanted.Store(false)
 	if err == nil {
-		err = r.beginSnapshot(base)
+		err = s.beginSnapshot(base)
 	}
 	if err != nil {
-		r.snapshotFailed(err)
+		s.snapshots.noteFailure(err)
 	}
 }
 
-// snapshotFailed logs a failed snapshot and delays the next one, which is still due. Applier,
+// noteFailure logs a failed snapshot and delays the next one, which is still due. Applier,
 // snapshots loop.
-func (r *replica) snapshotFailed(err error) {
-	r.log.Error("a snapshot could not be made; the log is kept", "err", err)
-	r.snapshots.notBefore.Store(int64(r.node.opts.Clock.Monotonic().Add(failurePause)))
+func (s *snapshotState) noteFailure(err error) {
+	s.log.Error("a snapshot could not be made; the log is kept", "err", err)
+	s.notBefore.Store(int64(s.clock.Monotonic().Add(failurePause)))
 }
 
-func (r *replica) beginSnapshot(base raft.Base) error {
-	machine := r.apply.machine
+func (s *applyState) beginSnapshot(base raft.Base) error {
+	machine := s.machine
 	image, err := machine.Image()
 	if err != nil {
 		return err
 	}
-	r.snapshots.inProgress.Store(true)
-	r.node.snapshots.runOnLoop(func() {
-		r.node.snapshots.startWriting(machine, image, base, r)
+	s.snapshots.inProgress.Store(true)
+	s.r.node.snapshots.runOnLoop(func() {
+		s.r.node.snapshots.startWriting(machine, image, base, s.r)
 	})
 	return nil
 }
@@ -503,7 +509,7 @@ func (m *snapshots) startWriting(machine statemachine.Machine, image statemachin
 	}
 	var err error
 	if k.writer, err = r.snapshots.store.Create(base); err != nil {
-		r.snapshotFailed(err)
+		r.snapshots.noteFailure(err)
 		m.endWriting(k)
 		return
 	}

@@ -44,7 +44,7 @@ func TestNoImageWithoutMembers(t *testing.T) {
 		m, records := h.appended(1, prev, prev+raft.Index(len(kinds)), kinds...)
 		h.say(m, records...)
 		h.settle()
-		require.Equal(t, uint64(m.Commit), h.r.applied.load())
+		require.Equal(t, uint64(m.Commit), h.r.progress.applied.load())
 	}
 	follow(0, raft.KindEmpty, raft.KindData)
 	require.Zero(t, h.r.snapshots.newest().index)
@@ -97,7 +97,7 @@ func TestAnImageThatFailedIsTriedAgainAfterAPause(t *testing.T) {
 		require.Equal(t, before+2, machine.begun)
 		meta, ok := h.r.snapshots.store.Newest()
 		require.True(t, ok)
-		require.Equal(t, raft.Index(h.r.applied.load()), meta.Base.ID.Index)
+		require.Equal(t, raft.Index(h.r.progress.applied.load()), meta.Base.ID.Index)
 	}
 }
 
@@ -126,7 +126,8 @@ func TestAMachineThatCannotBeFlushedMakesNoMoreImages(t *testing.T) {
 	require.Greater(t, h.r.snapshots.newest().index, before.index)
 	h.submit("x")
 	h.settle()
-	require.EqualValues(t, h.r.applied.load(), h.r.snapshots.newest().index, "the next one is not kept waiting")
+	require.EqualValues(t, h.r.progress.applied.load(), h.r.snapshots.newest().index,
+		"the next one is not kept waiting")
 }
 
 // A core whose peer needs an image that is not there asks for it again as soon as it is, and not
@@ -163,8 +164,8 @@ func TestAnImageFromElsewhereDoesNotReplaceOnesOwn(t *testing.T) {
 		h.settle()
 	}
 	last := h.r.snapshots.newest()
-	require.Equal(t, raft.Index(h.r.applied.load()), last.index)
-	fitting, err := h.r.usableSnapshots()
+	require.Equal(t, raft.Index(h.r.progress.applied.load()), last.index)
+	fitting, err := h.r.machines.usableSnapshots()
 	require.NoError(t, err)
 	require.Len(t, fitting, 1, "without it the machine is lost once the log behind it is gone")
 	require.Equal(t, last.index, fitting[0].Base.ID.Index)
@@ -202,7 +203,7 @@ func TestImagesAreAsFarApartAsTheyAreLarge(t *testing.T) {
 	h = newHandNode(t, 3, g)
 	h.imageHere(raft.EntryID{Index: 50, Term: 2}, 40, make([]byte, large))
 	h.settle()
-	require.EqualValues(t, 50, h.r.applied.load())
+	require.EqualValues(t, 50, h.r.progress.applied.load())
 	follow := func() {
 		last := h.r.ledger.Last().Index
 		m, records := h.appended(2, last, last+1, raft.KindData)

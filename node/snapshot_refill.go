@@ -39,21 +39,13 @@ type lostMachine struct {
 
 // markStateLost records that the state machine has lost what it had applied. stored: its place is
 // not empty. REQUIRES: the replica is being opened.
-func (r *replica) markStateLost(why error, stored bool) {
-	r.log.Error("the state of the machine is lost, the log is not; the replica serves nothing until the leader has sent a snapshot", "err", why)
-	r.snapshots.lostState.Store(&lostState{minIndex: r.ledger.Base().ID.Index, cause: why})
-	r.node.snapshots.runOnLoop(func() {
-		r.node.snapshots.lostMachines = append(r.node.snapshots.lostMachines, &lostMachine{replica: r, partlyFilled: stored})
+func (ms *machineSet) markStateLost(why error, stored bool) {
+	ms.log.Error("the state of the machine is lost, the log is not; the replica serves nothing until the leader has sent a snapshot", "err", why)
+	ms.snapshots.lostState.Store(&lostState{minIndex: ms.ledger.Base().ID.Index, cause: why})
+	ms.r.node.snapshots.runOnLoop(func() {
+		ms.r.node.snapshots.lostMachines = append(ms.r.node.snapshots.lostMachines,
+			&lostMachine{replica: ms.r, partlyFilled: stored})
 	})
-}
-
-// reportDisk tells the core whether others should rather lead: this replica's disk stalls or is
-// full, or its state machine can't apply entries. Owner.
-func (r *replica) reportDisk() {
-	cannotApply := r.snapshots.lostState.Load() != nil || r.node.engines.waiting.Load() || r.lag.stall.stuck.Load()
-	r.core.DiskStalled(r.owner.stalled || cannotApply)
-	r.core.DiskFull(r.lacksSpace.Load())
-	r.releaseStuckWaiters()
 }
 
 // requestLostStates asks the leaders for the snapshots that are needed. Snapshots loop.
@@ -88,7 +80,7 @@ func (m *snapshots) handleStateRequest(from raft.NodeID, group raft.GroupID, min
 	if slices.ContainsFunc(m.sentSnapshots, func(o sentSnapshot) bool { return o.peer == from && o.group == group && o.until == 0 }) {
 		return
 	}
-	if raft.Index(r.applied.load()) < minIndex {
+	if raft.Index(r.progress.applied.load()) < minIndex {
 		return // no snapshot could end there yet
 	}
 	if newest, ok := r.snapshots.store.Newest(); !ok || newest.Base.ID.Index < max(minIndex, r.ledger.Base().ID.Index) {
@@ -114,15 +106,15 @@ func (m *snapshots) restoreLostState(r *replica, meta snapshot.Meta) bool {
 	if n.filling || at < l.minIndex {
 		return true
 	}
-	covered, err := r.covers(meta.Base)
+	covered, err := r.machines.covers(meta.Base)
 	if err == nil && !covered {
 		return false
 	}
-	if err != nil || installing || uint64(at) > r.synced.Load() {
+	if err != nil || installing || uint64(at) > r.progress.synced.Load() {
 		return true
 	}
 	if n.partlyFilled {
-		err := r.emptyMachine()
+		err := r.machines.emptyMachine()
 		if errors.Is(err, statemachine.ErrNoSpace) {
 			r.log.Error("the machine could not be filled from the snapshot; another is asked for", "image", meta.Base.ID, "err", err)
 			return true
@@ -136,7 +128,8 @@ func (m *snapshots) restoreLostState(r *replica, meta snapshot.Meta) bool {
 	f := &installation{replica: r, base: meta.Base, refill: true}
 	f.step, f.stop = iter.Pull(func(pause func(struct{}) bool) {
 		machine := r.snapshots.current.Load().machine
-		f.next, f.err = &installedMachine{base: meta.Base, machine: machine, sameLog: true}, r.restore(machine, meta, pause)
+		f.next, f.err = &installedMachine{base: meta.Base, machine: machine, sameLog: true},
+			r.machines.restore(machine, meta, pause)
 	})
 	m.installations = append(m.installations, f)
 	return true
@@ -144,8 +137,8 @@ func (m *snapshots) restoreLostState(r *replica, meta snapshot.Meta) bool {
 
 // covers reports whether the log holds the entry at which a base ends, so that it goes on from
 // there. It fails, with an error that wraps ledger.ErrNoSpace, when the log can't be read for now.
-func (r *replica) covers(b raft.Base) (bool, error) {
-	at, err := r.ledger.BaseAt(b.ID.Index)
+func (ms *machineSet) covers(b raft.Base) (bool, error) {
+	at, err := ms.ledger.BaseAt(b.ID.Index)
 	if errors.Is(err, ledger.ErrNoSpace) {
 		return false, err
 	}
@@ -177,40 +170,40 @@ func (m *snapshots) lostStateRestored(f *installation) {
 // emptyMachine replaces the machine that has lost its state, and was filled in part, by an empty
 // one. REQUIRES: nothing is being installed. After statemachine.ErrNoSpace it may be called again.
 // Snapshots loop.
-func (r *replica) emptyMachine() error {
-	place := r.machinePlace(r.ledger.EngineEpoch())
-	if err := errors.Join(r.machines.close(r.snapshots.current.Load().machine), r.opts.Factory.Drop(place)); err != nil {
+func (ms *machineSet) emptyMachine() error {
+	place := ms.place(ms.ledger.EngineEpoch())
+	if err := errors.Join(ms.close(ms.snapshots.current.Load().machine), ms.factory.Drop(place)); err != nil {
 		return err
 	}
-	machine, err := r.opts.Factory.Open(place)
+	machine, err := ms.factory.Open(place)
 	if err != nil {
 		return fmt.Errorf("opening the machine: %w", err)
 	}
-	r.machines.add(machine)
-	r.snapshots.current.Store(&currentMachine{machine})
+	ms.add(machine)
+	ms.snapshots.current.Store(&currentMachine{machine})
 	return nil
 }
 
-// takeRestoredMachine switches to a machine whose lost state was restored. Applier.
-func (r *replica) takeRestoredMachine(next *installedMachine) {
-	if r.snapshots.lostState.Load() == nil {
+// takeRestoredMachine switches to a machine whose lost state was restored.
+func (s *applyState) takeRestoredMachine(next *installedMachine) {
+	if s.snapshots.lostState.Load() == nil {
 		return // another snapshot came first
 	}
-	r.apply.machine, r.apply.reader = next.machine, r.ledger.Reader(next.base.ID.Index+1)
-	r.noteSnapshot(next.base)
-	r.stateRecovered(next.base)
-	r.log.Info("the machine has its state again", "at", next.base.ID)
-	r.runOnOwner(func(r *replica) { r.node.reportSnapshot(r.opts.ID, SnapshotInstalled, next.base.ID.Index) })
+	s.machine, s.reader = next.machine, s.ledger.Reader(next.base.ID.Index+1)
+	s.snapshots.note(next.base)
+	s.stateRecovered(next.base)
+	s.r.log.Info("the machine has its state again", "at", next.base.ID)
+	s.r.runOnOwner(func(d *driver) { d.r.node.reportSnapshot(d.r.opts.ID, SnapshotInstalled, next.base.ID.Index) })
 }
 
-// stateRecovered clears lostState: the machine has the state at the given base. Applier.
-func (r *replica) stateRecovered(base raft.Base) {
-	r.applied.raise(uint64(base.ID.Index))
-	r.appliedEnd.raise(uint64(base.Position))
-	r.snapshots.lostState.Store(nil)
-	r.runOnOwner((*replica).reportDisk)
-	if m := r.node.snapshots; r.snapshots.store != nil {
-		m.runOnLoop(func() { m.removeOldSnapshots(r, base) })
+// stateRecovered clears lostState: the machine has the state at the given base.
+func (s *applyState) stateRecovered(base raft.Base) {
+	s.progress.applied.raise(uint64(base.ID.Index))
+	s.progress.appliedEnd.raise(uint64(base.Position))
+	s.snapshots.lostState.Store(nil)
+	s.r.runOnOwner((*driver).reportDisk)
+	if m := s.r.node.snapshots; s.snapshots.store != nil {
+		m.runOnLoop(func() { m.removeOldSnapshots(s.r, base) })
 	}
-	r.node.applier.work.add(r)
+	s.r.node.applier.work.add(s.r)
 }

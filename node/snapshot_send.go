@@ -41,14 +41,14 @@ func (m *snapshots) offer(r *replica, to raft.NodeID, term raft.Term) {
 		if m.probeAgain(r, to) {
 			return
 		}
-		o, err := r.newOffer(to, term)
+		o, err := r.snapshots.newOffer(to, term)
 		if err != nil {
 			if !errors.Is(err, errNoSnapshot) {
 				r.log.Warn("no snapshot to send", "peer", to, "err", err)
 			}
 			r.snapshots.wanted.Store(true)
 			m.node.applier.work.add(r)
-			m.reportLater(r, true, func(r *replica) { r.core.SnapshotSent(to, raft.EntryID{}, false) })
+			m.reportLater(r, true, func(d *driver) { d.core.SnapshotSent(to, raft.EntryID{}, false) })
 			return
 		}
 		m.sentSnapshots = append(m.sentSnapshots, sentSnapshot{peer: to, group: r.opts.ID, index: o.Meta.Base.ID.Index})
@@ -72,7 +72,7 @@ func (m *snapshots) probeAgain(r *replica, peer raft.NodeID) bool {
 			return false
 		}
 		m.sentSnapshots[i].probes++
-		r.runOnOwner(func(r *replica) { r.core.SnapshotSent(peer, raft.EntryID{Index: s.index}, true) })
+		r.runOnOwner(func(d *driver) { d.core.SnapshotSent(peer, raft.EntryID{Index: s.index}, true) })
 		return true
 	}
 	return false
@@ -80,18 +80,18 @@ func (m *snapshots) probeAgain(r *replica, peer raft.NodeID) bool {
 
 var errNoSnapshot = errors.New("there is no snapshot at or above the base yet; one is being made")
 
-func (r *replica) newOffer(to raft.NodeID, term raft.Term) (snapshot.Offer, error) {
-	base := r.ledger.Base()
+func (s *snapshotState) newOffer(to raft.NodeID, term raft.Term) (snapshot.Offer, error) {
+	base := s.ledger.Base()
 	o := snapshot.Offer{Peer: to, Term: term}
-	if r.snapshots.store == nil {
-		o.Meta = snapshot.BaseOnly(r.snapshotIdentity(), base)
+	if s.store == nil {
+		o.Meta = snapshot.BaseOnly(s.identity, base)
 		return o, nil
 	}
-	meta, ok := r.snapshots.store.Newest()
+	meta, ok := s.store.Newest()
 	if !ok || meta.Base.ID.Index < base.ID.Index {
 		return o, errNoSnapshot
 	}
-	source, err := r.snapshots.store.Open(meta)
+	source, err := s.store.Open(meta)
 	if err != nil {
 		return o, err
 	}
@@ -109,7 +109,7 @@ func (m *snapshots) sent(s snapshot.Sent) {
 		}
 		m.keepLogForPeers(r)
 		r.log.Warn("a snapshot did not reach its peer", "peer", s.Peer, "image", s.ID, "err", s.Err)
-		m.reportLater(r, true, func(r *replica) { r.core.SnapshotSent(s.Peer, s.ID, false) })
+		m.reportLater(r, true, func(d *driver) { d.core.SnapshotSent(s.Peer, s.ID, false) })
 		return
 	}
 	if i >= 0 {
@@ -117,7 +117,7 @@ func (m *snapshots) sent(s snapshot.Sent) {
 		m.sentSnapshots[i].until = now.Add(max(catchUpTime, catchUpFactor*now.Sub(s.Began)))
 	}
 	m.node.reportSnapshot(s.Group, SnapshotSent, s.ID.Index)
-	r.runOnOwner(func(r *replica) { r.core.SnapshotSent(s.Peer, s.ID, true) })
+	r.runOnOwner(func(d *driver) { d.core.SnapshotSent(s.Peer, s.ID, true) })
 }
 
 // releaseKeptLog ends the time for which the log is kept for peers that install a snapshot.
@@ -153,6 +153,6 @@ func (m *snapshots) keepLogForPeers(r *replica) {
 		}
 	}
 	if r.snapshots.sending.Swap(uint64(lowest)) != uint64(lowest) {
-		r.runOnOwner((*replica).freeLog) // a trim may have waited for the transfer to end
+		r.runOnOwner(func(d *driver) { d.retention.freeLog() }) // a trim may have waited for the transfer to end
 	}
 }

@@ -126,21 +126,21 @@ func (s *syncer) reportDurable(w *syncWork) {
 		return
 	}
 	for _, u := range w.batches[:w.done] {
-		r.syncedSeq.raise(u.seq)
+		r.progress.syncedSeq.raise(u.seq)
 	}
 	r.owner.work.add(r)
 	for _, u := range w.batches[:w.done] {
 		s.node.send(r, u.messages)
 	}
 	blocked := w.done < len(w.batches)
-	wasBlocked := r.writeBlocked.Swap(blocked)
+	wasBlocked := r.space.writeBlocked.Swap(blocked)
 	if blocked {
 		r.writes.putBack(w.batches[w.done:])
-		r.diskFull.Store(true) // the ticker has the provisioner try again
+		r.space.full.Store(true) // the ticker has the provisioner try again
 		return
 	}
 	// The provisioner also tells the others when a lack of space is over.
-	if wasBlocked || r.diskFull.Load() || r.lacksSpace.Load() || r.ledger.NeedsProvision() {
+	if wasBlocked || r.space.full.Load() || r.space.lacking.Load() || r.ledger.NeedsProvision() {
 		s.node.provisioner.work.add(r)
 	}
 }

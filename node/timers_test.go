@@ -30,7 +30,7 @@ func TestOwnerTurnsWhenSomethingIsDue(t *testing.T) {
 		}
 		require.False(t, h.snapshots.loop.Ready(), "it has nothing to do")
 		h.settle()
-		settled = settled || h.r.markCurrent
+		settled = settled || h.r.driver.writer.markCurrent
 	}
 	for tick := range 4 * markTicks {
 		pass(tick%7 == 0)
@@ -90,7 +90,7 @@ func TestADueReplicaLeavesNothingBehind(t *testing.T) {
 		_, err := h.r.proposals.push(h.r.node.newPending(raft.KindData, body, Checksum(body)))
 		require.NoError(t, err)
 	}
-	h.r.nextTimerAt = h.clock.Monotonic()
+	h.r.driver.nextTimerAt = h.clock.Monotonic()
 	h.owners[0].timerDue.Store(true)
 	h.owners[0].loop.Turn()
 	require.True(t, h.r.proposals.empty(), "the second turn has not come")

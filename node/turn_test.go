@@ -317,7 +317,7 @@ func TestProposalsInHandAreAnswered(t *testing.T) {
 	batch := h.r.proposals.take(1<<20, 1<<20)
 	require.Equal(t, []*Pending{p}, batch)
 	h.r.fail(errors.New("the flush has failed"))
-	h.r.propose(batch)
+	h.r.driver.proposer.propose(batch)
 	_, known, err := p.Poll()
 	require.True(t, known)
 	var failed *FailedError
@@ -417,7 +417,7 @@ func TestReadsGatherDuringARound(t *testing.T) {
 		for owner.Ready() {
 			owner.Turn()
 		}
-		return h.r.readsInRounds
+		return h.r.driver.rounds.reads
 	}
 	require.Equal(t, 2, submitted(2))
 	require.Equal(t, 2, submitted(1))

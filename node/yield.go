@@ -2,6 +2,7 @@ package node
 
 import (
 	"runtime"
+	"sync/atomic"
 	"time"
 )
 
@@ -13,23 +14,32 @@ const (
 	maxNoYield = 10 * time.Second
 )
 
-// yieldForBatch lets other goroutines run before the owner is woken for the first proposal or read
+// batchYield lets a replica's concurrent callers form batches. Any goroutine.
+type batchYield struct {
+	node *Node
+	// concurrentWriters: at the owner's last turn several proposals waited for their outcome.
+	concurrentWriters atomic.Bool
+	// notBefore is when callers may yield again, a raft.Monotonic.
+	notBefore atomic.Int64
+}
+
+// toOthers lets other goroutines run before the owner is woken for the first proposal or read
 // of a batch. Callers that were answered together wake up together and are about to ask again. A
 // batch of one ahead of theirs would cost its own messages, and for a proposal a flush on every
 // replica. The request is in the queue already, so any other wake-up of the owner takes it along.
 // When a yield takes long because other goroutines compute, nobody yields for a hundred times as
 // long, 10 s at most.
-func (r *replica) yieldForBatch() {
-	if r.node.opts.Manual {
+func (y *batchYield) toOthers() {
+	if y.node.opts.Manual {
 		return
 	}
-	clock := r.node.opts.Clock
+	clock := y.node.opts.Clock
 	start := clock.Monotonic()
-	if int64(start) < r.noYieldUntil.Load() {
+	if int64(start) < y.notBefore.Load() {
 		return
 	}
 	runtime.Gosched()
 	if end := clock.Monotonic(); end.Sub(start) > slowYield {
-		r.noYieldUntil.Store(int64(end.Add(min(100*end.Sub(start), maxNoYield))))
+		y.notBefore.Store(int64(end.Add(min(100*end.Sub(start), maxNoYield))))
 	}
 }

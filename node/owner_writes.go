@@ -1,0 +1,146 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// logWriter hands what a replica has appended to the syncer, and tracks what is not durable yet.
+// Owner.
+type logWriter struct {
+	r        *replica
+	ledger   *ledger.Ledger
+	progress *progress
+	opts     *GroupOptions
+
+	// seq is that of the core's last output. hardState and sendSynced are the state to write and the
+	// messages to send once that is durable, collected for the syncer's next batch.
+	seq        uint64
+	hardState  *raft.HardState
+	sendSynced []raft.Message
+	unsynced   []unsyncedOutput
+	// appendedAt is when something was last appended. markCurrent: the ledger's durable mark has been
+	// updated since.
+	appendedAt  raft.Monotonic
+	markCurrent bool
+}
+
+// unsyncedOutput is an output that the syncer has, and the last entry of the log at that time.
+type unsyncedOutput struct {
+	seq  uint64
+	last raft.Index
+}
+
+func (w *logWriter) noteOutput(out *raft.Output) {
+	w.seq, w.hardState = out.Seq, cmp.Or(out.State, w.hardState)
+}
+
+// takeSynced returns the last durable output, if one has become durable since the last call.
+func (w *logWriter) takeSynced() (seq uint64, ok bool) {
+	seq, n := w.progress.syncedSeq.load(), 0
+	for n < len(w.unsynced) && w.unsynced[n].seq <= seq {
+		n++
+	}
+	if n > 0 {
+		w.progress.synced.Store(uint64(w.unsynced[n-1].last))
+		w.unsynced = append(w.unsynced[:0], w.unsynced[n:]...)
+	}
+	return seq, n > 0
+}
+
+// truncate notes that the entries from an index on are gone, so no flush makes them durable.
+func (w *logWriter) truncate(from raft.Index) {
+	for i := range w.unsynced {
+		w.unsynced[i].last = min(w.unsynced[i].last, from-1)
+	}
+	if w.progress.synced.Load() >= uint64(from) {
+		w.progress.synced.Store(uint64(from - 1))
+	}
+}
+
+// markDue returns when the ledger counts as idle, and its durable mark is to be updated.
+func (w *logWriter) markDue() raft.Monotonic {
+	if w.markCurrent {
+		return raft.Forever
+	}
+	return w.r.node.ticksAfter(w.appendedAt, markTicks)
+}
+
+// queueMark has the syncer update the durable mark.
+func (w *logWriter) queueMark() {
+	w.markCurrent = true
+	w.r.writes.push(writeBatch{job: w.updateDurableMark})
+	w.r.node.syncer.work.add(w.r)
+}
+
+// overloaded reports whether the syncer or the applier is too far behind to take more in. An idle
+// applier doesn't count: it waits for a commit, which may need the very entry that is to come
+// (after a restart, say, with a long log and no leader yet).
+func (w *logWriter) overloaded() bool {
+	if !w.behind() {
+		w.progress.throttled.Store(false)
+		return false
+	}
+	w.progress.throttled.Store(true)
+	return w.behind() // a loop that caught up before the flag was set does not wake the owner
+}
+
+func (w *logWriter) behind() bool {
+	if w.ledger.UnsyncedBytes() > w.opts.UnsyncedBytes {
+		return true
+	}
+	return w.opts.Factory != nil && w.r.snapshots.lostState.Load() == nil &&
+		w.progress.applied.load() < w.progress.applyLimit.load() &&
+		uint64(w.ledger.End())-w.progress.appliedEnd.load() > w.opts.UnappliedBytes
+}
+
+// hasSpaceFor reports whether records fit on the device. On a full device only prepared space is
+// left. Some of it is reserved for entries without data: a leader can't begin its term without one,
+// and a trim frees space.
+func (w *logWriter) hasSpaceFor(records []ledger.Record, bytes int) bool {
+	largest, data := 0, false
+	for i := range records {
+		largest, data = max(largest, len(records[i].Raw)), data || records[i].Kind == raft.KindData
+	}
+	return !data || w.ledger.Room(uint32(largest)) >= uint64(bytes)
+}
+
+// submit gives the syncer one batch with everything that this turn has appended, and the
+// applier its new limit. It reports whether there was anything to write.
+func (w *logWriter) submit(now raft.Monotonic) (wrote bool) {
+	if w.r.failed() {
+		return false
+	}
+	write, any := w.ledger.Cut(w.hardState)
+	w.hardState = nil
+	if any {
+		w.appendedAt, w.markCurrent = now, false
+	}
+	if !any && len(w.sendSynced) > 0 && w.r.writes.full() {
+		// Drop the messages, as a network would. Otherwise answers to the leader would pile up behind a
+		// write that waits for space.
+		w.sendSynced = nil
+	}
+	if any || len(w.sendSynced) > 0 {
+		w.unsynced = append(w.unsynced, unsyncedOutput{w.seq, w.ledger.Last().Index})
+		w.r.writes.push(writeBatch{seq: w.seq, write: write, dirty: any, messages: w.sendSynced})
+		w.sendSynced = nil
+		w.r.node.syncer.work.add(w.r)
+	}
+	if w.progress.applyLimit.raise(min(w.progress.commit.load(), w.progress.synced.Load())) {
+		w.r.node.applier.work.add(w.r)
+	}
+	return any
+}
+
+// updateDurableMark brings the durable mark of an idle ledger up to date. A late mark only makes
+// recovery longer, so on a full disk the update is left out. Syncer, Close.
+func (w *logWriter) updateDurableMark() error {
+	if err := w.ledger.Idle(); !errors.Is(err, ledger.ErrNoSpace) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,135 @@
+package node
+
+import (
+	"errors"
+	"math"
+
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// proposer takes a replica's queued proposals to the core, and answers those that ask for another
+// level than a quorum (acks.go). Owner.
+type proposer struct {
+	r        *replica
+	driver   coreDriver
+	core     *raft.Core
+	ledger   *ledger.Ledger
+	progress *progress
+	queue    *pendingQueue
+	writer   *logWriter
+
+	// leaderAcks are proposals that wait for this disk alone, ascending by index.
+	leaderAcks []waiter
+	// newWaiters were registered since the last publishWaiters.
+	newWaiters []waiter
+	// votersLagTo: a voter lacks entries up to this one, and nobody waits for it. 0: none is known to
+	// lag.
+	votersLagTo raft.Index
+	entries     []raft.Entry // scratch
+}
+
+// publishWaiters hands the proposals that were just appended to the applier.
+func (pr *proposer) publishWaiters() {
+	if len(pr.newWaiters) > 0 || len(pr.leaderAcks) > 0 {
+		pr.r.yield.concurrentWriters.Store(pr.r.waiting.add(pr.newWaiters)+len(pr.leaderAcks) > 1)
+		pr.newWaiters = pr.newWaiters[:0]
+	}
+}
+
+// take proposes what is queued. While the other loops are behind, proposals stay queued;
+// the queue is bounded, and progress wakes the owner. On a full disk they are refused.
+func (pr *proposer) take() (more bool) {
+	if pr.queue.empty() {
+		return false
+	}
+	// The batch needs an output of its own, and an earlier one may end this replica's leadership.
+	if !pr.driver.takeOutput(nil, nil) {
+		return false
+	}
+	if !pr.driver.leads() {
+		err := &raft.NotLeaderError{Leader: pr.r.roles.load().Leader}
+		for _, p := range pr.queue.take(math.MaxUint64, math.MaxUint32) {
+			p.complete(Proposed{}, err)
+		}
+		return false
+	}
+	if pr.writer.overloaded() || !pr.queue.atLeast(pr.entriesInFlight()) {
+		return false
+	}
+	room, largest := max(turnBytes, uint64(pr.queue.firstSize())), uint32(math.MaxUint32)
+	if pr.ledger.Room(0) < math.MaxInt64 { // the disk is full
+		// A record that does not fit into the rest of a segment wastes it, so the room depends on the
+		// largest record. A larger one that arrives from now on waits for the next turn.
+		largest = pr.queue.largestRecord()
+		room = min(room, pr.ledger.Room(largest))
+	}
+	pr.queue.appending.Lock()
+	defer pr.queue.appending.Unlock()
+	batch := pr.queue.take(room, largest)
+	if len(batch) > 0 {
+		pr.propose(batch)
+		return !pr.queue.empty()
+	}
+	pr.r.space.full.Store(true) // the ticker has the provisioner try again
+	refusal := pr.r.noSpaceError()
+	for _, p := range pr.queue.take(math.MaxUint64, math.MaxUint32) {
+		p.complete(Proposed{}, refusal)
+	}
+	return false
+}
+
+// entriesInFlight is the number of entries that are neither durable here nor committed. While there
+// are more of them than queued proposals, the proposals wait: the next flush begins only after the
+// present one, and a larger batch costs the same message and flush. A lone writer never waits, and
+// nobody waits for a peer or for space on a full disk.
+func (pr *proposer) entriesInFlight() uint64 {
+	last := uint64(pr.ledger.Last().Index)
+	if pr.r.space.full.Load() {
+		return 0
+	}
+	return last - min(last, max(pr.progress.synced.Load(), pr.progress.commit.load()))
+}
+
+// propose proposes one batch and appends it to the tail. REQUIRES: the core has no output.
+func (pr *proposer) propose(batch []*Pending) {
+	pr.entries = pr.entries[:0]
+	propose := pr.core.ProposeAsync
+	for _, p := range batch {
+		pr.entries = p.appendEntries(pr.entries)
+		if p.ack != AckLeader {
+			propose = pr.core.Propose
+		}
+	}
+	if err := propose(pr.entries); err != nil {
+		if errors.Is(err, raft.ErrNoSpace) {
+			err = errOthersFull
+		}
+		for _, p := range batch {
+			p.complete(Proposed{}, err)
+		}
+		return
+	}
+	if !pr.driver.takeOutput(nil, batch) { // the replica has stopped, and nothing of the batch has left it
+		for _, p := range batch {
+			p.complete(Proposed{}, pr.r.failure.Load())
+		}
+	}
+}
+
+// register has a proposal wait for what it asks for.
+func (pr *proposer) register(w waiter) {
+	if w.pending.ack == AckLeader {
+		pr.leaderAcks = append(pr.leaderAcks, w)
+	} else {
+		pr.newWaiters = append(pr.newWaiters, w)
+	}
+}
+
+// abandonWaiters ends the wait for entries whose outcome this node will never learn, as it was
+// removed.
+func (pr *proposer) abandonWaiters(commit raft.Index) {
+	for _, w := range pr.r.waiting.takeAbove(commit) {
+		w.pending.complete(Proposed{}, uncertain(errRemoved))
+	}
+}
