@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -33,39 +32,6 @@ func (a Ack) String() string {
 		return fmt.Sprintf("ack(%d)", uint8(a))
 	}
 	return ackNames[a]
-}
-
-// ProposeOptions say how an entry is proposed.
-type ProposeOptions struct {
-	// Ack is when the proposer is told. A group with a machine takes AckQuorum alone.
-	Ack Ack
-	// Anywhere: any replica takes the entry, as with ProposeAnywhere.
-	Anywhere bool
-}
-
-// ProposeWith is Propose with options. Proposed.Ack says which level was reached. Errors: as those
-// of Propose, and ErrLogOnly. A proposal by AckAll that a quorum has when ctx is done has
-// succeeded, with AckQuorum.
-func (g *Group) ProposeWith(ctx context.Context, body []byte, o ProposeOptions) (Proposed, error) {
-	if o.Anywhere {
-		return g.proposeAnywhere(ctx, body, o)
-	}
-	p, err := g.SubmitWith(body, Checksum(body), o)
-	if err != nil {
-		return Proposed{}, err
-	}
-	return p.waitOnce(ctx)
-}
-
-// SubmitWith is Submit with options.
-func (g *Group) SubmitWith(body []byte, crc uint64, o ProposeOptions) (*Pending, error) {
-	if err := g.checkAck(o.Ack); err != nil {
-		return nil, err
-	}
-	if o.Anywhere {
-		return g.submitAnywhere(body, crc, o.Ack)
-	}
-	return g.submitHere(body, crc, o.Ack)
 }
 
 // ErrLogOnly: this is for groups without a machine; nothing was done.

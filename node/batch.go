@@ -1,12 +1,12 @@
 package node
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -27,66 +27,15 @@ type batch struct {
 // errPartlyReplaced: entries of a batch were committed, and another leader's replaced the rest.
 var errPartlyReplaced = errors.New("a part of the batch was committed, and another leader has replaced the rest")
 
-// PendingBatch is a batch that is under way. One goroutine waits for it.
-type PendingBatch struct {
-	pending *Pending
-	batch   *batch
-}
-
-// ProposeBatch is ProposeWith for several entries, which follow each other in the log and are
-// answered together: it says where each of them is. It is not atomic: a crash may leave the first
-// few in the log. Then the error is ErrUncertain; after any other error none of them is there.
-// Errors: as those of Propose, ErrLogOnly, and ErrTooLarge past MaxBatchBytes.
-func (g *Group) ProposeBatch(ctx context.Context, bodies [][]byte, o ProposeOptions) (all []Proposed, err error) {
-	try := func() error {
-		p, err := g.SubmitBatch(bodies, o)
-		if err == nil {
-			all, err = p.Wait(ctx)
-		}
-		return err
-	}
-	if o.Anywhere {
-		err = g.untilTaken(ctx, batchProtocol, try)
-	} else {
-		err = try()
-	}
-	return all, err
-}
-
-// SubmitBatch is ProposeBatch without the wait for the outcome. As with Submit, the bodies must
-// not be changed until Wait has returned or Poll has reported the outcome.
-func (g *Group) SubmitBatch(bodies [][]byte, o ProposeOptions) (*PendingBatch, error) {
-	if err := g.checkAck(o.Ack); err != nil {
-		return nil, err
-	}
-	b, err := g.newBatch(bodies)
-	if err != nil {
-		return nil, err
-	}
-	p := g.r.node.newPending(raft.KindData, nil, 0)
-	p.ack, p.batch = o.Ack, b
-	var leader raft.NodeID
-	err = g.mayPropose()
-	if err == nil {
-		_, err = g.submit(p)
-	} else if o.Anywhere {
-		if leader, err = g.leaderFor(err, batchProtocol); err == nil {
-			_, err = g.forward(p, leader)
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &PendingBatch{p, b}, nil
-}
+var errBatchLogOnly = fmt.Errorf("%w: a batch of entries", ErrLogOnly)
 
 // newBatch checks the bodies of a batch, and computes their checksums.
 func (g *Group) newBatch(bodies [][]byte) (*batch, error) {
-	if g.r.opts.Factory != nil {
-		return nil, fmt.Errorf("%w: a batch of entries", ErrLogOnly)
-	}
 	if len(bodies) == 0 {
-		return nil, errors.New("node: expected one entry or more in a batch, found none")
+		return nil, errors.New("node: expected one entry or more, found none")
+	}
+	if g.r.opts.Factory != nil {
+		return nil, errBatchLogOnly
 	}
 	b := &batch{bodies: slices.Clone(bodies), crcs: make([]uint64, len(bodies)), places: make([]place, 0, len(bodies))}
 	for i, body := range bodies {
@@ -97,38 +46,9 @@ func (g *Group) newBatch(bodies [][]byte) (*batch, error) {
 		if b.bytes, b.largest = b.bytes+size, max(b.largest, size); b.bytes > MaxBatchBytes {
 			return nil, fmt.Errorf("%w: the first %d of %d entries take %d bytes in the log, at most %d are possible in a batch", ErrTooLarge, i+1, len(bodies), b.bytes, MaxBatchBytes)
 		}
-		b.crcs[i] = Checksum(body)
+		b.crcs[i] = ledger.BodyChecksum(body)
 	}
 	return b, nil
-}
-
-// Wait is Pending.Wait for all entries, in their order.
-func (p *PendingBatch) Wait(ctx context.Context) ([]Proposed, error) {
-	last, err := p.pending.Wait(ctx)
-	return p.each(last, err)
-}
-
-// Poll gives the outcome if it is known. It never blocks.
-func (p *PendingBatch) Poll() (out []Proposed, known bool, err error) {
-	last, known, err := p.pending.Poll()
-	if known {
-		out, err = p.each(last, err)
-	}
-	return out, known, err
-}
-
-// each gives the outcome of each entry, by that of the last one.
-func (p *PendingBatch) each(last Proposed, err error) ([]Proposed, error) {
-	if err != nil {
-		return nil, err
-	}
-	all := make([]Proposed, len(p.batch.places))
-	for i, at := range p.batch.places {
-		all[i] = last
-		all[i].Index -= raft.Index(len(all) - 1 - i)
-		all[i].Position, all[i].Length = at.position, at.length
-	}
-	return all, nil
 }
 
 // replacedError is the error of a proposal whose last entry was replaced by another leader's. The

@@ -1,6 +1,12 @@
 package node
 
-// Names of the first release, which go on working.
+import (
+	"context"
+
+	"github.com/ledgerkv/ledgerkv/ledger"
+)
+
+// Released names, which keep working.
 const (
 	// FormatVersion is the entry format of the first release. Every program knows it.
 	//
@@ -29,3 +35,122 @@ type ImageEvent = SnapshotEvent
 //
 // Deprecated: use SnapshotBytes.
 func (g *Group) ImageBytes() uint64 { return g.SnapshotBytes() }
+
+// Checksum returns the checksum of a body for Submit.
+//
+// Deprecated: Group.Append computes it.
+func Checksum(body []byte) uint64 { return ledger.BodyChecksum(body) }
+
+// ProposeOptions are Ack and Forward of AppendOptions.
+//
+// Deprecated: use AppendOptions.
+type ProposeOptions struct {
+	Ack      Ack
+	Anywhere bool
+}
+
+// Propose appends one entry on the leader.
+//
+// Deprecated: use Append.
+func (g *Group) Propose(ctx context.Context, body []byte) (Proposed, error) {
+	return g.ProposeWith(ctx, body, ProposeOptions{})
+}
+
+// ProposeAnywhere appends one entry on any replica.
+//
+// Deprecated: use Append with Forward.
+func (g *Group) ProposeAnywhere(ctx context.Context, body []byte) (Proposed, error) {
+	return g.ProposeWith(ctx, body, ProposeOptions{Anywhere: true})
+}
+
+// ProposeWith appends one entry.
+//
+// Deprecated: use Append.
+func (g *Group) ProposeWith(ctx context.Context, body []byte, o ProposeOptions) (Proposed, error) {
+	r, err := g.propose(ctx, o, body)
+	return r.Proposed, err
+}
+
+// propose is Append, except that without Anywhere it queues the entries even if ctx is done.
+func (g *Group) propose(ctx context.Context, o ProposeOptions, bodies ...[]byte) (Receipt, error) {
+	if o.Anywhere {
+		return g.Append(ctx, AppendOptions{Ack: o.Ack, Forward: true}, bodies...)
+	}
+	return g.tryAppend(ctx, AppendOptions{Ack: o.Ack}, bodies)
+}
+
+// ProposeBatch appends several entries, and describes each.
+//
+// Deprecated: use Append.
+func (g *Group) ProposeBatch(ctx context.Context, bodies [][]byte, o ProposeOptions) ([]Proposed, error) {
+	if g.r.opts.Factory != nil {
+		return nil, errBatchLogOnly
+	}
+	r, err := g.propose(ctx, o, bodies...)
+	return entriesOf(r, len(bodies), err)
+}
+
+func entriesOf(r Receipt, n int, err error) (all []Proposed, _ error) {
+	for i := 0; i < n && err == nil; i++ {
+		all = append(all, r.Entry(i))
+	}
+	return all, err
+}
+
+// Submit is Propose without the wait. crc is the body's Checksum.
+//
+// Deprecated: use Append with Async.
+func (g *Group) Submit(body []byte, crc uint64) (*Pending, error) {
+	return g.start(AppendOptions{}, body, crc, nil)
+}
+
+// SubmitAnywhere is ProposeAnywhere without the wait.
+//
+// Deprecated: use Append with Forward and Async.
+func (g *Group) SubmitAnywhere(body []byte, crc uint64) (*Pending, error) {
+	return g.start(AppendOptions{Forward: true}, body, crc, nil)
+}
+
+// SubmitWith is ProposeWith without the wait.
+//
+// Deprecated: use Append with Async.
+func (g *Group) SubmitWith(body []byte, crc uint64, o ProposeOptions) (*Pending, error) {
+	return g.start(AppendOptions{Ack: o.Ack, Forward: o.Anywhere}, body, crc, nil)
+}
+
+// SubmitBatch is ProposeBatch without the wait.
+//
+// Deprecated: use Append with Async.
+func (g *Group) SubmitBatch(bodies [][]byte, o ProposeOptions) (*PendingBatch, error) {
+	b, err := g.newBatch(bodies)
+	if err != nil {
+		return nil, err
+	}
+	p, err := g.start(AppendOptions{Ack: o.Ack, Forward: o.Anywhere}, nil, 0, b)
+	if err != nil {
+		return nil, err
+	}
+	return &PendingBatch{p, b}, nil
+}
+
+// PendingBatch is a batch that is under way. One goroutine waits for it.
+//
+// Deprecated: use Receipt.
+type PendingBatch struct {
+	pending *Pending
+	batch   *batch
+}
+
+// Wait is Pending.Wait for all entries, in their order.
+func (p *PendingBatch) Wait(ctx context.Context) ([]Proposed, error) {
+	last, err := p.pending.Wait(ctx)
+	return entriesOf(Receipt{Proposed: last, batch: p.batch}, len(p.batch.crcs), err)
+}
+
+// Poll returns the outcome if it is known. It never blocks.
+func (p *PendingBatch) Poll() (out []Proposed, known bool, err error) {
+	if _, known, _ = p.pending.Poll(); known {
+		out, err = p.Wait(context.Background())
+	}
+	return out, known, err
+}

@@ -47,9 +47,10 @@ func keepLog(ctx context.Context, dir string) (err error) {
 	}
 	fmt.Println(role.Leader, "leads and is ready")
 
-	var last node.Proposed
+	var last node.Receipt
 	for _, body := range []string{"order 1", "order 2"} {
-		if last, err = group.Propose(ctx, []byte(body)); err != nil { // back when a quorum has flushed it
+		// Append returns when a quorum has flushed the entry.
+		if last, err = group.Append(ctx, node.AppendOptions{}, []byte(body)); err != nil {
 			return err
 		}
 		fmt.Printf("%q is entry %d at position %d, %d bytes\n", body, last.Index, last.Position, last.Length)

@@ -107,10 +107,22 @@ func (g *Group) raiseOnLeader(ctx context.Context, role RoleState, to uint32) er
 	return &raft.NotLeaderError{}
 }
 
+// submitFormat has the owner raise the format, for a caller here (nil) or on another node.
+func (r *replica) submitFormat(to uint32, c *remoteCaller) *Pending {
+	p := r.node.newFormatProposal(to)
+	p.remoteCaller = c
+	r.runOnOwner(func(d *driver) {
+		if err := d.format.raise(p, to); err != nil {
+			p.complete(Proposed{}, err)
+		}
+	})
+	return p
+}
+
 // newFormatProposal makes the proposal of a Format entry.
 func (n *Node) newFormatProposal(to uint32) *Pending {
 	body := binary.LittleEndian.AppendUint32(nil, to)
-	return n.newPending(raft.KindFormat, body, Checksum(body))
+	return n.newPending(raft.KindFormat, body, ledger.BodyChecksum(body))
 }
 
 // raise appends a Format entry, or completes p where its format is in force. With an error
@@ -137,7 +149,7 @@ func (s *formatState) raise(p *Pending, to uint32) error {
 	}
 	if start := s.startFormat(); start >= to { // a new group: go there at once
 		binary.LittleEndian.PutUint32(p.body, start)
-		p.crc = Checksum(p.body)
+		p.crc = ledger.BodyChecksum(p.body)
 	} else if behind := s.laggards(to); len(behind) > 0 {
 		return &FormatRefusedError{Asked: to, InForce: inForce, Laggards: behind}
 	}

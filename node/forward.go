@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -39,42 +38,6 @@ const (
 // errCallLost is why nobody knows what became of a call.
 var errCallLost = errors.New("the connection with the leader broke before it answered")
 
-// ProposeAnywhere is Propose on any replica: one that does not lead hands the entry to the leader,
-// and returns once it has applied the entry itself. While there is no leader, or the leader can't
-// be reached, it waits. Errors: as those of Propose; *NotLeaderError only where the leader's
-// program is too old to take writes from others.
-func (g *Group) ProposeAnywhere(ctx context.Context, body []byte) (Proposed, error) {
-	return g.proposeAnywhere(ctx, body, ProposeOptions{Anywhere: true})
-}
-
-func (g *Group) proposeAnywhere(ctx context.Context, body []byte, o ProposeOptions) (out Proposed, err error) {
-	crc := Checksum(body)
-	err = g.untilTaken(ctx, 0, func() error {
-		p, err := g.SubmitWith(body, crc, o)
-		if err == nil {
-			out, err = p.waitOnce(ctx)
-		}
-		return err
-	})
-	return out, err
-}
-
-// untilTaken tries a write until a leader has taken it that knows the protocol.
-func (g *Group) untilTaken(ctx context.Context, protocol uint32, try func() error) error {
-	if err := ctx.Err(); err != nil {
-		return err // once proposed it could not be taken back
-	}
-	for role := (RoleState{}); ; {
-		err := try()
-		if !g.mayRetry(err, protocol) {
-			return err
-		}
-		if role, err = g.AwaitLeader(ctx, role.Seq); err != nil {
-			return err
-		}
-	}
-}
-
 // mayRetry reports whether nothing was done because no leader took the write, and another attempt
 // may find one.
 func (g *Group) mayRetry(err error, protocol uint32) bool {
@@ -88,26 +51,6 @@ func (g *Group) mayRetry(err error, protocol uint32) bool {
 			g.r.calls.canForwardTo(leader, protocol)
 	}
 	return errors.Is(err, ErrNotAdmitted)
-}
-
-// SubmitAnywhere is ProposeAnywhere without the wait for the outcome. It asks one leader, the one
-// that this replica knows now: with a *NotLeaderError, here or as the outcome, nothing was done.
-func (g *Group) SubmitAnywhere(body []byte, crc uint64) (*Pending, error) {
-	return g.submitAnywhere(body, crc, AckQuorum)
-}
-
-func (g *Group) submitAnywhere(body []byte, crc uint64, ack Ack) (*Pending, error) {
-	p, err := g.submitHere(body, crc, ack)
-	if err == nil {
-		return p, nil
-	}
-	leader, err := g.leaderFor(err, 0)
-	if err != nil {
-		return nil, err
-	}
-	p = g.r.node.newPending(raft.KindData, body, crc)
-	p.ack = ack
-	return g.forward(p, leader)
 }
 
 // leaderFor gives the leader that takes what this replica has refused, or why there is none.

@@ -81,8 +81,9 @@ func (s *calls) forwardChange(leader NodeID, request *changeRequest) (*PendingCh
 	return &PendingChange{forwarded: p}, nil
 }
 
-// changeMembersFor begins a membership change that another node has forwarded. Receiver.
-func (r *replica) changeMembersFor(c *remoteCaller, h *callHead, body []byte) error {
+// changeMembers begins a membership change that another node has forwarded. Receiver.
+func (c *remoteCaller) changeMembers(h *callHead, body []byte) error {
+	r := c.replica
 	var call changeCall
 	if err := decodeJSON(body, maxChangeBytes, &call); err != nil {
 		return fmt.Errorf("a membership change: %w", err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -37,72 +38,53 @@ func (v receiver) call(from raft.NodeID, head, body []byte) error {
 	switch {
 	case r == nil && isRequest:
 		v.node.answerCall(from, callHead{kind: callNotLeader, group: h.group, boot: h.boot, number: h.number}, nil)
-	case r == nil:
-	case isRequest && h.kind == callFormat && len(body) != 4:
-		return fmt.Errorf("a call: expected a format of 4 bytes, found %d", len(body))
-	case h.kind == callChange:
-		return r.changeMembersFor(&remoteCaller{replica: r, node: from, boot: h.boot, number: h.number}, &h, body)
-	case h.kind == callBatch:
-		bodies, err := decodeBodies(body)
-		if err != nil {
-			return err
-		}
-		r.proposeBatchFor(&remoteCaller{replica: r, node: from, boot: h.boot, number: h.number}, &h, bodies)
 	case isRequest:
-		r.proposeFor(&remoteCaller{replica: r, node: from, boot: h.boot, number: h.number}, &h, body)
-	default:
+		return (&remoteCaller{replica: r, node: from, boot: h.boot, number: h.number}).serve(&h, body)
+	case r != nil:
 		r.calls.handleAnswer(from, &h, body)
 	}
 	return nil
 }
 
-// proposeFor proposes a write that another node has forwarded. Receiver.
-func (r *replica) proposeFor(c *remoteCaller, h *callHead, body []byte) {
+// serve proposes what another node has forwarded. It fails if the call is malformed. Receiver.
+func (c *remoteCaller) serve(h *callHead, body []byte) (malformed error) {
+	r, g := c.replica, &Group{c.replica}
+	var bodies [][]byte
+	switch {
+	case h.kind == callChange:
+		return c.changeMembers(h, body)
+	case h.kind == callFormat && len(body) != 4:
+		return fmt.Errorf("a call: expected a format of 4 bytes, found %d", len(body))
+	case h.kind == callBatch:
+		if bodies, malformed = decodeBodies(body); malformed != nil {
+			return malformed
+		}
+		body = nil
+	}
+	err := g.checkSize(len(body))
 	if !r.isSameGroup(c.node, h.fingerprint) {
-		c.answer(Proposed{}, &raft.NotLeaderError{})
-		return
+		err = &raft.NotLeaderError{}
+	} else if h.kind == callBatch {
+		c.batch, err = g.newBatch(bodies)
 	}
-	if err := (&Group{r}).checkProposal(len(body)); err != nil {
-		c.answer(Proposed{}, err)
-		return
-	}
-	if h.kind == callFormat {
-		r.runOnOwner(func(d *driver) {
-			to := binary.LittleEndian.Uint32(body)
-			p := d.r.node.newFormatProposal(to)
-			p.remoteCaller = c
-			if err := d.format.raise(p, to); err != nil {
-				p.complete(Proposed{}, err)
-			}
-		})
-		return
-	}
-	r.queueFor(c, h, r.node.newPending(raft.KindData, body, Checksum(body)))
-}
-
-// proposeBatchFor proposes a batch that another node has forwarded. Receiver.
-func (r *replica) proposeBatchFor(c *remoteCaller, h *callHead, bodies [][]byte) {
-	if !r.isSameGroup(c.node, h.fingerprint) {
-		c.answer(Proposed{}, &raft.NotLeaderError{})
-		return
-	}
-	b, err := (&Group{r}).newBatch(bodies)
 	if err == nil {
-		err = (&Group{r}).mayPropose()
+		err = g.mayPropose()
 	}
-	if err != nil {
+	switch {
+	case err != nil:
 		c.answer(Proposed{}, err)
-		return
+	case h.kind == callFormat:
+		r.submitFormat(binary.LittleEndian.Uint32(body), c)
+	default:
+		c.queue(h, r.node.newPending(raft.KindData, body, ledger.BodyChecksum(body)))
 	}
-	c.batch = b
-	p := r.node.newPending(raft.KindData, nil, 0)
-	p.batch = b
-	r.queueFor(c, h, p)
+	return nil
 }
 
-// queueFor queues a proposal for a caller on another node.
-func (r *replica) queueFor(c *remoteCaller, h *callHead, p *Pending) {
-	p.remoteCaller = c
+// queue queues a proposal for the caller.
+func (c *remoteCaller) queue(h *callHead, p *Pending) {
+	r := c.replica
+	p.remoteCaller, p.batch = c, c.batch
 	if (&Group{r}).checkAck(h.ack) == nil { // otherwise a quorum is enough, and the answer says so
 		p.ack = h.ack
 	}

@@ -27,68 +27,6 @@ func (g *Group) MaxBody() int {
 	return int(min(g.r.opts.SegmentSize/4, maxEntryBytes)) - raft.RecordHeaderSize
 }
 
-// Checksum computes the checksum of a body that Submit takes.
-func Checksum(body []byte) uint64 { return ledger.BodyChecksum(body) }
-
-// Propose commits an entry with this body and blocks until it is applied (in a log-only group:
-// committed) or ctx is done. It does not use body after it has returned, whatever the outcome.
-//
-// Errors: ErrUncertain: the outcome is unknown. Check for it first, as it wraps its reason, which
-// may be one of the others. ErrBusy, *NotLeaderError, ErrTooLarge, ErrDiskFull, ErrNotAdmitted,
-// ErrStateLost, ErrClosed, *FailedError: nothing was done. Without a majority it ends when ctx
-// does: give it a deadline.
-func (g *Group) Propose(ctx context.Context, body []byte) (Proposed, error) {
-	p, err := g.Submit(body, Checksum(body))
-	if err != nil {
-		return Proposed{}, err
-	}
-	return p.waitOnce(ctx)
-}
-
-// Submit is Propose without the wait for the outcome; it may let other goroutines run first. crc is
-// the body's Checksum, so that it is computed on the caller's goroutine. body is not copied: it
-// must not be changed until Pending.Wait has returned or Pending.Poll has reported the outcome.
-//
-// Entries get their indexes in the order of the calls. If one is refused after it was queued, those
-// after it may still be committed, even in the same term.
-func (g *Group) Submit(body []byte, crc uint64) (*Pending, error) {
-	return g.submitHere(body, crc, AckQuorum)
-}
-
-func (g *Group) submitHere(body []byte, crc uint64, ack Ack) (*Pending, error) {
-	if err := g.checkProposal(len(body)); err != nil {
-		return nil, err
-	}
-	p := g.r.node.newPending(raft.KindData, body, crc)
-	p.ack = ack
-	return g.submit(p)
-}
-
-// submit queues a proposal.
-func (g *Group) submit(p *Pending) (*Pending, error) {
-	r := g.r
-	wake, err := r.proposals.push(p)
-	if err != nil {
-		p.recycle()
-		return nil, err
-	}
-	if wake {
-		if r.yield.concurrentWriters.Load() {
-			r.yield.toOthers()
-		}
-		r.owner.work.add(r)
-	}
-	return p, nil
-}
-
-// checkProposal says why this replica can't propose an entry with a body of so many bytes.
-func (g *Group) checkProposal(bytes int) error {
-	if err := g.checkSize(bytes); err != nil {
-		return err
-	}
-	return g.mayPropose()
-}
-
 // checkSize says whether a body is too large.
 func (g *Group) checkSize(bytes int) error {
 	if bytes > g.MaxBody() {

@@ -76,11 +76,5 @@ func (g *Group) SubmitFormat(to uint32) (*Pending, error) {
 	if err := g.usable(); err != nil {
 		return nil, err
 	}
-	p := g.r.node.newFormatProposal(to)
-	g.r.runOnOwner(func(d *driver) {
-		if err := d.format.raise(p, to); err != nil {
-			p.complete(Proposed{}, err)
-		}
-	})
-	return p, nil
+	return g.r.submitFormat(to, nil), nil
 }

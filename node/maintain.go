@@ -3,6 +3,7 @@ package node
 import (
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -77,7 +78,7 @@ func (s *maintenance) run() {
 	if entry == nil || !leads {
 		return
 	}
-	p := s.r.node.newPending(raft.KindData, entry, Checksum(entry))
+	p := s.r.node.newPending(raft.KindData, entry, ledger.BodyChecksum(entry))
 	timely := func() bool { return clock.Monotonic().Sub(s.at) <= maintenanceDelay }
 	if pushed, _ := s.r.proposals.pushIf(p, timely); !pushed {
 		p.recycle()

@@ -181,8 +181,8 @@ func (m *snapshots) prepare(r *replica, base raft.Base, pause func(struct{}) boo
 
 // openFrom fills the machine at a new place from the snapshot that ends at base.
 func (ms *machineSet) openFrom(
-	base raft.Base, place statemachine.Place, pause func(struct{},
-	) bool) (statemachine.Machine, error) {
+	base raft.Base, place statemachine.Place, pause func(struct{}) bool,
+) (statemachine.Machine, error) {
 	if err := ms.factory.Drop(place); err != nil { // what an earlier attempt has left
 		return nil, fmt.Errorf("dropping the machine's epoch %d: %w", place.Epoch, err)
 	}

@@ -1,0 +1,136 @@
+package node
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// AppendOptions say how Group.Append adds entries. With the zero value it works on the leader only,
+// and waits until a quorum has them.
+type AppendOptions struct {
+	// Ack is which disks must have the entries. A group with a state machine takes AckQuorum only.
+	Ack Ack
+	// Forward lets any replica take the entries. A follower sends them to the leader, and returns once
+	// it has applied them itself. While no leader can be reached, Append waits. It then fails with
+	// *NotLeaderError only if the leader's release is too old to take writes from other nodes.
+	Forward bool
+	// Async makes Append return as soon as the entries are queued; Receipt.Wait returns the outcome.
+	// Entries get their indexes in the order of the calls. If one is refused after it was queued, later
+	// ones may still be committed, even in the same term. With Forward, only the leader that is known
+	// now is tried. The bodies must not be changed until the outcome is known or Wait has returned.
+	Async bool
+}
+
+// Receipt is the result of Group.Append.
+type Receipt struct {
+	// Proposed describes the last entry. After an asynchronous Append, Wait sets it.
+	Proposed
+	// Pending is set by an asynchronous Append, for callers who poll.
+	Pending *Pending
+	batch   *batch
+}
+
+// Wait blocks until the outcome of an asynchronous Append is known, or ctx is done. Its errors are
+// those of Append. After a synchronous Append it returns nil at once. One goroutine may call it.
+func (r *Receipt) Wait(ctx context.Context) (err error) {
+	if r.Pending != nil {
+		r.Proposed, err = r.Pending.Wait(ctx)
+	}
+	return err
+}
+
+// Entry describes the entry of the i-th body, counted from 0. REQUIRES: the append has succeeded.
+func (r Receipt) Entry(i int) Proposed {
+	if r.batch == nil && i == 0 {
+		return r.Proposed
+	}
+	out, places := r.Proposed, r.batch.places
+	out.Index -= raft.Index(len(places) - 1 - i)
+	out.Position, out.Length = places[i].position, places[i].length
+	return out
+}
+
+// Append adds one entry for each body to the group's log. By default it blocks until they are
+// applied (in a log-only group: committed) or ctx is done, and does not use the bodies afterwards.
+// Without a majority only ctx ends the wait, so give it a deadline. With AckAll, entries that a
+// quorum has by then have succeeded, and the receipt says AckQuorum.
+//
+// Several bodies are a batch, for log-only groups: their entries are consecutive and have one
+// outcome. A batch is not atomic. A crash may keep its first entries; the error is then ErrUncertain.
+//
+// Errors: ErrUncertain: the outcome is unknown. Check for it first, as it wraps its reason, which
+// may be one of the others. After any other error nothing was done: ErrBusy, *NotLeaderError,
+// ErrTooLarge (see MaxBody and MaxBatchBytes), ErrLogOnly, ErrDiskFull, ErrNotAdmitted,
+// ErrStateLost, ErrClosed, *FailedError, or ctx's.
+func (g *Group) Append(ctx context.Context, o AppendOptions, bodies ...[]byte) (Receipt, error) {
+	if err := ctx.Err(); err != nil {
+		return Receipt{}, err // once queued the entries could not be taken back
+	}
+	for role := (RoleState{}); ; {
+		receipt, err := g.tryAppend(ctx, o, bodies)
+		if o.Async || !o.Forward || !g.mayRetry(err, protocolFor(len(bodies) > 1)) {
+			return receipt, err
+		}
+		if role, err = g.AwaitLeader(ctx, role.Seq); err != nil {
+			return Receipt{}, err
+		}
+	}
+}
+
+// tryAppend is Append for the leader that is known now.
+func (g *Group) tryAppend(ctx context.Context, o AppendOptions, bodies [][]byte) (r Receipt, err error) {
+	var p *Pending
+	if len(bodies) == 1 {
+		p, err = g.start(o, bodies[0], ledger.BodyChecksum(bodies[0]), nil)
+	} else if r.batch, err = g.newBatch(bodies); err == nil {
+		p, err = g.start(o, nil, 0, r.batch)
+	}
+	if o.Async || err != nil {
+		r.Pending = p
+	} else {
+		r.Proposed, err = p.waitOnce(ctx)
+	}
+	return r, err
+}
+
+// protocolFor returns the peer protocol that a leader needs for a forwarded write.
+func protocolFor(isBatch bool) uint32 {
+	if isBatch {
+		return batchProtocol
+	}
+	return 0
+}
+
+// start queues one entry or a batch, for the owner or for the leader's link.
+func (g *Group) start(o AppendOptions, body []byte, crc uint64, b *batch) (*Pending, error) {
+	if err := cmp.Or(g.checkAck(o.Ack), g.checkSize(len(body))); err != nil {
+		return nil, err
+	}
+	r, leader, err := g.r, raft.None, g.mayPropose()
+	if err != nil && o.Forward {
+		leader, err = g.leaderFor(err, protocolFor(b != nil))
+	}
+	if err != nil {
+		return nil, err
+	}
+	p := r.node.newPending(raft.KindData, body, crc)
+	p.ack, p.batch = o.Ack, b
+	if leader != raft.None {
+		return g.forward(p, leader)
+	}
+	wake, err := r.proposals.push(p)
+	if err != nil {
+		p.recycle()
+		return nil, err
+	}
+	if wake {
+		if r.yield.concurrentWriters.Load() {
+			r.yield.toOthers()
+		}
+		r.owner.work.add(r)
+	}
+	return p, nil
+}
