@@ -47,7 +47,7 @@ func (h *Host) close() error {
 
 	n := h.Node()
 	if n != nil && h.patient.ctx.Err() == nil {
-		h.handOver(n)
+		h.HandOver(h.patient.ctx)
 		h.shutDownFrontends()
 	}
 	h.patient.end()
@@ -63,9 +63,15 @@ func (h *Host) close() error {
 	return errors.Join(errs...)
 }
 
-// handOver transfers the leadership of each group that this node leads.
-func (h *Host) handOver(n *node.Node) {
-	ctx, cancel := context.WithTimeout(h.patient.ctx, handOverTimeout)
+// HandOver transfers the leadership of each group that this node leads to another voter, and logs
+// the outcome. It blocks for at most two seconds. Close calls it; call it yourself if the program
+// should stop leading before it shuts down ports of its own.
+func (h *Host) HandOver(ctx context.Context) {
+	n := h.Node()
+	if n == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	var transfers sync.WaitGroup
 	for _, g := range n.Groups() {

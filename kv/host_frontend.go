@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"sync"
 
 	"github.com/ledgerkv/ledgerkv/internal/listen"
 )
@@ -127,15 +126,11 @@ func (h *Host) updateFrontends() error {
 func (h *Host) shutDownFrontends() {
 	ctx, cancel := context.WithTimeout(h.patient.ctx, requestTimeout)
 	defer cancel()
-	var servers sync.WaitGroup
-	for _, s := range h.servers {
-		servers.Go(func() {
-			if err := s.Shutdown(ctx); err != nil {
-				h.log.Warn("some requests were cut off", "err", err)
-			}
-		})
+	for _, s := range slices.Backward(h.servers) { // a later one may depend on an earlier one
+		if err := s.Shutdown(ctx); err != nil {
+			h.log.Warn("some requests were cut off", "err", err)
+		}
 	}
-	servers.Wait()
 }
 
 func (h *Host) closeFrontends() error {

@@ -1,13 +1,11 @@
 package ours
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
-	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
@@ -48,13 +46,10 @@ type port struct {
 
 // member is a node with its groups.
 type member struct {
-	spec    spec
-	fs      *countingFS
-	factory *kv.Factory
-	node    *node.Node
-	groups  []group
-	server  *server.Server
-	serving sync.WaitGroup
+	spec   spec
+	fs     *countingFS
+	host   *kv.Host
+	groups []group
 }
 
 // group is a replica, with its store unless it is a log.
@@ -76,115 +71,63 @@ func groupName(log bool, number int) string {
 }
 
 // openMember opens a node, its groups and its client port. It blocks while the logs are recovered.
-func openMember(s spec) (*member, error) {
-	m := &member{spec: s, fs: &countingFS{FS: fs.OS}}
-	if err := m.open(); err != nil {
-		return nil, errors.Join(err, m.close())
+func openMember(s spec) (m *member, err error) {
+	m = &member{spec: s, fs: &countingFS{FS: fs.OS}}
+	opts := kv.HostOptions{
+		Node:   node.Options{Dir: s.Dir, ID: node.NodeID(s.ID), FS: m.fs, Logger: slog.New(slog.DiscardHandler)},
+		Engine: kv.EngineKind(s.Engine),
+	}
+	var ports server.PortOptions
+	for _, p := range s.Peers {
+		id := node.NodeID(p.ID)
+		if len(s.Peers) > 1 {
+			opts.Node.Peers = append(opts.Node.Peers, node.Peer{ID: id, Address: p.Peer})
+		}
+		ports.Members = append(ports.Members, server.Member{ID: id, Peer: p.Peer, Client: p.Client})
+		if p.ID == s.ID {
+			ports.Client = p.Client
+		}
+	}
+	if s.Serve {
+		opts.Frontends = []kv.Frontend{server.Frontend(ports)}
+	}
+	if s.TLS != nil {
+		if opts.Node.TLS, err = secure.Load(*s.TLS); err != nil {
+			return nil, err
+		}
+	}
+	for number := range s.Groups {
+		opts.Groups = append(opts.Groups, s.group(number))
+	}
+	if m.host, err = kv.OpenHost(context.Background(), opts); err != nil {
+		return nil, err
+	}
+	for _, g := range m.host.Groups() {
+		if g.Err != nil {
+			return nil, errors.Join(g.Err, m.close())
+		}
+		m.groups = append(m.groups, group{Group: g.Group, store: g.Store})
 	}
 	return m, nil
 }
 
-func (m *member) open() (err error) {
-	quiet := slog.New(slog.NewTextHandler(io.Discard, nil))
-	engines := kv.EngineOptions{Dir: filepath.Join(m.spec.Dir, "engines"), Logger: quiet}
-	if m.factory, err = kv.NewFactory(kv.EngineKind(m.spec.Engine), engines); err != nil {
-		return err
-	}
-	opts := node.Options{Dir: m.spec.Dir, ID: node.NodeID(m.spec.ID), FS: m.fs, Logger: quiet}
-	if len(m.spec.Peers) > 1 {
-		for _, p := range m.spec.Peers {
-			opts.Peers = append(opts.Peers, node.Peer{ID: node.NodeID(p.ID), Address: p.Peer})
-		}
-	}
-	if m.spec.TLS != nil {
-		if opts.TLS, err = secure.Load(*m.spec.TLS); err != nil {
-			return err
-		}
-	}
-	if m.node, err = node.Open(opts); err != nil {
-		return err
-	}
-	for i := range m.spec.Groups {
-		if err := m.openGroup(i); err != nil {
-			return err
-		}
-	}
-	if m.spec.Serve {
-		return m.serve(quiet, opts.TLS)
-	}
-	return nil
-}
-
-func (m *member) openGroup(number int) error {
-	opts := node.GroupOptions{ID: node.GroupID(number + 1), Name: groupName(m.spec.Log, number)}
-	if !m.spec.Log {
-		opts.Factory = m.factory
-	}
-	if m.spec.Lease {
+// group returns the options of the group with a number from 0 on.
+func (s spec) group(number int) kv.GroupOptions {
+	opts := kv.LogGroup(node.GroupID(number+1), groupName(s.Log, number))
+	opts.Store = !s.Log
+	if s.Lease {
 		opts.Lease = lease
 	}
-	if m.spec.SmallLog {
+	if s.SmallLog {
 		opts.SegmentSize, opts.ImageEveryBytes, opts.KeepBytes = 1<<20, 4<<20, 1<<20
 	}
-	g, err := m.node.OpenGroup(opts)
-	if err != nil {
-		return err
-	}
-	out := group{Group: g}
-	if !m.spec.Log {
-		if out.store, err = kv.Attach(g); err != nil {
-			return err
-		}
-	}
-	m.groups = append(m.groups, out)
-	return nil
+	return opts
 }
 
-// serve opens the client port.
-func (m *member) serve(log *slog.Logger, id *secure.Identity) error {
-	opts := server.Options{Node: m.node, Dir: m.spec.Dir, TLS: id, Logger: log}
-	var listen string
-	for _, p := range m.spec.Peers {
-		opts.Members = append(opts.Members, server.Member{ID: node.NodeID(p.ID), Peer: p.Peer, Client: p.Client})
-		if p.ID == m.spec.ID {
-			listen = p.Client
-		}
-	}
-	for _, g := range m.groups {
-		served := server.Group{ID: g.ID(), Name: g.Name(), Group: g.Group, Store: g.store}
-		if g.store != nil {
-			served.Engine = m.spec.Engine
-		}
-		opts.Groups = append(opts.Groups, served)
-	}
-	s, err := server.New(opts)
-	if err != nil {
-		return err
-	}
-	l, err := net.Listen("tcp", listen)
-	if err != nil {
-		return fmt.Errorf("ours: the client port of %s: %w", m.spec.ID, err)
-	}
-	m.server = s
-	m.serving.Go(func() { _ = s.Serve(l) }) // it ends with the server
-	return nil
-}
-
-// close closes what is open.
+// close stops the member without a hand-over, which would count in no measurement.
 func (m *member) close() error {
 	m.fs.gate.set(false)
-	var errs []error
-	if m.server != nil {
-		errs = append(errs, m.server.Close())
-		m.serving.Wait()
-	}
-	if m.node != nil {
-		errs = append(errs, m.node.Close())
-	}
-	if m.factory != nil {
-		errs = append(errs, m.factory.Close())
-	}
-	return errors.Join(errs...)
+	return m.host.Stop()
 }
 
 // ports chooses free ports on loopback for so many members.

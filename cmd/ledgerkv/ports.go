@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -9,29 +8,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
-	"github.com/ledgerkv/ledgerkv/internal/listen"
 )
-
-// openPort listens at an address that a flag or the configuration gives. plain says that the port
-// takes connections without TLS.
-func openPort(flagName, address string, plain bool, log *slog.Logger) (net.Listener, error) {
-	l, err := listen.Open(flagName, address, plain, log)
-	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, portInUse(flagName, address, err)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("listening on %s (--%s): %w", address, flagName, err)
-	}
-	return l, nil
-}
-
-func portInUse(flagName, address string, err error) error {
-	return fmt.Errorf("the port of %s is in use: stop the process that has it, or choose another address with --%s or in %s: %w",
-		address, flagName, config.FileName, err)
-}
 
 // warnEphemeral logs which of a node's ports the system may give to an outgoing connection while
 // the node is down, so that its next start finds a port in use.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"log/slog"
 	"net"
@@ -13,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
-	"github.com/ledgerkv/ledgerkv/kv/server"
 )
 
 func TestParsePorts(t *testing.T) {
@@ -36,10 +34,7 @@ func TestEphemeralPortsAreNamed(t *testing.T) {
 	var out bytes.Buffer
 	c := config.Config{Peers: []config.Peer{{ID: "n1", Peer: "127.0.0.1:7412"}}, Client: net.JoinHostPort("127.0.0.1", strconv.Itoa(risky)), Admin: "127.0.0.1:0"}
 	c.SetDefaults()
-	p := &process{config: &c, log: slog.New(slog.NewTextHandler(&out, nil)), metrics: server.NewMetrics()}
-	p.ctx, p.cancel = context.WithCancel(t.Context())
-	_ = p.listen() // somebody may have the port
-	require.NoError(t, p.close())
+	warnEphemeral(&c, slog.New(slog.NewTextHandler(&out, nil)))
 	require.Contains(t, out.String(), "--client "+c.Client)
 	require.NotContains(t, out.String(), "--peer")
 }

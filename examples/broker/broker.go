@@ -97,10 +97,16 @@ func openWithPage(c config.Config, page string, log *slog.Logger) (_ *Broker, er
 	if page != "" {
 		metrics := server.NewMetrics()
 		options.NodeOptions.Hooks = metrics.Hooks()
-		options.Serve = server.Ports(server.PortOptions{Client: net.JoinHostPort(host, "0"), Admin: page, Tables: b.tables, Metrics: metrics})
+		ports := server.PortOptions{Client: net.JoinHostPort(host, "0"), Admin: page, Tables: b.tables, Metrics: metrics}
+		options.Frontends = []kv.Frontend{server.Frontend(ports)}
 	}
 	if b.store, err = kv.Open(options); err != nil {
 		return nil, err
+	}
+	for _, g := range b.store.Host().Groups() {
+		if g.Err != nil { // a broker needs both groups
+			return nil, g.Err
+		}
 	}
 	b.messages = b.store.Log(commitLog)
 	if b.index, err = topics.Open(topics.Options{Dir: filepath.Join(c.Dir, "index"), Log: b.messages, Parse: parseRecord, Logger: log}); err != nil {

@@ -1,16 +1,13 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // handOverTime is for how long a broker that stops tries to have another one take over.
@@ -81,24 +78,5 @@ func (b *Broker) handOver() {
 			b.log.Warn("consumers will get the messages of the last second again", "err", err)
 		}
 	}
-	for _, group := range []*node.Group{b.messages, b.store.Group()} {
-		status, err := group.Status(ctx)
-		if err != nil || status.Role.Role != raft.Leader {
-			continue
-		}
-		// The first may have died just now.
-		slices.SortFunc(status.Peers, func(a, b raft.PeerStatus) int { return cmp.Compare(b.Heard, a.Heard) })
-		for _, peer := range status.Peers {
-			there := status.Now.Sub(peer.Heard) < time.Second && status.Members.Configuration.IsVoter(peer.ID)
-			if there && b.transfer(ctx, group, peer.ID) {
-				break
-			}
-		}
-	}
-}
-
-func (b *Broker) transfer(ctx context.Context, group *node.Group, to node.NodeID) bool {
-	ctx, cancel := context.WithTimeout(ctx, handOverTime/4)
-	defer cancel()
-	return group.Transfer(ctx, to) == nil
+	b.store.Host().HandOver(ctx)
 }

@@ -1,0 +1,154 @@
+package etcd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/server"
+)
+
+// PortOptions configure the etcd port of a kv.Host. Zero values mean the defaults.
+type PortOptions struct {
+	// Address is where to listen, host:port. Required, unless Listener is set.
+	Address string
+	// Listener is a port that is already bound, in place of Address. The host closes it.
+	Listener net.Listener
+	// Advertise is where clients reach the port, host:port. Default: the listener's address.
+	Advertise string
+	// Store names the store to serve. Default: the one with the lowest group ID.
+	Store string
+	// MaxConns is that of Options.
+	MaxConns int
+}
+
+// Frontend serves one store of a kv.Host to etcd's clients:
+//
+//	Frontends: []kv.Frontend{etcd.Frontend(etcd.PortOptions{Address: ":2379"})}
+//
+// The port uses the node's TLS identity. If the host has a client port, the two share users, quotas
+// and metrics. While the store is loading, or if it is damaged, the port closes each connection at
+// once, so that clients try another member. The endpoint is named "etcd".
+func Frontend(port PortOptions) kv.Frontend {
+	return kv.Frontend{
+		Endpoints: []kv.Endpoint{{Name: "etcd", Address: port.Address, Listener: port.Listener, Advertise: port.Advertise}},
+		Validate: func(host kv.HostOptions) error {
+			_, err := port.store(host)
+			if port.MaxConns < 0 {
+				err = errors.Join(err, fmt.Errorf("etcd: PortOptions.MaxConns is %d, expected 0 or more", port.MaxConns))
+			}
+			return err
+		},
+		Start: func(h *kv.Host) (kv.FrontendServer, error) {
+			store, err := port.store(h.Options())
+			return &frontend{host: h, store: store, maxConns: port.MaxConns}, err
+		},
+	}
+}
+
+// store returns the name of the store to serve.
+func (p PortOptions) store(host kv.HostOptions) (string, error) {
+	stores := slices.DeleteFunc(slices.Clone(host.Groups), func(g kv.GroupOptions) bool {
+		return !g.Store || p.Store != "" && g.Name != p.Store
+	})
+	switch {
+	case len(stores) > 0:
+		return slices.MinFunc(stores, func(a, b kv.GroupOptions) int { return cmp.Compare(a.ID, b.ID) }).Name, nil
+	case p.Store != "":
+		return "", fmt.Errorf("etcd: PortOptions.Store is %q, expected the name of a store", p.Store)
+	}
+	return "", errors.New("etcd: the etcd port needs a key-value group, and the node has none")
+}
+
+// frontend runs a Server from when its store is open.
+type frontend struct {
+	host     *kv.Host
+	store    string
+	maxConns int
+	server   atomic.Pointer[Server]
+	closing  sync.Once
+	closeErr error
+}
+
+func (f *frontend) Update() error {
+	store := f.host.Store(f.store)
+	if store == nil || f.server.Load() != nil {
+		return nil
+	}
+	n := f.host.Options().Node
+	s, err := New(Options{
+		Store: store, Node: string(n.ID), Cluster: n.Cluster, Address: f.host.Addr("etcd"), TLS: n.TLS,
+		Server: server.Of(f.host), Members: f.members, MaxConns: f.maxConns, Logger: n.Logger,
+	})
+	f.server.Store(s)
+	return err
+}
+
+// members returns the store's members. Their etcd addresses are learned through their client ports.
+func (f *frontend) members(ctx context.Context) (members []Member) {
+	addresses := map[string]string{}
+	if s := server.Of(f.host); s != nil {
+		for _, n := range s.Look(ctx).Nodes {
+			addresses[n.ID] = n.Status.Etcd
+		}
+	}
+	for _, m := range f.host.Store(f.store).Members().Configuration.Members {
+		name := string(m.ID)
+		members = append(members, Member{Name: name, Address: addresses[name], Peer: cmp.Or(m.Address, name), Learner: !m.Voter})
+	}
+	return members
+}
+
+func (f *frontend) Serve(_ string, l net.Listener) error {
+	for {
+		conn, err := l.Accept()
+		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) { // out of files for now
+			time.Sleep(100 * time.Millisecond)
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if s := f.server.Load(); s != nil {
+			defer conn.Close() // in case the server was closed before it took the connection
+			return s.Serve(&startedListener{Listener: l, first: conn})
+		}
+		_ = conn.Close() // the client tries another member
+	}
+}
+
+// startedListener is a listener whose first connection has already been accepted.
+type startedListener struct {
+	net.Listener
+	first net.Conn
+}
+
+func (l *startedListener) Accept() (net.Conn, error) {
+	if conn := l.first; conn != nil {
+		l.first = nil
+		return conn, nil
+	}
+	return l.Listener.Accept()
+}
+
+func (f *frontend) Shutdown(context.Context) error {
+	_ = f.Close() // it waits for running requests; the host's own call receives the error
+	return nil
+}
+
+func (f *frontend) Close() error {
+	f.closing.Do(func() {
+		if s := f.server.Load(); s != nil {
+			f.closeErr = s.Close()
+		}
+	})
+	return f.closeErr
+}
