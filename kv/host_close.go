@@ -16,12 +16,13 @@ import (
 const (
 	handOverTimeout = 2 * time.Second
 	requestTimeout  = 3 * time.Second
+	drainTimeout    = 2 * time.Second
 )
 
 // Close shuts the host down gracefully. It hands over the leadership of its groups, lets the
 // requests at its ports and the writes in flight finish, stops its jobs, and closes the node. New
 // calls fail with ErrClosed. As long as each group keeps a working majority, no write on any node
-// ends with ErrUncertain because of Close. Each step has a time limit (docs/limits.md).
+// ends with ErrUncertain because of Close. Each step has a time limit (docs/embedding.md).
 //
 // Close interrupts a running Open. Further calls wait for the first and return the same error.
 func (h *Host) Close() error {
@@ -49,6 +50,7 @@ func (h *Host) close() error {
 	if n != nil && h.patient.ctx.Err() == nil {
 		h.HandOver(h.patient.ctx)
 		h.shutDownFrontends()
+		h.drain(n)
 	}
 	h.patient.end()
 	h.running.end()
@@ -61,6 +63,14 @@ func (h *Host) close() error {
 		errs = append(errs, h.factory.Close())
 	}
 	return errors.Join(errs...)
+}
+
+func (h *Host) drain(n *node.Node) {
+	ctx, cancel := context.WithTimeout(h.patient.ctx, drainTimeout)
+	defer cancel()
+	if err := n.Drain(ctx); err != nil {
+		h.log.Warn("some requests were cut off", "err", err)
+	}
 }
 
 // HandOver transfers the leadership of each group that this node leads to another voter, and logs

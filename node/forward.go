@@ -120,6 +120,10 @@ func (s *calls) send(r *replica, leader raft.NodeID, p *Pending) error {
 		return &raft.NotLeaderError{}
 	}
 	s.mu.Lock()
+	if r.proposals.draining.Load() && p.kind != raft.KindFormat {
+		s.mu.Unlock()
+		return ErrClosed
+	}
 	cost := p.cost()
 	if s.closed != nil || s.bytes+cost > s.limit && s.bytes > 0 {
 		defer s.mu.Unlock()

@@ -159,7 +159,7 @@ func (g *Group) NoSpace() (full, behind bool) { return g.r.noSpace(), g.r.misses
 func (d *driver) reportDisk() {
 	cannotApply := d.r.snapshots.lostState.Load() != nil || d.r.node.engines.waiting.Load() ||
 		d.r.lag.stall.stuck.Load()
-	d.core.DiskStalled(d.r.owner.stalled || cannotApply)
+	d.core.DiskStalled(d.r.owner.stalled || cannotApply || d.r.proposals.draining.Load())
 	d.core.DiskFull(d.r.space.lacking.Load())
 	d.releaseStuckWaiters()
 }

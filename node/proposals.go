@@ -154,6 +154,9 @@ type pendingQueue struct {
 	limit int // bytes
 	// appending is held by the owner from when it takes proposals until the log has their bodies.
 	appending sync.Mutex
+	// draining makes the replica refuse new writes; see Node.Drain. Load it under the lock that adds
+	// a write, so that Drain either sees the write or the write sees draining.
+	draining atomic.Bool
 
 	mu     sync.Mutex
 	closed error
@@ -193,6 +196,9 @@ func (q *pendingQueue) add(p *Pending) (wake bool, err error) {
 	cost := p.cost()
 	if q.closed != nil {
 		return false, q.closed
+	}
+	if q.draining.Load() {
+		return false, ErrClosed
 	}
 	if q.bytes+cost > q.limit && len(q.items) > 0 {
 		return false, ErrBusy

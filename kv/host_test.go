@@ -1,0 +1,261 @@
+package kv_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+)
+
+// inMemory returns the options of a single node with a store and a log on a simulated disk.
+func inMemory(d *disk.Disk) kv.HostOptions {
+	store, log := kv.StoreGroup(1, "kv"), kv.LogGroup(2, "events")
+	store.SegmentSize, log.SegmentSize = 1<<16, 1<<16
+	return kv.HostOptions{
+		Node:   node.Options{Dir: "data", FS: d, Owners: 1, Logger: slog.New(slog.DiscardHandler)},
+		Groups: []kv.GroupOptions{store, log},
+	}
+}
+
+// asOpen returns the same settings as inMemory for kv.Open.
+func asOpen(d *disk.Disk) kv.Options {
+	h := inMemory(d)
+	return kv.Options{
+		Dir: "data", Logger: h.Node.Logger, NodeOptions: node.Options{FS: d, Owners: 1},
+		GroupOptions: node.GroupOptions{SegmentSize: 1 << 16}, Logs: []node.GroupOptions{h.Groups[1].GroupOptions},
+	}
+}
+
+// Each node is closed in turn, leaders and followers, while all three take writes.
+func TestCloseCausesNoUncertainWrite(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := transport.NewNetwork()
+		peers := []node.Peer{{ID: "n1", Address: "memory:n1"}, {ID: "n2", Address: "memory:n2"}, {ID: "n3", Address: "memory:n3"}}
+		disks, hosts := []*disk.Disk{disk.New(1), disk.New(2), disk.New(3)}, make([]*kv.Host, 3)
+		start := func(i int) {
+			opts := inMemory(disks[i])
+			opts.Node.ID, opts.Node.Peers, opts.Node.Transport = peers[i].ID, peers, network.Transport(peers[i].ID)
+			var err error
+			hosts[i], err = kv.OpenHost(t.Context(), opts)
+			require.NoError(t, err)
+		}
+		for i := range hosts {
+			start(i)
+			defer func() { require.NoError(t, hosts[i].Close()) }()
+		}
+		for round := range 6 {
+			for _, h := range hosts {
+				_, err := h.Store("kv").Put(t.Context(), []byte("ready"), nil)
+				require.NoError(t, err)
+			}
+			closing := round % 3
+			if leader := hosts[0].Group("kv").Role().Leader; round%2 == 0 {
+				closing = int(leader[1] - '1')
+			}
+			failures := writeWhileClosing(t.Context(), hosts, closing)
+			require.Empty(t, failures, "round %d", round)
+			start(closing)
+		}
+	})
+}
+
+// writeWhileClosing closes a host in the middle of writes on all hosts. It returns every error but
+// the plain ErrClosed of the closing host.
+func writeWhileClosing(ctx context.Context, hosts []*kv.Host, closing int) (failures []error) {
+	errs := make([]error, 25)
+	var writers sync.WaitGroup
+	var written atomic.Int32
+	for w := range 24 {
+		store := hosts[w%3].Store("kv")
+		writers.Go(func() {
+			for i := 0; i < 30 && errs[w] == nil; i++ {
+				_, errs[w] = store.Put(ctx, fmt.Append(nil, w), nil)
+				if written.Add(1) == 100 {
+					writers.Go(func() { errs[24] = hosts[closing].Close() })
+				}
+			}
+			if w%3 == closing && errors.Is(errs[w], kv.ErrClosed) && !errors.Is(errs[w], kv.ErrUncertain) {
+				errs[w] = nil
+			}
+		})
+	}
+	writers.Wait()
+	for _, err := range errs {
+		if err != nil {
+			failures = append(failures, err)
+		}
+	}
+	return failures
+}
+
+// idleServer is a frontend that accepts nothing and records what the host calls.
+type idleServer struct {
+	calls  []string
+	failed chan error
+}
+
+func (s *idleServer) Serve(string, net.Listener) error { return <-s.failed }
+func (s *idleServer) Update() error                    { return s.record("update") }
+func (s *idleServer) Shutdown(context.Context) error   { return s.record("shutdown") }
+func (s *idleServer) Close() error                     { close(s.failed); return s.record("close") }
+func (s *idleServer) record(call string) error         { s.calls = append(s.calls, call); return nil }
+
+type idleListener struct {
+	net.Listener
+	closed atomic.Bool
+}
+
+func (l *idleListener) Addr() net.Addr { return &net.UnixAddr{Name: "memory:client"} }
+func (l *idleListener) Close() error   { l.closed.Store(true); return nil }
+
+func TestHostOwnsItsFrontendsAndJobs(t *testing.T) {
+	t.Parallel()
+	for name, last := range map[string][]string{"Close": {"shutdown", "close"}, "Stop": {"close"}} {
+		synctest.Test(t, func(t *testing.T) {
+			server, l := &idleServer{failed: make(chan error)}, &idleListener{}
+			opts := inMemory(disk.New(1))
+			opts.Frontends = []kv.Frontend{{
+				Endpoints: []kv.Endpoint{{Name: "client", Listener: l}},
+				Start:     func(*kv.Host) (kv.FrontendServer, error) { return server, nil },
+			}}
+			h, err := kv.OpenHost(t.Context(), opts)
+			require.NoError(t, err)
+			require.Equal(t, "memory:client", h.Options().Node.Client)
+			require.ErrorContains(t, h.Open(t.Context()), "twice")
+			server.failed <- net.ErrClosed
+			require.ErrorIs(t, <-h.Failed(), net.ErrClosed)
+
+			returned := false
+			h.Go("slow", func(ctx context.Context) error {
+				<-ctx.Done()
+				time.Sleep(time.Minute)
+				returned = true
+				return nil
+			})
+			require.NoError(t, map[string]func() error{"Close": h.Close, "Stop": h.Stop}[name]())
+			require.True(t, returned)
+			require.True(t, l.closed.Load())
+			require.Equal(t, append([]string{"update", "update", "update"}, last...), server.calls)
+			h.Go("late", func(context.Context) error { t.Error("a job ran after the end"); return nil })
+		})
+	}
+}
+
+func TestAnInterruptedStartReleasesTheDirectory(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := disk.New(1)
+		ctx, cancel := context.WithCancel(t.Context())
+		opts := inMemory(d)
+		opts.Node.Hooks.Opening = func(_ node.GroupID, name string, _ node.Opening) {
+			if name == "events" {
+				cancel()
+			}
+		}
+		_, err := kv.OpenHost(ctx, opts)
+		require.ErrorIs(t, err, context.Canceled)
+		require.ErrorIs(t, err, kv.ErrClosed)
+
+		ctx, cancel = context.WithCancel(t.Context())
+		h, err := kv.OpenHost(ctx, inMemory(d))
+		require.NoError(t, err)
+		cancel()
+		synctest.Wait()
+		_, err = h.Store("kv").Put(t.Context(), []byte("k"), nil)
+		require.NoError(t, err, "the context only governs the start")
+		require.NoError(t, h.Close())
+	})
+}
+
+func TestOmittedAndDamagedGroups(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := disk.New(1)
+		store, err := kv.Open(asOpen(d))
+		require.NoError(t, err)
+		require.NoError(t, store.Close())
+
+		host, open := inMemory(d), asOpen(d)
+		host.Groups, open.Logs = host.Groups[:1], nil
+		_, err = kv.OpenHost(t.Context(), host)
+		require.ErrorIs(t, err, kv.ErrGroupOmitted)
+		require.ErrorContains(t, err, `group 2 "events"`)
+		store, err = kv.Open(open)
+		require.NoError(t, err, "Open only warns")
+		require.NoError(t, store.Close())
+
+		var corrupt *ledger.CorruptionError
+		lostStore := d.Clone()
+		require.NoError(t, lostStore.RemoveAll("data/groups/0000000000000001"))
+		_, err = kv.Open(asOpen(lostStore))
+		require.ErrorAs(t, err, &corrupt, "Open has no store to return")
+		h, err := kv.OpenHost(t.Context(), inMemory(lostStore))
+		require.NoError(t, err)
+		require.Nil(t, h.Store("kv"))
+		require.ErrorAs(t, h.Groups()[0].Err, &corrupt)
+		require.NotNil(t, h.Group("events"))
+		require.NoError(t, h.Close())
+
+		require.NoError(t, lostStore.RemoveAll("data/groups/0000000000000002"))
+		_, err = kv.OpenHost(t.Context(), inMemory(lostStore))
+		require.ErrorContains(t, err, "no group could be opened")
+	})
+}
+
+func TestHostOptionsReportEveryProblem(t *testing.T) {
+	t.Parallel()
+	log, l := kv.LogGroup(1, "events"), &idleListener{}
+	log.LeaderOnly = true
+	store := kv.StoreGroup(1, "kv")
+	store.TrimAnyAgeFrom = 0.9
+	_, err := kv.NewHost(kv.HostOptions{
+		Node: node.Options{Peers: []node.Peer{
+			{ID: "n1", Address: "127.0.0.1:1"}, {ID: "n2", Address: "127.0.0.1:1"}, {ID: "n3", Address: "localhost"},
+		}},
+		Groups: []kv.GroupOptions{log, store},
+		Frontends: []kv.Frontend{{Endpoints: []kv.Endpoint{
+			{Name: "client"}, {Name: "admin", Address: ":1"}, {Name: "admin", Address: "127.0.0.1:0", Listener: l},
+		}}},
+	})
+	for _, problem := range []string{
+		"Dir is required", "the node has no name", "n1 and n2 have the same address", `n3 has the address "localhost"`,
+		`group "events" is not a store`, `found id 1, name "kv" twice`, "are for groups without a machine",
+		"no Start function", `the client port has the address ""`, `two ports are named "admin"`,
+		"the peer port (127.0.0.1:1) and the admin port (:1)", "both an address and a listener",
+	} {
+		require.ErrorContains(t, err, problem)
+	}
+	require.True(t, l.closed.Load())
+}
+
+// A member of a cluster needs a name, unless its directory already has the default one.
+func TestTheDefaultNameIsOnlyForANodeThatIsAlone(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		opts := asOpen(disk.New(1))
+		opts.Peers = []kv.Peer{{ID: "n1", Address: "memory:n1"}, {ID: "n2", Address: "memory:n2"}}
+		opts.NodeOptions.Transport = transport.NewNetwork().Transport("n1")
+		require.ErrorContains(t, opts.Validate(), "the node has no name")
+		opts.Node = "n1"
+		store, err := kv.Open(opts)
+		require.NoError(t, err)
+		require.NoError(t, store.Close())
+		opts.Node = ""
+		require.NoError(t, opts.Validate())
+	})
+}

@@ -1,0 +1,121 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// Drain prepares Close, so that no write on any node ends with ErrUncertain. From now on this node
+// declines leadership and refuses new writes: with ErrClosed for its own callers, while other nodes
+// turn to the next leader. It keeps replicating and serving reads. Drain can't be undone.
+//
+// Drain blocks until the writes that this node has accepted or forwarded have their outcome and the
+// other nodes have received their answers. It fails if ctx is done first, as it will be if writes
+// are waiting in a group without a majority. Transfer leadership beforehand, as kv.Host does: a
+// group that this node leads takes no writes until it has another leader.
+func (n *Node) Drain(ctx context.Context) error {
+	replicas := n.replicas()
+	errs := make([]error, len(replicas))
+	var groups sync.WaitGroup
+	for i, r := range replicas {
+		groups.Go(func() { errs[i] = r.drain(ctx) })
+	}
+	groups.Wait()
+	return errors.Join(errs...)
+}
+
+func (r *replica) drain(ctx context.Context) error {
+	r.proposals.draining.Store(true)
+	r.tellCore(func(c *raft.Core) { c.DiskStalled(true) }) // the core then hands over and stays a follower
+	r.flushCalls(ctx)
+	err := r.pollUntil(ctx, r.idle)
+	r.flushCalls(ctx)
+	if err != nil {
+		return fmt.Errorf("node: writes of group %q are still in flight: %w", r.opts.Name, err)
+	}
+	return nil
+}
+
+// pollUntil checks done at every tick, until it holds or the replica has stopped.
+func (r *replica) pollUntil(ctx context.Context, done func() bool) error {
+	for (&Group{r}).usable() == nil && !done() {
+		select {
+		case <-time.After(r.node.opts.TickInterval):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// idle reports whether no write waits for its outcome. It checks the stages in the order in which a
+// write passes them.
+func (r *replica) idle() bool {
+	if !r.proposals.empty() || !r.proposals.appending.TryLock() {
+		return false
+	}
+	r.proposals.appending.Unlock()
+	if g := (&Group{r}); g.Role().Role == raft.Leader && g.Applied() < r.ledger.Last().Index {
+		return false
+	}
+	return r.waiting.first() == 0 && !r.calls.hasWrites() && !r.readWaiting.hasWrites()
+}
+
+func (s *calls) hasWrites() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.open {
+		if c.pending.kind != raft.KindFormat {
+			return true
+		}
+	}
+	return false
+}
+
+func (w *readWaiters) hasWrites() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.ContainsFunc(w.waiting, func(x readWait) bool { return x.answer != nil })
+}
+
+// flushCalls makes a round trip to each reachable member, and repeats it while the member takes
+// this node for the leader. Calls and answers travel in order. So afterwards every write that the
+// member has forwarded has arrived here, and every answer queued here has arrived there. A member
+// that needs more than an election timeout is given up.
+func (r *replica) flushCalls(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, r.node.opts.ElectionTimeout)
+	defer cancel()
+	members := r.configuration.Load().Configuration
+	links := slices.DeleteFunc(r.node.Peers(), func(p PeerState) bool {
+		_, member := members.Member(p.ID)
+		return !member || !p.Connected || !p.Heard || r.node.announcedFormat(p.ID) < forwardingFormat
+	})
+	hasSuccessor := slices.ContainsFunc(links, func(p PeerState) bool { return members.IsVoter(p.ID) })
+	var trips sync.WaitGroup
+	for _, p := range links {
+		trips.Go(func() {
+			_ = r.pollUntil(ctx, func() bool { return r.leaderAt(ctx, p.ID) != r.node.opts.ID || !hasSuccessor })
+		})
+	}
+	trips.Wait()
+}
+
+// leaderAt asks a peer for the leader. It returns raft.None if the peer leads, knows no leader or
+// does not answer. The question is a request for format 0, which every version refuses.
+func (r *replica) leaderAt(ctx context.Context, peer raft.NodeID) raft.NodeID {
+	p := r.node.newFormatProposal(0)
+	err := r.calls.send(r, peer, p)
+	if err == nil {
+		_, err = p.Wait(ctx)
+	}
+	if refusal, ok := errors.AsType[*raft.NotLeaderError](err); ok {
+		return refusal.Leader
+	}
+	return raft.None
+}
