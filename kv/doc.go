@@ -1,7 +1,9 @@
 // Package kv is a replicated, versioned key-value store that a program embeds.
 //
-// Open starts a node with a store, and, by Options, with further stores, logs and a port for other
-// processes. Attach gives the store of a group that runs on a node of one's own. A Store puts,
+// A Host runs a node with any stores, logs and ports; see docs/embedding.md. Open starts a Host with
+// one store and returns that store.
+//
+// Attach gives the store of a group that runs on a node of one's own. A Store puts,
 // reads, deletes and compacts, and carries out transactions; a View reads one revision. What was
 // replaced can be read for ten minutes, or until 128 MiB are written, unless Options, AttachOptions
 // or Store.KeepHistory say otherwise.
