@@ -104,15 +104,6 @@ func (e *CompactedError) Error() string {
 // Is makes it an ErrCompacted.
 func (e *CompactedError) Is(target error) bool { return target == ErrCompacted }
 
-// The Field of an rpc.Error with CodeNotFound.
-const (
-	fieldGroup = "group"
-	fieldIndex = "index"
-)
-
-// fieldMajority is the Field of an rpc.Error with CodeBadRequest that means ErrNoMajority.
-const fieldMajority = "majority"
-
 // reason gives a node's answer as the error that callers know. REQUIRES: the answer is final.
 func reason(e *rpc.Error) error {
 	switch e.Code {
@@ -120,39 +111,21 @@ func reason(e *rpc.Error) error {
 		return fmt.Errorf("%w: %w", ErrUncertain, fault.Reason(e))
 	case rpc.CodeCompacted:
 		return &CompactedError{FirstIndex: Index(e.First), FirstPosition: e.Position}
-	case rpc.CodeRevisionCompacted:
-		return &RevisionError{Asked: Revision(e.Asked), Bound: Revision(e.Bound), Err: ErrCompacted}
-	case rpc.CodeFutureRevision:
-		return &RevisionError{Asked: Revision(e.Asked), Bound: Revision(e.Bound), Err: ErrFutureRevision}
+	case rpc.CodeRevisionCompacted, rpc.CodeFutureRevision:
+		return &RevisionError{Asked: Revision(e.Asked), Bound: Revision(e.Bound), Err: e.Code.Cause()}
 	case rpc.CodeNotFound:
 		switch e.Field {
-		case fieldGroup:
+		case rpc.FieldGroup:
 			return fmt.Errorf("%w: %w", ErrNoGroup, e)
-		case fieldIndex:
+		case rpc.FieldIndex:
 			return fmt.Errorf("%w: %w", ErrNoEntry, e)
 		case "", "key":
-		default: // a part of the request, such as "lease" or "then operation 3: lease"
-			return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrLeaseNotFound}
-		}
-		return fmt.Errorf("%w: %w", ErrNotFound, e)
-	case rpc.CodeTooLarge:
-		return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrTooLarge}
-	case rpc.CodeDuplicateWrite:
-		return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrDuplicateWrite}
-	case rpc.CodeUnsupported:
-		return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrUnsupported}
-	case rpc.CodeLeaseExists:
-		return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrLeaseExists}
+			return fmt.Errorf("%w: %w", ErrNotFound, e)
+		} // Other fields name a lease, such as "then operation 3: lease".
 	case rpc.CodeDenied:
 		return fmt.Errorf("%w: %s", ErrDenied, e.Message)
-	case rpc.CodeQuota:
-		return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrQuota}
-	case rpc.CodeAccessChanged:
-		return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrAccessChanged}
-	case rpc.CodeSessionEnded:
-		return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrSessionEnded}
 	case rpc.CodeBadRequest:
-		if e.Field == fieldMajority {
+		if e.Field == rpc.FieldMajority {
 			return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrNoMajority}
 		}
 		return &InvalidError{Field: e.Field, Problem: e.Problem}
@@ -162,6 +135,9 @@ func reason(e *rpc.Error) error {
 		return &lackError{e}
 	case rpc.CodeCorrupt:
 		return fmt.Errorf("%w: %w", ErrCorrupt, e)
+	}
+	if cause := e.Code.Cause(); cause != nil {
+		return &InvalidError{Field: e.Field, Problem: e.Problem, Err: cause}
 	}
 	return fmt.Errorf("%w: %w", ErrFailed, e)
 }

@@ -2,8 +2,6 @@ package kv
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
@@ -24,26 +22,5 @@ const keepUpInterval = time.Second
 // It returns the error of do. If do fails after that cancellation, it returns the reason instead:
 // ErrBehind, ErrStateLost, ErrClosed or *FailedError, wrapped in ErrUncertain if do's error was.
 func (s *Store) WhileKeepingUp(ctx context.Context, do func(context.Context) error) error {
-	guarded, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer time.AfterFunc(keepUpInterval, func() { // Most calls end sooner, and need no goroutine.
-		for guarded.Err() == nil {
-			if reason := s.group.KeepingUp(); reason != nil {
-				cancel(reason)
-			}
-			select {
-			case <-guarded.Done():
-			case <-time.After(keepUpInterval):
-			}
-		}
-	}).Stop()
-	err := do(guarded)
-	switch reason := context.Cause(guarded); {
-	case err == nil || reason == nil || ctx.Err() != nil:
-		return err
-	case errors.Is(err, ErrUncertain):
-		return fmt.Errorf("%w: %w", ErrUncertain, fault.Reason(reason))
-	default:
-		return reason
-	}
+	return fault.Guard(ctx, keepUpInterval, s.group.KeepingUp, do)
 }

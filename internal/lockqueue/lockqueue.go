@@ -85,12 +85,14 @@ func (q Queue) Find(
 	}
 }
 
-// First returns the first waiter with its value, and the revision that was read, linearizably. The
+// First returns the first waiter with its value, and the revision that was read. The
 // item has no key if the queue is empty.
-func (q Queue) First(ctx context.Context, store paging.Store) (model.Item, model.Revision, error) {
+func (q Queue) First(
+	ctx context.Context, store paging.Store, level model.ReadLevel,
+) (model.Item, model.Revision, error) {
 	for {
 		var first model.Item
-		at, err := q.scan(ctx, store, model.Linearizable, func(item *model.Item) {
+		at, err := q.scan(ctx, store, level, func(item *model.Item) {
 			if first.Key == nil || compare(item, &first) < 0 {
 				first = *item
 			}

@@ -78,7 +78,7 @@ func TestWaitersAreFoundAcrossPagesAndCompactions(t *testing.T) {
 	}
 	for compacted := range 10 {
 		store := func() *tinyPages { return &tinyPages{items: items, compacted: compacted} }
-		first, at, err := q.First(t.Context(), store())
+		first, at, err := q.First(t.Context(), store(), model.Linearizable)
 		require.NoError(t, err)
 		require.Equal(t, items[4], first)
 		require.EqualValues(t, 99, at)

@@ -1,6 +1,4 @@
-// Package rights decides what the clients of a node's port may do, by the users, roles and tokens
-// of package kv/access. Nothing here waits, or knows a connection: the client port and the
-// simulator run the same code.
-//
-// An [Authorization] is for one request, a [Stream] for an answer that goes on.
+// Package rights evaluates the users, roles and tokens of package kv/access: who a caller is, and
+// whether that user has what a request needs. It knows no protocol and never waits. Package service
+// decides which access state is recent enough to evaluate.
 package rights

@@ -3,49 +3,54 @@ package rights
 import (
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
-// Stream says whether an answer that goes on is still allowed. Safe from any goroutine.
+// Stream checks that a watch or a followed log is still allowed. A nil Stream allows everything.
+// It is safe for concurrent use.
 type Stream struct {
-	// Stale, if not nil, says that the node may miss changes of rights. The client is sent to another
-	// node then. Set it before the first Check.
+	// Stale, if not nil, reports that the node may miss changes of rights. The client is then sent to
+	// another node. Set it before the first Check.
 	Stale func() bool
 
-	request Request
+	who     rpc.Credentials
+	group   string
 	needs   []Need
-	// applied gives what the node has applied of the access state, nil if it has none.
 	applied func() *access.State
 
 	mu sync.Mutex
-	// state is one that allows the stream.
+	// state is the last one that allowed the stream.
 	state *access.State
 }
 
-// NewStream begins to watch over a stream that an Authorization has allowed. applied gives what the
-// node has applied of the access state, nil if it has none.
-func NewStream(r Request, applied func() *access.State) *Stream {
-	needs, _ := r.Needs() // with bad arguments the verb fails before it sends anything
-	r.Args = nil
-	return &Stream{request: r, needs: needs, applied: applied}
+// NewStream returns a Stream for a request with these needs. applied returns the access state that
+// the node has applied, nil if it has none.
+func NewStream(who rpc.Credentials, group string, needs []Need, applied func() *access.State) *Stream {
+	return &Stream{who: who, group: group, needs: needs, applied: applied}
 }
 
-// Check fails with an *rpc.Error once the stream is not allowed any more. What was read before the
+// Unknown returns the error of a node whose access state is missing or may be outdated.
+func Unknown() *rpc.Error {
+	return &rpc.Error{Code: rpc.CodeUnavailable, Message: "this node can't tell what is allowed"}
+}
+
+// Check fails with an *rpc.Error once the stream is no longer allowed. What was read before the
 // call may be sent after it.
 func (s *Stream) Check() error {
 	if s == nil {
 		return nil
 	}
 	if s.Stale != nil && s.Stale() {
-		return cannotTell()
+		return Unknown()
 	}
 	now := s.applied()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now == nil || now == s.state && s.request.Who.Token == ([32]byte{}) { // a token may have expired
+	if now == nil || !now.Closed() || now == s.state && s.who.Token == ([32]byte{}) { // a token may have expired
 		return nil
 	}
-	if denied := s.request.check(s.needs, now); denied != nil {
+	if _, denied := Check(now, s.who, s.group, s.needs); denied != nil {
 		return denied
 	}
 	s.state = now

@@ -61,7 +61,7 @@ func (l *Leadership) Resign(ctx context.Context) error { return l.queue.leave(ct
 
 // Leader gives the leader of this moment. ok is false while nobody leads.
 func (e *Election) Leader(ctx context.Context) (leader Leader, ok bool, err error) {
-	first, _, err := e.queue.prefix.First(ctx, e.queue.session.Store)
+	first, _, err := e.queue.prefix.First(ctx, e.queue.session.Store, model.Linearizable)
 	if err != nil || first.Key == nil {
 		return Leader{}, false, err
 	}
@@ -99,7 +99,7 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 // first reads the leader's key for Observe, and returns the revision of the read.
 func (e *Election) first(ctx context.Context) (first model.Item, at model.Revision, err error) {
 	err = whileKeepingUp(ctx, e.queue.session.Store, func(ctx context.Context) (err error) {
-		first, at, err = e.queue.prefix.First(ctx, e.queue.session.Store)
+		first, at, err = e.queue.prefix.First(ctx, e.queue.session.Store, model.Linearizable)
 		return err
 	})
 	return first, at, err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -47,15 +48,13 @@ func (a *auth) tokenOf(ctx context.Context, user, password string) (string, erro
 	return hex.EncodeToString(key), err
 }
 
-// newest gives the access state with all changes that any member has answered.
-func (a *auth) newest(ctx context.Context) (state *access.State, err error) {
-	err = a.untilLeaderless(ctx, func(ctx context.Context) (err error) {
-		if _, err = a.store.View(ctx, kv.GetOptions{}); err == nil {
-			state = kvmachine.AccessOf(a.group) // not a copy, as callers need not be authenticated
-		}
-		return err
+// newest returns the access state with all changes that any member has answered, to any caller.
+func (a *auth) newest(ctx context.Context) (*access.State, error) {
+	request := a.request(ctx, service.OpLogin)
+	request.Level = &kv.Linearizable
+	return serve(ctx, a.Server, &request, func(context.Context, service.Group) (*access.State, error) {
+		return kvmachine.AccessOf(a.group), nil // not a copy, as callers need not be authenticated
 	})
-	return state, answer(err)
 }
 
 // userOf gives the name of the user that somebody is; empty if it is none.
@@ -117,13 +116,12 @@ func (a *auth) AuthDisable(ctx context.Context, _ *pb.AuthDisableRequest) (*pb.A
 	return &pb.AuthDisableResponse{Header: a.header()}, err
 }
 
-// inspect gives an administrator the access state.
-func (a *auth) inspect(ctx context.Context) (state *access.State, err error) {
-	err = a.allow(ctx, rpc.VerbAccess, &rpc.AccessArgs{}, func(ctx context.Context) (err error) {
-		state, err = a.store.Access(ctx)
-		return err
+// inspect returns the access state to an administrator.
+func (a *auth) inspect(ctx context.Context) (*access.State, error) {
+	request := a.request(ctx, service.OpAccess)
+	return serve(ctx, a.Server, &request, func(ctx context.Context, g service.Group) (*access.State, error) {
+		return g.Store.Access(ctx)
 	})
-	return state, err
 }
 
 // change makes the changes that plan gives for the newest state. It plans again if somebody
@@ -133,23 +131,19 @@ func (a *auth) change(ctx context.Context, plan func(*access.State) ([]access.Ch
 		return status.Error(codes.Unimplemented, "etcdserver: users need Options.Server of package kv/etcd")
 	}
 	for {
-		overtaken, logged := false, &rpc.ChangeAccessArgs{}
-		err := a.allow(ctx, rpc.VerbChangeAccess, logged, func(ctx context.Context) error {
-			state, err := a.store.Access(ctx)
+		request, overtaken := a.request(ctx, service.OpChangeAccess), false
+		_, err := serve(ctx, a.Server, &request, func(ctx context.Context, g service.Group) (uint64, error) {
+			state, err := g.Store.Access(ctx)
 			if err != nil {
-				return err
+				return 0, err
 			}
 			changes, err := plan(state)
 			if err != nil {
-				return err
+				return 0, err
 			}
-			logged.Changes = nil
-			for _, c := range changes {
-				logged.Changes = append(logged.Changes, rpc.AccessRecord{Kind: uint8(c.Kind), Name: []byte(c.Name), Record: c.Record, Removed: c.Record == nil})
-			}
-			_, err = a.store.ChangeAccess(ctx, state.Version, changes...)
+			version, err := request.ChangeAccess(ctx, g, state.Version, changes)
 			overtaken = errors.Is(err, kv.ErrAccessChanged) && !errors.Is(err, kv.ErrUncertain)
-			return err
+			return version, err
 		})
 		if !overtaken {
 			return err

@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -19,12 +19,11 @@ type cluster struct {
 
 // MemberList lists the members. Clients take their addresses for new endpoints.
 func (c *cluster) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.MemberListResponse, error) {
-	err := c.allow(ctx, rpc.VerbMembers, &rpc.Empty{}, func(ctx context.Context) (err error) {
-		if r.Linearizable {
-			_, err = c.store.View(ctx, kv.GetOptions{})
-		}
-		return err
-	})
+	request := c.request(ctx, service.OpMembers)
+	if r.Linearizable {
+		request.Level = &kv.Linearizable
+	}
+	err := c.run(ctx, &request, func(context.Context) error { return nil })
 	if err != nil {
 		return nil, err
 	}

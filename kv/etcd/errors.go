@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -9,56 +10,53 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ledgerkv/ledgerkv/internal/errcode"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/kv/server"
 )
 
-// answers has the store's errors in etcd's words, on whose text and code clients rely. The first
-// that matches counts: an uncertain error wraps its reason.
-var answers = []struct{ ours, etcds error }{
-	{kv.ErrUncertain, rpctypes.ErrGRPCTimeout},
-	{kv.ErrCompacted, rpctypes.ErrGRPCCompacted},
-	{kv.ErrFutureRevision, rpctypes.ErrGRPCFutureRev},
-	{kv.ErrLeaseNotFound, rpctypes.ErrGRPCLeaseNotFound},
-	{kv.ErrLeaseExists, rpctypes.ErrGRPCLeaseExist},
-	{kv.ErrDuplicateWrite, rpctypes.ErrGRPCDuplicateKey},
-	{kv.ErrTooLarge, rpctypes.ErrGRPCRequestTooLarge},
-	{kv.ErrQuota, rpctypes.ErrGRPCNoSpace},
-	{kv.ErrDiskFull, rpctypes.ErrGRPCNoSpace},
-	{kv.ErrBusy, rpctypes.ErrGRPCRequestTooManyRequests},
-	{kv.ErrNotLeader, rpctypes.ErrGRPCNoLeader},
-	{kv.ErrNotAdmitted, rpctypes.ErrGRPCNoLeader},
-	{kv.ErrClosed, rpctypes.ErrGRPCStopped},
-	{context.Canceled, rpctypes.ErrGRPCCanceled},
-	{context.DeadlineExceeded, rpctypes.ErrGRPCDeadlineExceeded},
+// statusError is an error that is in etcd's words already.
+type statusError interface {
+	error
+	GRPCStatus() *status.Status
 }
 
-// answer gives an error of the store, or one that is etcd's already, as clients know it.
+// asBadRequest makes the service count a statusError as the client's fault.
+func asBadRequest(err error) error {
+	if _, ok := err.(statusError); ok {
+		return errors.Join(err, &rpc.Error{Code: rpc.CodeBadRequest})
+	}
+	return err
+}
+
+// answer returns an error as etcd's clients know it. They rely on its code and its text.
 func answer(err error) error {
 	if err == nil {
 		return nil
 	}
-	if server.IsDenied(err) {
-		return rpctypes.ErrGRPCPermissionDenied
+	if own, ok := errors.AsType[statusError](err); ok {
+		return own
 	}
-	if refusal, ok := errors.AsType[*rpc.Error](err); ok && refusal.Code == rpc.CodeBusy {
-		return rpctypes.ErrGRPCRequestTooManyRequests
+	e := errcode.Wire(err)
+	switch {
+	case e.Code == rpc.CodeTimeout && errors.Is(err, context.Canceled):
+		return rpctypes.ErrGRPCCanceled
+	case e.Code == rpc.CodeTimeout:
+		return rpctypes.ErrGRPCDeadlineExceeded
+	case e.Code == rpc.CodeUnsupported && strings.HasSuffix(e.Field, "lease"): // no lease was ever granted
+		return rpctypes.ErrGRPCLeaseNotFound
 	}
-	if _, ok := err.(interface{ GRPCStatus() *status.Status }); ok {
-		return err
+	code, text := e.Code.Etcd()
+	return status.Error(codes.Code(code), "etcdserver: "+cmp.Or(text, err.Error()))
+}
+
+// streamError is answer for the end of a stream. Clients resume a stream at another member if this
+// one is behind, but report "no leader" to their caller. They get that error if they require a
+// leader, or if the node may be missing revoked rights.
+func (s *Server) streamError(ctx context.Context, err error) error {
+	if errors.Is(err, kv.ErrBehind) && s.group.Role().Leader == "" && (requiresLeader(ctx) || kvmachine.AccessOf(s.group).Closed()) {
+		return rpctypes.ErrGRPCNoLeader
 	}
-	for _, a := range answers {
-		if errors.Is(err, a.ours) {
-			return a.etcds
-		}
-	}
-	invalid := new(kv.InvalidError)
-	if errors.As(err, &invalid) {
-		if errors.Is(err, kv.ErrUnsupported) && strings.HasSuffix(invalid.Field, "lease") { // no lease was ever granted
-			return rpctypes.ErrGRPCLeaseNotFound
-		}
-		return status.Error(codes.InvalidArgument, "etcdserver: "+err.Error())
-	}
-	return status.Error(codes.Unavailable, "etcdserver: "+err.Error())
+	return answer(err)
 }

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -49,20 +49,21 @@ func fill(to *mvccpb.KeyValue, item *kv.Item) *mvccpb.KeyValue {
 
 // Range reads keys.
 func (k *keys) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
-	if err := checkRange(r); err != nil {
-		return nil, err
-	}
-	level := kv.Linearizable
-	if r.Serializable {
-		level = kv.Local
-	}
-	from, to := interval(r.Key, r.RangeEnd)
-	var response *pb.RangeResponse
-	err := k.allow(ctx, rpc.VerbRange, &rpc.RangeArgs{RangeOptions: kv.RangeOptions{From: from, To: to}}, func(ctx context.Context) (err error) {
-		response, err = k.read(ctx, r, level)
-		return err
+	request := k.rangeRequest(ctx, r)
+	return serve(ctx, k.Server, &request, func(ctx context.Context, _ service.Group) (*pb.RangeResponse, error) {
+		return k.read(ctx, r, kv.Local)
 	})
-	return response, err
+}
+
+func (s *Server) rangeRequest(ctx context.Context, r *pb.RangeRequest) service.Request {
+	request := s.request(ctx, service.OpRange)
+	request.Invalid, request.Level = checkRange(r), levelOf(r.Serializable)
+	if len(r.RangeEnd) == 0 {
+		request.Op, request.Key = service.OpGet, r.Key
+	} else {
+		request.From, request.To = interval(r.Key, r.RangeEnd)
+	}
+	return request
 }
 
 func checkRange(r *pb.RangeRequest) error {
@@ -217,21 +218,15 @@ func compareBy(target pb.RangeRequest_SortTarget, a, b *mvccpb.KeyValue) int {
 
 // Put sets a key.
 func (k *keys) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, error) {
-	if err := checkPut(r); err != nil {
-		return nil, err
-	}
 	if !r.PrevKv && !r.IgnoreValue && !r.IgnoreLease {
-		var revision kv.Revision
-		err := k.allow(ctx, rpc.VerbPut, &rpc.PutArgs{Key: r.Key}, func(ctx context.Context) (err error) {
-			revision, err = k.store.PutWith(ctx, r.Key, r.Value, kv.PutOptions{Lease: kv.LeaseID(r.Lease)})
-			return err
+		request := k.request(ctx, service.OpPut)
+		request.Invalid, request.Key, request.Value, request.Lease = checkPut(r), r.Key, r.Value, kv.LeaseID(r.Lease)
+		return serve(ctx, k.Server, &request, func(ctx context.Context, g service.Group) (*pb.PutResponse, error) {
+			revision, err := g.Store.PutWith(ctx, r.Key, r.Value, kv.PutOptions{Lease: request.Lease})
+			return &pb.PutResponse{Header: k.headerAt(revision)}, err
 		})
-		if err != nil {
-			return nil, err
-		}
-		return &pb.PutResponse{Header: k.headerAt(revision)}, nil
 	}
-	response, err := k.Txn(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: r}}}})
+	response, err := k.single(ctx, service.OpPut, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}})
 	if err != nil {
 		return nil, err
 	}
@@ -256,10 +251,8 @@ func checkPut(r *pb.PutRequest) error {
 
 // DeleteRange deletes keys, all at one revision.
 func (k *keys) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
-	if len(r.Key) == 0 {
-		return nil, rpctypes.ErrGRPCEmptyKey
-	}
-	response, err := k.Txn(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: r}}}})
+	op := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: r}}
+	response, err := k.single(ctx, service.OpDeleteRange, op)
 	if err != nil {
 		return nil, err
 	}
@@ -268,26 +261,31 @@ func (k *keys) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.D
 	return deleted, nil
 }
 
-// Txn carries a transaction out.
+// Txn runs a transaction.
 func (k *keys) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
-	if err := checkTxn(r); err != nil {
-		return nil, err
+	return k.txn(ctx, service.OpTxn, r)
+}
+
+// single runs one operation as a transaction, which is counted as op.
+func (k *keys) single(ctx context.Context, op service.Op, r *pb.RequestOp) (*pb.TxnResponse, error) {
+	return k.txn(ctx, op, &pb.TxnRequest{Success: []*pb.RequestOp{r}})
+}
+
+func (k *keys) txn(ctx context.Context, op service.Op, r *pb.TxnRequest) (*pb.TxnResponse, error) {
+	request, txn := k.request(ctx, op), (*txnRequest)(r)
+	if request.Txn, request.Invalid = txn, checkTxn(r); request.Invalid == nil && txn.ReadOnly() {
+		request.Level = levelOf(txn.serializable())
 	}
-	var response *pb.TxnResponse
-	err := k.allow(ctx, rpc.VerbTxn, neededBy(r), func(ctx context.Context) (err error) {
-		response, err = k.transact(ctx, r)
-		return err
+	return serve(ctx, k.Server, &request, func(ctx context.Context, _ service.Group) (*pb.TxnResponse, error) {
+		return k.transact(ctx, &request, r)
 	})
-	return response, err
 }
 
 // Compact makes what is below a revision unreadable.
 func (k *keys) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.CompactionResponse, error) {
-	err := k.allow(ctx, rpc.VerbCompact, &rpc.CompactArgs{}, func(ctx context.Context) error { return k.compact(ctx, r.Revision) })
-	if err != nil {
-		return nil, err
-	}
-	return &pb.CompactionResponse{Header: k.header()}, nil
+	request := k.request(ctx, service.OpCompact)
+	err := k.run(ctx, &request, func(ctx context.Context) error { return k.compact(ctx, r.Revision) })
+	return &pb.CompactionResponse{Header: k.header()}, err
 }
 
 func (s *Server) compact(ctx context.Context, revision int64) error {

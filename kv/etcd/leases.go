@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -28,73 +28,37 @@ const minTTL = 2
 
 // LeaseGrant grants a lease, with an id of the client's choice unless that is 0.
 func (l *leases) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
-	ttl := max(r.TTL, minTTL)
+	request, id, ttl := l.request(ctx, service.OpGrant), r.ID, max(r.TTL, minTTL)
 	if ttl > int64(model.MaxLeaseTTL/time.Second) {
-		return nil, rpctypes.ErrGRPCLeaseTTLTooLarge
+		request.Invalid = rpctypes.ErrGRPCLeaseTTLTooLarge
 	}
-	id := r.ID
-	for {
-		if r.ID == 0 { // clients take ids for signed numbers, and some for a number of seconds
-			id = rand.Int64N(math.MaxInt64-1<<32) + 1<<32
+	return serve(ctx, l.Server, &request, func(ctx context.Context, g service.Group) (*pb.LeaseGrantResponse, error) {
+		for {
+			if r.ID == 0 { // clients take ids for signed numbers, and some for a number of seconds
+				id = rand.Int64N(math.MaxInt64-1<<32) + 1<<32
+			}
+			err := g.Store.GrantID(ctx, kv.LeaseID(id), time.Duration(ttl)*time.Second)
+			if r.ID != 0 || !errors.Is(err, kv.ErrLeaseExists) {
+				return &pb.LeaseGrantResponse{Header: l.header(), ID: id, TTL: ttl}, err
+			}
 		}
-		taken := false
-		err := l.allow(ctx, rpc.VerbGrant, &rpc.Empty{}, func(ctx context.Context) error {
-			err := l.store.GrantID(ctx, kv.LeaseID(id), time.Duration(ttl)*time.Second)
-			taken = errors.Is(err, kv.ErrLeaseExists)
-			return err
-		})
-		if r.ID == 0 && taken {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		return &pb.LeaseGrantResponse{Header: l.header(), ID: id, TTL: ttl}, nil
+	})
+}
+
+// leaseRequest returns a request about one lease.
+func (l *leases) leaseRequest(ctx context.Context, op service.Op, id int64) service.Request {
+	request := l.request(ctx, op)
+	if request.Lease = kv.LeaseID(id); id == 0 {
+		request.Invalid = kv.ErrLeaseNotFound
 	}
+	return request
 }
 
 // LeaseRevoke ends a lease and deletes its keys.
 func (l *leases) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
-	if kvmachine.AccessOf(l.group).Closed() {
-		lease, err := l.find(ctx, r.ID)
-		if err == nil {
-			err = l.allowKeys(ctx, lease.Keys, model.Delete)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	err := l.allow(ctx, rpc.VerbRevoke, &rpc.Empty{}, func(ctx context.Context) error {
-		if r.ID == 0 {
-			return kv.ErrLeaseNotFound
-		}
-		return l.store.Revoke(ctx, kv.LeaseID(r.ID))
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &pb.LeaseRevokeResponse{Header: l.header()}, nil
-}
-
-// find gives a lease with its keys.
-func (l *leases) find(ctx context.Context, id int64) (lease kv.LeaseStatus, err error) {
-	err = l.allow(ctx, rpc.VerbLeases, &rpc.Empty{}, func(ctx context.Context) (err error) {
-		if id == 0 {
-			return kv.ErrLeaseNotFound
-		}
-		lease, err = l.store.LeaseStatus(ctx, kv.LeaseID(id))
-		return err
-	})
-	return lease, err
-}
-
-// allowKeys fails unless the client may do an operation on each of the keys.
-func (l *leases) allowKeys(ctx context.Context, keys [][]byte, op func(key []byte) model.Op) error {
-	var args rpc.TxnArgs
-	for _, key := range keys {
-		args.Txn.Success = append(args.Txn.Success, op(key))
-	}
-	return l.allow(ctx, rpc.VerbTxn, &args, func(context.Context) error { return nil })
+	request := l.leaseRequest(ctx, service.OpRevoke, r.ID)
+	err := l.run(ctx, &request, func(ctx context.Context) error { return l.store.Revoke(ctx, request.Lease) })
+	return &pb.LeaseRevokeResponse{Header: l.header()}, err
 }
 
 // renewalsAhead is how many requests of a stream are read while a renewal is under way.
@@ -138,7 +102,9 @@ func (l *leases) keepAlive(ctx context.Context, stream pb.Lease_LeaseKeepAliveSe
 // renew renews those of some leases that exist.
 func (l *leases) renew(ctx context.Context, ids []kv.LeaseID) error {
 	ids = slices.DeleteFunc(slices.Clone(ids), func(id kv.LeaseID) bool { return id == 0 })
-	return l.allowInStream(ctx, rpc.VerbRenew, &rpc.Empty{}, func(ctx context.Context) error {
+	request := l.request(ctx, service.OpRenew)
+	request.Leases = ids
+	return l.runInStream(ctx, request, func(ctx context.Context) error {
 		for len(ids) > 0 {
 			if _, err := l.store.KeepAliveAll(ctx, ids...); !errors.Is(err, kv.ErrUncertain) || ctx.Err() != nil {
 				return err
@@ -150,36 +116,24 @@ func (l *leases) renew(ctx context.Context, ids []kv.LeaseID) error {
 
 // LeaseTimeToLive says how much of a lease's time is left.
 func (l *leases) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
-	status, err := l.find(ctx, r.ID)
+	request := l.leaseRequest(ctx, service.OpInspectLease, r.ID)
+	lease, err := serve(ctx, l.Server, &request, func(ctx context.Context, g service.Group) (kv.LeaseStatus, error) {
+		return request.InspectLease(ctx, g, r.Keys)
+	})
 	if errors.Is(err, rpctypes.ErrGRPCLeaseNotFound) {
 		return &pb.LeaseTimeToLiveResponse{Header: l.header(), ID: r.ID, TTL: -1}, nil
 	}
-	if err == nil && r.Keys {
-		err = l.allowKeys(ctx, status.Keys, model.Get)
-	}
-	if err != nil {
-		return nil, err
-	}
-	response := &pb.LeaseTimeToLiveResponse{Header: l.header(), ID: r.ID, TTL: int64(status.Left / time.Second), GrantedTTL: int64(status.TTL / time.Second)}
-	if r.Keys {
-		response.Keys = status.Keys
-	}
-	return response, nil
+	return &pb.LeaseTimeToLiveResponse{Header: l.header(), ID: r.ID, Keys: lease.Keys,
+		TTL: int64(lease.Left / time.Second), GrantedTTL: int64(lease.TTL / time.Second)}, err
 }
 
-// LeaseLeases lists all leases.
+// LeaseLeases lists the caller's leases.
 func (l *leases) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
-	var all []kv.LeaseStatus
-	err := l.allow(ctx, rpc.VerbLeases, &rpc.Empty{}, func(ctx context.Context) (err error) {
-		all, err = l.store.Leases(ctx)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
+	request := l.request(ctx, service.OpListLeases)
+	all, err := serve(ctx, l.Server, &request, request.ListLeases)
 	response := &pb.LeaseLeasesResponse{Header: l.header()}
 	for _, x := range all {
 		response.Leases = append(response.Leases, &pb.LeaseStatus{ID: int64(x.ID)})
 	}
-	return response, nil
+	return response, err
 }

@@ -9,8 +9,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
-
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
 const (
@@ -69,22 +67,4 @@ func (s *Server) limit(ctx context.Context, request any, _ *grpc.UnaryServerInfo
 		err = rpctypes.ErrGRPCTimeout
 	}
 	return response, err
-}
-
-// allowInStream is allow for one request of a stream, within requestTimeout. It waits while the
-// node is busy: clients don't ask again for a watch that was refused.
-func (s *Server) allowInStream(ctx context.Context, verb rpc.Verb, args rpc.Message, do func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	for {
-		err := s.allow(ctx, verb, args, do)
-		if err == nil || ctx.Err() == nil && !errors.Is(err, rpctypes.ErrGRPCRequestTooManyRequests) {
-			return err
-		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-			return rpctypes.ErrGRPCTimeout
-		}
-	}
 }

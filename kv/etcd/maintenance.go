@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/version"
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -21,12 +21,11 @@ type maintenance struct {
 	*Server
 }
 
-func (m *maintenance) status(ctx context.Context) (st kv.Status, err error) {
-	err = m.allow(ctx, rpc.VerbStatus, &rpc.Empty{}, func(ctx context.Context) (err error) {
-		st, err = m.store.Status(ctx)
-		return err
+func (m *maintenance) status(ctx context.Context) (kv.Status, error) {
+	request := m.request(ctx, service.OpStatus)
+	return serve(ctx, m.Server, &request, func(ctx context.Context, _ service.Group) (kv.Status, error) {
+		return m.store.Status(ctx)
 	})
-	return st, err
 }
 
 // Status tells how this node is. Its version is that of the API, its size that of the log and the
@@ -78,42 +77,45 @@ func (m *maintenance) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (
 // HashKV gives the hash of the keys and values at a revision: the same on all nodes, and another
 // than etcd's.
 func (m *maintenance) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashKVResponse, error) {
-	if r.Revision == revisionOffset { // the store was empty
-		err := m.allow(ctx, rpc.VerbHash, &rpc.HashArgs{}, func(ctx context.Context) error { return m.checkEmpty(ctx, kv.Local) })
-		return &pb.HashKVResponse{Header: m.header(), CompactRevision: r.Revision, HashRevision: r.Revision}, err
-	}
-	revision := kv.Latest
-	if r.Revision > 0 {
-		revision = inRevision(r.Revision)
-	}
-	var view *kv.View
-	var hash []byte
-	err := m.allow(ctx, rpc.VerbHash, &rpc.HashArgs{}, func(ctx context.Context) (err error) {
-		if view, err = m.store.View(ctx, kv.GetOptions{Revision: revision, Level: kv.Local}); err == nil {
-			hash, err = view.Hash(ctx)
+	request := m.request(ctx, service.OpHash)
+	request.Level = &kv.Local
+	return serve(ctx, m.Server, &request, func(ctx context.Context, g service.Group) (*pb.HashKVResponse, error) {
+		if r.Revision == revisionOffset { // the store was empty
+			response := &pb.HashKVResponse{Header: m.header(), CompactRevision: r.Revision, HashRevision: r.Revision}
+			return response, m.checkEmpty(ctx, kv.Local)
 		}
-		return err
+		opts := kv.GetOptions{Revision: kv.Latest, Level: kv.Local}
+		if r.Revision > 0 {
+			opts.Revision = inRevision(r.Revision)
+		}
+		view, err := g.Store.View(ctx, opts)
+		if err != nil {
+			return nil, err
+		}
+		hash, err := view.Hash(ctx)
+		if err != nil {
+			return nil, err
+		}
+		compacted, _ := kvmachine.Revisions(m.group)
+		return &pb.HashKVResponse{Header: m.header(), Hash: binary.LittleEndian.Uint32(hash),
+			CompactRevision: outRevision(compacted), HashRevision: outRevision(view.Revision())}, nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	compacted, _ := kvmachine.Revisions(m.group)
-	return &pb.HashKVResponse{Header: m.header(), Hash: binary.LittleEndian.Uint32(hash), CompactRevision: outRevision(compacted), HashRevision: outRevision(view.Revision())}, nil
 }
 
 // MoveLeader hands the leadership over.
 func (m *maintenance) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequest) (*pb.MoveLeaderResponse, error) {
+	request := m.request(ctx, service.OpTransfer)
 	if m.group.Role().Role != raft.Leader {
-		return nil, rpctypes.ErrGRPCNotLeader
+		request.Invalid = rpctypes.ErrGRPCNotLeader
 	}
-	for _, member := range m.group.Members().Configuration.Members {
-		if idOf(string(member.ID)) == r.TargetID {
-			err := m.allow(ctx, rpc.VerbTransfer, &rpc.TransferArgs{To: string(member.ID)}, func(ctx context.Context) error { return m.store.Transfer(ctx, member.ID) })
-			if err != nil {
-				return nil, err
+	err := m.run(ctx, &request, func(ctx context.Context) error {
+		for _, member := range m.group.Members().Configuration.Members {
+			if idOf(string(member.ID)) == r.TargetID {
+				request.Change = "to " + string(member.ID)
+				return m.store.Transfer(ctx, member.ID)
 			}
-			return &pb.MoveLeaderResponse{Header: m.header()}, nil
 		}
-	}
-	return nil, rpctypes.ErrGRPCBadLeaderTransferee
+		return rpctypes.ErrGRPCBadLeaderTransferee
+	})
+	return &pb.MoveLeaderResponse{Header: m.header()}, err
 }

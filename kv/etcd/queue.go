@@ -8,11 +8,12 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -110,7 +111,7 @@ func (q queue) await(ctx context.Context, line lockqueue.Queue, p place) (*pb.Re
 	for {
 		var at lockqueue.Position
 		err := q.read(ctx, line, func(ctx context.Context) (err error) {
-			at, err = line.Find(ctx, q.keys.store, kv.Linearizable, p.key, inRevision(p.created))
+			at, err = line.Find(ctx, q.keys.store, kv.Local, p.key, inRevision(p.created))
 			return err
 		})
 		switch {
@@ -128,10 +129,11 @@ func (q queue) await(ctx context.Context, line lockqueue.Queue, p place) (*pb.Re
 	}
 }
 
-// read calls do if the caller may read all keys with the prefix of a queue.
+// read calls do for a linearizable read, if the caller may read all keys with the prefix of a queue.
 func (q queue) read(ctx context.Context, line lockqueue.Queue, do func(context.Context) error) error {
-	keys := kv.RangeOptions{From: []byte(line), To: model.PrefixEnd([]byte(line))}
-	return q.keys.allow(ctx, rpc.VerbRange, &rpc.RangeArgs{RangeOptions: keys}, do)
+	request := q.keys.request(ctx, service.OpRange)
+	request.From, request.To, request.Level = []byte(line), model.PrefixEnd([]byte(line)), &kv.Linearizable
+	return q.keys.run(ctx, &request, do)
 }
 
 // first returns the key at the head, nil if the queue is empty.
@@ -139,7 +141,7 @@ func (q queue) first(ctx context.Context, line lockqueue.Queue) (*mvccpb.KeyValu
 	var item kv.Item
 	var at kv.Revision
 	err := q.read(ctx, line, func(ctx context.Context) (err error) {
-		item, at, err = line.First(ctx, q.keys.store)
+		item, at, err = line.First(ctx, q.keys.store, kv.Local)
 		return err
 	})
 	if err != nil || item.Key == nil {
@@ -153,24 +155,23 @@ func (q queue) changed(ctx context.Context, from, to []byte, revision int64, cou
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(q.keys.ctx, cancel)()
-	err := q.keys.untilLeaderless(ctx, func(ctx context.Context) error {
-		for batch, err := range q.keys.store.Watch(ctx, kv.WatchOptions{From: from, To: to, Revision: inRevision(revision) + 1}) {
-			if errors.Is(err, kv.ErrCompacted) {
+	opts := kv.WatchOptions{From: from, To: to, Revision: inRevision(revision) + 1, FailIfBehind: true}
+	for batch, err := range q.keys.store.Watch(ctx, opts) {
+		switch {
+		case q.keys.ctx.Err() != nil:
+			return answer(kv.ErrClosed)
+		case errors.Is(err, kv.ErrBehind):
+			return rpctypes.ErrGRPCNoLeader
+		case errors.Is(err, kv.ErrCompacted):
+			return nil
+		case err != nil:
+			return answer(err)
+		}
+		for i := range batch.Events {
+			if counts(&batch.Events[i]) {
 				return nil
 			}
-			if err != nil {
-				return err
-			}
-			for i := range batch.Events {
-				if counts(&batch.Events[i]) {
-					return nil
-				}
-			}
 		}
-		return ctx.Err()
-	})
-	if q.keys.ctx.Err() != nil {
-		err = kv.ErrClosed
 	}
-	return answer(err)
+	return answer(ctx.Err())
 }

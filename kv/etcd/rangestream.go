@@ -7,7 +7,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -16,28 +15,20 @@ const chunkBytes = 1 << 20
 
 // RangeStream is Range in parts. The last one has the header and the count.
 func (k *keys) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingServer[pb.RangeStreamResponse]) error {
-	if err := checkRange(r); err != nil {
-		return err
-	}
-	level := kv.Linearizable
-	if r.Serializable {
-		level = kv.Local
-	}
-	from, to := interval(r.Key, r.RangeEnd)
-	args := &rpc.RangeArgs{RangeOptions: kv.RangeOptions{From: from, To: to}}
-	allowed := k.allowStream(stream.Context(), rpc.VerbRange, args)
+	request := k.rangeRequest(stream.Context(), r)
+	allowed := k.svc.Stream(&request).Check
 	send := func(part *pb.RangeResponse) error {
 		if err := allowed(); err != nil { // the right may have been taken away before what was read
 			return err
 		}
 		return stream.Send(&pb.RangeStreamResponse{RangeResponse: part})
 	}
-	return k.allow(stream.Context(), rpc.VerbRange, args, func(ctx context.Context) error {
+	return k.run(stream.Context(), &request, func(ctx context.Context) error {
 		if r.Revision == revisionOffset || r.CountOnly || r.Limit != 0 || len(r.RangeEnd) == 0 || r.SortTarget != pb.RangeRequest_KEY || r.SortOrder == pb.RangeRequest_DESCEND || isFiltered(r) {
-			return k.sendWhole(ctx, r, level, send)
+			return k.sendWhole(ctx, r, send)
 		}
 		opts := rangeOptions(r)
-		opts.Level, opts.MaxBytes = level, chunkBytes
+		opts.Level, opts.MaxBytes = kv.Local, chunkBytes
 		if r.Revision > 0 {
 			opts.Revision = inRevision(r.Revision)
 		}
@@ -58,15 +49,15 @@ func (k *keys) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingServer
 			if err := send(part); err != nil {
 				return err
 			}
-			opts.Revision, opts.Level = page.Revision, kv.Local
+			opts.Revision = page.Revision
 			opts.From = append(page.Items[len(page.Items)-1].Key, 0)
 		}
 	})
 }
 
 // sendWhole reads the range at once, as its order or limit needs that, and sends it in parts.
-func (k *keys) sendWhole(ctx context.Context, r *pb.RangeRequest, level kv.ReadLevel, send func(*pb.RangeResponse) error) error {
-	whole, err := k.read(ctx, r, level)
+func (k *keys) sendWhole(ctx context.Context, r *pb.RangeRequest, send func(*pb.RangeResponse) error) error {
+	whole, err := k.read(ctx, r, kv.Local)
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/listen"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -64,8 +66,10 @@ type Server struct {
 	opts  Options
 	store *kv.Store
 	group *node.Group
-	grpc  *grpc.Server
-	web   *http.Server
+	// svc is that of Options.Server, or else one for this port alone.
+	svc  *service.Service
+	grpc *grpc.Server
+	web  *http.Server
 	// inside is the connection by which the JSON gateway calls grpc.
 	inside *grpc.ClientConn
 	// underWay counts the requests that are no streams.
@@ -115,10 +119,24 @@ func New(opts Options) (*Server, error) {
 	}
 	s.web = &http.Server{Handler: handler, ConnContext: withIdentity, ReadHeaderTimeout: helloTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: maxHeaderBytes,
 		ErrorLog: slog.NewLogLogger(opts.Logger.Handler(), slog.LevelDebug)}
+	s.useService()
 	s.background.Go(func() { s.reportHealth(s.ctx) })
 	s.counts.store, s.counts.wanted = s.store, make(chan kv.Revision)
 	s.background.Go(func() { s.counts.run(s.ctx) })
 	return s, nil
+}
+
+// useService finds the service that the requests pass.
+func (s *Server) useService() {
+	if s.opts.Server != nil {
+		s.svc = service.Of(s.opts.Server)
+		return
+	}
+	id, g := node.NodeID(s.opts.Node), service.Group{Name: s.group.Name(), Replica: s.group, Store: s.store}
+	m := monitor.New(monitor.Options{ID: id, Groups: []monitor.Group{{Name: g.Name, Group: s.group}}})
+	s.background.Go(func() { <-s.ctx.Done(); m.Close() })
+	s.svc = service.New(service.Options{ID: id, Lookup: func(string) service.Group { return g }, Users: g.Name,
+		LeaderWait: time.Second, Monitor: m, Logger: s.opts.Logger})
 }
 
 // Serve takes connections from a listener, which it closes in the end. It blocks until Close, and

@@ -10,7 +10,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/ledgerkv/ledgerkv/internal/backup"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/service"
+	"github.com/ledgerkv/ledgerkv/kv"
 )
 
 // snapshotPart is how much of a snapshot a response has.
@@ -29,7 +30,9 @@ func (m *maintenance) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_Snap
 		_ = file.Close() // nothing in it is of use any more
 		_ = os.Remove(file.Name())
 	}()
-	err = m.allow(stream.Context(), rpc.VerbAccess, &rpc.AccessArgs{}, func(ctx context.Context) error { return m.store.Backup(ctx, file) })
+	request := m.request(stream.Context(), service.OpBackup)
+	request.Level = &kv.Linearizable
+	err = m.run(stream.Context(), &request, func(ctx context.Context) error { return m.store.Backup(ctx, file) })
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -16,9 +16,10 @@ import (
 // transact carries out a transaction of etcd's as one of the store's. Where it needs the present
 // value or lease of a key, it holds for that state alone, and is made again if that has changed.
 // REQUIRES: checkTxn(r) == nil.
-func (s *Server) transact(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
+func (s *Server) transact(ctx context.Context, request *service.Request, r *pb.TxnRequest) (*pb.TxnResponse, error) {
+	reads := request.Level != nil // and the service has reached their level
 	for {
-		t := translation{server: s, ctx: ctx, serializable: true}
+		t := translation{server: s, ctx: ctx, level: *levelOf(reads)}
 		outer, err := t.txn(r)
 		if err != nil {
 			return nil, err
@@ -27,15 +28,12 @@ func (s *Server) transact(ctx context.Context, r *pb.TxnRequest) (*pb.TxnRespons
 		if len(t.seen) > 0 {
 			txn = model.If(t.seen...).Then(model.Nested(txn))
 		}
+		txn.Level = t.level
+		result, err := s.store.Txn(ctx, txn)
 		// The rights of a write are checked where it is applied. If none of its writes is left, as with a
 		// delete of an empty range, they have to be checked here, as those of a read are.
-		unchecked := txn.ReadOnly() && !neededBy(r).Txn.ReadOnly()
-		if txn.ReadOnly() && !unchecked && t.serializable && t.reads > 0 {
-			txn.Level = kv.Local
-		}
-		result, err := s.store.Txn(ctx, txn)
-		if err == nil && unchecked {
-			err = s.allowStream(ctx, rpc.VerbTxn, neededBy(r))()
+		if err == nil && !reads && txn.ReadOnly() {
+			err = s.svc.Stream(request).Check()
 		}
 		if err != nil {
 			return nil, err
@@ -83,9 +81,8 @@ type translation struct {
 	ctx    context.Context
 	// seen are the revisions at which keys were read whose value or lease is kept.
 	seen []model.Compare
-	// reads counts the ranges; serializable: all of them may be served by any replica.
-	reads        int
-	serializable bool
+	// level is that of the reads.
+	level kv.ReadLevel
 	// deleted is what the operations before the one at hand have deleted: the store writes a key once
 	// in a transaction.
 	deleted []span
@@ -196,10 +193,8 @@ func rangeResponse(r *pb.RangeResponse, at *moment) *pb.ResponseOp {
 }
 
 func (t *translation) rangeOp(r *pb.RangeRequest) ([]model.Op, reply, error) {
-	t.reads++
-	t.serializable = t.serializable && r.Serializable
 	if r.Revision > 0 { // the past does not change: it is read before
-		past, err := t.server.read(t.ctx, r, kv.Linearizable)
+		past, err := t.server.read(t.ctx, r, t.level)
 		if err != nil {
 			err = lateError{err}
 		}

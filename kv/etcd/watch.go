@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -55,7 +55,6 @@ func (w *watches) Watch(stream pb.Watch_WatchServer) (err error) {
 	requests := receive(stream.Context(), stream.Recv, 0)
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
-	absence := leaderAbsence{group: w.group}
 	for err == nil {
 		select {
 		case r, open := <-requests:
@@ -67,9 +66,6 @@ func (w *watches) Watch(stream pb.Watch_WatchServer) (err error) {
 		case <-s.signal:
 			err = s.serveWoken()
 		case <-ticker.C:
-			if absence.tick() >= requiredLeaderSeconds && w.endsForLeader(stream.Context()) {
-				return rpctypes.ErrGRPCNoLeader
-			}
 			err = s.tick()
 		case <-stream.Context().Done():
 			err = stream.Context().Err()
@@ -178,30 +174,29 @@ func (s *watchStream) create(r *pb.WatchCreateRequest) error {
 	if isEmpty(from, to) {
 		return refuse("mvcc: watcher range is empty")
 	}
-	args := &rpc.WatchArgs{From: from, To: to}
-	opts := kv.WatchOptions{From: from, To: to, Previous: r.PrevKv}
-	begin := func(ctx context.Context) error {
-		if r.StartRevision > 0 {
-			opts.Revision = max(inRevision(r.StartRevision), 1)
-			return opts.Validate()
+	ctx, opts := s.stream.Context(), kv.WatchOptions{From: from, To: to, Previous: r.PrevKv}
+	request := s.server.request(ctx, service.OpWatch)
+	request.From, request.To = from, to
+	if r.StartRevision > 0 {
+		opts.Revision = max(inRevision(r.StartRevision), 1)
+	} else { // What the client has seen at any member has to lie before its watch.
+		request.Level = &kv.Linearizable
+	}
+	begin := func(context.Context) error {
+		if _, newest := kvmachine.Revisions(s.server.group); r.StartRevision == 0 {
+			opts.Revision = newest + 1
 		}
-		// What the client has seen by any member has to lie before its watch.
-		view, err := s.server.store.View(ctx, kv.GetOptions{})
-		if err != nil {
-			return err
-		}
-		opts.Revision = view.Revision() + 1
 		return opts.Validate()
 	}
-	err := s.server.streamError(s.stream.Context(), s.server.store.WhileKeepingUp(s.stream.Context(),
-		func(ctx context.Context) error { return s.server.allowInStream(ctx, rpc.VerbWatch, args, begin) }))
+	err := s.server.streamError(ctx, s.server.store.WhileKeepingUp(ctx,
+		func(ctx context.Context) error { return s.server.runInStream(ctx, request, begin) }))
 	if status.Code(err) == codes.Unavailable {
 		return err // the client watches on another member
 	}
 	if err != nil {
 		return refuse(err.Error())
 	}
-	w := &watcher{id: id, request: r, start: opts.Revision, told: time.Now(), allowed: s.server.allowStream(s.stream.Context(), rpc.VerbWatch, args)}
+	w := &watcher{id: id, request: r, start: opts.Revision, told: time.Now(), allowed: s.server.svc.Stream(&request).Check}
 	w.changes = kvmachine.NewWatcher(s.server.group, opts, func() { s.wake(w) })
 	s.all[id] = w
 	header := s.server.header()

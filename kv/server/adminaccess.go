@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
-	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -81,6 +80,7 @@ func (s *Server) guard(key string, access Access, verb rpc.Verb, page http.Handl
 		}
 		if access == AccessIdentity {
 			if _, err := s.opts.Identify(r); err != nil {
+				s.svc.Warn(service.Caller{Port: monitor.Admin, Address: r.RemoteAddr}, service.Denied, key, err.Error())
 				w.Header().Set("WWW-Authenticate", "Bearer")
 				reason := "this page is for known users: " + strings.ReplaceAll(err.Error(), "\n", "; ")
 				s.refusePage(w, verb, http.StatusUnauthorized, reason+setting)
@@ -94,34 +94,17 @@ func (s *Server) guard(key string, access Access, verb rpc.Verb, page http.Handl
 // identifyCaller is the default of Options.Identify. A token counts before a certificate, as it
 // does at the client port.
 func (s *Server) identifyCaller(r *http.Request) (user string, err error) {
-	given := r.Header.Get("Authorization")
-	state := s.accessState()
-	if (state == nil || !state.Closed()) && s.hadUsers() {
-		return "", errors.New("this node can't tell who is a user, as its store is not ready")
-	}
-	if given == "" {
-		name, err := CertifiedUser(r)
-		if err != nil || state == nil || !state.Closed() {
-			return name, err
+	var who rpc.Credentials
+	if given := r.Header.Get("Authorization"); given == "" {
+		if who.Name, err = CertifiedUser(r); err != nil {
+			return "", err
 		}
-		_, problem := rights.Identify(state, rpc.Credentials{Name: name}, time.Now())
-		if problem != "" {
-			err = errors.New(problem)
-		}
-		return name, err
-	}
-	scheme, token, _ := strings.Cut(given, " ")
-	if !strings.EqualFold(scheme, "Bearer") {
+	} else if scheme, token, _ := strings.Cut(given, " "); strings.EqualFold(scheme, "Bearer") {
+		who = who.WithToken(strings.TrimSpace(token))
+	} else {
 		return "", fmt.Errorf("expected Authorization: Bearer TOKEN, found another kind: %.20q", scheme)
 	}
-	if state == nil {
-		return "", errors.New("this node can't tell whose token it is, as it has no store open")
-	}
-	known, problem := rights.Identify(state, rpc.Credentials{Token: access.HashToken(strings.TrimSpace(token))}, time.Now())
-	if problem != "" {
-		return "", errors.New(problem)
-	}
-	return known.Name, nil
+	return s.svc.Identify(who)
 }
 
 // CertifiedUser is the common name of the client's certificate. It fails if there is none of the

@@ -1,6 +1,14 @@
 package server
 
-import "context"
+import (
+	"context"
+
+	"github.com/ledgerkv/ledgerkv/internal/errcode"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/service"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+)
 
 // NodeStatus is what a node says of itself, as Status gives it.
 //
@@ -53,3 +61,53 @@ func (s *Server) Status(ctx context.Context) NodeStatus {
 	}
 	return out
 }
+
+// Foreign is a request of another protocol, in the terms of the client port.
+//
+// Deprecated: it has internal types, and package kv/etcd no longer needs it.
+type Foreign struct {
+	Who   rpc.Credentials
+	Verb  rpc.Verb
+	Group string
+	Args  rpc.Message
+	// Address is the client's, for the log. May be empty.
+	Address string
+}
+
+func (f Foreign) request() service.Request {
+	r := service.Request{Caller: service.Caller{Port: monitor.Etcd, Who: f.Who, Address: f.Address}, Group: f.Group, Forward: true}
+	args := newArgs(&r, f.Verb)
+	if f.Args != nil {
+		args = f.Args
+	}
+	_ = describe(&r, args) // Validating is up to the caller.
+	return r
+}
+
+// Allow calls do if the request is allowed, and again if it did nothing because rights changed.
+//
+// Deprecated: see Foreign.
+func (s *Server) Allow(ctx context.Context, f Foreign, do func(ctx context.Context) error) error {
+	r := f.request()
+	r.Level = nil // do reads at its own level
+	_, err := service.Do(ctx, s.svc, &r, func(ctx context.Context, _ service.Group) (any, error) { return nil, do(ctx) })
+	return err
+}
+
+// AllowStream returns what checks the later parts of an answer that Allow has allowed.
+//
+// Deprecated: see Foreign.
+func (s *Server) AllowStream(f Foreign) *rights.Stream {
+	r := f.request()
+	return s.svc.Stream(&r)
+}
+
+// IsDenied reports whether an error of Allow or AllowStream is about rights.
+//
+// Deprecated: see Foreign.
+func IsDenied(err error) bool { return errcode.Of(err) == rpc.CodeDenied }
+
+// Answer converts an error of the store, the group or the log for the client.
+//
+// Deprecated: it returns an internal type.
+func Answer(err error) *rpc.Error { return errcode.Wire(err) }

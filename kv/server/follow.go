@@ -5,7 +5,9 @@ import (
 	"errors"
 	"io"
 
+	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -20,14 +22,11 @@ const (
 
 // follow sends the log's committed entries from an index on, and then those that come, until the
 // client has enough.
-func (h handler) follow(ctx context.Context, g *served, call *rpc.Call) error {
-	var args rpc.LogFollowArgs
-	if err := call.Decode(&args); err != nil {
-		return err
-	}
+func (h handler) follow(ctx context.Context, r *service.Request, call *rpc.Call, args *rpc.LogFollowArgs) error {
 	if args.From == 0 {
 		return rpc.BadRequest("from", "expected 1 or more, found 0")
 	}
+	g := h.group(r.Group)
 	group := g.Group.Group
 	f := follower{reader: group.Ledger().Reader(node.Index(args.From)), client: call, limit: int(min(args.MaxBytes, maxFollowBytes)), end: group.Applied,
 		grown: func(ctx context.Context, end node.Index) (bool, error) {
@@ -41,24 +40,8 @@ func (h handler) follow(ctx context.Context, g *served, call *rpc.Call) error {
 		f.limit = followBytes
 	}
 	defer f.reader.Close()
-	ctx, permission, end := h.untilRevoked(ctx, call)
-	defer end()
-	f.permission = permission.Stream
-	err := f.run(ctx)
-	if denied := (*rpc.Error)(nil); errors.As(context.Cause(ctx), &denied) {
-		err = denied
-	}
-	return err
-}
-
-// checkConnected fails if this replica knows no leader at this moment, or is not a member.
-func (h handler) checkConnected(g *served) error {
-	role := g.Group.Group.Role()
-	_, member := g.Group.Group.Members().Configuration.Member(h.opts.ID)
-	if role.Leader != "" && member {
-		return role.Err
-	}
-	return &rpc.Error{Code: rpc.CodeUnavailable, Message: "the replica of group " + g.Name + " on this node is cut off, or no longer a member"}
+	f.permission = h.svc.Stream(r)
+	return fault.Guard(ctx, service.StreamInterval, f.permission.Check, f.run)
 }
 
 // follower sends a log to a client. It closes its reader before it waits, which opens again by

@@ -1,116 +1,218 @@
 package server
 
 import (
+	"cmp"
 	"context"
-	"time"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
-	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // handler is the Server as package rpc calls it.
 type handler struct{ *Server }
 
-// Handle serves one request and converts its error for the client.
+// Handle decodes a request, passes it through the service and encodes its error.
 func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error) {
-	start := time.Now()
-	result, err := h.allowed(ctx, call)
-	h.monitor.Latency(monitor.Client, call.Verb, time.Since(start))
+	r := service.Request{
+		Caller: service.Caller{Port: monitor.Client, Who: call.Credentials(), Address: call.Remote()},
+		Group:  call.Group, Session: call.Session, Forward: call.HandOn,
+	}
+	args := newArgs(&r, call.Verb)
+	if args != nil {
+		r.Invalid = call.Decode(args)
+	}
+	if r.Invalid == nil {
+		r.Invalid = describe(&r, args)
+	}
+	result, err := service.Do(ctx, h.svc, &r, func(ctx context.Context, g service.Group) (rpc.Message, error) {
+		return h.call(ctx, &r, g, call, args)
+	})
 	if err != nil {
 		return nil, h.translate(err)
 	}
 	return result, nil
 }
 
-func (h handler) dispatch(ctx context.Context, call *rpc.Call) (rpc.Message, error) {
-	switch {
-	case call.Verb == rpc.VerbStatus:
-		st := h.Report(ctx)
-		return (*rpc.NodeStatus)(&st), nil
-	case call.Verb == rpc.VerbMembers && call.Group == "":
-		return h.nodes(), nil
-	}
-	g := h.group(call.Group)
-	if g == nil {
-		return nil, h.noGroup(call.Group)
-	}
-	if g.Err != nil {
-		return nil, &rpc.Error{Code: rpc.CodeUnavailable, Message: "group " + g.Name + " could not be opened on this node: " + g.Err.Error()}
-	}
-	if g.opening() {
-		return nil, &rpc.Error{Code: rpc.CodeUnavailable, Message: "on this node " + h.monitor.GroupProblem(g.Name).String()}
-	}
-	if call.Session.ID != 0 || call.Session.Allowed != 0 {
-		ctx = session.With(ctx, call.Session)
-	}
-	if call.HandOn && !call.Verb.Streams() {
-		var result rpc.Message
-		err := g.whileKeepingUp(ctx, func(ctx context.Context) (err error) {
-			result, err = h.groupVerb(ctx, g, call)
-			return err
-		})
-		return result, err
-	}
-	return h.groupVerb(ctx, g, call)
+// verbs has the operation and the arguments of each verb. describe may refine the operation.
+var verbs = [rpc.Verbs]struct {
+	op   service.Op
+	args func() rpc.Message
+}{
+	rpc.VerbPut:          {service.OpPut, empty[rpc.PutArgs]},
+	rpc.VerbGet:          {service.OpGet, empty[rpc.GetArgs]},
+	rpc.VerbDelete:       {service.OpDelete, empty[rpc.DeleteArgs]},
+	rpc.VerbRange:        {service.OpRange, empty[rpc.RangeArgs]},
+	rpc.VerbTxn:          {service.OpTxn, empty[rpc.TxnArgs]},
+	rpc.VerbCompact:      {service.OpCompact, empty[rpc.CompactArgs]},
+	rpc.VerbSwap:         {service.OpSwap, empty[rpc.SwapArgs]},
+	rpc.VerbAppend:       {service.OpAppend, empty[rpc.AppendArgs]},
+	rpc.VerbLogGet:       {service.OpLogGet, empty[rpc.LogGetArgs]},
+	rpc.VerbLogFollow:    {service.OpLogFollow, empty[rpc.LogFollowArgs]},
+	rpc.VerbStatus:       {service.OpStatus, nil},
+	rpc.VerbTransfer:     {service.OpTransfer, empty[rpc.TransferArgs]},
+	rpc.VerbMembers:      {service.OpMembers, empty[rpc.MembersArgs]},
+	rpc.VerbHash:         {service.OpHash, empty[rpc.HashArgs]},
+	rpc.VerbChange:       {service.OpChangeMembers, empty[rpc.ChangeArgs]},
+	rpc.VerbFormat:       {service.OpRaiseFormat, empty[rpc.FormatArgs]},
+	rpc.VerbWatch:        {service.OpWatch, empty[rpc.WatchArgs]},
+	rpc.VerbGrant:        {service.OpGrant, empty[rpc.GrantArgs]},
+	rpc.VerbRenew:        {service.OpRenew, empty[rpc.RenewArgs]},
+	rpc.VerbRevoke:       {service.OpRevoke, empty[rpc.RevokeArgs]},
+	rpc.VerbLeases:       {service.OpListLeases, empty[rpc.LeasesArgs]},
+	rpc.VerbAppendBatch:  {service.OpAppendBatch, empty[rpc.AppendBatchArgs]},
+	rpc.VerbAccess:       {service.OpAccess, empty[rpc.AccessArgs]},
+	rpc.VerbChangeAccess: {service.OpChangeAccess, empty[rpc.ChangeAccessArgs]},
+	rpc.VerbCheckChange:  {service.OpCheckMembers, empty[rpc.ChangeArgs]},
 }
 
-// groupVerb serves a request to a group that is open.
-func (h handler) groupVerb(ctx context.Context, g *served, call *rpc.Call) (rpc.Message, error) {
-	switch call.Verb {
-	case rpc.VerbAppend, rpc.VerbAppendBatch, rpc.VerbLogGet, rpc.VerbLogFollow:
-		return h.logVerb(ctx, g, call)
-	case rpc.VerbTransfer:
-		return h.transfer(ctx, g, call)
-	case rpc.VerbMembers:
-		return h.members(ctx, g, call)
-	case rpc.VerbChange, rpc.VerbCheckChange:
-		return h.change(ctx, g, call)
-	case rpc.VerbFormat:
-		return h.raiseFormat(ctx, g, call)
+func empty[T any]() rpc.Message { return any(new(T)).(rpc.Message) }
+
+// newArgs sets the operation of a verb, and returns its arguments to be decoded, nil if it has none.
+func newArgs(r *service.Request, verb rpc.Verb) rpc.Message {
+	if int(verb) >= len(verbs) || verbs[verb].op == service.OpUnknown {
+		r.Invalid = &rpc.Error{Code: rpc.CodeUnsupported, Field: "verb",
+			Problem: fmt.Sprintf("this node does not know %v; upgrade it", verb)}
+		return nil
 	}
-	if g.Store == nil && int(call.Verb) < rpc.Verbs {
-		return nil, rpc.BadRequest("group", "expected a key-value group for %v, found %q, which is a log", call.Verb, g.Name)
+	if r.Op = verbs[verb].op; verbs[verb].args == nil {
+		return nil
 	}
-	return h.storeVerb(ctx, g, call)
+	return verbs[verb].args()
 }
 
-// awaitLeader blocks while no leader is known, for a moment. It fails with *node.NotLeaderError
-// when another replica leads, or none.
-func (h handler) awaitLeader(ctx context.Context, g *served) error {
-	leader, err := h.leaderOf(ctx, g)
-	if err == nil && leader != h.opts.ID {
-		err = &node.NotLeaderError{Leader: leader}
-	}
-	return err
-}
-
-// awaitServer is awaitLeader, but accepts another leader if this node is to forward the request, as
-// the client can't reach that one. A replica that is behind does not forward.
-func (h handler) awaitServer(ctx context.Context, g *served, call *rpc.Call) error {
-	if call.HandOn {
-		leader, err := h.leaderOf(ctx, g)
-		if err == nil && leader != h.opts.ID {
-			err = g.Group.Group.KeepingUp()
+// describe tells the service what the arguments are about. It validates those of reads, which must
+// not wait for an invalid level.
+func describe(r *service.Request, args rpc.Message) error {
+	switch a := args.(type) {
+	case *rpc.GetArgs:
+		r.Key, r.Level, r.AnyReplica = a.Key, &a.Level, a.AnyReplica
+		return cmp.Or(model.ValidateKey(a.Key), a.Validate())
+	case *rpc.RangeArgs:
+		r.From, r.To = a.Bounds()
+		r.Level, r.AnyReplica = &a.Level, a.AnyReplica
+		return a.Validate()
+	case *rpc.WatchArgs:
+		r.From, r.To = kv.RangeOptions{From: a.From, To: a.To}.Bounds()
+	case *rpc.PutArgs:
+		r.Key, r.Value, r.Lease = a.Key, a.Value, kv.LeaseID(a.Lease)
+	case *rpc.SwapArgs:
+		r.Key, r.Value = a.Key, a.Value
+	case *rpc.DeleteArgs:
+		if r.Key = a.Key; a.Range != nil {
+			r.Op = service.OpDeleteRange
+			r.From, r.To = a.Range.Bounds()
+			return model.Op{Kind: model.OpDeleteRange, Range: *a.Range}.Validate()
 		}
-		return err
+	case *rpc.TxnArgs:
+		if r.Txn = (*service.StoreTxn)(&a.Txn); a.Txn.ReadOnly() {
+			r.Level, r.AnyReplica = &a.Txn.Level, a.AnyReplica
+		}
+		return a.Txn.Validate()
+	case *rpc.RenewArgs:
+		for _, l := range a.Leases {
+			r.Leases = append(r.Leases, kv.LeaseID(l.ID))
+		}
+	case *rpc.RevokeArgs:
+		r.Lease = kv.LeaseID(a.Lease)
+	case *rpc.LeasesArgs:
+		if r.Lease = kv.LeaseID(a.Lease); r.Lease != 0 {
+			r.Op = service.OpInspectLease
+		}
+	case *rpc.AccessArgs:
+		r.Forward = true // Any replica serves it.
 	}
-	return h.awaitLeader(ctx, g)
+	return nil
 }
 
-// leaderOf gives the leader, and blocks while none is known, for a moment. It fails with
-// *node.NotLeaderError when there is none.
-func (h handler) leaderOf(ctx context.Context, g *served) (node.NodeID, error) {
-	group := g.Group.Group
-	if role := group.Role(); role.Err != nil || role.Leader != "" {
-		return role.Leader, role.Err
+// call serves a request that the service has allowed.
+func (h handler) call(
+	ctx context.Context, r *service.Request, g service.Group, call *rpc.Call, args rpc.Message,
+) (rpc.Message, error) {
+	switch a := args.(type) {
+	case *rpc.GetArgs:
+		return get(ctx, g.Store, a)
+	case *rpc.PutArgs:
+		revision, err := g.Store.PutWith(ctx, a.Key, a.Value, kv.PutOptions{Lease: r.Lease})
+		return &rpc.PutResult{Revision: uint64(revision)}, err
+	case *rpc.RangeArgs:
+		return rangeOver(ctx, g.Store, a)
+	case *rpc.DeleteArgs:
+		return remove(ctx, r, g.Store)
+	case *rpc.SwapArgs:
+		return swap(ctx, r, g.Store, a)
+	case *rpc.TxnArgs:
+		return txn(ctx, r, g.Store, a.Txn)
+	case *rpc.WatchArgs:
+		return nil, h.watch(ctx, r, call, a)
+	case *rpc.CompactArgs:
+		return &rpc.Empty{}, g.Store.Compact(ctx, kv.Revision(a.Revision))
+	case *rpc.HashArgs:
+		return hash(ctx, g.Store, a)
+	case *rpc.GrantArgs:
+		return &rpc.Empty{}, g.Store.GrantID(ctx, kv.LeaseID(a.Lease), a.TTL)
+	case *rpc.RenewArgs:
+		return renew(ctx, g.Store, r.Leases)
+	case *rpc.RevokeArgs:
+		return &rpc.Empty{}, g.Store.Revoke(ctx, r.Lease)
+	case *rpc.LeasesArgs:
+		return leases(ctx, r, g)
+	case *rpc.AppendArgs:
+		return appendOne(ctx, g.Replica, a)
+	case *rpc.AppendBatchArgs:
+		return appendBatch(ctx, g.Replica, a)
+	case *rpc.LogGetArgs:
+		return h.logGet(ctx, r, g, a)
+	case *rpc.LogFollowArgs:
+		return nil, h.follow(ctx, r, call, a)
+	case *rpc.MembersArgs:
+		return h.members(ctx, g, a)
+	case *rpc.ChangeArgs:
+		return h.change(ctx, r, g, a)
+	case *rpc.TransferArgs:
+		return transfer(ctx, r, g.Replica, a)
+	case *rpc.FormatArgs:
+		return raiseFormat(ctx, r, g.Replica, a)
+	case *rpc.AccessArgs:
+		return readAccess(ctx, g.Store)
+	case *rpc.ChangeAccessArgs:
+		return h.changeAccess(ctx, r, g, a)
 	}
-	if _, member := group.Members().Configuration.Member(h.opts.ID); !member && h.node.Load().Admitted() {
-		return "", &node.NotLeaderError{} // removed, or not added yet: others know better
+	status := h.Report(ctx) // the only verb without arguments
+	return (*rpc.NodeStatus)(&status), nil
+}
+
+// translate converts an error for the client, with the address of the leader that it names.
+func (s *Server) translate(err error) *rpc.Error {
+	answer := errcode.Wire(err)
+	if answer.Code == rpc.CodeNotLeader && answer.Address == "" {
+		answer.Address = s.clientOf(node.NodeID(answer.Leader))
 	}
-	wait, cancel := context.WithTimeout(ctx, h.opts.LeaderWait)
-	defer cancel()
-	role, err := group.AwaitLeader(wait, 0)
-	return role.Leader, err
+	return answer
+}
+
+// lookup is service.Options.Lookup.
+func (s *Server) lookup(name string) service.Group {
+	g := s.group(name)
+	if g == nil {
+		problem := fmt.Sprintf("expected one of %s, found %q", strings.Join(slices.Sorted(maps.Keys(s.groupIndex)), ", "), name)
+		return service.Group{Name: name, Err: &rpc.Error{Code: rpc.CodeNotFound, Field: rpc.FieldGroup, Problem: problem}}
+	}
+	out := service.Group{Name: name, Replica: g.Group.Group, Store: g.Store, Log: g.Engine == "" && g.Store == nil}
+	if out.Replica == nil {
+		problem := "group " + name + " is being opened"
+		if found := s.monitor.GroupProblem(name); found != nil {
+			problem = found.String()
+		}
+		out.Err = &rpc.Error{Code: rpc.CodeUnavailable, Message: "on this node " + problem}
+	}
+	return out
 }

@@ -16,33 +16,26 @@ const metadataWait = time.Second
 
 // hash returns hashes of this replica's own state: of its keys at a revision, and of its present
 // metadata. It asks no other node.
-func (h handler) hash(ctx context.Context, g *served, call *rpc.Call) (rpc.Message, error) {
-	var args rpc.HashArgs
-	if err := call.Decode(&args); err != nil {
-		return nil, err
-	}
+func hash(ctx context.Context, store *kv.Store, args *rpc.HashArgs) (rpc.Message, error) {
 	var out rpc.HashResult
 	metadata := func(ctx context.Context) error {
-		sum, applied, err := kvmachine.MetadataHash(ctx, g.Store.Group())
+		sum, applied, err := kvmachine.MetadataHash(ctx, store.Group())
 		out.Metadata, out.MetadataApplied = sum, uint64(applied)
 		return err
 	}
-	err := h.read(ctx, func() error {
-		if args.MetadataOnly {
-			return metadata(ctx)
-		}
-		view, err := g.Store.View(ctx, kv.GetOptions{Level: kv.Local, Revision: kv.Revision(args.Revision)})
-		if err != nil {
-			return err
-		}
-		brief, cancel := context.WithTimeout(ctx, metadataWait)
-		defer cancel()
-		if err := metadata(brief); err != nil && !errors.Is(err, context.DeadlineExceeded) {
-			return err
-		}
-		out.Revision, out.Applied = uint64(view.Revision()), uint64(view.Applied())
-		out.Hash, err = view.Hash(ctx)
-		return err
-	})
+	if args.MetadataOnly {
+		return &out, metadata(ctx)
+	}
+	view, err := store.View(ctx, kv.GetOptions{Level: kv.Local, Revision: kv.Revision(args.Revision)})
+	if err != nil {
+		return nil, err
+	}
+	brief, cancel := context.WithTimeout(ctx, metadataWait)
+	defer cancel()
+	if err := metadata(brief); err != nil && !errors.Is(err, context.DeadlineExceeded) {
+		return nil, err
+	}
+	out.Revision, out.Applied = uint64(view.Revision()), uint64(view.Applied())
+	out.Hash, err = view.Hash(ctx)
 	return &out, err
 }

@@ -2,10 +2,12 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -66,17 +68,16 @@ func (s *Server) clientOf(id node.NodeID) string {
 }
 
 // members says who is in a group, and, where the leader was asked for, how far each is.
-func (h handler) members(ctx context.Context, g *served, call *rpc.Call) (rpc.Message, error) {
-	var args rpc.MembersArgs
-	if err := call.Decode(&args); err != nil {
-		return nil, err
+func (h handler) members(ctx context.Context, g service.Group, args *rpc.MembersArgs) (rpc.Message, error) {
+	if g.Name == "" {
+		return h.nodes(), nil
 	}
 	if args.Leader {
-		if err := h.awaitLeader(ctx, g); err != nil {
+		if err := h.svc.AwaitLeader(ctx, g, false); err != nil {
 			return nil, err
 		}
 	}
-	st, err := g.Group.Group.Status(ctx)
+	st, err := g.Replica.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -124,37 +125,31 @@ const inviteWait = 3 * time.Second
 
 // change changes the members of a group, and answers when that is committed. For
 // rpc.VerbCheckChange it only says whether the change would be refused.
-func (h handler) change(ctx context.Context, g *served, call *rpc.Call) (rpc.Message, error) {
-	var args rpc.ChangeArgs
-	if err := call.Decode(&args); err != nil {
-		return nil, err
-	}
-	if err := h.awaitLeader(ctx, g); err != nil {
-		return nil, err
-	}
+func (h handler) change(ctx context.Context, r *service.Request, g service.Group, args *rpc.ChangeArgs) (rpc.Message, error) {
+	r.Change = fmt.Sprintf("%+v", args.Changes)
 	var changes []kv.MemberChange
 	for _, c := range args.Changes {
 		changes = append(changes, kv.MemberChange{Kind: raft.ChangeKind(c.Kind), ID: node.NodeID(c.ID), Address: c.Address, Priority: c.Priority,
 			Promote: c.Promote, Replaces: node.NodeID(c.Replaces), Force: c.Force})
 	}
 	inviting, cancel := context.WithTimeout(ctx, inviteWait)
-	err := kv.Invite(inviting, h.node.Load(), g.Group.Group, changes)
+	err := kv.Invite(inviting, h.node.Load(), g.Replica, changes)
 	late := inviting.Err() != nil
 	cancel()
 	if err != nil && late {
-		return nil, rpc.BadRequest(fieldMembers, "%v; is it started, with ledgerkv server --join, and is that its peer port?", err)
+		return nil, rpc.BadRequest(rpc.FieldMembers, "%v; is it started, with ledgerkv server --join, and is that its peer port?", err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if call.Verb == rpc.VerbCheckChange {
-		return &rpc.Empty{}, g.Group.Group.CheckMemberChanges(ctx, changes)
+	if r.Op == service.OpCheckMembers {
+		return &rpc.Empty{}, g.Replica.CheckMemberChanges(ctx, changes)
 	}
 	var seen *kv.EntryID
 	if args.Seen {
 		seen = &kv.EntryID{Index: node.Index(args.SeenIndex), Term: node.Term(args.SeenTerm)}
 	}
-	_, err = g.Group.Group.ChangeMembers(ctx, changes, seen)
+	_, err = g.Replica.ChangeMembers(ctx, changes, seen)
 	return &rpc.Empty{}, err
 }
 

@@ -80,7 +80,7 @@ func (k *watchedKey) Close()                                  {}
 func serveWhileChanged(t *testing.T, together func(...func())) {
 	k := &watchedKey{}
 	all := &watches{}
-	w := &remoteWatch{all: all, call: k, changes: k, permission: &permission{}}
+	w := &remoteWatch{all: all, call: k, changes: k}
 	k.wake = w.wake
 	together(k.change, k.want, k.change)
 	all.running.Wait()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -49,7 +50,7 @@ func Recover(ctx context.Context, dir, user string, token access.TokenHash) erro
 	if !errors.Is(err, fs.ErrLocked) {
 		return fmt.Errorf("%w: %w", ErrNoNode, err)
 	}
-	if recallUsers(dir) == usersNone {
+	if service.HadNoUsers(dir) {
 		return errors.New("server: the cluster has no users, so everybody may do everything: there is nothing to recover")
 	}
 	name := filepath.Join(dir, recoverFile)
@@ -146,7 +147,7 @@ func (s *Server) recoverAdmin() error {
 	if err != nil {
 		return fmt.Errorf("%s is no request for an administrator, and is left as it is: %w", name, err)
 	}
-	users := s.users.Load()
+	users := s.svc.Users()
 	if users.Store == nil {
 		return fmt.Errorf("%s asks for an administrator, and the store is not open", name)
 	}

@@ -13,15 +13,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/listen"
 	"github.com/ledgerkv/ledgerkv/internal/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
-
-// maxReads is how many ranges and hashes are read at a time, over all connections: each holds up to
-// maxReadBytes.
-const maxReads = 16
 
 // Server serves the client port of a node. All methods may be called from any goroutine.
 type Server struct {
@@ -37,8 +34,6 @@ type Server struct {
 	groups []atomic.Pointer[served]
 	// groupIndex gives the index in groups by a group's name; it is fixed.
 	groupIndex map[string]int
-	// reads holds a token for each read that holds much in memory.
-	reads chan struct{}
 	// profiles holds a token for each request for a profile that is served.
 	profiles chan struct{}
 	// watches are the clients'.
@@ -49,15 +44,9 @@ type Server struct {
 	loops sync.WaitGroup
 	// diskFree and diskTotal are the bytes of the node's device, as watchDisk has last seen them.
 	diskFree, diskTotal atomic.Uint64
-	// users is the group that has the users; nil if there is none.
-	users *atomic.Pointer[served]
-	// lastUsers is what usersFile says.
-	lastUsers atomic.Int32
-	// sawUsers: the store had users at the last look. The file follows later, if the disk takes it.
-	sawUsers atomic.Bool
-	// permissions are those of streams, rates the requests that quotas have allowed.
-	permissions permissions
-	rates       rates
+	// svc is the path of all requests. serviceHolder lets package kv/etcd reach it.
+	svc *service.Service
+	serviceHolder
 	// overview watches the cluster for the admin port.
 	overview *overview.Watcher
 	// limits are the limits of connections, and adminTimes those of the admin port's clients; fixed.
@@ -68,6 +57,8 @@ type Server struct {
 	ended        bool
 	adminServers []*http.Server
 }
+
+type serviceHolder = service.Holder
 
 // served is a group and what is kept for serving it.
 type served struct {
@@ -85,7 +76,7 @@ func New(opts Options) (*Server, error) {
 	var flushLog func()
 	opts.Logger, flushLog = logqueue.Wrap(opts.Logger)
 	s := &Server{opts: opts, flushLog: flushLog, groups: make([]atomic.Pointer[served], len(opts.Groups)), groupIndex: map[string]int{},
-		reads: make(chan struct{}, maxReads), profiles: make(chan struct{}, maxProfiles), adminTimes: defaultAdminTimes}
+		profiles: make(chan struct{}, maxProfiles), adminTimes: defaultAdminTimes}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.watches.translate = s.translate
 	if s.opts.Identify == nil {
@@ -96,10 +87,13 @@ func New(opts Options) (*Server, error) {
 	for i, g := range opts.Groups {
 		s.groupIndex[g.Name] = i
 		s.serve(i, g)
-		if g.Name == opts.Users || opts.Users == "" && g.Store != nil && s.users == nil {
-			s.users = &s.groups[i]
+		if opts.Users == "" && g.Store != nil {
+			opts.Users = g.Name
 		}
 	}
+	s.svc = service.New(service.Options{ID: opts.ID, Lookup: s.lookup, Users: opts.Users, Dir: opts.Dir, TLS: opts.TLS != nil,
+		LeaderWait: opts.LeaderWait, Monitor: s.monitor, Logger: opts.Logger})
+	s.serviceHolder = service.Hold(s.svc)
 	port := s.clientPort()
 	port.Cluster, port.Node, port.Handler, port.Log = opts.Cluster, string(opts.ID), handler{s}, opts.Logger
 	port.Answered = func(verb rpc.Verb, code rpc.Code) { s.monitor.Request(monitor.Client, verb, code) }
@@ -108,9 +102,7 @@ func New(opts Options) (*Server, error) {
 	s.overview = overview.New(overview.Options{Cluster: opts.Cluster, Node: string(opts.ID), Members: s.overviewMembers, Status: s.Report, Tables: opts.Tables, TLS: opts.TLS})
 	s.loops.Go(s.watchDisk)
 	s.loops.Go(s.tendWatches)
-	if s.users != nil {
-		s.lastUsers.Store(int32(recallUsers(opts.Dir)))
-		s.loops.Go(s.watchRights)
+	if opts.Users != "" {
 		s.loops.Go(s.watchDirectory)
 	}
 	return s, nil
@@ -166,7 +158,7 @@ func (s *Server) all() []*served {
 // Serve takes connections from a listener, which it closes in the end. It blocks until Shutdown or
 // Close, and returns nil then, or why the listener failed.
 func (s *Server) Serve(l net.Listener) error {
-	if s.opts.TLS.OpenToClients() && !s.hadUsers() && listen.Reachable(l) {
+	if s.opts.TLS.OpenToClients() && !s.svc.HadUsers() && listen.Reachable(l) {
 		s.opts.Logger.Warn("other machines can reach this port, it needs no certificate (open_to_clients), and this node knows of no users: add some (docs/security.md)",
 			"port", "client", "address", l.Addr())
 	}
@@ -214,15 +206,4 @@ func (s *Server) end() {
 		g.progress.running.Wait()
 	}
 	s.flushLog()
-}
-
-// read runs f when there is room for what it will hold in memory.
-func (s *Server) read(ctx context.Context, f func() error) error {
-	select {
-	case s.reads <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	defer func() { <-s.reads }()
-	return f()
 }

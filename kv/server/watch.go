@@ -9,17 +9,14 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // watch begins a watch, which from then on is served when there is something for it.
-func (h handler) watch(ctx context.Context, g *served, call *rpc.Call) error {
-	var args rpc.WatchArgs
-	if err := call.Decode(&args); err != nil {
-		return err
-	}
+func (h handler) watch(ctx context.Context, r *service.Request, call *rpc.Call, args *rpc.WatchArgs) error {
 	if args.Revision == 0 {
 		return rpc.BadRequest("revision", "expected 1 or more, found 0; a read says which one is the newest")
 	}
@@ -27,8 +24,9 @@ func (h handler) watch(ctx context.Context, g *served, call *rpc.Call) error {
 	if err := opts.Validate(); err != nil {
 		return err
 	}
-	w := &remoteWatch{all: &h.watches, group: g, ctx: ctx, call: call, often: args.Progress, told: opts.Revision - 1}
-	w.changes, w.permission = kvmachine.NewWatcher(g.Group.Group, opts, w.wake), h.permission(call, func(*rights.Stream) { w.wake() })
+	w := &remoteWatch{all: &h.watches, group: h.group(r.Group), ctx: ctx, call: call, permission: h.svc.Stream(r),
+		often: args.Progress, told: opts.Revision - 1}
+	w.changes = kvmachine.NewWatcher(w.group.Group.Group, opts, w.wake)
 	h.watches.add(w)
 	call.Keep(w.wake)
 	w.wake()
@@ -58,7 +56,7 @@ type remoteWatch struct {
 	call    watchCall
 	changes watchChanges
 	// permission may be withdrawn.
-	permission *permission
+	permission *rights.Stream
 	// rest are the events of a batch up to revision that were not sent yet.
 	rest     []model.Event
 	revision kv.Revision
@@ -224,7 +222,6 @@ func eventOf(e *model.Event) rpc.Event {
 func (w *remoteWatch) done(more bool, err error) {
 	if err != nil {
 		w.changes.Close()
-		w.permission.end()
 	}
 	w.all.mu.Lock()
 	if w.rest == nil {
@@ -249,10 +246,17 @@ func (w *remoteWatch) done(more bool, err error) {
 func (s *Server) tendWatches() {
 	ticker := time.NewTicker(s.opts.QuietInterval)
 	defer ticker.Stop()
+	rightsTicker, rightsChanged := time.NewTicker(service.StreamInterval), s.svc.RightsChanged()
+	defer rightsTicker.Stop()
 	for {
 		select {
 		case <-s.ctx.Done():
 			return
+		case <-rightsTicker.C:
+			if rightsChanged() { // Each turn checks the permission.
+				s.watches.tend(func(*remoteWatch) bool { return true })
+			}
+			continue
 		case <-ticker.C:
 		}
 		cut := map[*served]error{}

@@ -33,7 +33,7 @@ type scriptedWatch struct {
 
 func newScriptedWatch(all *watches, newest kv.Revision) *scriptedWatch {
 	s := &scriptedWatch{newest: newest}
-	s.remoteWatch = &remoteWatch{all: all, call: s, changes: s, permission: &permission{server: &Server{}}}
+	s.remoteWatch = &remoteWatch{all: all, call: s, changes: s}
 	all.add(s.remoteWatch)
 	return s
 }

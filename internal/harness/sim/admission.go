@@ -3,11 +3,10 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"reflect"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
-	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -15,7 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// How the request of a user passes a node, as kv/server has it: package rights decides. These laws
+// How the request of a user passes a node, as in package service, whose Request decides. These laws
 // are checked with rulings:
 //
 //   - a write is carried out only if it is allowed by the ruling before it, and refused as outdated
@@ -25,11 +24,11 @@ import (
 
 // admission is where a request stands on a node.
 type admission struct {
-	rights.Authorization
+	service.Request
 	asks userRequest
 	// since is the number of the ruling that was the newest when the request came.
 	since int
-	known rights.Known
+	known service.Known
 	stage admissionStage
 	// answer is that of a read, which is decided again.
 	answer *reply
@@ -43,18 +42,38 @@ const (
 	carriedOut                // or about to be
 )
 
-// params are a verb's arguments, which need no decoding here.
-type params struct{ rpc.Message }
-
-// Decode is rpc.Call.Decode.
-func (p params) Decode(into rpc.Message) error {
-	reflect.ValueOf(into).Elem().Set(reflect.ValueOf(p.Message).Elem())
-	return nil
+// request returns what a node's service gets.
+func (d *userRequest) request(group int, forward bool) service.Request {
+	r := service.Request{Caller: service.Caller{Who: d.who}, Op: operationOf[d.verb], Group: groupName(group), Forward: forward}
+	r.Log, r.Users = group == logAt, group == kvAt
+	switch a := d.args.(type) {
+	case *rpc.PutArgs:
+		r.Key = a.Key
+	case *rpc.GetArgs:
+		r.Key = a.Key
+	case *rpc.SwapArgs:
+		r.Key = a.Key
+	case *rpc.DeleteArgs:
+		if r.Key = a.Key; a.Range != nil {
+			r.Op = service.OpDeleteRange
+			r.From, r.To = a.Range.Bounds()
+		}
+	case *rpc.RangeArgs:
+		r.From, r.To = a.Bounds()
+	case *rpc.WatchArgs:
+		r.From, r.To = model.RangeOptions{From: a.From, To: a.To}.Bounds()
+	case *rpc.TxnArgs:
+		r.Txn = (*service.StoreTxn)(&a.Txn)
+	}
+	return r
 }
 
-// request is what a node gets.
-func (d *userRequest) request(group int, handOn bool) rights.Request {
-	return rights.Request{Who: d.who, Verb: d.verb, Group: groupName(group), Log: group == logAt, Users: group == kvAt, HandOn: handOn, Args: params{d.args}}
+var operationOf = map[rpc.Verb]service.Op{
+	rpc.VerbPut: service.OpPut, rpc.VerbGet: service.OpGet, rpc.VerbSwap: service.OpSwap,
+	rpc.VerbDelete: service.OpDelete, rpc.VerbRange: service.OpRange, rpc.VerbWatch: service.OpWatch,
+	rpc.VerbTxn: service.OpTxn, rpc.VerbCompact: service.OpCompact, rpc.VerbAppend: service.OpAppend,
+	rpc.VerbLogGet: service.OpLogGet, rpc.VerbLogFollow: service.OpLogFollow, rpc.VerbGrant: service.OpGrant,
+	rpc.VerbRenew: service.OpRenew, rpc.VerbRevoke: service.OpRevoke, rpc.VerbChangeAccess: service.OpChangeAccess,
 }
 
 // admit begins to decide about an operation.
@@ -73,8 +92,8 @@ func (l *host) accessState() *access.State {
 }
 
 // users is what a node knows of the users.
-func (l *host) users() rights.Known {
-	k := rights.Known{State: l.accessState(), Replica: l.groups[kvAt], CaughtUp: l.caughtUp}
+func (l *host) users() service.Known {
+	k := service.Known{State: l.accessState(), Replica: l.groups[kvAt], CaughtUp: l.caughtUp}
 	if k.State != nil && k.CaughtUp && l.world.random.IntN(4) == 0 { // it takes a note now and then
 		l.hadUsers, l.hadNone = k.State.Closed(), !k.State.Closed()
 	}
@@ -124,12 +143,12 @@ func (o *operation) pass(l *host, w *wait) (reply, bool) {
 				return r, false
 			}
 			switch a.After(l.accessState(), r.err) {
-			case rights.Repeat:
+			case service.Repeat:
 				l.world.reach.add(writeOutdated)
-				a.stage, a.known, w.pending, w.err, o.sum = deciding, rights.Known{}, nil, nil, 0
-			case rights.Recheck:
+				a.stage, a.known, w.pending, w.err, o.sum = deciding, service.Known{}, nil, nil, 0
+			case service.Recheck:
 				l.world.reach.add(readLookedAtAgain)
-				a.stage, a.known, a.answer = deciding, rights.Known{}, &r
+				a.stage, a.known, a.answer = deciding, service.Known{}, &r
 			default:
 				if o.body == nil && r.err == nil {
 					l.world.shown(o, a, r.result)

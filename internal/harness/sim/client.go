@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
-	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -283,7 +283,7 @@ func (c *client) judge(r reply) {
 	case errors.Is(r.err, errBroken), errors.Is(r.err, errTimeout):
 		outcome.Fate = retry.Lost
 	default:
-		answer := server.Answer(r.err)
+		answer := errcode.Wire(r.err)
 		outcome.Fate, outcome.Code = retry.Answered, answer.Code
 		if answer.Leader != "" {
 			outcome.Leader = c.endpoint(c.world.number(raft.NodeID(answer.Leader)))

@@ -165,11 +165,11 @@ func (x *watcher) mayJoin(l *host) bool {
 	if x.asks == nil {
 		return true
 	}
-	a := rights.Authorization{Request: x.asks.request(kvAt, false)}
+	a := x.asks.request(kvAt, false)
 	if reach, denied := a.Decide(l.users()); reach || denied != nil {
 		return false // it tries again later
 	}
-	x.rights = rights.NewStream(a.Request, l.accessState)
+	x.rights = rights.NewStream(a.Who, a.Group, a.Needs(), l.accessState)
 	return true
 }
 

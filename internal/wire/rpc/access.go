@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"net"
-	"reflect"
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/secure"
@@ -65,18 +64,6 @@ func parseLogin(token string) *Login {
 	return &Login{Expires: int64(binary.LittleEndian.Uint64(b)), Proof: [sha256.Size]byte(b[8:]), User: string(b[userAt:])}
 }
 
-// Decoded are arguments that came another way.
-type Decoded struct{ Message }
-
-// Decode fills args, which has to be of the type of the message.
-func (d Decoded) Decode(args Message) error {
-	if reflect.TypeOf(args) != reflect.TypeOf(d.Message) {
-		return BadRequest("arguments", "expected %T, found %T", args, d.Message)
-	}
-	reflect.ValueOf(args).Elem().Set(reflect.ValueOf(d.Message).Elem())
-	return nil
-}
-
 // Credentials says who sends the request.
 func (c *Call) Credentials() Credentials { return c.conn.credentials }
 
@@ -85,9 +72,6 @@ func credentialsOf(conn net.Conn, h *hello) (c Credentials) {
 	c.Name, c.Node = secure.NameOf(conn)
 	return c.WithToken(h.Token)
 }
-
-// Warn logs something about the client, as Server.Warn does.
-func (c *Call) Warn(message string, attrs ...any) { c.conn.server.warn(c.conn.conn, message, attrs...) }
 
 // ErrTokenNeedsTLS: the connection would show a token to others.
 var ErrTokenNeedsTLS = errors.New("a token is not sent to another machine without TLS: name the authority of the nodes' certificates")

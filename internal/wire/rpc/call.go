@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"net"
 	"sync"
 
 	"github.com/ledgerkv/ledgerkv/internal/session"
@@ -82,7 +81,7 @@ func (c *Call) End(err error) { c.end(nil, err) }
 func (c *Call) Over() error { return c.life.Err() }
 
 // Remote is the client's address.
-func (c *Call) Remote() net.Addr { return c.conn.conn.RemoteAddr() }
+func (c *Call) Remote() string { return c.conn.remote }
 
 // Decode fills args with the verb's arguments, which are the caller's to keep. It fails with an
 // *Error of CodeBadRequest, to be returned.

@@ -406,7 +406,7 @@ func TestAHandlerKnowsWhoAsks(t *testing.T) {
 	call := await(t, asked)
 	require.Equal(t, "g", call.Group)
 	require.Equal(t, rpc.VerbStatus, call.Verb)
-	require.Equal(t, "127.0.0.1", call.Remote().(*net.TCPAddr).IP.String())
+	require.Contains(t, call.Remote(), "127.0.0.1:")
 }
 
 func TestVerbsAndCodesHaveNames(t *testing.T) {

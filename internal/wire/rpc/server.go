@@ -105,7 +105,7 @@ type Server struct {
 	opts    ServerOptions
 	wg      sync.WaitGroup
 	stop    chan struct{}
-	warned  warnings
+	warned  Warnings
 	workers workerPool
 
 	mu        sync.Mutex

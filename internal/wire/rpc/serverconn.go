@@ -28,8 +28,9 @@ type serverConn struct {
 	handlers sync.WaitGroup
 	// overLimit: there are too many connections; this one is refused.
 	overLimit bool
-	// credentials are what the client has shown. Set before the first request.
+	// credentials are what the client has shown, and remote its address. Set before the first request.
 	credentials Credentials
+	remote      string
 
 	mu       sync.Mutex
 	calls    map[uint64]*Call
@@ -109,7 +110,7 @@ func (c *serverConn) handshake() error {
 	if !c.greet() {
 		return ErrClosed
 	}
-	c.credentials = credentialsOf(c.conn, &h)
+	c.credentials, c.remote = credentialsOf(c.conn, &h), c.conn.RemoteAddr().String()
 	w := answerHello(h, c.server.opts.Cluster, c.server.opts.Node)
 	if w.Refused == "" && c.overLimit {
 		w.Refused = strings.TrimSuffix(fmt.Sprintf("this node has its %d connections: try another one, or later; %s", c.server.opts.MaxConns, c.server.opts.ConnsReason), "; ")

@@ -3,6 +3,7 @@ package rpc
 import (
 	"fmt"
 	"hash/crc32"
+	"log/slog"
 	"maps"
 	"net"
 	"slices"
@@ -19,8 +20,9 @@ const (
 	maxWarned = 1024
 )
 
-// warnings limits the warnings about each host, so that no client can fill the log.
-type warnings struct {
+// Warnings limits the warnings about each host, so that no client can fill the log. The zero value
+// is ready to use.
+type Warnings struct {
 	mu    sync.Mutex
 	hosts map[string]warned
 }
@@ -32,7 +34,7 @@ type warned struct {
 }
 
 // due reports whether a text about a host is worth a warning now, and notes that there was one.
-func (w *warnings) due(host, text string, now time.Time) bool {
+func (w *Warnings) due(host, text string, now time.Time) bool {
 	sum := crc32.ChecksumIEEE([]byte(text))
 	over := func(_ string, h warned) bool { return now.Sub(h.since) >= warnInterval }
 	w.mu.Lock()
@@ -58,12 +60,12 @@ func (w *warnings) due(host, text string, now time.Time) bool {
 }
 
 func (s *Server) warn(conn net.Conn, message string, attrs ...any) {
-	s.Warn(conn.RemoteAddr().String(), message, attrs...)
+	s.warned.Warn(s.opts.Log, conn.RemoteAddr().String(), message, attrs...)
 }
 
 // Warn logs something about the client at an address. It is for debugging only if its host had a
 // warning with the same message and attribute "reason" lately, or many others.
-func (s *Server) Warn(address, message string, attrs ...any) {
+func (w *Warnings) Warn(log *slog.Logger, address, message string, attrs ...any) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		host = address
@@ -75,9 +77,9 @@ func (s *Server) Warn(address, message string, attrs ...any) {
 		}
 	}
 	attrs = append([]any{"address", address}, attrs...)
-	if s.warned.due(host, text, time.Now()) {
-		s.opts.Log.Warn(message, attrs...)
+	if w.due(host, text, time.Now()) {
+		log.Warn(message, attrs...)
 	} else {
-		s.opts.Log.Debug(message, attrs...)
+		log.Debug(message, attrs...)
 	}
 }

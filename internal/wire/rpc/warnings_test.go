@@ -11,7 +11,7 @@ import (
 // TestEachReasonIsWarnedOfOnce in a while, and only so many of them for a host.
 func TestEachReasonIsWarnedOfOnce(t *testing.T) {
 	t.Parallel()
-	var w warnings
+	var w Warnings
 	now := time.Now()
 	for i := range 2 * maxWarnings {
 		require.Equal(t, i < maxWarnings, w.due("a", fmt.Sprint(i), now))

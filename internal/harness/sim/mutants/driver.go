@@ -111,7 +111,7 @@ var drivers = []driver{
 		},
 	},
 	{
-		name: "rights", dir: "internal/rights", module: ".", first: from(1), last: 1,
+		name: "rights", dir: "internal/service", module: ".", first: from(1), last: 1,
 		args: func(int) []string { return []string{"-test.run", "."} },
 	},
 	{

@@ -1,14 +1,14 @@
-package rights_test
+package service_test
 
 import (
 	"fmt"
-	"reflect"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -16,14 +16,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
-
-// args are arguments that need no decoding.
-type args struct{ rpc.Message }
-
-func (a args) Decode(into rpc.Message) error {
-	reflect.ValueOf(into).Elem().Set(reflect.ValueOf(a.Message).Elem())
-	return nil
-}
 
 // replica is one of the store with the users.
 type replica struct {
@@ -51,22 +43,38 @@ var (
 	alice = rpc.Credentials{Name: "alice"}
 )
 
-func request(verb rpc.Verb, message rpc.Message) rights.Request {
-	return rights.Request{Who: alice, Verb: verb, Group: "kv", Users: true, Args: args{message}}
+// request returns one of alice's about the key k, in the store with the users.
+func request(op service.Op) service.Request {
+	r := service.Request{Caller: service.Caller{Who: alice}, Op: op, Group: "kv", Key: []byte("k"), From: []byte("k")}
+	r.Users = true
+	return r
+}
+
+// onLog returns one of alice's about a log.
+func onLog(op service.Op) service.Request {
+	r := request(op)
+	r.Group, r.Log, r.Users = "log", true, false
+	return r
+}
+
+func readingTxn() service.Request {
+	r, txn := request(service.OpTxn), model.Do(model.Get([]byte("k")))
+	r.Txn = (*service.StoreTxn)(&txn)
+	return r
 }
 
 // TestNobodyIsDeniedByOldRights: nor let in by the state of a node that has yet to hear of users.
 func TestNobodyIsDeniedByOldRights(t *testing.T) {
 	t.Parallel()
 	s := states(t, []access.Change{root}, []access.Change{access.SetUser(access.User{Name: "alice", Roles: []string{access.AdminRole}})})
-	put, get := request(rpc.VerbPut, &rpc.PutArgs{Key: []byte("k")}), request(rpc.VerbGet, &rpc.GetArgs{Key: []byte("k")})
-	handed, other, txn := put, get, request(rpc.VerbTxn, &rpc.TxnArgs{Txn: model.Do(model.Get([]byte("k")))})
-	handed.HandOn, other.Users = true, false
-	change := request(rpc.VerbChangeAccess, &rpc.ChangeAccessArgs{})
-	change.HandOn = true
+	put, get := request(service.OpPut), request(service.OpGet)
+	handed, other, txn := put, get, readingTxn()
+	handed.Forward, other.Users = true, false
+	change := request(service.OpChangeAccess)
+	change.Forward = true
 	old, newer := replica{format: 1}, replica{format: kvmachine.FormatAccess}
 	for name, c := range map[string]struct {
-		request  rights.Request
+		request  service.Request
 		state    *access.State
 		replica  replica
 		caughtUp bool
@@ -86,8 +94,8 @@ func TestNobodyIsDeniedByOldRights(t *testing.T) {
 		"not forwarded after all":                   {handed, s[0], replica{format: 1, role: raft.Leader}, true, false, 0},
 		"a change of rights that raises the format": {change, s[0], old, true, false, 1},
 	} {
-		a := rights.Authorization{Request: c.request}
-		known := rights.Known{State: c.state, Replica: c.replica, CaughtUp: c.caughtUp}
+		a := c.request
+		known := service.Known{State: c.state, Replica: c.replica, CaughtUp: c.caughtUp}
 		reach, denied := a.Decide(known)
 		require.Nil(t, denied, name)
 		require.Equal(t, c.reach, reach, name)
@@ -103,10 +111,10 @@ func TestNobodyIsDeniedByOldRights(t *testing.T) {
 // newest.
 func TestWhatWasKnownBefore(t *testing.T) {
 	t.Parallel()
-	get, put := request(rpc.VerbGet, &rpc.GetArgs{Key: []byte("k")}), request(rpc.VerbPut, &rpc.PutArgs{Key: []byte("k")})
-	log, status := rights.Request{Verb: rpc.VerbLogGet, Group: "log", Log: true, Args: args{&rpc.LogGetArgs{}}}, rights.Request{Verb: rpc.VerbStatus}
+	get, put := request(service.OpGet), request(service.OpPut)
+	log, status := onLog(service.OpLogGet), request(service.OpStatus)
 	for name, c := range map[string]struct {
-		request          rights.Request
+		request          service.Request
 		users, none      bool
 		without, reaches bool // allowed without the store; has to reach the newest state with it
 	}{
@@ -119,10 +127,10 @@ func TestWhatWasKnownBefore(t *testing.T) {
 		"a question for the status":   {status, true, false, true, false},
 		"a read of a log after users": {log, true, false, false, true},
 	} {
-		a := rights.Authorization{Request: c.request}
-		_, denied := a.Decide(rights.Known{HadUsers: c.users, HadNone: c.none})
+		a := c.request
+		_, denied := a.Decide(service.Known{HadUsers: c.users, HadNone: c.none})
 		require.Equal(t, c.without, denied == nil, name)
-		reach, _ := a.Decide(rights.Known{State: new(access.State), Replica: replica{format: kvmachine.FormatAccess}, HadUsers: c.users, HadNone: c.none})
+		reach, _ := a.Decide(service.Known{State: new(access.State), Replica: replica{format: kvmachine.FormatAccess}, HadUsers: c.users, HadNone: c.none})
 		require.Equal(t, c.reaches, reach, name)
 	}
 }
@@ -135,23 +143,23 @@ func TestWhatFollowsWhenRightsChange(t *testing.T) {
 	changed := &model.InvalidError{Field: "access", Err: model.ErrAccessChanged}
 	partly := fmt.Errorf("%w: %w", kv.ErrUncertain, changed)
 	for name, c := range map[string]struct {
-		request rights.Request
+		request service.Request
 		now     *access.State
 		err     error
-		next    rights.Next
+		next    service.Next
 	}{
-		"a read":                           {request(rpc.VerbGet, &rpc.GetArgs{Key: []byte("k")}), s[1], nil, rights.Finish},
-		"a read by older rights":           {request(rpc.VerbGet, &rpc.GetArgs{Key: []byte("k")}), s[2], nil, rights.Recheck},
-		"one in a transaction":             {request(rpc.VerbTxn, &rpc.TxnArgs{Txn: model.Do(model.Get([]byte("k")))}), s[2], nil, rights.Recheck},
-		"a watch, which is looked after":   {request(rpc.VerbWatch, &rpc.WatchArgs{}), s[2], nil, rights.Finish},
-		"a write":                          {request(rpc.VerbPut, &rpc.PutArgs{Key: []byte("k")}), s[2], nil, rights.Finish},
-		"a write that was refused":         {request(rpc.VerbPut, &rpc.PutArgs{Key: []byte("k")}), s[2], changed, rights.Repeat},
-		"one that was refused half-way":    {request(rpc.VerbDelete, &rpc.DeleteArgs{Key: []byte("k")}), s[2], partly, rights.Finish},
-		"a change of rights by older ones": {request(rpc.VerbChangeAccess, &rpc.ChangeAccessArgs{}), s[2], changed, rights.Repeat},
-		"one of another version":           {request(rpc.VerbChangeAccess, &rpc.ChangeAccessArgs{Seen: 7}), s[1], changed, rights.Finish},
+		"a read":                           {request(service.OpGet), s[1], nil, service.Finish},
+		"a read by older rights":           {request(service.OpGet), s[2], nil, service.Recheck},
+		"one in a transaction":             {readingTxn(), s[2], nil, service.Recheck},
+		"a watch, which is looked after":   {request(service.OpWatch), s[2], nil, service.Finish},
+		"a write":                          {request(service.OpPut), s[2], nil, service.Finish},
+		"a write that was refused":         {request(service.OpPut), s[2], changed, service.Repeat},
+		"one that was refused half-way":    {request(service.OpDelete), s[2], partly, service.Finish},
+		"a change of rights by older ones": {request(service.OpChangeAccess), s[2], changed, service.Repeat},
+		"one of another version":           {request(service.OpChangeAccess), s[1], changed, service.Finish},
 	} {
-		a := rights.Authorization{Request: c.request}
-		_, denied := a.Decide(rights.Known{State: s[1], Replica: replica{format: kvmachine.FormatAccess}, CaughtUp: true})
+		a := c.request
+		_, denied := a.Decide(service.Known{State: s[1], Replica: replica{format: kvmachine.FormatAccess}, CaughtUp: true})
 		require.Nil(t, denied, name)
 		require.Equal(t, c.next, a.After(c.now, c.err), name)
 	}
@@ -163,7 +171,8 @@ func TestAStreamEndsWithItsRight(t *testing.T) {
 	t.Parallel()
 	s := states(t, []access.Change{root, access.SetUser(access.User{Name: "alice", Roles: []string{access.AdminRole}})}, []access.Change{root, access.SetUser(access.User{Name: "alice"})})
 	now := s[1]
-	stream := rights.NewStream(request(rpc.VerbWatch, &rpc.WatchArgs{From: []byte("k")}), func() *access.State { return now })
+	watch := request(service.OpWatch)
+	stream := rights.NewStream(alice, "kv", watch.Needs(), func() *access.State { return now })
 	require.NoError(t, stream.Read(func() error { return nil }))
 	err := stream.Read(func() error { now = s[2]; return nil })
 	require.ErrorContains(t, err, "the user alice may not read the keys")
@@ -174,26 +183,26 @@ func TestAStreamEndsWithItsRight(t *testing.T) {
 func TestNobodyIsAllowedByStaleRights(t *testing.T) {
 	t.Parallel()
 	s := states(t, []access.Change{access.SetUser(access.User{Name: "alice", Roles: []string{access.AdminRole}})})
-	put := request(rpc.VerbPut, &rpc.PutArgs{Key: []byte("k")})
+	put := request(service.OpPut)
 	for name, c := range map[string]struct {
-		request rights.Request
+		request service.Request
 		reach   bool
 	}{
-		"a read":               {request(rpc.VerbGet, &rpc.GetArgs{Key: []byte("k")}), true},
-		"one in a transaction": {request(rpc.VerbTxn, &rpc.TxnArgs{Txn: model.Do(model.Get([]byte("k")))}), true},
-		"an append":            {rights.Request{Who: alice, Verb: rpc.VerbAppend, Group: "log", Log: true}, true},
+		"a read":               {request(service.OpGet), true},
+		"one in a transaction": {readingTxn(), true},
+		"an append":            {onLog(service.OpAppend), true},
 		"a put":                {put, false},
-		"the status":           {rights.Request{Who: alice, Verb: rpc.VerbStatus}, false},
+		"the status":           {request(service.OpStatus), false},
 	} {
-		for _, k := range []rights.Known{{}, {CaughtUp: true, CutOff: true}, {CutOff: true, Newest: true}} {
+		for _, k := range []service.Known{{}, {CaughtUp: true, CutOff: true}, {CutOff: true, Newest: true}} {
 			k.State, k.Replica = s[1], replica{format: kvmachine.FormatAccess}
-			a := rights.Authorization{Request: c.request}
+			a := c.request
 			reach, denied := a.Decide(k)
 			require.Nil(t, denied, name)
 			require.Equal(t, c.reach && !k.Newest, reach, name)
 		}
 	}
-	put.HandOn = true
-	_, denied := (&rights.Authorization{Request: put}).Decide(rights.Known{HadNone: true})
+	put.Forward = true
+	_, denied := put.Decide(service.Known{HadNone: true})
 	require.NotNil(t, denied, "a node that has lost its state forwards no write")
 }

@@ -1,11 +1,39 @@
-package server
+package service
 
 import (
+	"fmt"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
+
+// throttle refuses a request that is over the rate of a quota.
+func (s *Service) throttle(r *Request, g Group) error {
+	if g.Store == nil {
+		return nil
+	}
+	quotas := kvmachine.AccessOf(g.Replica).Quotas()
+	var touched []*access.Quota
+	for i := range quotas {
+		q := &quotas[i]
+		if q.Rate != 0 && slices.ContainsFunc(r.Needs(), func(n rights.Need) bool { return n.Touches(q.Prefix) }) {
+			touched = append(touched, q)
+		}
+	}
+	if len(touched) == 0 {
+		return nil
+	}
+	if q := s.rates.take(g.Name, touched, time.Now()); q != nil {
+		return &rpc.Error{Code: rpc.CodeBusy,
+			Message: fmt.Sprintf("the quota of %q allows %d requests a second on each node", q.Prefix, q.Rate)}
+	}
+	return nil
+}
 
 // rates count the requests that quotas allow, on this node.
 type rates struct {

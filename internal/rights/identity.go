@@ -1,0 +1,30 @@
+package rights
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+)
+
+// Identify returns the user that a client is, or why it is none.
+func Identify(state *access.State, who rpc.Credentials, now time.Time) (*access.Subject, string) {
+	if who.Token != (access.TokenHash{}) {
+		token, known := state.Token(who.Token)
+		switch {
+		case !known:
+			return nil, "the token is not known here, or was taken back"
+		case !token.Expires.IsZero() && !now.Before(token.Expires):
+			return nil, fmt.Sprintf("the token %s of the user %s has expired on %s", token.Hash.ID(), token.User, token.Expires.UTC().Format(time.DateTime))
+		}
+		return state.User(token.User), ""
+	}
+	if who.Name == "" {
+		return nil, "this cluster has users: show a client certificate or a token"
+	}
+	if user := state.User(who.Name); user != nil {
+		return user, ""
+	}
+	return nil, fmt.Sprintf("there is no user %q, for whom the certificate is", who.Name)
+}

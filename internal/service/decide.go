@@ -1,0 +1,168 @@
+package service
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// decision is what Decide has found out about a request.
+type decision struct {
+	// Log: the request's group is a log. Users: it is the store with the users. Set before Decide.
+	Log, Users bool
+	// state is the access state that was evaluated, and user the caller in it. user is nil while
+	// authentication is not enabled.
+	state *access.State
+	user  *access.Subject
+	// allowed is session.Write.Allowed for the entry of a write.
+	allowed uint64
+}
+
+// Known is what a node knows of the users.
+type Known struct {
+	// State is the access state that it has applied. It is nil if its replica of the store with the
+	// users is not open, or out of service.
+	State *access.State
+	// Replica is that replica, if there is a State.
+	Replica Replica
+	// CaughtUp: it has reached the newest state at some time since its start. Newest: it has done so
+	// since the request arrived.
+	CaughtUp, Newest bool
+	// CutOff: the replica may miss changes, as it knows no leader, is not a member or has stalled.
+	CutOff bool
+	// HadUsers: there were users when the node last knew, maybe before its start. HadNone: there were
+	// none.
+	HadUsers, HadNone bool
+}
+
+// Replica is a *node.Group.
+type Replica interface {
+	// Format is the entry format in force, as far as this replica knows.
+	Format() uint32
+	// Role says who leads.
+	Role() node.RoleState
+}
+
+// Decide returns the reason to deny the request, nil if it is allowed. With reach the node has to
+// reach the newest access state first, and call Decide again.
+//
+// Together with After it ensures that no request is decided by rights older than what it reads or
+// changes:
+//   - The entry of a write names the version of the access state that allowed it. It is refused if
+//     another version is in force where it is applied, and is then decided again.
+//   - A read is decided again if the rights have changed meanwhile.
+//   - No request is denied before this node has reached the newest version.
+//   - A node that has not caught up does not conclude that there are no users.
+//   - A node that has not caught up, or is cut off, allows only diagnostic operations before it has
+//     reached the newest version, because a right may have been revoked.
+//
+// The access state is that of one store. Writes to other groups are allowed by what this node has
+// applied of it. Before the first user the entry format may have no versions, so a write that is
+// under way then may be applied after the first user.
+func (r *Request) Decide(k Known) (reach bool, denied *rpc.Error) {
+	r.state, r.user, r.allowed = k.State, nil, 0
+	if k.State == nil {
+		// The leader would take a forwarded write for one that is allowed.
+		if k.HadUsers && !r.Op.has(diagnostic) || r.Users && r.Forward && r.writes() {
+			return false, rights.Unknown()
+		}
+		return false, nil
+	}
+	// A change of the access state activates the format before it is proposed.
+	if r.Users && r.Op.has(write) && (r.Op == OpChangeAccess || k.Replica.Format() >= kvmachine.FormatAccess) {
+		r.allowed = k.State.Version + 1
+	}
+	if !k.State.Closed() {
+		return !k.Newest && !r.trustsNoUsers(k), nil
+	}
+	if r.Op.has(anonymous) || r.Who.Node && r.Op.has(diagnostic) { // another node, for its cluster page
+		return false, nil
+	}
+	r.user, denied = rights.Check(k.State, r.Who, r.Group, r.Needs())
+	if denied != nil && !k.Newest { // a user or a right may be so new that this node has not heard of it
+		return true, nil
+	}
+	if (!k.CaughtUp || k.CutOff) && !k.Newest && !r.Op.has(diagnostic) {
+		return r.allowed == 0 || !r.writes(), nil // other writes are checked where they are applied
+	}
+	return false, denied
+}
+
+// trustsNoUsers reports whether a state without users is recent enough to allow the request.
+func (r *Request) trustsNoUsers(k Known) bool {
+	switch {
+	case k.CaughtUp && r.Users && r.Forward && r.allowed == 0 && r.writes():
+		// Nothing refuses this write where it is applied, and a follower may be behind.
+		return k.Replica.Role().Role == raft.Leader
+	case k.CaughtUp, r.Op.has(diagnostic):
+		return true
+	}
+	// Reads of a cluster without users need no majority; writes do anyway.
+	return !r.writes() && (k.HadNone || !k.HadUsers && r.Users)
+}
+
+// Allowed returns session.Write.Allowed for the entry of a write that Decide has allowed.
+func (r *Request) Allowed() uint64 { return r.allowed }
+
+// User returns the name of the caller that Decide has identified. While authentication is not
+// enabled it is the name in the certificate.
+func (r *Request) User() string {
+	if r.user != nil {
+		return r.user.Name
+	}
+	return r.Who.Name
+}
+
+// Next is what follows an attempt to serve a request.
+type Next uint8
+
+const (
+	// Finish: the result or the error is the answer.
+	Finish Next = iota
+	// Repeat: nothing was done, because the rights have changed. Decide, and try again.
+	Repeat
+	// Recheck: the rights have changed since Decide. The result is the answer if Decide still allows
+	// the request.
+	Recheck
+)
+
+// After returns what follows an attempt that ended with err. now is the access state that the node
+// has applied.
+func (r *Request) After(now *access.State, err error) Next {
+	changed := now != r.state
+	switch {
+	case err != nil && r.allowed != 0 && errors.Is(err, kv.ErrAccessChanged) && !errors.Is(err, kv.ErrUncertain):
+		if r.Op == OpChangeAccess && !changed {
+			return Finish // it is not the version that the client has seen
+		}
+		return Repeat
+	case err == nil && changed && !r.writes() && !r.Op.has(streams):
+		return Recheck
+	}
+	return Finish
+}
+
+// CheckReplay fails if the result of a session's write has keys that the user may not read. A
+// session without an owner may return what it kept of another user's write.
+func (r *Request) CheckReplay(results ...model.OpResult) error {
+	if r.user == nil || r.Session.ID == 0 {
+		return nil
+	}
+	hidden := func(item model.Item) bool { return !r.user.AllowsKey(access.Read, r.Group, item.Key) }
+	for i := range results {
+		x := &results[i]
+		if x.Found && hidden(x.Item) || x.Range != nil && slices.ContainsFunc(x.Range.Items, hidden) ||
+			x.Txn != nil && r.CheckReplay(x.Txn.Results...) != nil {
+			return rights.Denied("the user %s may not read the result of another write of this session", r.user.Name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,126 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/errcode"
+	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+const (
+	// keepUpInterval is how often a request that waits for a follower checks that it keeps up.
+	keepUpInterval = 250 * time.Millisecond
+	// retryInterval is the pause between the attempts of a request with RetryFor.
+	retryInterval = 20 * time.Millisecond
+	// maxReachTries is how often a follower asks for a read round, which fails when the leader or
+	// its own role changes.
+	maxReachTries = 3
+)
+
+// route waits until this replica can serve the request, and then runs call. It fails soon without a
+// leader, where the store would wait, because the client may do better at another node.
+func (s *Service) route(ctx context.Context, r *Request, g Group, call func(context.Context) error) (err error) {
+	switch {
+	case r.Level != nil:
+		err = s.Reach(ctx, r, g, *r.Level)
+	case r.Op.has(atLeader):
+		err = s.AwaitLeader(ctx, g, false)
+	case r.Op.has(viaLeader):
+		if err = s.AwaitLeader(ctx, g, r.Forward); err == nil && r.Forward {
+			return fault.Guard(ctx, keepUpInterval, g.Replica.KeepingUp, call)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return call(ctx)
+}
+
+// AwaitLeader waits up to LeaderWait for a leader. It fails with *node.NotLeaderError if there is
+// none. If another node leads it fails likewise, unless forward is set and this replica keeps up.
+func (s *Service) AwaitLeader(ctx context.Context, g Group, forward bool) error {
+	role, err := s.roleWithLeader(ctx, g)
+	switch {
+	case err != nil || role.Role == raft.Leader:
+		return err
+	case forward:
+		return g.Replica.KeepingUp()
+	}
+	return &node.NotLeaderError{Leader: role.Leader}
+}
+
+func (s *Service) roleWithLeader(ctx context.Context, g Group) (node.RoleState, error) {
+	role := g.Replica.Role()
+	if role.Err != nil || role.Leader != "" {
+		return role, role.Err
+	}
+	_, member := g.Replica.Members().Configuration.Member(s.opts.ID)
+	if !member && !errors.Is(g.Replica.KeepingUp(), node.ErrNotAdmitted) {
+		return role, &node.NotLeaderError{} // removed, or not added yet: others know better
+	}
+	wait, cancel := context.WithTimeout(ctx, s.opts.LeaderWait)
+	defer cancel()
+	return g.Replica.AwaitLeader(wait, 0)
+}
+
+// Reach waits until this replica has applied what a read of a level has to see. Do calls it for
+// Request.Level; a call that learns only later that it needs a level calls it itself.
+func (s *Service) Reach(ctx context.Context, r *Request, g Group, level kv.ReadLevel) error {
+	switch {
+	case r.Forward:
+		return s.reachGuarded(ctx, g, level)
+	case r.AnyReplica || level.OfReplica():
+		return s.reachHere(ctx, g, level)
+	}
+	if err := s.AwaitLeader(ctx, g, false); err != nil {
+		return err
+	}
+	return kvmachine.Reach(ctx, g.Replica, level)
+}
+
+// reachGuarded is reachHere, but fails if the replica falls behind.
+func (s *Service) reachGuarded(ctx context.Context, g Group, level kv.ReadLevel) error {
+	return fault.Guard(ctx, keepUpInterval, g.Replica.KeepingUp,
+		func(ctx context.Context) error { return s.reachHere(ctx, g, level) })
+}
+
+// reachHere reaches a level on a leader or a follower.
+func (s *Service) reachHere(ctx context.Context, g Group, level kv.ReadLevel) error {
+	for try := 1; ; try++ {
+		if !level.OfReplica() {
+			if _, err := s.roleWithLeader(ctx, g); err != nil {
+				return err
+			}
+		}
+		err := kvmachine.Reach(ctx, g.Replica, level)
+		if moved, ok := errors.AsType[*node.NotLeaderError](err); !ok || moved.Leader == "" || try == maxReachTries {
+			return err
+		}
+	}
+}
+
+// retry reports whether to repeat a request with RetryFor, after a pause. Otherwise it returns the
+// request's error, which is *node.NotLeaderError if the time has run out.
+func (r *Request) retry(ctx context.Context, g Group, start time.Time, err error) (again bool, _ error) {
+	if err == nil || r.RetryFor == 0 {
+		return false, err
+	}
+	if code := errcode.Of(err); code != rpc.CodeNotLeader && code != rpc.CodeUnavailable || !g.serving() {
+		return false, err
+	}
+	if time.Since(start) < r.RetryFor {
+		select {
+		case <-time.After(retryInterval):
+			return true, nil
+		case <-ctx.Done():
+		}
+	}
+	return false, &node.NotLeaderError{}
+}

@@ -1,0 +1,112 @@
+package service
+
+import (
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+)
+
+// Op is an operation, whichever port it arrives at.
+type Op uint8
+
+// The operations. A new one needs a row in operations, and one in the test of all ports
+// (kv/etcd/matrix_test.go).
+const (
+	OpUnknown Op = iota
+	OpLogin      // and the other calls that a client makes before it has logged in
+	OpStatus
+	OpMembers
+	OpGet
+	OpRange
+	OpWatch
+	OpPut
+	OpDelete
+	OpDeleteRange
+	OpSwap
+	OpTxn
+	OpGrant
+	OpRenew
+	OpRevoke
+	OpInspectLease
+	OpListLeases
+	OpAppend
+	OpAppendBatch
+	OpLogGet
+	OpLogFollow
+	OpTransfer
+	OpCheckMembers
+	OpChangeMembers
+	OpCompact
+	OpHash
+	OpBackup
+	OpRaiseFormat
+	OpAccess
+	OpChangeAccess
+
+	// Ops is the number of operations.
+	Ops
+)
+
+// trait is a set of properties of an operation.
+type trait uint16
+
+const (
+	write     trait = 1 << iota // it may change something
+	viaLeader                   // the leader serves it, or a follower if Request.Forward is set
+	atLeader                    // only the leader serves it
+	onStore                     // its group must be a store
+	onLog                       // its group must not be a store
+	streams                     // its answer comes in parts, which a rights.Stream checks
+	audited                     // the log records who did it
+	anonymous                   // it needs no user
+	// diagnostic operations tell why a node can't serve and where the others are. They work with an
+	// outdated access state, and other nodes may call them.
+	diagnostic
+
+	storeWrite = write | viaLeader | onStore
+)
+
+// operations has the policy for each operation.
+var operations = [Ops]struct {
+	// label names the operation in metrics and logs.
+	label rpc.Verb
+	// right is needed on the request's keys or on its group; see Request.Needs. 0 means any user.
+	right  access.Right
+	traits trait
+}{
+	OpUnknown:       {0, access.Admin, 0},
+	OpLogin:         {monitor.VerbLogin, 0, anonymous},
+	OpStatus:        {rpc.VerbStatus, 0, diagnostic},
+	OpMembers:       {rpc.VerbMembers, 0, diagnostic},
+	OpGet:           {rpc.VerbGet, access.Read, onStore},
+	OpRange:         {rpc.VerbRange, access.Read, onStore},
+	OpWatch:         {rpc.VerbWatch, access.Read, onStore | streams},
+	OpPut:           {rpc.VerbPut, access.Write, storeWrite},
+	OpDelete:        {rpc.VerbDelete, access.Write, storeWrite},
+	OpDeleteRange:   {rpc.VerbDelete, access.Write, storeWrite},
+	OpSwap:          {rpc.VerbSwap, access.Write, storeWrite},
+	OpTxn:           {rpc.VerbTxn, 0, storeWrite},
+	OpGrant:         {rpc.VerbGrant, access.Lease, storeWrite},
+	OpRenew:         {rpc.VerbRenew, access.Lease, storeWrite},
+	OpRevoke:        {rpc.VerbRevoke, access.Lease, storeWrite},
+	OpInspectLease:  {rpc.VerbLeases, access.Lease, viaLeader | onStore},
+	OpListLeases:    {rpc.VerbLeases, access.Lease, viaLeader | onStore},
+	OpAppend:        {rpc.VerbAppend, access.Write, write | viaLeader | onLog},
+	OpAppendBatch:   {rpc.VerbAppendBatch, access.Write, write | viaLeader | onLog},
+	OpLogGet:        {rpc.VerbLogGet, access.Read, 0},
+	OpLogFollow:     {rpc.VerbLogFollow, access.Read, streams},
+	OpTransfer:      {rpc.VerbTransfer, access.Members, write | atLeader | audited},
+	OpCheckMembers:  {rpc.VerbCheckChange, access.Members, atLeader},
+	OpChangeMembers: {rpc.VerbChange, access.Members, write | atLeader | audited},
+	OpCompact:       {rpc.VerbCompact, access.Admin, storeWrite | audited},
+	OpHash:          {rpc.VerbHash, access.Admin, onStore},
+	OpBackup:        {monitor.VerbSnapshot, access.Admin, onStore},
+	OpRaiseFormat:   {rpc.VerbFormat, access.Admin, write | atLeader | audited},
+	OpAccess:        {rpc.VerbAccess, access.Admin, viaLeader | onStore},
+	OpChangeAccess:  {rpc.VerbChangeAccess, access.Admin, storeWrite | audited},
+}
+
+func (op Op) has(t trait) bool { return operations[op].traits&t != 0 }
+
+// String returns the operation's label in metrics.
+func (op Op) String() string { return monitor.VerbName(operations[op].label) }

@@ -1,0 +1,154 @@
+package service
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// Caller is who sent a request, and where.
+type Caller struct {
+	Port monitor.Port
+	Who  rpc.Credentials
+	// Address is the client's, for the log. May be empty.
+	Address string
+}
+
+// Request is what the policies need to know of a request. A port fills in the fields that its Op
+// has. A Request belongs to one goroutine and is used for one call of Do.
+type Request struct {
+	Caller
+	Op    Op
+	Group string
+	// Invalid is why the port could not decode or validate the request. Do returns it to any user.
+	Invalid error
+
+	// Key and Value are those of a get, put, delete or swap.
+	Key, Value []byte
+	// From and To bound the keys [From, To) of a range or a watch. A nil To means no upper bound.
+	From, To []byte
+	// Txn is a transaction, or another operation that the port runs as one. It replaces the above.
+	Txn Txn
+	// Lease is the lease that is attached, revoked or inspected, and Leases are those to renew.
+	Lease  model.LeaseID
+	Leases []model.LeaseID
+	// Session is set for a write of a session.
+	Session session.Write
+
+	// Level, if not nil, is what the replica has to reach before the call, which then reads locally.
+	Level *model.ReadLevel
+	// AnyReplica lets a follower serve a read of any level.
+	AnyReplica bool
+	// Forward lets a follower serve reads and forward writes to the leader.
+	Forward bool
+	// RetryFor is how long Do repeats the request while the node has no leader or is behind. It is
+	// for clients that don't retry by themselves.
+	RetryFor time.Duration
+
+	// Change describes what an audited operation changed. The call sets it.
+	Change string
+
+	needs []rights.Need
+	// charged: the quotas have counted the request.
+	charged bool
+	decision
+}
+
+// Txn is a transaction in any protocol's form.
+type Txn interface {
+	// ReadOnly reports whether neither branch writes.
+	ReadOnly() bool
+	// AppendNeeds appends the needs of the comparisons and of both branches: which branch is taken
+	// reveals what the comparisons found.
+	AppendNeeds([]rights.Need) []rights.Need
+}
+
+// writes reports whether the request may change something.
+func (r *Request) writes() bool {
+	return r.Op.has(write) && (r.Txn == nil || !r.Txn.ReadOnly())
+}
+
+// Needs returns the rights and leases that the request needs. The slice must not be modified.
+func (r *Request) Needs() []rights.Need {
+	if r.needs != nil {
+		return r.needs
+	}
+	right := operations[r.Op].right
+	switch op := r.Op; {
+	case r.Invalid != nil:
+		return nil
+	case r.Txn != nil:
+		r.needs = r.Txn.AppendNeeds(nil)
+	case op == OpGet, op == OpDelete:
+		r.needs = append(r.needs, rights.OnKey(right, r.Key))
+	case op == OpPut:
+		r.needs = append(r.needs, rights.ToPut(r.Key, r.Value, r.Lease))
+	case op == OpSwap: // It returns the current value.
+		r.needs = append(r.needs, rights.OnKey(access.Read, r.Key), rights.ToPut(r.Key, r.Value, 0))
+	case op == OpRange, op == OpWatch, op == OpDeleteRange:
+		r.needs = append(r.needs, rights.OnRange(right, r.From, r.To))
+	case (op == OpLogGet || op == OpLogFollow) && !r.Log: // The log of a store has all its keys and secrets.
+		r.needs = append(r.needs, rights.Need{Right: access.Admin})
+	default:
+		r.needs = append(r.needs, rights.Need{Right: right, Lease: r.Lease})
+	}
+	for _, id := range r.Leases {
+		r.needs = append(r.needs, rights.Need{Lease: id})
+	}
+	return r.needs
+}
+
+// StoreTxn is a transaction of the store as a Txn.
+type StoreTxn model.Txn
+
+// ReadOnly implements Txn.
+func (t *StoreTxn) ReadOnly() bool { return (*model.Txn)(t).ReadOnly() }
+
+// AppendNeeds implements Txn.
+func (t *StoreTxn) AppendNeeds(needs []rights.Need) []rights.Need {
+	for i := range t.Compares {
+		if c := &t.Compares[i]; c.Interval {
+			from, to := c.Bounds()
+			needs = append(needs, rights.OnRange(access.Read, from, to))
+		} else {
+			needs = append(needs, rights.OnKey(access.Read, c.Key))
+		}
+	}
+	for _, ops := range [...][]model.Op{t.Success, t.Failure} {
+		for i := range ops {
+			op := &ops[i]
+			switch from, to := op.Range.Bounds(); op.Kind {
+			case model.OpGet:
+				needs = append(needs, rights.OnKey(access.Read, op.Key))
+			case model.OpPut:
+				needs = append(needs, rights.ToPut(op.Key, op.Value, op.Lease))
+			case model.OpDelete:
+				needs = append(needs, rights.OnKey(access.Write, op.Key))
+			case model.OpRange:
+				needs = append(needs, rights.OnRange(access.Read, from, to))
+			case model.OpDeleteRange:
+				needs = append(needs, rights.OnRange(access.Write, from, to))
+			case model.OpTxn:
+				needs = (*StoreTxn)(op.Txn).AppendNeeds(needs)
+			}
+		}
+	}
+	return needs
+}
+
+// ChangeAccess is the call of OpChangeAccess; see kv.Store.ChangeAccess.
+func (r *Request) ChangeAccess(ctx context.Context, g Group, seen uint64, changes []access.Change) (uint64, error) {
+	texts := make([]string, len(changes))
+	for i, c := range changes {
+		texts[i] = c.String()
+	}
+	r.Change = strings.Join(texts, "; ")
+	return g.Store.ChangeAccess(ctx, seen, changes...)
+}

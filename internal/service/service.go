@@ -1,0 +1,179 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/errcode"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// Group is a group as it is on this node at one moment.
+type Group struct {
+	Name    string
+	Replica *node.Group
+	// Store is nil unless it is an open key-value group.
+	Store *kv.Store
+	// Log: it is not a key-value group.
+	Log bool
+	// Err is why it can't be served: it is unknown, still opening, or failed to open.
+	Err error
+}
+
+// Options are the settings of a Service.
+type Options struct {
+	// ID names this node.
+	ID node.NodeID
+	// Lookup returns the group with a name. It must not block.
+	Lookup func(name string) Group
+	// Users names the store that holds the users of all groups. If it is empty, all is allowed.
+	Users string
+	// Dir is the node's directory, for usersFile. May be empty.
+	Dir string
+	// TLS: the node's ports have it.
+	TLS bool
+	// LeaderWait is how long one attempt of a request waits for a leader.
+	LeaderWait time.Duration
+	// Monitor counts requests, and knows the health of the groups.
+	Monitor *monitor.Monitor
+	Logger  *slog.Logger
+}
+
+// Service applies the policies of one node. It is safe for concurrent use and has no goroutines.
+type Service struct {
+	opts Options
+	// recorded is the usersRecord in usersFile. sawUsers is whether the store had users at the last
+	// look; the file follows later, if the disk takes it.
+	recorded atomic.Int32
+	sawUsers atomic.Bool
+	rates    rates
+	warnings rpc.Warnings
+}
+
+// New returns a Service.
+func New(opts Options) *Service {
+	s := &Service{opts: opts}
+	s.recorded.Store(int32(readUsersFile(opts.Dir)))
+	return s
+}
+
+// Do serves a request: it applies the policies, and runs call if they allow it. call must pass its
+// context to the store, and runs again only after an attempt that changed nothing.
+func Do[T any](ctx context.Context, s *Service, r *Request, call func(context.Context, Group) (T, error)) (T, error) {
+	var result, none T
+	var err error
+	start := time.Now()
+	for again := true; again; {
+		g := s.opts.Lookup(r.Group)
+		err = s.attempt(ctx, r, g, func(ctx context.Context) (err error) {
+			result, err = call(ctx, g)
+			return err
+		})
+		switch r.After(s.AccessState(), err) {
+		case Repeat:
+		case Recheck:
+			again, err = false, s.authorize(ctx, r, g)
+		case Finish:
+			again, err = r.retry(ctx, g, start, err)
+		}
+	}
+	s.record(r, start, err)
+	if err != nil {
+		return none, err
+	}
+	return result, nil
+}
+
+// attempt takes a request through the policies once.
+func (s *Service) attempt(ctx context.Context, r *Request, g Group, call func(context.Context) error) error {
+	if err := s.authorize(ctx, r, g); err != nil {
+		return err
+	}
+	if err := cmp.Or(r.Invalid, r.checkGroup(g)); err != nil {
+		return err
+	}
+	if err := s.checkLeases(ctx, r, g); err != nil {
+		return err
+	}
+	if !r.charged { // after the rights, so that a denied caller uses up nobody's rate
+		if err := s.throttle(r, g); err != nil {
+			return err
+		}
+		r.charged = true
+	}
+	if r.Session.Allowed = r.allowed; r.Session != (session.Write{}) {
+		ctx = session.With(ctx, r.Session)
+	}
+	return s.route(ctx, r, g, call)
+}
+
+// checkGroup fails if the group can't serve the operation.
+func (r *Request) checkGroup(g Group) error {
+	switch {
+	case r.Op == OpStatus, r.Op == OpMembers && r.Group == "": // These are about the node.
+		return nil
+	case g.Err != nil:
+		return g.Err
+	case r.Op.has(onStore) && g.Store == nil:
+		return rpc.BadRequest(rpc.FieldGroup, "expected a key-value group for %v, found %q, which is a log", r.Op, g.Name)
+	case r.Op.has(onLog) && g.Store != nil:
+		return rpc.BadRequest(rpc.FieldGroup, "expected a log group to append to, found %q, which is a key-value group", g.Name)
+	}
+	return nil
+}
+
+// record counts a request that has ended, and logs refusals and administrative changes.
+func (s *Service) record(r *Request, start time.Time, err error) {
+	m, label, code := s.opts.Monitor, operations[r.Op].label, errcode.Of(err)
+	if r.Port != monitor.Client { // That port counts answers as they leave, including its own refusals.
+		m.Request(r.Port, label, code)
+	}
+	if !r.Op.has(streams) {
+		m.Latency(r.Port, label, time.Since(start))
+	}
+	switch {
+	case code == rpc.CodeDenied:
+		if r.user == nil {
+			m.Refused(r.Port)
+		}
+		s.Warn(r.Caller, Denied, r.Op.String(), errcode.Wire(err).Message)
+	case code == rpc.CodeQuota, code == rpc.CodeBusy:
+		s.Warn(r.Caller, "a request was refused", r.Op.String(), errcode.Wire(err).Message)
+	case r.Op.has(audited) && code == rpc.CodeOK:
+		s.audit(r, "done")
+	case r.Op.has(audited) && code == rpc.CodeUncertain:
+		s.audit(r, "unknown")
+	}
+}
+
+// Denied is the log message for a request that is not allowed.
+const Denied = "a request was denied"
+
+// Warn logs a refusal, at a bounded rate for each host.
+func (s *Service) Warn(c Caller, message, verb, reason string) {
+	s.warnings.Warn(s.opts.Logger, c.Address, message, "port", c.Port.String(), "verb", verb, "reason", reason)
+}
+
+func (s *Service) audit(r *Request, outcome string) {
+	s.opts.Logger.Info("administration", "user", r.User(), "address", r.Address, "group", r.Group,
+		"verb", r.Op.String(), "what", r.Change, "outcome", outcome)
+}
+
+// Holder is embedded in a public type, under an unexported name, so that other packages of the
+// repository reach its Service with Of while users see nothing of it.
+type Holder struct{ s *Service }
+
+// Hold returns a Holder of s.
+func Hold(s *Service) Holder { return Holder{s} }
+
+func (h Holder) held() *Service { return h.s }
+
+// Of returns the Service of a value that embeds a Holder.
+func Of(holder interface{ held() *Service }) *Service { return holder.held() }

@@ -1,0 +1,85 @@
+package etcd
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"net"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+)
+
+// identity is what is known of a connection's other side by its certificate.
+type identity struct {
+	credentials.CommonAuthInfo
+	name, address string
+	node          bool
+	// inside: it is the JSON gateway, which says whose request it passes on.
+	inside bool
+}
+
+// AuthType implements credentials.AuthInfo.
+func (identity) AuthType() string { return "ledgerkv" }
+
+// handshake hands gRPC the connections of a port, which have their TLS already.
+type handshake struct{}
+
+// ServerHandshake implements credentials.TransportCredentials.
+func (handshake) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if begun, ok := conn.(*begunConn); ok {
+		return conn, begun.identity, nil
+	}
+	return conn, identity{inside: true}, nil
+}
+
+// ClientHandshake implements credentials.TransportCredentials.
+func (handshake) ClientHandshake(_ context.Context, _ string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return conn, identity{}, nil
+}
+
+// Info implements credentials.TransportCredentials.
+func (handshake) Info() credentials.ProtocolInfo { return credentials.ProtocolInfo{} }
+
+// Clone implements credentials.TransportCredentials.
+func (h handshake) Clone() credentials.TransportCredentials { return h }
+
+// OverrideServerName implements credentials.TransportCredentials.
+func (handshake) OverrideServerName(string) error { return nil }
+
+// The metadata in which the gateway passes on a client's identity.
+const (
+	gatewayName    = "ledgerkv-name-bin"
+	gatewayAddress = "ledgerkv-address"
+)
+
+func firstValue(ctx context.Context, key string) string {
+	return cmp.Or(metadata.ValueFromIncomingContext(ctx, key)...)
+}
+
+// identityOf gives that of the connection by which a request has come to the port.
+func identityOf(ctx context.Context) (id identity) {
+	if p, ok := peer.FromContext(ctx); ok {
+		id, _ = p.AuthInfo.(identity)
+	}
+	if id.inside {
+		id.name, id.address = firstValue(ctx, gatewayName), firstValue(ctx, gatewayAddress)
+	}
+	return id
+}
+
+// senderOf says who sends a request: by certificate, or by the token that Authenticate gave.
+func senderOf(ctx context.Context) (who rpc.Credentials) {
+	id := identityOf(ctx)
+	who.Name, who.Node = id.name, id.node
+	token := cmp.Or(firstValue(ctx, rpctypes.TokenFieldNameGRPC), firstValue(ctx, rpctypes.TokenFieldNameSwagger))
+	if token = strings.TrimPrefix(token, "Bearer "); token != "" {
+		who.Token = sha256.Sum256([]byte(token))
+	}
+	return who
+}
