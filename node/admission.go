@@ -321,19 +321,17 @@ func (m *knownNodes) mayLogRefusal(now raft.Monotonic) bool {
 	return m.logged <= maxRefusalsLogged
 }
 
-// address is where a node says that it is reached; empty when it has not said.
-func (m *knownNodes) address(id raft.NodeID) string {
+// get returns what is known of a node; the zero value if it was never met.
+func (m *knownNodes) get(id raft.NodeID) knownNode {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.nodes[id].address
+	return m.nodes[id]
 }
 
 // ClientOf is where clients reach a peer, as it has said itself (Options.Client); empty when this
 // process has not met it, or it has not said. Any goroutine.
 func (n *Node) ClientOf(peer NodeID) string {
-	n.knownNodes.mu.Lock()
-	defer n.knownNodes.mu.Unlock()
-	return n.knownNodes.nodes[peer].client
+	return n.knownNodes.get(peer).client
 }
 
 // nonMembers gives the addresses of nodes that are dialed though they are no members: invited

@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 
+	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/listen"
 	"github.com/ledgerkv/ledgerkv/ledger"
 )
 
@@ -154,3 +156,13 @@ func (p *PendingBatch) Poll() (out []Proposed, known bool, err error) {
 	}
 	return out, known, err
 }
+
+// Furthest returns the most widely reachable of one or more addresses.
+//
+// Deprecated: it is an implementation detail of the server.
+func Furthest(addresses ...string) string { return listen.Furthest(addresses...) }
+
+// SpareFiles returns how many files the process may open besides a node's, and the process's limit.
+//
+// Deprecated: it is an implementation detail of the server.
+func SpareFiles(peers, groups int) (spare, limit int) { return fs.SpareFiles(peers, groups) }

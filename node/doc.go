@@ -1,26 +1,20 @@
-// Package node is the runtime: one process's part of a cluster. It hosts any number of groups, each
-// a replicated log with or without a state machine.
+// Package node runs one process's part of a cluster. A node hosts any number of groups, each a
+// replicated log with or without a state machine. For a key-value store, use package kv.
 //
-//   - Node is opened on a directory. Group is a group's replica on it, and what users call:
-//     Propose, Read, Transfer, AwaitRole.
-//   - Loops: owner (owner.go) drives the Raft cores, syncer (syncer.go) writes and flushes, link
-//     (peers_links.go) sends, receiver (peers_receive.go) receives, applier (applier.go) applies
-//     committed entries to state machines, provisioner (provisioner.go) preallocates disk space,
-//     snapshots (snapshot_make.go, snapshot_send.go, snapshot_install.go) makes, sends and installs
-//     snapshots, scrubber (scrubber.go) checks sealed segments, peers (peers.go) decides which nodes
-//     to connect to.
-//   - Salvage reads a group's state from the directory of a node that does not run, when the
-//     majority is lost.
+//	n, err := node.Open(node.Options{Dir: "data"})
+//	group, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "orders"})
+//	at, err := group.Append(ctx, node.AppendOptions{Forward: true}, []byte("order 1"))
+//	record, err := group.Record(at.Index)
 //
-// Each loop is a turn that never waits for another loop. In a running node a goroutine calls it;
-// under Options.Manual a harness calls the turns on one goroutine, in an order of its choice
-// (internal/harness/sim). Between loops progress travels as watermarks and a wake token (loop.go). Only
-// proposals, peers' messages and reads are queues, and each is bounded in bytes. docs/threads.md
-// says which goroutine may touch what.
+// Write with [Group.Append]. Read entries with [Group.Record] and [Group.Ledger], and a state machine
+// with [Group.Read] and [Group.Machine]. Follow or move leadership with [Group.AwaitRole] and
+// [Group.Transfer], and change the members with [ChangeMembers]. [Salvage] reads a group's state from
+// a stopped node's directory when the majority is lost.
 //
-// In comments "Owner." at the end says that only the owner loop may call a function or use a field,
-// and "Owner to applier." that the owner writes a field and the applier reads it; likewise for the
-// other loops.
+// After [ErrUncertain] a write may or may not have been committed. After any other error it was not.
 //
-// The package links nothing outside the standard library.
+// The package links only the standard library. docs/threads.md describes its loops and what each owns.
 package node
+
+// In this package's comments, "Owner." says that only the owner loop may call a function or use a
+// field, and "Owner to applier." that the owner writes a field and the applier reads it.

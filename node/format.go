@@ -226,15 +226,11 @@ func (n *Node) announcedFormat(id raft.NodeID) uint32 {
 	if id == n.opts.ID {
 		return n.opts.Format
 	}
-	n.knownNodes.mu.Lock()
-	defer n.knownNodes.mu.Unlock()
-	return n.knownNodes.nodes[id].format
+	return n.knownNodes.get(id).format
 }
 
 // announcedProtocol is the highest peer protocol that a node has said it knows; 0 while there is no
 // connection with it. Any goroutine.
 func (n *Node) announcedProtocol(id raft.NodeID) uint32 {
-	n.knownNodes.mu.Lock()
-	defer n.knownNodes.mu.Unlock()
-	return n.knownNodes.nodes[id].protocol
+	return n.knownNodes.get(id).protocol
 }

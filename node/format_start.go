@@ -74,7 +74,5 @@ func (n *Node) lastFormat(id NodeID) uint32 {
 	if id == n.opts.ID {
 		return n.opts.Format
 	}
-	n.knownNodes.mu.Lock()
-	defer n.knownNodes.mu.Unlock()
-	return n.knownNodes.nodes[id].lastFormat
+	return n.knownNodes.get(id).lastFormat
 }

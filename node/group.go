@@ -52,10 +52,8 @@ func (g *Group) usable() error {
 	if f := g.r.failure.Load(); f != nil {
 		return f
 	}
-	select {
-	case <-g.r.node.stop:
+	if g.r.node.stopping() {
 		return ErrClosed
-	default:
 	}
 	if !g.r.node.admitted.Load() {
 		return ErrNotAdmitted
@@ -290,8 +288,7 @@ type Status struct {
 
 // Status gives the replica's state. It blocks for the owner's next turn.
 func (g *Group) Status(ctx context.Context) (Status, error) {
-	var s Status
-	r := g.r
+	r, s := g.r, Status{}
 	var core raft.Status
 	err := g.ask(ctx, func(d *driver) error {
 		core = d.core.Status()

@@ -1,6 +1,6 @@
 package node
 
-import "time"
+import "github.com/ledgerkv/ledgerkv/internal/watchdog"
 
 // SnapshotEvent is what happened to a snapshot.
 type SnapshotEvent uint8
@@ -41,50 +41,41 @@ func (n *Node) reportDropped(peer NodeID, count int) {
 }
 
 // watchHooks wraps the hooks so that the watchdog reports one that does not return.
-func (w *watchdog) watchHooks(h Hooks) Hooks {
-	if f := h.RoleChanged; f != nil {
-		t := w.hook("RoleChanged")
-		h.RoleChanged = func(group GroupID, name string, s RoleState) { t.run(func() { f(group, name, s) }) }
-	}
-	if f := h.Failed; f != nil {
-		t := w.hook("Failed")
-		h.Failed = func(group GroupID, name string, err error) { t.run(func() { f(group, name, err) }) }
-	}
-	if f := h.Damaged; f != nil {
-		t := w.hook("Damaged")
-		h.Damaged = func(group GroupID, name string, err error) { t.run(func() { f(group, name, err) }) }
-	}
-	if f := h.Flushed; f != nil {
-		t := w.hook("Flushed")
-		h.Flushed = func(group GroupID, n int, d time.Duration) { t.run(func() { f(group, n, d) }) }
-	}
+func watchHooks(w *watchdog.Watchdog, h Hooks) Hooks {
+	h.RoleChanged = watchHook3(w, "RoleChanged", h.RoleChanged)
+	h.Failed = watchHook3(w, "Failed", h.Failed)
+	h.Damaged = watchHook3(w, "Damaged", h.Damaged)
+	h.Flushed = watchHook3(w, "Flushed", h.Flushed)
 	if f := h.Connected; f != nil {
-		t := w.hook("Connected")
-		h.Connected = func(peer NodeID) { t.run(func() { f(peer) }) }
+		t := hookTask(w, "Connected")
+		h.Connected = func(peer NodeID) { t.Run(func() { f(peer) }) }
 	}
-	if f := h.Disconnected; f != nil {
-		t := w.hook("Disconnected")
-		h.Disconnected = func(peer NodeID, err error) { t.run(func() { f(peer, err) }) }
-	}
-	if f := h.Refused; f != nil {
-		t := w.hook("Refused")
-		h.Refused = func(peer NodeID, reason string) { t.run(func() { f(peer, reason) }) }
-	}
-	if f := h.Dropped; f != nil {
-		t := w.hook("Dropped")
-		h.Dropped = func(peer NodeID, n int) { t.run(func() { f(peer, n) }) }
-	}
-	if f := h.Image; f != nil {
-		t := w.hook("Image")
-		h.Image = func(group GroupID, event SnapshotEvent, index Index) { t.run(func() { f(group, event, index) }) }
-	}
+	h.Disconnected = watchHook2(w, "Disconnected", h.Disconnected)
+	h.Refused = watchHook2(w, "Refused", h.Refused)
+	h.Dropped = watchHook2(w, "Dropped", h.Dropped)
+	h.Image = watchHook3(w, "Image", h.Image)
 	return h
 }
 
-// hook makes the watchdog's task for a hook. With several calls at a time it counts as stalled when
-// none of them returns.
-func (w *watchdog) hook(name string) *task {
-	t := &task{name: "hook " + name, timeout: promptStep}
-	w.watch(t)
+func watchHook2[A, B any](w *watchdog.Watchdog, name string, f func(A, B)) func(A, B) {
+	if f == nil {
+		return nil
+	}
+	t := hookTask(w, name)
+	return func(a A, b B) { t.Run(func() { f(a, b) }) }
+}
+
+func watchHook3[A, B, C any](w *watchdog.Watchdog, name string, f func(A, B, C)) func(A, B, C) {
+	if f == nil {
+		return nil
+	}
+	t := hookTask(w, name)
+	return func(a A, b B, c C) { t.Run(func() { f(a, b, c) }) }
+}
+
+// hookTask adds the task of a hook. With several calls at a time it stalls when none of them returns.
+func hookTask(w *watchdog.Watchdog, name string) *watchdog.Task {
+	t := &watchdog.Task{Name: "hook " + name, Timeout: promptStep}
+	w.Watch(t)
 	return t
 }

@@ -142,8 +142,7 @@ func loadIdentity(fsys fs.FS, dir string, cluster [16]byte, self raft.NodeID, jo
 	return id, nil
 }
 
-func randomUUID() UUID {
-	var u UUID
+func randomUUID() (u UUID) {
 	rand.Read(u[:])
 	return u
 }

@@ -1,8 +1,6 @@
 package node
 
 import (
-	"time"
-
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -85,6 +83,3 @@ func (l *link) sendHeartbeat(busy bool) {
 		_ = l.node.transport.Send(l.peer, l.class, []transport.Frame{{Kind: transport.KindBeat}})
 	}
 }
-
-// quietAfter converts Options.QuietAfter for the core, for which 0 means never.
-func (o *Options) quietAfter() time.Duration { return max(o.QuietAfter, 0) }

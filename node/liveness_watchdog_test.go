@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/watchdog"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -35,15 +36,14 @@ func (l *lines) String() string {
 
 // stopWatchdog leaves it to the test when the watchdog looks.
 func stopWatchdog(n *Node) {
-	n.watchdog.close()
-	n.watchdog.stop = nil
+	n.watchdog.Close()
 }
 
 // runWatchdogChecks has the watchdog look as often as it does in a time, without that time going
 // by: a loop that happens to be in a turn may seem to stand.
 func runWatchdogChecks(n *Node, d time.Duration) {
-	for range d / checkInterval {
-		n.watchdog.check()
+	for range d / watchdog.Interval {
+		n.watchdog.Check()
 	}
 }
 
@@ -79,7 +79,7 @@ func TestAHookThatBlocks(t *testing.T) {
 	require.True(t, stalled(n, "syncer"))
 	close(open)
 	require.Eventually(t, func() bool {
-		n.watchdog.check()
+		n.watchdog.Check()
 		return !stalled(n, "hook Flushed") && !stalled(n, "syncer")
 	}, time.Minute, time.Millisecond)
 	require.NoError(t, n.Close())
@@ -146,7 +146,7 @@ func TestAMachineThatWaits(t *testing.T) {
 			_, err := g.Propose(ctx, []byte("x"))
 			proposed <- err
 		}()
-		require.Eventually(t, func() bool { return n.applier.loop.task.working.Load() > 0 }, time.Minute, time.Millisecond)
+		require.Eventually(t, func() bool { return n.applier.loop.task.Working() }, time.Minute, time.Millisecond)
 		require.Eventually(t, func() bool { return n.engines.waiting.Load() == reason }, time.Minute, time.Millisecond)
 		runWatchdogChecks(n, deviceStep)
 		require.False(t, stalled(n, "applier"))

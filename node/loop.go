@@ -4,13 +4,15 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/watchdog"
 )
 
 // Loop is one of a node's loops. In a running node each has a goroutine that calls its turn; a
 // one-goroutine harness (Options.Manual) calls the turns itself, in an order of its choice.
 type Loop struct {
 	// task is what the watchdog sees of it in a running node.
-	task task
+	task watchdog.Task
 	// wake holds at most one token, which says that there may be work.
 	wake chan struct{}
 	turn func() (more bool)
@@ -21,7 +23,7 @@ type Loop struct {
 // newLoop makes a loop. The watchdog reports it if a step takes longer than timeout: promptStep,
 // deviceStep or fillStep.
 func (n *Node) newLoop(name string, timeout time.Duration, turn func() bool) *Loop {
-	l := &Loop{task: task{name: name, timeout: timeout}, wake: make(chan struct{}, 1), turn: turn}
+	l := &Loop{task: watchdog.Task{Name: name, Timeout: timeout}, wake: make(chan struct{}, 1), turn: turn}
 	if n.opts.Manual {
 		l.woken = &n.woken
 	}
@@ -30,7 +32,7 @@ func (n *Node) newLoop(name string, timeout time.Duration, turn func() bool) *Lo
 
 // Name says which loop it is: owner-0, syncer, control-n2, bulk-n2, applier, provisioner, scrubber,
 // peers, images (the snapshots loop) or image-n2 (the snapshot link to n2).
-func (l *Loop) Name() string { return l.task.name }
+func (l *Loop) Name() string { return l.task.Name }
 
 // notify wakes the loop. It never blocks and may be called from any goroutine.
 func (l *Loop) notify() {
@@ -74,12 +76,33 @@ func (l *Loop) run(stop, quit <-chan struct{}) {
 
 // watchedTurn runs a turn under the watchdog.
 func (l *Loop) watchedTurn() (more bool) {
-	l.task.run(func() { more = l.turn() })
+	l.task.Run(func() { more = l.turn() })
 	return more
 }
 
 // step tells the watchdog that a turn with several parts makes progress.
-func (l *Loop) step() { l.task.step() }
+func (l *Loop) step() { l.task.Step() }
+
+// mailbox takes items from any goroutine to one loop.
+type mailbox[T any] struct {
+	mu           sync.Mutex
+	items, spare []T
+}
+
+func (q *mailbox[T]) push(item T) {
+	q.mu.Lock()
+	q.items = append(q.items, item)
+	q.mu.Unlock()
+}
+
+// take empties the mailbox. The result is valid until the next take.
+func (q *mailbox[T]) take() []T {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	clear(q.spare)
+	q.items, q.spare = q.spare[:0], q.items
+	return q.spare
+}
 
 // stage numbers the loops that replicas wait for in worklists.
 type stage int
@@ -94,12 +117,9 @@ const (
 
 // worklist is the set of replicas that have work for one loop, in the order in which they got it.
 type worklist struct {
-	stage stage
-	loop  *Loop
-
-	mu     sync.Mutex
-	queued []*replica
-	spare  []*replica
+	stage  stage
+	loop   *Loop
+	queued mailbox[*replica]
 }
 
 // add puts a replica on the list, once, and wakes the loop.
@@ -107,9 +127,7 @@ func (w *worklist) add(r *replica) {
 	if !r.listed[w.stage].CompareAndSwap(false, true) {
 		return
 	}
-	w.mu.Lock()
-	w.queued = append(w.queued, r)
-	w.mu.Unlock()
+	w.queued.push(r)
 	w.loop.notify()
 }
 
@@ -117,11 +135,7 @@ func (w *worklist) add(r *replica) {
 // once: its flag is cleared before its work is looked at, so nothing that arrives meanwhile is
 // missed.
 func (w *worklist) take() []*replica {
-	w.mu.Lock()
-	taken := w.queued
-	w.queued = w.spare[:0]
-	w.spare = taken
-	w.mu.Unlock()
+	taken := w.queued.take()
 	for _, r := range taken {
 		r.listed[w.stage].Store(false)
 	}

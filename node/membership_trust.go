@@ -84,7 +84,7 @@ func (mc *memberChanges) withDirectories(changes []MemberChange) ([]MemberChange
 				return nil, &raft.ChangeError{Position: i, Change: c, Reason: reason}
 			}
 			if c.Address == "" && !member {
-				c.Address = mc.node.knownNodes.address(c.ID)
+				c.Address = mc.node.knownNodes.get(c.ID).address
 			}
 		}
 		named = append(named, c)

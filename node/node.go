@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
-	"net"
 	"path"
 	"slices"
 	"sync"
@@ -16,7 +16,9 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
+	"github.com/ledgerkv/ledgerkv/internal/listen"
 	"github.com/ledgerkv/ledgerkv/internal/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/watchdog"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -60,7 +62,7 @@ type Node struct {
 	// disk detects a flush that hangs.
 	disk diskWatch
 	// watchdog watches the loops and the hooks; under Options.Manual it has none to watch.
-	watchdog watchdog
+	watchdog watchdog.Watchdog
 	// flushLog waits, for a limited time, until the handler of Options.Logger has every line.
 	flushLog func()
 	// engines detects engines that wait for space.
@@ -172,9 +174,9 @@ func open(opts Options, lock io.Closer, flushLog func()) (*Node, error) {
 	n = &Node{files: files, opts: opts, boot: rng.Uint64(), rng: rng, lock: lock, cluster: id.Cluster, directory: id.Directory, identity: id, transport: opts.Transport, stop: make(chan struct{}),
 		joined: id.Joined, knownNodes: newKnownNodes(id), recognisedBy: map[raft.NodeID]bool{}, flushLog: flushLog,
 		pendings: new(sync.Pool)}
-	n.watchdog = watchdog{node: n, log: opts.Logger}
+	n.watchdog = watchdog.Watchdog{Log: opts.Logger, Excused: n.waitsForSpace}
 	if !opts.Manual {
-		n.opts.Hooks = n.watchdog.watchHooks(opts.Hooks)
+		n.opts.Hooks = watchHooks(&n.watchdog, opts.Hooks)
 	}
 	n.groups.Store(&groupTable{owned: make([][]*replica, opts.Owners)})
 	n.makeLoops()
@@ -214,7 +216,7 @@ func (n *Node) connect() error {
 		return nil
 	}
 	if n.transport == nil {
-		t, err := transport.NewTCP(transport.TCPOptions{Address: n.opts.Listen, Logger: n.opts.Logger, Dial: n.dial, TLS: n.opts.TLS, MaxHandshakes: maxHandshakes(fs.MaxFiles())})
+		t, err := transport.NewTCP(transport.TCPOptions{Address: n.opts.Listen, Logger: n.opts.Logger, Dial: n.dial, TLS: n.opts.TLS, MaxHandshakes: fs.MaxHandshakes(fs.MaxFiles())})
 		if err != nil {
 			return err
 		}
@@ -244,67 +246,39 @@ func (n *Node) address() string {
 			candidates = append(candidates, p.Address)
 		}
 	}
-	return Furthest(append(candidates, n.transport.Addr())...)
+	return listen.Furthest(append(candidates, n.transport.Addr())...)
 }
 
 // warnUnreachable warns if an address of this node works on its own machine only, and other members
 // are elsewhere: peers or clients would look for the node on their own machine.
 func (n *Node) warnUnreachable() {
-	if !slices.ContainsFunc(n.opts.Peers, func(p Peer) bool { return p.ID != n.opts.ID && reach(p.Address) == otherMachines }) {
+	elsewhere := func(p Peer) bool { return p.ID != n.opts.ID && listen.Reach(p.Address) == listen.OtherMachines }
+	if !slices.ContainsFunc(n.opts.Peers, elsewhere) {
 		return
 	}
 	for _, a := range []struct{ whom, address string }{{"peers", n.address()}, {"clients", n.opts.Client}} {
-		if reach(a.address) == thisMachine {
+		if listen.Reach(a.address) == listen.ThisMachine {
 			n.opts.Logger.Warn("others are told an address of this node that leads nowhere but to their own machine; give one that they reach", "whom", a.whom, "address", a.address)
 		}
 	}
 }
 
-// Furthest returns the most widely reachable address, and the first of equals. An address without a
-// port ranks lowest, then one of all interfaces (0.0.0.0), then a loopback address. REQUIRES: there
-// is at least one address.
-func Furthest(addresses ...string) string {
-	return slices.MaxFunc(addresses, func(a, b string) int { return cmp.Compare(reach(a), reach(b)) })
-}
-
-// Results of reach: the address works on this machine only, or from other machines, too.
-const (
-	thisMachine   = 2
-	otherMachines = 3
-)
-
-// reach ranks an address by how widely it can be reached: 0 without a port; 1 for all interfaces,
-// which peers replace by the address that the connection comes from; thisMachine; otherMachines.
-func reach(address string) int {
-	host, port, err := net.SplitHostPort(address)
-	ip := net.ParseIP(host)
-	switch {
-	case err != nil || port == "0":
-		return 0
-	case host == "" || ip.IsUnspecified():
-		return 1
-	case host == "localhost" || ip.IsLoopback():
-		return thisMachine
-	}
-	return otherMachines
-}
-
 // start gives every loop a goroutine, and starts the ticker.
 func (n *Node) start() {
 	n.started = true
-	n.watchdog.start()
+	n.watchdog.Start()
 	for _, l := range n.Loops() {
 		n.run(l, nil)
 	}
-	ticker := &task{name: "ticker", timeout: promptStep}
-	n.watchdog.watch(ticker)
+	ticker := &watchdog.Task{Name: "ticker", Timeout: promptStep}
+	n.watchdog.Watch(ticker)
 	n.stopped.Go(func() {
 		t := time.NewTicker(n.opts.TickInterval)
 		defer t.Stop()
 		for {
 			select {
 			case <-t.C:
-				ticker.run(n.Tick)
+				ticker.Run(n.Tick)
 			case <-n.stop:
 				return
 			}
@@ -314,7 +288,7 @@ func (n *Node) start() {
 
 // run gives a loop a goroutine, until the node is closed or quit is.
 func (n *Node) run(l *Loop, quit <-chan struct{}) {
-	unwatch := n.watchdog.watch(&l.task)
+	unwatch := n.watchdog.Watch(&l.task)
 	n.stopped.Go(func() {
 		defer unwatch()
 		l.run(n.stop, quit)
@@ -407,9 +381,7 @@ func (n *Node) ownedBy(o *owner) []*replica {
 func (n *Node) addReplica(r *replica) {
 	old := n.groups.Load()
 	next := &groupTable{byID: map[raft.GroupID]*replica{r.opts.ID: r}, owned: make([][]*replica, len(n.owners))}
-	for id, x := range old.byID {
-		next.byID[id] = x
-	}
+	maps.Copy(next.byID, old.byID)
 	next.order = append(slices.Clone(old.order), r)
 	slices.SortFunc(next.order, func(a, b *replica) int { return cmp.Compare(a.opts.ID, b.opts.ID) })
 	for _, x := range next.order {
@@ -485,7 +457,7 @@ func (n *Node) close() error {
 		}
 	}
 	n.stopped.Wait()
-	n.watchdog.close()
+	n.watchdog.Close()
 	for _, r := range n.replicas() {
 		if !r.failed() {
 			r.roles.fail(ErrClosed)

@@ -130,7 +130,7 @@ func (r *replica) openCore(ages *ageTracker) error {
 		ID: r.node.opts.ID, Seed: r.node.rng.Uint64(), Boot: r.node.boot,
 		ElectionTimeout: r.node.opts.ElectionTimeout, HeartbeatInterval: r.node.opts.HeartbeatInterval, CommitTimeout: r.node.opts.CommitTimeout,
 		MaxAppendBytes: r.opts.AppendBytes, MaxInflightBytes: r.opts.InflightBytes, LogOnly: r.opts.Factory == nil,
-		LeaseDuration: r.opts.Lease, QuietAfter: r.node.opts.quietAfter(),
+		LeaseDuration: r.opts.Lease, QuietAfter: max(r.node.opts.QuietAfter, 0),
 	}, at)
 	if err != nil {
 		return err

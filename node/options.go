@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -25,6 +26,8 @@ type (
 	NodeID   = raft.NodeID
 	GroupID  = raft.GroupID
 	Role     = raft.Role
+	// Monotonic is a reading of a Clock, in nanoseconds.
+	Monotonic = raft.Monotonic
 	// MemberChange is one requested change of a group's membership (Group.ChangeMembers);
 	// raft.ChangeKind lists the kinds.
 	MemberChange = raft.MemberChange
@@ -174,7 +177,7 @@ type Opening struct {
 type Clock interface {
 	// Monotonic never goes back. It goes on while the computer is suspended; otherwise a leader would
 	// trust an old lease after a suspend.
-	Monotonic() raft.Monotonic
+	Monotonic() Monotonic
 	// Wall is the time of day in nanoseconds since the Unix epoch; it may jump.
 	Wall() int64
 }
@@ -249,48 +252,22 @@ type GroupOptions struct {
 
 // setDefaults fills zero values in.
 func (o *Options) setDefaults() {
-	if o.ID == "" {
-		o.ID = "n1"
-	}
-	if o.Cluster == "" {
-		o.Cluster = "ledgerkv"
-	}
-	if o.FS == nil {
-		o.FS = fs.OS
-	}
+	o.ID = cmp.Or(o.ID, "n1")
+	o.Cluster = cmp.Or(o.Cluster, "ledgerkv")
+	o.FS = cmp.Or(o.FS, fs.OS)
 	if o.Clock == nil {
 		o.Clock = systemClock{}
 	}
-	if o.Owners == 0 {
-		o.Owners = min(runtime.GOMAXPROCS(0), 64)
-	}
-	if o.Format == 0 {
-		o.Format = HighestFormat
-	}
-	if o.TickInterval == 0 {
-		o.TickInterval = 10 * time.Millisecond
-	}
-	if o.ElectionTimeout == 0 {
-		o.ElectionTimeout = 500 * time.Millisecond
-	}
-	if o.HeartbeatInterval == 0 {
-		o.HeartbeatInterval = 75 * time.Millisecond
-	}
-	if o.CommitTimeout == 0 {
-		o.CommitTimeout = max(raft.DefaultCommitTimeout, 2*o.ElectionTimeout)
-	}
-	if o.QuietAfter == 0 {
-		o.QuietAfter = max(10*time.Second, o.HeartbeatInterval)
-	}
-	if o.ImageBytesPerSecond == 0 {
-		o.ImageBytesPerSecond = 64 << 20
-	}
-	if o.ScrubBytesPerSecond == 0 {
-		o.ScrubBytesPerSecond = 1 << 20
-	}
-	if o.ScrubInterval == 0 {
-		o.ScrubInterval = 24 * time.Hour
-	}
+	o.Owners = cmp.Or(o.Owners, min(runtime.GOMAXPROCS(0), 64))
+	o.Format = cmp.Or(o.Format, HighestFormat)
+	o.TickInterval = cmp.Or(o.TickInterval, 10*time.Millisecond)
+	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, 500*time.Millisecond)
+	o.HeartbeatInterval = cmp.Or(o.HeartbeatInterval, 75*time.Millisecond)
+	o.CommitTimeout = cmp.Or(o.CommitTimeout, max(raft.DefaultCommitTimeout, 2*o.ElectionTimeout))
+	o.QuietAfter = cmp.Or(o.QuietAfter, max(10*time.Second, o.HeartbeatInterval))
+	o.ImageBytesPerSecond = cmp.Or(o.ImageBytesPerSecond, 64<<20)
+	o.ScrubBytesPerSecond = cmp.Or(o.ScrubBytesPerSecond, 1<<20)
+	o.ScrubInterval = cmp.Or(o.ScrubInterval, 24*time.Hour)
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
@@ -369,33 +346,17 @@ func (o *GroupOptions) setDefaults() {
 			o.SegmentSize = 16 << 20
 		}
 	}
-	if o.ImageEveryBytes == 0 {
-		o.ImageEveryBytes = 256 << 20
-	}
-	if o.ImageEveryEntries == 0 {
-		o.ImageEveryEntries = math.MaxUint64
-	}
-	if o.KeepImages == 0 {
-		o.KeepImages = 2
-	}
+	o.ImageEveryBytes = cmp.Or(o.ImageEveryBytes, 256<<20)
+	o.ImageEveryEntries = cmp.Or(o.ImageEveryEntries, math.MaxUint64)
+	o.KeepImages = cmp.Or(o.KeepImages, 2)
 	if o.KeepBytes == 0 && o.Factory != nil {
 		o.KeepBytes = 64 << 20
 	}
-	if o.AppendBytes == 0 {
-		o.AppendBytes = maxAppendBytes
-	}
-	if o.InflightBytes == 0 {
-		o.InflightBytes = maxInflightBytes
-	}
-	if o.QueueBytes == 0 {
-		o.QueueBytes = 16 << 20
-	}
-	if o.UnappliedBytes == 0 {
-		o.UnappliedBytes = 64 << 20
-	}
-	if o.UnsyncedBytes == 0 {
-		o.UnsyncedBytes = 64 << 20
-	}
+	o.AppendBytes = cmp.Or(o.AppendBytes, maxAppendBytes)
+	o.InflightBytes = cmp.Or(o.InflightBytes, maxInflightBytes)
+	o.QueueBytes = cmp.Or(o.QueueBytes, 16<<20)
+	o.UnappliedBytes = cmp.Or(o.UnappliedBytes, 64<<20)
+	o.UnsyncedBytes = cmp.Or(o.UnsyncedBytes, 64<<20)
 }
 
 // Validate reports every fault at once.
@@ -445,11 +406,6 @@ func (o *Options) members() raft.Configuration {
 	for _, p := range o.Peers {
 		c.Members = append(c.Members, raft.Member{ID: p.ID, Address: p.Address, Voter: true})
 	}
-	slices.SortFunc(c.Members, func(a, b raft.Member) int {
-		if a.ID < b.ID {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(c.Members, func(a, b raft.Member) int { return cmp.Compare(a.ID, b.ID) })
 	return c
 }

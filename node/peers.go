@@ -109,23 +109,10 @@ func (p *peers) turn() (more bool) {
 		delete(p.expiring, x.id)
 	}
 	p.recheck.Store(temporary || len(p.expiring) > 0)
-	if !old.matches(wanted) {
+	if !maps.EqualFunc(old.byID, wanted, func(x *peer, at []string) bool { return slices.Equal(x.addresses, at) }) {
 		p.replace(old, wanted)
 	}
 	return false
-}
-
-// matches reports whether the table has just these addresses.
-func (t *peerTable) matches(addresses peerAddresses) bool {
-	if len(t.order) != len(addresses) {
-		return false
-	}
-	for _, x := range t.order {
-		if at, ok := addresses[x.id]; !ok || !slices.Equal(at, x.addresses) {
-			return false
-		}
-	}
-	return true
 }
 
 // replace publishes the peers of these addresses, and starts and ends links.
@@ -207,7 +194,7 @@ func (p *peers) wanted(now uint64) (addresses peerAddresses, temporary bool) {
 		return 0
 	})
 	for id := range members {
-		members.add(id, n.knownNodes.address(id))
+		members.add(id, n.knownNodes.get(id).address)
 		if len(members[id]) > 0 {
 			addresses[id] = members[id]
 		}

@@ -18,7 +18,6 @@ type link struct {
 	peer  raft.NodeID
 	class transport.Class
 	loop  *Loop
-	limit int // messages
 
 	// heartbeatDue: the peer is to get a heartbeat. Ticker to the loop.
 	heartbeatDue atomic.Bool
@@ -62,7 +61,7 @@ const (
 )
 
 func newLink(n *Node, peer raft.NodeID, class transport.Class) *link {
-	l := &link{node: n, peer: peer, class: class, limit: linkMessages}
+	l := &link{node: n, peer: peer, class: class}
 	l.loop = n.newLoop(fmt.Sprintf("%s-%s", class, peer), deviceStep, l.turn)
 	return l
 }
@@ -84,19 +83,17 @@ func (n *Node) send(r *replica, messages []raft.Message) {
 			n.snapshots.offer(r, m.To, m.Term)
 			continue
 		}
-		if p := n.peers.find(m.To); p != nil {
-			l := p.control
-			if classOf(m) == transport.Bulk {
-				l = p.bulk
-			}
-			l.push(outbound{r, *m})
+		if p := n.peers.find(m.To); p != nil && classOf(m) == transport.Bulk {
+			p.bulk.push(outbound{r, *m})
+		} else if p != nil {
+			p.control.push(outbound{r, *m})
 		}
 	}
 }
 
 func (l *link) push(o outbound) {
 	l.mu.Lock()
-	full := len(l.queue) >= l.limit
+	full := len(l.queue) >= linkMessages
 	if full {
 		l.overflowed = true
 	} else {

@@ -85,6 +85,12 @@ func (p *Pending) complete(out Proposed, err error) {
 	p.done <- struct{}{}
 }
 
+func failAll(proposals []*Pending, err error) {
+	for _, p := range proposals {
+		p.complete(Proposed{}, err)
+	}
+}
+
 // Wait blocks until the outcome is known or ctx is done. In the latter case a proposal's error is
 // ErrUncertain (with the context's): it can't be taken back, unless it has not left for the leader
 // yet. One that a quorum has, and that waits for all voters, ends with AckQuorum.

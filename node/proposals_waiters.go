@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -62,26 +63,11 @@ func (w *waiters) add(batch []waiter) (waiting int) {
 
 // insert keeps the queue ascending. In the common case the batch goes to the end.
 func (w *waiters) insert(batch []waiter) {
-	if len(batch) == 0 {
-		return
+	old := len(w.queue)
+	w.queue = append(w.queue, batch...)
+	if old > w.head && len(batch) > 0 && w.queue[old-1].at.Index > batch[0].at.Index {
+		slices.SortStableFunc(w.queue[w.head:], func(a, b waiter) int { return cmp.Compare(a.at.Index, b.at.Index) })
 	}
-	at := len(w.queue)
-	for at > w.head && w.queue[at-1].at.Index > batch[0].at.Index {
-		at--
-	}
-	if at == len(w.queue) {
-		w.queue = append(w.queue, batch...)
-		return
-	}
-	rest := append([]waiter(nil), w.queue[at:]...)
-	w.queue = w.queue[:at]
-	for _, b := range batch {
-		for len(rest) > 0 && rest[0].at.Index <= b.at.Index {
-			w.queue, rest = append(w.queue, rest[0]), rest[1:]
-		}
-		w.queue = append(w.queue, b)
-	}
-	w.queue = append(w.queue, rest...)
 }
 
 // first is the lowest index for which somebody waits, or 0.

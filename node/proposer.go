@@ -48,10 +48,7 @@ func (pr *proposer) take() (more bool) {
 		return false
 	}
 	if !pr.driver.leads() {
-		err := &raft.NotLeaderError{Leader: pr.r.roles.load().Leader}
-		for _, p := range pr.queue.take(math.MaxUint64, math.MaxUint32) {
-			p.complete(Proposed{}, err)
-		}
+		failAll(pr.queue.take(math.MaxUint64, math.MaxUint32), &raft.NotLeaderError{Leader: pr.r.roles.load().Leader})
 		return false
 	}
 	if pr.writer.overloaded() || !pr.queue.atLeast(pr.entriesInFlight()) {
@@ -72,10 +69,7 @@ func (pr *proposer) take() (more bool) {
 		return !pr.queue.empty()
 	}
 	pr.r.space.full.Store(true) // the ticker has the provisioner try again
-	refusal := pr.r.noSpaceError()
-	for _, p := range pr.queue.take(math.MaxUint64, math.MaxUint32) {
-		p.complete(Proposed{}, refusal)
-	}
+	failAll(pr.queue.take(math.MaxUint64, math.MaxUint32), pr.r.noSpaceError())
 	return false
 }
 
@@ -105,15 +99,11 @@ func (pr *proposer) propose(batch []*Pending) {
 		if errors.Is(err, raft.ErrNoSpace) {
 			err = errOthersFull
 		}
-		for _, p := range batch {
-			p.complete(Proposed{}, err)
-		}
+		failAll(batch, err)
 		return
 	}
 	if !pr.driver.takeOutput(nil, batch) { // the replica has stopped, and nothing of the batch has left it
-		for _, p := range batch {
-			p.complete(Proposed{}, pr.r.failure.Load())
-		}
+		failAll(batch, pr.r.failure.Load())
 	}
 }
 

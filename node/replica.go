@@ -128,24 +128,11 @@ func (q *inbox) take() []inbound {
 // controlQueue takes rare events to the owner (transfers, broken links, snapshots), each as a
 // function that runs there. Its length is bounded by what can be in progress at a time: a few for
 // each peer and each waiting caller.
-type controlQueue struct {
-	mu    sync.Mutex
-	items []func(*driver)
-}
-
-func (q *controlQueue) take() []func(*driver) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	taken := q.items
-	q.items = nil
-	return taken
-}
+type controlQueue = mailbox[func(*driver)]
 
 // runOnOwner runs f on the owner, some time later. Any goroutine.
 func (r *replica) runOnOwner(f func(*driver)) {
-	r.control.mu.Lock()
-	r.control.items = append(r.control.items, f)
-	r.control.mu.Unlock()
+	r.control.push(f)
 	r.owner.work.add(r)
 }
 
@@ -180,9 +167,7 @@ func (r *replica) fail(err error) {
 // failWaiters ends all waits. The outcome of a proposal that has an index is unknown; one without
 // an index was not committed.
 func (r *replica) failWaiters(reason error) {
-	for _, p := range r.proposals.close(reason) {
-		p.complete(Proposed{}, reason)
-	}
+	failAll(r.proposals.close(reason), reason)
 	r.reads.close(reason)
 	r.waiting.fail(uncertain(reason))
 	r.voterAcks.fail()

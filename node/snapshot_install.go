@@ -251,12 +251,9 @@ func (s *applyState) switchMachine() {
 // being made of it. It runs on the snapshots loop, which reads the machines, after everything that
 // the applier has queued there before.
 func (m *snapshots) closeReplaced(r *replica, old statemachine.Machine, place statemachine.Place) {
-	for i, k := range m.inProgress {
-		if k.machine == old {
-			m.endWriting(k)
-			m.inProgress = append(m.inProgress[:i], m.inProgress[i+1:]...)
-			break
-		}
+	if i := slices.IndexFunc(m.inProgress, func(k *snapshotInProgress) bool { return k.machine == old }); i >= 0 {
+		m.endWriting(m.inProgress[i])
+		m.inProgress = slices.Delete(m.inProgress, i, i+1)
 	}
 	if err := errors.Join(r.machines.close(old), r.opts.Factory.Drop(place)); err != nil {
 		r.log.Warn("removing the machine that a snapshot has replaced", "err", err)

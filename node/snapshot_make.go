@@ -5,7 +5,6 @@ import (
 	"io"
 	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -70,10 +69,9 @@ type snapshots struct {
 	// due is when the loop has a timer, a raft.Monotonic. Loop to ticker.
 	due atomic.Int64
 
-	mu sync.Mutex
 	// events is bounded by what can be in progress: a few for each group and peer, and the frames of
 	// the fetch windows.
-	events []func()
+	events mailbox[func()]
 
 	// Snapshots loop only from here on.
 	inProgress []*snapshotInProgress
@@ -141,9 +139,7 @@ func newSnapshots(n *Node) *snapshots {
 
 // runOnLoop runs f on the snapshots loop, some time later. Any goroutine.
 func (m *snapshots) runOnLoop(f func()) {
-	m.mu.Lock()
-	m.events = append(m.events, f)
-	m.mu.Unlock()
+	m.events.push(f)
 	m.loop.notify()
 }
 
@@ -180,8 +176,8 @@ func (m *snapshots) nextDue() raft.Monotonic {
 	for _, k := range m.inProgress {
 		at = min(at, k.resume)
 	}
-	for i := range m.delayedReports {
-		at = min(at, m.delayedReports[i].until)
+	for _, d := range m.delayedReports {
+		at = min(at, d.until)
 	}
 	for i := range m.sentSnapshots {
 		if until := m.sentSnapshots[i].until; until != 0 {
@@ -201,10 +197,8 @@ func (m *snapshots) tick(now raft.Monotonic) {
 // takeEvents runs the functions that other goroutines have queued, and reports whether there were
 // any.
 func (m *snapshots) takeEvents() bool {
-	m.mu.Lock()
-	events := m.events
-	m.events = nil
-	m.mu.Unlock()
+	events := m.events.take()
+	defer clear(events) // they may hold chunks of snapshots
 	for _, f := range events {
 		f()
 		m.loop.step()

@@ -158,13 +158,12 @@ func (m *snapshots) lostStateRestored(f *installation) {
 	if r.snapshots.lostState.Load() == nil {
 		return
 	}
-	if f.err == nil {
-		if r.snapshots.installed.CompareAndSwap(nil, f.next) {
-			m.node.applier.work.add(r)
-		}
-		return
+	if f.err != nil {
+		r.log.Error("the machine could not be filled from the snapshot; another is asked for",
+			"image", f.base.ID, "err", f.err)
+	} else if r.snapshots.installed.CompareAndSwap(nil, f.next) {
+		m.node.applier.work.add(r)
 	}
-	r.log.Error("the machine could not be filled from the snapshot; another is asked for", "image", f.base.ID, "err", f.err)
 }
 
 // emptyMachine replaces the machine that has lost its state, and was filled in part, by an empty

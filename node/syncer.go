@@ -30,17 +30,7 @@ type writeBatch struct {
 
 // writeQueue takes batches to the syncer. The owner bounds it: it takes nothing in while too much
 // is unsynced.
-type writeQueue struct {
-	mu    sync.Mutex
-	items []writeBatch
-	spare []writeBatch
-}
-
-func (q *writeQueue) push(u writeBatch) {
-	q.mu.Lock()
-	q.items = append(q.items, u)
-	q.mu.Unlock()
-}
+type writeQueue struct{ mailbox[writeBatch] }
 
 // maxQueuedWrites is more than the syncer ever finds while it makes progress.
 const maxQueuedWrites = 1 << 10
@@ -50,16 +40,6 @@ func (q *writeQueue) full() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.items) >= maxQueuedWrites
-}
-
-func (q *writeQueue) take() []writeBatch {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	clear(q.spare)
-	taken := q.items
-	q.items = q.spare[:0]
-	q.spare = taken
-	return taken
 }
 
 // putBack returns batches that could not be written, ahead of those that have come since.

@@ -24,7 +24,10 @@ func TestATrimIsCarriedOutAfterARestart(t *testing.T) {
 	for committed := raft.Index(0); committed == 0 || committed > group.Committed(); {
 		c.propose("log", body)
 		if trims := group.Ledger().Trims(); len(trims) > 0 {
-			committed = trims[0].At
+			// A trim keeps the segment before its limit, so an early one may remove nothing.
+			if last := trims[len(trims)-1]; last.KeepFrom > group.Ledger().IndexAt(1<<16) && committed == 0 {
+				committed = last.At
+			}
 		}
 	}
 	require.Zero(t, group.Ledger().Base().ID.Index)

@@ -1,6 +1,4 @@
-package node
-
-import "github.com/ledgerkv/ledgerkv/internal/fs"
+package fs
 
 // The open files that a node needs. Connections count as files.
 const (
@@ -21,10 +19,11 @@ const (
 // and groups needs for its disk and its peers, and the process's limit. A server that accepts at
 // most spare connections leaves the node the files it needs.
 func SpareFiles(peers, groups int) (spare, limit int) {
-	limit = fs.MaxFiles()
-	needs := baseFiles + peers*peerFiles + groups*idleGroupFiles + min(groups, maxBusyGroups)*busyGroupFiles + maxHandshakes(limit) + fs.EngineFiles(limit)
+	limit = MaxFiles()
+	needs := baseFiles + peers*peerFiles + groups*idleGroupFiles + min(groups, maxBusyGroups)*busyGroupFiles +
+		MaxHandshakes(limit) + EngineFiles(limit)
 	return max(0, limit-needs), limit
 }
 
-// maxHandshakes bounds the connections to the peer port that have not identified themselves yet.
-func maxHandshakes(limit int) int { return min(64, max(8, limit/16)) }
+// MaxHandshakes bounds the connections to the peer port that have not identified themselves yet.
+func MaxHandshakes(limit int) int { return min(64, max(8, limit/16)) }

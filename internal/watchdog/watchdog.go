@@ -1,0 +1,135 @@
+package watchdog
+
+import (
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Interval is how often the watchdog checks.
+const Interval = time.Second
+
+// Task is what the watchdog watches: a loop, or a hook.
+type Task struct {
+	Name string
+	// Timeout is how long a step may take.
+	Timeout time.Duration
+	// working counts the turns or calls in progress. steps counts those that have ended, and the steps
+	// within a turn. The task's goroutine to the watchdog.
+	working atomic.Int32
+	steps   atomic.Uint64
+	// stalled is for how long there was no step, a time.Duration; 0 until timeout has passed. Watchdog
+	// to anyone.
+	stalled atomic.Int64
+
+	// seen is steps at the last check, waits at how many checks in a row it was the same. Watchdog
+	// only.
+	seen  uint64
+	waits int
+}
+
+// Run watches a turn or call.
+func (t *Task) Run(f func()) {
+	t.working.Add(1)
+	defer func() {
+		t.steps.Add(1)
+		t.working.Add(-1)
+	}()
+	f()
+}
+
+// Step reports progress within a turn.
+func (t *Task) Step() { t.steps.Add(1) }
+
+// Working reports whether a turn or call is in progress.
+func (t *Task) Working() bool { return t.working.Load() > 0 }
+
+// Stalled returns for how long the task has made no progress; 0 until its Timeout has passed.
+func (t *Task) Stalled() time.Duration { return time.Duration(t.stalled.Load()) }
+
+// Watchdog detects loops that stall. It has a goroutine of its own, which waits for none of them.
+// It counts checks, not time, so that loops don't count as stalled after the whole process was
+// stopped.
+type Watchdog struct {
+	Log *slog.Logger
+	// Excused reports whether a task that makes no progress has a good reason. Both fields are required.
+	Excused func(*Task) bool
+
+	mu    sync.Mutex
+	tasks []*Task
+
+	stop    chan struct{} // nil where it was not started
+	stopped sync.WaitGroup
+}
+
+// Watch adds a task. unwatch removes it.
+func (w *Watchdog) Watch(t *Task) (unwatch func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.tasks = append(w.tasks, t)
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.tasks = slices.DeleteFunc(w.tasks, func(x *Task) bool { return x == t })
+	}
+}
+
+// Start begins to check the tasks every Interval.
+func (w *Watchdog) Start() {
+	w.stop = make(chan struct{})
+	w.stopped.Go(func() {
+		t := time.NewTicker(Interval)
+		defer t.Stop()
+		for {
+			select {
+			case <-t.C:
+				w.Check()
+			case <-w.stop:
+				return
+			}
+		}
+	})
+}
+
+// Close stops the checks, if they were started, and waits for their goroutine.
+func (w *Watchdog) Close() {
+	if w.stop != nil {
+		close(w.stop)
+		w.stopped.Wait()
+		w.stop = nil
+	}
+}
+
+// Check checks every task once.
+func (w *Watchdog) Check() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, t := range w.tasks {
+		if steps := t.steps.Load(); t.working.Load() == 0 || steps != t.seen || w.Excused(t) {
+			t.seen, t.waits = steps, 0
+		} else {
+			t.waits++
+		}
+		took := time.Duration(t.waits) * Interval
+		if took <= t.Timeout {
+			took = 0
+		}
+		was := time.Duration(t.stalled.Swap(int64(took)))
+		switch {
+		case took > 0 && was == 0:
+			w.Log.Error("a loop of this node stands still, and what needs it waits; a goroutine profile says where",
+				"loop", t.Name, "for", took)
+		case took == 0 && was > 0:
+			w.Log.Info("the loop goes on", "loop", t.Name, "after", was)
+		}
+	}
+}
+
+// Tasks returns the tasks that are watched, in the order in which they were added.
+func (w *Watchdog) Tasks() []*Task {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.tasks)
+}
