@@ -99,7 +99,8 @@ func putMany(ctx context.Context, g *node.Group, n int) (err error) {
 		s, err = g.AwaitRole(ctx, s.Seq)
 	}
 	for i := 0; i < n && err == nil; i++ {
-		_, err = g.Propose(ctx, kvmachine.AppendPut(nil, fmt.Appendf(nil, "k%d", i), make([]byte, 10<<10)))
+		_, err = g.Append(ctx, node.AppendOptions{},
+			kvmachine.AppendPut(nil, fmt.Appendf(nil, "k%d", i), make([]byte, 10<<10)))
 	}
 	return err
 }

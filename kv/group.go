@@ -20,14 +20,14 @@ var _ replica = groupReplica{}
 
 func (r groupReplica) propose(ctx context.Context, body []byte) (statemachine.Result, error) {
 	if !r.leaderOnly {
-		proposed, err := r.ProposeAnywhere(ctx, body)
+		proposed, err := r.Append(ctx, node.AppendOptions{Forward: true}, body)
 		return proposed.Result, err
 	}
 	if err := ctx.Err(); err != nil {
 		return statemachine.Result{}, err // once proposed it could not be taken back
 	}
 	for role := (node.RoleState{}); ; {
-		proposed, err := r.Propose(ctx, body)
+		proposed, err := r.Append(ctx, node.AppendOptions{}, body)
 		if !awaitsLeader(err) {
 			return proposed.Result, err
 		}

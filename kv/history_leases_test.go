@@ -57,7 +57,7 @@ func TestHistoryIsCompactedWhileClockEntriesAreInFlight(t *testing.T) {
 			}
 		}
 		submit := func(body []byte) {
-			_, err := g.Submit(body, node.Checksum(body))
+			_, err := g.Append(t.Context(), node.AppendOptions{Async: true}, body)
 			require.NoError(t, err)
 			run(time.Second)
 		}

@@ -51,7 +51,7 @@ func TestANodeWithEverythingByOptions(t *testing.T) {
 				role, err = log.AwaitRole(ctx, role.Seq)
 				require.NoError(t, err)
 			}
-			_, err = log.Propose(ctx, b("message"))
+			_, err = log.Append(ctx, node.AppendOptions{}, b("message"))
 			require.NoError(t, err)
 			for _, other := range []string{"kv", "commitlog", "none"} {
 				require.Nil(t, s.Other(other), other)

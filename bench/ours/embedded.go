@@ -154,10 +154,10 @@ func puts(op *load.Op) []kv.Op {
 func (e *embedded) log(ctx context.Context, g group, op *load.Op) (load.Done, error) {
 	switch op.Kind {
 	case load.Append:
-		_, err := g.Propose(ctx, op.Value)
+		_, err := g.Append(ctx, node.AppendOptions{}, op.Value)
 		return load.Done{Items: 1, Bytes: len(op.Value)}, err
 	case load.AppendLeader:
-		_, err := g.ProposeWith(ctx, op.Value, node.ProposeOptions{Ack: node.AckLeader})
+		_, err := g.Append(ctx, node.AppendOptions{Ack: node.AckLeader}, op.Value)
 		return load.Done{Items: 1, Bytes: len(op.Value)}, err
 	case load.Tail:
 		return e.tail(ctx, g, op)
@@ -170,7 +170,7 @@ func (e *embedded) log(ctx context.Context, g group, op *load.Op) (load.Done, er
 
 // tail appends and waits until a follower gives the entry back.
 func (e *embedded) tail(ctx context.Context, g group, op *load.Op) (load.Done, error) {
-	at, err := g.Propose(ctx, op.Value)
+	at, err := g.Append(ctx, node.AppendOptions{}, op.Value)
 	if err != nil {
 		return load.Done{}, err
 	}

@@ -71,7 +71,7 @@ func (b *Broker) dledgerAppend(r request) *remoting.Command {
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, appendTime)
 	defer cancel()
-	at, err := b.messages.ProposeWith(ctx, asked.Body, node.ProposeOptions{Ack: m.ack})
+	at, err := b.messages.Append(ctx, node.AppendOptions{Ack: m.ack}, asked.Body)
 	return b.answerDLedger(dledgerAnswer{Index: at.Index, Position: at.Position}, err)
 }
 

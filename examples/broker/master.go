@@ -89,7 +89,8 @@ func (m *master) run(ctx context.Context) {
 func (m *master) takeOver(ctx context.Context) error {
 	// All messages that were submitted before this entry are before it in the log, also those whose
 	// senders have given up.
-	first, err := m.messages.Propose(ctx, fmt.Appendf(nil, "master %s of term %d", m.address, m.term))
+	first, err := m.messages.Append(ctx, node.AppendOptions{},
+		fmt.Appendf(nil, "master %s of term %d", m.address, m.term))
 	if err != nil {
 		return err
 	}

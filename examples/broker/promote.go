@@ -139,7 +139,7 @@ func copyLog(ctx context.Context, old string, to *node.Group) (copied int, err e
 		if len(records) == 0 {
 			return nil
 		}
-		_, err := to.ProposeBatch(ctx, records, node.ProposeOptions{})
+		_, err := to.Append(ctx, node.AppendOptions{}, records...)
 		records, bytes = nil, 0
 		return err
 	}

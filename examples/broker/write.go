@@ -46,7 +46,7 @@ func ackOf(batch []*arrival) node.Ack {
 }
 
 // submit gives messages their offsets, and hands them to the log.
-func (m *master) submit(batch []*arrival, ack node.Ack) (*node.PendingBatch, error) {
+func (m *master) submit(ctx context.Context, batch []*arrival, ack node.Ack) (node.Receipt, error) {
 	var records [][]byte
 	var given []*tail
 	for _, a := range batch {
@@ -60,7 +60,7 @@ func (m *master) submit(batch []*arrival, ack node.Ack) (*node.PendingBatch, err
 		}
 		records = append(records, a.records...)
 	}
-	pending, err := m.messages.SubmitBatch(records, node.ProposeOptions{Ack: ack})
+	pending, err := m.messages.Append(ctx, node.AppendOptions{Ack: ack, Async: true}, records...)
 	for _, t := range given {
 		if err != nil {
 			t.next--
@@ -74,28 +74,27 @@ func (m *master) submit(batch []*arrival, ack node.Ack) (*node.PendingBatch, err
 // storeBatch stores messages, and notes in them where they are in the log.
 func (m *master) storeBatch(ctx context.Context, batch []*arrival) error {
 	ack := ackOf(batch)
-	pending, err := m.submit(batch, ack)
+	stored, err := m.submit(ctx, batch, ack)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, appendTime)
 	defer cancel()
-	stored, err := pending.Wait(ctx)
-	if err != nil {
+	if err := stored.Wait(ctx); err != nil {
 		return err
 	}
-	last := stored[len(stored)-1]
-	if last.Term != m.term { // another broker was master in between, and may have given out the same offsets
+	if stored.Term != m.term { // another broker was master in between, and may have given out the same offsets
 		return fmt.Errorf("%w: the master has changed", node.ErrUncertain)
 	}
-	m.stored.count.Add(int64(len(stored)))
+	count := 0
 	for _, a := range batch {
-		for i, msg := range a.messages {
-			msg.Position = int64(stored[i].Position) + raft.RecordHeaderSize
+		for _, msg := range a.messages {
+			msg.Position = int64(stored.Entry(count).Position) + raft.RecordHeaderSize
+			count++
 		}
-		stored = stored[len(a.messages):]
 	}
-	if ack != node.AckLeader && !m.copies.await(ctx, last.Index) {
+	m.stored.count.Add(int64(count))
+	if ack != node.AckLeader && !m.copies.await(ctx, stored.Index) {
 		return errNotCopied
 	}
 	return nil

@@ -78,7 +78,7 @@ func (b *Broker) Produce(ctx context.Context, topic string, payload []byte) (Pla
 		return Place{}, fmt.Errorf("a topic has 1 to 255 bytes, found %d", len(topic))
 	}
 	body := append(append([]byte{byte(len(topic))}, topic...), payload...)
-	out, err := b.group.Propose(ctx, body)
+	out, err := b.group.Append(ctx, node.AppendOptions{}, body)
 	if err != nil {
 		return Place{}, err
 	}

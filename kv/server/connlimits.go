@@ -3,9 +3,9 @@ package server
 import (
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 const (
@@ -43,7 +43,7 @@ func divideFiles(spare, limit int, etcd bool) connLimits {
 
 // clientPort gives the client port's limits, and warns if they are low.
 func (s *Server) clientPort() rpc.ServerOptions {
-	spare, limit := node.SpareFiles(max(0, len(s.opts.Members)-1), len(s.opts.Groups))
+	spare, limit := fs.SpareFiles(max(0, len(s.opts.Members)-1), len(s.opts.Groups))
 	s.limits = divideFiles(spare, limit, s.opts.Etcd != "")
 	if a := &s.limits; a.reason != "" {
 		s.opts.Logger.Warn("this process may open few files, and connections are files: clients beyond the bound are refused; raise the limit (ulimit -n, LimitNOFILE=)",

@@ -20,7 +20,7 @@ func TestANodeWithoutSpaceSaysSoAndStaysReady(t *testing.T) {
 	n.disk.SetCapacity(n.disk.Used())
 	message := make([]byte, 8<<10)
 	said := func() bool {
-		_, err := n.node.Group("log").Submit(message, node.Checksum(message)) // its outcome is known when there is space
+		_, err := n.node.Group("log").Append(t.Context(), node.AppendOptions{Async: true}, message) // its outcome is known when there is space
 		require.NoError(t, err)
 		code, _, body := fetch(t, n, "/readyz")
 		require.Equal(t, http.StatusOK, code, body)
@@ -52,7 +52,7 @@ func TestAFollowerWithoutSpaceIsNotReady(t *testing.T) {
 	message := make([]byte, 8<<10)
 	behind := func() bool {
 		if leads, _ := c.roles("log"); leads != nil {
-			_, _ = leads.node.Group("log").Submit(message, node.Checksum(message)) // the next one comes soon
+			_, _ = leads.node.Group("log").Append(t.Context(), node.AppendOptions{Async: true}, message) // the next one comes soon
 		}
 		code, _, body := fetch(t, follows, "/readyz")
 		return code == http.StatusServiceUnavailable && body == "group log takes nothing that its leader sends, and falls behind: the disk is full; free some space\n"

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -21,24 +22,24 @@ type batchRequest struct {
 	host    *host
 	life    int
 	ops     []operation
-	pending *node.PendingBatch
+	receipt node.Receipt
 }
 
 // batch asks a node to append a batch.
 func (c *client) batch(l *host) {
 	w := c.world
 	b := &batchRequest{host: l, life: l.life}
-	o := node.ProposeOptions{Ack: c.drawAck(), Anywhere: c.random.IntN(2) == 0}
+	o := node.AppendOptions{Ack: c.drawAck(), Forward: c.random.IntN(2) == 0, Async: true}
 	var bodies [][]byte
 	for range 1 + c.random.IntN(6) {
 		op := c.append()
-		op.ack, op.sum = o.Ack, node.Checksum(op.body)
+		op.ack, op.sum = o.Ack, ledger.BodyChecksum(op.body)
 		w.callers++
 		op.id = w.history.Invoke(len(w.clients)+w.callers, int64(w.Now()), op.request)
 		bodies, b.ops = append(bodies, op.body), append(b.ops, op)
 	}
 	var err error
-	if b.pending, err = l.groups[logAt].SubmitBatch(bodies, o); err != nil {
+	if b.receipt, err = l.groups[logAt].Append(context.Background(), o, bodies...); err != nil {
 		b.fail(err)
 		return
 	}
@@ -50,29 +51,31 @@ func (c *client) batch(l *host) {
 
 // poll looks what became of a batch. It reports whether that is known.
 func (b *batchRequest) poll() bool {
-	all, known, err := b.pending.Poll()
+	last, known, err := b.receipt.Pending.Poll()
 	switch {
 	case known && err == nil:
-		b.done(all)
+		b.receipt.Proposed = last
+		b.done()
 	case known:
 		b.fail(err)
 	}
 	return known
 }
 
-func (b *batchRequest) done(all []node.Proposed) {
+func (b *batchRequest) done() {
 	w := b.host.world
-	if len(all) != len(b.ops) {
-		w.violate(fmt.Errorf("%s was asked for a batch of %d entries, and says where %d are", b.host.id, len(b.ops), len(all)))
+	if last := b.receipt.Entry(len(b.ops) - 1); last.Index != b.receipt.Index {
+		w.violate(fmt.Errorf("%s says that a batch ends at %d, and that its last entry is %d",
+			b.host.id, b.receipt.Index, last.Index))
 		return
 	}
 	for i := range b.ops {
-		op := &b.ops[i]
-		w.laws.acknowledges(b.host, op, all[i])
-		if all[i].Ack == node.AckLeader {
+		op, out := &b.ops[i], b.receipt.Entry(i)
+		w.laws.acknowledges(b.host, op, out)
+		if out.Ack == node.AckLeader {
 			w.history.Lose(op.id, int64(w.Now()))
 		} else {
-			w.history.Return(op.id, int64(w.Now()), op.answer(all[i]))
+			w.history.Return(op.id, int64(w.Now()), op.answer(out))
 		}
 	}
 	w.reach.add(batchAppended)
@@ -134,7 +137,8 @@ func (k *laws) leaderHas(l *host, o *operation, out node.Proposed) {
 			return false
 		}
 		rec, _, err := ledger.DecodeRecord(raw)
-		return err == nil && rec.ID == raft.EntryID{Index: out.Index, Term: out.Term} && node.Checksum(rec.Body) == o.sum
+		return err == nil && rec.ID == raft.EntryID{Index: out.Index, Term: out.Term} &&
+			ledger.BodyChecksum(rec.Body) == o.sum
 	}) {
 		k.world.violate(fmt.Errorf("law 5: %s acknowledges %d(t%d) of the log by itself, and a power cut would not leave it there", l.id, out.Index, out.Term))
 	}

@@ -205,7 +205,8 @@ func (k *laws) commits(l *host, at int, commit raft.Index) {
 			k.unreadable(l, at, i, err)
 			return
 		}
-		*known = append(*known, committedEntry{rec.ID.Term, rec.Checksum, node.Checksum(rec.Body), rec.Kind, rec.Position, rec.End(), l.groups[at].Role().Term, k.world.Now()})
+		*known = append(*known, committedEntry{rec.ID.Term, rec.Checksum, ledger.BodyChecksum(rec.Body), rec.Kind,
+			rec.Position, rec.End(), l.groups[at].Role().Term, k.world.Now()})
 		k.committing(l, at, &rec)
 	}
 	if commit == 0 {
@@ -245,7 +246,7 @@ func (k *laws) committing(l *host, at int, rec *ledger.Record) {
 	}
 	switch rec.Kind {
 	case raft.KindData:
-		sum := node.Checksum(rec.Body)
+		sum := ledger.BodyChecksum(rec.Body)
 		k.indexOf[at][sum] = rec.ID.Index
 		if at == kvAt {
 			k.forgets(l, rec)
@@ -378,7 +379,7 @@ func (k *laws) applies(l *host, entries []statemachine.Entry, results []statemac
 		for statemachine.Index(len(k.applied)) < e.Index {
 			k.applied = append(k.applied, appliedEntry{})
 		}
-		got := appliedEntry{term: e.Term, body: node.Checksum(e.Body), value: results[i].Value}
+		got := appliedEntry{term: e.Term, body: ledger.BodyChecksum(e.Body), value: results[i].Value}
 		if !e.Unheard {
 			got.data = digest(&results[i])
 		}

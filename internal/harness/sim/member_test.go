@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -56,14 +57,14 @@ func (m *members) write(n int) {
 	for end := m.acked + n; m.acked < end; {
 		key := []byte(fmt.Sprintf("key-%05d", m.acked))
 		body := kvmachine.AppendPut(nil, key, bytes.Repeat(key, 40))
-		p, err := m.leader().node.Group(kvGroup).Submit(body, node.Checksum(body))
+		p, err := m.leader().node.Group(kvGroup).Append(context.Background(), node.AppendOptions{Async: true}, body)
 		if err != nil {
 			m.Step()
 			continue
 		}
 		known, lost := false, m.Now()+time.Second // where its leader was removed, nobody may ever answer
 		m.until("an acknowledgement", func() bool {
-			_, known, err = p.Poll()
+			_, known, err = p.Pending.Poll()
 			return known || m.Now() > lost
 		})
 		if known && err == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -165,11 +166,13 @@ func (o *operation) carryOut(l *host, w *wait) {
 		if w.admission != nil {
 			body = w.admission.stamp(body)
 		}
-		o.sum = node.Checksum(body)
+		o.sum = ledger.BodyChecksum(body)
 		if w.admission != nil {
 			l.world.signs(o, w.admission)
 		}
-		w.pending, w.err = g.SubmitWith(body, o.sum, node.ProposeOptions{Ack: o.ack, Anywhere: o.anywhere})
+		how := node.AppendOptions{Ack: o.ack, Forward: o.anywhere, Async: true}
+		receipt, err := g.Append(context.Background(), how, body)
+		w.pending, w.err = receipt.Pending, err
 		if !o.anywhere {
 			break
 		}

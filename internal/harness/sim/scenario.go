@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -157,8 +158,9 @@ func (s *Scenario) submit(x *Server, group string) {
 	if group == kvGroup {
 		body = kvmachine.AppendPut(nil, []byte(key), value)
 	}
-	if wait, err := x.node.Group(group).Submit(body, node.Checksum(body)); err == nil {
-		s.flights = append(s.flights, flight{group, key, value, wait})
+	if wait, err := x.node.Group(group).Append(context.Background(), node.AppendOptions{Async: true},
+		body); err == nil {
+		s.flights = append(s.flights, flight{group, key, value, wait.Pending})
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/ledger/topics"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -93,7 +92,7 @@ func (x *topicIndex) failed(err error) {
 
 // parse says which message an entry is. Nobody writes the same body twice.
 func (x *topicIndex) parse(body []byte, m *topics.Message) bool {
-	sum := node.Checksum(body)
+	sum := ledger.BodyChecksum(body)
 	m.Topic, m.Queue, m.Offset = []byte("log"), int32(sum%topicQueues), int64(x.host.world.laws.indexOf[logAt][sum])
 	return m.Offset > 0
 }
