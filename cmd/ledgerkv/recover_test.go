@@ -18,24 +18,19 @@ func TestALostAdministratorComesBack(t *testing.T) {
 	s := newSession(t, base, 1)
 	node := start(t, alone(dir, base)...)
 	node.line(t, "n1 pid=")
-	eventually(t, "there is nothing to recover", func() bool {
-		return strings.Contains(run("user", "recover", "root", "--dir", dir, "--timeout", "1ms").err, "everybody may do everything: there is nothing to recover")
-	})
+	require.Contains(t, run("user", "recover", "root", "--dir", dir).err, "there is nothing to recover")
 	require.Zero(t, s.run("user", "add", "root=admin").status)
-	s.refused(cli.ExitFailed, "this cluster has users", "user", "list")
 
-	recovered := func(name string) session {
-		var r result
-		eventually(t, "the node knows that there are users", func() bool {
-			r = run("user", "recover", name, "--dir", dir)
-			return r.status == cli.ExitDone
-		})
+	recovered := func(name string) session { // the first call comes before the node has noted the user
+		r := run("user", "recover", name, "--dir", dir)
+		require.Zero(t, r.status, r.err)
 		s := s
 		s.flags = []string{"--token", strings.TrimSpace(r.out)}
 		return s
 	}
 	require.Equal(t, "USER  ROLES  TOKENS\nroot  admin  2\n", recovered("root").good("user", "list"))
 	require.Equal(t, "USER   ROLES  TOKENS\nalice  admin  1\nroot   admin  2\n", recovered("alice").good("user", "list"))
+	s.refused(cli.ExitFailed, "this cluster has users", "user", "list")
 	node.logged(t, "somebody has asked for who can write to the node's directory")
 
 	node.signal(t, syscall.SIGTERM)

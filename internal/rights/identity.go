@@ -10,13 +10,17 @@ import (
 
 // Identify returns the user that a client is, or why it is none.
 func Identify(state *access.State, who rpc.Credentials, now time.Time) (*access.Subject, string) {
+	if who.Login != nil {
+		return identifyLogin(state, who.Login, now)
+	}
 	if who.Token != (access.TokenHash{}) {
 		token, known := state.Token(who.Token)
 		switch {
 		case !known:
 			return nil, "the token is not known here, or was taken back"
-		case !token.Expires.IsZero() && !now.Before(token.Expires):
-			return nil, fmt.Sprintf("the token %s of the user %s has expired on %s", token.Hash.ID(), token.User, token.Expires.UTC().Format(time.DateTime))
+		case token.Expired(now):
+			return nil, fmt.Sprintf("the token %s of the user %s has expired on %s",
+				token.ID(), token.User, token.Expires.UTC().Format(time.DateTime))
 		}
 		return state.User(token.User), ""
 	}

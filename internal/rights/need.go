@@ -104,6 +104,9 @@ func (n *Need) describe(group string) string {
 	return text
 }
 
+// Written returns the bytes that a write names: its key and value, or the bounds of its range.
+func (n *Need) Written() int { return max(n.Bytes, len(n.from)+len(n.to)) }
+
 // Touches reports whether the need covers any key with a prefix.
 func (n *Need) Touches(prefix []byte) bool {
 	if n.scope != keyRange {

@@ -1,80 +1,175 @@
 package service
 
 import (
+	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// throttle refuses a request that is over the rate of a quota.
+// writeOverhead is what each written key or log entry costs besides its bytes. It equals what an
+// old version takes in the history, so small writes can't compact it sooner than large ones.
+const writeOverhead = 96
+
+// throttle charges a request to its caller's rates, and refuses it if one of them is used up.
 func (s *Service) throttle(r *Request, g Group) error {
-	if g.Store == nil {
-		return nil
-	}
-	quotas := kvmachine.AccessOf(g.Replica).Quotas()
-	var touched []*access.Quota
-	for i := range quotas {
-		q := &quotas[i]
-		if q.Rate != 0 && slices.ContainsFunc(r.Needs(), func(n rights.Need) bool { return n.Touches(q.Prefix) }) {
-			touched = append(touched, q)
+	var charges []charge
+	if g.Store != nil {
+		quotas := kvmachine.AccessOf(g.Replica).Quotas()
+		for i := range quotas {
+			q := &quotas[i]
+			if q.Rate != 0 && slices.ContainsFunc(r.Needs(), func(n rights.Need) bool { return n.Touches(q.Prefix) }) {
+				id := rateID{group: g.Name, prefix: string(q.Prefix), perSecond: uint64(q.Rate)}
+				if r.user != nil {
+					id.user = r.user.Name
+				}
+				charges = append(charges, charge{id, 1})
+			}
 		}
 	}
-	if len(touched) == 0 {
+	if r.user != nil && r.user.Quota.WriteRate != 0 {
+		charges = r.appendWriteCharge(charges, r.writtenBytes())
+	}
+	return s.rates.take(charges)
+}
+
+// ChargeWrite charges bytes that a call writes besides those in its request.
+func (s *Service) ChargeWrite(r *Request, bytes int) error {
+	return s.rates.take(r.appendWriteCharge(nil, bytes))
+}
+
+func (r *Request) appendWriteCharge(charges []charge, bytes int) []charge {
+	if bytes == 0 || r.user == nil || r.user.Quota.WriteRate == 0 {
+		return charges
+	}
+	return append(charges, charge{rateID{user: r.user.Name, perSecond: r.user.Quota.WriteRate}, bytes})
+}
+
+// writtenBytes returns what a request costs of its caller's write rate.
+func (r *Request) writtenBytes() int {
+	if r.Op.has(onLog) {
+		return r.EntryBytes + r.Entries*writeOverhead
+	}
+	bytes := 0
+	for _, n := range r.Needs() {
+		if n.Right == access.Write {
+			bytes += n.Written() + writeOverhead
+		}
+	}
+	return bytes
+}
+
+// rateID names one user's share of a rate: of the requests for a prefix, or, without a group, of
+// written bytes. It includes the limit, so that a changed quota starts afresh.
+type rateID struct {
+	user, group, prefix string
+	perSecond           uint64
+}
+
+// charge is an amount of requests or bytes to take from a rate.
+type charge struct {
+	rateID
+	amount int
+}
+
+// duration returns the time in which the rate allows the amount.
+func (c charge) duration() time.Duration {
+	return time.Duration(float64(c.amount) / float64(c.perSecond) * float64(time.Second))
+}
+
+// rates are the token buckets of this node. Each holds one second's worth.
+type rates struct {
+	mu sync.Mutex
+	// fullAt is when each bucket is full again. A bucket that is missing is full.
+	fullAt map[rateID]time.Time
+	// sweepAt is the size of fullAt at which full buckets are removed.
+	sweepAt int
+}
+
+// take takes all charges, or none if a bucket is empty. A write may overdraw its bucket, so that
+// one larger than the rate can pass.
+func (r *rates) take(charges []charge) error {
+	if len(charges) == 0 {
 		return nil
 	}
-	if q := s.rates.take(g.Name, touched, time.Now()); q != nil {
-		return &rpc.Error{Code: rpc.CodeBusy,
-			Message: fmt.Sprintf("the quota of %q allows %d requests a second on each node", q.Prefix, q.Rate)}
-	}
-	return nil
-}
-
-// rates count the requests that quotas allow, on this node.
-type rates struct {
-	mu    sync.Mutex
-	since map[string]*rate // by group and prefix
-}
-
-// rate has what is left of a second's requests, and grows by as many in a second.
-type rate struct {
-	left float64
-	at   time.Time
-}
-
-// take takes one request from each of the quotas. If one has none left it gives that one and takes
-// nothing, so that who is over its own quota does not use up one that it shares with others.
-func (r *rates) take(group string, quotas []*access.Quota, now time.Time) (exceeded *access.Quota) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, q := range quotas {
-		if r.current(group, q, now).left < 1 {
-			return q
+	now := time.Now()
+	for _, c := range charges {
+		switch used := max(r.fullAt[c.rateID].Sub(now), 0); {
+		case c.group == "" && used >= time.Second:
+			return busy("the quota of the user %s allows writing %d bytes a second on each node", c.user, c.perSecond)
+		case c.group != "" && used+c.duration() > time.Second:
+			return busy("the quota of %q allows %d requests a second on each node", c.prefix, c.perSecond)
 		}
 	}
-	for _, q := range quotas {
-		r.current(group, q, now).left--
+	if r.fullAt == nil {
+		r.fullAt = map[rateID]time.Time{}
+	}
+	if len(r.fullAt) >= r.sweepAt {
+		maps.DeleteFunc(r.fullAt, func(_ rateID, at time.Time) bool { return at.Before(now) })
+		r.sweepAt = 2*len(r.fullAt) + 1024
+	}
+	for _, c := range charges {
+		r.fullAt[c.rateID] = now.Add(max(r.fullAt[c.rateID].Sub(now), 0) + c.duration())
 	}
 	return nil
 }
 
-// current gives what is left of a quota now. REQUIRES: mu.
-func (r *rates) current(group string, q *access.Quota, now time.Time) *rate {
-	name := group + "\x00" + string(q.Prefix)
-	x := r.since[name]
-	if x == nil {
-		if r.since == nil || len(r.since) > access.MaxRecords { // of quotas that are gone
-			r.since = map[string]*rate{}
-		}
-		x = &rate{left: float64(q.Rate), at: now}
-		r.since[name] = x
+func busy(format string, args ...any) error {
+	return &rpc.Error{Code: rpc.CodeBusy, Message: fmt.Sprintf(format, args...)}
+}
+
+// withOwner returns the context for a call. A lease that it grants belongs to the caller.
+func (r *Request) withOwner(ctx context.Context) context.Context {
+	if r.Op != OpGrant || r.user == nil {
+		return ctx
 	}
-	x.left = min(x.left+now.Sub(x.at).Seconds()*float64(q.Rate), float64(q.Rate))
-	x.at = now
-	return x
+	return session.WithOwner(ctx, session.Owner{User: r.user.Name, MaxLeases: r.user.Quota.MaxLeases})
+}
+
+// watchCounts are the numbers of open watches on this node, by user.
+type watchCounts struct {
+	mu   sync.Mutex
+	open map[string]uint32
+}
+
+// OpenWatch counts a watch of a caller, or fails with model.ErrQuota. Call release once, when the
+// watch has ended. release is never nil.
+func (s *Service) OpenWatch(who rpc.Credentials) (release func(), err error) {
+	if state := s.AccessState(); state != nil && state.AuthEnabled() {
+		if user, _ := rights.Identify(state, who, time.Now()); user != nil {
+			return s.watches.add(user.Name, user.Quota.MaxWatches)
+		}
+	}
+	return func() {}, nil
+}
+
+func (w *watchCounts) add(user string, most uint32) (release func(), err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if most > 0 && w.open[user] >= most {
+		return func() {}, &model.InvalidError{Field: "quota", Err: model.ErrQuota, Problem: fmt.Sprintf(
+			"the user %s may have %d watches on each node: close some, or raise the quota", user, most)}
+	}
+	if w.open == nil {
+		w.open = map[string]uint32{}
+	}
+	w.open[user]++
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.open[user]--; w.open[user] == 0 {
+			delete(w.open, user)
+		}
+	}, nil
 }

@@ -39,6 +39,8 @@ type Request struct {
 	// Lease is the lease that is attached, revoked or inspected, and Leases are those to renew.
 	Lease  model.LeaseID
 	Leases []model.LeaseID
+	// Entries and EntryBytes are the number and total size of the entries to append to a log.
+	Entries, EntryBytes int
 	// Session is set for a write of a session.
 	Session session.Write
 

@@ -54,12 +54,14 @@ type Service struct {
 	recorded atomic.Int32
 	sawUsers atomic.Bool
 	rates    rates
+	watches  watchCounts
+	hasher   *hasher
 	warnings rpc.Warnings
 }
 
 // New returns a Service.
 func New(opts Options) *Service {
-	s := &Service{opts: opts}
+	s := &Service{opts: opts, hasher: newHasher()}
 	s.recorded.Store(int32(readUsersFile(opts.Dir)))
 	return s
 }
@@ -111,7 +113,7 @@ func (s *Service) attempt(ctx context.Context, r *Request, g Group, call func(co
 	if r.Session.Allowed = r.allowed; r.Session != (session.Write{}) {
 		ctx = session.With(ctx, r.Session)
 	}
-	return s.route(ctx, r, g, call)
+	return s.route(r.withOwner(ctx), r, g, call)
 }
 
 // checkGroup fails if the group can't serve the operation.

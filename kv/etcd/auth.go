@@ -2,9 +2,6 @@ package etcd
 
 import (
 	"context"
-	"crypto/pbkdf2"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"time"
 
@@ -13,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ledgerkv/ledgerkv/internal/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/service"
@@ -26,27 +24,10 @@ import (
 type auth struct {
 	pb.UnimplementedAuthServer
 	*Server
-	// hashing has room for one: passwords take one processor at most.
-	hashing chan struct{}
 }
 
 // root is etcd's name for the first user, and for the role access.AdminRole.
 const root = "root"
-
-// passwordRounds makes guessing slow for somebody who has a backup. Stored tokens depend on it.
-const passwordRounds = 600_000
-
-// tokenOf gives the token that a user's password stands for.
-func (a *auth) tokenOf(ctx context.Context, user, password string) (string, error) {
-	select {
-	case a.hashing <- struct{}{}:
-		defer func() { <-a.hashing }()
-	case <-ctx.Done():
-		return "", answer(ctx.Err())
-	}
-	key, err := pbkdf2.Key(sha256.New, password, []byte("ledgerkv password of "+user), passwordRounds, sha256.Size)
-	return hex.EncodeToString(key), err
-}
 
 // newest returns the access state with all changes that any member has answered, to any caller.
 func (a *auth) newest(ctx context.Context) (*access.State, error) {
@@ -71,37 +52,31 @@ func (a *auth) AuthStatus(ctx context.Context, _ *pb.AuthStatusRequest) (*pb.Aut
 	if err != nil {
 		return nil, err
 	}
-	return &pb.AuthStatusResponse{Header: a.header(), Enabled: state.Closed(), AuthRevision: state.Version}, nil
+	return &pb.AuthStatusResponse{Header: a.header(), Enabled: state.AuthEnabled(), AuthRevision: state.Version}, nil
 }
 
-// Authenticate gives the token that a client sends with each request. A token does as a password.
+// Authenticate returns the token that a client sends with each request.
 func (a *auth) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
-	state, err := a.newest(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if !state.Closed() {
-		return nil, rpctypes.ErrGRPCAuthNotEnabled
-	}
-	valid := func(token string) bool {
-		return r.Name != "" && userOf(state, rpc.Credentials{Token: access.HashToken(token)}) == r.Name
-	}
-	token := r.Password
-	if !valid(token) {
-		if token, err = a.tokenOf(ctx, r.Name, r.Password); err != nil {
-			return nil, err
+	request, wrong := a.request(ctx, service.OpLogin), false
+	request.Level = &kv.Linearizable
+	token, err := serve(ctx, a.Server, &request, func(ctx context.Context, g service.Group) (string, error) {
+		if !kvmachine.AccessOf(g.Replica).AuthEnabled() {
+			return "", rpctypes.ErrGRPCAuthNotEnabled
 		}
+		token, err := a.svc.Login(ctx, &request, g, r.Name, r.Password)
+		wrong = errcode.Of(err) == rpc.CodeDenied
+		return token, err
+	})
+	if wrong {
+		err = rpctypes.ErrGRPCAuthFailed
 	}
-	if !valid(token) {
-		return nil, rpctypes.ErrGRPCAuthFailed
-	}
-	return &pb.AuthenticateResponse{Header: a.header(), Token: token}, nil
+	return &pb.AuthenticateResponse{Header: a.header(), Token: token}, err
 }
 
 // AuthEnable changes nothing: the first user has enabled it.
 func (a *auth) AuthEnable(ctx context.Context, _ *pb.AuthEnableRequest) (*pb.AuthEnableResponse, error) {
 	state, err := a.newest(ctx)
-	if err == nil && !state.Closed() {
+	if err == nil && !state.AuthEnabled() {
 		err = rpctypes.ErrGRPCRootUserNotExist
 	}
 	return &pb.AuthEnableResponse{Header: a.header()}, err
@@ -110,7 +85,7 @@ func (a *auth) AuthEnable(ctx context.Context, _ *pb.AuthEnableRequest) (*pb.Aut
 // AuthDisable is refused while there are users: it would have to remove them, which etcd does not.
 func (a *auth) AuthDisable(ctx context.Context, _ *pb.AuthDisableRequest) (*pb.AuthDisableResponse, error) {
 	state, err := a.inspect(ctx)
-	if err == nil && state.Closed() {
+	if err == nil && state.AuthEnabled() {
 		err = status.Error(codes.FailedPrecondition, "etcdserver: authentication is enabled while there are users; ledgerkv user remove --open removes them")
 	}
 	return &pb.AuthDisableResponse{Header: a.header()}, err

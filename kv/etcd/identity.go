@@ -3,9 +3,9 @@ package etcd
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"net"
 	"strings"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/credentials"
@@ -78,8 +78,20 @@ func senderOf(ctx context.Context) (who rpc.Credentials) {
 	id := identityOf(ctx)
 	who.Name, who.Node = id.name, id.node
 	token := cmp.Or(firstValue(ctx, rpctypes.TokenFieldNameGRPC), firstValue(ctx, rpctypes.TokenFieldNameSwagger))
-	if token = strings.TrimPrefix(token, "Bearer "); token != "" {
-		who.Token = sha256.Sum256([]byte(token))
+	if who = who.WithToken(strings.TrimPrefix(token, "Bearer ")); who.Login != nil {
+		who.Login.Pinned = ctx.Value(pinnedLogin{}) != nil || time.Now().Unix() < who.Login.Expires
 	}
 	return who
+}
+
+type pinnedLogin struct{}
+
+// pinLogin returns the context for a stream or a long wait. If the client's login is valid now, it
+// does not expire for the requests that are made with that context, because etcd's clients can't
+// renew the token of an open stream. A change of the password still ends it.
+func pinLogin(ctx context.Context) context.Context {
+	if login := senderOf(ctx).Login; login != nil && login.Pinned {
+		return context.WithValue(ctx, pinnedLogin{}, true)
+	}
+	return ctx
 }

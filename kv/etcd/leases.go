@@ -68,7 +68,7 @@ const renewalsAhead = 1024
 // a log entry, so the requests that have come meanwhile share the next one. The stream ends when the
 // replica falls behind, so that the client renews at another member.
 func (l *leases) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
-	err := l.store.WhileKeepingUp(stream.Context(), func(ctx context.Context) error { return l.keepAlive(ctx, stream) })
+	err := l.store.WhileKeepingUp(pinLogin(stream.Context()), func(ctx context.Context) error { return l.keepAlive(ctx, stream) })
 	return l.streamError(stream.Context(), err)
 }
 

@@ -82,9 +82,9 @@ func (q queue) observe(stream grpc.ServerStream) error {
 	if err := stream.RecvMsg(r); err != nil {
 		return err
 	}
-	line := lockqueue.Named(string(r.Name))
+	ctx, line := pinLogin(stream.Context()), lockqueue.Named(string(r.Name))
 	for told := int64(0); ; {
-		first, header, err := q.first(stream.Context(), line)
+		first, header, err := q.first(ctx, line)
 		if err != nil {
 			return err
 		}
@@ -95,7 +95,7 @@ func (q queue) observe(stream grpc.ServerStream) error {
 			}
 		}
 		counts := func(e *model.Event) bool { return line.Has(&e.Item) || bytes.Equal(e.Item.Key, first.GetKey()) }
-		if err := q.changed(stream.Context(), []byte(line), model.PrefixEnd([]byte(line)), header.Revision, counts); err != nil {
+		if err := q.changed(ctx, []byte(line), model.PrefixEnd([]byte(line)), header.Revision, counts); err != nil {
 			return err
 		}
 	}

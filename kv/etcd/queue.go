@@ -45,6 +45,7 @@ var (
 // enter takes a place behind all others, or finds the one that the lease has, and waits until it is
 // the first.
 func (q queue) enter(ctx context.Context, name []byte, lease int64, value []byte) (p place, header *pb.ResponseHeader, err error) {
+	ctx = pinLogin(ctx)
 	if lease == 0 {
 		granted, err := (&leases{Server: q.keys.Server}).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: queueTTL})
 		if err != nil {
@@ -152,6 +153,11 @@ func (q queue) first(ctx context.Context, line lockqueue.Queue) (*mvccpb.KeyValu
 
 // changed blocks until there is an event of interest behind a revision, or nobody knows any more.
 func (q queue) changed(ctx context.Context, from, to []byte, revision int64, counts func(*model.Event) bool) error {
+	release, err := q.keys.svc.OpenWatch(senderOf(ctx))
+	if err != nil {
+		return answer(err)
+	}
+	defer release()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(q.keys.ctx, cancel)()

@@ -109,7 +109,7 @@ func New(opts Options) (*Server, error) {
 	pb.RegisterLeaseServer(s.grpc, &leases{Server: s})
 	pb.RegisterClusterServer(s.grpc, &cluster{Server: s})
 	pb.RegisterMaintenanceServer(s.grpc, &maintenance{Server: s})
-	pb.RegisterAuthServer(s.grpc, &auth{Server: s, hashing: make(chan struct{}, 1)})
+	pb.RegisterAuthServer(s.grpc, &auth{Server: s})
 	s.registerQueues()
 	grpc_health_v1.RegisterHealthServer(s.grpc, s.health)
 	handler, err := s.gateway()

@@ -24,6 +24,9 @@ func (s *Server) transact(ctx context.Context, request *service.Request, r *pb.T
 		if err != nil {
 			return nil, err
 		}
+		if err := s.svc.ChargeWrite(request, t.keptBytes); err != nil {
+			return nil, err
+		}
 		txn := outer.txn
 		if len(t.seen) > 0 {
 			txn = model.If(t.seen...).Then(model.Nested(txn))
@@ -81,6 +84,8 @@ type translation struct {
 	ctx    context.Context
 	// seen are the revisions at which keys were read whose value or lease is kept.
 	seen []model.Compare
+	// keptBytes is the size of the values that are kept, and so written again.
+	keptBytes int
 	// level is that of the reads.
 	level kv.ReadLevel
 	// deleted is what the operations before the one at hand have deleted: the store writes a key once
@@ -227,6 +232,7 @@ func (t *translation) putOp(r *pb.PutRequest) ([]model.Op, reply, error) {
 		}
 		if r.IgnoreValue {
 			value = item.Value
+			t.keptBytes += len(value)
 		}
 		if r.IgnoreLease {
 			lease = item.Lease

@@ -3,7 +3,7 @@ package etcd
 import (
 	"context"
 	"slices"
-	"time"
+	"sync"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -16,6 +16,7 @@ import (
 // UserAdd makes a user. The first one enables authentication, so it has to be root, who gets the
 // role root.
 func (a *auth) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.AuthUserAddResponse, error) {
+	setPassword := a.hashOnce(ctx, r.Name, r.Password)
 	err := a.change(ctx, func(state *access.State) ([]access.Change, error) {
 		user, noPassword := access.User{Name: r.Name}, r.Options.GetNoPassword()
 		switch {
@@ -23,7 +24,7 @@ func (a *auth) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.AuthU
 			return nil, rpctypes.ErrGRPCUserEmpty
 		case state.User(r.Name) != nil:
 			return nil, rpctypes.ErrGRPCUserAlreadyExist
-		case state.Closed():
+		case state.AuthEnabled():
 		case r.Name != root || noPassword && senderOf(ctx).Name != root:
 			return nil, status.Error(codes.FailedPrecondition, "etcdserver: the first user enables authentication: add root first, with a password or with its certificate")
 		default:
@@ -32,18 +33,19 @@ func (a *auth) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.AuthU
 		if noPassword {
 			return []access.Change{access.SetUser(user)}, nil
 		}
-		password, err := a.setPassword(ctx, r.Name, r.Password)
+		password, err := setPassword()
 		return []access.Change{access.SetUser(user), password}, err
 	})
 	return &pb.AuthUserAddResponse{Header: a.header()}, err
 }
 
-func (a *auth) setPassword(ctx context.Context, user, password string) (access.Change, error) {
-	if password == "" {
-		return access.Change{}, status.Error(codes.InvalidArgument, "etcdserver: the password is empty")
-	}
-	token, err := a.tokenOf(ctx, user, password)
-	return access.SetToken(access.Token{Hash: access.HashToken(token), User: user, Created: time.Now().Truncate(time.Second)}), err
+// hashOnce returns a function that hashes a new password when it is first called: after the caller's
+// rights are checked, and not again if the change is repeated.
+func (a *auth) hashOnce(ctx context.Context, user, password string) func() (access.Change, error) {
+	return sync.OnceValues(func() (access.Change, error) {
+		record, err := a.svc.HashPassword(ctx, user, password)
+		return access.SetToken(record), err
+	})
 }
 
 // changeUser is change for a user that exists. plan gets a copy of it.
@@ -57,11 +59,16 @@ func (a *auth) changeUser(ctx context.Context, name string, plan func(*access.St
 	})
 }
 
-// UserChangePassword replaces all tokens of a user by that of the password.
+// UserChangePassword replaces all tokens of a user with the password, which ends its logins.
 func (a *auth) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePasswordRequest) (*pb.AuthUserChangePasswordResponse, error) {
-	err := a.changeUser(ctx, r.Name, func(_ *access.State, user access.User) ([]access.Change, error) {
-		password, err := a.setPassword(ctx, r.Name, r.Password)
-		return []access.Change{access.RemoveUser(r.Name), access.SetUser(user), password}, err
+	setPassword := a.hashOnce(ctx, r.Name, r.Password)
+	err := a.changeUser(ctx, r.Name, func(state *access.State, user access.User) ([]access.Change, error) {
+		password, err := setPassword()
+		changes := []access.Change{access.RemoveUser(r.Name), access.SetUser(user), password}
+		if quota := state.User(r.Name).Quota; quota.User != "" {
+			changes = append(changes, access.SetUserQuota(quota))
+		}
+		return changes, err
 	})
 	return &pb.AuthUserChangePasswordResponse{Header: a.header()}, err
 }

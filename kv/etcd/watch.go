@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -36,6 +37,8 @@ const (
 type watchStream struct {
 	server *Server
 	stream pb.Watch_WatchServer
+	// ctx is that of the stream, with its login pinned.
+	ctx    context.Context
 	all    map[int64]*watcher
 	nextID int64
 
@@ -46,10 +49,11 @@ type watchStream struct {
 
 // Watch serves the watches of a client.
 func (w *watches) Watch(stream pb.Watch_WatchServer) (err error) {
-	s := &watchStream{server: w.Server, stream: stream, all: map[int64]*watcher{}, signal: make(chan struct{}, 1)}
+	s := &watchStream{server: w.Server, stream: stream, ctx: pinLogin(stream.Context()),
+		all: map[int64]*watcher{}, signal: make(chan struct{}, 1)}
 	defer func() {
 		for _, x := range s.all {
-			x.changes.Close()
+			s.remove(x)
 		}
 	}()
 	requests := receive(stream.Context(), stream.Recv, 0)
@@ -142,6 +146,7 @@ func (s *watchStream) request(r *pb.WatchRequest) error {
 
 func (s *watchStream) remove(w *watcher) {
 	w.changes.Close()
+	w.release()
 	delete(s.all, w.id)
 }
 
@@ -174,7 +179,7 @@ func (s *watchStream) create(r *pb.WatchCreateRequest) error {
 	if isEmpty(from, to) {
 		return refuse("mvcc: watcher range is empty")
 	}
-	ctx, opts := s.stream.Context(), kv.WatchOptions{From: from, To: to, Previous: r.PrevKv}
+	ctx, opts := s.ctx, kv.WatchOptions{From: from, To: to, Previous: r.PrevKv}
 	request := s.server.request(ctx, service.OpWatch)
 	request.From, request.To = from, to
 	if r.StartRevision > 0 {
@@ -182,21 +187,23 @@ func (s *watchStream) create(r *pb.WatchCreateRequest) error {
 	} else { // What the client has seen at any member has to lie before its watch.
 		request.Level = &kv.Linearizable
 	}
+	release, overQuota := s.server.svc.OpenWatch(request.Who)
 	begin := func(context.Context) error {
 		if _, newest := kvmachine.Revisions(s.server.group); r.StartRevision == 0 {
 			opts.Revision = newest + 1
 		}
-		return opts.Validate()
+		return cmp.Or(overQuota, opts.Validate())
 	}
 	err := s.server.streamError(ctx, s.server.store.WhileKeepingUp(ctx,
 		func(ctx context.Context) error { return s.server.runInStream(ctx, request, begin) }))
-	if status.Code(err) == codes.Unavailable {
-		return err // the client watches on another member
-	}
 	if err != nil {
-		return refuse(err.Error())
+		if release(); status.Code(err) == codes.Unavailable {
+			return err // the client watches on another member
+		}
+		return refuse(cmp.Or(overQuota, err).Error())
 	}
-	w := &watcher{id: id, request: r, start: opts.Revision, told: time.Now(), allowed: s.server.svc.Stream(&request).Check}
+	w := &watcher{id: id, request: r, start: opts.Revision, told: time.Now(), release: release,
+		allowed: s.server.svc.Stream(&request).Check}
 	w.changes = kvmachine.NewWatcher(s.server.group, opts, func() { s.wake(w) })
 	s.all[id] = w
 	header := s.server.header()

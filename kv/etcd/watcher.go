@@ -20,6 +20,8 @@ type watcher struct {
 	changes *kvmachine.Watcher
 	// allowed fails once the client may not read the keys any more.
 	allowed func() error
+	// release returns the watch to its user's quota.
+	release func()
 	// start is the first revision that the client wants. It has all events up to sent, and none
 	// behind it.
 	start, sent kv.Revision

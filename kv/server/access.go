@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -21,7 +22,11 @@ func readAccess(ctx context.Context, store *kv.Store) (rpc.Message, error) {
 	}
 	out := &rpc.AccessResult{Version: state.Version}
 	for _, c := range state.Records() {
-		out.Records = append(out.Records, rpc.AccessRecord{Kind: uint8(c.Kind), Name: []byte(c.Name), Record: c.Record})
+		list := &out.Records
+		if c.Format() > kvmachine.FormatAccess {
+			list = &out.Newer
+		}
+		*list = append(*list, rpc.AccessRecord{Kind: uint8(c.Kind), Name: []byte(c.Name), Record: c.Record})
 	}
 	for _, u := range uses {
 		out.Uses = append(out.Uses, rpc.QuotaUse{Prefix: u.Prefix, Bytes: u.Bytes, Keys: u.Keys})
@@ -54,11 +59,11 @@ func (h handler) changeAccess(
 // checkFirstUser refuses to enable authentication if no administrator could log in afterwards.
 // certified is the name in the caller's certificate.
 func checkFirstUser(state *access.State, certified string, changes []access.Change) error {
-	if state == nil || state.Closed() {
+	if state == nil || state.AuthEnabled() {
 		return nil
 	}
 	next, _, err := state.Apply(changes)
-	if err != nil || !next.Closed() {
+	if err != nil || !next.AuthEnabled() {
 		return nil // ChangeAccess says what is wrong
 	}
 	isAdmin := func(u *access.Subject) bool { return u != nil && u.Has(access.Admin, "") }

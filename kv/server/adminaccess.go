@@ -99,7 +99,7 @@ func (s *Server) identifyCaller(r *http.Request) (user string, err error) {
 		if who.Name, err = CertifiedUser(r); err != nil {
 			return "", err
 		}
-	} else if scheme, token, _ := strings.Cut(given, " "); strings.EqualFold(scheme, "Bearer") {
+	} else if scheme, token, _ := strings.Cut(given, " "); strings.EqualFold(scheme, "Bearer") && strings.TrimSpace(token) != "" {
 		who = who.WithToken(strings.TrimSpace(token))
 	} else {
 		return "", fmt.Errorf("expected Authorization: Bearer TOKEN, found another kind: %.20q", scheme)

@@ -117,6 +117,12 @@ func describe(r *service.Request, args rpc.Message) error {
 			r.Level, r.AnyReplica = &a.Txn.Level, a.AnyReplica
 		}
 		return a.Txn.Validate()
+	case *rpc.AppendArgs:
+		r.Entries, r.EntryBytes = 1, len(a.Body)
+	case *rpc.AppendBatchArgs:
+		for _, entry := range a.Bodies {
+			r.Entries, r.EntryBytes = r.Entries+1, r.EntryBytes+len(entry.Body)
+		}
 	case *rpc.RenewArgs:
 		for _, l := range a.Leases {
 			r.Leases = append(r.Leases, kv.LeaseID(l.ID))

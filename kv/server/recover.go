@@ -50,9 +50,6 @@ func Recover(ctx context.Context, dir, user string, token access.TokenHash) erro
 	if !errors.Is(err, fs.ErrLocked) {
 		return fmt.Errorf("%w: %w", ErrNoNode, err)
 	}
-	if service.HadNoUsers(dir) {
-		return errors.New("server: the cluster has no users, so everybody may do everything: there is nothing to recover")
-	}
 	name := filepath.Join(dir, recoverFile)
 	if _, err := readRecovery(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("server: %s is there, and is no request of this kind: move it away: %w", name, err)
@@ -64,6 +61,17 @@ func Recover(ctx context.Context, dir, user string, token access.TokenHash) erro
 	if err := writeRecovery(dir, name, text); err != nil {
 		return err
 	}
+	// The node's record of whether there are users lags behind the cluster. It updates the record
+	// before it removes the request.
+	err = awaitRemoval(ctx, name)
+	if service.HadNoUsers(dir) {
+		return errors.New("server: the cluster has no users, so everybody may do everything: there is nothing to recover")
+	}
+	return err
+}
+
+// awaitRemoval blocks until the node has removed the request. If ctx ends first, it withdraws it.
+func awaitRemoval(ctx context.Context, name string) error {
 	ticker := time.NewTicker(directoryInterval / 10)
 	defer ticker.Stop()
 	for {
@@ -158,7 +166,7 @@ func (s *Server) recoverAdmin() error {
 		return fmt.Errorf("%s asks for an administrator, which needs a majority of the nodes; it is tried again: %w", name, err)
 	}
 	hash, _ := r.hash() // readRecovery has looked at it
-	if _, done := state.Token(hash); !done && state.Closed() {
+	if _, done := state.Token(hash); !done && state.AuthEnabled() {
 		user := access.User{Name: r.User}
 		if known := state.User(r.User); known != nil {
 			user = known.User
@@ -175,6 +183,12 @@ func (s *Server) recoverAdmin() error {
 			return fmt.Errorf("%s asks for an administrator; it is tried again: %w", name, err)
 		}
 		s.opts.Logger.Warn("made an administrator, as somebody has asked for who can write to the node's directory", "user", r.User, "token", hash.ID(), "file", name)
+	}
+	if err := s.svc.RecordUsers(); err != nil {
+		return err
+	}
+	if !state.AuthEnabled() && !service.HadNoUsers(s.opts.Dir) {
+		return nil // Recover would report success. The record follows once the node has caught up.
 	}
 	return os.Remove(name)
 }

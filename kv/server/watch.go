@@ -24,8 +24,12 @@ func (h handler) watch(ctx context.Context, r *service.Request, call *rpc.Call, 
 	if err := opts.Validate(); err != nil {
 		return err
 	}
+	release, err := h.svc.OpenWatch(r.Who)
+	if err != nil {
+		return err
+	}
 	w := &remoteWatch{all: &h.watches, group: h.group(r.Group), ctx: ctx, call: call, permission: h.svc.Stream(r),
-		often: args.Progress, told: opts.Revision - 1}
+		often: args.Progress, told: opts.Revision - 1, release: release}
 	w.changes = kvmachine.NewWatcher(w.group.Group.Group, opts, w.wake)
 	h.watches.add(w)
 	call.Keep(w.wake)
@@ -57,6 +61,8 @@ type remoteWatch struct {
 	changes watchChanges
 	// permission may be withdrawn.
 	permission *rights.Stream
+	// release, if not nil, returns the watch to its user's quota.
+	release func()
 	// rest are the events of a batch up to revision that were not sent yet.
 	rest     []model.Event
 	revision kv.Revision
@@ -222,6 +228,9 @@ func eventOf(e *model.Event) rpc.Event {
 func (w *remoteWatch) done(more bool, err error) {
 	if err != nil {
 		w.changes.Close()
+		if w.release != nil {
+			w.release()
+		}
 	}
 	w.all.mu.Lock()
 	if w.rest == nil {

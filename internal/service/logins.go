@@ -1,0 +1,109 @@
+package service
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+)
+
+const (
+	// loginLifetime is how long a login token is valid.
+	loginLifetime = time.Hour
+	// maxPasswordBytes bounds what a login holds while it waits for a hash.
+	maxPasswordBytes = 4096
+	// markTimeout bounds the write with which a login marks a password of an older version.
+	markTimeout = time.Second
+)
+
+// Login is the call of OpLogin. It returns a token for a user's password, or for one of its tokens
+// in place of the password. It fails with rpc.CodeDenied if the name or the password is wrong, and
+// with rpc.CodeBusy if too many logins are waiting. REQUIRES: g is the store with the users.
+func (s *Service) Login(ctx context.Context, r *Request, g Group, name, password string) (token string, err error) {
+	if len(password) > maxPasswordBytes {
+		return "", rights.Denied("a login failed: the password has more than %d bytes", maxPasswordBytes)
+	}
+	state := kvmachine.AccessOf(g.Replica)
+	if password != "" {
+		if user, _ := rights.Identify(state, rpc.Credentials{}.WithToken(password), time.Now()); user != nil && user.Name == name {
+			return password, nil
+		}
+	}
+	recordOf := func(key rights.PasswordKey) (access.Token, bool) {
+		record, found := state.Token(key.Hash())
+		return record, found && record.User == name && !record.Expired(time.Now())
+	}
+	a := attempt{address: r.Address, password: password, salts: [][]byte{nil},
+		correct: func(key rights.PasswordKey) bool { _, correct := recordOf(key); return correct }}
+	// An unknown name takes the time of a hash too. It is not logged, as it may be a password.
+	problem := "there is no such user"
+	if user := state.User(name); user != nil {
+		a.user, a.salts, problem = name, saltsOf(user), fmt.Sprintf("wrong password for the user %s", name)
+	}
+	key, correct, err := s.hasher.check(ctx, a)
+	switch {
+	case err != nil:
+		return "", err
+	case !correct:
+		return "", rights.Denied("a login failed: %s", problem)
+	}
+	record, _ := recordOf(key)
+	marked := record.IsPassword() || markPassword(ctx, g, state.Version, record)
+	if !marked || g.Replica.Format() < kvmachine.FormatOwners {
+		return key.Token(), nil // the only kind that older nodes accept
+	}
+	return key.LoginToken(name, time.Now().Add(loginLifetime)), nil
+}
+
+// saltsOf returns the salts of a user's passwords. There are several only if a backup was restored
+// over the user. Without any, one of its tokens may be a password that an older version stored.
+func saltsOf(user *access.Subject) (salts [][]byte) {
+	for _, t := range user.Tokens {
+		if t.IsPassword() {
+			salts = append(salts, saltOf(t))
+		}
+	}
+	if salts == nil {
+		salts = append(salts, saltOf(access.Token{User: user.Name}))
+	}
+	return salts
+}
+
+func saltOf(t access.Token) []byte {
+	if t.Salt == [len(t.Salt)]byte{} {
+		return []byte("ledgerkv password of " + t.User)
+	}
+	return t.Salt[:]
+}
+
+// markPassword records that a token which an older version has stored is a password, so that
+// listings hide its hash and login tokens can refer to it. Clients that hold the token can go on
+// using it. A failure is harmless: the next login tries again.
+func markPassword(ctx context.Context, g Group, version uint64, t access.Token) (marked bool) {
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	password := access.Password(t.User, t.Hash, t.Salt)
+	password.Expires = t.Expires
+	_, _ = g.Store.ChangeAccess(ctx, version, access.SetToken(password)) // another login may be first
+	now, _ := kvmachine.AccessOf(g.Replica).Token(t.Hash)
+	return now.IsPassword()
+}
+
+// HashPassword returns the record for a user's new password. It has a random salt unless older nodes
+// may be in the cluster. Call it only for a caller who may change passwords.
+func (s *Service) HashPassword(ctx context.Context, user, password string) (access.Token, error) {
+	if password == "" || len(password) > maxPasswordBytes {
+		return access.Token{}, rpc.BadRequest("password", "expected 1 to %d bytes, found %d", maxPasswordBytes, len(password))
+	}
+	record := access.Token{User: user}
+	if s.Users().Replica.Format() >= kvmachine.FormatOwners {
+		_, _ = rand.Read(record.Salt[:]) // never fails
+	}
+	key, err := s.hasher.hash(ctx, password, saltOf(record))
+	return access.Password(user, key.Hash(), record.Salt), err
+}

@@ -1,0 +1,176 @@
+package etcd
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/server"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// loginNode is a node with an etcd port that checks users.
+type loginNode struct {
+	t       *testing.T
+	store   *kv.Store
+	conn    *grpc.ClientConn
+	logFile string
+}
+
+// openLoginNode opens a node that knows the entry formats up to format, with that one in force.
+func openLoginNode(t *testing.T, format uint32) *loginNode {
+	n := &loginNode{t: t, logFile: filepath.Join(t.TempDir(), "log")}
+	log, err := os.Create(n.logFile)
+	require.NoError(t, err)
+	t.Cleanup(func() { log.Close() })
+	var users *server.Server
+	n.store, err = kv.Open(kv.Options{Dir: t.TempDir(), Logger: slog.New(slog.NewTextHandler(log, nil)),
+		NodeOptions: node.Options{Format: format},
+		Serve:       server.Ports(server.PortOptions{Client: "127.0.0.1:0", Serving: func(s *server.Server) { users = s }})})
+	require.NoError(t, err)
+	t.Cleanup(func() { n.store.Close() })
+	require.NoError(t, n.store.RaiseFormat(t.Context(), format))
+	s, err := New(Options{Store: n.store, Server: users})
+	require.NoError(t, err)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	go s.Serve(l)
+	t.Cleanup(func() { s.Close() })
+	n.conn, err = grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	require.NoError(t, err)
+	t.Cleanup(func() { n.conn.Close() })
+	return n
+}
+
+func (n *loginNode) change(changes ...access.Change) {
+	_, err := n.store.ChangeAccess(n.t.Context(), 0, changes...)
+	require.NoError(n.t, err)
+}
+
+func (n *loginNode) with(token string) context.Context {
+	return metadata.AppendToOutgoingContext(n.t.Context(), rpctypes.TokenFieldNameGRPC, token)
+}
+
+func (n *loginNode) login(name, password string) (string, error) {
+	r, err := pb.NewAuthClient(n.conn).Authenticate(n.t.Context(), &pb.AuthenticateRequest{Name: name, Password: password})
+	return r.GetToken(), err
+}
+
+func (n *loginNode) get(token string) error {
+	_, err := pb.NewKVClient(n.conn).Range(n.with(token), &pb.RangeRequest{Key: []byte("k")})
+	return err
+}
+
+func (n *loginNode) root() *access.Subject {
+	state, err := n.store.Access(n.t.Context())
+	require.NoError(n.t, err)
+	return state.User(root)
+}
+
+var setRoot = access.SetUser(access.User{Name: root, Roles: []string{access.AdminRole}})
+
+// releasedToken is what released versions derive from the password "secret" of root.
+const releasedToken = "9499bfb4c6c2582c864b7ccf02804012a036dcdf2a02791a32bb16646445e529"
+
+func TestPasswordsOfOlderVersionsKeepWorking(t *testing.T) {
+	t.Parallel()
+	n := openLoginNode(t, 5)
+	n.change(setRoot, access.SetToken(access.Token{Hash: access.HashToken(releasedToken), User: root, Created: time.Now()}),
+		access.SetUserQuota(access.UserQuota{User: root, MaxLeases: 5}))
+	token, err := n.login(root, "secret")
+	require.NoError(t, err)
+	require.NotContains(t, token, releasedToken)
+	require.NoError(t, n.get(token))
+	require.NoError(t, n.get(releasedToken), "clients that logged in before the upgrade go on")
+	require.Equal(t, "password:root", n.root().Tokens[0].ID())
+
+	_, err = pb.NewAuthClient(n.conn).UserChangePassword(n.with(token), &pb.AuthUserChangePasswordRequest{Name: root, Password: "secret"})
+	require.NoError(t, err)
+	require.NotZero(t, n.root().Tokens[0].Salt)
+	require.EqualValues(t, 5, n.root().Quota.MaxLeases)
+	require.ErrorIs(t, n.get(token), rpctypes.ErrGRPCInvalidAuthToken)
+	require.ErrorIs(t, n.get(releasedToken), rpctypes.ErrGRPCInvalidAuthToken)
+	token, err = n.login(root, "secret")
+	require.NoError(t, err)
+	require.NoError(t, n.get(token))
+}
+
+func TestLoginsBelowFormat5SuitOlderNodesAndStayOutOfTheLog(t *testing.T) {
+	t.Parallel()
+	n := openLoginNode(t, 4)
+	_, err := pb.NewAuthClient(n.conn).UserAdd(t.Context(), &pb.AuthUserAddRequest{Name: root, Password: "secret"})
+	require.NoError(t, err)
+	token, err := n.login(root, "secret")
+	require.NoError(t, err)
+	require.Equal(t, releasedToken, token)
+	for _, wrong := range [][2]string{{root, "a guess"}, {"secret", root}} {
+		_, err = n.login(wrong[0], wrong[1])
+		require.ErrorIs(t, err, rpctypes.ErrGRPCAuthFailed)
+	}
+	require.NoError(t, n.store.Close())
+	log, err := os.ReadFile(n.logFile)
+	require.NoError(t, err)
+	require.Contains(t, string(log), "wrong password for the user root")
+	for _, secret := range []string{"secret", "a guess", token[:8], access.HashToken(token).ID()} {
+		require.NotContains(t, string(log), secret)
+	}
+}
+
+func TestAStreamOutlastsItsLogin(t *testing.T) {
+	t.Parallel()
+	expired := rights.PasswordKey{1}.LoginToken(root, time.Now().Add(-time.Second))
+	ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs(rpctypes.TokenFieldNameGRPC, expired))
+	require.False(t, senderOf(pinLogin(ctx)).Login.Pinned)
+
+	valid := rights.PasswordKey{1}.LoginToken(root, time.Now().Add(time.Hour))
+	ctx = pinLogin(metadata.NewIncomingContext(t.Context(), metadata.Pairs(rpctypes.TokenFieldNameGRPC, valid)))
+	later := metadata.NewIncomingContext(ctx, metadata.Pairs(rpctypes.TokenFieldNameGRPC, expired))
+	require.True(t, senderOf(later).Login.Pinned)
+}
+
+func TestQuotasOfAUserAtTheEtcdPort(t *testing.T) {
+	t.Parallel()
+	n := openLoginNode(t, 5)
+	n.change(setRoot, access.SetToken(access.Token{Hash: access.HashToken("token"), User: root}),
+		access.SetUserQuota(access.UserQuota{User: root, MaxLeases: 1, MaxWatches: 1, WriteRate: 1000}))
+	ctx := n.with("token")
+	for _, want := range []error{nil, rpctypes.ErrGRPCNoSpace} {
+		_, err := pb.NewLeaseClient(n.conn).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 600})
+		require.ErrorIs(t, err, want)
+	}
+
+	stream, err := pb.NewWatchClient(n.conn).Watch(ctx)
+	require.NoError(t, err)
+	ask := func(r *pb.WatchRequest) *pb.WatchResponse {
+		require.NoError(t, stream.Send(r))
+		response, err := stream.Recv()
+		require.NoError(t, err)
+		return response
+	}
+	create := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("w")}}}
+	require.False(t, ask(create).Canceled)
+	require.Contains(t, ask(create).CancelReason, "may have 1 watches")
+	ask(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{}}})
+	require.False(t, ask(create).Canceled)
+
+	_, err = n.store.Put(ctx, []byte("k"), make([]byte, 1<<20))
+	require.NoError(t, err)
+	for _, want := range []error{nil, rpctypes.ErrGRPCRequestTooManyRequests} {
+		_, err := pb.NewKVClient(n.conn).Put(ctx, &pb.PutRequest{Key: []byte("k"), IgnoreValue: true})
+		require.ErrorIs(t, err, want, "a value that is kept is written again")
+	}
+}
