@@ -40,7 +40,13 @@ type EngineOptions struct {
 	// Logger receives the engines' log. Default: slog.Default(). Its handler never blocks an engine;
 	// see node.Options.Logger.
 	Logger *slog.Logger
+
+	// disk, if set, replaces the operating system's files.
+	disk pebbleDisk
 }
+
+// pebbleDisk is a node's file system that also has a place for Pebble's files, as in package kvtest.
+type pebbleDisk interface{ ConfigurePebble(*pebble.Options) }
 
 // Factory opens the state machines of a node's key-value groups; it implements
 // statemachine.Factory. Safe for concurrent use. Close it after its node.
@@ -72,7 +78,7 @@ func NewFactory(kind EngineKind, opts EngineOptions) (*Factory, error) {
 	if opts.Logger == nil {
 		opts.Logger = slog.Default()
 	}
-	if kind == Pebble {
+	if kind == Pebble && opts.disk == nil {
 		pebble.MakeRoom(opts.Dir)
 	}
 	return &Factory{kind: kind, opts: opts}, nil
@@ -126,7 +132,11 @@ func (f *Factory) shared() (*pebble.Store, error) {
 		return nil, statemachine.ErrClosed
 	}
 	if f.store == nil {
-		store, err := pebble.Open(f.opts.Dir, pebble.Options{CacheBytes: f.opts.CacheBytes, Logger: f.opts.Logger})
+		opts := pebble.Options{CacheBytes: f.opts.CacheBytes, Logger: f.opts.Logger}
+		if f.opts.disk != nil {
+			f.opts.disk.ConfigurePebble(&opts)
+		}
+		store, err := pebble.Open(f.opts.Dir, opts)
 		if err != nil {
 			return nil, err
 		}

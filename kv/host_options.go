@@ -21,7 +21,7 @@ type HostOptions struct {
 	// IDs, names and kinds.
 	Groups []GroupOptions
 	// Engine is BTree (the default) or Pebble, for all stores. Nodes of one cluster may differ. Pebble
-	// uses the operating system's files even if Node.FS is set.
+	// uses the operating system's files even if Node.FS is set, except in package kvtest.
 	Engine EngineKind
 	// CacheBytes is Pebble's memory for its cache and memtables. Default 48 MiB; at least 1 MiB.
 	CacheBytes int64

@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/pace"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -42,33 +41,32 @@ func TestTransactionsThatReadAreBounded(t *testing.T) {
 // a read says of its state is true.
 func TestReadsAtEveryLevelOnEveryReplica(t *testing.T) {
 	t.Parallel()
-	ctx := testContext(t)
-	c := newCluster(t)
-	leader, others := c.leader(ctx)
-	key := b("k")
-	for i := range 5 {
-		for _, s := range append(others, leader) {
-			value := fmt.Appendf(nil, "%d", i)
-			rev, err := leader.Put(ctx, key, value)
-			require.NoError(t, err)
-			written := leader.Group().Applied()
-			for _, level := range []kv.ReadLevel{kv.Linearizable, kv.Lease, kv.AtLeastRevision(rev), kv.AtLeastIndex(kv.Index(written)), kv.MaxStaleness(0)} {
-				got, err := s.GetWith(ctx, key, kv.GetOptions{Level: level})
-				require.NoError(t, err, level)
-				require.Equal(t, value, got.Item.Value, level)
-				require.Equal(t, rev, got.Revision, level)
-				require.GreaterOrEqual(t, got.Applied, kv.Index(written), level)
-				all, err := s.Range(ctx, kv.RangeOptions{Level: level, CountOnly: true})
-				require.NoError(t, err, level)
-				require.Equal(t, kv.RangeResult{Count: 1, Revision: rev, Applied: got.Applied}, all, level)
-				both, err := s.Txn(ctx, kv.If(kv.Value(key).Equals(value)).Then(kv.Get(key)).At(level))
-				require.NoError(t, err, level)
-				require.True(t, both.Succeeded, level)
-				require.Equal(t, got.Item, both.Results[0].Item, level)
-				require.Equal(t, got.Applied, both.Applied, level)
+	onThreeNodes(t, nil, func(ctx context.Context, t *testing.T, c threeNodes) {
+		key := b("k")
+		for i := range 5 {
+			for _, s := range append(c.others, c.leader) {
+				value := fmt.Appendf(nil, "%d", i)
+				rev, err := c.leader.Put(ctx, key, value)
+				require.NoError(t, err)
+				written := c.leader.Group().Applied()
+				for _, level := range []kv.ReadLevel{kv.Linearizable, kv.Lease, kv.AtLeastRevision(rev), kv.AtLeastIndex(kv.Index(written)), kv.MaxStaleness(0)} {
+					got, err := s.GetWith(ctx, key, kv.GetOptions{Level: level})
+					require.NoError(t, err, level)
+					require.Equal(t, value, got.Item.Value, level)
+					require.Equal(t, rev, got.Revision, level)
+					require.GreaterOrEqual(t, got.Applied, kv.Index(written), level)
+					all, err := s.Range(ctx, kv.RangeOptions{Level: level, CountOnly: true})
+					require.NoError(t, err, level)
+					require.Equal(t, kv.RangeResult{Count: 1, Revision: rev, Applied: got.Applied}, all, level)
+					both, err := s.Txn(ctx, kv.If(kv.Value(key).Equals(value)).Then(kv.Get(key)).At(level))
+					require.NoError(t, err, level)
+					require.True(t, both.Succeeded, level)
+					require.Equal(t, got.Item, both.Results[0].Item, level)
+					require.Equal(t, got.Applied, both.Applied, level)
+				}
 			}
 		}
-	}
+	})
 }
 
 // TestReadsWaitForWhatTheyDemand: a revision and an index that are not there yet are waited for,
@@ -115,22 +113,22 @@ func TestReadsWaitForWhatTheyDemand(t *testing.T) {
 // asked any more.
 func TestLeaseReadsNeedNoRound(t *testing.T) {
 	t.Parallel()
-	ctx := testContext(t)
-	c := newClusterWith(t, pace.ElectionTimeout)
-	leader, _ := c.leader(ctx)
-	_, err := leader.Put(ctx, b("a"), b("1"))
-	require.NoError(t, err)
-	for leased := false; !leased; {
-		_, leased = leader.Group().LeaseRead()
-		_, err := leader.Get(ctx, b("a")) // a round brings promises
+	leased := func(opts *kv.HostOptions) { opts.Groups[0].Lease = 400 * time.Millisecond }
+	onThreeNodes(t, leased, func(ctx context.Context, t *testing.T, c threeNodes) {
+		_, err := c.leader.Put(ctx, b("a"), b("1"))
 		require.NoError(t, err)
-	}
-	c.isolate(leader)
-	got, err := leader.GetWith(ctx, b("a"), kv.GetOptions{Level: kv.Lease})
-	require.NoError(t, err)
-	require.Equal(t, b("1"), got.Item.Value)
-	_, err = leader.Range(ctx, kv.RangeOptions{Level: kv.MaxStaleness(time.Nanosecond)})
-	require.NoError(t, err, "a lease proves freshness, too")
+		for leased := false; !leased; {
+			_, leased = c.leader.Group().LeaseRead()
+			_, err := c.leader.Get(ctx, b("a")) // a round brings promises
+			require.NoError(t, err)
+		}
+		c.Isolate(0)
+		got, err := c.leader.GetWith(ctx, b("a"), kv.GetOptions{Level: kv.Lease})
+		require.NoError(t, err)
+		require.Equal(t, b("1"), got.Item.Value)
+		_, err = c.leader.Range(ctx, kv.RangeOptions{Level: kv.MaxStaleness(time.Nanosecond)})
+		require.NoError(t, err, "a lease proves freshness, too")
+	})
 }
 
 func TestLevelsOfTransactions(t *testing.T) {

@@ -5,17 +5,16 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/pace"
+	"testing/synctest"
+
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 )
@@ -257,122 +256,65 @@ func TestAttachRefusesALogGroup(t *testing.T) {
 	require.ErrorContains(t, err, `group "log" is no key-value group`)
 }
 
-// cluster is three nodes over a network and disks in memory, but for Pebble's own.
-type cluster struct {
-	t       *testing.T
-	network *transport.Network
-	clock   *pace.Clock
-	stores  map[kv.NodeID]*kv.Store
+// threeNodes is a cluster, with the store of its leader, node 0, and those of the others.
+type threeNodes struct {
+	*kvtest.Cluster
+	leader *kv.Store
+	others []*kv.Store
 }
 
-func newCluster(t *testing.T) *cluster { return newClusterWith(t, 0) }
-
-// newClusterWith gives a cluster whose leaders have a lease.
-func newClusterWith(t *testing.T, lease time.Duration) *cluster {
-	return newClusterOver(t, lease, func(x transport.Transport) transport.Transport { return x })
-}
-
-// newClusterOver gives a cluster whose nodes have wrapped transports.
-func newClusterOver(t *testing.T, lease time.Duration, wrap func(transport.Transport) transport.Transport) *cluster {
-	c := &cluster{t: t, network: transport.NewNetwork(), clock: pace.New(), stores: map[kv.NodeID]*kv.Store{}}
-	var peers []kv.Peer
-	for i := range 3 {
-		id := kv.NodeID(fmt.Sprintf("n%d", i+1))
-		peers = append(peers, kv.Peer{ID: id, Address: "memory:" + string(id)})
-	}
-	for i, p := range peers {
-		factory, err := kv.NewFactory(kinds[i%2], kv.EngineOptions{Dir: filepath.Join(t.TempDir(), "engines"), Logger: quiet})
-		require.NoError(t, err)
-		t.Cleanup(func() { require.NoError(t, factory.Close()) })
-		n, err := node.Open(node.Options{Dir: "data", ID: p.ID, Peers: peers, Transport: wrap(c.network.Transport(p.ID)), FS: disk.New(uint64(i)), Logger: quiet,
-			Clock: c.clock, ElectionTimeout: pace.ElectionTimeout, HeartbeatInterval: pace.HeartbeatInterval})
-		require.NoError(t, err)
-		t.Cleanup(func() { require.NoError(t, n.Close()) })
-		group, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "kv", Factory: factory, Lease: lease})
-		require.NoError(t, err)
-		c.stores[p.ID], err = kv.Attach(group)
-		require.NoError(t, err)
-	}
-	return c
-}
-
-// leader waits until a store is ready to write and gives it with the others.
-func (c *cluster) leader(ctx context.Context) (leader *kv.Store, others []*kv.Store) {
-	c.t.Helper()
-	ctx, cancel := context.WithCancel(ctx)
-	var waiting sync.WaitGroup
-	defer waiting.Wait()
-	defer cancel()
-	ready := make(chan *kv.Store, len(c.stores))
-	for _, s := range c.stores {
-		waiting.Go(func() {
-			for role := s.Group().Role(); ; {
-				if role.Ready {
-					ready <- s
-					return
-				}
-				var err error
-				if role, err = s.Group().AwaitRole(ctx, role.Seq); err != nil {
-					return
-				}
+// onThreeNodes runs a test in virtual time, on nodes with different engines. configure may be nil.
+func onThreeNodes(t *testing.T, configure func(*kv.HostOptions), test func(context.Context, *testing.T, threeNodes)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
+			if opts.Engine = kinds[i%2]; configure != nil {
+				configure(opts)
 			}
-		})
-	}
-	select {
-	case leader = <-ready:
-		c.clock.Settle()
-	case <-ctx.Done():
-		require.NoError(c.t, ctx.Err(), "no leader")
-	}
-	for _, s := range c.stores {
-		if s != leader {
-			others = append(others, s)
-		}
-	}
-	return leader, others
+		}})
+		test(testContext(t), t, threeNodes{c, c.Store(0), []*kv.Store{c.Store(1), c.Store(2)}})
+	})
 }
 
 func TestStoreOnThreeNodes(t *testing.T) {
 	t.Parallel()
-	ctx := testContext(t)
-	c := newCluster(t)
-	leader, others := c.leader(ctx)
-	for i := range 20 {
-		_, err := leader.Put(ctx, fmt.Append(nil, i), b("v"))
+	onThreeNodes(t, nil, func(ctx context.Context, t *testing.T, c threeNodes) {
+		for i := range 20 {
+			_, err := c.leader.Put(ctx, fmt.Append(nil, i), b("v"))
+			require.NoError(t, err)
+		}
+		last, err := c.leader.Range(ctx, kv.RangeOptions{})
 		require.NoError(t, err)
-	}
-	last, err := leader.Range(ctx, kv.RangeOptions{})
-	require.NoError(t, err)
-	require.Equal(t, 20, last.Count)
+		require.Equal(t, 20, last.Count)
 
-	for _, s := range others {
-		var elsewhere *kv.NotLeaderError
-		alone, err := kv.AttachWith(s.Group(), kv.AttachOptions{LeaderOnly: true})
-		require.NoError(t, err)
-		_, err = alone.Put(ctx, b("a"), nil)
-		require.ErrorAs(t, err, &elsewhere)
-		require.Equal(t, c.stores[elsewhere.Leader], leader)
-		require.NoError(t, s.Group().WaitApplied(ctx, node.Index(last.Applied)))
-		local, err := s.Range(ctx, kv.RangeOptions{Level: kv.Local})
-		require.NoError(t, err)
-		require.GreaterOrEqual(t, local.Applied, last.Applied)
-		require.Equal(t, last.Items, local.Items, "the same on every engine")
-		require.Equal(t, kv.Revision(20), local.Revision)
-	}
+		for _, s := range c.others {
+			var elsewhere *kv.NotLeaderError
+			alone, err := kv.AttachWith(s.Group(), kv.AttachOptions{LeaderOnly: true})
+			require.NoError(t, err)
+			_, err = alone.Put(ctx, b("a"), nil)
+			require.ErrorAs(t, err, &elsewhere)
+			require.Equal(t, c.ID(0), elsewhere.Leader)
+			require.NoError(t, s.Group().WaitApplied(ctx, node.Index(last.Applied)))
+			local, err := s.Range(ctx, kv.RangeOptions{Level: kv.Local})
+			require.NoError(t, err)
+			require.GreaterOrEqual(t, local.Applied, last.Applied)
+			require.Equal(t, last.Items, local.Items, "the same on every engine")
+			require.Equal(t, kv.Revision(20), local.Revision)
+		}
 
-	to := others[0]
-	status, err := to.Status(ctx)
-	require.NoError(t, err)
-	require.Equal(t, kv.Revision(20), status.Revision)
-	target := c.idOf(to)
-	require.NoError(t, leader.Transfer(ctx, target))
-	rev, err := to.Put(ctx, b("after"), nil)
-	require.NoError(t, err, "it waits until it leads")
-	require.Equal(t, kv.Revision(21), rev)
+		to := c.others[0]
+		status, err := to.Status(ctx)
+		require.NoError(t, err)
+		require.Equal(t, kv.Revision(20), status.Revision)
+		target := c.ID(1)
+		require.NoError(t, c.leader.Transfer(ctx, target))
+		rev, err := to.Put(ctx, b("after"), nil)
+		require.NoError(t, err, "it waits until it leads")
+		require.Equal(t, kv.Revision(21), rev)
+	})
 }
 
 // otherResults sends the result of a delete in place of a transaction's.
-type otherResults struct{ transport.Transport }
+type otherResults struct{ *transport.TCP }
 
 func (x otherResults) Send(to kv.NodeID, class transport.Class, frames []transport.Frame) error {
 	for i, f := range frames {
@@ -380,41 +322,20 @@ func (x otherResults) Send(to kv.NodeID, class transport.Class, frames []transpo
 			frames[i].Body = [][]byte{{1, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}}
 		}
 	}
-	return x.Transport.Send(to, class, frames)
+	return x.TCP.Send(to, class, frames)
 }
 
 // TestAWrongResultOfALeaderIsAnError: what another node sends must not end this process.
 func TestAWrongResultOfALeaderIsAnError(t *testing.T) {
 	t.Parallel()
-	ctx := testContext(t)
-	c := newClusterOver(t, 0, func(x transport.Transport) transport.Transport { return otherResults{x} })
-	leader, others := c.leader(ctx)
-	_, err := others[0].Txn(ctx, kv.If().Then(kv.Put(b("a"), b("1"))))
-	require.ErrorIs(t, err, kv.ErrUncertain)
-	item, err := leader.Get(ctx, b("a"))
-	require.NoError(t, err)
-	require.Equal(t, "1", string(item.Value))
-}
-
-// isolate cuts a store's node off from all others.
-func (c *cluster) isolate(s *kv.Store) {
-	id := c.idOf(s)
-	for other := range c.stores {
-		if other != id {
-			c.network.Cut(id, other)
-			c.network.Cut(other, id)
-		}
-	}
-}
-
-func (c *cluster) idOf(s *kv.Store) kv.NodeID {
-	for id, x := range c.stores {
-		if x == s {
-			return id
-		}
-	}
-	c.t.Fatal("not a store of this cluster")
-	return ""
+	wrap := func(opts *kv.HostOptions) { opts.Node.Transport = otherResults{opts.Node.Transport.(*transport.TCP)} }
+	onThreeNodes(t, wrap, func(ctx context.Context, t *testing.T, c threeNodes) {
+		_, err := c.others[0].Txn(ctx, kv.If().Then(kv.Put(b("a"), b("1"))))
+		require.ErrorIs(t, err, kv.ErrUncertain)
+		item, err := c.leader.Get(ctx, b("a"))
+		require.NoError(t, err)
+		require.Equal(t, "1", string(item.Value))
+	})
 }
 
 // TestAWriteGivenUpBeforehandIsNotProposed: it has a definite error, and does not happen.
@@ -438,30 +359,27 @@ func TestAWriteGivenUpBeforehandIsNotProposed(t *testing.T) {
 // ends.
 func TestCallsWaitForALeader(t *testing.T) {
 	t.Parallel()
-	ctx := testContext(t)
-	c := newCluster(t)
-	leader, _ := c.leader(ctx)
-	_, err := leader.Put(ctx, b("a"), b("1"))
-	require.NoError(t, err)
-	c.isolate(leader)
-	c.clock.Hurry()
-	// The leader that was cut off steps down, and then knows of no leader.
-	for role := leader.Group().Role(); role.Leader != ""; {
-		role, err = leader.Group().AwaitRole(ctx, role.Seq)
+	onThreeNodes(t, nil, func(ctx context.Context, t *testing.T, c threeNodes) {
+		_, err := c.leader.Put(ctx, b("a"), b("1"))
 		require.NoError(t, err)
-	}
-	short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
-	defer cancel()
-	_, err = leader.Put(short, b("a"), b("2"))
-	require.ErrorIs(t, err, context.DeadlineExceeded)
-	var elsewhere *kv.NotLeaderError
-	require.ErrorAs(t, err, &elsewhere, "it was not proposed")
-	_, err = leader.Get(short, b("a"))
-	require.ErrorIs(t, err, context.DeadlineExceeded)
-	local, err := leader.GetWith(ctx, b("a"), kv.GetOptions{Level: kv.Local})
-	require.NoError(t, err, "what it has can be read")
-	require.Equal(t, b("1"), local.Item.Value)
-	c.network.HealAll()
+		c.Isolate(0)
+		// The leader that was cut off steps down, and then knows of no leader.
+		for role := c.leader.Group().Role(); role.Leader != ""; {
+			role, err = c.leader.Group().AwaitRole(ctx, role.Seq)
+			require.NoError(t, err)
+		}
+		short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+		defer cancel()
+		_, err = c.leader.Put(short, b("a"), b("2"))
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		var elsewhere *kv.NotLeaderError
+		require.ErrorAs(t, err, &elsewhere, "it was not proposed")
+		_, err = c.leader.Get(short, b("a"))
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		local, err := c.leader.GetWith(ctx, b("a"), kv.GetOptions{Level: kv.Local})
+		require.NoError(t, err, "what it has can be read")
+		require.Equal(t, b("1"), local.Item.Value)
+	})
 }
 
 func b(s string) []byte { return []byte(s) }

@@ -7,11 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
 func TestHashAtTellsALeaseWithoutKeys(t *testing.T) {
 	t.Parallel()
-	ctx, c := testContext(t), remoteStore(t)
+	ctx, c := testContext(t), kvtest.New(t, 1).Client()
 	_, err := c.Put(ctx, b("k"), nil)
 	require.NoError(t, err)
 	nodes, err := c.Status(ctx)

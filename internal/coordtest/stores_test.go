@@ -3,10 +3,7 @@ package coordtest
 import (
 	"context"
 	"fmt"
-	"io"
-	"log/slog"
 	"math/rand/v2"
-	"net"
 	"sync"
 	"testing"
 	"time"
@@ -16,12 +13,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/kv/server"
-	"github.com/ledgerkv/ledgerkv/node"
 )
-
-var silent = slog.New(slog.NewTextHandler(io.Discard, nil))
 
 func b(s string) []byte { return []byte(s) }
 
@@ -36,40 +30,12 @@ func onEveryStore(t *testing.T, test func(ctx context.Context, t *testing.T, sto
 	t.Parallel()
 	t.Run("embedded", func(t *testing.T) {
 		t.Parallel()
-		s, err := kv.Open(kv.Options{Dir: t.TempDir(), Logger: silent})
-		require.NoError(t, err)
-		t.Cleanup(func() { require.NoError(t, s.Close()) })
-		test(testContext(t), t, s)
+		test(testContext(t), t, kvtest.New(t, 1).Store(0))
 	})
 	t.Run("remote", func(t *testing.T) {
 		t.Parallel()
-		test(testContext(t), t, remoteStore(t))
+		test(testContext(t), t, kvtest.New(t, 1).Client())
 	})
-}
-
-// remoteStore gives a client of a server of the test's own.
-func remoteStore(t *testing.T) *client.Client {
-	n, err := node.Open(node.Options{Dir: t.TempDir(), Logger: silent})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, n.Close()) })
-	factory, err := kv.NewFactory(kv.BTree, kv.EngineOptions{Logger: silent})
-	require.NoError(t, err)
-	group, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "kv", Factory: factory})
-	require.NoError(t, err)
-	store, err := kv.Attach(group)
-	require.NoError(t, err)
-	port, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	address := port.Addr().String()
-	s, err := server.New(server.Options{Node: n, Metrics: server.NewMetrics(), Logger: silent, Members: []server.Member{{ID: n.ID(), Client: address}},
-		Groups: []server.Group{{ID: 1, Name: "kv", Group: group, Store: store, Engine: "btree"}}})
-	require.NoError(t, err)
-	go s.Serve(port)
-	t.Cleanup(func() { require.NoError(t, s.Close()) })
-	c, err := client.Open(client.Options{Endpoints: []string{address}})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, c.Close()) })
-	return c
 }
 
 func newSession(ctx context.Context, t *testing.T, store coord.Store) *coord.Session {

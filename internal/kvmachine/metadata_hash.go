@@ -44,14 +44,23 @@ type leaseCopy struct {
 	owner               string
 }
 
-// metadata copies the state between two calls of Apply.
-func (m *Machine) metadata(ctx context.Context) (*metadata, error) {
+// Freeze waits for the batch that m is applying, and blocks further ones until thaw is called.
+func Freeze(ctx context.Context, m *Machine) (thaw func(), err error) {
 	select {
 	case m.changing <- struct{}{}:
-		defer func() { <-m.changing }()
+		return func() { <-m.changing }, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+}
+
+// metadata copies the state between two calls of Apply.
+func (m *Machine) metadata(ctx context.Context) (*metadata, error) {
+	thaw, err := Freeze(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	defer thaw()
 	if m.failed != nil {
 		return nil, m.failed
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/testcluster"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -39,10 +39,11 @@ type fixture struct {
 }
 
 func withStore(t *testing.T, test func(*testing.T, *fixture)) {
-	testcluster.Run(t, testcluster.Options{}, func(t *testing.T, c *testcluster.Cluster) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 1)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		f := &fixture{t: t, ctx: ctx, store: c.Node(0).Store}
+		f := &fixture{t: t, ctx: ctx, store: c.Store(0)}
 		f.put("other", "")
 		test(t, f)
 	})

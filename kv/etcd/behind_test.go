@@ -16,18 +16,18 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/lagtest"
+	"github.com/ledgerkv/ledgerkv/internal/harness/behind"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
 // serveFirst serves the etcd port of a cluster's first node, and connects to it.
-func serveFirst(t *testing.T, c *lagtest.Cluster) (*Server, *grpc.ClientConn) {
-	n := c.Nodes[0]
-	s, err := New(Options{Store: n.Store})
+func serveFirst(t *testing.T, c *behind.Cluster) (*Server, *grpc.ClientConn) {
+	port := c.Listen(0, 2379)
+	s, err := New(Options{Store: c.Store(0)})
 	require.NoError(t, err)
-	go s.Serve(n.Listener())
+	go s.Serve(port)
 	t.Cleanup(func() { s.Close() })
-	conn, err := grpc.NewClient("passthrough:///"+n.Address(), grpc.WithContextDialer(c.Dial),
+	conn, err := grpc.NewClient("passthrough:///"+port.Addr().String(), grpc.WithContextDialer(c.Link().Dial),
 		grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
@@ -66,7 +66,7 @@ func requireMoves(t *testing.T, ended <-chan error, what string) {
 }
 
 func TestStreamsEndAndProbesFailOnAReplicaThatIsBehind(t *testing.T) {
-	lagtest.Each(t, func(t *testing.T, c *lagtest.Cluster, f lagtest.Fault) {
+	behind.Each(t, func(t *testing.T, c *behind.Cluster, f behind.Fault) {
 		ctx := t.Context()
 		s, conn := serveFirst(t, c)
 		probe := func(path string) int {
@@ -78,7 +78,7 @@ func TestStreamsEndAndProbesFailOnAReplicaThatIsBehind(t *testing.T) {
 		q := queue{&keys{Server: s}}
 		_, err := q.lock(ctx, &lockRequest{Name: []byte("job")})
 		require.NoError(t, err)
-		require.NoError(t, c.Nodes[1].Store.GrantID(ctx, 7, time.Hour))
+		require.NoError(t, c.Store(1).GrantID(ctx, 7, time.Hour))
 		locking := endOf(func() (*lockResponse, error) {
 			return q.lock(ctx, &lockRequest{Name: []byte("job"), Lease: 7})
 		})

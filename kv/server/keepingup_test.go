@@ -7,33 +7,37 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/testcluster"
+	"testing/synctest"
+
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
 // withNodeLackingASnapshot calls test with a connection to a follower that has no space for the
 // snapshot that it needs.
 func withNodeLackingASnapshot(t *testing.T, restart bool, test func(context.Context, *testing.T, *rpc.Conn)) {
-	opts := testcluster.Options{Nodes: 3, Seed: 1, Store: node.GroupOptions{ImageEveryBytes: 1 << 16, KeepBytes: 1}}
-	testcluster.Run(t, opts, func(t *testing.T, c *testcluster.Cluster) {
-		time.Sleep(5 * time.Second) // for the election
-		leader := c.Leader(testcluster.StoreGroup)
+	shortLog := func(i int, opts *kv.HostOptions) {
+		smallSegments(i, opts)
+		opts.Groups[0].ImageEveryBytes, opts.Groups[0].KeepBytes = 1<<16, 1
+	}
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 3, kvtest.Options{Seed: 1, Configure: shortLog})
+		leader := c.Leader()
 		follower := (leader + 1) % c.Size()
 		c.Isolate(follower)
 		for range 100 {
-			_, err := c.Node(leader).Store.Put(t.Context(), b("k"), make([]byte, 8<<10))
+			_, err := c.Store(leader).Put(t.Context(), b("k"), make([]byte, 8<<10))
 			require.NoError(t, err)
 			time.Sleep(100 * time.Millisecond)
 		}
 		if restart {
-			c.Stop(follower)
-			c.Start(follower)
+			c.Restart(follower)
 		}
 		c.FillDisk(follower)
 		c.Heal()
 		time.Sleep(15 * time.Second) // until the peers have reconnected
-		require.Equal(t, c.ID(leader), c.Node(follower).Store.Group().Role().Leader)
+		require.Equal(t, c.ID(leader), c.Store(follower).Group().Role().Leader)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		test(ctx, t, connectTo(t, c, follower))
@@ -44,7 +48,7 @@ func withNodeLackingASnapshot(t *testing.T, restart bool, test func(context.Cont
 func TestANodeThatCannotCatchUpSendsWritesElsewhere(t *testing.T) {
 	withNodeLackingASnapshot(t, true, func(ctx context.Context, t *testing.T, conn *rpc.Conn) {
 		var answer *rpc.Error
-		err := conn.Call(ctx, testcluster.StoreGroup, rpc.VerbPut, &rpc.PutArgs{Key: b("k")}, &rpc.PutResult{})
+		err := conn.Call(ctx, "kv", rpc.VerbPut, &rpc.PutArgs{Key: b("k")}, &rpc.PutResult{})
 		require.ErrorAs(t, err, &answer)
 		require.Equal(t, rpc.CodeUnavailable, answer.Code, "%v", err)
 	})
@@ -55,7 +59,7 @@ func TestANodeThatIsBehindForwardsNoWrite(t *testing.T) {
 	withNodeLackingASnapshot(t, false, func(ctx context.Context, t *testing.T, conn *rpc.Conn) {
 		var answer *rpc.Error
 		args := &rpc.PutArgs{Key: b("k")}
-		err := conn.Await(ctx, rpc.Timeouts{}, true, testcluster.StoreGroup, rpc.VerbPut, args, &rpc.PutResult{})
+		err := conn.Await(ctx, rpc.Timeouts{}, true, "kv", rpc.VerbPut, args, &rpc.PutResult{})
 		require.ErrorAs(t, err, &answer)
 		require.Equal(t, rpc.CodeUnavailable, answer.Code, "%v", err)
 	})

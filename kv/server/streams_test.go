@@ -9,14 +9,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/testcluster"
+	"testing/synctest"
+
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // These tests run in virtual time, so they can tell a part that is sent at once from one that waits
-// for a timer. They must not be parallel.
+// for a timer.
 
 const (
 	// promptly is many round trips, and much less than quietInterval.
@@ -25,7 +28,13 @@ const (
 	quietInterval = 2 * time.Second
 )
 
-func connectTo(t *testing.T, c *testcluster.Cluster, i int) *rpc.Conn {
+func smallSegments(_ int, opts *kv.HostOptions) {
+	for i := range opts.Groups {
+		opts.Groups[i].SegmentSize = 1 << 16
+	}
+}
+
+func connectTo(t *testing.T, c *kvtest.Cluster, i int) *rpc.Conn {
 	conn, err := rpc.Dial(t.Context(), c.Address(i), rpc.ConnOptions{Dial: c.Link().Dial})
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
@@ -34,7 +43,7 @@ func connectTo(t *testing.T, c *testcluster.Cluster, i int) *rpc.Conn {
 
 // streamFrom opens a stream at a node.
 func streamFrom(
-	t *testing.T, c *testcluster.Cluster, i int, group string, verb rpc.Verb, args rpc.Message,
+	t *testing.T, c *kvtest.Cluster, i int, group string, verb rpc.Verb, args rpc.Message,
 ) *rpc.Stream {
 	s, err := connectTo(t, c, i).Stream(t.Context(), group, verb, args)
 	require.NoError(t, err)
@@ -57,22 +66,21 @@ func arrives(t *testing.T, s *rpc.Stream, within time.Duration, part rpc.Message
 // store is the store of a cluster with one node.
 type store struct {
 	t *testing.T
-	c *testcluster.Cluster
+	c *kvtest.Cluster
 }
 
 func withOneNode(t *testing.T, test func(*testing.T, store)) {
-	opts := testcluster.Options{Store: node.GroupOptions{SegmentSize: 1 << 18}}
-	testcluster.Run(t, opts, func(t *testing.T, c *testcluster.Cluster) { test(t, store{t, c}) })
+	synctest.Test(t, func(t *testing.T) { test(t, store{t, kvtest.New(t, 1)}) })
 }
 
 func (s store) put(key string, size int) uint64 {
-	revision, err := s.c.Node(0).Store.Put(s.t.Context(), b(key), make([]byte, size))
+	revision, err := s.c.Store(0).Put(s.t.Context(), b(key), make([]byte, size))
 	require.NoError(s.t, err)
 	return uint64(revision)
 }
 
 func (s store) watch(args rpc.WatchArgs) *rpc.Stream {
-	return streamFrom(s.t, s.c, 0, testcluster.StoreGroup, rpc.VerbWatch, &args)
+	return streamFrom(s.t, s.c, 0, "kv", rpc.VerbWatch, &args)
 }
 
 // expect requires that a part arrives in time, with changes of the given revisions.
@@ -129,7 +137,7 @@ func TestOnlyTheLastPartOfARevisionNamesIt(t *testing.T) {
 		for i := range keys {
 			s.put(fmt.Sprint(1000+i), size)
 		}
-		_, err := s.c.Node(0).Store.Txn(t.Context(), model.Do(model.DeletePrefix(b("1"))))
+		_, err := s.c.Store(0).Txn(t.Context(), model.Do(model.DeletePrefix(b("1"))))
 		require.NoError(t, err)
 		stream := s.watch(rpc.WatchArgs{Revision: keys + 1, Previous: true})
 		for seen := 0; seen < keys; {
@@ -166,26 +174,26 @@ func TestAnIdleWatchIsToldHowFarTheStoreIs(t *testing.T) {
 		s.expect(plain, quietInterval+promptly, putOthers(12))
 
 		newest = putOthers(4)
-		require.NoError(t, s.c.Node(0).Store.Compact(t.Context(), model.Revision(newest-4)))
+		require.NoError(t, s.c.Store(0).Compact(t.Context(), model.Revision(newest-4)))
 		s.expect(plain, quietInterval+promptly, newest)
 	})
 }
 
 func TestAFollowedLogSendsCommittedEntriesOnlyAndWithoutDelay(t *testing.T) {
-	testcluster.Run(t, testcluster.Options{Nodes: 3, Seed: 1}, func(t *testing.T, c *testcluster.Cluster) {
-		time.Sleep(5 * time.Second) // for the election
-		leader := c.Leader(testcluster.LogGroup)
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 3, kvtest.Options{Seed: 1, Configure: smallSegments})
+		leader := c.LeaderOf("log")
 		conn := connectTo(t, c, leader)
 		appendWith := func(ack node.Ack) uint64 {
 			var at rpc.AppendResult
 			args := &rpc.AppendArgs{Body: b("entry"), Ack: uint8(ack)}
-			require.NoError(t, conn.Call(t.Context(), testcluster.LogGroup, rpc.VerbAppend, args, &at))
+			require.NoError(t, conn.Call(t.Context(), "log", rpc.VerbAppend, args, &at))
 			return at.Index
 		}
 		appendEntry := func() uint64 { return appendWith(node.AckQuorum) }
 		first := appendEntry()
 		oneByOne := &rpc.LogFollowArgs{From: first, MaxBytes: 1}
-		stream := streamFrom(t, c, leader, testcluster.LogGroup, rpc.VerbLogFollow, oneByOne)
+		stream := streamFrom(t, c, leader, "log", rpc.VerbLogFollow, oneByOne)
 		expect := func(index uint64) {
 			t.Helper()
 			var part rpc.LogPart
@@ -205,7 +213,7 @@ func TestAFollowedLogSendsCommittedEntriesOnlyAndWithoutDelay(t *testing.T) {
 
 		c.Isolate(leader)
 		lost := appendWith(node.AckLeader)
-		late := streamFrom(t, c, leader, testcluster.LogGroup, rpc.VerbLogFollow, &rpc.LogFollowArgs{From: lost})
+		late := streamFrom(t, c, leader, "log", rpc.VerbLogFollow, &rpc.LogFollowArgs{From: lost})
 		require.False(t, arrives(t, late, promptly, &rpc.LogPart{}))
 		require.False(t, arrives(t, stream, promptly, &rpc.LogPart{}))
 	})

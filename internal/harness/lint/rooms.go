@@ -49,6 +49,7 @@ var Rooms = []Room{
 	{Dir: "kv/etcd", Ours: []string{"internal/errcode", "internal/monitor", "internal/service",
 		"internal/kvmachine", "kv", "kv/access", "kv/model", "kv/server", "node", "raft", "secure", "internal/backup", "internal/listen", "internal/lockqueue", "internal/rights", "internal/wire"},
 		Theirs: []string{"go.etcd.io/etcd/api/v3", "google.golang.org/grpc", "google.golang.org/protobuf", "github.com/grpc-ecosystem/grpc-gateway/v2"}},
+	{Dir: "kv/kvtest", Ours: []string{"client", "kv", "kv/server"}},
 	{Dir: "kv/model", Ours: []string{"statemachine"}},
 	{Dir: "kv/etcd/importer", Ours: []string{"kv/coord", "kv/model", "internal/fault", "internal/paging"},
 		Theirs: []string{"go.etcd.io/bbolt", "go.etcd.io/etcd/api/v3", "google.golang.org/grpc", "google.golang.org/protobuf"}},
@@ -89,13 +90,14 @@ var Rooms = []Room{
 	{Dir: "internal/text", Theirs: []string{"golang.org/x/text"}},
 	{Dir: "internal/wire", Ours: []string{"secure", "internal/budget", "internal/listen", "internal/session", "kv/model"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
 	{Dir: "internal/harness/sim", Any: true, Closed: true},
+	{Dir: "internal/harness/behind", Theirs: []string{"github.com/stretchr/testify"}, Any: true, Closed: true},
 	{Dir: "internal/harness/chaos", Theirs: []string{"github.com/anishathalye/porcupine"}, Any: true, Closed: true},
 	{Dir: "internal/harness/lint", Closed: true},
 }
 
 // ForTests is what tests and conformance kits may import on top of what their room stands on.
 var ForTests = Room{
-	Ours: []string{"internal/harness/sim", "internal/fs", "internal/harness/fuzz", "internal/harness/interleave", "statemachine", "statemachine/image", "statemachine/btree", "statemachine/pebble", "statemachine/smtest"},
+	Ours: []string{"internal/harness/sim", "internal/harness/behind", "internal/fs", "internal/harness/fuzz", "internal/harness/interleave", "statemachine", "statemachine/image", "statemachine/btree", "statemachine/pebble", "statemachine/smtest"},
 	// The kit is the same for all; goleak and the like would be listed here. Porcupine is what
 	// internal/harness/sim/check is held against.
 	Theirs: []string{"github.com/stretchr/testify", "github.com/anishathalye/porcupine"},

@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/lagtest"
+	"github.com/ledgerkv/ledgerkv/internal/harness/behind"
 	"github.com/ledgerkv/ledgerkv/kv/etcd"
 )
 
@@ -17,17 +17,18 @@ import (
 // client waits on a global channel, so this test can't run in a synctest bubble.
 func TestAWatchLeavesAMemberThatIsBehind(t *testing.T) {
 	t.Parallel()
-	c := lagtest.Start(t, 1)
+	c := behind.Start(t, 1)
 	var addresses []string
-	for _, n := range c.Nodes {
-		s, err := etcd.New(etcd.Options{Store: n.Store})
+	for i := range c.Size() {
+		port := c.Listen(i, 2379)
+		s, err := etcd.New(etcd.Options{Store: c.Store(i)})
 		require.NoError(t, err)
-		go s.Serve(n.Listener())
+		go s.Serve(port)
 		defer s.Close()
-		addresses = append(addresses, n.Address())
+		addresses = append(addresses, port.Addr().String())
 	}
 	client, err := clientv3.New(clientv3.Config{Endpoints: addresses[:1], Logger: zap.NewNop(),
-		DialOptions: []grpc.DialOption{grpc.WithContextDialer(c.Dial)}})
+		DialOptions: []grpc.DialOption{grpc.WithContextDialer(c.Link().Dial)}})
 	require.NoError(t, err)
 	defer client.Close()
 	watch := client.Watch(t.Context(), "k/", clientv3.WithPrefix(), clientv3.WithCreatedNotify())

@@ -11,25 +11,17 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/etcd"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
-// threeNodes gives the stores of a cluster that has a leader, and a client of each.
-func threeNodes(t *testing.T) (stores []*kv.Store, clients []*clientv3.Client) {
-	var peers []kv.Peer
-	for _, id := range []kv.NodeID{"n1", "n2", "n3"} {
-		peers = append(peers, kv.Peer{ID: id, Address: freeAddress(t)})
+// threeNodes returns a cluster, and a client of each node's etcd port.
+func threeNodes(t *testing.T) (c *kvtest.Cluster, clients []*clientv3.Client) {
+	c = kvtest.New(t, 3)
+	for i := range c.Size() {
+		clients = append(clients, dial(t, listen(t, etcd.Options{Store: c.Store(i), Node: string(c.ID(i))})))
 	}
-	for _, p := range peers {
-		store := openStore(t, kv.Options{Node: p.ID, Peers: peers})
-		stores, clients = append(stores, store), append(clients, dial(t, listen(t, etcd.Options{Store: store, Node: string(p.ID)})))
-	}
-	for _, store := range stores {
-		_, err := store.View(testContext(t), kv.GetOptions{})
-		require.NoError(t, err)
-	}
-	return stores, clients
+	return c, clients
 }
 
 func TestEveryMemberShowsEveryWrite(t *testing.T) {
@@ -52,13 +44,13 @@ func TestEveryMemberShowsEveryWrite(t *testing.T) {
 // A node that is cut off sends its clients elsewhere, and serves those who take old data.
 func TestWithoutALeader(t *testing.T) {
 	t.Parallel()
-	stores, clients := threeNodes(t)
+	cluster, clients := threeNodes(t)
 	ctx, c := testContext(t), clients[0]
 	watch := c.Watch(clientv3.WithRequireLeader(ctx), "k", clientv3.WithCreatedNotify())
 	require.True(t, (<-watch).Created)
-	require.NoError(t, stores[1].Close())
-	require.NoError(t, stores[2].Close())
-	require.Eventually(t, func() bool { return stores[0].Group().Role().Leader == "" }, patience, 10*time.Millisecond)
+	cluster.Stop(1)
+	cluster.Stop(2)
+	require.Eventually(t, func() bool { return cluster.Store(0).Group().Role().Leader == "" }, patience, 10*time.Millisecond)
 
 	_, err := pb.NewKVClient(c.ActiveConnection()).Range(ctx, &pb.RangeRequest{Key: []byte("k")})
 	require.ErrorIs(t, err, rpctypes.ErrGRPCNoLeader)

@@ -5,7 +5,7 @@
 //	go test ./internal/harness/sim/clients -seeds 200 -timeout 0  many
 //	go test ./internal/harness/sim/clients -seed 7 -seeds 1 -v    one, with its faults; -logs adds the nodes' logs
 //
-// A run starts three nodes (internal/harness/sim/testcluster) in the virtual time of testing/synctest.
+// A run starts three nodes (kv/kvtest) in the virtual time of testing/synctest.
 // Clients write, watch, follow a log, take locks and campaign, while nodes crash, restart, lose
 // their peers or run out of disk space, connections stall and break, and the history is compacted.
 // Then the faults end, except that one node may stay down, isolated or full, and every client must

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/testcluster"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // fault begins a fault. It returns a description, and the function that ends the fault, if any.
@@ -62,9 +64,21 @@ func (r *run) injectFaults() {
 // lastingFaults leave a healthy majority, with which all clients must make progress.
 var lastingFaults = []fault{transfer, crash, isolate, cutOneWay, fillDisk, fillDisk}
 
+// leader returns the node that claims to lead a group in the highest term, or -1. It does not wait.
+func (r *run) leader(group string) int {
+	leader, term := -1, node.Term(0)
+	for i := range r.cluster.Size() {
+		g := r.cluster.Host(i).Group(group)
+		if role := g.Role(); role.Ready && role.Term > term && g.Serving() == nil {
+			leader, term = i, role.Term
+		}
+	}
+	return leader
+}
+
 // victim returns a random node, most often a leader.
 func (r *run) victim() int {
-	leader := r.cluster.Leader(pick(r.random, testcluster.StoreGroup, testcluster.StoreGroup, testcluster.LogGroup))
+	leader := r.leader(pick(r.random, "kv", "kv", "log"))
 	if leader >= 0 && r.random.IntN(2) == 0 {
 		return leader
 	}
@@ -74,7 +88,7 @@ func (r *run) victim() int {
 func crash(r *run) (string, func()) {
 	i := r.victim()
 	r.cluster.Crash(i)
-	return fmt.Sprint("crash ", r.cluster.ID(i)), func() { r.cluster.Start(i) }
+	return fmt.Sprint("crash ", r.cluster.ID(i)), func() { r.cluster.Restart(i) }
 }
 
 func crashAll(r *run) (string, func()) {
@@ -83,7 +97,7 @@ func crashAll(r *run) (string, func()) {
 	}
 	return "crash all nodes", func() {
 		for i := range r.cluster.Size() {
-			r.cluster.Start(i)
+			r.cluster.Restart(i)
 		}
 	}
 }
@@ -91,7 +105,7 @@ func crashAll(r *run) (string, func()) {
 func restart(r *run) (string, func()) {
 	i := r.victim()
 	r.cluster.Stop(i)
-	return fmt.Sprint("stop ", r.cluster.ID(i)), func() { r.cluster.Start(i) }
+	return fmt.Sprint("stop ", r.cluster.ID(i)), func() { r.cluster.Restart(i) }
 }
 
 func isolate(r *run) (string, func()) {
@@ -112,18 +126,19 @@ func cutOneWay(r *run) (string, func()) {
 
 func fillDisk(r *run) (string, func()) {
 	i := r.victim()
-	r.cluster.FillDisk(i)
-	return fmt.Sprint("fill the disk of ", r.cluster.ID(i)), func() { r.cluster.FreeDisk(i) }
+	fill, free := r.cluster.FillDisk, r.cluster.FreeDisk
+	if r.random.IntN(2) == 0 { // The logs can still use the space that they have prepared.
+		fill, free = func(i int) { r.disks[i].SetCapacity(1) }, func(i int) { r.disks[i].SetCapacity(0) }
+	}
+	fill(i)
+	return fmt.Sprint("fill the disk of ", r.cluster.ID(i)), func() { free(i) }
 }
 
 func transfer(r *run) (string, func()) {
-	group := pick(r.random, testcluster.StoreGroup, testcluster.LogGroup)
+	group := pick(r.random, "kv", "log")
 	to := r.cluster.ID(r.random.IntN(r.cluster.Size()))
-	r.atLeader(group, func(ctx context.Context, n *testcluster.Node) error {
-		if group == testcluster.LogGroup {
-			return n.Log.Transfer(ctx, to)
-		}
-		return n.Store.Transfer(ctx, to)
+	r.atLeader(group, func(ctx context.Context, n *kv.Host) error {
+		return n.Group(group).Transfer(ctx, to)
 	})
 	return fmt.Sprintf("transfer %s to %s", group, to), nil
 }
@@ -133,17 +148,17 @@ func compact(r *run) (string, func()) {
 	revision := r.history.revision()
 	revision -= min(revision, model.Revision(pick(r.random, 0, 20, 200)))
 	r.history.noteCompaction(revision)
-	r.atLeader(testcluster.StoreGroup, func(ctx context.Context, n *testcluster.Node) error {
-		return n.Store.Compact(ctx, revision)
+	r.atLeader("kv", func(ctx context.Context, n *kv.Host) error {
+		return n.Store("kv").Compact(ctx, revision)
 	})
 	return fmt.Sprint("compact to revision ", revision), nil
 }
 
 // atLeader calls do in the background on the leader of a group, if there is one. Other faults may
 // make it fail.
-func (r *run) atLeader(group string, do func(context.Context, *testcluster.Node) error) {
-	if i := r.cluster.Leader(group); i >= 0 {
-		n := r.cluster.Node(i)
+func (r *run) atLeader(group string, do func(context.Context, *kv.Host) error) {
+	if i := r.leader(group); i >= 0 {
+		n := r.cluster.Host(i)
 		r.actors.Go(func() {
 			ctx, cancel := context.WithTimeout(r.ctx, time.Second)
 			defer cancel()
@@ -153,7 +168,7 @@ func (r *run) atLeader(group string, do func(context.Context, *testcluster.Node)
 }
 
 // link returns the link of a random client, and the client's number.
-func (r *run) link() (*testcluster.Link, int) {
+func (r *run) link() (*kvtest.Link, int) {
 	i := r.random.IntN(len(r.links))
 	return r.links[i], i
 }
@@ -167,20 +182,20 @@ func breakLink(r *run) (string, func()) {
 // loseAnswers lets requests through, and breaks the connections before the answers arrive.
 func loseAnswers(r *run) (string, func()) {
 	link, i := r.link()
-	link.Stall(testcluster.Answers)
+	link.StallAnswers()
 	return fmt.Sprint("lose the answers to client ", i), link.Break
 }
 
 func stallLink(r *run) (string, func()) {
 	link, i := r.link()
-	link.Stall(testcluster.Answers)
+	link.StallAnswers()
 	return fmt.Sprint("delay the answers to client ", i), link.Heal
 }
 
 // delayRequests delivers requests late, possibly after the client has repeated them.
 func delayRequests(r *run) (string, func()) {
 	link, i := r.link()
-	link.Stall(testcluster.Requests)
+	link.StallRequests()
 	return fmt.Sprint("delay the requests of client ", i), link.Heal
 }
 

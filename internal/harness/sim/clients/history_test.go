@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/testcluster"
+	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -44,12 +44,10 @@ func (h *history) record() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var readers sync.WaitGroup
 	for i := range h.run.cluster.Size() {
-		for _, read := range []func(context.Context, *testcluster.Node){h.readStore, h.readLog} {
+		for _, read := range []func(context.Context, *kv.Host){h.readStore, h.readLog} {
 			readers.Go(func() {
 				for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
-					if n := h.run.cluster.Node(i); n != nil {
-						read(ctx, n)
-					}
+					read(ctx, h.run.cluster.Host(i))
 				}
 			})
 		}
@@ -61,8 +59,8 @@ func (h *history) record() (stop func()) {
 }
 
 // readStore records changes until the replica fails or has lost the next one to a compaction.
-func (h *history) readStore(ctx context.Context, n *testcluster.Node) {
-	for batch, err := range n.Store.Watch(ctx, model.WatchOptions{Revision: h.revision() + 1}) {
+func (h *history) readStore(ctx context.Context, n *kv.Host) {
+	for batch, err := range n.Store("kv").Watch(ctx, model.WatchOptions{Revision: h.revision() + 1}) {
 		if err != nil {
 			return
 		}
@@ -97,14 +95,14 @@ func (h *history) addChanges(events []model.Event) {
 }
 
 // readLog records entries until the replica fails or has removed the next one.
-func (h *history) readLog(ctx context.Context, n *testcluster.Node) {
+func (h *history) readLog(ctx context.Context, n *kv.Host) {
 	for {
 		next := node.Index(h.lastIndex()) + 1
-		if n.Log.WaitApplied(ctx, next) != nil {
+		if n.Group("log").WaitApplied(ctx, next) != nil {
 			return
 		}
-		reader := n.Log.Ledger().Reader(next)
-		records, err := reader.Batch(n.Log.Applied(), 1<<20, nil)
+		reader := n.Group("log").Ledger().Reader(next)
+		records, err := reader.Batch(n.Group("log").Applied(), 1<<20, nil)
 		h.mu.Lock()
 		for _, r := range records {
 			if int(r.ID.Index) == len(h.entries)+1 {
@@ -170,7 +168,7 @@ func (h *history) mayBeCompacted(revision model.Revision) bool {
 func (h *history) complete() {
 	r := h.run
 	time.Sleep(maxTTL + 3*time.Second)
-	remote, _ := r.cluster.Client(client.Options{})
+	remote := r.cluster.Client()
 	content, err := remote.Range(r.t.Context(), model.RangeOptions{})
 	if err != nil {
 		r.failf("the final read failed: %v", err)

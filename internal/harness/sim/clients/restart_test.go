@@ -7,13 +7,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"testing/synctest"
+
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/testcluster"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
 func TestLocalReadOnANodeThatRestartedWithoutAMajority(t *testing.T) {
-	testcluster.Run(t, testcluster.Options{Nodes: 3}, func(t *testing.T, c *testcluster.Cluster) {
-		remote, _ := c.Client(client.Options{})
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 3)
+		remote := c.Client()
 		_, err := remote.Put(t.Context(), []byte("flag"), []byte("on"))
 		require.NoError(t, err)
 		time.Sleep(time.Second) // every node applies it
@@ -26,17 +29,17 @@ func TestLocalReadOnANodeThatRestartedWithoutAMajority(t *testing.T) {
 		c.Crash(2)
 		c.Stop(0)
 
-		c.Start(0)
+		c.Restart(0)
 		got, err := getLocal()
 		require.NoError(t, err, "after a clean stop")
 		require.Equal(t, "on", string(got.Item.Value))
 
 		c.Stop(0)
-		c.Start(1)
+		c.Restart(1)
 		_, err = getLocal()
 		require.ErrorContains(t, err, "unavailable: node: this replica is not ready", "after a crash")
 
-		c.Start(2)
+		c.Restart(2)
 		got, err = getLocal()
 		require.NoError(t, err, "with a majority")
 		require.Equal(t, "on", string(got.Item.Value))

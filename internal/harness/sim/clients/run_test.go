@@ -12,8 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"testing/synctest"
+
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/testcluster"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -79,12 +82,13 @@ type run struct {
 	t       *testing.T
 	seed    uint64
 	began   time.Time
-	cluster *testcluster.Cluster
+	cluster *kvtest.Cluster
 	reached *counters
 	history *history
-	// random and links belong to the test's goroutine.
+	// random, links and disks belong to the test's goroutine.
 	random *rand.Rand
-	links  []*testcluster.Link
+	links  []*kvtest.Link
+	disks  [3]boundedDisk
 
 	// ctx ends the clients, and actors waits for them.
 	ctx    context.Context
@@ -102,27 +106,36 @@ type run struct {
 
 func runSeed(t *testing.T, seed uint64, reached *counters) {
 	random := rand.New(rand.NewPCG(seed, 0))
-	opts := testcluster.Options{
-		Nodes: 3, Seed: seed,
-		// Logs are short, so that a node needs a snapshot after a few seconds.
-		Store: node.GroupOptions{ImageEveryBytes: 1 << 16, KeepBytes: 1},
-		Log:   node.GroupOptions{KeepBytes: 1 << 17},
-	}
-	opts.Hooks.Image = func(_ node.GroupID, event node.SnapshotEvent, _ node.Index) {
-		if event == node.SnapshotInstalled {
-			reached.add("snapshot installed")
-		}
-	}
-	if *nodeLogs {
-		opts.Logger = slog.New(slog.NewTextHandler(t.Output(), nil))
-	}
-	testcluster.Run(t, opts, func(t *testing.T, c *testcluster.Cluster) {
-		r := &run{t: t, seed: seed, began: time.Now(), cluster: c, reached: reached, random: random}
+	synctest.Test(t, func(t *testing.T) {
+		r := &run{t: t, seed: seed, began: time.Now(), reached: reached, random: random}
+		opts := kvtest.Options{Seed: seed, Latency: 2 * time.Millisecond, Configure: r.configure}
+		r.cluster = kvtest.NewWith(t, len(r.disks), opts)
 		r.pending = map[string]bool{}
 		r.history = newHistory(r)
 		r.simulate()
 	})
 }
+
+// configure sets the options of a node that starts.
+func (r *run) configure(i int, opts *kv.HostOptions) {
+	r.disks[i] = opts.Node.FS.(boundedDisk)
+	opts.Node.TickInterval = 25 * time.Millisecond
+	// Logs are short, so that a node needs a snapshot after a few seconds.
+	store, log := &opts.Groups[0], &opts.Groups[1]
+	store.SegmentSize, store.ImageEveryBytes, store.KeepBytes, store.KeepHistory = 1<<16, 1<<16, 1, -1
+	log.SegmentSize, log.KeepBytes = 1<<16, 1<<17
+	opts.Node.Hooks.Image = func(_ node.GroupID, event node.SnapshotEvent, _ node.Index) {
+		if event == node.SnapshotInstalled {
+			r.reached.add("snapshot installed")
+		}
+	}
+	if *nodeLogs {
+		opts.Node.Logger = slog.New(slog.NewTextHandler(r.t.Output(), nil)).With("node", opts.Node.ID)
+	}
+}
+
+// boundedDisk is the disk of a node. A capacity of 0 is no bound.
+type boundedDisk interface{ SetCapacity(bytes uint64) }
 
 func (r *run) simulate() {
 	defer r.history.record()()
@@ -146,7 +159,7 @@ func (r *run) simulate() {
 
 // enableLeases grants the first lease, which needs all nodes because it raises the entry format.
 func (r *run) enableLeases() {
-	remote, _ := r.cluster.Client(client.Options{})
+	remote := r.cluster.Client()
 	time.Sleep(2 * time.Second)
 	if _, err := remote.Grant(r.ctx, time.Second); err != nil {
 		r.t.Fatalf("seed %d: the first lease: %v", r.seed, err)
@@ -173,7 +186,9 @@ func (r *run) start(name string, step func(*actor)) {
 	for _, i := range r.random.Perm(r.cluster.Size()) {
 		opts.Endpoints = append(opts.Endpoints, r.cluster.Address(i))
 	}
-	remote, link := r.cluster.Client(opts)
+	link := r.cluster.Link()
+	opts.Dial = link.Dial
+	remote := r.cluster.ClientWith(opts)
 	r.links = append(r.links, link)
 	a := &actor{run: r, name: name, client: remote, random: rand.New(rand.NewPCG(r.seed, r.random.Uint64()))}
 	r.mu.Lock()

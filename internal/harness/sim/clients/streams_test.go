@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/testcluster"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -179,7 +178,7 @@ func (a *actor) follow() {
 		From:     pick(a.random, 1, last+1, last+5, last-min(last, 30)),
 		AllKinds: a.random.IntN(2) == 0,
 	}
-	follower := a.client.Log(testcluster.LogGroup).Follow(opts)
+	follower := a.client.Log("log").Follow(opts)
 	defer follower.Close()
 	var records []client.Record
 	a.atEnd(func() { a.checkRecords(opts, records) })

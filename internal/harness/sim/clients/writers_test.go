@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/testcluster"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -175,7 +174,7 @@ func (r *run) checkCounters(events []model.Event) {
 func (a *actor) append(appends *writes) {
 	ctx, cancel := a.callContext()
 	defer cancel()
-	log := a.client.Log(testcluster.LogGroup)
+	log := a.client.Log("log")
 	ids, bodies := make([]string, 1+a.random.IntN(3)), [][]byte{}
 	for i := range ids {
 		id, body := appends.newValue(a, 6000)

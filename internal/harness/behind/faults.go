@@ -1,4 +1,4 @@
-package lagtest
+package behind
 
 import (
 	"context"
@@ -7,12 +7,13 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
-	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // Fault is a way in which the first node of a cluster stops applying entries.
@@ -32,9 +33,9 @@ var Faults = []Fault{
 	{Name: "leader whose write waits for space", Begin: (*Cluster).blockWrites},
 	{Name: "stalled leader", Begin: func(c *Cluster) { c.flushes.shut() }},
 	{Name: "stalled follower", Leader: 1, Begin: func(c *Cluster) { c.flushes.shut() }},
-	{Name: "stuck machine", Leader: 1, Begin: func(c *Cluster) { c.applies.shut() }},
+	{Name: "stuck machine", Leader: 1, Begin: (*Cluster).freeze},
 	{Name: "heartbeats but no appends", Leader: 1, Begin: func(c *Cluster) { c.appends.shut() }},
-	{Name: "cut off", Begin: (*Cluster).cut},
+	{Name: "cut off", Begin: func(c *Cluster) { c.Isolate(0) }},
 	{Name: "removed", Leader: 1, Permanent: true, Begin: (*Cluster).remove},
 	{Name: "failed", Permanent: true, Begin: (*Cluster).fail},
 }
@@ -56,18 +57,25 @@ func (f Fault) Run(t *testing.T, test func(t *testing.T, c *Cluster, f Fault)) {
 // Repair ends all faults that are not permanent.
 func (c *Cluster) Repair() {
 	c.flushes.open()
-	c.applies.open()
 	c.appends.open()
-	c.network.HealAll()
-	if len(c.Nodes) > 0 {
-		c.Nodes[0].disk.SetCapacity(0)
-		c.Nodes[0].disk.Mend()
+	if thaw := c.thaw.Swap(nil); thaw != nil {
+		(*thaw)()
 	}
+	c.Heal()
+	c.disk.SetCapacity(0)
+	c.disk.Mend()
+}
+
+// freeze blocks the state machine of the first node's store.
+func (c *Cluster) freeze() {
+	thaw, err := kvmachine.Freeze(c.t.Context(), kvmachine.Of(c.Store(0).Group()))
+	require.NoError(c.t, err)
+	c.thaw.Store(&thaw)
 }
 
 // Fill fills the first node's disk, and uses up the space that the logs have prepared.
 func (c *Cluster) Fill() {
-	c.Nodes[0].disk.SetCapacity(1)
+	c.disk.SetCapacity(1)
 	for range 24 {
 		c.write("filler", make([]byte, 12<<10))
 	}
@@ -76,27 +84,20 @@ func (c *Cluster) Fill() {
 // blockWrites makes the disk refuse writes to space that was prepared, as a full copy-on-write file
 // system does.
 func (c *Cluster) blockWrites() {
-	c.Nodes[0].disk.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpWrite}, Path: "*.seg", Err: fs.ErrNoSpace})
-}
-
-func (c *Cluster) cut() {
-	for _, n := range c.Nodes[1:] {
-		c.network.Cut(c.Nodes[0].ID(), n.ID())
-		c.network.Cut(n.ID(), c.Nodes[0].ID())
-	}
+	c.disk.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpWrite}, Path: "*.seg", Err: fs.ErrNoSpace})
 }
 
 func (c *Cluster) remove() {
-	for _, g := range c.Nodes[1].groups() {
+	for _, g := range c.Host(1).Node().Groups() {
 		c.untilDone(func(ctx context.Context) error {
-			_, err := g.ChangeMembers(ctx, []node.MemberChange{{Kind: node.RemoveMember, ID: c.Nodes[0].ID()}}, nil)
+			_, err := g.ChangeMembers(ctx, []node.MemberChange{{Kind: node.RemoveMember, ID: c.ID(0)}}, nil)
 			return err
 		})
 	}
 }
 
 func (c *Cluster) fail() {
-	for _, g := range c.Nodes[0].groups() {
+	for _, g := range c.Host(0).Node().Groups() {
 		_ = g.Fail(errors.New("a fault of the test")) // It returns its argument.
 	}
 }
@@ -118,35 +119,9 @@ func (g *gate) pass() {
 	}
 }
 
-// gatedFactory opens state machines whose Apply waits at a gate.
-type gatedFactory struct {
-	statemachine.Factory
-	gate *gate
-}
-
-// Open implements statemachine.Factory.
-func (f gatedFactory) Open(at statemachine.Place) (statemachine.Machine, error) {
-	m, err := f.Factory.Open(at)
-	if err != nil {
-		return nil, err
-	}
-	return gatedMachine{m.(*kvmachine.Machine), f.gate}, nil
-}
-
-type gatedMachine struct {
-	*kvmachine.Machine
-	gate *gate
-}
-
-// Apply implements statemachine.Machine.
-func (m gatedMachine) Apply(entries []statemachine.Entry, last statemachine.Index, out []statemachine.Result) error {
-	m.gate.pass()
-	return m.Machine.Apply(entries, last, out)
-}
-
 // lossyTransport drops the entries for the first node while a gate is shut.
 type lossyTransport struct {
-	transport.Transport
+	*transport.TCP
 	gate *gate
 }
 
@@ -155,5 +130,5 @@ func (t lossyTransport) Send(to node.NodeID, class transport.Class, frames []tra
 	if to == "n1" && class == transport.Bulk && t.gate.opened.Load() != nil {
 		return nil
 	}
-	return t.Transport.Send(to, class, frames)
+	return t.TCP.Send(to, class, frames)
 }

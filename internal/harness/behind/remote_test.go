@@ -1,8 +1,7 @@
-package lagtest_test
+package behind_test
 
 import (
 	"context"
-	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,42 +10,21 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/lagtest"
+	"github.com/ledgerkv/ledgerkv/internal/harness/behind"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 )
 
-// serveAll serves the client ports of a cluster, and returns the server of the first node.
-func serveAll(t *testing.T, c *lagtest.Cluster) *server.Server {
-	var servers []*server.Server
-	for _, n := range c.Nodes {
-		s, err := server.New(server.Options{Node: n.Node, Logger: slog.New(slog.DiscardHandler), Groups: []server.Group{
-			{ID: 1, Name: "kv", Group: n.Store.Group(), Store: n.Store}, {ID: 2, Name: "log", Group: n.Log}}})
-		require.NoError(t, err)
-		go s.Serve(n.Listener())
-		t.Cleanup(func() { s.Close() })
-		servers = append(servers, s)
-	}
-	time.Sleep(time.Second)
-	return servers[0]
-}
-
 // clientOf returns a client whose streams begin at the first node.
-func clientOf(t *testing.T, c *lagtest.Cluster) *client.Client {
-	opts := client.Options{Dial: c.Dial, ReadFrom: client.Any}
-	for _, n := range c.Nodes {
-		opts.Endpoints = append(opts.Endpoints, n.Address())
-	}
-	remote, err := client.Open(opts)
-	require.NoError(t, err)
-	t.Cleanup(func() { remote.Close() })
-	return remote
+func clientOf(c *behind.Cluster) *client.Client {
+	return c.ClientWith(client.Options{ReadFrom: client.Any})
 }
 
 func TestANodeThatIsBehindIsNotReady(t *testing.T) {
-	lagtest.Each(t, func(t *testing.T, c *lagtest.Cluster, f lagtest.Fault) {
-		s := serveAll(t, c)
+	behind.Each(t, func(t *testing.T, c *behind.Cluster, f behind.Fault) {
+		s := server.Of(c.Host(0))
+		time.Sleep(time.Second)
 		require.Empty(t, s.Unready())
 		f.Begin(c)
 		c.Write("missed")
@@ -61,11 +39,11 @@ func TestANodeThatIsBehindIsNotReady(t *testing.T) {
 
 // Watches, log followers and lock waiters continue at another node, and lose or repeat nothing.
 func TestStreamsLeaveANodeThatIsBehind(t *testing.T) {
-	lagtest.Each(t, func(t *testing.T, c *lagtest.Cluster, f lagtest.Fault) {
-		serveAll(t, c)
-		ctx, healthy := t.Context(), c.Nodes[1]
+	behind.Each(t, func(t *testing.T, c *behind.Cluster, f behind.Fault) {
+		time.Sleep(time.Second)
+		ctx := t.Context()
 		var revision, index atomic.Uint64 // the last ones received
-		watch := clientOf(t, c).Watch(ctx, client.WatchOptions{Revision: 1})
+		watch := clientOf(c).Watch(ctx, client.WatchOptions{Revision: 1})
 		go func() {
 			for batch := range watch {
 				for _, e := range batch.Events { // each revision of this test has one event
@@ -75,7 +53,7 @@ func TestStreamsLeaveANodeThatIsBehind(t *testing.T) {
 				}
 			}
 		}()
-		follower := clientOf(t, c).Log("log").Follow(client.FollowOptions{AllKinds: true})
+		follower := clientOf(c).Log("log").Follow(client.FollowOptions{AllKinds: true})
 		go func() {
 			defer follower.Close()
 			for r, err := follower.Next(ctx); err == nil; r, err = follower.Next(ctx) {
@@ -84,10 +62,10 @@ func TestStreamsLeaveANodeThatIsBehind(t *testing.T) {
 				}
 			}
 		}()
-		holder := coord.NewMutex(sessionOn(t, healthy.Store), "job")
+		holder := coord.NewMutex(sessionOn(t, c.Store(1)), "job")
 		_, err := holder.Lock(ctx)
 		require.NoError(t, err)
-		waiter, locked := coord.NewMutex(sessionOn(t, clientOf(t, c)), "job"), make(chan error, 1)
+		waiter, locked := coord.NewMutex(sessionOn(t, clientOf(c)), "job"), make(chan error, 1)
 		go func() {
 			_, err := waiter.Lock(ctx)
 			locked <- err
@@ -98,10 +76,10 @@ func TestStreamsLeaveANodeThatIsBehind(t *testing.T) {
 		c.Write("missed")
 		require.NoError(t, holder.Unlock(ctx))
 		time.Sleep(6 * time.Second)
-		status, err := healthy.Store.Status(ctx)
+		status, err := c.Store(1).Status(ctx)
 		require.NoError(t, err)
 		require.EqualValues(t, status.Revision, revision.Load(), "the watch")
-		require.EqualValues(t, healthy.Log.Applied(), index.Load(), "the log follower")
+		require.EqualValues(t, c.Log(1).Applied(), index.Load(), "the log follower")
 		require.Len(t, locked, 1, "the lock waiter")
 		require.NoError(t, <-locked)
 		c.Repair()
@@ -110,10 +88,10 @@ func TestStreamsLeaveANodeThatIsBehind(t *testing.T) {
 
 // The loop over a watch may begin long after the call.
 func TestARemoteWatchKeepsNoSliceOfItsCaller(t *testing.T) {
-	lagtest.Fault{Name: "healthy"}.Run(t, func(t *testing.T, c *lagtest.Cluster, _ lagtest.Fault) {
-		serveAll(t, c)
+	behind.Fault{Name: "healthy"}.Run(t, func(t *testing.T, c *behind.Cluster, _ behind.Fault) {
+		time.Sleep(time.Second)
 		prefix := []byte("jobs/")
-		watch := clientOf(t, c).Watch(t.Context(), client.WatchOptions{Prefix: prefix})
+		watch := clientOf(c).Watch(t.Context(), client.WatchOptions{Prefix: prefix})
 		copy(prefix, "mail/")
 		c.Write("jobs/1")
 		c.Write("mail/1")
@@ -138,12 +116,13 @@ func sessionOn(t *testing.T, store coord.Store) *coord.Session {
 
 // Neither idleness nor a fault that passes within two seconds ends a stream.
 func TestStreamsStayDuringAHiccup(t *testing.T) {
-	for _, f := range lagtest.Faults {
+	for _, f := range behind.Faults {
 		if f.Permanent || f.Name == "full leader" { // the latter takes longer than a hiccup to begin
 			continue
 		}
-		f.Run(t, func(t *testing.T, c *lagtest.Cluster, f lagtest.Fault) {
-			s := serveAll(t, c)
+		f.Run(t, func(t *testing.T, c *behind.Cluster, f behind.Fault) {
+			s := server.Of(c.Host(0))
+			time.Sleep(time.Second)
 			conn := dialFirst(t, c)
 			ended := streamsAt(t, conn)
 			time.Sleep(10 * time.Second)
@@ -161,8 +140,8 @@ func TestStreamsStayDuringAHiccup(t *testing.T) {
 	}
 }
 
-func dialFirst(t *testing.T, c *lagtest.Cluster) *rpc.Conn {
-	conn, err := rpc.Dial(t.Context(), c.Nodes[0].Address(), rpc.ConnOptions{Dial: c.Dial})
+func dialFirst(t *testing.T, c *behind.Cluster) *rpc.Conn {
+	conn, err := rpc.Dial(t.Context(), c.Address(0), rpc.ConnOptions{Dial: c.Link().Dial})
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	return conn

@@ -1,4 +1,4 @@
-package lagtest_test
+package behind_test
 
 import (
 	"testing"
@@ -6,14 +6,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/lagtest"
+	"github.com/ledgerkv/ledgerkv/internal/harness/behind"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 )
 
 func TestEmbeddedWaitersFailOnAReplicaThatIsBehind(t *testing.T) {
-	lagtest.Each(t, func(t *testing.T, c *lagtest.Cluster, f lagtest.Fault) {
-		ctx, session := t.Context(), sessionOn(t, c.Nodes[0].Store)
-		_, err := coord.NewElection(sessionOn(t, c.Nodes[1].Store), "job").Campaign(ctx, nil)
+	behind.Each(t, func(t *testing.T, c *behind.Cluster, f behind.Fault) {
+		ctx, session := t.Context(), sessionOn(t, c.Store(0))
+		_, err := coord.NewElection(sessionOn(t, c.Store(1)), "job").Campaign(ctx, nil)
 		require.NoError(t, err)
 		lock := func() error {
 			_, err := coord.NewMutex(session, "job").Lock(ctx)

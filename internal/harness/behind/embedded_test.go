@@ -1,4 +1,4 @@
-package lagtest_test
+package behind_test
 
 import (
 	"testing"
@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/lagtest"
+	"github.com/ledgerkv/ledgerkv/internal/harness/behind"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -18,7 +18,7 @@ func inBackground(wait func() error) <-chan error {
 }
 
 // requireBehind requires that a wait has ended because of the fault.
-func requireBehind(t *testing.T, f lagtest.Fault, ended <-chan error, what string) {
+func requireBehind(t *testing.T, f behind.Fault, ended <-chan error, what string) {
 	t.Helper()
 	require.Len(t, ended, 1, "%s is still waiting", what)
 	if err := <-ended; f.Name == "failed" {
@@ -30,11 +30,11 @@ func requireBehind(t *testing.T, f lagtest.Fault, ended <-chan error, what strin
 
 // A watch that asks for it fails. Others wait, and get every change when the replica has caught up.
 func TestAnEmbeddedWatchFailsIfBehindOnRequest(t *testing.T) {
-	lagtest.Each(t, func(t *testing.T, c *lagtest.Cluster, f lagtest.Fault) {
+	behind.Each(t, func(t *testing.T, c *behind.Cluster, f behind.Fault) {
 		watch := func(failIfBehind bool) <-chan error {
 			return inBackground(func() error {
 				opts := kv.WatchOptions{Prefix: []byte("missed"), FailIfBehind: failIfBehind}
-				for _, err := range c.Nodes[0].Store.Watch(t.Context(), opts) {
+				for _, err := range c.Store(0).Watch(t.Context(), opts) {
 					return err
 				}
 				return nil

@@ -1,0 +1,201 @@
+package kvtest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// The groups that a node has by default.
+const (
+	storeName = "kv"
+	logName   = "log"
+)
+
+// Options configure a Cluster. Zero values mean the defaults.
+type Options struct {
+	// Engine is the engine of all stores. Default kv.BTree.
+	Engine kv.EngineKind
+	// Seed decides the faults of RunFaults, the election timeouts, and what a crash leaves of
+	// unflushed writes. Default: the environment variable KVTEST_SEED, or else a random seed. A test
+	// that fails logs its seed.
+	Seed uint64
+	// Latency is how long bytes take over a connection, in each direction. Default 1 ms.
+	Latency time.Duration
+	// Configure, if set, is called each time that node i starts, and may change its options: groups,
+	// timeouts, hooks and the logger, for example. By default the log is discarded, Groups[0] is the
+	// store "kv" and Groups[1] the log "log". Their SegmentSize is 1 MiB, which also limits the size
+	// of a write. Node.FS, Node.Transport and Node.Clock may be wrapped, but not replaced.
+	Configure func(i int, opts *kv.HostOptions)
+}
+
+// Cluster is a set of nodes in the test's process.
+type Cluster struct {
+	t       testing.TB
+	opts    Options
+	network *network
+	// peers are the initial members.
+	peers []node.Peer
+
+	mu      sync.Mutex
+	members []*member
+	clients []*client.Client
+}
+
+// New starts a cluster of 1 or more nodes. When it returns, node 0 leads every group.
+func New(t testing.TB, nodes int) *Cluster {
+	t.Helper()
+	return NewWith(t, nodes, Options{})
+}
+
+// NewWith is New with options.
+func NewWith(t testing.TB, nodes int, opts Options) *Cluster {
+	t.Helper()
+	if nodes < 1 || opts.Latency < 0 {
+		t.Fatalf("kvtest: expected at least 1 node and no negative latency, found %d and %v", nodes, opts.Latency)
+	}
+	opts.Seed, opts.Latency = chooseSeed(t, opts.Seed), cmp.Or(opts.Latency, time.Millisecond)
+	c := &Cluster{t: t, opts: opts, network: newNetwork(opts.Latency)}
+	t.Cleanup(c.close)
+	for range nodes {
+		c.peers = append(c.peers, c.newMember().peer())
+	}
+	for i := range nodes {
+		c.Restart(i)
+	}
+	c.hastenElections()
+	c.SetLeader(0)
+	return c
+}
+
+func (c *Cluster) close() {
+	c.mu.Lock()
+	clients := c.clients
+	c.mu.Unlock()
+	for _, remote := range clients {
+		_ = remote.Close() // The test may have closed it.
+	}
+	for i := range c.Size() {
+		c.Crash(i)
+	}
+	c.network.close()
+}
+
+// Size returns the number of nodes, running or not. Safe for concurrent use.
+func (c *Cluster) Size() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.members)
+}
+
+func (c *Cluster) member(i int) *member {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if i < 0 || i >= len(c.members) {
+		panic(fmt.Sprintf("kvtest: there is no node %d in a cluster of %d", i, len(c.members)))
+	}
+	return c.members[i]
+}
+
+// ID returns the name of node i: "n1" for node 0, and so on. Safe for concurrent use.
+func (c *Cluster) ID(i int) kv.NodeID { return nodeID(c.member(i).index) }
+
+func nodeID(i int) kv.NodeID { return kv.NodeID(fmt.Sprintf("n%d", i+1)) }
+
+// Address returns the address of the client port of node i. Only a Link can dial it. Safe for
+// concurrent use.
+func (c *Cluster) Address(i int) string { return address(c.member(i).index, clientPort) }
+
+// Host returns the host of node i. While the node is down it returns the closed one, whose calls
+// fail. A restart creates a new host, so don't keep the result. Safe for concurrent use.
+func (c *Cluster) Host(i int) *kv.Host { return c.member(i).host.Load() }
+
+// Store returns the store "kv" of node i; see Host.
+func (c *Cluster) Store(i int) *kv.Store { return c.Host(i).Store(storeName) }
+
+// Log returns the log "log" of node i; see Host.
+func (c *Cluster) Log(i int) *node.Group { return c.Host(i).Group(logName) }
+
+// Client opens a remote client of all nodes, which is closed with the cluster.
+func (c *Cluster) Client() *client.Client {
+	c.t.Helper()
+	return c.ClientWith(client.Options{})
+}
+
+// ClientWith is Client with options. Endpoints defaults to all nodes, and Dial to that of a new
+// Link. To disturb the client's connections, set Dial to that of your own Link.
+func (c *Cluster) ClientWith(opts client.Options) *client.Client {
+	c.t.Helper()
+	if opts.Dial == nil {
+		opts.Dial = c.Link().Dial
+	}
+	if len(opts.Endpoints) == 0 {
+		for i := range c.Size() {
+			opts.Endpoints = append(opts.Endpoints, c.Address(i))
+		}
+	}
+	remote, err := client.Open(opts)
+	if err != nil {
+		c.t.Fatalf("kvtest: opening a client: %v", err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.clients = append(c.clients, remote)
+	return remote
+}
+
+// Add starts a new node, makes it a voter of every group, and returns its number. Every group needs
+// a working majority.
+func (c *Cluster) Add() int {
+	c.t.Helper()
+	m := c.newMember()
+	c.Restart(m.index)
+	peer := m.peer()
+	for _, g := range c.Host(m.index).Groups() {
+		for _, change := range []node.MemberChange{
+			{Kind: node.AddLearner, ID: peer.ID, Address: peer.Address},
+			{Kind: node.PromoteMember, ID: peer.ID},
+		} {
+			await(c.t, fmt.Sprintf("adding %s to group %q", peer.ID, g.Name), func(ctx context.Context) error {
+				leader := c.Host(c.LeaderOf(g.Name))
+				if _, err := leader.Node().Invite(ctx, peer.ID, peer.Address); err != nil {
+					return err
+				}
+				_, err := leader.Group(g.Name).ChangeMembers(ctx, []node.MemberChange{change}, nil)
+				return err
+			})
+		}
+	}
+	return m.index
+}
+
+// Isolate cuts node i off from its peers, until Heal. Clients still reach it.
+func (c *Cluster) Isolate(i int) {
+	for peer := range c.Size() {
+		if peer != i {
+			c.Cut(i, peer)
+			c.Cut(peer, i)
+		}
+	}
+}
+
+// Cut blocks the messages from one node to another, until Heal. The other direction still works.
+func (c *Cluster) Cut(from, to int) { c.member(from).link.Block(c.member(to).index) }
+
+// Heal undoes every Isolate and Cut. Safe for concurrent use.
+func (c *Cluster) Heal() {
+	c.mu.Lock()
+	members := slices.Clone(c.members)
+	c.mu.Unlock()
+	for _, m := range members {
+		m.link.Heal()
+	}
+}

@@ -1,0 +1,61 @@
+package kvtest
+
+import (
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
+)
+
+// memoryDisk is the disk of a node from one start to the next.
+type memoryDisk struct {
+	*disk.Disk
+	// engines holds Pebble's files. After a power cut it is a copy of what Pebble had synced.
+	engines *vfs.MemFS
+	// allowWrites is set while the disk is full.
+	allowWrites func()
+}
+
+func newDisk(seed uint64) *memoryDisk {
+	return &memoryDisk{Disk: disk.New(seed), engines: vfs.NewCrashableMem()}
+}
+
+// ConfigurePebble makes a kv.Host keep Pebble's files on this disk.
+func (d *memoryDisk) ConfigurePebble(opts *pebble.Options) { opts.FS = d.engines }
+
+// cutPower fails all further operations of the node.
+func (d *memoryDisk) cutPower() {
+	d.Halt() // First, so that the log is not trimmed for a flush that the copy lacks.
+	d.engines = d.engines.CrashClone(vfs.CrashCloneCfg{})
+}
+
+// reboot returns the disk as the next start finds it. Call free first.
+func (d *memoryDisk) reboot() *memoryDisk {
+	next := &memoryDisk{engines: d.engines}
+	if d.Crashed() {
+		next.Disk = d.Crash(disk.Cut{})
+	} else {
+		next.Disk = d.KillProcess()
+	}
+	return next
+}
+
+// fill also refuses writes to space that a log has prepared, as a copy-on-write file system does.
+// Otherwise the node would notice nothing until that space is used up.
+func (d *memoryDisk) fill() {
+	d.SetCapacity(1)
+	if d.allowWrites == nil {
+		d.allowWrites = d.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpWrite}, Path: "*.seg", Err: fs.ErrNoSpace})
+	}
+}
+
+// free undoes fill, and reports whether the disk was full.
+func (d *memoryDisk) free() (wasFull bool) {
+	if wasFull = d.allowWrites != nil; wasFull {
+		d.SetCapacity(0)
+		d.allowWrites()
+		d.allowWrites = nil
+	}
+	return wasFull
+}

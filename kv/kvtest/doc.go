@@ -1,0 +1,18 @@
+// Package kvtest runs LedgerKV clusters for the tests of programs that use them.
+//
+//	c := kvtest.New(t, 3)
+//	service := NewService(c.Client()) // or c.Store(0) for an embedded store
+//	c.Crash(c.Leader())
+//
+// A Cluster runs real nodes in the test's process, on a network and disks in memory. It starts in
+// milliseconds and is closed when the test ends. It opens no socket and no file, so it also works
+// inside testing/synctest, where elections and timeouts take no real time. Nodes are numbered from
+// 0. By default each has the store "kv" and the log "log".
+//
+// Cluster.RunFaults injects random faults under the caller's workload. Processes is a cluster of
+// operating system processes, which are killed with SIGKILL. docs/testing-your-service.md is the
+// guide.
+//
+// Methods that can't do their job fail the test with Fatalf. So call them on the test's goroutine,
+// unless their comment says that they are safe for concurrent use.
+package kvtest

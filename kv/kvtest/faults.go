@@ -1,0 +1,160 @@
+package kvtest
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+)
+
+// seedVariable names the environment variable that sets the default seed.
+const seedVariable = "KVTEST_SEED"
+
+const (
+	// stepTimeout is the deadline of each call of a workload, and stepPause the time between calls.
+	stepTimeout = 5 * time.Second
+	stepPause   = 10 * time.Millisecond
+	// maxFault is the longest that a fault lasts, and maxCalm the longest time between two faults.
+	maxFault = 3 * time.Second
+	maxCalm  = time.Second
+)
+
+// chooseSeed returns seed, or the default if it is 0, and logs it if the test fails.
+func chooseSeed(t testing.TB, seed uint64) uint64 {
+	t.Helper()
+	if seed != 0 {
+		return seed
+	}
+	seed = 1 + rand.Uint64N(1<<32)
+	if text := os.Getenv(seedVariable); text != "" {
+		var err error
+		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
+			t.Fatalf("kvtest: %s is %q, expected a number", seedVariable, text)
+		}
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("kvtest: repeat with %s=%d", seedVariable, seed)
+		}
+	})
+	return seed
+}
+
+// RunFaults injects random faults for the time d, one after the other: crashes of one or all nodes,
+// clean stops, partitions and full disks. Each lasts up to three seconds, and half of them hit the
+// leader. Meanwhile each workload is called again and again on a goroutine of its own, with a
+// context that ends after five seconds. A workload must expect its calls to fail.
+//
+// RunFaults returns when the last fault is repaired, the workloads have returned and every group has
+// a leader. It ends early if the test has failed. It logs the seed and each fault. The seed repeats
+// the faults, but not the order in which goroutines run. All nodes must be running when it is called.
+func (c *Cluster) RunFaults(d time.Duration, workloads ...func(ctx context.Context)) {
+	c.t.Helper()
+	first := c.Host(0).Groups()[0].Name
+	faults := append(processFaults(c),
+		fault{"isolate", c.Isolate, func(int) { c.Heal() }},
+		fault{"cut one direction from", func(i int) { c.Cut(i, (i+1)%c.Size()) }, func(int) { c.Heal() }},
+		fault{"fill the disk of", c.FillDisk, c.FreeDisk},
+	)
+	run := faultRun{t: c.t, seed: c.opts.Seed, nodes: c.Size(), faults: faults}
+	run.leader = func() int { return c.presumedLeader(first) }
+	run.run(d, workloads)
+	for _, g := range c.Host(0).Groups() {
+		c.LeaderOf(g.Name)
+	}
+}
+
+// fault is something that can happen to a node, with its repair.
+type fault struct {
+	name          string
+	begin, repair func(node int)
+}
+
+// restartable is what both kinds of cluster can do.
+type restartable interface {
+	Size() int
+	Stop(i int)
+	Crash(i int)
+	Restart(i int)
+}
+
+// processFaults returns the faults that end nodes.
+func processFaults(c restartable) []fault {
+	all := func(do func(int)) func(int) {
+		return func(first int) {
+			for i := range c.Size() {
+				do((first + i) % c.Size())
+			}
+		}
+	}
+	return []fault{
+		{"crash", c.Crash, c.Restart},
+		{"stop", c.Stop, c.Restart},
+		{"crash all nodes, beginning with", all(c.Crash), all(c.Restart)},
+	}
+}
+
+// faultRun is one call of RunFaults.
+type faultRun struct {
+	t      testing.TB
+	seed   uint64
+	nodes  int
+	faults []fault
+	// leader returns the node that seems to lead, or -1.
+	leader func() int
+}
+
+func (r *faultRun) run(d time.Duration, workloads []func(context.Context)) {
+	r.t.Helper()
+	r.t.Logf("kvtest: injecting faults with %s=%d", seedVariable, r.seed)
+	defer startWorkloads(workloads)()
+	random := rand.New(rand.NewPCG(r.seed, 0))
+	upTo := func(limit time.Duration) time.Duration { return 1 + time.Duration(random.Int64N(int64(limit))) }
+	// The schedule counts planned time, so that the number of faults depends only on the seed.
+	for planned := time.Duration(0); planned < d && !r.t.Failed(); {
+		calm, lasts := upTo(min(maxCalm, d)), upTo(min(maxFault, d))
+		f, victim, atLeader := r.faults[random.IntN(len(r.faults))], random.IntN(r.nodes), random.IntN(2) == 0
+		<-time.After(calm)
+		target := fmt.Sprint("node ", victim)
+		if leader := r.leader(); atLeader && leader >= 0 {
+			victim, target = leader, fmt.Sprintf("node %d, the leader,", leader)
+		}
+		r.t.Logf("kvtest: at %v: %s %s for %v",
+			(planned + calm).Round(time.Millisecond), f.name, target, lasts.Round(time.Millisecond))
+		f.begin(victim)
+		<-time.After(lasts)
+		f.repair(victim)
+		planned += calm + lasts
+	}
+}
+
+// startWorkloads calls each workload in a loop. stop waits for the calls that are running.
+func startWorkloads(workloads []func(context.Context)) (stop func()) {
+	stopped := make(chan struct{})
+	var running sync.WaitGroup
+	for _, workload := range workloads {
+		step := func() {
+			ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
+			defer cancel()
+			workload(ctx)
+		}
+		running.Go(func() {
+			for {
+				step()
+				select {
+				case <-stopped:
+					return
+				case <-time.After(stepPause): // It also lets virtual time advance.
+				}
+			}
+		})
+	}
+	return func() {
+		close(stopped)
+		running.Wait()
+	}
+}

@@ -1,0 +1,112 @@
+package kvtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+const (
+	// waitLimit is how long a method waits for the cluster before it fails the test.
+	waitLimit = time.Minute
+	// attemptLimit bounds each attempt within that time.
+	attemptLimit = 5 * time.Second
+	pollInterval = 2 * time.Millisecond
+)
+
+var errNoLeader = errors.New("no node leads; is a majority running and connected?")
+
+// await calls attempt until it succeeds, and fails the test after waitLimit.
+func await(t testing.TB, what string, attempt func(context.Context) error) {
+	t.Helper()
+	for began := time.Now(); ; <-time.After(pollInterval) {
+		ctx, cancel := context.WithTimeout(context.Background(), attemptLimit)
+		err := attempt(ctx)
+		cancel()
+		if err == nil {
+			return
+		}
+		if time.Since(began) > waitLimit {
+			t.Fatalf("kvtest: %s: gave up after %v: %v", what, waitLimit, err)
+		}
+	}
+}
+
+// Leader returns the node that leads the first group, by default the store "kv"; see LeaderOf.
+func (c *Cluster) Leader() int {
+	c.t.Helper()
+	return c.LeaderOf(c.Host(0).Groups()[0].Name)
+}
+
+// LeaderOf waits until a majority confirms a leader of a group, and returns that node. So after the
+// leader was isolated it returns the successor. The test fails if there is none within a minute.
+func (c *Cluster) LeaderOf(group string) (leader int) {
+	c.t.Helper()
+	if c.Host(0).Group(group) == nil {
+		c.t.Fatalf("kvtest: the cluster has no group %q", group)
+	}
+	await(c.t, fmt.Sprintf("waiting for a leader of group %q", group), func(ctx context.Context) error {
+		if leader = c.presumedLeader(group); leader < 0 {
+			return errNoLeader
+		}
+		ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond+4*c.opts.Latency)
+		defer cancel()
+		g := c.Host(leader).Group(group)
+		if _, err := g.Read(ctx); err != nil {
+			return err
+		}
+		if !g.Role().Ready { // It has become a follower, and another node confirmed the read.
+			return errNoLeader
+		}
+		return nil
+	})
+	return leader
+}
+
+// presumedLeader returns the running node that claims to lead a group in the highest term, or -1.
+func (c *Cluster) presumedLeader(group string) int {
+	leader, term := -1, node.Term(0)
+	for i := range c.Size() {
+		if g := c.Host(i).Group(group); c.member(i).running && g != nil {
+			if role := g.Role(); role.Ready && role.Term > term {
+				leader, term = i, role.Term
+			}
+		}
+	}
+	return leader
+}
+
+// SetLeader transfers the leadership of every group to node i, and waits until that node is ready.
+func (c *Cluster) SetLeader(i int) {
+	c.t.Helper()
+	for _, g := range c.Host(i).Node().Groups() {
+		await(c.t, fmt.Sprintf("making %s the leader of group %q", c.ID(i), g.Name()), func(ctx context.Context) error {
+			leader := c.LeaderOf(g.Name())
+			if leader == i {
+				return nil
+			}
+			err := c.Host(leader).Group(g.Name()).Transfer(ctx, c.ID(i))
+			return errors.Join(err, fmt.Errorf("%s leads", c.ID(leader)))
+		})
+	}
+}
+
+// hastenElections skips the first election timeout of a new cluster, by advancing the clock of node
+// 0 until that node campaigns. It takes more than one step, as a node treats the first as a pause.
+func (c *Cluster) hastenElections() {
+	c.t.Helper()
+	first := c.Host(0)
+	step := 2 * max(first.Options().Node.ElectionTimeout, 500*time.Millisecond)
+	await(c.t, "starting the cluster", func(context.Context) error {
+		if slices.ContainsFunc(first.Node().Groups(), func(g *node.Group) bool { return g.Role().Term > 0 }) {
+			return nil
+		}
+		c.member(0).clock.skip(step)
+		return errNoLeader
+	})
+}

@@ -1,0 +1,125 @@
+package kvtest
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"syscall"
+)
+
+// Link is the network between one client and the nodes. It is safe for concurrent use.
+type Link struct {
+	network *network
+
+	mu          sync.Mutex
+	connections []*connection
+	// blocked has a channel for each unreachable node, which Heal closes.
+	blocked map[int]chan struct{}
+	// dead is set on the link of a node that has crashed.
+	dead bool
+}
+
+// Link returns a new link. Safe for concurrent use.
+func (c *Cluster) Link() *Link {
+	return &Link{network: c.network, blocked: map[int]chan struct{}{}}
+}
+
+// Listen opens a further port on node i, at which a test can serve its own protocol. A Link dials
+// it at the listener's address. The port is closed when the node stops or crashes.
+func (c *Cluster) Listen(i, port int) net.Listener {
+	c.t.Helper()
+	l, err := c.network.listen(c.member(i).index, port)
+	if err != nil {
+		c.t.Fatalf("%v", err)
+	}
+	return l
+}
+
+// Dial connects to a port of a node. It fails at once if the port is closed. While the node is
+// blocked, it waits until ctx is done.
+func (l *Link) Dial(ctx context.Context, address string) (net.Conn, error) {
+	for {
+		conn, healed, err := l.tryDial(address)
+		if healed == nil {
+			return conn, err
+		}
+		select {
+		case <-healed:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// tryDial connects, or returns a channel that is closed when the node is no longer blocked.
+func (l *Link) tryDial(address string) (conn net.Conn, healed <-chan struct{}, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	port := l.network.port(address)
+	if port != nil && !l.dead {
+		if healed := l.blocked[port.node]; healed != nil {
+			return nil, healed, nil
+		}
+		if c, end := l.network.connect(port); c != nil {
+			l.connections = append(slices.DeleteFunc(l.connections, (*connection).isBroken), c)
+			return end, nil, nil
+		}
+	}
+	return nil, nil, fmt.Errorf("kvtest: dialing %s: %w", address, syscall.ECONNREFUSED)
+}
+
+func (l *Link) setDead(dead bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.dead = dead
+}
+
+// each calls f for every open connection.
+func (l *Link) each(f func(*connection)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.connections {
+		f(c)
+	}
+}
+
+// StallRequests holds back what the open connections carry to the nodes, until Heal delivers it
+// late or Break drops it. New connections are not affected.
+func (l *Link) StallRequests() { l.each(func(c *connection) { c.stall(requests) }) }
+
+// StallAnswers is StallRequests for the other direction. Followed by Break, it makes the outcome of
+// a write uncertain although the write has happened.
+func (l *Link) StallAnswers() { l.each(func(c *connection) { c.stall(answers) }) }
+
+// Block makes node i unreachable until Heal: connections to it stall, and new ones wait.
+func (l *Link) Block(i int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.blocked[i] == nil {
+		l.blocked[i] = make(chan struct{})
+	}
+	for _, c := range l.connections {
+		if c.node == i {
+			c.stall(requests)
+			c.stall(answers)
+		}
+	}
+}
+
+// Heal undoes StallRequests, StallAnswers and Block.
+func (l *Link) Heal() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, healed := range l.blocked {
+		close(healed)
+	}
+	clear(l.blocked)
+	for _, c := range l.connections {
+		c.resume()
+	}
+}
+
+// Break closes the open connections. What is in flight is lost.
+func (l *Link) Break() { l.each((*connection).close) }

@@ -1,0 +1,171 @@
+package kvtest
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/server"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// The ports of a node.
+const (
+	peerPort   = 7410
+	clientPort = 7411
+)
+
+// segmentSize is small, as each group of each node prepares its segments in memory.
+const segmentSize = 1 << 20
+
+// member is a node across its restarts.
+type member struct {
+	index int
+	// link carries the connections that the node opens to its peers.
+	link  *Link
+	clock *clock
+	// host is the last one that was opened.
+	host atomic.Pointer[kv.Host]
+
+	// The test's goroutine owns the rest.
+	disk    *memoryDisk
+	running bool
+	starts  uint64
+}
+
+func (c *Cluster) newMember() *member {
+	i := c.Size()
+	m := &member{index: i, link: c.Link(), clock: &clock{began: time.Now()}, disk: newDisk(c.opts.Seed + uint64(i))}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.members = append(c.members, m)
+	return m
+}
+
+func (m *member) peer() node.Peer {
+	return node.Peer{ID: nodeID(m.index), Address: address(m.index, peerPort)}
+}
+
+// Restart starts node i from its disk, after stopping it if it is running. It does not wait for the
+// node to catch up.
+func (c *Cluster) Restart(i int) {
+	c.t.Helper()
+	c.Stop(i)
+	m := c.member(i)
+	m.starts++
+	wasFull := m.disk.free() // A log that can't be written at all does not open.
+	m.disk = m.disk.reboot()
+	m.link.setDead(false)
+	opts, err := c.hostOptions(m)
+	if err != nil {
+		c.t.Fatalf("kvtest: starting %s: %v", c.ID(i), err)
+	}
+	host, err := kv.OpenHost(context.Background(), opts)
+	if err != nil {
+		c.t.Fatalf("kvtest: starting %s: %v", c.ID(i), err)
+	}
+	m.host.Store(host)
+	m.running = true
+	if wasFull {
+		m.disk.fill()
+	}
+}
+
+func (c *Cluster) hostOptions(m *member) (kv.HostOptions, error) {
+	self := m.peer()
+	peers, err := transport.NewTCP(transport.TCPOptions{
+		Address: self.Address,
+		Dial:    m.link.Dial,
+		Listen:  func(string) (net.Listener, error) { return c.network.listen(m.index, peerPort) },
+	})
+	if err != nil {
+		return kv.HostOptions{}, err
+	}
+	ports := server.PortOptions{ClientListener: c.Listen(m.index, clientPort)}
+	for i, p := range c.peers {
+		ports.Members = append(ports.Members, server.Member{ID: p.ID, Peer: p.Address, Client: c.Address(i)})
+	}
+	opts := kv.HostOptions{
+		Node: node.Options{
+			Dir: "data", ID: self.ID, Peers: c.peers, Transport: peers, FS: m.disk, Clock: m.clock, Owners: 1,
+			Seed: c.opts.Seed<<16 + uint64(m.index)<<8 + m.starts, Logger: slog.New(slog.DiscardHandler),
+		},
+		Groups:    defaultGroups(),
+		Engine:    c.opts.Engine,
+		Frontends: []kv.Frontend{server.Frontend(ports)},
+	}
+	if m.index >= len(c.peers) {
+		opts.Node.Join, opts.Node.Peers = true, []node.Peer{self}
+	}
+	if c.opts.Configure != nil {
+		c.opts.Configure(m.index, &opts)
+	}
+	return opts, nil
+}
+
+func defaultGroups() []kv.GroupOptions {
+	groups := []kv.GroupOptions{kv.StoreGroup(1, storeName), kv.LogGroup(2, logName)}
+	for i := range groups {
+		groups[i].SegmentSize = segmentSize
+	}
+	return groups
+}
+
+// Stop shuts node i down cleanly, if it is running. A leader first hands over; see kv.Host.Close.
+func (c *Cluster) Stop(i int) {
+	m := c.member(i)
+	if !m.running {
+		return
+	}
+	m.running = false
+	if err := m.host.Load().Close(); err != nil {
+		c.t.Logf("kvtest: stopping %s: %v", c.ID(i), err) // It may have a full disk.
+	}
+	c.network.closePorts(i)
+}
+
+// Crash cuts the power of node i, if it is running. Its connections break, and its disk keeps a
+// random part of what was not flushed.
+func (c *Cluster) Crash(i int) {
+	m := c.member(i)
+	if !m.running {
+		return
+	}
+	m.running = false
+	m.link.setDead(true)
+	m.link.Break()
+	c.network.closePorts(i)
+	c.network.breakConnectionsTo(i)
+	m.disk.cutPower()
+	_ = m.host.Load().Stop() // It fails, as the disk has no power.
+}
+
+// FillDisk makes every write to the logs and snapshots of node i fail for lack of space, until
+// FreeDisk. After a restart the disk is full again as soon as the node has opened. Pebble's own files
+// are not affected.
+func (c *Cluster) FillDisk(i int) { c.member(i).disk.fill() }
+
+// FreeDisk undoes FillDisk.
+func (c *Cluster) FreeDisk(i int) { c.member(i).disk.free() }
+
+// clock is a node.Clock that follows package time, and so the virtual time of a synctest bubble. A
+// node's default clock also reads the system's.
+type clock struct {
+	began   time.Time
+	skipped atomic.Int64
+}
+
+func (c *clock) skip(d time.Duration) { c.skipped.Add(int64(d)) }
+
+// Monotonic implements node.Clock.
+func (c *clock) Monotonic() raft.Monotonic {
+	return raft.Monotonic(time.Since(c.began)) + raft.Monotonic(c.skipped.Load())
+}
+
+// Wall implements node.Clock.
+func (*clock) Wall() int64 { return time.Now().UnixNano() }

@@ -1,0 +1,312 @@
+//go:build unix
+
+package kvtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// ProcessOptions configure Processes. Zero values mean the defaults.
+type ProcessOptions struct {
+	// Engine and Seed are those of Options.
+	Engine kv.EngineKind
+	Seed   uint64
+	// Command returns the command that runs a node, such as your own service. It is called for each
+	// start. The program must serve the store "kv" at a client port without TLS, and exit on SIGTERM.
+	// Default: the test binary, which requires Main.
+	Command func(ProcessConfig) *exec.Cmd
+}
+
+// ProcessConfig describes the node that a process has to run.
+type ProcessConfig struct {
+	ID kv.NodeID
+	// Dir is the node's directory, the same at each start.
+	Dir string
+	// Peers are all nodes, this one included. Client is the address of this node's client port.
+	Peers  []kv.Peer
+	Client string
+	Engine kv.EngineKind
+}
+
+// Processes is a cluster whose nodes are processes, on loopback ports and in a temporary directory.
+// It runs in real time, so not inside testing/synctest, and only on Unix systems. If the test
+// fails, the end of each node's output is logged.
+type Processes struct {
+	t     testing.TB
+	opts  ProcessOptions
+	nodes []*process
+}
+
+// process is a node across its restarts.
+type process struct {
+	config ProcessConfig
+	output string // the file of stdout and stderr
+	// cmd is nil while the node is down. exited is closed when cmd has been waited for.
+	cmd    *exec.Cmd
+	exited chan struct{}
+	paused bool
+}
+
+// NewProcesses starts a cluster of 1 or more processes, and waits until it has a leader.
+func NewProcesses(t testing.TB, nodes int, opts ProcessOptions) *Processes {
+	t.Helper()
+	if nodes < 1 {
+		t.Fatalf("kvtest: expected at least 1 node, found %d", nodes)
+	}
+	if opts.Command == nil && !mainCalled.Load() {
+		t.Fatalf("kvtest: NewProcesses needs ProcessOptions.Command, or a TestMain that calls kvtest.Main")
+	}
+	opts.Seed = chooseSeed(t, opts.Seed)
+	p, dir := &Processes{t: t, opts: opts}, t.TempDir()
+	var peers []kv.Peer
+	for i := range nodes {
+		peers = append(peers, kv.Peer{ID: nodeID(i), Address: freeAddress(t)})
+	}
+	for _, peer := range peers {
+		config := ProcessConfig{ID: peer.ID, Dir: filepath.Join(dir, string(peer.ID)), Peers: peers,
+			Client: freeAddress(t), Engine: opts.Engine}
+		p.nodes = append(p.nodes, &process{config: config, output: config.Dir + ".log"})
+	}
+	t.Cleanup(p.close)
+	for i := range nodes {
+		p.start(i)
+	}
+	for i := range nodes {
+		p.awaitStore(i)
+	}
+	p.Leader()
+	return p
+}
+
+// The ports of processes lie below those that systems assign to outgoing connections, so that none
+// is taken while its node is down. Each test binary starts at a random one.
+const firstPort, portCount = 12000, 18000
+
+var lastPort atomic.Uint32
+
+func freeAddress(t testing.TB) (address string) {
+	t.Helper()
+	lastPort.CompareAndSwap(0, 1+rand.Uint32N(portCount))
+	await(t, "looking for a free port", func(context.Context) error {
+		address = fmt.Sprint("127.0.0.1:", firstPort+lastPort.Add(1)%portCount)
+		l, err := net.Listen("tcp", address)
+		if err != nil {
+			return err
+		}
+		return l.Close()
+	})
+	return address
+}
+
+func (p *Processes) close() {
+	const loggedBytes = 4 << 10
+	for i, n := range p.nodes {
+		p.Crash(i)
+		if output, err := os.ReadFile(n.output); err == nil && p.t.Failed() {
+			p.t.Logf("kvtest: the output of %s ends with:\n%s", p.ID(i), output[max(0, len(output)-loggedBytes):])
+		}
+	}
+}
+
+// Size returns the number of nodes, running or not. Safe for concurrent use.
+func (p *Processes) Size() int { return len(p.nodes) }
+
+// ID returns the name of node i. Safe for concurrent use.
+func (p *Processes) ID(i int) kv.NodeID { return p.nodes[i].config.ID }
+
+// Address returns the address of the client port of node i. Safe for concurrent use.
+func (p *Processes) Address(i int) string { return p.nodes[i].config.Client }
+
+// Client opens a remote client of all nodes, which is closed when the test ends.
+func (p *Processes) Client() *client.Client {
+	p.t.Helper()
+	var opts client.Options
+	for i := range p.nodes {
+		opts.Endpoints = append(opts.Endpoints, p.Address(i))
+	}
+	remote, err := client.Open(opts)
+	if err != nil {
+		p.t.Fatalf("kvtest: opening a client: %v", err)
+	}
+	p.t.Cleanup(func() { _ = remote.Close() }) // The test may have closed it.
+	return remote
+}
+
+// Leader waits until a majority of the nodes follows one leader of the store "kv", and returns that
+// node. The test fails if there is none within a minute.
+func (p *Processes) Leader() (leader int) {
+	p.t.Helper()
+	await(p.t, "waiting for a leader", func(ctx context.Context) error {
+		if leader = p.agreedLeader(ctx); leader < 0 {
+			<-time.After(10 * pollInterval) // Each attempt connects to every node.
+			return errNoLeader
+		}
+		return nil
+	})
+	return leader
+}
+
+// agreedLeader returns the node that says that it leads and that a majority names, or -1.
+func (p *Processes) agreedLeader(ctx context.Context) int {
+	named, votes := make([]kv.NodeID, len(p.nodes)), map[kv.NodeID]int{}
+	for i := range p.nodes {
+		if store, err := p.storeStatus(ctx, i); err == nil {
+			named[i] = kv.NodeID(store.Leader)
+			votes[named[i]]++
+		}
+	}
+	for i, leader := range named {
+		if leader == p.ID(i) && votes[leader] > len(p.nodes)/2 {
+			return i
+		}
+	}
+	return -1
+}
+
+// Restart starts node i from its directory, after stopping it if it is running. It waits until the
+// node has opened its store.
+func (p *Processes) Restart(i int) {
+	p.t.Helper()
+	p.Stop(i)
+	p.start(i)
+	p.awaitStore(i)
+}
+
+func (p *Processes) start(i int) {
+	p.t.Helper()
+	n := p.nodes[i]
+	output, err := os.OpenFile(n.output, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		p.t.Fatalf("kvtest: starting %s: %v", p.ID(i), err)
+	}
+	defer output.Close()
+	command := p.opts.Command
+	if command == nil {
+		command = testBinary
+	}
+	cmd := command(n.config)
+	if cmd.Stdout == nil {
+		cmd.Stdout = output
+	}
+	if cmd.Stderr == nil {
+		cmd.Stderr = output
+	}
+	endWithParent(cmd)
+	if err := cmd.Start(); err != nil {
+		p.t.Fatalf("kvtest: starting %s: %v", p.ID(i), err)
+	}
+	exited := make(chan struct{})
+	n.cmd, n.exited = cmd, exited
+	go func() {
+		defer close(exited)
+		_ = cmd.Wait() // cmd.ProcessState has the result.
+	}()
+}
+
+func (p *Processes) awaitStore(i int) {
+	p.t.Helper()
+	await(p.t, fmt.Sprint("waiting for the store of ", p.ID(i)), func(ctx context.Context) error {
+		_, err := p.storeStatus(ctx, i)
+		select {
+		case <-p.nodes[i].exited:
+			p.t.Fatalf("kvtest: %s has ended while starting: %v", p.ID(i), p.nodes[i].cmd.ProcessState)
+		case <-time.After(5 * pollInterval):
+		}
+		return err
+	})
+}
+
+// Stop sends SIGTERM to node i, if it is running, and waits until it has exited.
+func (p *Processes) Stop(i int) {
+	p.t.Helper()
+	p.end(i, syscall.SIGTERM)
+}
+
+// Crash kills node i with SIGKILL, if it is running. Unlike in Cluster.Crash unflushed writes
+// survive, as the operating system keeps them.
+func (p *Processes) Crash(i int) {
+	p.t.Helper()
+	p.end(i, syscall.SIGKILL)
+}
+
+func (p *Processes) end(i int, signal syscall.Signal) {
+	p.t.Helper()
+	n := p.nodes[i]
+	if n.cmd == nil {
+		return
+	}
+	n.signal(signal)
+	n.signal(syscall.SIGCONT)
+	select {
+	case <-n.exited:
+		n.cmd = nil
+	case <-time.After(waitLimit):
+		p.t.Fatalf("kvtest: %s is still running %v after the signal %q", p.ID(i), waitLimit, signal)
+	}
+}
+
+func (n *process) signal(s syscall.Signal) {
+	if n.paused = n.cmd != nil && s == syscall.SIGSTOP; n.cmd != nil {
+		_ = n.cmd.Process.Signal(s) // It fails only if the process has exited.
+	}
+}
+
+// Pause suspends node i with SIGSTOP, until Heal. To peers and clients it looks like a partition.
+func (p *Processes) Pause(i int) { p.nodes[i].signal(syscall.SIGSTOP) }
+
+// Heal resumes every paused node.
+func (p *Processes) Heal() {
+	for _, n := range p.nodes {
+		n.signal(syscall.SIGCONT)
+	}
+}
+
+// RunFaults is Cluster.RunFaults with the faults Crash, Stop and Pause.
+func (p *Processes) RunFaults(d time.Duration, workloads ...func(ctx context.Context)) {
+	p.t.Helper()
+	faults := append(processFaults(p), fault{"pause", p.Pause, func(int) { p.Heal() }})
+	run := faultRun{t: p.t, seed: p.opts.Seed, nodes: p.Size(), faults: faults}
+	run.leader = func() int { return p.agreedLeader(context.Background()) }
+	run.run(d, workloads)
+	p.Leader()
+}
+
+// storeStatus asks node i alone for the state of its store.
+func (p *Processes) storeStatus(ctx context.Context, i int) (model.GroupStatus, error) {
+	if n := p.nodes[i]; n.cmd == nil || n.paused {
+		return model.GroupStatus{}, errors.New("the node is down or paused")
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	conn, err := rpc.Dial(ctx, p.Address(i), rpc.ConnOptions{})
+	if err != nil {
+		return model.GroupStatus{}, err
+	}
+	defer conn.Close()
+	var status rpc.NodeStatus
+	if err := conn.Call(ctx, "", rpc.VerbStatus, &rpc.Empty{}, &status); err != nil {
+		return model.GroupStatus{}, err
+	}
+	for _, g := range status.Groups {
+		if g.Name == storeName && g.Role != "" {
+			return g, nil
+		}
+	}
+	return model.GroupStatus{}, fmt.Errorf("the node has not opened a store %q", storeName)
+}
