@@ -29,6 +29,8 @@ type knownNodes struct {
 	changed chan struct{}
 	// refusals is the last reason for which a connection to or from an id was refused.
 	refusals map[raft.NodeID]string
+	// lastJoinRefusal is the last reason for which a node was not allowed to join.
+	lastJoinRefusal string
 	// logged is how many refusals were logged since loggedFrom, which is at most a minute ago.
 	logged     int
 	loggedFrom raft.Monotonic

@@ -1,6 +1,10 @@
 package node
 
-import "github.com/ledgerkv/ledgerkv/raft"
+import (
+	"context"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
 
 // What only a harness needs: one that runs whole nodes on one goroutine, as internal/harness/sim does, on
 // nodes opened with Options.Manual. It gives each node its time by Node.Tick and turns Node.Loops,
@@ -62,6 +66,13 @@ func (p *PendingChange) Poll() (entry raft.ConfigurationEntry, known bool, err e
 		return cloneEntry(out.entry), true, out.err
 	default:
 		return raft.ConfigurationEntry{}, false, nil
+	}
+}
+
+// JoinRound asks the seeds and members once, in place of StartJoin, if the node has yet to join.
+func (n *Node) JoinRound() {
+	if j := n.join.joiner; j != nil && j.round(context.Background()) {
+		n.join.joiner = nil
 	}
 }
 

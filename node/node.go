@@ -78,6 +78,7 @@ type Node struct {
 
 	// joined: the directory was made to be added to a running cluster; fixed.
 	joined     bool
+	join       joinState
 	knownNodes *knownNodes
 	// unreached holds, by address, why nobody could be reached there the last time.
 	unreached sync.Map
@@ -180,6 +181,9 @@ func open(opts Options, lock io.Closer, flushLog func()) (*Node, error) {
 	}
 	n.groups.Store(&groupTable{owned: make([][]*replica, opts.Owners)})
 	n.makeLoops()
+	if err := n.prepareJoin(); err != nil {
+		return nil, errors.Join(err, files.Close())
+	}
 	if err := n.connect(); err != nil {
 		return nil, errors.Join(err, files.Close())
 	}
@@ -230,7 +234,11 @@ func (n *Node) connect() error {
 		Cluster:  n.cluster, ClusterName: n.opts.Cluster, Node: n.opts.ID, Directory: n.directory,
 		Address: n.address(), Client: n.opts.Client, Newcomer: !n.identity.Admitted && !n.joined && len(n.opts.Peers) > 1,
 	}
-	if err := n.transport.Start(hello, receiver{n}); err != nil {
+	err := n.transport.Start(hello, receiver{n})
+	if err == nil {
+		err = n.checkFirstNode()
+	}
+	if err != nil {
 		return errors.Join(err, n.transport.Close())
 	}
 	return nil

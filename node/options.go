@@ -72,6 +72,18 @@ type Options struct {
 	// nodes; addresses given there are tried, too, once the node is a member. On an existing directory
 	// it has no effect.
 	Join bool
+	// Seeds are the peer addresses of some members, at most 64. A new node that Peers does not name
+	// asks them to add it to every group and promote it; see Node.StartJoin. So does one with Join. A
+	// node that has joined once, or is an initial member, never asks.
+	Seeds []string
+	// Replace names a lost member that leaves each group when this node, joining through Seeds, gets
+	// its vote there. Joining waits until no member has been in contact with it for ten
+	// ElectionTimeouts.
+	Replace NodeID
+	// AllowJoin lets any node that can reach the peer port, with a node's certificate if TLS is set,
+	// join through Seeds. Set it on every member. Without it, only nodes whose certificate permits it
+	// can join (secure.Authority.JoiningNode).
+	AllowJoin bool
 	// Listen is the address for peers, host:port. Default: this node's address in Peers. The node
 	// tells its peers the more widely reachable of the two. So a node behind a proxy or NAT listens on
 	// 0.0.0.0 or a loopback address, and Peers has its outer address.
@@ -271,6 +283,10 @@ func (o *Options) setDefaults() {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
+	o.Seeds = slices.Clone(o.Seeds)
+	if len(o.Seeds) > 0 && !slices.ContainsFunc(o.Peers, func(p Peer) bool { return p.ID == o.ID }) {
+		o.Join, o.Peers = true, nil
+	}
 	if o.Peers = slices.Clone(o.Peers); len(o.Peers) == 0 {
 		o.Peers = []Peer{{ID: o.ID, Address: o.Listen}}
 	}
@@ -295,8 +311,9 @@ func (o Options) Validate() error {
 		fault("Options.ID has %d bytes, at most %d are possible", len(o.ID), maxNodeIDBytes)
 	}
 	if o.Join && o.Listen == "" && o.Transport == nil {
-		fault("Options.Join needs Options.Listen, where the cluster reaches this node")
+		fault("Options.Join needs Options.Listen, where the cluster reaches this node; so does Options.Seeds")
 	}
+	o.validateJoin(fault)
 	if o.Owners < 1 || o.Owners > 64 {
 		fault("Options.Owners is %d, expected 1 to 64", o.Owners)
 	}

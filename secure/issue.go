@@ -54,6 +54,17 @@ func OpenAuthority(p Pair) (*Authority, error) {
 // Node makes the certificate of a node. hosts are the names and IP addresses by which clients reach
 // it.
 func (a *Authority) Node(id string, hosts []string, validFor time.Duration) (Pair, error) {
+	return a.sign(a.nodeLeaf(id, hosts), validFor)
+}
+
+// JoiningNode is Node for a node that may join the cluster by itself, whatever the members' settings.
+func (a *Authority) JoiningNode(id string, hosts []string, validFor time.Duration) (Pair, error) {
+	c := a.nodeLeaf(id, hosts)
+	c.Subject.OrganizationalUnit = []string{joinUnit}
+	return a.sign(c, validFor)
+}
+
+func (a *Authority) nodeLeaf(id string, hosts []string) *x509.Certificate {
 	c := a.leaf(id)
 	c.ExtKeyUsage = append(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 	for _, h := range hosts {
@@ -63,7 +74,7 @@ func (a *Authority) Node(id string, hosts []string, validFor time.Duration) (Pai
 			c.DNSNames = append(c.DNSNames, h)
 		}
 	}
-	return a.sign(c, validFor)
+	return c
 }
 
 // Client makes the certificate of a client.

@@ -46,6 +46,21 @@ func (i *Identity) CheckNode(conn net.Conn, node, cluster string) error {
 	return nil
 }
 
+// joinUnit is the organizational unit in the certificate of a node that may join by itself.
+const joinUnit = "ledgerkv-join"
+
+// MayJoin reports whether the other side of a connection has shown a certificate that permits it to
+// join a cluster by itself: one with the organizational unit "ledgerkv-join". Something must have
+// been read.
+func MayJoin(conn net.Conn) bool {
+	c, ok := conn.(*Conn)
+	if !ok {
+		return false
+	}
+	shown := c.peer()
+	return shown != nil && slices.Contains(shown.Subject.OrganizationalUnit, joinUnit)
+}
+
 // nodeNames are the ids for which a certificate is good.
 func nodeNames(c *x509.Certificate) []string {
 	names := []string{c.Subject.CommonName}

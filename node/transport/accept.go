@@ -81,9 +81,12 @@ func (t *TCP) serve(conn net.Conn, identified func()) {
 	timedConn := &deadlineReader{conn: conn}
 	reader := wire.NewReader(timedConn, handshakeLimits)
 	hello, err := receiveHello(conn, reader, t.hello, t.handshakeHandler(conn), t.opts.HandshakeTimeout)
+	if err == nil && hello.isQuery() {
+		err = t.respond(conn, reader, hello)
+	}
 	identified()
-	if err != nil {
-		if !t.reportRefusal(err) {
+	if err != nil || hello.isQuery() {
+		if err != nil && !t.reportRefusal(err) {
 			t.opts.Logger.Debug("a connection ended in the handshake", "from", conn.RemoteAddr(), "err", err)
 		}
 		return

@@ -20,6 +20,7 @@ const (
 	kindRefuse  uint8 = 242
 	kindPing    uint8 = 243
 	kindPong    uint8 = 244
+	kindQuery   uint8 = 245
 )
 
 // handshakeLimits bound what a connection may send before its peer is admitted.
@@ -60,7 +61,7 @@ func writeFrame(conn net.Conn, kind uint8, head []byte, deadline time.Time) erro
 	if err := conn.SetWriteDeadline(deadline); err != nil {
 		return err
 	}
-	w := wire.NewWriter(conn, handshakeLimits)
+	w := wire.NewWriter(conn, queryLimits)
 	if err := w.Append(kind, true, head); err != nil {
 		return err
 	}
@@ -170,7 +171,7 @@ func handshake(conn net.Conn, reader *wire.Reader, mine Hello, handler Handler, 
 
 // receiveHello is the first half of the accepting side's handshake: it returns the peer's hello
 // once the peer is admitted. The welcome is still to be sent. An error is a *refusal, or says what
-// broke.
+// broke. The hello of a query is returned unchecked.
 func receiveHello(conn net.Conn, reader *wire.Reader, mine Hello, handler Handler, timeout time.Duration) (Hello, error) {
 	if err := conn.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return Hello{}, err
@@ -194,6 +195,9 @@ func receiveHello(conn net.Conn, reader *wire.Reader, mine Hello, handler Handle
 		return Hello{}, fmt.Errorf("transport: waiting for a hello: %w", err)
 	}
 	theirs, err := readHello(f.Head, conn)
+	if err == nil && theirs.isQuery() {
+		return theirs, nil
+	}
 	if err == nil {
 		err = checkHello(mine, theirs)
 	}

@@ -166,15 +166,25 @@ func decodeHello(b []byte) (h Hello, err error) {
 	return h, h.validate()
 }
 
-// checkHello returns an error if the nodes of the two hellos must not be connected. Every transport
-// calls it before Admit.
-func checkHello(mine, theirs Hello) error {
+// checkCluster returns an error if two nodes can't talk to each other at all.
+func checkCluster(mine, theirs Hello) error {
 	switch {
 	case !mine.Protocol.Overlaps(theirs.Protocol):
 		return fmt.Errorf("expected protocol version %s, found %s: upgrade the older node", mine.Protocol, theirs.Protocol)
 	case mine.Cluster != theirs.Cluster:
 		return fmt.Errorf("expected a node of cluster %q (%x), found %s of cluster %q (%x)",
 			mine.ClusterName, mine.Cluster, theirs.Node, theirs.ClusterName, theirs.Cluster)
+	}
+	return nil
+}
+
+// checkHello returns an error if the nodes of the two hellos must not be connected. Every transport
+// calls it before Admit.
+func checkHello(mine, theirs Hello) error {
+	if err := checkCluster(mine, theirs); err != nil {
+		return err
+	}
+	switch {
 	case theirs.To != mine.Node:
 		return fmt.Errorf("expected to be called %s, found a call for %s: the caller's address for %s is wrong",
 			mine.Node, theirs.To, theirs.To)

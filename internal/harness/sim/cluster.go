@@ -38,6 +38,8 @@ type Options struct {
 	// TickInterval, ElectionTimeout, HeartbeatInterval and QuietAfter are the nodes'; zero values are
 	// their defaults.
 	TickInterval, ElectionTimeout, HeartbeatInterval, QuietAfter time.Duration
+	// AllowJoin is the nodes' setting.
+	AllowJoin bool
 	// Hooks observe a server's node, beside what the cluster looks at itself.
 	Hooks func(*Server) node.Hooks
 	// Sent is told of each message of the control class that leaves a node.
@@ -80,6 +82,9 @@ type Server struct {
 	boots     uint64
 	// joins: the node is not one of those with which the cluster begins.
 	joins bool
+	// seeds and replace are the settings of a node that joins by itself.
+	seeds   []string
+	replace raft.NodeID
 	// format is the highest entry format that the server's program knows; 0: the node's own default.
 	format uint32
 	// Err is why the node could not be started again, other than by a power cut during the start.
@@ -96,6 +101,8 @@ const (
 	// nothing can go on for ever in between.
 	tick     = 10 * time.Millisecond
 	stepTime = 10 * time.Microsecond
+	// joinTicks is the number of ticks between two rounds of a node that joins by itself.
+	joinTicks = 8
 )
 
 // NewCluster makes a cluster; nothing runs yet.
@@ -197,6 +204,7 @@ func (s *Server) Start() error {
 	n, err := node.Open(node.Options{
 		Dir: "data", ID: s.ID(), Peers: peers, Transport: t, FS: c.opts.FS(s.disk), Clock: c.opts.Clock(s.number), Owners: 1, Manual: true, Join: s.joins,
 		Logger: c.opts.Logger.With("node", s.ID()), Hooks: hooks, Format: s.format,
+		Seeds: s.seeds, Replace: s.replace, AllowJoin: c.opts.AllowJoin,
 		Seed:         c.opts.Seed*1_000_003 + uint64(s.number)*1009 + s.boots,
 		TickInterval: c.opts.TickInterval, ElectionTimeout: c.opts.ElectionTimeout, HeartbeatInterval: c.opts.HeartbeatInterval, QuietAfter: c.opts.QuietAfter,
 		ScrubInterval: 5 * time.Second, // so that passes meet writes, trims and installations
@@ -331,6 +339,9 @@ func (c *Cluster) pass() {
 	for _, s := range c.servers {
 		if s.node != nil {
 			s.node.Tick()
+			if c.clock.now/tick%joinTicks == 0 {
+				s.node.JoinRound()
+			}
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/node"
@@ -18,6 +19,11 @@ type observer struct {
 
 // Recycle implements transport.Recycler: the network wipes what the node gives back.
 func (o *observer) Recycle(body []byte) { o.Transport.(transport.Recycler).Recycle(body) }
+
+// Query implements transport.Querier.
+func (o *observer) Query(ctx context.Context, address string, query []byte) ([]byte, error) {
+	return o.Transport.(transport.Querier).Query(ctx, address, query)
+}
 
 // ballot is what a node may fill in once.
 type ballot struct {

@@ -1,0 +1,352 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// A node with Options.Seeds joins its cluster by itself, in rounds. In each round it sends one query
+// to the seeds and to all members that it has learned of. A member answers for the groups that it
+// leads, and starts the next change there (join_serve.go). The node asks for changes only after a
+// round in which it has asked every member and none has objected.
+//
+// The only state is in the groups' configurations, so a crash of any node just repeats a step. Once
+// the node votes in every group it writes the join file, and never asks again.
+
+// ErrJoinRefused says that a node can't join until settings are changed, or not at all. The error
+// that wraps it names the cause.
+var ErrJoinRefused = errors.New("node: the cluster refuses this node")
+
+const (
+	// maxSeeds bounds Options.Seeds.
+	maxSeeds = 64
+	// queryTimeouts is how many ElectionTimeouts a member may take to answer.
+	queryTimeouts = 4
+	// quickRounds is how many rounds without news follow each other at the HeartbeatInterval. Later
+	// ones are two ElectionTimeouts apart.
+	quickRounds = 20
+)
+
+// validateJoin checks the options for joining. REQUIRES: setDefaults.
+func (o *Options) validateJoin(fault func(format string, args ...any)) {
+	if o.AllowJoin && o.Listen == "" && o.Transport == nil {
+		fault("Options.AllowJoin needs Options.Listen, where new nodes reach this one")
+	}
+	if o.Replace != raft.None && (len(o.Seeds) == 0 || o.Replace == o.ID) {
+		fault("Options.Replace is %q; it needs Options.Seeds, and this node needs a new ID", o.Replace)
+	}
+	if len(o.Seeds) == 0 {
+		return
+	}
+	if len(o.Seeds) > maxSeeds {
+		fault("Options.Seeds has %d addresses, expected at most %d", len(o.Seeds), maxSeeds)
+	}
+	for _, address := range o.Seeds {
+		if _, port, _ := net.SplitHostPort(address); port == "" && o.Transport == nil || strings.Contains(address, "=") {
+			fault("Options.Seeds has %q, expected a member's peer address as host:port", address)
+		}
+	}
+	if _, ok := o.Transport.(transport.Querier); !ok && o.Transport != nil {
+		fault("Options.Seeds needs a Transport that implements transport.Querier")
+	}
+	if !o.Join && len(o.Peers) == 1 && !slices.Contains(o.Seeds, o.Peers[0].Address) {
+		fault("Options.Peers makes %s the first node of a new cluster, but Options.Seeds has only other addresses; "+
+			"to join those, set Options.Join or leave Options.Peers empty", o.ID)
+	}
+}
+
+// joinFile is the file that says that a directory has finished joining. It holds the directory's
+// UUID.
+func joinFile(dir string) string { return path.Join(dir, "JOINED") }
+
+// joinState is what a node keeps about its own joining and that of others.
+type joinState struct {
+	// joiner is nil if the node need not join, and once StartJoin has taken it. groupsMu guards it.
+	joiner *joiner
+	// status is what Joining returns.
+	status atomic.Pointer[error]
+	// problems holds a joinProblem for each group in which this node has failed to add another.
+	problems sync.Map
+}
+
+// joiner is a node's progress in joining. Only the goroutine that runs the rounds uses it.
+type joiner struct {
+	node *Node
+	// members are the peer addresses that answers have named.
+	members map[NodeID]string
+	// cleared: the last round asked every known member, and none objected.
+	cleared bool
+	// progress is the last answer of each group's leader.
+	progress map[GroupID]joinProgress
+	// unchanged counts the rounds since the status last changed.
+	unchanged int
+}
+
+// prepareJoin decides, when the node is opened, whether it still has to join.
+func (n *Node) prepareJoin() error {
+	if len(n.opts.Seeds) == 0 || !n.joined {
+		return nil
+	}
+	content, err := fs.ReadFile(n.opts.FS, joinFile(n.opts.Dir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("node: reading %s: %w", joinFile(n.opts.Dir), err)
+	}
+	if string(content) != n.directory.String() {
+		n.join.joiner = &joiner{node: n, members: map[NodeID]string{}, progress: map[GroupID]joinProgress{}}
+		status := errors.New("node: joining: the seeds have not been asked yet")
+		n.join.status.Store(&status)
+	}
+	return nil
+}
+
+// checkFirstNode keeps a cluster's only initial member from starting a second cluster after it has
+// lost its directory, if a seed still knows the old directory.
+func (n *Node) checkFirstNode() error {
+	n.identityMu.Lock()
+	admitted := n.identity.Admitted
+	n.identityMu.Unlock()
+	if len(n.opts.Seeds) == 0 || n.joined || admitted || len(n.opts.Peers) > 1 {
+		return nil
+	}
+	for _, a := range n.askAll(context.Background(), n.opts.Seeds, joinQuery{}) {
+		if a.Refusal == refusedNameTaken {
+			return fmt.Errorf("%w: it would start a new cluster, but one is running: %s", ErrJoinRefused, a.Text)
+		}
+	}
+	return nil
+}
+
+// StartJoin has a new node with Options.Seeds begin to join its cluster. Call it once all groups
+// are open. It does not block, and does nothing if the node has no need to join.
+func (n *Node) StartJoin() {
+	n.groupsMu.Lock()
+	defer n.groupsMu.Unlock()
+	j := n.join.joiner
+	if j == nil || n.closed || n.opts.Manual {
+		return
+	}
+	n.join.joiner = nil
+	ctx, cancel := context.WithCancel(context.Background())
+	n.stopped.Go(func() {
+		<-n.stop
+		cancel()
+	})
+	n.stopped.Go(func() {
+		for ctx.Err() == nil && !j.round(ctx) {
+			pause := n.opts.HeartbeatInterval
+			if j.unchanged > quickRounds {
+				pause = 2 * n.opts.ElectionTimeout
+			}
+			select {
+			case <-time.After(pause):
+			case <-ctx.Done():
+			}
+		}
+	})
+}
+
+// Joining returns what a node with Options.Seeds is waiting for, and nil once it has joined or if it
+// has no need to. It does not block.
+func (n *Node) Joining() error {
+	status := n.join.status.Load()
+	if status == nil || errors.Is(*status, ErrJoinRefused) && n.votesEverywhere() { // an operator has added it
+		return nil
+	}
+	return *status
+}
+
+// WaitJoined blocks until Joining returns nil. It fails with ErrClosed, with ctx's error and what
+// the node was waiting for, or early with ErrJoinRefused. Unless it was removed, the node keeps
+// trying after an error.
+func (n *Node) WaitJoined(ctx context.Context) error {
+	t := time.NewTicker(n.opts.TickInterval)
+	defer t.Stop()
+	for {
+		status := n.Joining()
+		if status == nil || errors.Is(status, ErrJoinRefused) {
+			return status
+		}
+		select {
+		case <-t.C:
+		case <-n.stop:
+			return ErrClosed
+		case <-ctx.Done():
+			return fmt.Errorf("%w (gave up waiting: %w)", status, ctx.Err())
+		}
+	}
+}
+
+// round asks every member once, and reports whether joining has ended.
+func (j *joiner) round(ctx context.Context) (ended bool) {
+	n := j.node
+	if n.votesEverywhere() {
+		return j.end(nil)
+	}
+	asked := j.addresses()
+	answers := n.askAll(ctx, asked, j.query())
+	if ctx.Err() != nil {
+		return false
+	}
+	var refusals []string
+	var veto *joinAnswer
+	accepted, lasting, led := false, false, map[GroupID]joinProgress{}
+	for i, a := range answers {
+		switch {
+		case a.Refusal == refusedRemoved:
+			return j.end(fmt.Errorf("%w: %s", ErrJoinRefused, a.Text))
+		case a.Refusal.isVeto() && veto == nil:
+			veto = &answers[i]
+		case a.Refusal != "":
+			refusals, lasting = append(refusals, asked[i]+": "+a.Text), lasting || a.Refusal.lasts()
+		default:
+			accepted = true
+			maps.Copy(j.members, a.Members)
+			maps.Copy(led, a.Leads)
+		}
+	}
+	maps.Copy(j.progress, led)
+	j.cleared = accepted && veto == nil && slices.Equal(asked, j.addresses())
+	switch {
+	case veto != nil:
+		j.report(veto.Refusal.lasts(), veto.Text)
+	case !accepted:
+		j.report(lasting, strings.Join(refusals, "; "))
+	default:
+		j.report(false, j.describe(led, refusals))
+	}
+	return false
+}
+
+func (n *Node) votesEverywhere() bool {
+	replicas := n.replicas()
+	return len(replicas) > 0 && !slices.ContainsFunc(replicas, (*replica).lacksVote)
+}
+
+// lacksVote reports whether this node has yet to see a committed configuration in which it votes.
+func (r *replica) lacksVote() bool {
+	c := r.configuration.Load()
+	m, _ := c.Configuration.Member(r.node.opts.ID)
+	return !m.Voter || UUID(m.Directory) != r.node.directory || c.ID.Index > raft.Index(r.commit.load())
+}
+
+// addresses returns the addresses to ask, sorted. The member that is to be replaced is left out, as
+// a lost machine would delay every round.
+func (j *joiner) addresses() []string {
+	all := slices.Concat(j.node.opts.Seeds, slices.Collect(maps.Values(j.members)))
+	lost := j.members[j.node.opts.Replace]
+	all = slices.DeleteFunc(all, func(address string) bool { return address == "" || address == lost })
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// query returns the query of the next round. The first group goes ahead of the others, so that its
+// leader decides between two nodes that ask under one ID.
+func (j *joiner) query() joinQuery {
+	q := joinQuery{Replace: j.node.opts.Replace}
+	for i, r := range j.node.replicas() {
+		held, leader, last := r.opts.heldGroup(), j.progress[r.opts.ID], Index(r.synced.Load())
+		q.Groups = append(q.Groups, joinGroup{
+			ID: held.ID, Name: held.Name, Machine: held.Machine, SegmentSize: held.SegmentSize, Last: last,
+			Act:      j.cleared && (i == 0 || j.progress[q.Groups[0].ID].Added),
+			CaughtUp: leader.Added && last >= leader.Commit,
+		})
+	}
+	return q
+}
+
+// askAll sends a query to all addresses at once. One that does not answer counts as refusing for
+// now.
+func (n *Node) askAll(ctx context.Context, addresses []string, q joinQuery) []joinAnswer {
+	query, answers := mustJSON(q), make([]joinAnswer, len(addresses))
+	ctx, cancel := context.WithTimeout(ctx, queryTimeouts*n.opts.ElectionTimeout)
+	defer cancel()
+	var asking sync.WaitGroup
+	for i, address := range addresses {
+		ask := func() {
+			answer, err := n.transport.(transport.Querier).Query(ctx, address, query)
+			if err == nil {
+				err = decodeJSON(answer, maxJoinBytes, &answers[i])
+			}
+			if err != nil {
+				answers[i] = joinAnswer{Refusal: refusedForNow, Text: err.Error()}
+			}
+		}
+		if n.opts.Manual {
+			ask()
+		} else {
+			asking.Go(ask)
+		}
+	}
+	asking.Wait()
+	return answers
+}
+
+// describe says what the first group without a vote is waiting for.
+func (j *joiner) describe(led map[GroupID]joinProgress, refusals []string) string {
+	all := j.node.replicas()
+	waiting := slices.DeleteFunc(slices.Clone(all), func(r *replica) bool { return !r.lacksVote() })
+	if len(waiting) == 0 {
+		return "recording that this node has joined"
+	}
+	p, hasLeader := led[waiting[0].opts.ID]
+	state := "waiting to be added"
+	switch {
+	case !hasLeader:
+		state = strings.Join(append([]string{"waiting for a leader that lets this node join"}, refusals...), "; ")
+	case p.Problem != "":
+		state = p.Problem
+	case p.Added:
+		state = "catching up as a learner"
+	}
+	return fmt.Sprintf("voting in %d of %d groups; group %q: %s", len(all)-len(waiting), len(all), waiting[0].opts.Name, state)
+}
+
+// report publishes the status, and logs it if it is new.
+func (j *joiner) report(refused bool, text string) {
+	n := j.node
+	status := errors.New("node: joining: " + text)
+	if refused {
+		status = fmt.Errorf("%w: %s", ErrJoinRefused, text)
+	}
+	if j.unchanged++; status.Error() == (*n.join.status.Load()).Error() {
+		return
+	}
+	j.unchanged = 0
+	n.join.status.Store(&status)
+	if refused {
+		n.opts.Logger.Error("the cluster refuses this node; it keeps asking", "reason", text)
+	} else {
+		n.opts.Logger.Info("joining the cluster", "status", text)
+	}
+}
+
+// end records that the node must never ask again, and reports whether that succeeded. removed is
+// nil if it has joined.
+func (j *joiner) end(removed error) bool {
+	n := j.node
+	if err := fs.WriteFileAtomic(n.opts.FS, n.opts.Dir, joinFile(n.opts.Dir), []byte(n.directory.String())); err != nil {
+		j.report(false, fmt.Sprintf("writing %s: %v", joinFile(n.opts.Dir), err))
+		return false
+	}
+	if removed != nil {
+		n.opts.Logger.Error("this node has stopped joining", "reason", removed)
+		n.join.status.Store(&removed)
+	} else {
+		n.opts.Logger.Info("this node has joined the cluster and votes in every group")
+		n.join.status.Store(nil)
+	}
+	return true
+}

@@ -1,0 +1,154 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/wire"
+	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/secure"
+)
+
+// Querier is a Transport on which a node can ask another one that it knows only by its address. A
+// node needs that to join a cluster by itself. All transports of this package implement it.
+type Querier interface {
+	// Query sends one query to the node at an address and returns its answer. Each has at most 1 MiB.
+	// The two nodes check each other's cluster and certificate, but neither admits the other as a
+	// peer. It blocks until ctx is done. REQUIRES: Start has returned.
+	Query(ctx context.Context, address string, query []byte) ([]byte, error)
+}
+
+// Responder is a Handler that answers queries.
+type Responder interface {
+	// Respond returns the answer to a query. mayJoin reports whether the caller's certificate permits
+	// it to join (secure.MayJoin). It may be called concurrently.
+	Respond(from Hello, mayJoin bool, query []byte) []byte
+}
+
+// classQuery is the class in the hello of a connection that carries one query.
+const classQuery Class = 4
+
+// maxQueryBytes bounds a query and its answer.
+const maxQueryBytes = 1 << 20
+
+// queryLimits bound the frames of a query's connection, once the hellos are checked.
+var queryLimits = wire.Limits{MaxHead: maxQueryBytes, MaxBody: 1}
+
+var errNoQueries = errors.New("it runs an older release, which takes no requests to join")
+
+func (h *Hello) isQuery() bool { return h.To == raft.None && h.Class == classQuery }
+
+// Query implements Querier.
+func (t *TCP) Query(ctx context.Context, address string, query []byte) ([]byte, error) {
+	conn, err := t.opts.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	defer wire.Close(conn)
+	defer context.AfterFunc(ctx, func() { _ = wire.Close(conn) })()
+	answer, err := t.query(conn, query)
+	if err != nil && ctx.Err() != nil {
+		return nil, fmt.Errorf("transport: no answer in time: %w", ctx.Err())
+	}
+	return answer, err
+}
+
+func (t *TCP) query(conn net.Conn, query []byte) ([]byte, error) {
+	mine, reader := t.hello, wire.NewReader(conn, queryLimits)
+	mine.Class = classQuery
+	deadline := time.Now().Add(t.opts.HandshakeTimeout)
+	if err := writeFrame(conn, kindHello, appendHello(nil, mine), deadline); err != nil {
+		return nil, err
+	}
+	head, err := readFrame(reader, kindWelcome)
+	if err != nil {
+		return nil, err
+	}
+	theirs, err := readHello(head, conn)
+	if err == nil {
+		err = t.checkQuery(conn, theirs)
+	}
+	if err == nil {
+		err = writeFrame(conn, kindQuery, query, deadline)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return readFrame(reader, kindQuery)
+}
+
+// readFrame returns the head of the next frame of a query's connection, which must be of a kind.
+func readFrame(reader *wire.Reader, kind uint8) ([]byte, error) {
+	f, err := reader.Next()
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("transport: the connection broke: %w", err)
+	case f.Kind == kindRefuse && strings.HasPrefix(string(f.Head), "expected to be called"):
+		return nil, errNoQueries // releases without queries have no other way to say so
+	case f.Kind == kindRefuse:
+		return nil, fmt.Errorf("transport: it refused us: %s", readReason(f.Head))
+	case f.Kind != kind:
+		return nil, &wire.FrameError{Part: wire.PartKind, Offset: reader.Offset(), Expected: uint64(kind), Found: uint64(f.Kind)}
+	}
+	return f.Head, nil
+}
+
+// checkQuery checks the other side of a query's connection.
+func (t *TCP) checkQuery(conn net.Conn, theirs Hello) error {
+	if err := checkCluster(t.hello, theirs); err != nil || t.opts.TLS == nil {
+		return err
+	}
+	return t.opts.TLS.CheckNode(conn, string(theirs.Node), t.hello.ClusterName)
+}
+
+// respond serves a query's connection after its hello, within the deadline of the handshake.
+func (t *TCP) respond(conn net.Conn, reader *wire.Reader, theirs Hello) error {
+	responder, ok := t.handler.(Responder)
+	err := t.checkQuery(conn, theirs)
+	if err == nil && !ok {
+		err = errors.New("this node takes no requests to join")
+	}
+	if err != nil {
+		return refuse(conn, theirs.Node, err, t.opts.HandshakeTimeout)
+	}
+	welcome, deadline := t.hello, time.Now().Add(t.opts.HandshakeTimeout)
+	welcome.To, welcome.Class = theirs.Node, classQuery
+	if err := writeFrame(conn, kindWelcome, appendHello(nil, welcome), deadline); err != nil {
+		return err
+	}
+	reader.SetLimits(queryLimits)
+	query, err := readFrame(reader, kindQuery)
+	if err != nil {
+		return err
+	}
+	return writeFrame(conn, kindQuery, responder.Respond(theirs, secure.MayJoin(conn), query), deadline)
+}
+
+// Respond implements Responder.
+func (h lossyHandler) Respond(from Hello, mayJoin bool, query []byte) []byte {
+	if responder, ok := h.Handler.(Responder); ok {
+		return responder.Respond(from, mayJoin, query)
+	}
+	return nil
+}
+
+// Query implements Querier. The other node answers at once.
+func (m *manualTransport) Query(_ context.Context, address string, query []byte) ([]byte, error) {
+	n := m.network
+	to := n.nodes[memoryTarget(address)]
+	if m.closed || to == nil || n.isCut(direction{m.id, to.id}) || n.isCut(direction{to.id, m.id}) {
+		return nil, fmt.Errorf("transport: no node is reachable at %s", address)
+	}
+	responder, ok := to.handler.(Responder)
+	if !ok {
+		return nil, errNoQueries
+	}
+	if err := checkCluster(to.hello, m.hello); err != nil {
+		return nil, err
+	}
+	return responder.Respond(m.hello, false, query), nil
+}
