@@ -101,12 +101,13 @@ func (h *Host) openGroups(n *node.Node) error {
 	if len(damaged) == len(h.opts.Groups) {
 		return fmt.Errorf("kv: no group could be opened: %w", errors.Join(damaged...))
 	}
+	n.StartJoin()
 	return nil
 }
 
 func (h *Host) openGroup(n *node.Node, opts GroupOptions) (group *node.Group, store *Store, err error) {
 	if opts.Store {
-		opts.Factory = h.factory
+		opts.Factory, opts.NewestFormat = h.factory, true
 	}
 	if group, err = n.OpenGroup(opts.GroupOptions); err != nil {
 		return nil, nil, err

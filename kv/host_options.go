@@ -79,7 +79,7 @@ func (p *problems) addf(format string, args ...any) {
 // Validate reports every problem at once.
 func (o HostOptions) Validate() error {
 	p := problems{o.Node.Validate(), cmp.Or(o.Engine, BTree).Validate()}
-	if o.Node.ID == "" && (len(o.Node.Peers) > 1 || o.Node.Join) {
+	if o.Node.ID == "" && (len(o.Node.Peers) > 1 || o.Node.Join || len(o.Node.Seeds) > 0) {
 		p.addf("the node has no name: set Options.Node or HostOptions.Node.ID, as the default %q is only for a "+
 			"node that is alone", defaultNode)
 	}

@@ -159,8 +159,9 @@ func (s *Store) raiseFormat(ctx context.Context, format uint32) error {
 	began := time.Now()
 	for role := (node.RoleState{}); s.group.Format() < format; {
 		_, err := s.group.RaiseFormat(ctx, format)
+		refused, _ := errors.AsType[*node.FormatRefusedError](err)
 		switch {
-		case err == nil:
+		case err == nil, refused != nil && refused.InForce >= format: // the leader may know more than this replica
 			return nil
 		case awaitsLeader(err):
 			if role, err = s.group.AwaitLeader(ctx, role.Seq); err != nil {

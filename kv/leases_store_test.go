@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // TestAKeyGoesWithItsLease: while the lease is renewed the key stays, over a restart of the node as
@@ -66,22 +67,25 @@ func TestTheFirstLeaseWaitsForNodesThatStart(t *testing.T) {
 		peers = append(peers, kv.Peer{ID: id, Address: freeAddress(t)})
 	}
 	dirs := map[kv.NodeID]string{"n1": t.TempDir(), "n2": t.TempDir(), "n3": t.TempDir()}
-	open := func(id kv.NodeID) *kv.Store {
-		s, err := kv.Open(kv.Options{Dir: dirs[id], Node: id, Peers: peers, Logger: quiet})
+	open := func(id kv.NodeID, format uint32) *kv.Store {
+		s, err := kv.Open(kv.Options{Dir: dirs[id], Node: id, Peers: peers, Logger: quiet, NodeOptions: node.Options{Format: format}})
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, s.Close()) })
 		return s
 	}
-	first, _, third := open("n1"), open("n2"), open("n3")
+	first, _, third := open("n1", 0), open("n2", 0), open("n3", 1)
 	_, err := first.Put(ctx, b("k"), nil)
 	require.NoError(t, err)
+	require.NoError(t, third.Close())
+	third = open("n3", 0) // upgraded
+	require.NoError(t, third.Group().WaitApplied(ctx, first.Group().Applied()))
 	require.NoError(t, third.Close())
 	began, granted := time.Now(), make(chan error)
 	go func() {
 		_, err := first.Grant(ctx, time.Minute)
 		granted <- err
 	}()
-	open("n3")
+	open("n3", 0)
 	if err := <-granted; err != nil { // a machine may be that busy
 		require.Greater(t, time.Since(began), 5*time.Second, "%v", err)
 	}

@@ -1,9 +1,13 @@
 package kv
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // The types of a group's membership; see package raft.
@@ -29,28 +33,70 @@ const (
 // Members returns a copy of the group's configuration as this replica knows it.
 func (s *Store) Members() ConfigurationEntry { return s.group.Members() }
 
-// ChangeMembers applies all changes in one step and blocks until they are committed and in force. A
-// change that is in force already is skipped, so that a call may be repeated. If seen is set, the
-// entry of a configuration that Members returned, the call fails unless that one is still in force:
-// so concurrent administrators notice each other. A node that is added has to be running, opened
-// with Options.Join.
+// ChangeMembers applies all changes in one step and blocks until they are committed. On the store
+// that Open returns, it changes every group of the node, as Host.ChangeMembers does. On any other
+// store it changes that store's group alone. seen and the result refer to the store's own group.
 //
-// A change of the voters fails with ErrNoMajority unless a majority of the new voters answers and
-// can store entries. MemberChange.Force overrides that.
+// If seen is set to the entry of a configuration that Members returned, the call fails unless that
+// one is still active. That way concurrent administrators notice each other.
 //
-// Only the leader does it. Errors: as a write's, and those of node.Group.ChangeMembers and
-// node.Node.Invite.
+// With Options.LeaderOnly it fails with *NotLeaderError where another node leads the store.
 func (s *Store) ChangeMembers(ctx context.Context, changes []MemberChange, seen *EntryID) (ConfigurationEntry, error) {
-	if s.host != nil {
-		if err := Invite(ctx, s.host.Node(), s.group, changes); err != nil {
-			return ConfigurationEntry{}, err
-		}
+	role := s.group.Role()
+	if r, ok := s.replica.(groupReplica); ok && r.leaderOnly && role.Role != raft.Leader && role.Leader != "" {
+		return ConfigurationEntry{}, &NotLeaderError{Leader: role.Leader}
+	}
+	if s.ownsHost {
+		return s.host.changeMembers(ctx, changes, seen) // the store is its first group
 	}
 	return s.group.ChangeMembers(ctx, changes, seen)
 }
 
-// Invite contacts the nodes that changes would add and learns their identity, as ChangeMembers
-// needs it. Errors: those of node.Node.Invite; *NotLeaderError if this replica doesn't lead.
+// ChangeMembers applies the changes to every group of the host, and blocks until they are committed
+// or ctx is done. It works on any member, and waits for leaders and for earlier changes. A change
+// that is already made is skipped, so a call may be repeated. A node that is added has to run with
+// Options.Join.
+//
+// It checks all groups before it changes one. A change of the voters fails with ErrNoMajority
+// unless a majority of the new voters answers and can store entries; MemberChange.Force overrides
+// that. After ErrUncertain some groups may have changed: the message names those that have, and
+// the same call does the rest. After any other error nothing was done; node.Group.ChangeMembers
+// lists them.
+func (h *Host) ChangeMembers(ctx context.Context, changes []MemberChange) error {
+	_, err := h.changeMembers(ctx, changes, nil)
+	return err
+}
+
+func (h *Host) changeMembers(ctx context.Context, changes []MemberChange, seen *EntryID) (ConfigurationEntry, error) {
+	var groups []*node.Group
+	for _, g := range h.Groups() {
+		if g.Group == nil {
+			return ConfigurationEntry{}, fmt.Errorf("kv: group %q is not open on this node; nothing was done, "+
+				"change the members on another node: %w", g.Name, cmp.Or(g.Err, node.ErrNotReady))
+		}
+		groups = append(groups, g.Group)
+	}
+	return node.ChangeMembers(ctx, groups, changes, seen)
+}
+
+// ErrJoinRefused is wrapped by the error of Host.WaitJoined if waiting can't help: joining is not
+// permitted, the ID is taken, the groups differ, or the node was removed.
+var ErrJoinRefused = node.ErrJoinRefused
+
+// WaitJoined blocks until a node with Options.Seeds votes in every group. It returns at once if the
+// node is an initial member, has no seeds, or has finished joining before. Its errors say what the
+// node is waiting for, and wrap ErrJoinRefused, ErrClosed or ctx's error. Unless it was removed, the
+// node keeps trying. Call it after Open.
+func (h *Host) WaitJoined(ctx context.Context) error {
+	n := h.Node()
+	if n == nil {
+		return errors.New("kv: Host.WaitJoined was called before Host.Open")
+	}
+	return n.WaitJoined(ctx)
+}
+
+// Invite contacts the nodes that changes would add and learns their identity. ChangeMembers does
+// that by itself. Errors: those of node.Node.Invite; *NotLeaderError if this replica doesn't lead.
 func Invite(ctx context.Context, n *node.Node, group *node.Group, changes []MemberChange) error {
 	if role := group.Role(); role.Leader != n.ID() {
 		return &NotLeaderError{Leader: role.Leader}

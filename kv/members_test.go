@@ -2,7 +2,6 @@ package kv_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"testing"
@@ -10,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // freeAddress gives an address of this machine at which nobody listens.
@@ -48,9 +46,7 @@ func TestAStoreGrows(t *testing.T) {
 	grown, err := first.ChangeMembers(ctx, add, &seen)
 	require.NoError(t, err)
 	require.Len(t, grown.Configuration.Members, 2)
-	for err = raft.ErrConfigurationPending; errors.Is(err, raft.ErrConfigurationPending); { // n2 is just getting its vote, maybe
-		_, err = first.ChangeMembers(ctx, []kv.MemberChange{{Kind: kv.SetPriority, ID: "n1", Priority: 3}}, &seen)
-	}
+	_, err = first.ChangeMembers(ctx, []kv.MemberChange{{Kind: kv.SetPriority, ID: "n1", Priority: 3}}, &seen)
 	require.ErrorContains(t, err, "look at it and decide again")
 	got, err := second.Range(ctx, kv.RangeOptions{CountOnly: true})
 	require.NoError(t, err)

@@ -33,9 +33,19 @@ type Options struct {
 	// Peers are the initial members, this node included, the same on every node. Empty: a single node
 	// without a port.
 	Peers []Peer
-	// Join: a new node waits until it is added to a running cluster (Store.ChangeMembers on its
-	// leader). Peers may be empty; Listen is required.
+	// Join: a new node waits until it is added to a running cluster (Store.ChangeMembers on any
+	// member). Peers may be empty; Listen is required.
 	Join bool
+	// Seeds are the peer addresses of some members. A new node that Peers does not name asks them to
+	// add it to every group and promote it; see Host.WaitJoined. Node and Listen are required. A node
+	// that has joined once, or is an initial member, ignores Seeds.
+	Seeds []string
+	// Replace names a lost member that leaves when this node, joining through Seeds, gets its vote. A
+	// member that is reachable is never replaced.
+	Replace NodeID
+	// AllowJoin lets new nodes join through Seeds. Set it on every member. By default only a node whose
+	// certificate permits it can; see docs/security.md.
+	AllowJoin bool
 	// Listen is the address for peers, host:port. Default: this node's address in Peers.
 	Listen string
 	// Engine is BTree (the default) or Pebble. Nodes of one cluster may differ.
@@ -100,6 +110,9 @@ func (o *Options) validateUnset() error {
 		{n.Cluster != "", "NodeOptions.Cluster", "set Options.Cluster"},
 		{n.Peers != nil, "NodeOptions.Peers", "set Options.Peers"},
 		{n.Join, "NodeOptions.Join", "set Options.Join"},
+		{n.Seeds != nil, "NodeOptions.Seeds", "set Options.Seeds"},
+		{n.Replace != "", "NodeOptions.Replace", "set Options.Replace"},
+		{n.AllowJoin, "NodeOptions.AllowJoin", "set Options.AllowJoin"},
 		{n.Listen != "", "NodeOptions.Listen", "set Options.Listen"},
 		{n.Logger != nil, "NodeOptions.Logger", "set Options.Logger"},
 		{g.ID != 0, "GroupOptions.ID", "it is always 1"},
@@ -118,6 +131,7 @@ func (o *Options) host() HostOptions {
 	n := o.NodeOptions
 	n.Dir, n.ID, n.Cluster, n.Peers = o.Dir, o.Node, o.Cluster, o.Peers
 	n.Join, n.Listen, n.Logger = o.Join, o.Listen, o.Logger
+	n.Seeds, n.Replace, n.AllowJoin = o.Seeds, o.Replace, o.AllowJoin
 	if n.ID == "" && n.Dir != "" {
 		// A directory that was created under the default name keeps working without one.
 		if held, err := node.ReadIdentity(n.FS, n.Dir); err == nil && held.Node == defaultNode {

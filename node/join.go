@@ -239,7 +239,7 @@ func (n *Node) votesEverywhere() bool {
 func (r *replica) lacksVote() bool {
 	c := r.configuration.Load()
 	m, _ := c.Configuration.Member(r.node.opts.ID)
-	return !m.Voter || UUID(m.Directory) != r.node.directory || c.ID.Index > raft.Index(r.commit.load())
+	return !m.Voter || UUID(m.Directory) != r.node.directory || c.ID.Index > raft.Index(r.progress.commit.load())
 }
 
 // addresses returns the addresses to ask, sorted. The member that is to be replaced is left out, as
@@ -257,7 +257,7 @@ func (j *joiner) addresses() []string {
 func (j *joiner) query() joinQuery {
 	q := joinQuery{Replace: j.node.opts.Replace}
 	for i, r := range j.node.replicas() {
-		held, leader, last := r.opts.heldGroup(), j.progress[r.opts.ID], Index(r.synced.Load())
+		held, leader, last := r.opts.heldGroup(), j.progress[r.opts.ID], Index(r.progress.synced.Load())
 		q.Groups = append(q.Groups, joinGroup{
 			ID: held.ID, Name: held.Name, Machine: held.Machine, SegmentSize: held.SegmentSize, Last: last,
 			Act:      j.cleared && (i == 0 || j.progress[q.Groups[0].ID].Added),

@@ -146,7 +146,7 @@ func (n *Node) isAlive(id NodeID) bool {
 
 // checkFormerMember refuses a node whose ID this replica's log shows as added and removed again.
 func (r *replica) checkFormerMember(h transport.Hello) (joinRefusal, error) {
-	commit, log := raft.Index(r.commit.load()), r.ledger.Restart()
+	commit, log := raft.Index(r.progress.commit.load()), r.ledger.Restart()
 	former, isMember := log.Base.Configuration.Member(h.Node)
 	for _, e := range log.Configurations {
 		if m, has := e.Configuration.Member(h.Node); e.ID.Index <= commit {
@@ -175,7 +175,7 @@ type joinProblem struct {
 // the node is. Any goroutine.
 func (r *replica) advanceJoin(h transport.Hello, g joinGroup, replace NodeID) joinProgress {
 	n := r.node
-	progress := joinProgress{Commit: raft.Index(r.commit.load())}
+	progress := joinProgress{Commit: raft.Index(r.progress.commit.load())}
 	active := r.configuration.Load()
 	m, member := active.Configuration.Member(h.Node)
 	if p, ok := n.join.problems.Load(r.opts.ID); ok && p.(joinProblem).directory == h.Directory {

@@ -153,8 +153,12 @@ reach the node.`,
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var c certificates
 			c.define(flags, 365)
+			join := flags.Bool("join", false, "permit the node to join by itself, even without allow_join")
 			return func(_ context.Context, call *cli.Call) error {
 				return c.issue(call, func(a *secure.Authority, validFor time.Duration) (secure.Pair, error) {
+					if *join {
+						return a.JoiningNode(call.Args[0], call.Args[1:], validFor)
+					}
 					return a.Node(call.Args[0], call.Args[1:], validFor)
 				})
 			}

@@ -127,9 +127,6 @@ func (c *cluster) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.isNew {
-		c.useNewestFormat(ctx)
-	}
 	if c.isNew && c.files != (secure.Options{}) {
 		if err := c.addFirstUser(ctx); err != nil {
 			return err
@@ -139,26 +136,6 @@ func (c *cluster) run(ctx context.Context) error {
 		return err
 	}
 	return c.watch(ctx)
-}
-
-// useNewestFormat has the store take leases from the start: the first one would need every node,
-// and users are told to kill some. All of them run this very program. The first lease tries again
-// where it takes too long.
-func (c *cluster) useNewestFormat(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for {
-		if _, err := c.client.RaiseFormat(ctx, "kv", 0); err == nil {
-			return
-		}
-		select {
-		case <-tick.C: // not all nodes are connected yet
-		case <-ctx.Done():
-			return
-		}
-	}
 }
 
 // pollInterval is how often the nodes are asked how they are, while there is something to wait for.

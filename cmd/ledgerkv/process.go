@@ -106,7 +106,7 @@ func announce(out io.Writer, h *kv.Host, c *config.Config) error {
 		_, err = fmt.Fprintf(out, "%s pid=%d client=%s peer=%s admin=%s%s dir=%s\n",
 			c.ID, os.Getpid(), c.Client, c.Peer, c.Admin, etcd, absolute)
 	}
-	if err == nil && c.Join && !isMember(h) {
+	if err == nil && c.Join && len(c.Seeds) == 0 && !isMember(h) {
 		_, err = fmt.Fprintf(out, "%s is in no group yet; add it, with --endpoints of the cluster: %s\n",
 			c.ID, joinCommand(c))
 	}

@@ -51,10 +51,7 @@ func (m *master) addSlave(r request) *remoting.Command {
 	ctx, cancel := context.WithTimeout(r.ctx, 10*time.Second)
 	defer cancel()
 	if _, err := m.store.ChangeMembers(ctx, change, nil); err != nil {
-		return refusal(fmt.Errorf("the slave can't be added to the store: %w", err))
-	}
-	if _, err := m.messages.ChangeMembers(ctx, change, nil); err != nil {
-		return refusal(fmt.Errorf("the slave can't be added to the log: %w", err))
+		return refusal(fmt.Errorf("the slave can't be added: %w", err))
 	}
 	m.log.Info("a slave copies this master", "slave", r.Get("node"), "address", r.Get("address"))
 	return done()

@@ -81,6 +81,15 @@ func isBeingOpened(m *Monitor, g *Group) string {
 	return m.group(g.ID).opening.Load().String()
 }
 
+func isJoining(m *Monitor) string {
+	if n := m.node.Load(); n != nil {
+		if err := n.Joining(); err != nil {
+			return strings.TrimPrefix(err.Error(), "node: ")
+		}
+	}
+	return ""
+}
+
 func notRecognised(m *Monitor) string {
 	n := m.node.Load()
 	if n == nil || n.Admitted() {
@@ -179,6 +188,8 @@ func (m *Monitor) whyNoLeader(g *node.Group) string {
 	switch _, member := config.Member(self); {
 	case n == nil || !n.Admitted():
 		return "the node takes part in nothing before it is recognised"
+	case len(config.Members) == 0 && n.Joining() != nil:
+		return "this node is still joining"
 	case len(config.Members) == 0:
 		return fmt.Sprintf("no cluster has added this node yet: that takes ledgerkv member add %s=%s",
 			self, cmp.Or(m.opts.Peer, "HOST:PORT"))

@@ -36,6 +36,7 @@ var checks = []Check{
 	{Name: "opening", Level: Unready, node: isOpening},
 	{Name: "group_opening", Level: Unready, Etcd: "REPLAYING LOG", group: isBeingOpened},
 	{Name: "recognised", Level: Unready, node: notRecognised},
+	{Name: "joining", Level: Unready, node: isJoining},
 	{Name: "opened", Level: Unhealthy, Etcd: "STORE STOPPED", group: notOpened},
 	{Name: "stopped", Level: NeedsRestart, Etcd: "STORE STOPPED", group: hasStopped},
 	{Name: "state", Level: Unhealthy, Etcd: "STORE STOPPED", group: withoutState},

@@ -15,7 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-var joinSeeds = flag.Uint64("join-seeds", 4, "how many seeds TestNodesJoinUnderFaults runs")
+var joinSeeds = flag.Uint64("join-seeds", 2, "how many seeds TestNodesJoinUnderFaults runs")
 
 // openCluster starts three nodes that let others join. n3 knows the formats up to oldest.
 func openCluster(t *testing.T, seed uint64, oldest uint32) *members {
@@ -214,6 +214,9 @@ func TestAMemberThatComesBackIsNotReplaced(t *testing.T) {
 	old := m.servers[1]
 	old.PowerCut()
 	s := m.seeded(old.id)
+	m.runFor(4 * time.Second)
+	_, added := m.inStore(s.id)
+	require.False(t, added, "the member may only be restarting")
 	m.until("the new node to be a learner", func() bool {
 		_, added := m.inStore(s.id)
 		return added

@@ -45,6 +45,14 @@ type Config struct {
 	// Marks a new node that will be added to an existing cluster. It needs that cluster's
 	// `cluster` and `groups`, but no `peers`. Default: `false`.
 	Join bool `json:"join,omitempty"`
+	// The peer addresses of some members. A new node that `peers` does not name asks them to add it
+	// to every group. Ignored once the node has joined. Default: none.
+	Seeds []string `json:"seeds,omitempty"`
+	// The ID of a lost member that this node replaces when it joins through `seeds`. Default: none.
+	Replace string `json:"replace,omitempty"`
+	// Lets new nodes join through `seeds`. Set it on every member. Default: `false`, which admits
+	// only nodes whose certificate permits it.
+	AllowJoin bool `json:"allow_join,omitempty"`
 	// The storage engine of this node's stores: `pebble` (on disk) or `btree` (in memory).
 	// Default: `pebble`.
 	Engine kv.EngineKind `json:"engine"`
@@ -262,7 +270,7 @@ func (c *Config) SetDefaults() {
 	orString(&c.Client, self.Client)
 	orString(&c.Peer, self.Peer)
 	orString(&c.Admin, self.Admin)
-	if c.Join && c.Peer != "" {
+	if c.Joins() && c.Peer != "" {
 		orString(&c.Client, shifted(c.Peer, clientOffset))
 		orString(&c.Admin, shifted(c.Peer, adminOffset))
 	}
@@ -318,9 +326,15 @@ func (c *Config) peer(id string) (Peer, bool) {
 	return Peer{}, false
 }
 
-// Members are the nodes of the cluster: Peers, or this node alone.
+// Joins reports whether a new directory is for a node that joins a running cluster.
+func (c *Config) Joins() bool {
+	_, listed := c.peer(c.ID)
+	return c.Join || len(c.Seeds) > 0 && !listed
+}
+
+// Members are the nodes of the cluster: Peers, or this node alone if they don't name it.
 func (c *Config) Members() []Peer {
-	if len(c.Peers) == 0 {
+	if _, listed := c.peer(c.ID); !listed {
 		return []Peer{{ID: c.ID, Peer: c.Peer, Client: c.Client, Admin: c.Admin}}
 	}
 	return c.Peers

@@ -1,12 +1,14 @@
 package config
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -14,7 +16,8 @@ import (
 
 // Flags are the settings as flags. They override the file.
 type Flags struct {
-	join, acceptPlain                                                       boolValue
+	seeds, replace                                                          string
+	join, allowJoin, acceptPlain                                            boolValue
 	id, cluster, client, peer, admin, peers, clients, engine, groups, level string
 	tick, heartbeat, election, lease                                        time.Duration
 	cacheBytes, imageBytesPerSecond                                         int64
@@ -65,6 +68,10 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 	flags.StringVar(&f.peers, "peers", "",
 		"initial `members`, including this node: n1=host:port,n2=host:port\nor DLedger's n0-host:port;n1-host:port")
 	flags.Var(&f.join, "join", "start a new node that will be added to an existing cluster")
+	flags.StringVar(&f.seeds, "seeds", "",
+		"peer `addresses` of some members, host:port,...; a new node joins through them")
+	flags.StringVar(&f.replace, "replace", "", "`ID` of a lost member that this node replaces; needs --seeds")
+	flags.Var(&f.allowJoin, "allow-join", "let new nodes join through --seeds")
 	flags.StringVar(&f.clients, "clients", "",
 		"client addresses of the `members`, in the syntax of --peers (default the peer port + 10000)")
 	flags.StringVar(&f.engine, "engine", "", "storage `engine` of the stores: pebble or btree (default pebble)")
@@ -92,7 +99,8 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 
 // Names are the flags' names.
 var Names = []string{"id", "cluster", "client", "peer", "admin", "etcd", "peers", "join", "clients", "engine", "groups", "log-level", "tick", "heartbeat",
-	"election", "lease", "cache-bytes", "image-bytes-per-second", "tls-cert", "tls-key", "tls-ca", "tls-accept-plain", "admin-access"}
+	"election", "lease", "cache-bytes", "image-bytes-per-second", "tls-cert", "tls-key", "tls-ca", "tls-accept-plain", "admin-access",
+	"seeds", "replace", "allow-join"}
 
 // Apply changes a configuration to what the flags say.
 func (f *Flags) Apply(c *Config) error {
@@ -105,6 +113,8 @@ func (f *Flags) Apply(c *Config) error {
 		}
 	}
 	f.join.apply(&c.Join)
+	f.allowJoin.apply(&c.AllowJoin)
+	c.Replace = cmp.Or(f.replace, c.Replace)
 	if f.engine != "" {
 		c.Engine = kv.EngineKind(f.engine)
 	}
@@ -166,6 +176,9 @@ func (f *Flags) applyLists(c *Config) (err error) {
 		if c.Groups, err = ParseGroups(f.groups); err != nil {
 			return err
 		}
+	}
+	if f.seeds != "" {
+		c.Seeds = strings.Split(strings.ReplaceAll(f.seeds, " ", ""), ",")
 	}
 	if f.peers != "" {
 		if c.Peers, err = ParsePeers(f.peers); err != nil {

@@ -39,7 +39,7 @@ func (c *Config) Validate() error {
 		if a.address == "" && a.name == "etcd" {
 			continue // it serves none of etcd's clients
 		}
-		if a.address == "" && len(c.Peers) > 0 && !listed {
+		if a.address == "" && len(c.Peers) > 0 && !listed && len(c.Seeds) == 0 {
 			continue // it follows from peers, which lack this node
 		}
 		if err := checkAddress(a.address); err != nil {
@@ -60,6 +60,7 @@ func (c *Config) Validate() error {
 	}
 	faults = append(faults, c.AdminAccess.Validate(c.TLS != nil), c.checkTimings())
 	faults = append(faults, c.checkPeers()...)
+	faults = append(faults, c.checkSeeds()...)
 	faults = append(faults, c.checkGroups()...)
 	return errors.Join(faults...)
 }
@@ -113,9 +114,21 @@ func (c *Config) CheckNames(held *node.Identity) error {
 	return errors.Join(faults...)
 }
 
+func (c *Config) checkSeeds() (faults []error) {
+	for i, address := range c.Seeds {
+		if err := checkAddress(address); err != nil {
+			faults = append(faults, fmt.Errorf("seeds[%d]: %w", i, err))
+		}
+	}
+	if c.Replace != "" && (len(c.Seeds) == 0 || c.Replace == c.ID) {
+		faults = append(faults, fmt.Errorf("replace: a node that replaces %s needs seeds and a new id", c.Replace))
+	}
+	return faults
+}
+
 func (c *Config) checkPeers() []error {
 	var faults []error
-	if _, ok := c.peer(c.ID); len(c.Peers) > 0 && !ok {
+	if _, ok := c.peer(c.ID); len(c.Peers) > 0 && !ok && len(c.Seeds) == 0 {
 		faults = append(faults, fmt.Errorf("peers: expected this node, %s, among them", c.ID))
 	}
 	used := map[string]string{}
