@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/session"
@@ -129,7 +130,13 @@ func (s *Store) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, error
 	if err := errors.Join(model.ValidateLease(id), s.reach(ctx, Linearizable)); err != nil {
 		return LeaseStatus{}, err
 	}
-	return s.replica.Current().LeaseStatus(id)
+	return budget.Load(ctx, func(hold *budget.Hold) (LeaseStatus, error) {
+		status, err := s.replica.Current().LeaseStatus(id)
+		for _, key := range status.Keys {
+			hold.Charge(1, len(key))
+		}
+		return status, err
+	})
 }
 
 // Leases gives all leases in order of their ids, without their keys.
@@ -137,7 +144,11 @@ func (s *Store) Leases(ctx context.Context) ([]LeaseStatus, error) {
 	if err := s.reach(ctx, Linearizable); err != nil {
 		return nil, err
 	}
-	return s.replica.Current().Leases(), nil
+	return budget.Load(ctx, func(hold *budget.Hold) ([]LeaseStatus, error) {
+		all := s.replica.Current().Leases()
+		hold.Charge(len(all), 0)
+		return all, nil
+	})
 }
 
 const (

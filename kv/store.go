@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/session"
@@ -159,7 +160,17 @@ func (s *Store) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 		if err := s.reach(ctx, txn.Level); err != nil {
 			return TxnResult{}, err
 		}
-		return kvmachine.Read(s.replica, func(m *kvmachine.Machine) (TxnResult, error) { return m.ReadTxn(ctx, txn) })
+		return read(ctx, s.replica, func(m *kvmachine.Machine, _ *budget.Hold) (TxnResult, error) {
+			return m.ReadTxn(ctx, txn)
+		})
+	}
+	if budget.From(ctx) != nil {
+		_, err := read(ctx, s.replica, func(m *kvmachine.Machine, hold *budget.Hold) (struct{}, error) {
+			return struct{}{}, kvmachine.ChargeResults(m, hold, &txn)
+		})
+		if err != nil {
+			return TxnResult{}, err
+		}
 	}
 	b := bodies.Get().(*body)
 	b.bytes = kvmachine.AppendTxn(b.bytes[:0], txn)
@@ -265,8 +276,8 @@ func (s *Store) GetInto(ctx context.Context, buf, key []byte, opts GetOptions) (
 	if err := s.reach(ctx, opts.Level); err != nil {
 		return GetResult{}, err
 	}
-	_, err = kvmachine.Read(s.replica, func(m *kvmachine.Machine) (struct{}, error) {
-		return struct{}{}, kvmachine.GetInto(m, buf, key, opts.Revision, &result)
+	_, err = read(ctx, s.replica, func(m *kvmachine.Machine, hold *budget.Hold) (struct{}, error) {
+		return struct{}{}, kvmachine.GetInto(m, hold, buf, key, opts.Revision, &result)
 	})
 	return result, err
 }
@@ -280,7 +291,18 @@ func (s *Store) Range(ctx context.Context, opts RangeOptions) (RangeResult, erro
 	if err := s.reach(ctx, opts.Level); err != nil {
 		return RangeResult{}, err
 	}
-	return kvmachine.Read(s.replica, func(m *kvmachine.Machine) (RangeResult, error) { return m.Range(ctx, opts) })
+	return readRange(ctx, s.replica, opts)
+}
+
+func readRange(ctx context.Context, r kvmachine.Replica, opts RangeOptions) (RangeResult, error) {
+	return read(ctx, r, func(m *kvmachine.Machine, _ *budget.Hold) (RangeResult, error) { return m.Range(ctx, opts) })
+}
+
+// read reads from the current machine. If a port makes the call, it stays within the memory budget.
+func read[T any](ctx context.Context, r kvmachine.Replica, ask func(*kvmachine.Machine, *budget.Hold) (T, error)) (T, error) {
+	return budget.Read(ctx, func(hold *budget.Hold) (T, error) {
+		return kvmachine.Read(r, func(m *kvmachine.Machine) (T, error) { return ask(m, hold) })
+	})
 }
 
 // reach blocks until the machine is new enough for level.

@@ -64,5 +64,5 @@ func (v *View) Range(ctx context.Context, opts RangeOptions) (RangeResult, error
 		return RangeResult{Applied: v.applied}, nil
 	}
 	opts.Revision = v.revision
-	return kvmachine.Read(v.replica, func(m *kvmachine.Machine) (RangeResult, error) { return m.Range(ctx, opts) })
+	return readRange(ctx, v.replica, opts)
 }

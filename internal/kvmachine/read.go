@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
@@ -21,20 +22,28 @@ func (m *Machine) Get(key []byte, revision model.Revision) (model.GetResult, err
 		return model.GetResult{}, err
 	}
 	var result model.GetResult
-	err := GetInto(m, nil, key, revision, &result)
+	err := GetInto(m, nil, nil, key, revision, &result)
 	return result, err
 }
 
-// GetInto is m.Get for a valid key. The item's key and value are copied into buf if they fit.
-func GetInto(m *Machine, buf, key []byte, revision model.Revision, result *model.GetResult) (err error) {
+// GetInto is m.Get for a valid key. The item's key and value are copied into buf if they fit. If
+// hold has no memory for the item, the result has none; see budget.Read.
+func GetInto(
+	m *Machine, hold *budget.Hold, buf, key []byte, revision model.Revision, result *model.GetResult,
+) (err error) {
 	memory, ok := m.engine.(*btree.Engine)
 	if !ok || revision != model.Latest {
-		*result, err = m.getInView(buf, key, revision)
+		*result, err = m.getInView(hold, buf, key, revision)
 		return err
 	}
 	// Closing this engine does not disturb a running read, so m.open is not needed.
 	var found btree.Lookup
-	if err = memory.Get(buf, key, statemachine.Latest, &found); err == nil && !found.Found {
+	exists := false
+	err = memory.GetIf(buf, key, statemachine.Latest, &found, func(bytes int) bool {
+		exists = true
+		return hold.Charge(1, bytes)
+	})
+	if err == nil && !exists {
 		err = model.ErrNotFound
 	}
 	result.Item, result.Revision, result.Applied = borrowItem(found.Item), model.Revision(found.Revision), model.Index(found.Applied)
@@ -42,7 +51,7 @@ func GetInto(m *Machine, buf, key []byte, revision model.Revision, result *model
 }
 
 // getInView is GetInto for any engine and revision.
-func (m *Machine) getInView(buf, key []byte, revision model.Revision) (model.GetResult, error) {
+func (m *Machine) getInView(hold *budget.Hold, buf, key []byte, revision model.Revision) (model.GetResult, error) {
 	view, err := m.view(revision)
 	if err != nil {
 		return model.GetResult{}, err
@@ -50,7 +59,7 @@ func (m *Machine) getInView(buf, key []byte, revision model.Revision) (model.Get
 	defer m.open.RUnlock()
 	result := model.GetResult{Revision: model.Revision(view.Revision()), Applied: model.Index(view.Applied())}
 	item, found, err := view.Get(key)
-	if err == nil && found {
+	if err == nil && found && hold.Charge(1, len(item.Key)+len(item.Value)) {
 		result.Item = copyItem(buf, item)
 	}
 	if err = errors.Join(err, view.Close()); err == nil && !found {
@@ -72,7 +81,7 @@ func (m *Machine) Range(ctx context.Context, opts model.RangeOptions) (model.Ran
 	}
 	result := model.RangeResult{Revision: model.Revision(view.Revision()), Applied: model.Index(view.Applied())}
 	m.open.RUnlock()
-	err = newScan(view, opts, &result).run(ctx, m)
+	err = newScan(view, budget.From(ctx), opts, &result).run(ctx, m)
 	return result, errors.Join(err, view.Close())
 }
 
@@ -102,10 +111,10 @@ type rangeScan struct {
 }
 
 // newScan returns a scan that reads the keys that opts select into result.
-func newScan(view statemachine.View, opts model.RangeOptions, result *model.RangeResult) *rangeScan {
+func newScan(view statemachine.View, hold *budget.Hold, opts model.RangeOptions, result *model.RangeResult) *rangeScan {
 	from, to := opts.Bounds()
 	return &rangeScan{view: view, more: true,
-		sink: rangeSink{opts: opts, result: result, budget: cmp.Or(opts.MaxBytes, math.MaxInt), allowLargeFirst: true},
+		sink: rangeSink{opts: opts, result: result, hold: hold, budget: cmp.Or(opts.MaxBytes, math.MaxInt), allowLargeFirst: true},
 		left: statemachine.RangeOptions{From: from, To: to, Reverse: opts.Reverse, KeysOnly: opts.KeysOnly || opts.CountOnly}}
 }
 
@@ -185,6 +194,8 @@ type rangeSink struct {
 	// budget is how many more bytes fit. With allowLargeFirst the first item may exceed it.
 	budget          int
 	allowLargeFirst bool
+	// hold is charged for the items. It is nil in the log, where results must be deterministic.
+	hold *budget.Hold
 }
 
 // add adds an item and reports whether another one is wanted. It sets More if it leaves one out.
@@ -201,6 +212,10 @@ func (r *rangeSink) add(item statemachine.Item) bool {
 		}
 		r.budget = max(r.budget-size, 0)
 		r.allowLargeFirst = false
+		if !r.hold.Charge(1, size-model.ItemOverheadBytes) { // the result is dropped, so only measure
+			r.result.Count++
+			return !r.hold.Hopeless()
+		}
 		if len(r.result.Items) == 8 && r.opts.Limit > 8 { // the range is not small: the page may well get full
 			r.result.Items = slices.Grow(r.result.Items, min(r.opts.Limit, 1024)-8)
 		}

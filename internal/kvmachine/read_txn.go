@@ -1,10 +1,12 @@
 package kvmachine
 
 import (
+	"slices"
 	"context"
 	"errors"
 	"math"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -20,7 +22,8 @@ func (m *Machine) ReadTxn(ctx context.Context, t model.Txn) (result model.TxnRes
 	}
 	m.open.RUnlock()
 	defer func() { err = errors.Join(err, view.Close()) }()
-	r := &txnReader{machine: m, view: view, rangeBytes: model.MaxTxnReadBytes, getBytes: model.MaxTxnReadBytes}
+	r := &txnReader{machine: m, view: view, hold: budget.From(ctx),
+		rangeBytes: model.MaxTxnReadBytes, getBytes: model.MaxTxnReadBytes}
 	var taken branch
 	err = m.ifOpen(func() (err error) {
 		taken, err = chooseBranch(r, &t)
@@ -51,6 +54,7 @@ func (m *Machine) ReadTxn(ctx context.Context, t model.Txn) (result model.TxnRes
 type txnReader struct {
 	machine *Machine
 	view    statemachine.View
+	hold    *budget.Hold
 	// rangeBytes and getBytes are how much ranges and gets may still return.
 	rangeBytes, getBytes int
 }
@@ -72,7 +76,9 @@ func (r *txnReader) readOp(ctx context.Context, op *model.Op, result *model.OpRe
 		if err != nil || !found {
 			return err
 		}
-		result.Found, result.Item = true, ownItem(item, false)
+		if r.hold.Charge(1, len(item.Key)+len(item.Value)) {
+			result.Found, result.Item = true, ownItem(item, false)
+		}
 		if r.getBytes -= itemBytes(len(item.Key), len(item.Value)); r.getBytes < 0 {
 			return errTxnReads(model.MaxTxnReadBytes)
 		}
@@ -82,9 +88,83 @@ func (r *txnReader) readOp(ctx context.Context, op *model.Op, result *model.OpRe
 
 func (r *txnReader) readRange(ctx context.Context, opts model.RangeOptions) (*model.RangeResult, error) {
 	result := &model.RangeResult{}
-	scan := newScan(r.view, opts, result)
+	scan := newScan(r.view, r.hold, opts, result)
 	scan.sink.budget, scan.sink.allowLargeFirst = r.rangeBytes, false
 	err := scan.run(ctx, r.machine)
 	r.rangeBytes = scan.sink.budget
 	return result, err
+}
+
+// ChargeResults charges hold for what a transaction that writes would return if it were applied now,
+// in either branch. The state machine can't charge it: every replica has to build the same result,
+// whatever memory it has.
+func ChargeResults(m *Machine, hold *budget.Hold, t *model.Txn) error {
+	if !returnsItems(t) {
+		return nil
+	}
+	view, err := m.view(model.Latest)
+	if err != nil {
+		return err
+	}
+	defer m.open.RUnlock()
+	r := resultMeter{view: view, hold: hold, left: 2 * model.MaxTxnReadBytes}
+	return errors.Join(r.txn(t), view.Close())
+}
+
+// returnsItems reports whether a transaction has a get or a range.
+func returnsItems(t *model.Txn) bool {
+	reads := func(op model.Op) bool {
+		return op.Kind == model.OpGet || op.Kind == model.OpRange || op.Kind == model.OpTxn && returnsItems(op.Txn)
+	}
+	return slices.ContainsFunc(t.Success, reads) || slices.ContainsFunc(t.Failure, reads)
+}
+
+// resultMeter measures the results of a transaction without copying them.
+type resultMeter struct {
+	view statemachine.View
+	hold *budget.Hold
+	// left is how much more the gets and ranges of a transaction can return.
+	left int
+}
+
+func (r *resultMeter) txn(t *model.Txn) error {
+	for _, ops := range [...][]model.Op{t.Success, t.Failure} {
+		for i := 0; i < len(ops) && r.left > 0; i++ {
+			if err := r.op(&ops[i]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (r *resultMeter) op(op *model.Op) error {
+	switch op.Kind {
+	case model.OpTxn:
+		return r.txn(op.Txn)
+	case model.OpGet:
+		item, found, err := r.view.Get(op.Key)
+		if found {
+			r.charge(resultBytes(item, false))
+		}
+		return err
+	case model.OpRange:
+		from, to := op.Range.Bounds()
+		if op.Range.CountOnly || isEmpty(from, to) {
+			return nil
+		}
+		items, keysOnly := 0, op.Range.KeysOnly
+		keys := statemachine.RangeOptions{From: from, To: to, Reverse: op.Range.Reverse, KeysOnly: keysOnly}
+		return r.view.Range(keys, func(item statemachine.Item) bool {
+			r.charge(resultBytes(item, keysOnly))
+			items++
+			return r.left > 0 && items != op.Range.Limit
+		})
+	}
+	return nil
+}
+
+func (r *resultMeter) charge(bytes int) {
+	r.left -= bytes
+	r.hold.Charge(1, bytes-model.ItemOverheadBytes)
 }

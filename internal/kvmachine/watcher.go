@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/watch"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -75,6 +76,28 @@ func (w *Watcher) Next() (model.WatchBatch, bool, error) {
 		}
 		return batch, ok, err
 	}
+}
+
+// NextCharged is w.Next for a port. If hold has no memory for the batch, it is put back: short is set,
+// and w does not call wake before it is asked again.
+func NextCharged(w *Watcher, hold *budget.Hold) (batch model.WatchBatch, ok, short bool, err error) {
+	told, begun := w.told, w.begun
+	if batch, ok, err = w.Next(); len(batch.Events) == 0 {
+		return batch, ok, false, err
+	}
+	items, bytes := len(batch.Events), 0
+	for i := range batch.Events {
+		e := &batch.Events[i]
+		if bytes += len(e.Item.Key) + len(e.Item.Value); e.Previous != nil {
+			items, bytes = items+1, bytes+len(e.Previous.Key)+len(e.Previous.Value)
+		}
+	}
+	if hold.Charge(items, bytes) {
+		return batch, ok, false, err
+	}
+	w.Close()
+	w.opts.Revision, w.told, w.begun = batch.Events[0].Item.ModRevision, told, begun
+	return model.WatchBatch{}, false, true, nil
 }
 
 // next asks the machine at hand, the group's current one if there is none.

@@ -80,12 +80,18 @@ type Lookup struct {
 // Key and value are copied into buf if its capacity is enough, otherwise into new memory. Safe from
 // any goroutine.
 func (e *Engine) Get(buf, key []byte, rev statemachine.Revision, found *Lookup) error {
+	return e.GetIf(buf, key, rev, found, nil)
+}
+
+// GetIf is Get for callers that limit their memory. It first calls admit, unless that is nil, with
+// the size of key and value in bytes. If admit returns false, the key is reported as not found.
+func (e *Engine) GetIf(buf, key []byte, rev statemachine.Revision, found *Lookup, admit func(bytes int) bool) error {
 	s, rev, err := e.pinAt(rev)
 	if err != nil {
 		return err
 	}
 	*found = Lookup{Revision: rev, Applied: s.applied}
-	if v := e.at(key, rev); v != nil {
+	if v := e.at(key, rev); v != nil && (admit == nil || admit(len(v.data()))) {
 		found.Item, found.Found = v.itemIn(append(buf[:0], v.data()...)), true
 	}
 	s.unpin()
