@@ -299,7 +299,9 @@ func readRange(ctx context.Context, r kvmachine.Replica, opts RangeOptions) (Ran
 }
 
 // read reads from the current machine. If a port makes the call, it stays within the memory budget.
-func read[T any](ctx context.Context, r kvmachine.Replica, ask func(*kvmachine.Machine, *budget.Hold) (T, error)) (T, error) {
+func read[T any](
+	ctx context.Context, r kvmachine.Replica, ask func(*kvmachine.Machine, *budget.Hold) (T, error),
+) (T, error) {
 	return budget.Read(ctx, func(hold *budget.Hold) (T, error) {
 		return kvmachine.Read(r, func(m *kvmachine.Machine) (T, error) { return ask(m, hold) })
 	})

@@ -35,7 +35,7 @@ func hostOptions(dir string, c *config.Config, log *slog.Logger) (kv.HostOptions
 	}
 	ports := server.PortOptions{
 		Client: c.Client, Admin: c.Admin, AdminAccess: c.AdminAccess, Users: c.UsersGroup(),
-		ClientOf: config.ClientOf, Version: version(), Metrics: metrics,
+		ClientOf: config.ClientOf, Version: version(), Metrics: metrics, MemoryBudget: c.Limits.MemoryBudget,
 	}
 	for _, m := range c.Members() {
 		id := node.NodeID(m.ID)

@@ -44,6 +44,7 @@ func serve(ctx context.Context, end context.CancelCauseFunc, dir string, c *conf
 		return err
 	}
 	warnEphemeral(c, log)
+	limitHeap(log)
 	h, err := kv.NewHost(opts)
 	if err != nil {
 		return withAdvice(err)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -20,7 +21,9 @@ import (
 //
 // It waits for the batch that is being applied. Errors: ErrClosed, ctx's error.
 func MetadataHash(ctx context.Context, group *node.Group) (hash []byte, applied model.Index, err error) {
-	state, err := Read(Group{group}, func(m *Machine) (*metadata, error) { return m.metadata(ctx) })
+	state, err := budget.Read(ctx, func(*budget.Hold) (*metadata, error) {
+		return Read(Group{group}, func(m *Machine) (*metadata, error) { return m.metadata(ctx) })
+	})
 	if err != nil {
 		return nil, 0, err
 	}
@@ -63,6 +66,9 @@ func (m *Machine) metadata(ctx context.Context) (*metadata, error) {
 	defer thaw()
 	if m.failed != nil {
 		return nil, m.failed
+	}
+	if !budget.From(ctx).Charge(len(m.leases.byID), 0) {
+		return nil, nil
 	}
 	state := &metadata{clock: m.leases.clock, access: m.Access(), uses: m.QuotaUse()}
 	state.leases = make([]leaseCopy, 0, len(m.leases.byID))

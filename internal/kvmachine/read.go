@@ -114,7 +114,8 @@ type rangeScan struct {
 func newScan(view statemachine.View, hold *budget.Hold, opts model.RangeOptions, result *model.RangeResult) *rangeScan {
 	from, to := opts.Bounds()
 	return &rangeScan{view: view, more: true,
-		sink: rangeSink{opts: opts, result: result, hold: hold, budget: cmp.Or(opts.MaxBytes, math.MaxInt), allowLargeFirst: true},
+		sink: rangeSink{opts: opts, result: result, hold: hold,
+			budget: cmp.Or(opts.MaxBytes, math.MaxInt), allowLargeFirst: true},
 		left: statemachine.RangeOptions{From: from, To: to, Reverse: opts.Reverse, KeysOnly: opts.KeysOnly || opts.CountOnly}}
 }
 

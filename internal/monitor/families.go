@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -91,6 +92,14 @@ var families = []family{
 		func(m *Monitor) float64 { return float64(m.clientsRefused.Load()) }),
 	metric("port_refusals_total", "port",
 		"Callers refused as unknown or over a limit; on the peer port, by either side.", portRefusals),
+	metric("memory_budget_bytes", "pool", "Size of each pool of the memory budget for clients.",
+		func(at *scrape) { byPool(at, at.budgetStats().Size) }),
+	metric("memory_budget_used_bytes", "pool", "Bytes reserved in each pool of the memory budget.",
+		func(at *scrape) { byPool(at, at.budgetStats().Used) }),
+	ofNode("memory_budget_refusals_total", "Requests refused because the memory budget had no room for them.",
+		func(m *Monitor) float64 { return float64(m.budgetStats().Refusals) }),
+	ofNode("memory_budget_evictions_total", "Connections closed for being slow while the memory budget was used up.",
+		func(m *Monitor) float64 { return float64(m.budgetStats().Evictions) }),
 	metric("port_requests_total", "port verb code",
 		"Requests answered at each port, by operation and result. A series appears with its first request.", portRequests),
 	metric("port_errors_total", "port code", "Requests that failed or were refused, by port and result.", portErrors),
@@ -98,6 +107,19 @@ var families = []family{
 		"Requests answered on the client port, by operation and result.", clientRequests),
 	metric("request_seconds", "verb", "Latency of requests on the client port, excluding streams.", clientSeconds),
 	metric("etcd_request_seconds", "verb", "Latency of requests on the etcd port, excluding streams.", etcdSeconds),
+}
+
+func (m *Monitor) budgetStats() (stats budget.Stats) {
+	if b := m.budget.Load(); b != nil {
+		stats = b.Stats()
+	}
+	return stats
+}
+
+func byPool(at *scrape, bytes map[string]int) {
+	for pool, n := range bytes {
+		at.add(float64(n), pool)
+	}
 }
 
 func stalledLoops(at *scrape) {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -60,6 +61,8 @@ type Monitor struct {
 	node       atomic.Pointer[node.Node]
 	stopping   atomic.Bool
 	clientPort atomic.Pointer[clientPort]
+	// budget is nil on a node without ports.
+	budget atomic.Pointer[budget.Budget]
 
 	// mu orders the start of a job against Close.
 	mu   sync.Mutex
@@ -158,3 +161,6 @@ func (m *Monitor) awaitCaughtUp(r *replica) {
 		cancel()
 	}
 }
+
+// SetBudget names the memory budget of the node's ports.
+func (m *Monitor) SetBudget(b *budget.Budget) { m.budget.Store(b) }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/session"
@@ -41,6 +42,8 @@ type Options struct {
 	TLS bool
 	// LeaderWait is how long one attempt of a request waits for a leader.
 	LeaderWait time.Duration
+	// MemoryBudget is the size of Service.Budget in bytes, 0 for the default.
+	MemoryBudget int64
 	// Monitor counts requests, and knows the health of the groups.
 	Monitor *monitor.Monitor
 	Logger  *slog.Logger
@@ -48,6 +51,10 @@ type Options struct {
 
 // Service applies the policies of one node. It is safe for concurrent use and has no goroutines.
 type Service struct {
+	// Budget is the memory for the requests and answers of all ports. A port reserves a request before
+	// it reads it, and the store charges the hold in the request's context for what it returns.
+	Budget *budget.Budget
+
 	opts Options
 	// recorded is the usersRecord in usersFile. sawUsers is whether the store had users at the last
 	// look; the file follows later, if the disk takes it.
@@ -61,7 +68,8 @@ type Service struct {
 
 // New returns a Service.
 func New(opts Options) *Service {
-	s := &Service{opts: opts, hasher: newHasher()}
+	s := &Service{opts: opts, hasher: newHasher(), Budget: budget.New(int(opts.MemoryBudget))}
+	opts.Monitor.SetBudget(s.Budget)
 	s.recorded.Store(int32(readUsersFile(opts.Dir)))
 	return s
 }

@@ -7,53 +7,46 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"net"
 	"net/http"
 	"strings"
-	"sync"
-	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb/gw"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/api/v3/version"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
-	"google.golang.org/grpc"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/ledgerkv/ledgerkv/internal/budget"
+	"github.com/ledgerkv/ledgerkv/kv"
 )
 
 // gateway serves the same methods as JSON by HTTP/1, below /v3/, and what etcd has besides:
 // /version and /health.
 func (s *Server) gateway() (http.Handler, error) {
-	inside := newPipeListener()
-	go func() { _ = s.grpc.Serve(inside) }() // until Close
-	conn, err := grpc.NewClient("passthrough:///inside", grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return inside.dial(ctx) }))
+	marshaler := &runtime.HTTPBodyMarshaler{Marshaler: &runtime.JSONPb{
+		MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},
+		UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
+	}}
+	api := runtime.NewServeMux(runtime.WithIncomingHeaderMatcher(passedHeader),
+		runtime.WithMarshalerOption(runtime.MIMEWildcard, marshaler))
+	err := errors.Join(
+		gw.RegisterKVHandlerClient(s.ctx, api, pb.NewKVClient(s.methods)),
+		gw.RegisterWatchHandlerClient(s.ctx, api, pb.NewWatchClient(s.methods)),
+		gw.RegisterLeaseHandlerClient(s.ctx, api, pb.NewLeaseClient(s.methods)),
+		gw.RegisterClusterHandlerClient(s.ctx, api, pb.NewClusterClient(s.methods)),
+		gw.RegisterMaintenanceHandlerClient(s.ctx, api, pb.NewMaintenanceClient(s.methods)),
+		gw.RegisterAuthHandlerClient(s.ctx, api, pb.NewAuthClient(s.methods)),
+		forwardQueues(api, s.methods))
 	if err != nil {
-		return nil, fmt.Errorf("etcd: making the client of the JSON gateway: %w", err)
-	}
-	s.inside = conn
-	api := runtime.NewServeMux(runtime.WithIncomingHeaderMatcher(passedHeader), runtime.WithMetadata(func(_ context.Context, r *http.Request) metadata.MD {
-		who, _ := r.Context().Value(identityKey{}).(identity)
-		return metadata.Pairs(gatewayName, who.name, gatewayAddress, who.address)
-	}), runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.HTTPBodyMarshaler{
-		Marshaler: &runtime.JSONPb{MarshalOptions: protojson.MarshalOptions{UseProtoNames: true}, UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true}}}))
-	for _, register := range []func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error{gw.RegisterKVHandler, gw.RegisterWatchHandler,
-		gw.RegisterLeaseHandler, gw.RegisterClusterHandler, gw.RegisterMaintenanceHandler, gw.RegisterAuthHandler} {
-		if err := register(s.ctx, api, conn); err != nil {
-			return nil, fmt.Errorf("etcd: making the JSON gateway: %w", err)
-		}
-	}
-	if err := forwardQueues(api, conn); err != nil {
 		return nil, fmt.Errorf("etcd: making the JSON gateway: %w", err)
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/v3/", boundedBodies(api))
+	mux.Handle("/v3/", s.svc.Budget.HTTP(jsonCopies, s.boundedBodies(api)))
 	mux.HandleFunc("/v3beta/", func(w http.ResponseWriter, r *http.Request) { // of older clients
 		r.URL.Path = "/v3" + strings.TrimPrefix(r.URL.Path, "/v3beta")
 		mux.ServeHTTP(w, r)
@@ -65,48 +58,79 @@ func (s *Server) gateway() (http.Handler, error) {
 	return mux, nil
 }
 
-// passedHeader says which headers become metadata, besides Authorization. It must not be any that a
-// client likes: gatewayName is believed.
+// passedHeader says which headers become metadata, besides Authorization. Methods see no others.
 func passedHeader(header string) (key string, passed bool) {
 	key, passed = strings.CutPrefix(strings.ToLower(header), "grpc-metadata-")
 	return key, passed && (key == rpctypes.MetadataRequireLeaderKey || key == rpctypes.TokenFieldNameGRPC)
 }
 
-// maxBodyBytes holds the largest request in base64.
-const maxBodyBytes = 2 * (maxRequestBytes + requestSpare)
+const (
+	// maxBodyBytes holds the largest request in base64.
+	maxBodyBytes = 2 * maxMessageBytes
+	// jsonCopies is how many times its size a request or an answer takes while it is converted.
+	jsonCopies = 5
+)
 
-// boundedBodies limits the size of requests, and the time to send one that is no stream.
-func boundedBodies(api http.Handler) http.HandlerFunc {
+// boundedBodies reserves the memory of requests, and limits their size and the time to send one that
+// is not a stream.
+func (s *Server) boundedBodies(api http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
-		control := http.NewResponseController(w) // its methods don't fail for HTTP/1
+		hold := budget.From(r.Context())
 		if r.ContentLength < 0 && (r.URL.Path == "/v3/watch" || r.URL.Path == "/v3/lease/keepalive") {
-			_ = control.EnableFullDuplex()
+			r.Body = keptBody{http.MaxBytesReader(w, r.Body, maxBodyBytes), hold}
+			_ = http.NewResponseController(w).EnableFullDuplex() // doesn't fail for HTTP/1
 			api.ServeHTTP(w, r)
 			return
 		}
-		_ = control.SetReadDeadline(time.Now().Add(transferTimeout))
-		body, err := io.ReadAll(r.Body)
-		if err != nil {
-			if _, large := errors.AsType[*http.MaxBytesError](err); large {
-				err = rpctypes.ErrRequestTooLarge
-			}
-			writeJSON(w, http.StatusBadRequest, map[string]any{"code": codes.InvalidArgument, "message": err.Error()})
+		body, err := budget.Body(w, r, maxBodyBytes, jsonCopies, transferTimeout)
+		if err == nil {
+			err = reserveDecoded(r.Context(), hold, body)
+		}
+		if _, large := errors.AsType[*http.MaxBytesError](err); large {
+			err = rpctypes.ErrRequestTooLarge
+		}
+		if err == nil {
+			api.ServeHTTP(w, r)
 			return
 		}
-		_ = control.SetReadDeadline(time.Time{})
-		r.Body = io.NopCloser(bytes.NewReader(body))
-		api.ServeHTTP(w, r)
+		code, httpCode := codes.InvalidArgument, http.StatusBadRequest
+		if errors.Is(err, kv.ErrBusy) {
+			code, httpCode = codes.ResourceExhausted, http.StatusTooManyRequests
+			err = rpctypes.ErrTooManyRequests
+			s.refused()
+		}
+		writeJSON(w, httpCode, map[string]any{"code": code, "message": err.Error()})
 	}
 }
 
-// identityKey is that of a connection's identity in the contexts of its requests.
-type identityKey struct{}
+// reserveDecoded reserves what the objects and lists of a body take once they are decoded.
+func reserveDecoded(ctx context.Context, hold *budget.Hold, body []byte) error {
+	objects, commas := bytes.Count(body, []byte("{")), bytes.Count(body, []byte(","))
+	if objects > 2*maxElements { // an operation has two
+		return rpctypes.ErrTooManyOps
+	}
+	return hold.Reserve(ctx, jsonCopies*len(body)+objects*txnElementBytes/2+commas*32, budget.Overhead+len(body))
+}
+
+// keptBody is the body of a stream. What was read counts until the stream ends.
+type keptBody struct {
+	io.ReadCloser
+	hold *budget.Hold
+}
+
+// Read implements io.Reader.
+func (b keptBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if refused := b.hold.KeepMore(jsonCopies * n); refused != nil {
+		return 0, refused
+	}
+	return n, err
+}
 
 // withIdentity has the requests of a connection know who is at its other side.
 func withIdentity(ctx context.Context, conn net.Conn) context.Context {
 	if begun, ok := conn.(*begunConn); ok {
-		return context.WithValue(ctx, identityKey{}, begun.identity)
+		return peer.NewContext(ctx, &peer.Peer{AuthInfo: begun.identity})
 	}
 	return ctx
 }
@@ -115,24 +139,4 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	_ = json.NewEncoder(w).Encode(v) // the client has gone
-}
-
-// pipeListener is a listener within the process.
-type pipeListener struct{ part }
-
-func newPipeListener() *pipeListener {
-	closed := make(chan struct{})
-	return &pipeListener{part{conns: make(chan net.Conn), closed: closed, close: sync.OnceValue(func() error { close(closed); return nil }), addr: &net.UnixAddr{Name: "inside", Net: "pipe"}}}
-}
-
-func (l *pipeListener) dial(ctx context.Context) (net.Conn, error) {
-	here, there := net.Pipe()
-	select {
-	case l.conns <- there:
-		return here, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
 }

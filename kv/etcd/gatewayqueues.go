@@ -1,7 +1,6 @@
 package etcd
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -11,11 +10,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/protoadapt"
 )
 
 // forwardQueues has the JSON gateway pass on what is for the services Lock and Election.
-func forwardQueues(api *runtime.ServeMux, conn *grpc.ClientConn) error {
+func forwardQueues(api *runtime.ServeMux, conn grpc.ClientConnInterface) error {
 	return errors.Join(
 		forward[lockRequest, lockResponse](api, conn, "/v3/lock/lock", lockService+"/Lock"),
 		forward[unlockRequest, headerResponse](api, conn, "/v3/lock/unlock", lockService+"/Unlock"),
@@ -26,50 +24,45 @@ func forwardQueues(api *runtime.ServeMux, conn *grpc.ClientConn) error {
 		forward[leaderRequest, leaderResponse](api, conn, "/v3/election/observe", electionService+"/Observe"))
 }
 
-// protobufOf gives one of our messages as the gateway takes it.
-func protobufOf(m any) proto.Message { return protoadapt.MessageV2Of(m.(protoadapt.MessageV1)) }
-
-// forward has the gateway pass on the requests for a path to a method, whose answer may be a
-// stream.
-func forward[In, Out any](api *runtime.ServeMux, conn *grpc.ClientConn, path, method string) error {
+// forward has the gateway pass on the requests for a path to a method.
+func forward[In, Out any](api *runtime.ServeMux, conn grpc.ClientConnInterface, path, method string) error {
 	return api.HandlePath(http.MethodPost, path, func(w http.ResponseWriter, r *http.Request, _ map[string]string) {
-		in, out := runtime.MarshalerForRequest(api, r)
-		ctx, stream, err := begin[In](api, conn, r, in, "/"+method)
-		if err != nil {
-			runtime.HTTPError(ctx, api, out, w, r, err)
-			return
+		if err := callMethod[In, Out](api, conn, w, r, "/"+method); err != nil {
+			_, out := runtime.MarshalerForRequest(api, r)
+			runtime.HTTPError(r.Context(), api, out, w, r, err)
 		}
-		ctx = runtime.NewServerMetadataContext(ctx, runtime.ServerMetadata{})
-		receive := func() (proto.Message, error) {
-			response := protobufOf(new(Out))
-			return response, stream.RecvMsg(response)
-		}
-		if method == electionService+"/Observe" {
-			runtime.ForwardResponseStream(ctx, api, out, w, r, receive)
-			return
-		}
-		response, err := receive()
-		if err != nil {
-			runtime.HTTPError(ctx, api, out, w, r, err)
-			return
-		}
-		runtime.ForwardResponseMessage(ctx, api, out, w, r, response)
 	})
 }
 
-// begin sends a request to a method. The context is that of its answer.
-func begin[In any](api *runtime.ServeMux, conn *grpc.ClientConn, r *http.Request, in runtime.Marshaler, method string) (context.Context, grpc.ClientStream, error) {
+// callMethod answers a request, unless it returns an error. The answer of Observe is a stream.
+func callMethod[In, Out any](
+	api *runtime.ServeMux, conn grpc.ClientConnInterface, w http.ResponseWriter, r *http.Request, method string,
+) error {
+	in, out := runtime.MarshalerForRequest(api, r)
 	ctx, err := runtime.AnnotateContext(r.Context(), api, r, method)
 	if err != nil {
-		return r.Context(), nil, err
+		return err
 	}
-	request := protobufOf(new(In))
-	if err := in.NewDecoder(r.Body).Decode(request); err != nil && !errors.Is(err, io.EOF) {
-		return ctx, nil, status.Error(codes.InvalidArgument, err.Error())
+	ctx = runtime.NewServerMetadataContext(ctx, runtime.ServerMetadata{})
+	request := new(In)
+	if err := in.NewDecoder(r.Body).Decode(protobufOf(request)); err != nil && !errors.Is(err, io.EOF) {
+		return status.Error(codes.InvalidArgument, err.Error())
+	}
+	if method != "/"+electionService+"/Observe" {
+		response := new(Out)
+		if err = conn.Invoke(ctx, method, request, response); err == nil {
+			runtime.ForwardResponseMessage(ctx, api, out, w, r, protobufOf(response))
+		}
+		return err
 	}
 	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, method)
-	if err == nil {
-		err = errors.Join(stream.SendMsg(request), stream.CloseSend())
+	if err != nil {
+		return err
 	}
-	return ctx, stream, err
+	_ = stream.SendMsg(request) // or RecvMsg returns why the stream has ended
+	runtime.ForwardResponseStream(ctx, api, out, w, r, func() (proto.Message, error) {
+		response := new(Out)
+		return protobufOf(response), stream.RecvMsg(response)
+	})
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
@@ -20,8 +21,8 @@ type identity struct {
 	credentials.CommonAuthInfo
 	name, address string
 	node          bool
-	// inside: it is the JSON gateway, which says whose request it passes on.
-	inside bool
+	// memory is a gRPC connection's part of the node's budget.
+	memory *budget.Conn
 }
 
 // AuthType implements credentials.AuthInfo.
@@ -32,10 +33,7 @@ type handshake struct{}
 
 // ServerHandshake implements credentials.TransportCredentials.
 func (handshake) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if begun, ok := conn.(*begunConn); ok {
-		return conn, begun.identity, nil
-	}
-	return conn, identity{inside: true}, nil
+	return conn, conn.(*begunConn).identity, nil
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
@@ -52,12 +50,6 @@ func (h handshake) Clone() credentials.TransportCredentials { return h }
 // OverrideServerName implements credentials.TransportCredentials.
 func (handshake) OverrideServerName(string) error { return nil }
 
-// The metadata in which the gateway passes on a client's identity.
-const (
-	gatewayName    = "ledgerkv-name-bin"
-	gatewayAddress = "ledgerkv-address"
-)
-
 func firstValue(ctx context.Context, key string) string {
 	return cmp.Or(metadata.ValueFromIncomingContext(ctx, key)...)
 }
@@ -66,9 +58,6 @@ func firstValue(ctx context.Context, key string) string {
 func identityOf(ctx context.Context) (id identity) {
 	if p, ok := peer.FromContext(ctx); ok {
 		id, _ = p.AuthInfo.(identity)
-	}
-	if id.inside {
-		id.name, id.address = firstValue(ctx, gatewayName), firstValue(ctx, gatewayAddress)
 	}
 	return id
 }

@@ -21,9 +21,9 @@ const (
 // registerQueues adds the services Lock and Election, for clients whose library has neither.
 func (s *Server) registerQueues() {
 	q := queue{&keys{Server: s}}
-	s.grpc.RegisterService(&grpc.ServiceDesc{ServiceName: lockService, HandlerType: (*any)(nil),
+	s.methods.RegisterService(&grpc.ServiceDesc{ServiceName: lockService, HandlerType: (*any)(nil),
 		Methods: []grpc.MethodDesc{unary("Lock", q.lock), unary("Unlock", q.unlock)}}, q)
-	s.grpc.RegisterService(&grpc.ServiceDesc{ServiceName: electionService, HandlerType: (*any)(nil),
+	s.methods.RegisterService(&grpc.ServiceDesc{ServiceName: electionService, HandlerType: (*any)(nil),
 		Methods: []grpc.MethodDesc{unary("Campaign", q.campaign), unary("Proclaim", q.proclaim), unary("Leader", q.leader), unary("Resign", q.resign)},
 		Streams: []grpc.StreamDesc{{StreamName: "Observe", ServerStreams: true, Handler: func(_ any, stream grpc.ServerStream) error { return q.observe(stream) }}}}, q)
 }

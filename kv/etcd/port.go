@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/listen"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -17,6 +18,7 @@ import (
 type port struct {
 	listener  net.Listener
 	quota     *listen.Quota
+	memory    *budget.Budget
 	grpc, web *part
 	deciding  sync.WaitGroup
 }
@@ -25,11 +27,11 @@ type port struct {
 const helloTimeout = 5 * time.Second
 
 // split makes a port of a listener.
-func split(l net.Listener, quota *listen.Quota) *port {
+func split(l net.Listener, quota *listen.Quota, memory *budget.Budget) *port {
 	closed := make(chan struct{})
 	once := sync.OnceValue(func() error { close(closed); return listen.Close(l) })
 	newPart := func() *part { return &part{conns: make(chan net.Conn), closed: closed, close: once, addr: l.Addr()} }
-	return &port{listener: l, quota: quota, grpc: newPart(), web: newPart()}
+	return &port{listener: l, quota: quota, memory: memory, grpc: newPart(), web: newPart()}
 }
 
 // run accepts connections until the listener is closed. It closes it in the end.
@@ -72,6 +74,7 @@ func (p *port) decide(conn net.Conn, leave func()) {
 	to := p.web
 	if string(first) == "PRI" {
 		to = p.grpc
+		c.identity.memory = p.memory.Conn(func() { go conn.Close() }) // gRPC notices, and closes c
 	}
 	select {
 	case to.conns <- c:
@@ -92,6 +95,9 @@ type begunConn struct {
 // Close implements net.Conn.
 func (c *begunConn) Close() error {
 	c.leave()
+	if c.identity.memory != nil {
+		c.identity.memory.Close()
+	}
 	return c.Conn.Close()
 }
 

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -153,6 +154,7 @@ func (q queue) first(ctx context.Context, line lockqueue.Queue) (*mvccpb.KeyValu
 
 // changed blocks until there is an event of interest behind a revision, or nobody knows any more.
 func (q queue) changed(ctx context.Context, from, to []byte, revision int64, counts func(*model.Event) bool) error {
+	budget.From(ctx).Drop() // the wait can be long
 	release, err := q.keys.svc.OpenWatch(senderOf(ctx))
 	if err != nil {
 		return answer(err)

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -70,10 +69,8 @@ type Server struct {
 	svc  *service.Service
 	grpc *grpc.Server
 	web  *http.Server
-	// inside is the connection by which the JSON gateway calls grpc.
-	inside *grpc.ClientConn
-	// underWay counts the requests that are no streams.
-	underWay atomic.Int64
+	// methods are what grpc and web call.
+	methods *methods
 	// refused counts a connection or request that was refused for a limit or its certificate.
 	refused func()
 	// ctx ends with the server.
@@ -103,15 +100,17 @@ func New(opts Options) (*Server, error) {
 	opts.MaxConns = cmp.Or(opts.MaxConns, min(cmp.Or(share, max(spare/2, 4)), maxConns))
 	s := &Server{opts: opts, refused: refused, store: opts.Store, group: opts.Store.Group(), health: health.NewServer()}
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	s.grpc = grpc.NewServer(s.grpcOptions()...)
-	pb.RegisterKVServer(s.grpc, &keys{Server: s})
-	pb.RegisterWatchServer(s.grpc, &watches{Server: s})
-	pb.RegisterLeaseServer(s.grpc, &leases{Server: s})
-	pb.RegisterClusterServer(s.grpc, &cluster{Server: s})
-	pb.RegisterMaintenanceServer(s.grpc, &maintenance{Server: s})
-	pb.RegisterAuthServer(s.grpc, &auth{Server: s})
+	s.useService()
+	s.grpc = grpc.NewServer(grpcOptions()...)
+	s.methods = &methods{grpc: s.grpc, byName: map[string]*method{}, refused: s.refused}
+	pb.RegisterKVServer(s.methods, &keys{Server: s})
+	pb.RegisterWatchServer(s.methods, &watches{Server: s})
+	pb.RegisterLeaseServer(s.methods, &leases{Server: s})
+	pb.RegisterClusterServer(s.methods, &cluster{Server: s})
+	pb.RegisterMaintenanceServer(s.methods, &maintenance{Server: s})
+	pb.RegisterAuthServer(s.methods, &auth{Server: s})
 	s.registerQueues()
-	grpc_health_v1.RegisterHealthServer(s.grpc, s.health)
+	grpc_health_v1.RegisterHealthServer(s.methods, s.health)
 	handler, err := s.gateway()
 	if err != nil {
 		s.stop()
@@ -119,7 +118,6 @@ func New(opts Options) (*Server, error) {
 	}
 	s.web = &http.Server{Handler: handler, ConnContext: withIdentity, ReadHeaderTimeout: helloTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: maxHeaderBytes,
 		ErrorLog: slog.NewLogLogger(opts.Logger.Handler(), slog.LevelDebug)}
-	s.useService()
 	s.background.Go(func() { s.reportHealth(s.ctx) })
 	s.counts.store, s.counts.wanted = s.store, make(chan kv.Revision)
 	s.background.Go(func() { s.counts.run(s.ctx) })
@@ -147,7 +145,7 @@ func (s *Server) Serve(l net.Listener) error {
 		s.address = cmp.Or(s.opts.Address, l.Addr().String())
 	}
 	s.mu.Unlock()
-	p := split(s.opts.TLS.Listener(l, secure.ForHTTP2, s.refused), listen.NewQuota(s.opts.MaxConns))
+	p := split(s.opts.TLS.Listener(l, secure.ForHTTP2, s.refused), listen.NewQuota(s.opts.MaxConns), s.svc.Budget)
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = s.grpc.Serve(p.grpc) }) // they end when the port does
 	serving.Go(func() { _ = s.web.Serve(p.web) })
@@ -171,7 +169,6 @@ func (s *Server) Close() error {
 	web.Go(func() { _ = s.web.Shutdown(ctx) }) // Close ends what is left
 	s.grpc.GracefulStop()
 	web.Wait()
-	_ = s.inside.Close() // fails only the second time
 	s.background.Wait()
 	return s.web.Close()
 }

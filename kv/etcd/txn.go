@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -18,7 +19,10 @@ import (
 // REQUIRES: checkTxn(r) == nil.
 func (s *Server) transact(ctx context.Context, request *service.Request, r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	reads := request.Level != nil // and the service has reached their level
+	hold := budget.From(ctx)
+	defer hold.Accumulate(false)
 	for {
+		hold.Accumulate(true) // the answer has the results of all reads
 		t := translation{server: s, ctx: ctx, level: *levelOf(reads)}
 		outer, err := t.txn(r)
 		if err != nil {

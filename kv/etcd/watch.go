@@ -11,7 +11,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -30,6 +32,8 @@ const (
 	streamWatch = -1
 	// maxWatches bounds the watches of a stream.
 	maxWatches = 1 << 17
+	// watchBytes is what a watch takes besides its request.
+	watchBytes = 768
 )
 
 // watchStream is the watches of a client on one stream. Its loop alone sends, and owns all but what
@@ -147,6 +151,7 @@ func (s *watchStream) request(r *pb.WatchRequest) error {
 func (s *watchStream) remove(w *watcher) {
 	w.changes.Close()
 	w.release()
+	w.memory.Release()
 	delete(s.all, w.id)
 }
 
@@ -204,6 +209,11 @@ func (s *watchStream) create(r *pb.WatchCreateRequest) error {
 	}
 	w := &watcher{id: id, request: r, start: opts.Revision, told: time.Now(), release: release,
 		allowed: s.server.svc.Stream(&request).Check}
+	w.memory = budget.From(s.stream.Context()).Sibling()
+	if w.memory.Keep(watchBytes+4*proto.Size(r)) != nil {
+		release()
+		return refuse(rpctypes.ErrTooManyRequests.Error())
+	}
 	w.changes = kvmachine.NewWatcher(s.server.group, opts, func() { s.wake(w) })
 	s.all[id] = w
 	header := s.server.header()
@@ -225,8 +235,9 @@ func (s *watchStream) serve(w *watcher, upTo kv.Revision) error {
 	if s.all[w.id] != w {
 		return nil
 	}
+	defer budget.From(s.stream.Context()).Drop()
 	for range maxBatches {
-		events, more, err := w.next(upTo)
+		events, more, err := w.next(s.stream.Context(), upTo)
 		if err == nil {
 			err = w.allowed() // the right may have been taken away before what was read
 		}

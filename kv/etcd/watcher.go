@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"context"
 	"math"
 	"slices"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -22,6 +24,8 @@ type watcher struct {
 	allowed func() error
 	// release returns the watch to its user's quota.
 	release func()
+	// memory is what the watch takes while it exists.
+	memory budget.Hold
 	// start is the first revision that the client wants. It has all events up to sent, and none
 	// behind it.
 	start, sent kv.Revision
@@ -41,9 +45,13 @@ func (w *watcher) begun() bool { return w.sent+1 >= w.start }
 
 // next gives the next events up to a revision, and moves sent behind them. Without more there are
 // none for now, and the watcher is woken when some come.
-func (w *watcher) next(upTo kv.Revision) (events []kv.Event, more bool, err error) {
+func (w *watcher) next(ctx context.Context, upTo kv.Revision) (events []kv.Event, more bool, err error) {
 	if len(w.unsent.Events) == 0 {
-		if w.unsent, _, err = w.changes.Next(); err != nil {
+		w.unsent, err = budget.Load(ctx, func(hold *budget.Hold) (kv.WatchBatch, error) {
+			batch, _, _, err := kvmachine.NextCharged(w.changes, hold)
+			return batch, err
+		})
+		if err != nil {
 			return nil, false, err
 		}
 	}

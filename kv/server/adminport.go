@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,10 +11,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/listen"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/wire"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -71,7 +72,7 @@ func (s *Server) ServeAdmin(l net.Listener) error {
 // adminRequests serves the pages of Admin to connections of a limitedListener.
 func (s *Server) adminRequests() http.Handler {
 	pages := s.Admin()
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return s.svc.Budget.HTTP(1, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		v := r.Context().Value(connKey{}).(*limitedConn)
 		// Probes are served over the limit, too: a supervisor restarts a process that fails them.
 		if v.overLimit {
@@ -86,7 +87,12 @@ func (s *Server) adminRequests() http.Handler {
 		if secured, ok := v.Conn.(*secure.Conn); ok {
 			r.TLS = secured.State()
 		}
-		if err := takeBody(w, r, s.adminTimes.body); err != nil {
+		_, err := budget.Body(w, r, maxBodyBytes, 2, s.adminTimes.body)
+		if errors.Is(err, kv.ErrBusy) {
+			s.refusePage(w, monitor.VerbOther, http.StatusServiceUnavailable, err.Error())
+			return
+		}
+		if err != nil {
 			w.Header().Set("Connection", "close")
 			reason := fmt.Sprintf("expected a request of at most %d bytes within %v: %v", maxBodyBytes, s.adminTimes.body, err)
 			s.monitor.Request(monitor.Admin, monitor.VerbOther, rpc.CodeBadRequest)
@@ -94,25 +100,7 @@ func (s *Server) adminRequests() http.Handler {
 			return
 		}
 		pages.ServeHTTP(w, r)
-	})
-}
-
-// takeBody reads the body of a request. Package http has no deadline for it that would not end long
-// answers, too.
-func takeBody(w http.ResponseWriter, r *http.Request, within time.Duration) error {
-	if r.Body == http.NoBody {
-		return nil
-	}
-	conn := http.NewResponseController(w)
-	if err := conn.SetReadDeadline(time.Now().Add(within)); err != nil {
-		return err
-	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
-	if err != nil {
-		return err // the deadline stays, as package http reads what is left
-	}
-	r.Body = io.NopCloser(bytes.NewReader(body))
-	return conn.SetReadDeadline(time.Time{})
+	}))
 }
 
 // limitedListener is the listener of the admin port. Connections over the limit are answered with

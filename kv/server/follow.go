@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/service"
@@ -64,6 +65,7 @@ type follower struct {
 // logReader is a *ledger.Reader.
 type logReader interface {
 	Batch(limit node.Index, maxBytes int, recs []ledger.Record) ([]ledger.Record, error)
+	Seek(index node.Index)
 	Close() error
 }
 
@@ -96,7 +98,8 @@ func (f *follower) run(ctx context.Context) error {
 		if err := f.client.Send(ctx, logPart(f.records, end)); err != nil {
 			return err
 		}
-		clear(f.records) // They are parts of larger pieces of the log.
+		f.records = nil // They are parts of larger pieces of the log.
+		budget.From(ctx).Drop()
 	}
 }
 
@@ -105,7 +108,7 @@ func (f *follower) run(ctx context.Context) error {
 func (f *follower) read(ctx context.Context) (end node.Index, err error) {
 	for {
 		end = f.end()
-		f.records, err = f.reader.Batch(end, f.limit, f.records[:0])
+		f.records, err = budget.Load(ctx, func(hold *budget.Hold) ([]ledger.Record, error) { return f.batch(hold, end) })
 		if !errors.Is(err, io.EOF) {
 			return end, err
 		}
@@ -116,6 +119,20 @@ func (f *follower) read(ctx context.Context) (end node.Index, err error) {
 			return end, err
 		}
 	}
+}
+
+// batch reads the next records up to end, or puts them back if hold has no memory for them.
+func (f *follower) batch(hold *budget.Hold, end node.Index) ([]ledger.Record, error) {
+	records, err := f.reader.Batch(end, f.limit, nil)
+	bytes := 0
+	for i := range records {
+		bytes += len(records[i].Body)
+	}
+	if err != nil || hold.Charge(len(records), bytes) {
+		return records, err
+	}
+	f.reader.Seek(records[0].ID.Index)
+	return nil, f.reader.Close()
 }
 
 func logPart(records []ledger.Record, end node.Index) *rpc.LogPart {

@@ -35,6 +35,8 @@ func (l *scriptedLog) Batch(limit node.Index, _ int, recs []ledger.Record) ([]le
 	return append(recs, ledger.Record{ID: raft.EntryID{Index: l.next - 1}}), nil
 }
 
+func (l *scriptedLog) Seek(index node.Index) { l.next = index }
+
 func (l *scriptedLog) Close() error {
 	l.held = false
 	return nil

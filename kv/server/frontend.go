@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -33,13 +34,14 @@ type PortOptions struct {
 	// Default: the node's peers, which announce their client ports when they connect.
 	Members []Member
 	// The remaining fields are those of Options. Etcd defaults to the host's etcd port.
-	Etcd        string
-	AdminAccess AdminAccess
-	Identify    func(r *http.Request) (user string, err error)
-	Tables      func(ctx context.Context) []overview.Table
-	Metrics     *Metrics
-	ClientOf    func(peer string) string
-	Version     string
+	Etcd         string
+	AdminAccess  AdminAccess
+	Identify     func(r *http.Request) (user string, err error)
+	Tables       func(ctx context.Context) []overview.Table
+	Metrics      *Metrics
+	ClientOf     func(peer string) string
+	Version      string
+	MemoryBudget int64
 }
 
 // Frontend serves the groups of a kv.Host to package client and to the command line:
@@ -86,6 +88,9 @@ func (p PortOptions) validate(host kv.HostOptions) error {
 	if err := p.AdminAccess.Validate(host.Node.TLS != nil || p.Identify != nil); err != nil {
 		problems = append(problems, fmt.Errorf("server: PortOptions.AdminAccess: %w", err))
 	}
+	if err := budget.Validate(p.MemoryBudget); err != nil {
+		problems = append(problems, fmt.Errorf("server: PortOptions.MemoryBudget: %w", err))
+	}
 	holdsUsers := func(g kv.GroupOptions) bool { return g.Store && g.Name == p.Users }
 	if p.Users != "" && !slices.ContainsFunc(host.Groups, holdsUsers) {
 		problems = append(problems, fmt.Errorf("server: PortOptions.Users is %q, expected the name of a store", p.Users))
@@ -103,6 +108,7 @@ func (p PortOptions) newServer(n node.Options, groups []kv.HostedGroup, admin st
 		ID: n.ID, Cluster: n.Cluster, Dir: dir, TLS: n.TLS, Logger: n.Logger,
 		Users: p.Users, Members: slices.Clone(p.Members), Etcd: p.Etcd, AdminAccess: p.AdminAccess,
 		Identify: p.Identify, Tables: p.Tables, Metrics: p.Metrics, ClientOf: p.ClientOf, Version: p.Version,
+		MemoryBudget: p.MemoryBudget,
 	}
 	for _, g := range groups {
 		opts.Groups = append(opts.Groups, Group{ID: g.ID, Name: g.Name})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -74,9 +75,12 @@ func (h handler) logGet(ctx context.Context, r *service.Request, g service.Group
 			return nil, err
 		}
 	}
-	record, err := g.Replica.Record(index)
-	out := recordOf(&record)
-	return &out, err
+	return budget.Load(ctx, func(hold *budget.Hold) (rpc.Message, error) {
+		record, err := g.Replica.Record(index)
+		hold.Charge(1, len(record.Body))
+		out := recordOf(&record)
+		return &out, err
+	})
 }
 
 func recordOf(r *ledger.Record) rpc.Record {

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -77,6 +78,9 @@ type Options struct {
 	// LeaderWait is how long a request waits for a leader. Default 1 s: an election takes less on a
 	// quiet network, and a client that asked a node that is cut off does better to ask another one.
 	LeaderWait time.Duration
+	// MemoryBudget is the memory for the requests and answers of all clients, in bytes. It is shared by
+	// the client, etcd and admin ports (docs/limits.md). Default 192 MiB; at least 64 MiB.
+	MemoryBudget int64
 	// QuietInterval is after how long a followed log that does not grow gets an empty part, so that
 	// the client sees that the node lives. Default 2 s; clients count on 5 s.
 	QuietInterval time.Duration
@@ -101,6 +105,9 @@ func (o Options) Validate() error {
 	}
 	if o.LeaderWait < 0 || o.QuietInterval < 0 {
 		fault("expected no negative LeaderWait or QuietInterval, found %v and %v", o.LeaderWait, o.QuietInterval)
+	}
+	if err := budget.Validate(o.MemoryBudget); err != nil {
+		fault("Options.MemoryBudget: %w", err)
 	}
 	if err := o.TLS.CheckFiles(); err != nil {
 		fault("Options.TLS: %w", err)

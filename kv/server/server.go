@@ -92,11 +92,12 @@ func New(opts Options) (*Server, error) {
 		}
 	}
 	s.svc = service.New(service.Options{ID: opts.ID, Lookup: s.lookup, Users: opts.Users, Dir: opts.Dir, TLS: opts.TLS != nil,
-		LeaderWait: opts.LeaderWait, Monitor: s.monitor, Logger: opts.Logger})
+		LeaderWait: opts.LeaderWait, MemoryBudget: opts.MemoryBudget, Monitor: s.monitor, Logger: opts.Logger})
 	s.serviceHolder = service.Hold(s.svc)
 	port := s.clientPort()
 	port.Cluster, port.Node, port.Handler, port.Log = opts.Cluster, string(opts.ID), handler{s}, opts.Logger
 	port.Answered = func(verb rpc.Verb, code rpc.Code) { s.monitor.Request(monitor.Client, verb, code) }
+	port.Budget = s.svc.Budget
 	s.rpc = rpc.NewServer(port)
 	s.monitor.SetClientPort(s.rpc.Conns, s.limits.clients)
 	s.overview = overview.New(overview.Options{Cluster: opts.Cluster, Node: string(opts.ID), Members: s.overviewMembers, Status: s.Report, Tables: opts.Tables, TLS: opts.TLS})

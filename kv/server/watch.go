@@ -3,10 +3,12 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"runtime"
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/service"
@@ -30,7 +32,8 @@ func (h handler) watch(ctx context.Context, r *service.Request, call *rpc.Call, 
 	}
 	w := &remoteWatch{all: &h.watches, group: h.group(r.Group), ctx: ctx, call: call, permission: h.svc.Stream(r),
 		often: args.Progress, told: opts.Revision - 1, release: release}
-	w.changes = kvmachine.NewWatcher(w.group.Group.Group, opts, w.wake)
+	w.hold = budget.From(ctx)
+	w.changes = chargedWatcher{kvmachine.NewWatcher(w.group.Group.Group, opts, w.wake), w.hold}
 	h.watches.add(w)
 	call.Keep(w.wake)
 	w.wake()
@@ -59,6 +62,8 @@ type remoteWatch struct {
 	ctx     context.Context
 	call    watchCall
 	changes watchChanges
+	// hold has the memory of the batch that is being sent.
+	hold *budget.Hold
 	// permission may be withdrawn.
 	permission *rights.Stream
 	// release, if not nil, returns the watch to its user's quota.
@@ -94,6 +99,25 @@ type watchChanges interface {
 	Next() (kv.WatchBatch, bool, error)
 	Report()
 	Close()
+}
+
+// chargedWatcher reads changes within the memory budget. Only a few watches have their turn at a
+// time, which bounds what is read before it is charged.
+type chargedWatcher struct {
+	*kvmachine.Watcher
+	hold *budget.Hold
+}
+
+// errNoMemory means that the next batch has to wait for memory.
+var errNoMemory = errors.New("no memory for the next batch")
+
+// Next implements watchChanges.
+func (w chargedWatcher) Next() (kv.WatchBatch, bool, error) {
+	batch, ok, short, err := kvmachine.NextCharged(w.Watcher, w.hold)
+	if short {
+		err = errNoMemory
+	}
+	return batch, ok, err
 }
 
 type watchState uint8
@@ -173,6 +197,10 @@ func (w *remoteWatch) turn(cut error) {
 		part, err = w.next()
 		return err
 	})
+	if errors.Is(err, errNoMemory) {
+		w.all.running.Go(func() { w.endTurn(true, w.hold.Await(w.ctx)) }) // others don't wait for it
+		return
+	}
 	if part == nil || err != nil {
 		w.done(false, err)
 		return
@@ -190,7 +218,8 @@ const partBytes = 1 << 20
 
 // next gives the next part, nil if there is none.
 func (w *remoteWatch) next() (*rpc.WatchPart, error) {
-	if len(w.rest) == 0 {
+	resumed := len(w.rest) > 0
+	if !resumed {
 		batch, ok, err := w.changes.Next()
 		if !ok || err != nil {
 			return nil, err
@@ -208,6 +237,9 @@ func (w *remoteWatch) next() (*rpc.WatchPart, error) {
 	}
 	if w.rest = w.rest[n:]; len(w.rest) == 0 {
 		w.rest, part.Revision = nil, uint64(w.revision)
+		if resumed && w.hold != nil {
+			w.hold.EndTransfer()
+		}
 	}
 	return part, nil
 }
@@ -224,8 +256,19 @@ func eventOf(e *model.Event) rpc.Event {
 	return rpc.Event{Item: rpc.Item(e.Item), Deleted: e.Deleted, Previous: (*rpc.Item)(e.Previous)}
 }
 
-// done ends a turn: the watch goes on when there may be more, or ends with an error.
+// done ends a turn, and returns the batch's memory once all of it is sent.
 func (w *remoteWatch) done(more bool, err error) {
+	switch {
+	case w.rest == nil:
+		w.hold.Drop()
+	case more && w.hold != nil:
+		w.hold.BeginTransfer() // the rest waits until the client wants it
+	}
+	w.endTurn(more, err)
+}
+
+// endTurn has the watch go on when there may be more, or ends it with an error.
+func (w *remoteWatch) endTurn(more bool, err error) {
 	if err != nil {
 		w.changes.Close()
 		if w.release != nil {

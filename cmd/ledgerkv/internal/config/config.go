@@ -187,6 +187,9 @@ type Limits struct {
 	// Memory for Pebble's caches, at least 1 MiB. Memtables take more on top of it. Default: 48
 	// MiB.
 	CacheBytes int64 `json:"cache_bytes,omitempty"`
+	// Memory for the requests and answers of all clients, in bytes; at least 64 MiB. Default: 192
+	// MiB.
+	MemoryBudget int64 `json:"memory_budget,omitempty"`
 	// The rate limit for sending snapshots, over all peers. Default: 64 MiB.
 	ImageBytesPerSecond int64 `json:"image_bytes_per_second,omitempty"`
 	// How fast the scrubber rereads data on disk to detect damage. 0 disables it. Default: 1 MiB.

@@ -20,7 +20,7 @@ type Flags struct {
 	join, allowJoin, acceptPlain                                            boolValue
 	id, cluster, client, peer, admin, peers, clients, engine, groups, level string
 	tick, heartbeat, election, lease                                        time.Duration
-	cacheBytes, imageBytesPerSecond                                         int64
+	cacheBytes, memoryBudget, imageBytesPerSecond                           int64
 	tls                                                                     TLS
 	etcd                                                                    string
 	adminAccess                                                             string
@@ -82,6 +82,8 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 	flags.DurationVar(&f.election, "election", 0, "minimum election timeout (default 500ms)")
 	flags.DurationVar(&f.lease, "lease", 0,
 		"duration of the leader lease for lease reads; must be the same on every node (default off)")
+	flags.Int64Var(&f.memoryBudget, "memory-budget", 0,
+		"`bytes` of memory for the requests and answers of clients (default 192 MiB)")
 	flags.Int64Var(&f.cacheBytes, "cache-bytes", 0, "`bytes` of memory for Pebble's caches (default 48 MiB)")
 	flags.StringVar(&f.tls.Cert, "tls-cert", os.Getenv("LEDGERKV_SERVER_TLS_CERT"),
 		"node certificate `file`; enables TLS on all ports (or set $LEDGERKV_SERVER_TLS_CERT)")
@@ -99,7 +101,7 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 
 // Names are the flags' names.
 var Names = []string{"id", "cluster", "client", "peer", "admin", "etcd", "peers", "join", "clients", "engine", "groups", "log-level", "tick", "heartbeat",
-	"election", "lease", "cache-bytes", "image-bytes-per-second", "tls-cert", "tls-key", "tls-ca", "tls-accept-plain", "admin-access",
+	"election", "lease", "cache-bytes", "memory-budget", "image-bytes-per-second", "tls-cert", "tls-key", "tls-ca", "tls-accept-plain", "admin-access",
 	"seeds", "replace", "allow-join"}
 
 // Apply changes a configuration to what the flags say.
@@ -129,7 +131,10 @@ func (f *Flags) Apply(c *Config) error {
 	for _, n := range []struct {
 		from int64
 		to   *int64
-	}{{f.cacheBytes, &c.Limits.CacheBytes}, {f.imageBytesPerSecond, &c.Limits.ImageBytesPerSecond}} {
+	}{
+		{f.cacheBytes, &c.Limits.CacheBytes}, {f.memoryBudget, &c.Limits.MemoryBudget},
+		{f.imageBytesPerSecond, &c.Limits.ImageBytesPerSecond},
+	} {
 		if n.from != 0 {
 			*n.to = n.from
 		}

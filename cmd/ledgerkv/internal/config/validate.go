@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -54,6 +55,9 @@ func (c *Config) Validate() error {
 	}
 	if _, err := c.Level(); err != nil {
 		fault("log_level: expected debug, info, warn or error, found %s", text.Found(c.LogLevel))
+	}
+	if err := budget.Validate(c.Limits.MemoryBudget); err != nil {
+		fault("limits.memory_budget: %w", err)
 	}
 	if n := c.Limits.ScrubBytesPerSecond; n != nil && *n < 0 {
 		fault("limits.scrub_bytes_per_second: expected 0 (never) or more, found %d", *n)

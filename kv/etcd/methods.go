@@ -1,0 +1,204 @@
+package etcd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ledgerkv/ledgerkv/internal/budget"
+	"github.com/ledgerkv/ledgerkv/kv"
+)
+
+// streamBytes is what a stream or a lock waiter takes while it is open: goroutines and buffers.
+const streamBytes = 16 << 10
+
+// methods has etcd's methods by their full names. gRPC and the JSON gateway call them with a
+// budget.Hold for each request.
+type methods struct {
+	grpc   *grpc.Server
+	byName map[string]*method
+	// refused counts a request that gets no memory, and so never reaches the service.
+	refused func()
+}
+
+// method is a unary or a streaming method.
+type method struct {
+	service any
+	refused func()
+	unary   grpc.MethodHandler
+	stream  grpc.StreamHandler
+	// answerCopies is as for budget.Conn.Hold, with gRPC.
+	answerCopies int
+	// waits reports that a unary call may wait for as long as its client wants.
+	waits bool
+}
+
+// RegisterService implements grpc.ServiceRegistrar.
+func (all *methods) RegisterService(desc *grpc.ServiceDesc, service any) {
+	held := grpc.ServiceDesc{ServiceName: desc.ServiceName, HandlerType: desc.HandlerType, Metadata: desc.Metadata}
+	for _, d := range desc.Methods {
+		m := &method{service: service, refused: all.refused, unary: d.Handler, answerCopies: 2,
+			waits: d.MethodName == "Lock" || d.MethodName == "Campaign"}
+		if d.MethodName == "Range" { // see encodeRange
+			m.answerCopies = 1
+		}
+		all.byName["/"+desc.ServiceName+"/"+d.MethodName], d.Handler = m, m.serveUnary
+		held.Methods = append(held.Methods, d)
+	}
+	for _, d := range desc.Streams {
+		m := &method{service: service, refused: all.refused, stream: d.Handler, answerCopies: 2}
+		all.byName["/"+desc.ServiceName+"/"+d.StreamName], d.Handler = m, m.serveStream
+		held.Streams = append(held.Streams, d)
+	}
+	all.grpc.RegisterService(&held, service)
+}
+
+// call runs a unary method. ctx has the request's hold, and decode reserves the request in it.
+func (m *method) call(ctx context.Context, decode func(any) error) (any, error) {
+	hold := budget.From(ctx)
+	response, err := m.unary(m.service, ctx, func(request any) error {
+		err := decode(request)
+		if err == nil && m.waits {
+			err = refusal(hold.KeepMore(streamBytes))
+		}
+		if errors.Is(err, rpctypes.ErrGRPCRequestTooManyRequests) {
+			m.refused()
+		}
+		return err
+	}, limitTime)
+	return response, explain(hold, err)
+}
+
+// run runs a streaming method. The stream's context has an empty hold, which run releases.
+func (m *method) run(stream grpc.ServerStream) error {
+	hold := budget.From(stream.Context())
+	defer hold.Release()
+	if err := hold.Keep(streamBytes + headerBytes(stream.Context())); err != nil {
+		m.refused()
+		return refusal(err)
+	}
+	return explain(hold, m.stream(m.service, stream))
+}
+
+// refusal converts an error of the budget, which may be nil.
+func refusal(err error) error {
+	if errors.Is(err, kv.ErrBusy) {
+		return rpctypes.ErrGRPCRequestTooManyRequests
+	}
+	return status.FromContextError(err).Err()
+}
+
+// explain names the cause where an answer was too large for the budget. etcd's own error would
+// blame the request.
+func explain(hold *budget.Hold, err error) error {
+	if errors.Is(err, rpctypes.ErrGRPCRequestTooLarge) && errors.Is(hold.Refusal(), kv.ErrTooLarge) {
+		return status.Error(codes.ResourceExhausted, "etcdserver: "+hold.Refusal().Error())
+	}
+	return err
+}
+
+// serveUnary is the method's grpc.MethodHandler.
+func (m *method) serveUnary(
+	_ any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor,
+) (any, error) {
+	hold := identityOf(ctx).memory.Hold(m.answerCopies)
+	response, err := m.call(context.WithValue(ctx, budget.Key{}, &hold), func(request any) error {
+		return receiveRequest(ctx, &hold, request, decode)
+	})
+	var out *encoded
+	if err == nil {
+		out, err = encode(response)
+	}
+	if err == nil && hold.Send(out.Len()) != nil {
+		err = rpctypes.ErrGRPCTimeout // a write was carried out all the same
+	}
+	if err != nil {
+		hold.Release()
+		return nil, err
+	}
+	return out.releasing(&hold), nil
+}
+
+// serveStream is the method's grpc.StreamHandler.
+func (m *method) serveStream(_ any, stream grpc.ServerStream) error {
+	ctx, fail := context.WithCancelCause(stream.Context())
+	defer fail(nil)
+	memory := identityOf(ctx).memory
+	s := &heldStream{ServerStream: stream, fail: fail, hold: memory.Hold(m.answerCopies), incoming: memory.Hold(0)}
+	s.ctx = context.WithValue(ctx, budget.Key{}, &s.hold)
+	context.AfterFunc(ctx, s.incoming.Release) // RecvMsg may outlast the handler
+	err := m.run(s)
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+// heldStream is a gRPC stream whose messages count in the budget.
+type heldStream struct {
+	grpc.ServerStream
+	ctx context.Context
+	// fail ends ctx when a request can't be received.
+	fail context.CancelCauseFunc
+	hold budget.Hold
+	// incoming has the last two requests: one is being served while the next one is received. kept is
+	// their size, and last that of the newer one.
+	incoming   budget.Hold
+	kept, last int
+}
+
+// Context implements grpc.ServerStream.
+func (s *heldStream) Context() context.Context { return s.ctx }
+
+// SendMsg implements grpc.ServerStream.
+func (s *heldStream) SendMsg(response any) error {
+	out, err := encode(response)
+	if err != nil {
+		return err
+	}
+	part, err := s.hold.SendPart(s.ctx, out.Len())
+	if err != nil {
+		return refusal(err)
+	}
+	return s.ServerStream.SendMsg(out.releasing(part))
+}
+
+// RecvMsg implements grpc.ServerStream.
+func (s *heldStream) RecvMsg(request any) error {
+	err := s.receive(request)
+	if err != nil && !errors.Is(err, io.EOF) {
+		s.fail(err)
+	}
+	return err
+}
+
+func (s *heldStream) receive(request any) error {
+	in, err := nextMessage(s.ctx, s.ServerStream.RecvMsg)
+	if err != nil {
+		return err
+	}
+	bytes := in.length * decodedCopies(request)
+	if bytes < streamBytes/4 {
+		bytes = 0
+	}
+	if total := s.last + bytes; total != s.kept {
+		if err := s.incoming.Keep(total); err != nil {
+			return refusal(err)
+		}
+		if s.kept = total; s.ctx.Err() != nil {
+			s.incoming.Release()
+		}
+	}
+	s.last = bytes
+	s.incoming.BeginTransfer()
+	defer s.incoming.EndTransfer()
+	data, err := in.read()
+	if err != nil {
+		return err
+	}
+	defer data.Free()
+	return unmarshal(data.ReadOnlyData(), request)
+}
