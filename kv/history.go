@@ -192,8 +192,9 @@ func (k *maintainer) Maintain(clock node.Clock, leads bool) (entry []byte, wait 
 func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait time.Duration) {
 	m := kvmachine.Of(k.group)
 	at := sample{revision: m.Revision()}
-	at.written, at.time = kvmachine.Written(m), time.Duration(clock.Monotonic()) // read after the revision, which is then at least as old
-	held := k.group.SnapshotBytes() / 2                                          // a snapshot holds the history, too
+	// Read after the revision, which is then at least as old.
+	at.written, at.time = kvmachine.Written(m), time.Duration(clock.Monotonic())
+	held := k.group.SnapshotBytes() / 2 // a snapshot holds the history, too
 	histories := k.overrides
 	if len(histories) == 0 {
 		histories = []*retention{k.configured}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
@@ -65,7 +66,7 @@ func TestAcknowledgedWritesSurviveOnBothEngines(t *testing.T) {
 				require.Equal(t, engine, c.Host(0).Groups()[0].Engine)
 				for round, end := range []func(int){c.Stop, c.Crash, c.Stop} {
 					put(t, c.Store(c.Leader()), fmt.Sprint(round))
-					appended, err := c.Log(c.LeaderOf("log")).ProposeAnywhere(t.Context(), key)
+					appended, err := c.Log(c.LeaderOf("log")).Append(t.Context(), node.AppendOptions{}, key)
 					require.NoError(t, err)
 					for i := range 3 {
 						end(i)
