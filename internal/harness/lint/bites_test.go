@@ -23,6 +23,28 @@ func imports(pkg string, paths ...string) string {
 }
 
 var bites = []bite{
+	{"Exposed", "internal types in the API", map[string]string{
+		"kv/a.go": `package kv
+import "m.org/m/internal/fs"
+func Open(fs.FS) {}
+type T struct {
+	Field func(name string) []fs.File
+	hidden fs.FS
+	// Deprecated: Use Field.
+	Old fs.FS
+}
+func (*T) Method() fs.FS { return fs.OS }
+type Alias = fs.FS
+type I interface{ fs.FS }
+var V fs.FS
+var Err = fs.ErrNoSpace
+type t struct{ Field fs.FS }
+func (*t) Method(fs.FS) {}
+// Deprecated: Use Open.
+func Old(fs.FS) {}
+`,
+		"internal/x/a.go": "package x\nimport \"m.org/m/internal/fs\"\nfunc Open(fs.FS) {}\n",
+	}, []string{"kv/a.go:3: the public API has the internal type fs.FS", "a.go:5:", "a.go:10:", "a.go:11:", "a.go:12:", "a.go:13:"}},
 	{"Arrows", "arrows that are drawn", map[string]string{
 		"raft/a.go":                     imports("raft", "raft/quorum", "std:/fmt"),
 		"ledger/a.go":                   imports("ledger", "raft", "internal/fs"),

@@ -39,6 +39,7 @@ var rules = map[string]func(*lint.Tree) ([]lint.Finding, error){
 	"Comments":  func(t *lint.Tree) ([]lint.Finding, error) { return t.Comments(), nil },
 	"Habits":    func(t *lint.Tree) ([]lint.Finding, error) { return t.Habits(), nil },
 	"Names":     func(t *lint.Tree) ([]lint.Finding, error) { return t.Names(), nil },
+	"Exposed":   func(t *lint.Tree) ([]lint.Finding, error) { return t.Exposed(), nil },
 	"PageNames": (*lint.Tree).PageNames,
 	"Sections":  (*lint.Tree).Sections,
 	"Snippets":  (*lint.Tree).Snippets,
