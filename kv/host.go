@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -20,6 +21,7 @@ type Host struct {
 	opts     HostOptions // with defaults; fixed once NewHost returns
 	log      *slog.Logger
 	flushLog func()
+	monitor  *monitor.Monitor
 
 	// listeners are the bound endpoints, and addrs their advertised addresses, by name. Both are
 	// fixed once NewHost returns, and so is servers.
@@ -110,6 +112,7 @@ func NewHost(opts HostOptions) (*Host, error) {
 		}
 		h.groups = append(h.groups, hosted)
 	}
+	h.startMonitor()
 	if err := h.startFrontends(); err != nil {
 		return nil, errors.Join(err, h.Stop())
 	}

@@ -40,7 +40,8 @@ func (h *Host) Stop() error {
 
 func (h *Host) close() error {
 	defer h.flushLog()
-	h.mu.Lock() // Go starts no job from here on
+	h.monitor.Close() // /readyz fails from here on
+	h.mu.Lock()       // Go starts no job from here on
 	h.closing.end()
 	h.mu.Unlock()
 	h.opening.Lock()

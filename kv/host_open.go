@@ -11,6 +11,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -78,6 +79,7 @@ func (h *Host) openNode() (n *node.Node, err error) {
 		return nil, err
 	}
 	h.node.Store(n)
+	h.monitor.SetNode(n)
 	return n, errors.Join(h.checkOmittedGroups(), h.updateFrontends())
 }
 
@@ -91,6 +93,7 @@ func (h *Host) openGroups(n *node.Node) error {
 		} else if err != nil {
 			return err
 		}
+		h.monitor.SetGroup(monitor.Group{ID: opts.ID, Name: opts.Name, Group: group, Err: err})
 		h.mu.Lock()
 		h.groups[i].Group, h.groups[i].Store, h.groups[i].Err = group, store, err
 		h.mu.Unlock()
@@ -117,7 +120,7 @@ func (h *Host) openGroup(n *node.Node, opts GroupOptions) (group *node.Group, st
 		if store, err = AttachWith(group, opts.AttachOptions); err != nil {
 			return nil, nil, err
 		}
-		store.host = h
+		store.host, store.counters = h, h.monitor.Counters
 	}
 	h.Go("log leader changes", func(ctx context.Context) error { return h.logLeaders(ctx, group) })
 	return group, store, nil

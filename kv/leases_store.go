@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -19,10 +20,11 @@ import (
 
 // PutWith is Put with options. It fails with ErrLeaseNotFound (*InvalidError) if the lease does not
 // exist.
-func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions) (Revision, error) {
+func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions) (_ Revision, err error) {
 	if opts == (PutOptions{}) {
 		return s.Put(ctx, key, value)
 	}
+	defer s.count(rpc.VerbPut, &err)
 	if err := model.ValidateKey(key); err != nil {
 		return 0, err
 	}
@@ -64,7 +66,8 @@ func (s *Store) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 
 // GrantID is Grant with an id of the caller's choice, not 0. It fails with ErrLeaseExists
 // (*InvalidError) if there is such a lease.
-func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) error {
+func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) (err error) {
+	defer s.count(rpc.VerbGrant, &err)
 	if err := errors.Join(model.ValidateLease(id), model.ValidateTTL(ttl)); err != nil {
 		return err
 	}
@@ -83,7 +86,7 @@ func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) erro
 			return err
 		}
 	}
-	_, err := s.propose(ctx, kvmachine.AppendGrant(nil, id, ttl))
+	_, err = s.propose(ctx, kvmachine.AppendGrant(nil, id, ttl))
 	return err
 }
 
@@ -100,6 +103,7 @@ func (s *Store) KeepAlive(ctx context.Context, id LeaseID) error {
 // KeepAliveAll is KeepAlive for up to model.MaxRenewals leases in one step. It gives those that do
 // not exist.
 func (s *Store) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []LeaseID, err error) {
+	defer s.count(rpc.VerbRenew, &err)
 	if err := model.ValidateLeases(ids); err != nil {
 		return nil, err
 	}
@@ -113,11 +117,12 @@ func (s *Store) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []Lea
 
 // Revoke ends a lease and deletes its keys, at one revision. It fails with ErrLeaseNotFound
 // (*InvalidError).
-func (s *Store) Revoke(ctx context.Context, id LeaseID) error {
+func (s *Store) Revoke(ctx context.Context, id LeaseID) (err error) {
+	defer s.count(rpc.VerbRevoke, &err)
 	if err := model.ValidateLease(id); err != nil {
 		return err
 	}
-	_, err := s.propose(ctx, kvmachine.AppendRevoke(nil, id))
+	_, err = s.propose(ctx, kvmachine.AppendRevoke(nil, id))
 	if errors.Is(err, ErrUnsupported) {
 		err = model.NoLease(id)
 	}
@@ -126,7 +131,8 @@ func (s *Store) Revoke(ctx context.Context, id LeaseID) error {
 
 // LeaseStatus gives a lease with what is left of its TTL and its keys. It fails with
 // ErrLeaseNotFound (*InvalidError).
-func (s *Store) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, error) {
+func (s *Store) LeaseStatus(ctx context.Context, id LeaseID) (_ LeaseStatus, err error) {
+	defer s.count(rpc.VerbLeases, &err)
 	if err := errors.Join(model.ValidateLease(id), s.reach(ctx, Linearizable)); err != nil {
 		return LeaseStatus{}, err
 	}
@@ -140,7 +146,8 @@ func (s *Store) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, error
 }
 
 // Leases gives all leases in order of their ids, without their keys.
-func (s *Store) Leases(ctx context.Context) ([]LeaseStatus, error) {
+func (s *Store) Leases(ctx context.Context) (_ []LeaseStatus, err error) {
+	defer s.count(rpc.VerbLeases, &err)
 	if err := s.reach(ctx, Linearizable); err != nil {
 		return nil, err
 	}

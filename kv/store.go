@@ -10,7 +10,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -41,6 +43,8 @@ type Store struct {
 	replica    replica
 	group      *node.Group
 	maintainer *maintainer
+	// counters is nil unless calls count as embedded ones. Ports count their requests themselves.
+	counters *monitor.Counters
 	// host is nil for an attached store. ownsHost is set for the store that Open returned.
 	host     *Host
 	ownsHost bool
@@ -60,7 +64,8 @@ type replica interface {
 }
 
 // Put sets key to value and returns the store's new revision. The value may be empty.
-func (s *Store) Put(ctx context.Context, key, value []byte) (Revision, error) {
+func (s *Store) Put(ctx context.Context, key, value []byte) (_ Revision, err error) {
+	defer s.count(rpc.VerbPut, &err)
 	if err := model.ValidateKey(key); err != nil {
 		return 0, err
 	}
@@ -93,6 +98,7 @@ const maxPooledBody = 4 << 10
 // Delete removes key. Deleting a missing key is no error; the result says so.
 func (s *Store) Delete(ctx context.Context, key []byte) (DeleteResult, error) {
 	if err := model.ValidateKey(key); err != nil {
+		s.count(rpc.VerbDelete, &err)
 		return DeleteResult{}, err
 	}
 	return s.delete(ctx, model.Delete(key))
@@ -111,12 +117,13 @@ func (s *Store) DeletePrefix(ctx context.Context, prefix []byte) (DeleteResult, 
 	return s.delete(ctx, model.DeletePrefix(prefix))
 }
 
-func (s *Store) delete(ctx context.Context, op model.Op) (DeleteResult, error) {
+func (s *Store) delete(ctx context.Context, op model.Op) (_ DeleteResult, err error) {
+	defer s.count(rpc.VerbDelete, &err)
 	if err := op.Validate(); err != nil {
 		return DeleteResult{}, err
 	}
 	if session.Of(ctx).ID != 0 { // one write has one result, so it takes all keys or none
-		r, err := s.Txn(ctx, model.Do(op))
+		r, err := s.txn(ctx, model.Do(op))
 		if err != nil {
 			return DeleteResult{}, err
 		}
@@ -152,7 +159,12 @@ func (s *Store) delete(ctx context.Context, op model.Op) (DeleteResult, error) {
 //
 // The first one that writes and is nested, or compares a lease or an interval, puts entry format 3
 // in force, as the first lease does format 2 (Grant).
-func (s *Store) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
+func (s *Store) Txn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
+	defer s.count(rpc.VerbTxn, &err)
+	return s.txn(ctx, txn)
+}
+
+func (s *Store) txn(ctx context.Context, txn Txn) (TxnResult, error) {
 	if err := txn.Validate(); err != nil {
 		return TxnResult{}, err
 	}
@@ -207,7 +219,8 @@ func answers(r *TxnResult, txn *Txn) bool {
 // the result has the current item.
 func (s *Store) CompareAndSwap(ctx context.Context, key []byte, expected Revision, value []byte) (SwapResult, error) {
 	txn := model.If(model.ModRevision(key).Equals(expected)).Then(model.Put(key, value)).Else(model.Get(key))
-	r, err := s.Txn(ctx, txn)
+	r, err := s.txn(ctx, txn)
+	s.count(rpc.VerbSwap, &err)
 	if err != nil {
 		return SwapResult{}, err
 	}
@@ -221,11 +234,12 @@ func (s *Store) CompareAndSwap(ctx context.Context, key []byte, expected Revisio
 // Compact makes revisions below revision unreadable and frees their space. Repeating it, or naming
 // a lower revision, does nothing. A revision above the newest fails with ErrFutureRevision
 // (*RevisionError).
-func (s *Store) Compact(ctx context.Context, revision Revision) error {
+func (s *Store) Compact(ctx context.Context, revision Revision) (err error) {
+	defer s.count(rpc.VerbCompact, &err)
 	if err := kvmachine.ValidateCompact(revision); err != nil {
 		return err
 	}
-	_, err := s.propose(ctx, kvmachine.AppendCompact(nil, revision))
+	_, err = s.propose(ctx, kvmachine.AppendCompact(nil, revision))
 	return err
 }
 
@@ -270,6 +284,7 @@ func (s *Store) GetWith(ctx context.Context, key []byte, opts GetOptions) (GetRe
 // value, they are copied to its start, and the item is valid until buf is used again. Otherwise
 // they get new memory and buf is not touched.
 func (s *Store) GetInto(ctx context.Context, buf, key []byte, opts GetOptions) (result GetResult, err error) {
+	defer s.count(rpc.VerbGet, &err)
 	if err := errors.Join(model.ValidateKey(key), opts.Validate()); err != nil {
 		return GetResult{}, err
 	}
@@ -284,7 +299,8 @@ func (s *Store) GetInto(ctx context.Context, buf, key []byte, opts GetOptions) (
 
 // Range reads the keys that opts select. Without a limit it holds all of them in memory. It fails
 // with ErrCompacted or ErrFutureRevision (*RevisionError).
-func (s *Store) Range(ctx context.Context, opts RangeOptions) (RangeResult, error) {
+func (s *Store) Range(ctx context.Context, opts RangeOptions) (_ RangeResult, err error) {
+	defer s.count(rpc.VerbRange, &err)
 	if err := opts.Validate(); err != nil {
 		return RangeResult{}, err
 	}

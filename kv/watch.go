@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
 // progressInterval is how often a watch looks whether its replica still serves, and says how far it
@@ -41,6 +42,7 @@ func (s *Store) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBat
 			opts.Revision = s.replica.Current().Revision() + 1
 		}
 	}
+	s.count(rpc.VerbWatch, &err)
 	return func(yield func(WatchBatch, error) bool) {
 		ended := err
 		if ended == nil {

@@ -50,7 +50,7 @@ func certificateEnds(m *Monitor) string {
 }
 
 func isStopping(m *Monitor) string {
-	if !m.stopping.Load() {
+	if m.ctx.Err() == nil {
 		return ""
 	}
 	return "the node is stopping"

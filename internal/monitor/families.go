@@ -15,7 +15,7 @@ import (
 // the start, because rate() misses the event that creates a series.
 var families = []family{
 	metric("node_info", "node cluster version", "Identity and version of this node; always 1.",
-		func(at *scrape) { at.add(1, string(at.opts.ID), at.opts.Cluster, at.opts.Version) }),
+		func(at *scrape) { at.add(1, string(at.opts.ID), at.opts.Cluster, at.clientPort.Load().version) }),
 	ofNode("node_start_time_seconds", "Start time of the node, in seconds since the Unix epoch.",
 		func(m *Monitor) float64 { return float64(m.start.UnixMilli()) / 1000 }),
 	metric("loop_stalled_seconds", "loop",

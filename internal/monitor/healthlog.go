@@ -33,7 +33,7 @@ func (m *Monitor) logHealth() {
 		case <-m.ctx.Done():
 			return
 		}
-		if !m.stopping.Load() {
+		if m.ctx.Err() == nil {
 			log.report(m.Findings())
 		}
 	}

@@ -15,8 +15,8 @@ import (
 
 // Options describe the node that is monitored.
 type Options struct {
-	ID               node.NodeID
-	Cluster, Version string
+	ID      node.NodeID
+	Cluster string
 	// Peer is the address at which other nodes reach this one, for messages.
 	Peer string
 	// Groups are all groups of the node, open or not. Their names must be distinct.
@@ -59,7 +59,6 @@ type Monitor struct {
 	byName   map[string]*replica
 	// node is nil while it is being opened.
 	node       atomic.Pointer[node.Node]
-	stopping   atomic.Bool
 	clientPort atomic.Pointer[clientPort]
 	// budget is nil on a node without ports.
 	budget atomic.Pointer[budget.Budget]
@@ -72,6 +71,7 @@ type Monitor struct {
 }
 
 type clientPort struct {
+	version  string
 	conns    func() int
 	maxConns int
 }
@@ -84,7 +84,7 @@ func New(opts Options) *Monitor {
 	opts.Logger = cmp.Or(opts.Logger, slog.Default())
 	m := &Monitor{Counters: opts.Counters, opts: opts, start: time.Now(), byName: map[string]*replica{}}
 	m.ctx, m.stop = context.WithCancel(context.Background())
-	m.SetClientPort(func() int { return 0 }, 0)
+	m.SetClientPort("", func() int { return 0 }, 0)
 	m.replicas = make([]replica, len(opts.Groups))
 	for i, g := range opts.Groups {
 		m.byName[g.Name] = &m.replicas[i]
@@ -99,28 +99,25 @@ func (m *Monitor) Start() { m.run(m.logHealth) }
 // SetNode records that the node is open.
 func (m *Monitor) SetNode(n *node.Node) { m.node.Store(n) }
 
-// SetGroup records the result of opening one of Options.Groups. Repeating it is harmless.
+// SetGroup records the result of opening one of Options.Groups.
 func (m *Monitor) SetGroup(g Group) {
 	r := m.byName[g.Name]
-	if was := r.group.Swap(&g); g.Group != nil && (was == nil || was.Group == nil) {
+	r.group.Store(&g)
+	if g.Group != nil {
 		m.run(func() { m.awaitCaughtUp(r) })
 	}
 }
 
-// SetClientPort adds the client port's connections and their limit to the metrics.
-func (m *Monitor) SetClientPort(conns func() int, maxConns int) {
-	m.clientPort.Store(&clientPort{conns, maxConns})
+// SetClientPort adds the server's version, its connections and their limit to the metrics.
+func (m *Monitor) SetClientPort(version string, conns func() int, maxConns int) {
+	m.clientPort.Store(&clientPort{version, conns, maxConns})
 }
 
 // Uptime returns the time since New.
 func (m *Monitor) Uptime() time.Duration { return time.Since(m.start) }
 
-// Stopping makes the node unready for good.
-func (m *Monitor) Stopping() { m.stopping.Store(true) }
-
-// Close implies Stopping, and waits for the monitor's goroutines. Metrics and checks still work.
+// Close makes the node unready and waits for the monitor's goroutines. Metrics and checks still work.
 func (m *Monitor) Close() {
-	m.Stopping()
 	m.mu.Lock()
 	m.stop()
 	m.mu.Unlock()
@@ -135,6 +132,9 @@ func (m *Monitor) run(job func()) {
 		m.jobs.Go(job)
 	}
 }
+
+// Has reports whether a group is one of Options.Groups.
+func (m *Monitor) Has(group string) bool { return m.byName[group] != nil }
 
 // CaughtUp reports whether a group's replica has applied what was committed when it was opened.
 func (m *Monitor) CaughtUp(group string) bool {

@@ -56,6 +56,10 @@ func (p Port) known(verb rpc.Verb) rpc.Verb {
 	return verb
 }
 
+// Uncounted returns a handle of a *kv.Store whose calls don't count as Embedded. A port uses it, as
+// it counts its requests itself. Package kv sets it.
+var Uncounted func(store any) any
+
 // requests counts the traffic of all ports.
 type requests struct {
 	answers  [Peer][verbs][rpc.Codes]atomic.Uint64

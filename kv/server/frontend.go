@@ -56,7 +56,7 @@ func Frontend(ports PortOptions) kv.Frontend {
 		Start: func(h *kv.Host) (kv.FrontendServer, error) {
 			ports := ports
 			ports.Etcd = cmp.Or(ports.Etcd, h.Addr("etcd"))
-			s, err := ports.newServer(h.Options().Node, h.Groups(), h.Addr("admin"))
+			s, err := ports.newServer(h, h.Options().Node, h.Groups(), h.Addr("admin"))
 			if err != nil {
 				return nil, err
 			}
@@ -99,13 +99,13 @@ func (p PortOptions) validate(host kv.HostOptions) error {
 }
 
 // newServer creates the server of a node whose groups are not open yet.
-func (p PortOptions) newServer(n node.Options, groups []kv.HostedGroup, admin string) (*Server, error) {
+func (p PortOptions) newServer(h *kv.Host, n node.Options, groups []kv.HostedGroup, admin string) (*Server, error) {
 	dir, err := filepath.Abs(n.Dir)
 	if err != nil {
 		return nil, err
 	}
 	opts := Options{
-		ID: n.ID, Cluster: n.Cluster, Dir: dir, TLS: n.TLS, Logger: n.Logger,
+		ID: n.ID, Cluster: n.Cluster, Dir: dir, TLS: n.TLS, Logger: n.Logger, host: h,
 		Users: p.Users, Members: slices.Clone(p.Members), Etcd: p.Etcd, AdminAccess: p.AdminAccess,
 		Identify: p.Identify, Tables: p.Tables, Metrics: p.Metrics, ClientOf: p.ClientOf, Version: p.Version,
 		MemoryBudget: p.MemoryBudget,

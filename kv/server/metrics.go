@@ -1,6 +1,8 @@
 package server
 
 import (
+	"slices"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
@@ -17,16 +19,30 @@ func NewMetrics() *Metrics { return new(Metrics) }
 // Hooks returns the hooks for node.Options.
 func (m *Metrics) Hooks() node.Hooks { return m.counters.Hooks(node.Hooks{}) }
 
-// newMonitor returns a running monitor for a server without a host.
-func newMonitor(opts *Options) *monitor.Monitor {
-	settings := monitor.Options{ID: opts.ID, Cluster: opts.Cluster, Version: opts.Version,
-		Peer: opts.member(opts.ID).Peer, TLS: opts.TLS, Logger: opts.Logger, Counters: &opts.Metrics.counters}
+// startMonitor adopts the monitor of the host that runs the groups. Without a host it starts one.
+func (s *Server) startMonitor() {
+	opts, host := &s.opts, s.opts.host
+	for _, g := range opts.Groups {
+		if host == nil && g.Store != nil {
+			host = g.Store.Host()
+		}
+	}
+	if host != nil {
+		s.monitor = host.Collector().(*monitor.Monitor)
+		if !slices.ContainsFunc(opts.Groups, func(g Group) bool { return !s.monitor.Has(g.Name) }) {
+			return
+		}
+	}
+	settings := monitor.Options{ID: opts.ID, Cluster: opts.Cluster, Peer: opts.member(opts.ID).Peer,
+		TLS: opts.TLS, Logger: opts.Logger, Counters: &opts.Metrics.counters}
+	if host != nil { // the program has opened further groups on the host's node
+		settings.Counters = s.monitor.Counters
+	}
 	for _, g := range opts.Groups {
 		settings.Groups = append(settings.Groups, monitor.Group{ID: g.ID, Name: g.Name})
 	}
-	m := monitor.New(settings)
-	m.Start()
-	return m
+	s.monitor, s.ownsMonitor = monitor.New(settings), true
+	s.monitor.Start()
 }
 
 // Describe and Collect make a Server a prometheus.Collector of all ledgerkv_* metrics. To add

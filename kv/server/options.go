@@ -87,12 +87,15 @@ type Options struct {
 	// Tables gives what the program adds to the page of the cluster, each second while somebody looks.
 	// It returns soon after ctx is done. Default: nothing.
 	Tables func(ctx context.Context) []overview.Table
-	// Metrics counts what happens. Give it the Metrics whose Hooks the node was opened with. Default:
-	// one of its own.
+	// Metrics are those whose Hooks the node was opened with. They are ignored if the stores of Groups
+	// belong to a kv.Host, which has its own.
 	Metrics *Metrics
 	// Logger gets what happens to connections. Default: slog.Default(). Nothing waits for its
 	// handler; see node.Options.Logger.
 	Logger *slog.Logger
+
+	// host is set for the server of a Frontend.
+	host *kv.Host
 }
 
 // Validate reports every fault at once.

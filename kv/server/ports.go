@@ -63,8 +63,12 @@ func (p *boundPorts) Frontend() kv.Frontend {
 func (p *boundPorts) Address() string { return p.endpoints[0].Listener.Addr().String() }
 
 func (p *boundPorts) Serve(n *node.Node, served []kv.Served) (err error) {
+	var host *kv.Host
 	var groups []kv.HostedGroup
 	for _, g := range served {
+		if g.Store != nil {
+			host = g.Store.Host()
+		}
 		groups = append(groups,
 			kv.HostedGroup{ID: g.Group.ID(), Name: g.Group.Name(), Group: g.Group, Store: g.Store, Engine: g.Engine})
 	}
@@ -75,7 +79,7 @@ func (p *boundPorts) Serve(n *node.Node, served []kv.Served) (err error) {
 	}
 	ports := p.ports
 	ports.Users = cmp.Or(ports.Users, "kv")
-	if p.server, err = ports.newServer(settings, groups, admin); err != nil {
+	if p.server, err = ports.newServer(host, settings, groups, admin); err != nil {
 		return err
 	}
 	f := &frontend{Server: p.server, serving: ports.Serving}

@@ -15,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
@@ -27,6 +28,8 @@ type Server struct {
 	flushLog func()
 	rpc      *rpc.Server
 	monitor  *monitor.Monitor
+	// ownsMonitor is false if monitor is a host's.
+	ownsMonitor bool
 	// node is nil while it is being opened.
 	node atomic.Pointer[node.Node]
 	// groups are those of Options.Groups, in that order. Each is replaced as a whole when it has been
@@ -82,7 +85,7 @@ func New(opts Options) (*Server, error) {
 	if s.opts.Identify == nil {
 		s.opts.Identify = s.identifyCaller
 	}
-	s.monitor = newMonitor(&opts)
+	s.startMonitor()
 	s.SetNode(opts.Node)
 	for i, g := range opts.Groups {
 		s.groupIndex[g.Name] = i
@@ -99,7 +102,7 @@ func New(opts Options) (*Server, error) {
 	port.Answered = func(verb rpc.Verb, code rpc.Code) { s.monitor.Request(monitor.Client, verb, code) }
 	port.Budget = s.svc.Budget
 	s.rpc = rpc.NewServer(port)
-	s.monitor.SetClientPort(s.rpc.Conns, s.limits.clients)
+	s.monitor.SetClientPort(opts.Version, s.rpc.Conns, s.limits.clients)
 	s.overview = overview.New(overview.Options{Cluster: opts.Cluster, Node: string(opts.ID), Members: s.overviewMembers, Status: s.Report, Tables: opts.Tables, TLS: opts.TLS})
 	s.loops.Go(s.watchDisk)
 	s.loops.Go(s.tendWatches)
@@ -112,7 +115,9 @@ func New(opts Options) (*Server, error) {
 // SetNode says that the node has been opened, which Options.Node did not give.
 func (s *Server) SetNode(n *node.Node) {
 	s.node.Store(n)
-	s.monitor.SetNode(n)
+	if s.ownsMonitor {
+		s.monitor.SetNode(n)
+	}
 }
 
 // SetGroup says how the opening of a group ended that Options.Groups names without a Group and an
@@ -135,8 +140,13 @@ func (g *Group) opening() bool { return g.Group == nil && g.Err == nil }
 
 // serve puts a group into its place.
 func (s *Server) serve(place int, g Group) {
+	if g.Store != nil {
+		g.Store = monitor.Uncounted(g.Store).(*kv.Store)
+	}
 	s.groups[place].Store(&served{Group: g, progress: progress{group: g.Group}})
-	s.monitor.SetGroup(monitor.Group{ID: g.ID, Name: g.Name, Group: g.Group, Err: g.Err})
+	if s.ownsMonitor {
+		s.monitor.SetGroup(monitor.Group{ID: g.ID, Name: g.Name, Group: g.Group, Err: g.Err})
+	}
 }
 
 // group finds a group by its name, nil when there is none.
@@ -174,7 +184,9 @@ func (s *Server) Serve(l net.Listener) error {
 // way, until ctx is done; then it closes at once and returns ctx's error. The pages of ServeAdmin
 // go on until Close. The node is to be closed after it.
 func (s *Server) Shutdown(ctx context.Context) error {
-	s.monitor.Stopping()
+	if s.ownsMonitor {
+		s.monitor.Close()
+	}
 	err := s.rpc.Shutdown(ctx)
 	s.end()
 	return err
@@ -182,7 +194,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 
 // Close ends everything at once: requests under way are given up.
 func (s *Server) Close() error {
-	s.monitor.Stopping()
+	if s.ownsMonitor {
+		s.monitor.Close()
+	}
 	err := s.rpc.Close()
 	s.end()
 	s.mu.Lock()
@@ -199,7 +213,6 @@ func (s *Server) end() {
 	s.ended = true
 	s.mu.Unlock()
 	s.stop()
-	s.monitor.Close()
 	s.overview.Close()
 	s.loops.Wait()
 	s.watches.running.Wait()

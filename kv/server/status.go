@@ -43,6 +43,9 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 	}
 	out.Unready, out.Warning = reasons[""], warnings[""]
 	for _, r := range s.monitor.Statuses(ctx) {
+		if s.group(r.Group.Name) == nil {
+			continue // a host's group that this server doesn't serve
+		}
 		st := s.groupStatus(&r)
 		st.Unready, st.Warning = reasons[r.Group.Name], warnings[r.Group.Name]
 		if st.Role == RoleOpening {

@@ -44,7 +44,8 @@ var Rooms = []Room{
 		"internal/listen", "internal/watchdog"}},
 	{Dir: "node/transport", Ours: []string{"raft", "secure", "internal/wire", "internal/listen", "internal/logqueue"}},
 	{Dir: "kv", Ours: []string{"internal/budget", "ledger", "internal/listen", "kv/access", "kv/model", "node", "raft", "statemachine", "statemachine/image", "statemachine/btree", "statemachine/pebble", "internal/kvmachine",
-		"internal/backup", "internal/fault", "internal/session", "internal/wire", "internal/logqueue"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
+		"internal/backup", "internal/fault", "internal/session", "internal/wire", "internal/logqueue",
+		"internal/errcode", "internal/monitor"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5", "github.com/prometheus"}},
 	{Dir: "kv/access", Ours: []string{"kv/model"}},
 	{Dir: "kv/etcd", Ours: []string{"internal/budget", "internal/errcode", "internal/monitor", "internal/service",
 		"internal/kvmachine", "kv", "kv/access", "kv/model", "kv/server", "node", "raft", "secure", "internal/backup", "internal/listen", "internal/lockqueue", "internal/rights", "internal/wire"},
@@ -188,6 +189,9 @@ func (r *Room) refusesTheirs(test bool, imported string) string {
 	first, _, _ := strings.Cut(imported, "/")
 	if imported == "C" {
 		return "uses cgo; the module is pure Go"
+	}
+	if imported == "net/http/pprof" || imported == "expvar" || strings.HasSuffix(imported, "/promauto") {
+		return fmt.Sprintf("imports %s, which registers pages or metrics globally", imported)
 	}
 	if !strings.Contains(first, ".") {
 		return "" // the standard library

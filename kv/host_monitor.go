@@ -1,0 +1,69 @@
+package kv
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ledgerkv/ledgerkv/internal/errcode"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+)
+
+// Collector returns the host's metrics (docs/metrics.md), for the program's own registry. To add
+// several hosts to one registry, label each with prometheus.WrapRegistererWith. A scrape waits at
+// most a second for stalled replicas.
+func (h *Host) Collector() prometheus.Collector { return h.monitor }
+
+// Handler returns the pages /healthz, /livez, /readyz and /metrics, for the program's own mux. They
+// work from NewHost on and don't authenticate the caller. /metrics includes Go's and the process's.
+func (h *Host) Handler() http.Handler { return h.monitor.Handler() }
+
+// Ready returns nil if the node can serve all its groups, and otherwise the reasons that /readyz
+// lists, one per line. It does not block. A node is unready while it starts or stops.
+func (h *Host) Ready() error { return h.problems(monitor.Unready) }
+
+// Healthy is Ready for the problems that don't pass by themselves, as /healthz lists them: stalled
+// loops, and replicas that have stopped, could not be opened or have lost their state.
+func (h *Host) Healthy() error { return h.problems(monitor.Unhealthy) }
+
+func (h *Host) problems(level monitor.Level) error {
+	if lines := h.monitor.Problems(level); lines != nil {
+		return errors.New(strings.Join(lines, "\n"))
+	}
+	return nil
+}
+
+// startMonitor creates the host's monitor and adds its hooks to the user's.
+func (h *Host) startMonitor() {
+	n := &h.opts.Node
+	opts := monitor.Options{ID: n.ID, Cluster: n.Cluster, Peer: h.opts.peerAddress(), TLS: n.TLS, Logger: h.log}
+	for _, g := range h.opts.Groups {
+		opts.Groups = append(opts.Groups, monitor.Group{ID: g.ID, Name: g.Name})
+	}
+	h.monitor = monitor.New(opts)
+	n.Hooks = h.monitor.Hooks(n.Hooks)
+	h.monitor.Start()
+}
+
+// count records an embedded call. It reads no clock, which would slow down a local read.
+func (s *Store) count(verb rpc.Verb, err *error) {
+	switch {
+	case s.counters == nil:
+	case *err == nil:
+		s.counters.Request(monitor.Embedded, verb, rpc.CodeOK)
+	case errors.Is(*err, ErrNotFound): // too common for the whole table
+		s.counters.Request(monitor.Embedded, verb, rpc.CodeNotFound)
+	default:
+		s.counters.Request(monitor.Embedded, verb, errcode.Of(*err))
+	}
+}
+
+func init() {
+	monitor.Uncounted = func(store any) any {
+		s := store.(*Store)
+		return &Store{replica: s.replica, group: s.group, maintainer: s.maintainer, host: s.host}
+	}
+}
