@@ -6,7 +6,7 @@ type Check struct {
 	Name string
 	// Level is how serious a failure is.
 	Level Level
-	// Etcd is the reason that the etcd port reports for a failure.
+	// Etcd is the reason that the etcd port reports when a group fails the check.
 	Etcd string
 	// node checks the node, or group one of its groups. It returns what is wrong and what to do, or
 	// "". What group returns continues the text "group NAME ". Neither blocks.
@@ -31,7 +31,7 @@ const (
 
 // checks are in order of cause and effect: for each group only the first that fails is reported.
 var checks = []Check{
-	{Name: "loops", Level: NeedsRestart, Etcd: "STORE STOPPED", node: loopsStalled},
+	{Name: "loops", Level: NeedsRestart, node: loopsStalled},
 	{Name: "stopping", Level: Unready, node: isStopping},
 	{Name: "opening", Level: Unready, node: isOpening},
 	{Name: "group_opening", Level: Unready, Etcd: "REPLAYING LOG", group: isBeingOpened},
@@ -84,8 +84,11 @@ func (m *Monitor) Findings() []Finding {
 	return found
 }
 
-// GroupProblem returns the first failed check of one of Options.Groups, or nil if all pass.
+// GroupProblem returns the first failed check of a group, or nil if all pass or there is no such group.
 func (m *Monitor) GroupProblem(name string) *Finding {
+	if !m.Has(name) {
+		return nil
+	}
 	g := m.byName[name].group.Load()
 	for i := range checks {
 		if c := &checks[i]; c.group != nil {

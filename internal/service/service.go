@@ -185,5 +185,8 @@ func Hold(s *Service) Holder { return Holder{s} }
 
 func (h Holder) held() *Service { return h.s }
 
+// Monitor returns Options.Monitor.
+func (s *Service) Monitor() *monitor.Monitor { return s.opts.Monitor }
+
 // Of returns the Service of a value that embeds a Holder.
 func Of(holder interface{ held() *Service }) *Service { return holder.held() }

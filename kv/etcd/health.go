@@ -2,57 +2,33 @@ package etcd
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net/http"
 	"time"
 
 	"google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
 )
 
-// storeStopped is the problem that ends serializable reads, too.
-const storeStopped = "STORE STOPPED"
-
-// problem says why this node can't serve linearizable requests; empty if it can.
-func (s *Server) problem() string {
-	_, behind := s.group.NoSpace()
-	switch role := s.group.Role(); {
-	case role.Err != nil || s.group.Serving() != nil:
-		return storeStopped
-	case behind:
-		return "ALARM NOSPACE"
-	case role.Leader == "":
-		return "RAFT NO LEADER"
-	case errors.Is(s.group.KeepingUp(), kv.ErrBehind):
-		return "REPLICA BEHIND"
-	case !s.replayed():
-		return "REPLAYING LOG"
+// problem returns, in etcd's terms, a failed check of the store of at least the given level, or "".
+func (s *Server) problem(level monitor.Level) string {
+	if f := s.monitor.GroupProblem(s.group.Name()); f != nil && f.Level >= level {
+		return f.Etcd
 	}
 	return ""
 }
 
-// replayed reports whether the replica has applied all that it had applied before its restart.
-// Until then it serves no reads. It does not block.
-func (s *Server) replayed() bool {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return s.group.WaitReplayed(ctx) == nil
-}
-
 // reportHealth keeps gRPC's health service up to date until ctx is done.
 func (s *Server) reportHealth(ctx context.Context) {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-time.After(time.Second):
 		}
 		state := grpc_health_v1.HealthCheckResponse_SERVING
-		if s.problem() != "" {
+		if s.problem(monitor.Unready) != "" {
 			state = grpc_health_v1.HealthCheckResponse_NOT_SERVING
 		}
 		s.health.SetServingStatus("", state)
@@ -62,19 +38,23 @@ func (s *Server) reportHealth(ctx context.Context) {
 // serveHealth adds etcd's pages for probes.
 func (s *Server) serveHealth(mux *http.ServeMux) {
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) {
-		if problem := s.problem(); problem == storeStopped || problem != "" && r.URL.Query().Get("serializable") != "true" {
+		level := monitor.Unready
+		if r.URL.Query().Get("serializable") == "true" {
+			level = monitor.Unhealthy
+		}
+		if problem := s.problem(level); problem != "" {
 			writeJSON(w, http.StatusServiceUnavailable, map[string]string{"health": "false", "reason": problem})
 			return
 		}
 		writeJSON(w, http.StatusOK, map[string]string{"health": "true", "reason": ""})
 	})
-	probe := func(w http.ResponseWriter, good bool) {
-		if !good {
-			http.Error(w, s.problem(), http.StatusServiceUnavailable)
-			return
-		}
-		_, _ = io.WriteString(w, "ok\n") // the client has gone
+	for _, path := range []string{"/readyz", "/livez"} {
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
+			if problem := s.problem(monitor.Probes[path]); problem != "" {
+				http.Error(w, problem, http.StatusServiceUnavailable)
+				return
+			}
+			_, _ = io.WriteString(w, "ok\n") // fails only if the client is gone
+		})
 	}
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { probe(w, s.problem() == "") })
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { probe(w, s.group.Role().Err == nil) })
 }

@@ -74,10 +74,11 @@ type Server struct {
 	// refused counts a connection or request that was refused for a limit or its certificate.
 	refused func()
 	// ctx ends with the server.
-	ctx    context.Context
-	stop   context.CancelFunc
-	health *health.Server
-	counts counts
+	ctx     context.Context
+	stop    context.CancelFunc
+	health  *health.Server
+	monitor *monitor.Monitor
+	counts  counts
 	// background are the goroutines that Close waits for.
 	background sync.WaitGroup
 
@@ -92,15 +93,18 @@ func New(opts Options) (*Server, error) {
 	}
 	opts.Node, opts.Cluster = cmp.Or(opts.Node, "n1"), cmp.Or(opts.Cluster, "ledgerkv")
 	opts.Logger = cmp.Or(opts.Logger, slog.Default())
+	opts.Store = monitor.Uncounted(opts.Store).(*kv.Store)
 	spare, _ := node.SpareFiles(len(opts.Store.Members().Configuration.Members), 1)
-	share, refused := 0, func() {}
+	share := 0
 	if opts.Server != nil {
-		share, refused = opts.Server.EtcdLimits()
+		share, _ = opts.Server.EtcdLimits()
 	}
 	opts.MaxConns = cmp.Or(opts.MaxConns, min(cmp.Or(share, max(spare/2, 4)), maxConns))
-	s := &Server{opts: opts, refused: refused, store: opts.Store, group: opts.Store.Group(), health: health.NewServer()}
+	s := &Server{opts: opts, store: opts.Store, group: opts.Store.Group(), health: health.NewServer()}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.useService()
+	s.monitor = s.svc.Monitor()
+	s.refused = func() { s.monitor.Refused(monitor.Etcd) }
 	s.grpc = grpc.NewServer(grpcOptions()...)
 	s.methods = &methods{grpc: s.grpc, byName: map[string]*method{}, refused: s.refused}
 	pb.RegisterKVServer(s.methods, &keys{Server: s})
@@ -131,8 +135,13 @@ func (s *Server) useService() {
 		return
 	}
 	id, g := node.NodeID(s.opts.Node), service.Group{Name: s.group.Name(), Replica: s.group, Store: s.store}
-	m := monitor.New(monitor.Options{ID: id, Groups: []monitor.Group{{Name: g.Name, Group: s.group}}})
-	s.background.Go(func() { <-s.ctx.Done(); m.Close() })
+	var m *monitor.Monitor
+	if host := s.store.Host(); host != nil {
+		m = host.Collector().(*monitor.Monitor)
+	} else {
+		m = monitor.New(monitor.Options{ID: id, Groups: []monitor.Group{{Name: g.Name, Group: s.group}}})
+		s.background.Go(func() { <-s.ctx.Done(); m.Close() })
+	}
 	s.svc = service.New(service.Options{ID: id, Lookup: func(string) service.Group { return g }, Users: g.Name,
 		LeaderWait: time.Second, Monitor: m, Logger: s.opts.Logger})
 }
