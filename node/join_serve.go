@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -49,12 +50,7 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 
 // reachedAt returns the address at which this node is connected to a member, or else looks for it.
 func (n *Node) reachedAt(m raft.Member) string {
-	n.knownNodes.mu.Lock()
-	defer n.knownNodes.mu.Unlock()
-	if at := n.knownNodes.nodes[m.ID].at; at != "" {
-		return at
-	}
-	return n.addressOf(m)
+	return cmp.Or(n.knownNodes.get(m.ID).at, n.addressOf(m))
 }
 
 // logJoinRefusal logs a refusal when it differs from the last one, within the bound of all
