@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/benchclient"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -45,7 +46,7 @@ type seat struct {
 }
 
 // start opens all members and waits until they take operations.
-func (c *cluster) start(ctx context.Context, remote bool) error {
+func (c *cluster) start(ctx context.Context, overPorts bool) error {
 	errs := make([]error, len(c.seats))
 	var starts sync.WaitGroup
 	for i, s := range c.seats {
@@ -55,7 +56,7 @@ func (c *cluster) start(ctx context.Context, remote bool) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	if !remote {
+	if !overPorts {
 		if err := c.leadHere(ctx); err != nil {
 			return err
 		}
@@ -66,8 +67,10 @@ func (c *cluster) start(ctx context.Context, remote bool) error {
 	if err := c.awaitLeader(ctx); err != nil {
 		return err
 	}
-	r, err := dial(client.Options{Endpoints: c.endpoints(), TLS: c.identity}, c.clients, groupName(true, 0))
-	c.calls = r
+	r, err := benchclient.Dial(client.Options{Endpoints: c.endpoints(), TLS: c.identity}, c.clients, groupName(true, 0))
+	if err == nil {
+		c.calls = remote{r}
+	}
 	return err
 }
 

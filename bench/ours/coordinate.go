@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
+	"github.com/ledgerkv/ledgerkv/internal/benchclient"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 )
@@ -22,8 +23,13 @@ func (e *embedded) store(ctx context.Context, _ int) (store, error) {
 	return g.store, err
 }
 
-func (r *remote) store(_ context.Context, worker int) (store, error) {
-	return r.clients[worker%len(r.clients)], nil
+// remote calls a cluster over its client ports.
+type remote struct{ *benchclient.Remote }
+
+func (r remote) close() error { return r.Close() }
+
+func (r remote) store(_ context.Context, worker int) (store, error) {
+	return r.Client(worker), nil
 }
 
 // Watch watches keys; see load.Coordinator.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
+	"github.com/ledgerkv/ledgerkv/internal/benchclient"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -23,10 +24,6 @@ type embedded struct {
 	// readers has each caller's reader of the log, by its number.
 	readers sync.Map
 }
-
-// firstEntry is the index of the first entry that a caller has appended: the leader's own is before
-// it.
-const firstEntry = 2
 
 // embed waits until every group has a leader.
 func embed(ctx context.Context, seats []*seat) (*embedded, error) {
@@ -106,9 +103,9 @@ func (e *embedded) at(ctx context.Context, g group, op *load.Op) (load.Done, err
 	case load.GetLocal:
 		return getInto(ctx, g.store, op, kv.Local)
 	case load.Range:
-		return ranged(g.store.Range(ctx, kv.RangeOptions{From: op.Key, Limit: op.Limit}))
+		return benchclient.Ranged(g.store.Range(ctx, kv.RangeOptions{From: op.Key, Limit: op.Limit}))
 	case load.Txn:
-		_, err := g.store.Txn(ctx, kv.Do(puts(op)...))
+		_, err := g.store.Txn(ctx, kv.Do(benchclient.Puts(op)...))
 		return load.Done{Items: len(op.Keys), Bytes: len(op.Keys) * len(op.Value)}, err
 	}
 	return load.Done{}, load.ErrUnsupported
@@ -127,29 +124,6 @@ func getInto(ctx context.Context, store *kv.Store, op *load.Op, level kv.ReadLev
 }
 
 // got is what a get has done; a key that isn't there is no error.
-func got(r kv.GetResult, err error) (load.Done, error) {
-	if errors.Is(err, kv.ErrNotFound) {
-		return load.Done{}, nil
-	}
-	return load.Done{Items: 1, Bytes: len(r.Item.Value)}, err
-}
-
-func ranged(r kv.RangeResult, err error) (load.Done, error) {
-	d := load.Done{Items: len(r.Items)}
-	for _, i := range r.Items {
-		d.Bytes += len(i.Value)
-	}
-	return d, err
-}
-
-func puts(op *load.Op) []kv.Op {
-	out := make([]kv.Op, len(op.Keys))
-	for i, key := range op.Keys {
-		out[i] = kv.PutWith(key, op.Value, kv.PutOptions{Lease: kv.LeaseID(op.Lease)})
-	}
-	return out
-}
-
 // log does an operation of logs.
 func (e *embedded) log(ctx context.Context, g group, op *load.Op) (load.Done, error) {
 	switch op.Kind {
@@ -162,7 +136,7 @@ func (e *embedded) log(ctx context.Context, g group, op *load.Op) (load.Done, er
 	case load.Tail:
 		return e.tail(ctx, g, op)
 	case load.LogGet:
-		r, err := g.Record(raft.Index(op.Index + firstEntry))
+		r, err := g.Record(raft.Index(op.Index + benchclient.FirstEntry))
 		return load.Done{Items: 1, Bytes: len(r.Body)}, err
 	}
 	return e.scan(g, op)
@@ -196,7 +170,7 @@ type scanner struct {
 func (e *embedded) scan(g group, op *load.Op) (load.Done, error) {
 	kept, _ := e.readers.LoadOrStore(op.Worker, &scanner{})
 	s := kept.(*scanner)
-	from := raft.Index(op.Index + firstEntry)
+	from := raft.Index(op.Index + benchclient.FirstEntry)
 	if s.of != g.Group {
 		s.close()
 		s.of, s.reader = g.Group, g.Ledger().Reader(from)

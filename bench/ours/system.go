@@ -6,19 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strconv"
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
-	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/benchclient"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
-// kinds are what LedgerKV can do, coordinating what it can do besides. That needs leases, which put
-// an entry format in force: nobody's running cluster gets any.
-var kinds = []load.Kind{load.Put, load.Get, load.GetLease, load.GetLocal, load.Range, load.Txn, load.Append, load.AppendLeader, load.LogRead, load.LogGet, load.Tail}
-
+// coordinating are the operations that need leases.
 var coordinating = []load.Kind{load.Lock, load.SessionPut, load.Coordinate}
 
 // System is LedgerKV on one of its engines.
@@ -45,25 +41,12 @@ func (s *System) Info() load.Info {
 			fmt.Sprintf("reads by lease, in the workload that has them: a lease of %v", lease),
 			"image and catch-up: segments of 1 MiB, an image every 4 MiB of log, 1 MiB of log kept"},
 		Shapes: []load.Shape{load.ThreeNodes, load.ThreeNodesRemote, load.ThreeNodesRemoteTLS, load.ThreeProcesses, load.ThreeProcessesRemote, load.ThreeProcessesRemoteTLS, load.OneNode, load.OneNodeRemote},
-		Kinds:  slices.Concat(kinds, coordinating), Groups: true, Operable: true,
+		Kinds:  slices.Concat(benchclient.Kinds, coordinating), Groups: true, Operable: true,
 	}
 }
 
-// Version is LedgerKV's version as the program was built: the module's, or the revision of the
-// source tree.
-func Version() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return ""
-	}
-	version := info.Main.Version
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" && (version == "" || version == "(devel)") {
-			version = s.Value[:min(12, len(s.Value))]
-		}
-	}
-	return version
-}
+// Version returns LedgerKV's module version, or the revision of the source tree.
+func Version() string { return benchclient.Version() }
 
 // Start starts a cluster; see load.System.
 func (s *System) Start(ctx context.Context, setup load.Setup) (load.Cluster, error) {
@@ -155,36 +138,7 @@ func (p nodeProcess) Ask(question string) string {
 // Close closes the member.
 func (p nodeProcess) Close() error { return p.close() }
 
-// Running is a cluster that runs already, as a system: its store group and its log group by name,
-// and its own name, which may be empty. Nothing but the caller's process is measured. Keys that
-// begin with load.KeyPrefix are written, and stay.
-type Running struct {
-	Endpoints           []string
-	Cluster, Group, Log string
-}
-
-// Info describes the system.
-func (r *Running) Info() load.Info {
-	return load.Info{Name: "running", Version: "client " + Version(), Flushes: "a quorum, fdatasync", Durable: true,
-		Settings: []string{fmt.Sprintf("endpoints: %v", r.Endpoints), fmt.Sprintf("%d clients share the callers; costs are those of the clients alone", load.Setup{}.RemoteClients())},
-		Shapes:   []load.Shape{load.Running},
-		Kinds:    kinds}
-}
-
-// Start connects to the cluster. Setup.Dir is not used.
-func (r *Running) Start(_ context.Context, setup load.Setup) (load.Cluster, error) {
-	if setup.Shape != load.Running || setup.Groups > 1 {
-		return nil, load.ErrUnsupported
-	}
-	calls, err := dial(client.Options{Endpoints: r.Endpoints, Cluster: r.Cluster, Group: r.Group, Agent: "ledgerkv-bench"}, setup.RemoteClients(), r.Log)
-	if err != nil {
-		return nil, err
-	}
-	return &running{calls}, nil
-}
-
-// running is a cluster that this program has not started.
-type running struct{ *remote }
-
-// Close disconnects.
-func (r *running) Close() error { return r.close() }
+// Running is a cluster that is already running, as a load.System.
+//
+// Deprecated: Use the command "ledgerkv bench".
+type Running = benchclient.Running

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
-	"github.com/ledgerkv/ledgerkv/bench/ours"
 	"github.com/ledgerkv/ledgerkv/bench/suite"
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/benchclient"
 )
 
 // cleanTimeout bounds the removal of the keys that were put.
@@ -42,7 +42,7 @@ bench/README.md explains the figures and the full benchmark suite.`,
 			log := flags.String("log", "log", "`name` of the log for log workloads")
 			settings := suite.Define(flags, true)
 			return func(ctx context.Context, call *cli.Call) error {
-				systems := []load.System{&ours.Running{Endpoints: to.addresses(), Cluster: to.cluster, Group: to.group, Log: *log}}
+				systems := []load.System{&benchclient.Running{Endpoints: to.addresses(), Cluster: to.cluster, Group: to.group, Log: *log}}
 				if served, status := suite.ServeChild(systems); served {
 					if status != cli.ExitDone {
 						return errors.New("measuring failed; see above")

@@ -1,4 +1,4 @@
-package ours
+package benchclient
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package ours
+package benchclient
 
 import (
 	"context"
@@ -7,10 +7,11 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// remote calls a cluster over its client ports.
-type remote struct {
+// Remote calls a cluster over its client ports.
+type Remote struct {
 	clients []*client.Client
 	logs    []*client.Log
 	// scans has each caller's follower of the log, by its number.
@@ -18,46 +19,49 @@ type remote struct {
 	tail  tail
 }
 
-// dial makes the clients. They connect when they are used.
-func dial(opts client.Options, clients int, log string) (*remote, error) {
-	r := &remote{}
+// Dial makes the clients. They connect when they are used.
+func Dial(opts client.Options, clients int, log string) (*Remote, error) {
+	r := &Remote{}
 	for range clients {
 		c, err := client.Open(opts)
 		if err != nil {
-			return nil, errors.Join(err, r.close())
+			return nil, errors.Join(err, r.Close())
 		}
 		r.clients, r.logs = append(r.clients, c), append(r.logs, c.Log(log))
 	}
 	return r, nil
 }
 
-// Do does an operation.
-func (r *remote) Do(ctx context.Context, op *load.Op) (load.Done, error) {
+// Client returns the client that a worker uses.
+func (r *Remote) Client(worker int) *client.Client { return r.clients[worker%len(r.clients)] }
+
+// Do performs an operation.
+func (r *Remote) Do(ctx context.Context, op *load.Op) (load.Done, error) {
 	if op.Group > 0 {
 		return load.Done{}, load.ErrUnsupported
 	}
-	c := r.clients[op.Worker%len(r.clients)]
+	c := r.Client(op.Worker)
 	switch op.Kind {
 	case load.Put:
 		_, err := c.PutWith(ctx, op.Key, op.Value, client.PutOptions{Lease: client.LeaseID(op.Lease)})
 		return load.Done{Items: 1, Bytes: len(op.Value)}, err
 	case load.Get:
-		return got(c.GetWith(ctx, op.Key, client.GetOptions{}))
+		return Got(c.GetWith(ctx, op.Key, client.GetOptions{}))
 	case load.GetLease:
-		return got(c.GetWith(ctx, op.Key, client.GetOptions{Level: client.Lease}))
+		return Got(c.GetWith(ctx, op.Key, client.GetOptions{Level: client.Lease}))
 	case load.GetLocal:
-		return got(c.GetWith(ctx, op.Key, client.GetOptions{Level: client.Local}))
+		return Got(c.GetWith(ctx, op.Key, client.GetOptions{Level: client.Local}))
 	case load.Range:
-		return ranged(c.Range(ctx, client.RangeOptions{From: op.Key, Limit: op.Limit}))
+		return Ranged(c.Range(ctx, client.RangeOptions{From: op.Key, Limit: op.Limit}))
 	case load.Txn:
-		_, err := c.Txn(ctx, client.Do(puts(op)...))
+		_, err := c.Txn(ctx, client.Do(Puts(op)...))
 		return load.Done{Items: len(op.Keys), Bytes: len(op.Keys) * len(op.Value)}, err
 	}
 	return r.log(ctx, r.logs[op.Worker%len(r.logs)], op)
 }
 
 // log does an operation of logs.
-func (r *remote) log(ctx context.Context, l *client.Log, op *load.Op) (load.Done, error) {
+func (r *Remote) log(ctx context.Context, l *client.Log, op *load.Op) (load.Done, error) {
 	switch op.Kind {
 	case load.Append:
 		_, err := l.Append(ctx, op.Value)
@@ -75,7 +79,7 @@ func (r *remote) log(ctx context.Context, l *client.Log, op *load.Op) (load.Done
 		}
 		return load.Done{Items: 1, Bytes: len(op.Value)}, r.tail.await(ctx, at.Index)
 	case load.LogGet:
-		rec, err := l.Get(ctx, client.Index(op.Index+firstEntry))
+		rec, err := l.Get(ctx, client.Index(op.Index+FirstEntry))
 		return load.Done{Items: 1, Bytes: len(rec.Body)}, err
 	case load.LogRead:
 		return r.scan(ctx, l, op)
@@ -90,14 +94,14 @@ type stream struct {
 }
 
 // scan reads on in the caller's stream, or begins one where it wants to read.
-func (r *remote) scan(ctx context.Context, l *client.Log, op *load.Op) (load.Done, error) {
+func (r *Remote) scan(ctx context.Context, l *client.Log, op *load.Op) (load.Done, error) {
 	kept, _ := r.scans.LoadOrStore(op.Worker, &stream{})
 	s := kept.(*stream)
 	if s.follower == nil || s.next != op.Index {
 		if s.follower != nil {
 			s.follower.Close()
 		}
-		s.follower, s.next = l.Follow(client.FollowOptions{From: client.Index(op.Index + firstEntry)}), op.Index
+		s.follower, s.next = l.Follow(client.FollowOptions{From: client.Index(op.Index + FirstEntry)}), op.Index
 	}
 	var d load.Done
 	for d.Bytes < op.Limit {
@@ -111,7 +115,8 @@ func (r *remote) scan(ctx context.Context, l *client.Log, op *load.Op) (load.Don
 	return d, nil
 }
 
-func (r *remote) close() error {
+// Close disconnects.
+func (r *Remote) Close() error {
 	r.scans.Range(func(_, s any) bool {
 		if f := s.(*stream).follower; f != nil {
 			f.Close()
@@ -124,4 +129,33 @@ func (r *remote) close() error {
 		errs = append(errs, c.Close())
 	}
 	return errors.Join(errs...)
+}
+
+// FirstEntry is the index of the first entry that a caller appends, after the leader's own.
+const FirstEntry = 2
+
+// Got converts the result of a get. A missing key is not an error.
+func Got(r client.GetResult, err error) (load.Done, error) {
+	if errors.Is(err, client.ErrNotFound) {
+		return load.Done{}, nil
+	}
+	return load.Done{Items: 1, Bytes: len(r.Item.Value)}, err
+}
+
+// Ranged converts the result of a range read.
+func Ranged(r client.RangeResult, err error) (load.Done, error) {
+	d := load.Done{Items: len(r.Items)}
+	for _, i := range r.Items {
+		d.Bytes += len(i.Value)
+	}
+	return d, err
+}
+
+// Puts returns the operations of a transaction workload.
+func Puts(op *load.Op) []client.Op {
+	out := make([]client.Op, len(op.Keys))
+	for i, key := range op.Keys {
+		out[i] = model.PutWith(key, op.Value, client.PutOptions{Lease: client.LeaseID(op.Lease)})
+	}
+	return out
 }

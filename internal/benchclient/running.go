@@ -1,0 +1,64 @@
+// Package benchclient runs the benchmark's operations through the remote client. It is all that
+// "ledgerkv bench" needs of LedgerKV's benchmark systems, so the binary links none of the code that
+// starts clusters.
+package benchclient
+
+import (
+	"context"
+	"fmt"
+	"runtime/debug"
+
+	"github.com/ledgerkv/ledgerkv/bench/load"
+	"github.com/ledgerkv/ledgerkv/client"
+)
+
+// Kinds are the operations that are safe on a user's cluster. Those with leases are left out,
+// because a lease can raise the entry format.
+var Kinds = []load.Kind{
+	load.Put, load.Get, load.GetLease, load.GetLocal, load.Range, load.Txn,
+	load.Append, load.AppendLeader, load.LogRead, load.LogGet, load.Tail,
+}
+
+// Running is a cluster that runs already, as a system: its store group and its log group by name,
+// and its own name, which may be empty. Nothing but the caller's process is measured. Keys that
+// begin with load.KeyPrefix are written, and stay.
+type Running struct {
+	Endpoints           []string
+	Cluster, Group, Log string
+}
+
+// Info describes the system.
+func (r *Running) Info() load.Info {
+	return load.Info{Name: "running", Version: "client " + Version(), Flushes: "a quorum, fdatasync", Durable: true,
+		Settings: []string{fmt.Sprintf("endpoints: %v", r.Endpoints), fmt.Sprintf("%d clients share the callers; costs are those of the clients alone", load.Setup{}.RemoteClients())},
+		Shapes:   []load.Shape{load.Running},
+		Kinds:    Kinds}
+}
+
+// Start connects to the cluster. Setup.Dir is not used.
+func (r *Running) Start(_ context.Context, setup load.Setup) (load.Cluster, error) {
+	if setup.Shape != load.Running || setup.Groups > 1 {
+		return nil, load.ErrUnsupported
+	}
+	calls, err := Dial(client.Options{Endpoints: r.Endpoints, Cluster: r.Cluster, Group: r.Group, Agent: "ledgerkv-bench"}, setup.RemoteClients(), r.Log)
+	if err != nil {
+		return nil, err
+	}
+	return calls, nil
+}
+
+// Version is LedgerKV's version as the program was built: the module's, or the revision of the
+// source tree.
+func Version() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return ""
+	}
+	version := info.Main.Version
+	for _, s := range info.Settings {
+		if s.Key == "vcs.revision" && (version == "" || version == "(devel)") {
+			version = s.Value[:min(12, len(s.Value))]
+		}
+	}
+	return version
+}
