@@ -104,8 +104,8 @@ type voterAcks struct {
 // awaitVoters has a proposal that a quorum has wait for the other voters.
 func (s *applyState) awaitVoters(p *Pending, out Proposed) {
 	p.committed.Store(&out)
-	x := voterAck{pending: p, out: out, until: s.r.node.opts.Clock.Monotonic() + raft.Monotonic(s.r.node.opts.ElectionTimeout)}
-	if !s.r.voterAcks.add(x) {
+	until := s.r.node.opts.Clock.Monotonic().Add(s.r.node.opts.ElectionTimeout)
+	if !s.r.voterAcks.add(voterAck{pending: p, out: out, until: until}) {
 		p.complete(out, nil)
 		return
 	}

@@ -6,9 +6,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// What only a harness needs: one that runs whole nodes on one goroutine, as internal/harness/sim does, on
-// nodes opened with Options.Manual. It gives each node its time by Node.Tick and turns Node.Loops,
-// and it must not block, so it starts work by the Start and Submit methods and polls the outcome.
+// These methods are for a harness that runs nodes with Options.Manual on one goroutine. It calls
+// Node.Tick and turns Node.Loops. As it must not block, it starts work and polls the outcome.
 
 // Woken counts the loops that were woken since their last turn, those of links that are gone
 // included.

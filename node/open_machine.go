@@ -22,12 +22,12 @@ func (ms *machineSet) load(dir string) error {
 		ms.r.progress.appliedEnd.raise(uint64(base.Position))
 		return nil
 	}
-	var err error
-	if ms.snapshots.store, err = snapshot.Open(ms.r.node.opts.FS, path.Join(dir, "images"),
-		ms.snapshots.identity); err != nil {
+	store, err := snapshot.Open(ms.r.node.opts.FS, path.Join(dir, "images"), ms.snapshots.identity)
+	if err != nil {
 		return err
 	}
-	for _, problem := range ms.snapshots.store.Problems() {
+	ms.snapshots.store = store
+	for _, problem := range store.Problems() {
 		ms.log.Error("a snapshot is unusable; it is left in place", "err", problem)
 	}
 	place := ms.place(ms.ledger.EngineEpoch())

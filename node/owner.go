@@ -334,8 +334,8 @@ func (d *driver) publish(out *raft.Output) {
 	}
 	wasLeading := d.leading
 	d.leading = out.Role == raft.Leader
-	if s, changed := d.r.roles.publish(out.Role, out.Term, out.Leader, out.TermStart,
-		raft.Index(d.progress.applied.load())); changed {
+	applied := raft.Index(d.progress.applied.load())
+	if s, changed := d.r.roles.publish(out.Role, out.Term, out.Leader, out.TermStart, applied); changed {
 		d.r.notifyRoleChange(s)
 	}
 	if wasLeading && !d.leading {

@@ -55,8 +55,8 @@ func (p *provisionState) measureDisk() {
 	use := diskUse{used: taken / total}
 	use.crowded = p.opts.TrimAnyHourFrom > 0 && use.used > p.opts.TrimAnyHourFrom
 	// Leaving is space of segments that are no longer part of the log: it will be free soon.
-	if surplus := taken - total*p.opts.TrimAnyAgeFrom - float64(space.Leaving); p.opts.TrimAnyAgeFrom > 0 &&
-		surplus > 0 {
+	surplus := taken - total*p.opts.TrimAnyAgeFrom - float64(space.Leaving)
+	if p.opts.TrimAnyAgeFrom > 0 && surplus > 0 {
 		use.freeTo = base + uint64(surplus) + 1
 	}
 	if use.crowded || use.freeTo > 0 {

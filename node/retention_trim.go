@@ -189,7 +189,7 @@ func (rt *retention) proposeTrim(disk diskUse) {
 	}
 }
 
-// limit is the limit up to which the retention rules allow a trim; 0 when they keep
+// limit returns the index up to which the retention rules allow a trim; 0 when they keep
 // everything. ledger.Ledger.Trim keeps the last segment that begins below the limit.
 func (rt *retention) limit(disk diskUse) raft.Index {
 	rt.ages.update()
