@@ -20,7 +20,7 @@ func appendOne(ctx context.Context, group *node.Group, args *rpc.AppendArgs) (rp
 		return nil, err
 	}
 	defer cancel()
-	at, err := group.ProposeWith(ctx, args.Body, node.ProposeOptions{Ack: node.Ack(args.Ack), Anywhere: true})
+	at, err := group.Append(ctx, node.AppendOptions{Ack: node.Ack(args.Ack), Forward: true}, args.Body)
 	return &rpc.AppendResult{Index: uint64(at.Index), Term: uint64(at.Term), Position: uint64(at.Position),
 		Length: at.Length, Ack: uint8(at.Ack)}, err
 }
@@ -38,14 +38,15 @@ func appendBatch(ctx context.Context, group *node.Group, args *rpc.AppendBatchAr
 	for i := range bodies {
 		bodies[i] = args.Bodies[i].Body
 	}
-	all, err := group.ProposeBatch(ctx, bodies, node.ProposeOptions{Ack: node.Ack(args.Ack), Anywhere: true})
+	all, err := group.Append(ctx, node.AppendOptions{Ack: node.Ack(args.Ack), Forward: true}, bodies...)
 	if err != nil {
 		return nil, err
 	}
-	result := rpc.AppendBatchResult{Index: uint64(all[0].Index), Term: uint64(all[0].Term), Ack: uint8(all[0].Ack),
-		Places: make([]rpc.EntryPlace, len(all))}
-	for i := range all {
-		result.Places[i] = rpc.EntryPlace{Position: uint64(all[i].Position), Length: all[i].Length}
+	result := rpc.AppendBatchResult{Index: uint64(all.Entry(0).Index), Term: uint64(all.Term), Ack: uint8(all.Ack),
+		Places: make([]rpc.EntryPlace, len(bodies))}
+	for i := range bodies {
+		at := all.Entry(i)
+		result.Places[i] = rpc.EntryPlace{Position: uint64(at.Position), Length: at.Length}
 	}
 	return &result, nil
 }
