@@ -96,7 +96,7 @@ func (h *Hold) keep(bytes int) error {
 	return nil
 }
 
-// BeginTransfer notes that the request waits for its client to send or to read, until EndTransfer.
+// BeginTransfer notes that the request waits for as long as its client wants, until EndTransfer.
 // The connection is evicted if that takes too long while memory is short.
 func (h *Hold) BeginTransfer() {
 	now := time.Now()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
@@ -93,6 +94,11 @@ func (s *Service) reachGuarded(ctx context.Context, g Group, level kv.ReadLevel)
 
 // reachHere reaches a level on a leader or a follower.
 func (s *Service) reachHere(ctx context.Context, g Group, level kv.ReadLevel) error {
+	// A client can name a revision that never comes. That must not keep memory from others.
+	if hold := budget.From(ctx); hold != nil && level.OfReplica() && level != kv.Local {
+		hold.BeginTransfer()
+		defer hold.EndTransfer()
+	}
 	for try := 1; ; try++ {
 		if !level.OfReplica() {
 			if _, err := s.roleWithLeader(ctx, g); err != nil {
