@@ -39,7 +39,7 @@ func (s *Service) authorize(ctx context.Context, r *Request, g Group) error {
 			return nil
 		}
 		if err := s.reachGuarded(ctx, users, kv.Linearizable); err != nil {
-			if !known.State.Closed() {
+			if !known.State.AuthEnabled() {
 				return err // as the request itself would fail
 			}
 			return &rpc.Error{Code: rpc.CodeUnavailable, Message: fmt.Sprintf("this node can't tell whether that is allowed: %v", err)}
@@ -54,7 +54,7 @@ func (s *Service) known() (Known, Group) {
 	k.State, k.Replica = s.stateOf(users), users.Replica
 	k.HadUsers = s.HadUsers()
 	k.HadNone = !k.HadUsers && usersRecord(s.recorded.Load()) == usersNone
-	k.CutOff = k.State != nil && k.State.Closed() && (!s.connected(users) || users.Replica.KeepingUp() != nil)
+	k.CutOff = k.State != nil && k.State.AuthEnabled() && (!s.connected(users) || users.Replica.KeepingUp() != nil)
 	return k, users
 }
 
@@ -82,7 +82,7 @@ func (s *Service) stateOf(users Group) *access.State {
 		return nil
 	}
 	state := kvmachine.AccessOf(users.Replica)
-	if enabled := state.Closed(); enabled != s.sawUsers.Load() && (enabled || s.opts.Monitor.CaughtUp(users.Name)) {
+	if enabled := state.AuthEnabled(); enabled != s.sawUsers.Load() && (enabled || s.opts.Monitor.CaughtUp(users.Name)) {
 		s.sawUsers.Store(enabled)
 	}
 	return state
@@ -97,7 +97,7 @@ func (g Group) serving() bool {
 // most without a majority. While there are no users, any certificate identifies its holder.
 func (s *Service) Identify(who rpc.Credentials) (name string, err error) {
 	state := s.AccessState()
-	enabled, hasToken := state != nil && state.Closed(), who.Token != (access.TokenHash{})
+	enabled, hasToken := state != nil && state.AuthEnabled(), who.Token != (access.TokenHash{})
 	switch {
 	case !enabled && s.HadUsers():
 		return "", errors.New("this node can't tell who is a user, as its store is not ready")
@@ -148,7 +148,7 @@ func (s *Service) RightsChanged() func() bool {
 		if s.opts.Users != "" && s.stale() {
 			now = nil
 		}
-		if now == last && (now == nil || !now.Closed() || time.Since(checked) < expiryInterval) {
+		if now == last && (now == nil || !now.AuthEnabled() || time.Since(checked) < expiryInterval) {
 			return false
 		}
 		last, checked = now, time.Now()

@@ -75,7 +75,7 @@ type attempt struct {
 //
 // A cache tells a guess from the password much faster than a hash. So only a host that has
 // presented the password before skips the queue. Others consult the cache one at a time, and a miss
-// takes the time of a hash even if the client cancels.
+// holds up the next one for the time of a hash even if the client cancels.
 func (h *hasher) check(ctx context.Context, a attempt) (key rights.PasswordKey, correct bool, err error) {
 	host := hostOf(a.address)
 	fromHost, fromAnywhere := h.cacheKey(a, "@"+host), h.cacheKey(a, "")
@@ -91,17 +91,18 @@ func (h *hasher) check(ctx context.Context, a attempt) (key rights.PasswordKey, 
 	if err != nil {
 		return key, false, err
 	}
-	defer h.leave(queue)
 	if err := queue.pass(ctx, 2); err != nil {
+		h.leave(queue)
 		return key, false, err
 	}
 	if key, correct = h.cached(a, fromAnywhere); !correct {
 		if err := queue.pass(ctx, 2); err != nil {
-			time.Sleep(cancelPenalty)
+			time.AfterFunc(cancelPenalty, func() { h.leave(queue) })
 			return key, false, err
 		}
 		key, correct = h.cached(a, fromAnywhere) // another host may have presented it meanwhile
 	}
+	defer h.leave(queue)
 	for i := 0; !correct && i < len(a.salts); i++ {
 		key = h.derive(a.password, a.salts[i])
 		correct = a.correct(key)

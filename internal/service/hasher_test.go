@@ -103,6 +103,7 @@ func TestAFloodOfWrongPasswordsDelaysOthersLittle(t *testing.T) {
 		require.LessOrEqual(t, h.timeToLogIn(t, "elsewhere:1", "root"), 2*hashTime)
 		stop()
 		flood.Wait()
+		time.Sleep(2 * cancelPenalty)
 		require.Empty(t, h.gates)
 	})
 }
@@ -117,9 +118,9 @@ func TestCancelingALoginDoesNotSpeedUpGuessing(t *testing.T) {
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		_, took, err := h.try(ctx, "guesser:1", "root", "wrong")
+		_, _, err := h.try(ctx, "guesser:1", "root", "wrong")
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.GreaterOrEqual(t, took, cancelPenalty)
+		require.Equal(t, cancelPenalty, h.timeToLogIn(t, "guesser:2", "root"))
 	})
 }
 

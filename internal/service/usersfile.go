@@ -50,7 +50,7 @@ func (s *Service) HadUsers() bool {
 func (s *Service) RecordUsers() error {
 	caughtUp := s.opts.Monitor.CaughtUp(s.opts.Users) // first: the state must be as new
 	state, now := s.AccessState(), usersNone
-	if state != nil && state.Closed() {
+	if state != nil && state.AuthEnabled() {
 		now = usersExist
 	}
 	if s.opts.Dir == "" || state == nil || now == usersNone && !caughtUp || usersRecord(s.recorded.Load()) == now {

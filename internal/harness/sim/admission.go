@@ -95,7 +95,7 @@ func (l *host) accessState() *access.State {
 func (l *host) users() service.Known {
 	k := service.Known{State: l.accessState(), Replica: l.groups[kvAt], CaughtUp: l.caughtUp}
 	if k.State != nil && k.CaughtUp && l.world.random.IntN(4) == 0 { // it takes a note now and then
-		l.hadUsers, l.hadNone = k.State.Closed(), !k.State.Closed()
+		l.hadUsers, l.hadNone = k.State.AuthEnabled(), !k.State.AuthEnabled()
 	}
 	k.HadUsers, k.HadNone = l.hadUsers, l.hadNone
 	return k
