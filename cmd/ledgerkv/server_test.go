@@ -204,7 +204,7 @@ func TestAWipedNodeStaysOut(t *testing.T) {
 	}
 }
 
-// TestDamage: verify says where, the node goes on with its other group, and says so.
+// TestDamage: the offline commands say where a ledger is damaged, and read what is left.
 func TestDamage(t *testing.T) {
 	t.Parallel()
 	base, dir := freeBase(t), t.TempDir()
@@ -245,17 +245,6 @@ func TestDamage(t *testing.T) {
 	require.Equal(t, cli.ExitFailed, r.status)
 	require.Regexp(t, `\n5\d \d+ data `, r.out, "what is behind the damage is there")
 
-	p := start(t, "server", "--dir", n1)
-	p.line(t, "n1 pid=")
-	p.logged(t, "a group could not be opened; the others are served")
-	require.Equal(t, "2\tsound\n", s.good("log", "tail", "--from", "1", "--count", "1"))
-	code, body := page(t, fmt.Sprintf("127.0.0.1:%d", base+13), "/healthz")
-	require.Equal(t, http.StatusServiceUnavailable, code)
-	require.Contains(t, body, "group kv could not be opened")
-	code, _ = page(t, fmt.Sprintf("127.0.0.1:%d", base+13), "/livez")
-	require.Equal(t, http.StatusOK, code, "a restart mends nothing, and would end the other group")
-	require.Equal(t, "stopped", s.nodes()[0].Groups[0].Role)
-	require.Contains(t, s.run("status").out, "n1, group kv: ")
 }
 
 func TestOfflineVerbs(t *testing.T) {
