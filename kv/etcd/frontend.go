@@ -49,7 +49,7 @@ func Frontend(port PortOptions) kv.Frontend {
 		},
 		Start: func(h *kv.Host) (kv.FrontendServer, error) {
 			store, err := port.store(h.Options())
-			return &frontend{host: h, store: store, maxConns: port.MaxConns}, err
+			return &frontend{host: h, store: store, maxConns: port.MaxConns, closed: make(chan struct{})}, err
 		},
 	}
 }
@@ -68,6 +68,20 @@ func (p PortOptions) store(host kv.HostOptions) (string, error) {
 	return "", errors.New("etcd: the etcd port needs a key-value group, and the node has none")
 }
 
+// inheritFromHost names the server after the node that runs its store. Otherwise every member of a
+// cluster would call itself "n1". It warns if this would be the node's only port without TLS.
+func (o *Options) inheritFromHost() {
+	h := o.Store.Host()
+	if h == nil {
+		return
+	}
+	n := h.Options().Node
+	o.Node, o.Cluster = cmp.Or(o.Node, string(n.ID)), cmp.Or(o.Cluster, n.Cluster)
+	if o.TLS == nil && n.TLS != nil {
+		n.Logger.Warn("the node requires TLS, but its etcd port does not: set etcd.Options.TLS, or use etcd.Frontend")
+	}
+}
+
 // frontend runs a Server from when its store is open.
 type frontend struct {
 	host     *kv.Host
@@ -75,6 +89,7 @@ type frontend struct {
 	maxConns int
 	server   atomic.Pointer[Server]
 	closing  sync.Once
+	closed   chan struct{}
 	closeErr error
 }
 
@@ -102,7 +117,8 @@ func (f *frontend) members(ctx context.Context) (members []Member) {
 	}
 	for _, m := range f.host.Store(f.store).Members().Configuration.Members {
 		name := string(m.ID)
-		members = append(members, Member{Name: name, Address: addresses[name], Peer: cmp.Or(m.Address, name), Learner: !m.Voter})
+		members = append(members,
+			Member{Name: name, Address: addresses[name], Peer: cmp.Or(m.Address, name), Learner: !m.Voter})
 	}
 	return members
 }
@@ -111,8 +127,11 @@ func (f *frontend) Serve(_ string, l net.Listener) error {
 	for {
 		conn, err := l.Accept()
 		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) { // out of files for now
-			time.Sleep(100 * time.Millisecond)
-			continue
+			select {
+			case <-time.After(100 * time.Millisecond):
+				continue
+			case <-f.closed:
+			}
 		}
 		if err != nil {
 			return err
@@ -146,6 +165,7 @@ func (f *frontend) Shutdown(context.Context) error {
 
 func (f *frontend) Close() error {
 	f.closing.Do(func() {
+		close(f.closed)
 		if s := f.server.Load(); s != nil {
 			f.closeErr = s.Close()
 		}

@@ -31,7 +31,7 @@ type Options struct {
 	// Store is the one that is served. Required.
 	Store *kv.Store
 	// Node and Cluster are the names of this node and of the cluster. Their hashes are the ids that
-	// etcd's clients see. Defaults: "n1" and "ledgerkv", as for a store.
+	// etcd's clients see. Defaults: those of the store's host, or else "n1" and "ledgerkv".
 	Node, Cluster string
 	// Address is where clients reach this server, host:port, as they are told. Default: that of the
 	// listener.
@@ -91,6 +91,7 @@ func New(opts Options) (*Server, error) {
 	if opts.Store == nil {
 		return nil, errors.New("etcd: Options.Store is required")
 	}
+	opts.inheritFromHost()
 	opts.Node, opts.Cluster = cmp.Or(opts.Node, "n1"), cmp.Or(opts.Cluster, "ledgerkv")
 	opts.Logger = cmp.Or(opts.Logger, slog.Default())
 	opts.Store = monitor.Uncounted(opts.Store).(*kv.Store)
