@@ -88,7 +88,8 @@ func (h *Host) openGroups(n *node.Node) error {
 	for i, opts := range h.opts.Groups {
 		group, store, err := h.openGroup(n, opts)
 		if _, corrupt := errors.AsType[*ledger.CorruptionError](err); corrupt && !opts.Required {
-			h.log.Error("a group could not be opened; the others are served, /healthz fails", "group", opts.Name, "err", err)
+			h.log.Error("a group could not be opened; the others are served, /healthz fails",
+				"group", opts.Name, "err", err)
 			damaged = append(damaged, err)
 		} else if err != nil {
 			return err

@@ -45,7 +45,9 @@ func TestCloseCausesNoUncertainWrite(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
-		peers := []node.Peer{{ID: "n1", Address: "memory:n1"}, {ID: "n2", Address: "memory:n2"}, {ID: "n3", Address: "memory:n3"}}
+		peers := []node.Peer{
+			{ID: "n1", Address: "memory:n1"}, {ID: "n2", Address: "memory:n2"}, {ID: "n3", Address: "memory:n3"},
+		}
 		disks, hosts := []*disk.Disk{disk.New(1), disk.New(2), disk.New(3)}, make([]*kv.Host, 3)
 		start := func(i int) {
 			opts := inMemory(disks[i])

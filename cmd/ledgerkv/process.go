@@ -58,7 +58,8 @@ func serve(ctx context.Context, end context.CancelCauseFunc, dir string, c *conf
 		select {
 		case err = <-opened:
 		case <-time.After(interruptWait):
-			log.Warn("the disk does not answer; the process ends all the same, which loses nothing", "after", interruptWait)
+			log.Warn("the disk does not answer; the process ends all the same, which loses nothing",
+				"after", interruptWait)
 			return nil
 		}
 	}

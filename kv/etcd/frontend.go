@@ -39,11 +39,13 @@ type PortOptions struct {
 // once, so that clients try another member. The endpoint is named "etcd".
 func Frontend(port PortOptions) kv.Frontend {
 	return kv.Frontend{
-		Endpoints: []kv.Endpoint{{Name: "etcd", Address: port.Address, Listener: port.Listener, Advertise: port.Advertise}},
+		Endpoints: []kv.Endpoint{
+			{Name: "etcd", Address: port.Address, Listener: port.Listener, Advertise: port.Advertise},
+		},
 		Validate: func(host kv.HostOptions) error {
 			_, err := port.store(host)
 			if port.MaxConns < 0 {
-				err = errors.Join(err, fmt.Errorf("etcd: PortOptions.MaxConns is %d, expected 0 or more", port.MaxConns))
+				err = errors.Join(err, fmt.Errorf("etcd: PortOptions.MaxConns is negative: %d", port.MaxConns))
 			}
 			return err
 		},

@@ -93,7 +93,8 @@ func (p PortOptions) validate(host kv.HostOptions) error {
 	}
 	holdsUsers := func(g kv.GroupOptions) bool { return g.Store && g.Name == p.Users }
 	if p.Users != "" && !slices.ContainsFunc(host.Groups, holdsUsers) {
-		problems = append(problems, fmt.Errorf("server: PortOptions.Users is %q, expected the name of a store", p.Users))
+		problems = append(problems,
+			fmt.Errorf("server: PortOptions.Users is %q, expected the name of a store", p.Users))
 	}
 	return errors.Join(problems...)
 }
@@ -153,7 +154,9 @@ func (f *frontend) update(n *node.Node, groups []kv.HostedGroup) error {
 		if g.Group == nil && g.Err == nil {
 			return nil
 		}
-		err := f.SetGroup(Group{ID: g.ID, Name: g.Name, Group: g.Group, Err: g.Err, Store: g.Store, Engine: string(g.Engine)})
+		err := f.SetGroup(Group{
+			ID: g.ID, Name: g.Name, Group: g.Group, Err: g.Err, Store: g.Store, Engine: string(g.Engine),
+		})
 		if err != nil {
 			return err
 		}
