@@ -21,10 +21,9 @@ func hostOptions(dir string, c *config.Config, log *slog.Logger) (kv.HostOptions
 	if err != nil {
 		return kv.HostOptions{}, err
 	}
-	metrics := server.NewMetrics()
 	opts := kv.HostOptions{Engine: c.Engine, CacheBytes: c.Limits.CacheBytes, Node: node.Options{
 		Dir: dir, ID: node.NodeID(c.ID), Cluster: c.Cluster, Listen: c.Peer, Client: c.Self().Client,
-		TLS: identity, Logger: log, Hooks: metrics.Hooks(),
+		TLS: identity, Logger: log,
 		Join: c.Joins(), Seeds: c.Seeds, Replace: node.NodeID(c.Replace), AllowJoin: c.AllowJoin,
 		TickInterval: time.Duration(c.Timings.Tick), HeartbeatInterval: time.Duration(c.Timings.Heartbeat),
 		ElectionTimeout: time.Duration(c.Timings.Election), CommitTimeout: time.Duration(c.Timings.Commit),
@@ -35,7 +34,7 @@ func hostOptions(dir string, c *config.Config, log *slog.Logger) (kv.HostOptions
 	}
 	ports := server.PortOptions{
 		Client: c.Client, Admin: c.Admin, AdminAccess: c.AdminAccess, Users: c.UsersGroup(),
-		ClientOf: config.ClientOf, Version: version(), Metrics: metrics, MemoryBudget: c.Limits.MemoryBudget,
+		ClientOf: config.ClientOf, Version: version(), MemoryBudget: c.Limits.MemoryBudget,
 	}
 	for _, m := range c.Members() {
 		id := node.NodeID(m.ID)

@@ -95,9 +95,7 @@ func openWithPage(c config.Config, page string, log *slog.Logger) (_ *Broker, er
 	options := storeOptions(c, host, log)
 	b.self, b.replication = options.Node, options.Listen
 	if page != "" {
-		metrics := server.NewMetrics()
-		options.NodeOptions.Hooks = metrics.Hooks()
-		ports := server.PortOptions{Client: net.JoinHostPort(host, "0"), Admin: page, Tables: b.tables, Metrics: metrics}
+		ports := server.PortOptions{Client: net.JoinHostPort(host, "0"), Admin: page, Tables: b.tables}
 		options.Frontends = []kv.Frontend{server.Frontend(ports)}
 	}
 	if b.store, err = kv.Open(options); err != nil {
