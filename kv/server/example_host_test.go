@@ -4,8 +4,12 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"log/slog"
+	"net/http"
 	"os"
 	"os/signal"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
@@ -78,4 +82,30 @@ func Example_replica() {
 	if err := host.Close(); err != nil {
 		log.Fatal(err)
 	}
+}
+
+func Example_metricsAndHealth() {
+	dir, err := os.MkdirTemp("", "example")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	store, err := kv.Open(kv.Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer store.Close()
+	registry, mux := prometheus.NewRegistry(), http.NewServeMux()
+
+	host := store.Host()
+	registry.MustRegister(host.Collector())
+	mux.Handle("/kv/", http.StripPrefix("/kv", host.Handler())) // /healthz, /livez, /readyz and /metrics
+	if err := host.Ready(); err != nil {
+		log.Print("not ready: ", err)
+	}
+
+	registry = prometheus.NewRegistry() // one that several hosts share
+	prometheus.WrapRegistererWith(prometheus.Labels{"store": "orders"}, registry).MustRegister(host.Collector())
+	fmt.Println(host.Healthy())
+	// Output: <nil>
 }
