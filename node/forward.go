@@ -61,6 +61,9 @@ func (g *Group) leaderFor(refusal error, protocol uint32) (raft.NodeID, error) {
 		!g.r.calls.canForwardTo(elsewhere.Leader, protocol) {
 		return raft.None, refusal
 	}
+	if g.r.lag.reason.Load() == &errApplyStalls { // The write would be committed, and never answered.
+		return raft.None, errApplyStalls
+	}
 	return elsewhere.Leader, g.Serving()
 }
 

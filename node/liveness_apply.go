@@ -58,12 +58,12 @@ func (w *lagWatch) watchApply(waited, elapsed time.Duration) {
 	}
 }
 
-// releaseApplyWaiters ends the wait of the proposals that this replica accepted as leader, and sends
-// reads to the new leader. Forwarded writes keep waiting: they are committed, and no other node
-// could show them here. Ticker.
+// releaseApplyWaiters ends the wait of the proposals that this replica accepted as leader or has
+// forwarded, and sends reads to the new leader. Ticker.
 func (w *lagWatch) releaseApplyWaiters(leader raft.NodeID) {
 	reads := w.r.readWaiting.take(func(x readWait) bool { return x.batch != nil })
 	endWaits(reads, &raft.NotLeaderError{Leader: leader})
+	endWaits(w.r.readWaiting.take(func(x readWait) bool { return x.answer != nil }), errApplyStalls)
 	if w.r.waiting.first() == 0 {
 		return
 	}

@@ -1,0 +1,75 @@
+package service_test
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/errcode"
+	"github.com/ledgerkv/ledgerkv/internal/harness/behind"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/service"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+)
+
+// withStuckFollower calls test with a cluster whose first node follows, and a function that makes
+// that node's state machine hang.
+func withStuckFollower(t *testing.T, test func(t *testing.T, stuck, leader *kv.Store, hang func())) {
+	for _, f := range behind.Faults {
+		if f.Name == "stuck machine" {
+			f.Run(t, func(t *testing.T, c *behind.Cluster, f behind.Fault) {
+				test(t, c.Store(0), c.Store(1), func() { f.Begin(c) })
+			})
+			return
+		}
+	}
+	t.Fatal("the fault is gone")
+}
+
+func TestAStalledReplicaDoesNotHonorARevokedRight(t *testing.T) {
+	withStuckFollower(t, func(t *testing.T, stuck, leader *kv.Store, hang func()) {
+		ctx, g := t.Context(), service.Group{Name: "kv", Replica: stuck.Group(), Store: stuck}
+		m := monitor.New(monitor.Options{Groups: []monitor.Group{{Name: g.Name, Group: g.Replica}}})
+		defer m.Close()
+		s := service.New(service.Options{ID: "n1", Lookup: func(string) service.Group { return g }, Users: g.Name,
+			LeaderWait: time.Second, Monitor: m, Logger: slog.New(slog.DiscardHandler)})
+		readLocally := func() error {
+			r := request(service.OpGet)
+			r.Level = &kv.Local
+			_, err := service.Do(ctx, s, &r, func(context.Context, service.Group) (any, error) { return nil, nil })
+			return err
+		}
+		_, err := leader.ChangeAccess(ctx, 0, root, access.SetUser(access.User{Name: "alice", Roles: []string{access.AdminRole}}))
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		require.NoError(t, readLocally())
+
+		hang()
+		_, err = leader.ChangeAccess(ctx, 0, access.RemoveUser("alice"))
+		require.NoError(t, err)
+		time.Sleep(4 * time.Second)
+		require.Equal(t, rpc.CodeUnavailable, errcode.Of(readLocally()))
+	})
+}
+
+func TestWritesThroughAStuckFollowerEnd(t *testing.T) {
+	withStuckFollower(t, func(t *testing.T, stuck, leader *kv.Store, hang func()) {
+		hang()
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		_, err := stuck.Put(ctx, []byte("forwarded"), nil)
+		require.ErrorIs(t, err, kv.ErrUncertain)
+		require.ErrorIs(t, err, kv.ErrBehind)
+
+		_, err = stuck.Put(ctx, []byte("refused"), nil)
+		require.ErrorIs(t, err, kv.ErrBehind)
+		require.NotErrorIs(t, err, kv.ErrUncertain)
+		_, err = leader.Get(ctx, []byte("refused"))
+		require.ErrorIs(t, err, kv.ErrNotFound)
+	})
+}
