@@ -245,7 +245,7 @@ func (s *Store) Compact(ctx context.Context, revision Revision) (err error) {
 
 // propose commits an entry. A refusal is an error.
 func (s *Store) propose(ctx context.Context, body []byte) (statemachine.Result, error) {
-	if w := session.Of(ctx); w.ID != 0 || w.Allowed != 0 {
+	if w := session.Of(ctx); w != (session.Write{}) {
 		body = kvmachine.Stamp(body, w)
 	}
 	result, err := s.replica.propose(ctx, body)

@@ -3,6 +3,7 @@ package kvmachine
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -58,6 +59,9 @@ func AllowedBy(body []byte, version uint64) []byte {
 func Stamp(body []byte, w session.Write) []byte {
 	b := make([]byte, 0, len(body)+sessionSize+allowedSize)
 	b = append(b, body[:envelopeHeaderSize]...)
+	if w.Tenant.User != "" {
+		b = appendTenant(slices.Grow(b, cap(b)+tenantHeaderSize+len(w.Tenant.User)), w.Tenant)
+	}
 	if w.ID != 0 {
 		b = binary.LittleEndian.AppendUint64(b, w.ID)
 		b = binary.LittleEndian.AppendUint64(b, w.Sequence)
@@ -79,14 +83,19 @@ func openEnvelope(body []byte, format uint32) (in session.Write, command []byte,
 	if body[0] != envelopeVersion {
 		return in, nil, unsupported("envelope", "expected version %d, found %d", envelopeVersion, body[0])
 	}
-	sessionBytes := int(body[1])
+	var tenantBytes int // A tenant is longer than all that can follow it.
+	in.Tenant, tenantBytes = openTenant(body[envelopeHeaderSize:min(len(body), envelopeHeaderSize+int(body[1]))])
+	if tenantBytes > 0 && format < FormatOwners { // The raise that its proposer saw was not committed.
+		return in, nil, leaseChanged()
+	}
+	sessionAt, sessionBytes := envelopeHeaderSize+tenantBytes, int(body[1])-tenantBytes
 	allowed := sessionBytes%sessionSize == allowedSize
 	payloads := int(binary.LittleEndian.Uint16(body[2:]))
 	commandBytes := uint64(binary.LittleEndian.Uint32(body[4:]))
 	if sessionBytes > sessionSize+allowedSize || sessionBytes%sessionSize != 0 && !allowed {
 		return in, nil, malformed("session", "expected 0, %d, %d or %d bytes, found %d", allowedSize, sessionSize, sessionSize+allowedSize, sessionBytes)
 	}
-	commandAt := envelopeHeaderSize + sessionBytes + 4*payloads
+	commandAt := sessionAt + sessionBytes + 4*payloads
 	if commandAt > len(body) {
 		return in, nil, malformed("envelope", "expected %d bytes before the command, found %d in all", commandAt, len(body))
 	}
@@ -101,7 +110,7 @@ func openEnvelope(body []byte, format uint32) (in session.Write, command []byte,
 		if format < FormatAccess {
 			return in, nil, unsupported("access", "expected none below entry format %d, found one", FormatAccess)
 		}
-		if in.Allowed = binary.LittleEndian.Uint64(body[envelopeHeaderSize+sessionBytes-allowedSize:]); in.Allowed == 0 {
+		if in.Allowed = binary.LittleEndian.Uint64(body[sessionAt+sessionBytes-allowedSize:]); in.Allowed == 0 {
 			return in, nil, malformed("access", "expected a version, found none")
 		}
 	}
@@ -109,7 +118,7 @@ func openEnvelope(body []byte, format uint32) (in session.Write, command []byte,
 		if format < FormatLeases {
 			return in, nil, unsupported("session", "expected none below entry format %d, found one", FormatLeases)
 		}
-		b := body[envelopeHeaderSize:]
+		b := body[sessionAt:]
 		in.ID, in.Sequence, in.Acknowledged = binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:]), binary.LittleEndian.Uint64(b[16:])
 		if in.ID == 0 || in.Acknowledged == 0 || in.Acknowledged > in.Sequence {
 			return in, nil, malformed("session", "expected a session, and a lowest sequence of 1 to that of the write, found session %d, lowest %d, sequence %d", in.ID, in.Acknowledged, in.Sequence)

@@ -61,6 +61,8 @@ func (s *applier) apply(e *statemachine.Entry, result *statemachine.Result) (err
 		data = refusal
 	} else if version := s.access.Load().Version; c.session.Allowed > 0 && c.session.Allowed != version+1 {
 		data = accessChanged(c.session.Allowed-1, version)
+	} else if c.session.Tenant.User != "" && s.leases.outdatedFor(c) {
+		data = leaseChanged()
 	} else if c.session.ID != 0 {
 		revision, data, err = s.once()
 	} else {

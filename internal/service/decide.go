@@ -127,7 +127,7 @@ type Next uint8
 const (
 	// Finish: the result or the error is the answer.
 	Finish Next = iota
-	// Repeat: nothing was done, because the rights have changed. Decide, and try again.
+	// Repeat: nothing was done, because the rights or a lease have changed. Decide, and try again.
 	Repeat
 	// Recheck: the rights have changed since Decide. The result is the answer if Decide still allows
 	// the request.
@@ -137,9 +137,9 @@ const (
 // After returns what follows an attempt that ended with err. now is the access state that the node
 // has applied.
 func (r *Request) After(now *access.State, err error) Next {
-	changed := now != r.state
+	changed, checked := now != r.state, r.allowed != 0 || r.Session.Tenant.User != ""
 	switch {
-	case err != nil && r.allowed != 0 && errors.Is(err, kv.ErrAccessChanged) && !errors.Is(err, kv.ErrUncertain):
+	case err != nil && checked && errors.Is(err, kv.ErrAccessChanged) && !errors.Is(err, kv.ErrUncertain):
 		if r.Op == OpChangeAccess && !changed {
 			return Finish // it is not the version that the client has seen
 		}

@@ -2,39 +2,131 @@ package service
 
 import (
 	"context"
+	"iter"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// checkLeases fails unless the caller may use the leases that a request names.
+// A tenant is a user who may not write all keys of a store. These rules keep tenants apart:
+//
+//   - A tenant may renew, inspect, revoke, attach keys to, or write in the session of its own leases.
+//   - A lease without an owner counts as its own if the tenant may write one of its keys, or if it has
+//     none. Such an empty lease is not listed, so only its holder knows its ID.
+//   - Revoking needs the right to write all keys of the lease, and listing them a right on each.
+
+// tenant reports whether the caller lacks a right on some keys of the request's group.
+func (r *Request) tenant(right access.Right) bool {
+	return r.user != nil && !r.user.Allows(right, r.Group, nil, nil)
+}
+
+// owns reports whether a lease counts as the caller's. With empty, that is only because it has
+// neither an owner nor keys.
+func (r *Request) owns(owner string, keys iter.Seq[[]byte]) (owns, empty bool) {
+	if owner != "" {
+		return owner == r.user.Name, false
+	}
+	empty = true
+	for key := range keys {
+		if empty = false; r.user.AllowsKey(access.Write, r.Group, key) {
+			return true, false
+		}
+	}
+	return empty, empty
+}
+
+// allowsAll reports whether the caller has one of some rights on each key.
+func (r *Request) allowsAll(anyOf access.Right, keys [][]byte) bool {
+	return !slices.ContainsFunc(keys, func(key []byte) bool { return !r.user.AllowsKey(anyOf, r.Group, key) })
+}
+
+func (r *Request) notOwn(id model.LeaseID) error {
+	return rights.Denied("the user %s may not use the lease %d, which is another user's or has another user's keys",
+		r.user.Name, id)
+}
+
+// checkLeases fails unless the caller may use the leases that a write names. It sets
+// r.Session.Tenant, so that the entry is refused if they change before it is applied.
 func (s *Service) checkLeases(ctx context.Context, r *Request, g Group) error {
-	if r.Op != OpRevoke || r.user == nil || r.user.Allows(access.Write, g.Name, nil, nil) {
+	r.Session.Tenant = session.Tenant{}
+	if g.Store == nil || !r.tenant(access.Write) || !r.writes() {
 		return nil
 	}
-	lease, err := g.Store.LeaseStatus(ctx, r.Lease)
-	if err == nil && slices.ContainsFunc(lease.Keys, func(key []byte) bool { return !r.user.AllowsKey(access.Write, g.Name, key) }) {
-		err = rights.Denied("the user %s may not revoke the lease %d", r.user.Name, r.Lease)
+	if r.Session.ID == 0 && !slices.ContainsFunc(r.Needs(), func(n rights.Need) bool { return n.Lease != 0 }) {
+		return nil
+	}
+	tenant, certain, err := r.decideLeases(kvmachine.Of(g.Replica))
+	if !certain {
+		if err := s.reachGuarded(ctx, g, kv.Linearizable); err != nil {
+			return err
+		}
+		tenant, _, err = r.decideLeases(kvmachine.Of(g.Replica))
+	}
+	if g.Replica.Format() >= kvmachine.FormatOwners {
+		r.Session.Tenant = tenant
 	}
 	return err
+}
+
+// decideLeases applies the rules to the leases as a machine has them. The decision is certain if it
+// stands even though the machine may be behind.
+func (r *Request) decideLeases(m *kvmachine.Machine) (tenant session.Tenant, certain bool, err error) {
+	tenant.User = r.user.Name
+	if r.Op == OpRevoke {
+		lease, _ := m.LeaseStatus(r.Lease) // The store reports one that is missing.
+		if owns, _ := r.owns(lease.Owner, slices.Values(lease.Keys)); !owns || !r.allowsAll(access.Write, lease.Keys) {
+			return tenant, false, r.notOwn(r.Lease)
+		}
+		tenant.Keys = kvmachine.KeysDigest(lease.Keys)
+	}
+	certain = r.Op != OpRevoke
+	use := func(id model.LeaseID, asSession bool) {
+		if id == 0 || err != nil {
+			return
+		}
+		owner, found := kvmachine.LeaseOwner(m, id)
+		owns, empty := r.owns(owner, kvmachine.LeaseKeys(m, id))
+		if !owns {
+			err = r.notOwn(id)
+		}
+		// Sessions usually have no keys, and their writes can't reach any.
+		certain = certain && found && owns && (!empty || asSession)
+	}
+	use(model.LeaseID(r.Session.ID), true)
+	for _, n := range r.Needs() {
+		use(n.Lease, false)
+	}
+	return tenant, certain, err
 }
 
 // InspectLease is the call of OpInspectLease. It returns the lease's keys only if asked to.
 func (r *Request) InspectLease(ctx context.Context, g Group, withKeys bool) (model.LeaseStatus, error) {
 	lease, err := g.Store.LeaseStatus(ctx, r.Lease)
+	if err == nil && r.tenant(access.Write) && r.tenant(access.Read) {
+		owns, _ := r.owns(lease.Owner, slices.Values(lease.Keys))
+		if !owns || withKeys && !r.allowsAll(access.Read|access.Write, lease.Keys) {
+			err = r.notOwn(r.Lease)
+		}
+	}
 	if !withKeys {
 		lease.Keys = nil
-	}
-	if r.user != nil && slices.ContainsFunc(lease.Keys, func(key []byte) bool { return !r.user.AllowsKey(access.Read, g.Name, key) }) {
-		err = rights.Denied("the user %s may not inspect the lease %d", r.user.Name, r.Lease)
 	}
 	return lease, err
 }
 
-// ListLeases is the call of OpListLeases.
-func (r *Request) ListLeases(ctx context.Context, g Group) ([]kv.LeaseStatus, error) {
-	return g.Store.Leases(ctx)
+// ListLeases is the call of OpListLeases. A tenant sees only its own.
+func (r *Request) ListLeases(ctx context.Context, g Group) ([]model.LeaseStatus, error) {
+	all, err := g.Store.Leases(ctx)
+	if err != nil || !r.tenant(access.Write) || !r.tenant(access.Read) {
+		return all, err
+	}
+	return slices.DeleteFunc(all, func(l model.LeaseStatus) bool {
+		owns, empty := r.owns(l.Owner, kvmachine.LeaseKeys(kvmachine.Of(g.Replica), l.ID))
+		return !owns || empty
+	}), nil
 }

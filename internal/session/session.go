@@ -13,6 +13,16 @@ type Write struct {
 	// Allowed is one more than the version of the access state (package kv/access) that allowed the
 	// write: it is refused if there is a newer one by then. 0: whoever writes may do everything.
 	Allowed uint64
+	// Tenant is set if the write uses leases, and its user is limited to its own.
+	Tenant Tenant
+}
+
+// Tenant is what a node relied on when it let a user use leases. It needs entry format 5.
+type Tenant struct {
+	// User must be the owner of each lease that has one.
+	User string
+	// Keys is the digest of the keys that a lease must have to be revoked.
+	Keys [32]byte
 }
 
 type key struct{}

@@ -1,0 +1,163 @@
+package etcd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/service"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// listed returns the leases that a caller sees, which must be the same at both ports.
+func (c *connections) listed() (ids []uint64) {
+	var native rpc.LeasesResult
+	require.NoError(c.t, c.native.Call(c.ctx, "kv", rpc.VerbLeases, &rpc.LeasesArgs{}, &native))
+	etcds, err := pb.NewLeaseClient(c.grpc).LeaseLeases(c.ctx, &pb.LeaseLeasesRequest{})
+	require.NoError(c.t, err)
+	require.Len(c.t, etcds.Leases, len(native.Leases))
+	for i, l := range native.Leases {
+		require.EqualValues(c.t, l.ID, etcds.Leases[i].ID)
+		ids = append(ids, l.ID)
+	}
+	return ids
+}
+
+func TestATenantListsOnlyItsOwnLeases(t *testing.T) {
+	t.Parallel()
+	p := openPorts(t, kvmachine.FormatAccess, io.Discard)
+	alice, bob := p.as("alice"), p.as("bob")
+	old, oldEmpty := alice.grant("a/old"), alice.grant()
+	require.NoError(t, p.store.RaiseFormat(t.Context(), node.HighestFormat))
+	owned, bobs := alice.grant(), bob.grant("b/key")
+	require.Equal(t, []uint64{old, owned}, alice.listed())
+	require.Equal(t, []uint64{bobs}, bob.listed())
+	require.Equal(t, []uint64{old, oldEmpty, owned, bobs}, p.as("root").listed())
+}
+
+func TestATenantCannotTakeOverAnEmptyLease(t *testing.T) {
+	t.Parallel()
+	p := openPorts(t, node.HighestFormat, io.Discard)
+	alice, bob := p.as("alice"), p.as("bob")
+	lease := alice.grant()
+	require.True(t, denied(bob.call("kv", rpc.VerbPut, &rpc.PutArgs{Key: []byte("b/key"), Lease: lease})))
+	require.True(t, denied(bob.call("kv", rpc.VerbRevoke, &rpc.RevokeArgs{Lease: lease})))
+	require.NoError(t, alice.call("kv", rpc.VerbRevoke, &rpc.RevokeArgs{Lease: lease}))
+}
+
+func TestATenantKeepsTheLeaseOfItsKey(t *testing.T) {
+	t.Parallel()
+	p := openPorts(t, node.HighestFormat, io.Discard)
+	alice := p.as("alice")
+	roots, own := p.as("root").grant("a/key"), alice.grant()
+	keep := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, IgnoreLease: true}}
+	txn := &pb.TxnRequest{Success: []*pb.RequestOp{{Request: keep}, etcdPut([]byte("a/other"), own)}}
+	ctx, cancel := context.WithTimeout(alice.ctx, time.Minute)
+	defer cancel()
+	_, err := pb.NewKVClient(alice.grpc).Txn(ctx, txn)
+	require.NoError(t, err)
+	item, err := p.store.Get(ctx, key)
+	require.NoError(t, err)
+	require.EqualValues(t, roots, item.Lease)
+}
+
+// Each change comes after the service has allowed alice's request, and before its entry.
+func TestALeaseThatChangesAfterTheCheckIsDecidedAgain(t *testing.T) {
+	t.Parallel()
+	p := openPorts(t, kvmachine.FormatAccess, io.Discard)
+	alice, bob, bobsKey := p.as("alice"), p.as("bob"), []byte("b/key")
+	ownerless := alice.grant()
+	require.NoError(t, p.store.RaiseFormat(t.Context(), node.HighestFormat))
+	attach := func(c *connections) func(uint64) {
+		return func(id uint64) { require.NoError(t, c.call("kv", rpc.VerbPut, &rpc.PutArgs{Key: bobsKey, Lease: id})) }
+	}
+	regrant := func(id uint64) {
+		require.NoError(t, p.store.Revoke(t.Context(), kv.LeaseID(id)))
+		require.NoError(t, bob.call("kv", rpc.VerbGrant, &rpc.GrantArgs{Lease: id, TTL: time.Hour}))
+		attach(bob)(id)
+	}
+	for i, c := range []struct {
+		op     service.Op
+		lease  uint64
+		change func(uint64)
+	}{
+		{service.OpRevoke, ownerless, attach(bob)},
+		{service.OpRevoke, alice.grant(), attach(p.as("root"))},
+		{service.OpRevoke, alice.grant(), regrant},
+		{service.OpRenew, alice.grant(), regrant},
+		{service.OpPut, alice.grant(), regrant},
+		{service.OpTxn, alice.grant(), regrant},
+		{service.OpDelete, alice.grant(), regrant},
+	} {
+		id, calls := kv.LeaseID(c.lease), 0
+		r := service.Request{Op: c.op, Group: "kv", Key: key, Lease: id}
+		r.Who.Name = "alice"
+		txn := kv.If().Then(kv.PutWith(key, nil, kv.PutOptions{Lease: id}))
+		if c.op == service.OpTxn {
+			r.Txn = (*service.StoreTxn)(&txn)
+		} else if c.op == service.OpDelete {
+			r.Session.ID, r.Session.Sequence, r.Session.Acknowledged = c.lease, 1, 1
+		}
+		_, err := service.Do(t.Context(), p.etcd.svc, &r, func(ctx context.Context, g service.Group) (any, error) {
+			if calls++; calls > 1 {
+				return nil, fmt.Errorf("allowed again")
+			}
+			switch c.change(c.lease); c.op {
+			case service.OpRevoke:
+				return nil, g.Store.Revoke(ctx, id)
+			case service.OpRenew:
+				return nil, g.Store.KeepAlive(ctx, id)
+			case service.OpPut:
+				return g.Store.PutWith(ctx, key, nil, kv.PutOptions{Lease: id})
+			case service.OpTxn:
+				return g.Store.Txn(ctx, txn)
+			}
+			return g.Store.Delete(ctx, key)
+		})
+		require.True(t, denied(err), "case %d: %v", i, err)
+		lease, err := p.store.LeaseStatus(t.Context(), id)
+		require.NoError(t, err, "case %d", i)
+		require.Equal(t, [][]byte{bobsKey}, lease.Keys, "case %d", i)
+	}
+}
+
+func TestRefusalsAreCountedByPortAndLoggedAtABoundedRate(t *testing.T) {
+	t.Parallel()
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	require.NoError(t, err)
+	t.Cleanup(func() { log.Close() })
+	p := openPorts(t, node.HighestFormat, log)
+	bob := p.as("bob")
+	for i := range 30 {
+		key := fmt.Append(nil, "a/", i)
+		require.True(t, denied(viaEtcd("KV/Put", &pb.PutRequest{Key: key}).send(bob)))
+		require.True(t, denied(bob.call("kv", rpc.VerbPut, &rpc.PutArgs{Key: key})))
+	}
+	require.Error(t, viaEtcd("KV/Put", &pb.PutRequest{}).send(bob))
+	require.NoError(t, viaEtcd("KV/Put", &pb.PutRequest{Key: []byte("b/key")}).send(bob))
+	metrics, err := bob.page("/metrics")
+	require.NoError(t, err)
+	counted := regexp.MustCompile(`(?m)^ledgerkv_port_requests_total\{.*"put".*$`).FindAllString(metrics, -1)
+	require.ElementsMatch(t, []string{
+		`ledgerkv_port_requests_total{port="client",verb="put",code="denied"} 30`,
+		`ledgerkv_port_requests_total{port="etcd",verb="put",code="denied"} 30`,
+		`ledgerkv_port_requests_total{port="etcd",verb="put",code="bad request"} 1`,
+		`ledgerkv_port_requests_total{port="etcd",verb="put",code="ok"} 1`,
+	}, counted)
+	require.NoError(t, p.etcd.opts.Server.Close()) // It flushes the log.
+	text, err := os.ReadFile(log.Name())
+	require.NoError(t, err)
+	require.Equal(t, 10, strings.Count(string(text), service.Denied))
+}
