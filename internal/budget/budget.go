@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // DefaultBytes and MinBytes are the default and the smallest size that a node's settings accept.
@@ -41,8 +42,8 @@ var kindNames = [kinds]string{"requests", "answers", "streams", "waiting"}
 // Budget is the memory of one node for its clients. It is safe for concurrent use.
 type Budget struct {
 	size int
-	// loads has a token for each running call of Load.
-	loads chan struct{}
+	// loads has a token for each running call of Load, and diskReads for each of FromDisk.
+	loads, diskReads chan struct{}
 
 	mu    sync.Mutex
 	pools [kinds]pool
@@ -77,12 +78,15 @@ type claim struct {
 // and answers the rest. Streams may take two thirds of the size in addition.
 func New(size int) *Budget {
 	size = cmp.Or(size, DefaultBytes)
-	return &Budget{size: size, loads: make(chan struct{}, maxLoads), conns: map[*Conn]struct{}{}, pools: [kinds]pool{
+	b := &Budget{size: size, conns: map[*Conn]struct{}{}, loads: make(chan struct{}, maxLoads)}
+	b.diskReads = make(chan struct{}, max(minDiskReads, 4*runtime.GOMAXPROCS(0)))
+	b.pools = [kinds]pool{
 		requests: {size: size / 4, share: size / 6},
 		answers:  {size: size - size/4, share: size / 6},
 		streams:  {size: size / 3 * 2, share: size / 3},
 		waiting:  {size: size / 8, share: size / 12},
-	}}
+	}
+	return b
 }
 
 // Validate checks a size from a node's settings. 0 means the default.

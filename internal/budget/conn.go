@@ -1,6 +1,7 @@
 package budget
 
 import (
+	"runtime"
 	"slices"
 	"time"
 )
@@ -17,6 +18,8 @@ const (
 type Conn struct {
 	budget *Budget
 	evict  func()
+	// diskReads has a token for each of the connection's disk reads.
+	diskReads chan struct{}
 
 	// The rest is guarded by budget.mu.
 	held  [kinds]int
@@ -35,7 +38,7 @@ type turn struct {
 // Conn adds a connection, which must be closed. evict has to end the connection soon. It is called
 // with the budget's lock held, so it must not block, and never after Close has returned.
 func (b *Budget) Conn(evict func()) *Conn {
-	c := &Conn{budget: b, evict: evict}
+	c := &Conn{budget: b, evict: evict, diskReads: make(chan struct{}, cap(b.diskReads)/4)}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.conns[c] = struct{}{}
@@ -98,12 +101,17 @@ func (c *Conn) due() time.Time {
 func (b *Budget) reapSoon() {
 	if !b.reaping {
 		b.reaping = true
-		time.AfterFunc(reapInterval, b.reap)
+		due := time.Now().Add(reapInterval)
+		time.AfterFunc(reapInterval, func() {
+			runtime.Gosched() // waits for a processor, as the goroutines that serve clients do
+			b.reap(time.Since(due))
+		})
 	}
 }
 
-// reap evicts as many slow connections as it takes to serve those that wait or were refused.
-func (b *Budget) reap() {
+// reap evicts as many slow connections as it takes to serve those that wait or were refused. lag
+// is how late the node runs its goroutines, which is not the clients' fault.
+func (b *Budget) reap(lag time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.reaping = false
@@ -120,10 +128,10 @@ func (b *Budget) reap() {
 			b.reapSoon()
 		}
 	}
-	for _, c := range b.slowConns() {
+	for _, c := range b.slowConns(time.Now().Add(-4 * lag)) {
 		inTheWay := false
 		for k, held := range c.held {
-			inTheWay = inTheWay || short[k] > 0 && held > 0
+			inTheWay = inTheWay || short[k] > 0 && held > allowance
 		}
 		if !inTheWay {
 			continue
@@ -139,9 +147,8 @@ func (b *Budget) reap() {
 	}
 }
 
-// slowConns returns the connections that are overdue, the slowest first. REQUIRES: mu.
-func (b *Budget) slowConns() (slow []*Conn) {
-	now := time.Now()
+// slowConns returns the connections that were overdue at now, the slowest first. REQUIRES: mu.
+func (b *Budget) slowConns(now time.Time) (slow []*Conn) {
 	for c := range b.conns {
 		if c.first != nil && c.due().Before(now) {
 			slow = append(slow, c)

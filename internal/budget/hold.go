@@ -121,7 +121,9 @@ func (h *Hold) Send(bytes int) error {
 	if bytes > 2*smallAnswer {
 		small, large = 0, min(small, b.pools[answers].size)
 	}
-	if !b.try(h, answers, large) {
+	if large <= h.held[answers]+smallAnswer { // Overhead covers the header
+		b.set(h, answers, large)
+	} else if !b.try(h, answers, large) {
 		return b.refuse(answers, large)
 	}
 	b.set(h, requests, small)

@@ -10,6 +10,8 @@ const (
 	eagerBytes = 16 << 20
 	// maxLoads is how many calls of Load read at once. Their results are not reserved yet.
 	maxLoads = 4
+	// minDiskReads is how many calls of FromDisk run at once on a machine with few processors.
+	minDiskReads = 16
 )
 
 // reading is the state of a hold's reads. It belongs to the hold's owner.
@@ -66,6 +68,21 @@ func Load[T any](ctx context.Context, load func(*Hold) (T, error)) (T, error) {
 		}
 		return load(h)
 	})
+}
+
+// FromDisk calls read, which is a short read from an engine on disk. Such an engine loads whole blocks
+// before it knows what to charge, so only some reads run at once, and a quarter of them for one
+// connection. A nil hold has no limit.
+func (h *Hold) FromDisk(read func() error) error {
+	if h != nil {
+		h.conn.diskReads <- struct{}{}
+		h.conn.budget.diskReads <- struct{}{}
+		defer func() {
+			<-h.conn.budget.diskReads
+			<-h.conn.diskReads
+		}()
+	}
+	return read()
 }
 
 // Charge reserves memory for items of an answer whose keys and values have so many bytes. It doesn't

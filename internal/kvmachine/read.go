@@ -33,8 +33,10 @@ func GetInto(
 ) (err error) {
 	memory, ok := m.engine.(*btree.Engine)
 	if !ok || revision != model.Latest {
-		*result, err = m.getInView(hold, buf, key, revision)
-		return err
+		return m.inTurn(hold, func() (err error) {
+			*result, err = m.getInView(hold, buf, key, revision)
+			return err
+		})
 	}
 	// Closing this engine does not disturb a running read, so m.open is not needed.
 	var found btree.Lookup
@@ -85,6 +87,19 @@ func (m *Machine) Range(ctx context.Context, opts model.RangeOptions) (model.Ran
 	return result, errors.Join(err, view.Close())
 }
 
+// inTurn runs a short read of the engine; see budget.Hold.FromDisk.
+func (m *Machine) inTurn(hold *budget.Hold, read func() error) error {
+	if _, inMemory := m.engine.(*btree.Engine); inMemory {
+		return read()
+	}
+	return hold.FromDisk(read)
+}
+
+// readStep is ifOpen within inTurn.
+func (m *Machine) readStep(hold *budget.Hold, read func() error) error {
+	return m.inTurn(hold, func() error { return m.ifOpen(read) })
+}
+
 // ifOpen runs f while the machine can't be closed, or fails with statemachine.ErrClosed.
 func (m *Machine) ifOpen(f func() error) error {
 	m.open.RLock()
@@ -122,7 +137,7 @@ func newScan(view statemachine.View, hold *budget.Hold, opts model.RangeOptions,
 // run reads all steps, unless ctx is done or the machine is closed.
 func (r *rangeScan) run(ctx context.Context, m *Machine) error {
 	for r.more {
-		if err := m.ifOpen(r.step); err != nil {
+		if err := m.readStep(r.sink.hold, r.step); err != nil {
 			return err
 		}
 		if err := ctx.Err(); r.more && err != nil {

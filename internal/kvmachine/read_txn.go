@@ -1,10 +1,10 @@
 package kvmachine
 
 import (
-	"slices"
 	"context"
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -25,7 +25,7 @@ func (m *Machine) ReadTxn(ctx context.Context, t model.Txn) (result model.TxnRes
 	r := &txnReader{machine: m, view: view, hold: budget.From(ctx),
 		rangeBytes: model.MaxTxnReadBytes, getBytes: model.MaxTxnReadBytes}
 	var taken branch
-	err = m.ifOpen(func() (err error) {
+	err = m.readStep(r.hold, func() (err error) {
 		taken, err = chooseBranch(r, &t)
 		return err
 	})
@@ -71,7 +71,7 @@ func (r *txnReader) readOp(ctx context.Context, op *model.Op, result *model.OpRe
 		result.Range, err = r.readRange(ctx, op.Range)
 		return err
 	}
-	return r.machine.ifOpen(func() error {
+	return r.machine.readStep(r.hold, func() error {
 		item, found, err := r.view.Get(op.Key)
 		if err != nil || !found {
 			return err
@@ -106,9 +106,9 @@ func ChargeResults(m *Machine, hold *budget.Hold, t *model.Txn) error {
 	if err != nil {
 		return err
 	}
-	defer m.open.RUnlock()
+	m.open.RUnlock()
 	r := resultMeter{view: view, hold: hold, left: 2 * model.MaxTxnReadBytes}
-	return errors.Join(r.txn(t), view.Close())
+	return errors.Join(m.readStep(hold, func() error { return r.txn(t) }), view.Close())
 }
 
 // returnsItems reports whether a transaction has a get or a range.
