@@ -61,7 +61,7 @@ func TestEveryLabelHasASeriesFromTheStart(t *testing.T) {
 	for v := range constants(t, "../../internal/wire/rpc/verbs.go", "Verb") {
 		verb := rpc.Verb(v + 1)
 		has("verb", verb.String())
-		for code := range constants(t, "../../internal/wire/rpc/verbs.go", "Code") {
+		for code := range constants(t, "../../internal/wire/rpc/codes.go", "Code") {
 			has("code", rpc.Code(code).String())
 			require.Contains(t, text, `ledgerkv_requests_total{verb="`+verb.String()+`",code="`+rpc.Code(code).String()+`"} 0`+"\n")
 		}

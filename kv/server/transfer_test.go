@@ -31,7 +31,11 @@ func TestATransferWhoseNodeClosesIsUncertain(t *testing.T) {
 		answered <- leads.conn.Call(c.context(), "kv", rpc.VerbTransfer, &rpc.TransferArgs{To: string(follows.id)}, &rpc.Empty{})
 	}()
 	require.Eventually(t, func() bool { // a leader that hands over refuses changes
-		return errors.Is(leads.node.Group("kv").CheckMemberChanges(t.Context(), nil), node.ErrNotLeader)
+		change, err := leads.node.Group("kv").SubmitChange(nil, nil)
+		if err == nil {
+			_, err = change.Wait(t.Context())
+		}
+		return errors.Is(err, node.ErrNotLeader)
 	}, patience, time.Millisecond)
 	require.NoError(t, leads.node.Close())
 
