@@ -65,6 +65,19 @@ func (l *Ledger) Restart() raft.Restart {
 	return l.idx.restart(l.hard)
 }
 
+// Configurations returns copies of the base's configuration and of those in the log, ascending,
+// committed or not. The first has the base's id. Any goroutine; it never touches the disk.
+func (l *Ledger) Configurations() []raft.ConfigurationEntry {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	base := raft.ConfigurationEntry{ID: l.idx.base.ID, Configuration: l.idx.base.Configuration}
+	all := append([]raft.ConfigurationEntry{base}, l.idx.configs...)
+	for i := range all {
+		all[i].Configuration = all[i].Configuration.Clone()
+	}
+	return all
+}
+
 // Trims are the trim entries that the log holds, ascending, committed or not. Any goroutine.
 func (l *Ledger) Trims() []TrimEntry {
 	l.mu.Lock()

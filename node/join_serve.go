@@ -142,9 +142,9 @@ func (n *Node) isAlive(id NodeID) bool {
 
 // checkFormerMember refuses a node whose ID this replica's log shows as added and removed again.
 func (r *replica) checkFormerMember(h transport.Hello) (joinRefusal, error) {
-	commit, log := raft.Index(r.progress.commit.load()), r.ledger.Restart()
-	former, isMember := log.Base.Configuration.Member(h.Node)
-	for _, e := range log.Configurations {
+	commit, log := raft.Index(r.progress.commit.load()), r.ledger.Configurations()
+	former, isMember := log[0].Configuration.Member(h.Node)
+	for _, e := range log[1:] {
 		if m, has := e.Configuration.Member(h.Node); e.ID.Index <= commit {
 			if isMember = has; has {
 				former = m
