@@ -78,6 +78,23 @@ func TestOnlyALostMemberIsReplaced(t *testing.T) {
 	})
 }
 
+// A host keeps running when one of its groups is damaged, and may lead the others.
+func TestAMemberThatCannotOpenOneGroupLetsNodesJoin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openToJoin(t)
+		c.stop("n3")
+		all, opts := c.groups, c.options("n3")
+		c.groups, opts.AllowJoin = all[:1], true
+		c.startWith(opts)
+		c.groups = all
+		time.Sleep(time.Second)
+		require.NoError(t, c.leader("kv").Transfer(testContext(t), "n3"))
+
+		require.NoError(t, c.seed("n4", "").WaitJoined(testContext(t)))
+		c.requireVoters("n4", "n1", "n2", "n3", "n4")
+	})
+}
+
 func TestARefusedNodeIsToldWhy(t *testing.T) {
 	for reason, start := range map[string]func(t *testing.T) (*testCluster, *node.Node){
 		"set AllowJoin": func(t *testing.T) (*testCluster, *node.Node) {

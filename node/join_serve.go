@@ -112,7 +112,8 @@ func (n *Node) checkJoinGroups(h transport.Hello, theirs []joinGroup) (joinRefus
 		}
 	}
 	for _, g := range theirs {
-		if n.replica(g.ID) == nil { // it may still be opening that one
+		// A group that is damaged here must not block the others. One that is missing may be created soon.
+		if held, _ := n.holdsGroup(g.held()); !held {
 			return refusedForNow, fmt.Errorf("%s has %v, and %s does not: open the same groups on every node", h.Node, g.held(), n.opts.ID)
 		}
 	}
