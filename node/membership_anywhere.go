@@ -132,9 +132,11 @@ func (g *Group) awaitConfiguration(ctx context.Context, id EntryID) {
 	}
 }
 
-// hasLeft reports whether this replica knows that its node was removed from the group.
+// hasLeft reports whether this replica knows that its node was removed from the group. A node that
+// joins also sees configurations without itself, until it has caught up with the one that adds it.
 func (r *replica) hasLeft() bool {
-	return len(r.configuration.Load().Configuration.Members) > 0 && !r.isMember()
+	wasMember := !r.node.joined || r.status.directoryNamed.Load() || r.status.removed.Load()
+	return wasMember && len(r.configuration.Load().Configuration.Members) > 0 && !r.isMember()
 }
 
 // isMember reports whether this node is a member of the group, as far as the replica knows.

@@ -2,12 +2,14 @@ package node_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -102,6 +104,32 @@ func TestARefusalByOneGroupChangesNone(t *testing.T) {
 		// n3 is in one group only, and finds the other one's leader among its peers.
 		require.NoError(t, c.changeAll("n3", nil, node.MemberChange{Kind: raft.AddVoter, ID: "n3", Address: "memory:n3"}))
 		c.requireVoters("n2", "n1", "n2", "n3")
+	})
+}
+
+// A new node replays configurations from before it was added. They don't mean that it was removed.
+func TestANodeThatIsCatchingUpCanRemoveItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := logGroup()
+		log.AppendBytes, log.UnsyncedBytes = 4096, 64<<10
+		c := newTestCluster(t, 3, log)
+		c.startAll()
+		leader := c.leader("log")
+		changeMember(testContext(t), t, leader, node.MemberChange{Kind: raft.SetPriority, ID: "n1", Priority: 1})
+		for range 128 {
+			c.propose("log", strings.Repeat("x", 8<<10))
+		}
+		small, opts := disk.New(9), c.options("n4")
+		small.SetCapacity(512 << 10)
+		opts.Join, opts.Peers, opts.FS = true, nil, small
+		g := c.startWith(opts).Group("log")
+		changeMember(testContext(t), t, leader, node.MemberChange{Kind: raft.AddLearner, ID: "n4", Address: "memory:n4"})
+		time.Sleep(time.Second)
+		require.Equal(t, 3, len(g.Members().Configuration.Members), "n4 has no room for the entry that adds it")
+		require.Len(t, leader.Members().Configuration.Members, 4)
+
+		changeMember(testContext(t), t, g, remove("n4"))
+		require.Len(t, leader.Members().Configuration.Members, 3)
 	})
 }
 

@@ -14,9 +14,8 @@ type memberTrust struct {
 	node          *Node
 	log           *slog.Logger
 	configuration *atomic.Pointer[raft.ConfigurationEntry]
+	status        *status
 
-	// directoryNamed: a configuration in the log has named this node's directory.
-	directoryNamed bool
 	// distrusted are the members that this node knows by another directory than the configuration does.
 	distrusted map[raft.NodeID]bool
 }
@@ -34,7 +33,9 @@ func (mt *memberTrust) checkDirectories() {
 			continue
 		}
 		if x.directory == UUID(m.Directory) {
-			mt.directoryNamed = mt.directoryNamed || m.ID == mt.node.opts.ID
+			if m.ID == mt.node.opts.ID {
+				mt.status.directoryNamed.Store(true)
+			}
 			continue
 		}
 		mt.log.Error("a member is known here by another directory; nothing that it says is believed, choose a new id for it", "member", m.ID,
@@ -121,7 +122,7 @@ func (mc *memberChanges) missingDirectories(current raft.Configuration) (naming 
 // belongs to another directory. A member that was named and is being removed may still ask for
 // votes, as its log may keep every other candidate from winning (docs/safety.md).
 func (mt *memberTrust) withoutVoteRequests(messages []raft.Message) []raft.Message {
-	if mt.directoryNamed || !mt.node.joined {
+	if !mt.node.joined || mt.status.directoryNamed.Load() {
 		return messages
 	}
 	return slices.DeleteFunc(messages, func(m raft.Message) bool { return m.Type == raft.MsgPreVote || m.Type == raft.MsgVote })

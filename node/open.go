@@ -137,7 +137,7 @@ func (r *replica) openCore(ages *ageTracker) error {
 	}
 	r.driver = newDriver(r, core, ages)
 	core.DiskStalled(r.snapshots.lostState.Load() != nil) // then it leaves leadership to others
-	r.driver.trust.directoryNamed = r.node.directoryWasNamed(&at)
+	r.status.directoryNamed.Store(r.node.directoryWasNamed(&at))
 	entry := core.Configuration()
 	r.configuration.Store(&entry)
 	r.driver.trust.checkDirectories()

@@ -104,7 +104,7 @@ func newDriver(r *replica, core *raft.Core, ages *ageTracker) *driver {
 	d.members = memberChanges{r: r, node: n, driver: d, core: core, ledger: l}
 	d.format = formatState{r: r, driver: d, core: core, ledger: l, proposer: &d.proposer,
 		starting: r.opts.NewestFormat && !n.joined && l.Last().Index == 0, logged: l.Format()}
-	d.trust = memberTrust{node: n, log: r.log, configuration: &r.configuration}
+	d.trust = memberTrust{node: n, log: r.log, configuration: &r.configuration, status: &r.status}
 	d.maintenance = maintenance{r: r, driver: d}
 	return d
 }

@@ -75,6 +75,8 @@ type progress struct {
 type status struct {
 	// removed: a committed configuration leaves this node out. quiet: see raft.Config.QuietAfter.
 	removed, quiet atomic.Bool
+	// directoryNamed: a configuration in the log has named this node's directory.
+	directoryNamed atomic.Bool
 	// refusedBecause is why the leader's last entries were refused, nil when they were taken.
 	refusedBecause atomic.Pointer[error]
 }
