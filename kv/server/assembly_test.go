@@ -43,7 +43,7 @@ func TestEveryFamilyMovesHoweverTheNodeIsAssembled(t *testing.T) {
 	idle := strings.Fields(`loop_stalled_seconds log_lines_dropped_total problems certificate_expiry_time_seconds
 		replica_disk_full replica_refuses_entries replica_damaged_pieces client_connections client_connections_max
 		client_connections_refused_total requests_total request_seconds etcd_request_seconds
-		memory_budget_refusals_total`)
+		memory_budget_refusals_total memory_budget_evictions_total memory_budget_used_bytes`)
 	ports := server.PortOptions{Client: "127.0.0.1:0"}
 	for _, assembly := range []string{"no port", "Frontend", "Ports", "New"} {
 		t.Run(assembly, func(t *testing.T) {
