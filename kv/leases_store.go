@@ -136,12 +136,12 @@ func (s *Store) LeaseStatus(ctx context.Context, id LeaseID) (_ LeaseStatus, err
 	if err := errors.Join(model.ValidateLease(id), s.reach(ctx, Linearizable)); err != nil {
 		return LeaseStatus{}, err
 	}
-	return budget.Load(ctx, func(hold *budget.Hold) (LeaseStatus, error) {
-		status, err := s.replica.Current().LeaseStatus(id)
-		for _, key := range status.Keys {
-			hold.Charge(1, len(key))
+	return budget.Read(ctx, func(hold *budget.Hold) (LeaseStatus, error) {
+		m := s.replica.Current()
+		if _, keys, keyBytes, err := kvmachine.LeaseSummary(m, id); err != nil || !hold.Charge(keys, keyBytes) {
+			return LeaseStatus{}, err
 		}
-		return status, err
+		return m.LeaseStatus(id)
 	})
 }
 

@@ -279,6 +279,20 @@ func (m *Machine) LeaseStatus(id model.LeaseID) (model.LeaseStatus, error) {
 	return status, nil
 }
 
+// LeaseSummary is m.LeaseStatus without the keys. It returns their number and total size instead.
+func LeaseSummary(m *Machine, id model.LeaseID) (status model.LeaseStatus, keys, keyBytes int, err error) {
+	m.leases.mu.RLock()
+	defer m.leases.mu.RUnlock()
+	l := m.leases.byID[id]
+	if l == nil {
+		return status, 0, 0, model.NoLease(id)
+	}
+	for key := range l.keys {
+		keyBytes += len(key)
+	}
+	return m.leases.status(l), len(l.keys), keyBytes, nil
+}
+
 // LeaseOwner returns the user who granted a lease; see model.LeaseStatus.Owner. Safe from any
 // goroutine.
 func LeaseOwner(m *Machine, id model.LeaseID) (owner string, found bool) {

@@ -35,8 +35,26 @@ func openTenant(b []byte) (t session.Tenant, size int) {
 	return session.Tenant{Keys: [sha256.Size]byte(b), User: string(b[tenantHeaderSize:size])}, size
 }
 
-// KeysDigest returns session.Tenant.Keys for the keys of a lease, which are in ascending order.
-func KeysDigest[K string | []byte](keys []K) [sha256.Size]byte {
+// LeaseDigest returns session.Tenant.Keys for a lease; a missing lease has no keys. It returns false
+// if allowed does so for a key. allowed must not keep the key. Safe from any goroutine.
+func LeaseDigest(m *Machine, id model.LeaseID, allowed func(key []byte) bool) (_ [sha256.Size]byte, ok bool) {
+	var keys []string
+	m.leases.mu.RLock()
+	if l := m.leases.byID[id]; l != nil {
+		keys = l.sortedKeys()
+	}
+	m.leases.mu.RUnlock()
+	var key []byte
+	for _, k := range keys {
+		if key = append(key[:0], k...); !allowed(key) {
+			return [sha256.Size]byte{}, false
+		}
+	}
+	return keysDigest(keys), true
+}
+
+// keysDigest returns the digest of keys, which are in ascending order.
+func keysDigest(keys []string) [sha256.Size]byte {
 	h, b := sha256.New(), []byte(nil)
 	for _, key := range keys {
 		b = append(binary.LittleEndian.AppendUint32(b[:0], uint32(len(key))), key...)
@@ -89,7 +107,7 @@ func (t *leaseTable) outdatedFor(c *command) bool {
 		return slices.ContainsFunc(c.leases, foreign)
 	case commandRevoke:
 		l := t.byID[c.lease]
-		return l != nil && (foreign(l.id) || KeysDigest(l.sortedKeys()) != tenant.Keys)
+		return l != nil && (foreign(l.id) || keysDigest(l.sortedKeys()) != tenant.Keys)
 	}
 	return false
 }

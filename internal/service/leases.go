@@ -40,11 +40,6 @@ func (r *Request) owns(owner string, keys iter.Seq[[]byte]) (owns, empty bool) {
 	return empty, empty
 }
 
-// allowsAll reports whether the caller has one of some rights on each key.
-func (r *Request) allowsAll(anyOf access.Right, keys [][]byte) bool {
-	return !slices.ContainsFunc(keys, func(key []byte) bool { return !r.user.AllowsKey(anyOf, r.Group, key) })
-}
-
 func (r *Request) notOwn(id model.LeaseID) error {
 	return rights.Denied("the user %s may not use the lease %d, which is another user's or has another user's keys",
 		r.user.Name, id)
@@ -60,31 +55,33 @@ func (s *Service) checkLeases(ctx context.Context, r *Request, g Group) error {
 	if r.Session.ID == 0 && !slices.ContainsFunc(r.Needs(), func(n rights.Need) bool { return n.Lease != 0 }) {
 		return nil
 	}
-	tenant, certain, err := r.decideLeases(kvmachine.Of(g.Replica))
-	if !certain {
+	certain, err := r.decideLeases(kvmachine.Of(g.Replica))
+	if !certain || r.Op == OpRevoke { // A revocation depends on all keys.
 		if err := s.reachGuarded(ctx, g, kv.Linearizable); err != nil {
 			return err
 		}
-		tenant, _, err = r.decideLeases(kvmachine.Of(g.Replica))
+		_, err = r.decideLeases(kvmachine.Of(g.Replica))
+	}
+	if err != nil {
+		return err
+	}
+	tenant, allowed := session.Tenant{User: r.user.Name}, true
+	if r.Op == OpRevoke {
+		mayWrite := func(key []byte) bool { return r.user.AllowsKey(access.Write, r.Group, key) }
+		if tenant.Keys, allowed = kvmachine.LeaseDigest(kvmachine.Of(g.Replica), r.Lease, mayWrite); !allowed {
+			return r.notOwn(r.Lease)
+		}
 	}
 	if g.Replica.Format() >= kvmachine.FormatOwners {
 		r.Session.Tenant = tenant
 	}
-	return err
+	return nil
 }
 
-// decideLeases applies the rules to the leases as a machine has them. The decision is certain if it
-// stands even though the machine may be behind.
-func (r *Request) decideLeases(m *kvmachine.Machine) (tenant session.Tenant, certain bool, err error) {
-	tenant.User = r.user.Name
-	if r.Op == OpRevoke {
-		lease, _ := m.LeaseStatus(r.Lease) // The store reports one that is missing.
-		if owns, _ := r.owns(lease.Owner, slices.Values(lease.Keys)); !owns || !r.allowsAll(access.Write, lease.Keys) {
-			return tenant, false, r.notOwn(r.Lease)
-		}
-		tenant.Keys = kvmachine.KeysDigest(lease.Keys)
-	}
-	certain = r.Op != OpRevoke
+// decideLeases fails unless the request's leases count as the caller's in a machine. The decision is
+// certain if it stands even though the machine may be behind. The store reports a missing lease.
+func (r *Request) decideLeases(m *kvmachine.Machine) (certain bool, err error) {
+	certain = true
 	use := func(id model.LeaseID, asSession bool) {
 		if id == 0 || err != nil {
 			return
@@ -101,22 +98,28 @@ func (r *Request) decideLeases(m *kvmachine.Machine) (tenant session.Tenant, cer
 	for _, n := range r.Needs() {
 		use(n.Lease, false)
 	}
-	return tenant, certain, err
+	return certain, err
 }
 
 // InspectLease is the call of OpInspectLease. It returns the lease's keys only if asked to.
-func (r *Request) InspectLease(ctx context.Context, g Group, withKeys bool) (model.LeaseStatus, error) {
-	lease, err := g.Store.LeaseStatus(ctx, r.Lease)
-	if err == nil && r.tenant(access.Write) && r.tenant(access.Read) {
-		owns, _ := r.owns(lease.Owner, slices.Values(lease.Keys))
-		if !owns || withKeys && !r.allowsAll(access.Read|access.Write, lease.Keys) {
-			err = r.notOwn(r.Lease)
-		}
+func (r *Request) InspectLease(ctx context.Context, g Group, withKeys bool) (lease model.LeaseStatus, err error) {
+	if withKeys {
+		lease, err = g.Store.LeaseStatus(ctx, r.Lease)
+	} else if _, err = g.Store.View(ctx, kv.GetOptions{}); err == nil { // View makes the read linearizable.
+		lease, _, _, err = kvmachine.LeaseSummary(kvmachine.Of(g.Replica), r.Lease)
 	}
+	if err != nil || !r.tenant(access.Write) || !r.tenant(access.Read) {
+		return lease, err
+	}
+	keys := slices.Values(lease.Keys)
 	if !withKeys {
-		lease.Keys = nil
+		keys = kvmachine.LeaseKeys(kvmachine.Of(g.Replica), r.Lease)
 	}
-	return lease, err
+	hidden := func(key []byte) bool { return !r.user.AllowsKey(access.Read|access.Write, r.Group, key) }
+	if owns, _ := r.owns(lease.Owner, keys); !owns || slices.ContainsFunc(lease.Keys, hidden) {
+		return model.LeaseStatus{}, r.notOwn(r.Lease)
+	}
+	return lease, nil
 }
 
 // ListLeases is the call of OpListLeases. A tenant sees only its own.

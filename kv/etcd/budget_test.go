@@ -30,6 +30,7 @@ import (
 // to k15, of 512 KiB each.
 type smallPort struct {
 	address string
+	store   *kv.Store
 	// memory is the budget of gRPC, and jsonMemory that of the gateway.
 	memory, jsonMemory *budget.Budget
 }
@@ -46,7 +47,7 @@ func serveSmall(t *testing.T) smallPort {
 	require.NoError(t, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	p := smallPort{address: l.Addr().String(), memory: budget.New(8 << 20), jsonMemory: s.svc.Budget}
+	p := smallPort{address: l.Addr().String(), store: store, memory: budget.New(8 << 20), jsonMemory: s.svc.Budget}
 	s.svc.Budget = p.memory
 	go s.Serve(l)
 	t.Cleanup(func() {
@@ -153,4 +154,25 @@ func TestTheGatewayCountsInTheBudget(t *testing.T) {
 		require.NotEqual(t, http.StatusOK, code)
 		require.Contains(t, string(text), problem)
 	}
+}
+
+func TestTheKeysOfALeaseNeedMemoryOnlyIfTheyAreAskedFor(t *testing.T) {
+	t.Parallel()
+	p := serveSmall(t)
+	lease, err := p.store.Grant(t.Context(), time.Hour)
+	require.NoError(t, err)
+	for batch := range 10 {
+		var puts []kv.Op
+		for i := range 100 {
+			puts = append(puts, kv.PutWith(fmt.Appendf(nil, "%04000d", 100*batch+i), nil, kv.PutOptions{Lease: lease}))
+		}
+		_, err := p.store.Txn(t.Context(), kv.If().Then(puts...))
+		require.NoError(t, err)
+	}
+	client := pb.NewLeaseClient(p.dial(t))
+	_, err = client.LeaseTimeToLive(t.Context(), &pb.LeaseTimeToLiveRequest{ID: int64(lease), Keys: true})
+	require.ErrorContains(t, err, "raise memory_budget")
+	left, err := client.LeaseTimeToLive(t.Context(), &pb.LeaseTimeToLiveRequest{ID: int64(lease)})
+	require.NoError(t, err)
+	require.EqualValues(t, 3600, left.GrantedTTL)
 }
