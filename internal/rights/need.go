@@ -87,16 +87,17 @@ var actions = map[access.Right]string{
 	access.Members: "change members or hand over leadership", access.Admin: "administrate",
 }
 
-// describe completes the sentence "the user may not".
+// describe completes the sentence "the user may not". It shortens keys, which may not be validated
+// yet and go into the log.
 func (n *Need) describe(group string) string {
 	text := actions[n.Right]
 	switch {
 	case n.scope == oneKey:
-		text += fmt.Sprintf(" %q", n.from)
+		text += fmt.Sprintf(" %.256q", n.from)
 	case n.scope == keyRange && n.to == nil:
-		text += fmt.Sprintf(" the keys from %q on", n.from)
+		text += fmt.Sprintf(" the keys from %.256q on", n.from)
 	case n.scope == keyRange:
-		text += fmt.Sprintf(" the keys from %q to %q", n.from, n.to)
+		text += fmt.Sprintf(" the keys from %.256q to %.256q", n.from, n.to)
 	}
 	if group != "" {
 		text += " in the group " + group

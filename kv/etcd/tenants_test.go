@@ -161,3 +161,12 @@ func TestRefusalsAreCountedByPortAndLoggedAtABoundedRate(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 10, strings.Count(string(text), service.Denied))
 }
+
+func TestADenialDoesNotRepeatALongKey(t *testing.T) {
+	t.Parallel()
+	bob := openPorts(t, node.HighestFormat, io.Discard).as("bob")
+	err := bob.call("kv", rpc.VerbPut, &rpc.PutArgs{Key: make([]byte, 1<<20)})
+	require.True(t, denied(err))
+	require.ErrorContains(t, err, "in the group kv")
+	require.Less(t, len(err.Error()), 2<<10)
+}
