@@ -2,9 +2,11 @@ package service
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/session"
@@ -149,8 +151,20 @@ func (t *StoreTxn) AppendNeeds(needs []rights.Need) []rights.Need {
 func (r *Request) ChangeAccess(ctx context.Context, g Group, seen uint64, changes []access.Change) (uint64, error) {
 	texts := make([]string, len(changes))
 	for i, c := range changes {
-		texts[i] = c.String()
+		texts[i] = describeChange(kvmachine.AccessOf(g.Replica), c)
 	}
 	r.Change = strings.Join(texts, "; ")
 	return g.Store.ChangeAccess(ctx, seen, changes...)
+}
+
+// describeChange returns a change as the audit log has it. The removal of a token names only a hash,
+// so it takes the state to tell whether that is a password's, which must not be logged.
+func describeChange(state *access.State, c access.Change) string {
+	if c.Kind != access.KindToken || c.Record != nil || len(c.Name) != len(access.TokenHash{}) {
+		return c.String()
+	}
+	if token, found := state.Token(access.TokenHash([]byte(c.Name))); found {
+		return fmt.Sprintf("remove token %q", token.ID())
+	}
+	return "remove an unknown token"
 }

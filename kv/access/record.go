@@ -77,7 +77,7 @@ func (c Change) salted() bool {
 }
 
 // String describes the change for logs, with as much of a damaged record as can be read. It reveals
-// nothing about a password.
+// nothing about a password that is set. For a RemoveToken it has TokenHash.ID, even of a password.
 func (c Change) String() string {
 	name, content := c.Name, ""
 	switch c.Kind {

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/ledgerkv/ledgerkv/internal/rights"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/server"
@@ -173,4 +174,23 @@ func TestQuotasOfAUserAtTheEtcdPort(t *testing.T) {
 		_, err := pb.NewKVClient(n.conn).Put(ctx, &pb.PutRequest{Key: []byte("k"), IgnoreValue: true})
 		require.ErrorIs(t, err, want, "a value that is kept is written again")
 	}
+}
+
+func TestARevokedPasswordStaysOutOfTheLog(t *testing.T) {
+	t.Parallel()
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	require.NoError(t, err)
+	t.Cleanup(func() { log.Close() })
+	p, hash := openPorts(t, 4, log), access.HashToken(releasedToken)
+	_, err = p.store.ChangeAccess(t.Context(), 0, access.SetToken(access.Password(root, hash, [16]byte{})))
+	require.NoError(t, err)
+	revoke := &rpc.ChangeAccessArgs{Changes: []rpc.AccessRecord{{Kind: uint8(access.KindToken), Name: hash[:], Removed: true}}}
+	for range 2 { // The second time there is no such record.
+		require.NoError(t, p.as(root).call("kv", rpc.VerbChangeAccess, revoke))
+	}
+	require.NoError(t, p.etcd.opts.Server.Close()) // It flushes the log.
+	text, err := os.ReadFile(log.Name())
+	require.NoError(t, err)
+	require.Contains(t, string(text), "password:root")
+	require.NotContains(t, string(text), hash.ID())
 }
