@@ -25,8 +25,9 @@ const (
 // in place of the password. It fails with rpc.CodeDenied if the name or the password is wrong, and
 // with rpc.CodeBusy if too many logins are waiting. REQUIRES: g is the store with the users.
 func (s *Service) Login(ctx context.Context, r *Request, g Group, name, password string) (token string, err error) {
-	if len(password) > maxPasswordBytes {
-		return "", rights.Denied("a login failed: the password has more than %d bytes", maxPasswordBytes)
+	if len(name) > access.MaxNameBytes || len(password) > maxPasswordBytes {
+		return "", rights.Denied("a login failed: expected a name of at most %d bytes and a password of at most %d",
+			access.MaxNameBytes, maxPasswordBytes)
 	}
 	state := kvmachine.AccessOf(g.Replica)
 	if password != "" {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -118,7 +119,7 @@ func TestLoginsBelowFormat5SuitOlderNodesAndStayOutOfTheLog(t *testing.T) {
 	token, err := n.login(root, "secret")
 	require.NoError(t, err)
 	require.Equal(t, releasedToken, token)
-	for _, wrong := range [][2]string{{root, "a guess"}, {"secret", root}} {
+	for _, wrong := range [][2]string{{root, "a guess"}, {"secret", root}, {strings.Repeat("n", 1<<20), "p"}} {
 		_, err = n.login(wrong[0], wrong[1])
 		require.ErrorIs(t, err, rpctypes.ErrGRPCAuthFailed)
 	}
@@ -126,6 +127,7 @@ func TestLoginsBelowFormat5SuitOlderNodesAndStayOutOfTheLog(t *testing.T) {
 	log, err := os.ReadFile(n.logFile)
 	require.NoError(t, err)
 	require.Contains(t, string(log), "wrong password for the user root")
+	require.Contains(t, string(log), "expected a name of at most 128 bytes")
 	for _, secret := range []string{"secret", "a guess", token[:8], access.HashToken(token).ID()} {
 		require.NotContains(t, string(log), secret)
 	}
