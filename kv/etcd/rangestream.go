@@ -21,6 +21,7 @@ func (k *keys) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingServer
 		if err := allowed(); err != nil { // the right may have been taken away before what was read
 			return err
 		}
+		request.RetryFor = 0 // Another attempt would send this part again.
 		return stream.Send(&pb.RangeStreamResponse{RangeResponse: part})
 	}
 	return k.run(stream.Context(), &request, func(ctx context.Context) error {

@@ -21,18 +21,24 @@ const snapshotPart = 64 << 10
 // clients expect: whole blocks, and their SHA-256. It is kept in a temporary file meanwhile, as its
 // length has to be told first, and a slow client must not outlast the store's history.
 func (m *maintenance) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_SnapshotServer) error {
-	file, err := os.CreateTemp("", "ledgerkv-snapshot-*.tmp")
-	if err != nil {
-		return fmt.Errorf("making a temporary file for the snapshot: %w", err)
-	}
-	_ = os.Remove(file.Name()) // Unix keeps it until it is closed
-	defer func() {
-		_ = file.Close() // nothing in it is of use any more
-		_ = os.Remove(file.Name())
-	}()
 	request := m.request(stream.Context(), service.OpBackup)
 	request.Level = &kv.Linearizable
-	err = m.run(stream.Context(), &request, func(ctx context.Context) error { return m.store.Backup(ctx, file) })
+	var file *os.File // It is created once the caller is allowed, and anew for each attempt.
+	discard := func() {
+		if file != nil {
+			_ = file.Close() // nothing in it is of use any more
+			_ = os.Remove(file.Name())
+		}
+	}
+	defer discard()
+	err := m.run(stream.Context(), &request, func(ctx context.Context) (err error) {
+		discard()
+		if file, err = os.CreateTemp("", "ledgerkv-snapshot-*.tmp"); err != nil {
+			return fmt.Errorf("making a temporary file for the snapshot: %w", err)
+		}
+		_ = os.Remove(file.Name()) // Unix keeps it until it is closed
+		return m.store.Backup(ctx, file)
+	})
 	if err != nil {
 		return err
 	}
