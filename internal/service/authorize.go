@@ -118,7 +118,7 @@ func (s *Service) Stream(r *Request) *rights.Stream {
 	if s.opts.Users == "" {
 		return nil
 	}
-	r.Log = s.opts.Lookup(r.Group).Log
+	r.Log = s.groupOf(r).Log
 	stream := rights.NewStream(r.Who, r.Group, r.Needs(), s.AccessState)
 	if r.Group != s.opts.Users { // Streams of that store end by themselves when its replica is behind.
 		stream.Stale = s.stale

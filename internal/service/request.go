@@ -29,6 +29,9 @@ type Request struct {
 	Caller
 	Op    Op
 	Group string
+	// Served, if not nil, is the group itself, for a port that serves only one. Options.Lookup may
+	// know it under another name, or not at all.
+	Served *Group
 	// Invalid is why the port could not decode or validate the request. Do returns it to any user.
 	Invalid error
 

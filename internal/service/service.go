@@ -81,7 +81,7 @@ func Do[T any](ctx context.Context, s *Service, r *Request, call func(context.Co
 	var err error
 	start := time.Now()
 	for again := true; again; {
-		g := s.opts.Lookup(r.Group)
+		g := s.groupOf(r)
 		err = s.attempt(ctx, r, g, func(ctx context.Context) (err error) {
 			result, err = call(ctx, g)
 			return err
@@ -99,6 +99,13 @@ func Do[T any](ctx context.Context, s *Service, r *Request, call func(context.Co
 		return none, err
 	}
 	return result, nil
+}
+
+func (s *Service) groupOf(r *Request) Group {
+	if r.Served != nil {
+		return *r.Served
+	}
+	return s.opts.Lookup(r.Group)
 }
 
 // attempt takes a request through the policies once.

@@ -33,7 +33,7 @@ func requiresLeader(ctx context.Context) bool {
 
 // request returns a request of the client that ctx belongs to.
 func (s *Server) request(ctx context.Context, op service.Op) service.Request {
-	r := service.Request{Op: op, Group: s.group.Name(), Forward: true, RetryFor: leaderWait}
+	r := service.Request{Op: op, Group: s.served.Name, Served: &s.served, Forward: true, RetryFor: leaderWait}
 	r.Port, r.Address = monitor.Etcd, identityOf(ctx).address
 	if s.opts.Server != nil { // Otherwise every client is anonymous.
 		r.Who = senderOf(ctx)

@@ -65,6 +65,8 @@ type Server struct {
 	opts  Options
 	store *kv.Store
 	group *node.Group
+	// served is the store as the service takes it.
+	served service.Group
 	// svc is that of Options.Server, or else one for this port alone.
 	svc  *service.Service
 	grpc *grpc.Server
@@ -131,11 +133,12 @@ func New(opts Options) (*Server, error) {
 
 // useService finds the service that the requests pass.
 func (s *Server) useService() {
+	s.served = service.Group{Name: s.group.Name(), Replica: s.group, Store: s.store}
 	if s.opts.Server != nil {
 		s.svc = service.Of(s.opts.Server)
 		return
 	}
-	id, g := node.NodeID(s.opts.Node), service.Group{Name: s.group.Name(), Replica: s.group, Store: s.store}
+	id, g := node.NodeID(s.opts.Node), s.served
 	var m *monitor.Monitor
 	if host := s.store.Host(); host != nil {
 		m = host.Collector().(*monitor.Monitor)

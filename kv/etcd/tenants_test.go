@@ -18,6 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -169,4 +170,20 @@ func TestADenialDoesNotRepeatALongKey(t *testing.T) {
 	require.True(t, denied(err))
 	require.ErrorContains(t, err, "in the group kv")
 	require.Less(t, len(err.Error()), 2<<10)
+}
+
+func TestThePortServesAStoreThatItsServerNamesDifferently(t *testing.T) {
+	t.Parallel()
+	store := openStore(t, kv.BTree)
+	users, err := server.New(server.Options{Node: store.Host().Node(),
+		Groups: []server.Group{{ID: 1, Name: "metadata", Group: store.Group(), Store: store, Engine: "btree"}}})
+	require.NoError(t, err)
+	defer users.Close()
+	s, err := New(Options{Store: store, Server: users})
+	require.NoError(t, err)
+	defer s.Close()
+	_, err = (&keys{Server: s}).Put(t.Context(), &pb.PutRequest{Key: key})
+	require.NoError(t, err)
+	_, err = store.Get(t.Context(), key)
+	require.NoError(t, err)
 }
