@@ -176,3 +176,27 @@ func TestTheKeysOfALeaseNeedMemoryOnlyIfTheyAreAskedFor(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 3600, left.GrantedTTL)
 }
+
+func TestIdleStreamsOfStrangersYieldTheirMemory(t *testing.T) {
+	t.Parallel()
+	p := serveSmall(t)
+	_, err := p.store.ChangeAccess(t.Context(), 0, setRoot)
+	require.NoError(t, err)
+	client := pb.NewWatchClient(p.dial(t))
+	for range 100 {
+		_, err := client.Watch(t.Context())
+		require.NoError(t, err)
+	}
+	require.Eventually(t, func() bool { return p.memory.Stats().Used["streams"] >= 100*streamBytes },
+		time.Minute, time.Millisecond)
+
+	var holds [2]budget.Hold // two users, who together need nearly the whole pool
+	for i := range holds {
+		conn := p.memory.Conn(func() {})
+		defer conn.Close()
+		holds[i] = conn.Hold(1)
+		defer holds[i].Release()
+		require.Eventually(t, func() bool { return holds[i].Keep(5<<19) == nil }, time.Minute, 10*time.Millisecond)
+	}
+	require.EqualValues(t, 1, p.memory.Stats().Evictions)
+}

@@ -73,6 +73,12 @@ func senderOf(ctx context.Context) (who rpc.Credentials) {
 	return who
 }
 
+// stranger reports whether there are users and the sender of a request is none of them.
+func (s *Server) stranger(ctx context.Context) bool {
+	state := s.svc.AccessState()
+	return state != nil && state.AuthEnabled() && userOf(state, senderOf(ctx)) == ""
+}
+
 type pinnedLogin struct{}
 
 // pinLogin returns the context for a stream or a long wait. If the client's login is valid now, it

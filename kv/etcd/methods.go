@@ -25,12 +25,14 @@ type methods struct {
 	byName map[string]*method
 	// refused counts a request that gets no memory, and so never reaches the service.
 	refused func()
+	// stranger reports whether there are users and the caller is none of them.
+	stranger func(context.Context) bool
 }
 
 // method is a unary or a streaming method.
 type method struct {
+	all     *methods
 	service any
-	refused func()
 	unary   grpc.MethodHandler
 	stream  grpc.StreamHandler
 	// answerCopies is as for budget.Conn.Hold, with gRPC.
@@ -43,7 +45,7 @@ type method struct {
 func (all *methods) RegisterService(desc *grpc.ServiceDesc, service any) {
 	held := grpc.ServiceDesc{ServiceName: desc.ServiceName, HandlerType: desc.HandlerType, Metadata: desc.Metadata}
 	for _, d := range desc.Methods {
-		m := &method{service: service, refused: all.refused, unary: d.Handler, answerCopies: 2,
+		m := &method{all: all, service: service, unary: d.Handler, answerCopies: 2,
 			waits: d.MethodName == "Lock" || d.MethodName == "Campaign"}
 		if d.MethodName == "Range" { // see encodeRange
 			m.answerCopies = 1
@@ -52,7 +54,7 @@ func (all *methods) RegisterService(desc *grpc.ServiceDesc, service any) {
 		held.Methods = append(held.Methods, d)
 	}
 	for _, d := range desc.Streams {
-		m := &method{service: service, refused: all.refused, stream: d.Handler, answerCopies: 2}
+		m := &method{all: all, service: service, stream: d.Handler, answerCopies: 2}
 		all.byName["/"+desc.ServiceName+"/"+d.StreamName], d.Handler = m, m.serveStream
 		held.Streams = append(held.Streams, d)
 	}
@@ -68,7 +70,7 @@ func (m *method) call(ctx context.Context, decode func(any) error) (any, error) 
 			err = refusal(hold.KeepMore(streamBytes))
 		}
 		if errors.Is(err, rpctypes.ErrGRPCRequestTooManyRequests) {
-			m.refused()
+			m.all.refused()
 		}
 		return err
 	}, limitTime)
@@ -80,8 +82,11 @@ func (m *method) run(stream grpc.ServerStream) error {
 	hold := budget.From(stream.Context())
 	defer hold.Release()
 	if err := hold.Keep(streamBytes + headerBytes(stream.Context())); err != nil {
-		m.refused()
+		m.all.refused()
 		return refusal(err)
+	}
+	if m.all.stranger(stream.Context()) { // Nothing denies an idle stream, so it has to yield to users.
+		hold.BeginTransfer()
 	}
 	return explain(hold, m.stream(m.service, stream))
 }
