@@ -32,26 +32,30 @@ func (s *Service) throttle(r *Request, g Group) error {
 				if r.user != nil {
 					id.user = r.user.Name
 				}
-				charges = append(charges, charge{id, 1})
+				charges = append(charges, charge{rateID: id, amount: 1})
 			}
 		}
 	}
-	if r.user != nil && r.user.Quota.WriteRate != 0 {
-		charges = r.appendWriteCharge(charges, r.writtenBytes())
+	if r.limitsWrites() {
+		if bytes := r.writtenBytes(); bytes > 0 {
+			charges = append(charges, r.writeCharge(bytes, 0))
+		}
 	}
 	return s.rates.take(charges)
 }
 
 // ChargeWrite charges bytes that a call writes besides those in its request.
 func (s *Service) ChargeWrite(r *Request, bytes int) error {
-	return s.rates.take(r.appendWriteCharge(nil, bytes))
+	if bytes == 0 || !r.limitsWrites() {
+		return nil
+	}
+	return s.rates.take([]charge{r.writeCharge(bytes, r.writtenBytes())})
 }
 
-func (r *Request) appendWriteCharge(charges []charge, bytes int) []charge {
-	if bytes == 0 || r.user == nil || r.user.Quota.WriteRate == 0 {
-		return charges
-	}
-	return append(charges, charge{rateID{user: r.user.Name, perSecond: r.user.Quota.WriteRate}, bytes})
+func (r *Request) limitsWrites() bool { return r.user != nil && r.user.Quota.WriteRate != 0 }
+
+func (r *Request) writeCharge(bytes, paid int) charge {
+	return charge{rateID{user: r.user.Name, perSecond: r.user.Quota.WriteRate}, bytes, paid}
 }
 
 // writtenBytes returns what a request costs of its caller's write rate.
@@ -79,11 +83,13 @@ type rateID struct {
 type charge struct {
 	rateID
 	amount int
+	// paid is what the same request was charged before. It is no reason to refuse the rest.
+	paid int
 }
 
-// duration returns the time in which the rate allows the amount.
-func (c charge) duration() time.Duration {
-	return time.Duration(float64(c.amount) / float64(c.perSecond) * float64(time.Second))
+// duration returns the time in which the rate allows an amount.
+func (id rateID) duration(amount int) time.Duration {
+	return time.Duration(float64(amount) / float64(id.perSecond) * float64(time.Second))
 }
 
 // rates are the token buckets of this node. Each holds one second's worth.
@@ -106,9 +112,9 @@ func (r *rates) take(charges []charge) error {
 	now := time.Now()
 	for _, c := range charges {
 		switch used := max(r.fullAt[c.rateID].Sub(now), 0); {
-		case c.group == "" && used >= time.Second:
+		case c.group == "" && used-c.duration(c.paid) >= time.Second:
 			return busy("the quota of the user %s allows writing %d bytes a second on each node", c.user, c.perSecond)
-		case c.group != "" && used+c.duration() > time.Second:
+		case c.group != "" && used+c.duration(c.amount) > time.Second:
 			return busy("the quota of %q allows %d requests a second on each node", c.prefix, c.perSecond)
 		}
 	}
@@ -120,7 +126,7 @@ func (r *rates) take(charges []charge) error {
 		r.sweepAt = 2*len(r.fullAt) + 1024
 	}
 	for _, c := range charges {
-		r.fullAt[c.rateID] = now.Add(max(r.fullAt[c.rateID].Sub(now), 0) + c.duration())
+		r.fullAt[c.rateID] = now.Add(max(r.fullAt[c.rateID].Sub(now), 0) + c.duration(c.amount))
 	}
 	return nil
 }
