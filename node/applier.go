@@ -33,6 +33,8 @@ type applyState struct {
 	// unreadable: the log can't be read for now, and the applier tries again from time to time.
 	// Applier to ticker.
 	unreadable atomic.Bool
+	// answering: callers have left waiting, and may not have their outcome yet. Applier to Drain.
+	answering atomic.Bool
 	// ended: the machine has refused a batch because the node is closing. Later entries must not be
 	// applied without it.
 	ended bool
@@ -171,6 +173,8 @@ func (s *applyState) applyBatch(limit raft.Index) (raft.Index, error) {
 // completeBatch completes the proposals among the records just applied. An entry of another term in
 // a proposal's place means that the proposal was replaced for good.
 func (s *applyState) completeBatch(last raft.Index) {
+	s.answering.Store(true)
+	defer s.answering.Store(false)
 	s.done = s.waiting.takeUpTo(last, s.done[:0])
 	i, result := 0, 0
 	for _, w := range s.done {
@@ -224,6 +228,8 @@ func (s *applyState) completeReplaced(term raft.Term) {
 // completeLog is applyBatch for a group without a state machine: committed entries count as
 // applied.
 func (s *applyState) completeLog(limit raft.Index) error {
+	s.answering.Store(true)
+	defer s.answering.Store(false)
 	s.progress.applied.raise(uint64(limit))
 	s.done = s.waiting.takeUpTo(limit, s.done[:0])
 	for _, w := range s.done {

@@ -36,6 +36,10 @@ func (r *replica) drain(ctx context.Context) error {
 	r.flushCalls(ctx)
 	err := r.pollUntil(ctx, r.idle)
 	r.flushCalls(ctx)
+	if err == nil {
+		// idle misses a write whose answer the receiver is handling. The round trips came after that.
+		err = r.pollUntil(ctx, r.idle)
+	}
 	if err != nil {
 		return fmt.Errorf("node: writes of group %q are still in flight: %w", r.opts.Name, err)
 	}
@@ -64,7 +68,7 @@ func (r *replica) idle() bool {
 	if g := (&Group{r}); g.Role().Role == raft.Leader && g.Applied() < r.ledger.Last().Index {
 		return false
 	}
-	return r.waiting.first() == 0 && !r.calls.hasWrites() && !r.readWaiting.hasWrites()
+	return r.waiting.first() == 0 && !r.apply.answering.Load() && !r.calls.hasWrites() && !r.readWaiting.hasWrites()
 }
 
 func (s *calls) hasWrites() bool {
