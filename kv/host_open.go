@@ -151,7 +151,7 @@ func (h *Host) checkOmittedGroups() error {
 				"every node, remove %s; its id and name can't be used again", opts.Dir, held, ErrGroupOmitted, dir))
 		}
 	}
-	if err = errors.Join(omitted...); err != nil && h.opts.allowOmitted {
+	if err = errors.Join(omitted...); err != nil && h.opts.lenient {
 		h.log.Warn("a replica in the directory stays closed, so its group tolerates one failure less", "err", err)
 		return nil
 	}

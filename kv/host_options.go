@@ -28,10 +28,10 @@ type HostOptions struct {
 	// Frontends serve the groups to other processes. Default: none.
 	Frontends []Frontend
 
-	// The function Open sets these. allowOmitted makes ErrGroupOmitted a warning, and flushLog
-	// flushes Node.Logger, which is then already queued.
-	allowOmitted bool
-	flushLog     func()
+	// The function Open sets these. lenient accepts what its released versions accept: an omitted
+	// group, and the problems of validateMembers. flushLog flushes Node.Logger, which is already queued.
+	lenient  bool
+	flushLog func()
 }
 
 // GroupOptions configure one group of a Host. Start from StoreGroup, LogGroup or MachineGroup.
@@ -79,9 +79,8 @@ func (p *problems) addf(format string, args ...any) {
 // Validate reports every problem at once.
 func (o HostOptions) Validate() error {
 	p := problems{o.Node.Validate(), cmp.Or(o.Engine, BTree).Validate()}
-	if o.Node.ID == "" && (len(o.Node.Peers) > 1 || o.Node.Join || len(o.Node.Seeds) > 0) {
-		p.addf("the node has no name: set Options.Node or HostOptions.Node.ID, as the default %q is only for a "+
-			"node that is alone", defaultNode)
+	if !o.lenient {
+		p = append(p, o.validateMembers())
 	}
 	if o.Node.Manual {
 		p.addf("Options.NodeOptions.Manual or HostOptions.Node.Manual is set: use node.Open and AttachWith")
@@ -90,7 +89,6 @@ func (o HostOptions) Validate() error {
 		p.addf("Options.CacheBytes is %d, expected at least %d", o.CacheBytes, 1<<20)
 	}
 	o.validateGroups(&p)
-	o.validatePeers(&p)
 	o.validateFrontends(&p)
 	return errors.Join(p...)
 }
@@ -119,15 +117,17 @@ func (o *HostOptions) validateGroups(p *problems) {
 	}
 }
 
-// validatePeers checks the addresses that the default transport dials.
-func (o *HostOptions) validatePeers(p *problems) {
-	if o.Node.Transport != nil {
-		return
+// validateMembers checks the node's name, and the addresses that the default transport dials.
+func (o *HostOptions) validateMembers() error {
+	var p problems
+	if o.Node.ID == "" && (len(o.Node.Peers) > 1 || o.Node.Join || len(o.Node.Seeds) > 0) {
+		p.addf("the node has no name: set Options.Node or HostOptions.Node.ID, as the default %q is meant for a "+
+			"node that is alone", defaultNode)
 	}
 	owners := map[string]NodeID{}
 	for _, peer := range o.Node.Peers {
-		if peer.Address == "" {
-			continue // node.Options.Validate reports it where it matters
+		if peer.Address == "" || o.Node.Transport != nil {
+			continue // node.Options.Validate reports a missing address where it matters
 		}
 		if _, _, err := net.SplitHostPort(peer.Address); err != nil {
 			p.addf("peer %s has the address %q, expected host:port", peer.ID, peer.Address)
@@ -137,6 +137,7 @@ func (o *HostOptions) validatePeers(p *problems) {
 		}
 		owners[peer.Address] = peer.ID
 	}
+	return errors.Join(p...)
 }
 
 func (o *HostOptions) validateFrontends(p *problems) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -245,19 +246,35 @@ func TestHostOptionsReportEveryProblem(t *testing.T) {
 	require.True(t, l.closed.Load())
 }
 
-// A member of a cluster needs a name, unless its directory already has the default one.
-func TestTheDefaultNameIsOnlyForANodeThatIsAlone(t *testing.T) {
+// Open warns about the names and addresses that its released versions accept. It refuses them only
+// together with an option that those versions don't have.
+func TestOpenOnlyWarnsAboutReleasedOptions(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		opts := asOpen(disk.New(1))
-		opts.Peers = []kv.Peer{{ID: "n1", Address: "memory:n1"}, {ID: "n2", Address: "memory:n2"}}
-		opts.NodeOptions.Transport = transport.NewNetwork().Transport("n1")
-		require.ErrorContains(t, opts.Validate(), "the node has no name")
-		opts.Node = "n1"
-		store, err := kv.Open(opts)
-		require.NoError(t, err)
-		require.NoError(t, store.Close())
-		opts.Node = ""
-		require.NoError(t, opts.Validate())
-	})
+	for name, set := range map[string]func(*kv.Options){
+		"peers": func(o *kv.Options) {
+			o.Peers = []kv.Peer{{ID: "n1", Address: "memory:n1"}, {ID: "n2", Address: "memory:n2"}}
+		},
+		"join": func(o *kv.Options) { o.Join = true },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var log strings.Builder
+			opts := asOpen(disk.New(1))
+			opts.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			opts.NodeOptions.Transport = transport.NewNetwork().Transport("n1")
+			set(&opts)
+			store, err := kv.Open(opts)
+			require.NoError(t, err, name)
+			require.EqualValues(t, "n1", store.Host().Node().ID(), name)
+			require.NoError(t, store.Close())
+			require.Contains(t, log.String(), "the node has no name", name)
+			opts.AllowJoin = true
+			require.ErrorContains(t, opts.Validate(), "the node has no name", name)
+		})
+	}
+	opts := kv.Options{Dir: "data", Node: "n1", Listen: "127.0.0.1:0", Peers: []kv.Peer{
+		{ID: "n1", Address: "127.0.0.1:1"}, {ID: "n2", Address: "127.0.0.1:1"}, {ID: "n3", Address: "localhost"},
+	}}
+	require.NoError(t, opts.Validate())
+	opts.AllowJoin = true
+	require.ErrorContains(t, opts.Validate(), "n1 and n2 have the same address")
 }

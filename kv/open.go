@@ -26,9 +26,13 @@ func Open(opts Options) (*Store, error) {
 		return nil, err
 	}
 	settings := opts.host()
+	tolerated := settings.validateMembers() // before the node gets its default name
 	settings.setDefaults()
 	log, flushLog := logqueue.Wrap(settings.Node.Logger) // before Serve, whose port logs too
 	defer flushLog()
+	if tolerated != nil {
+		log.Warn("the node's name or its peers' addresses look wrong", "err", tolerated)
+	}
 	settings.Node.Logger, settings.flushLog = log, flushLog
 	abandonPort := func() error { return nil }
 	if opts.Serve != nil {

@@ -25,8 +25,8 @@ const (
 type Options struct {
 	// Dir is the node's directory, created if necessary. Required.
 	Dir string
-	// Node names this node in its cluster. Required with Peers or Join; a node that is alone is "n1"
-	// by default.
+	// Node names this node in its cluster. Default "n1", which is meant for a node that is alone: in a
+	// cluster it is logged as a warning, and with Seeds, AllowJoin or Frontends it is an error.
 	Node NodeID
 	// Cluster names the cluster; nodes of different clusters refuse each other. Default "ledgerkv".
 	Cluster string
@@ -85,10 +85,11 @@ type Options struct {
 	Serve func(node.Options) (Port, error)
 }
 
-// Validate reports every problem at once. Zero values are valid, except for Dir, and for Node in a
-// cluster.
+// Validate reports every problem at once. Zero values are valid, except for Dir; see also Node.
 func (o Options) Validate() error {
-	p := problems{o.host().Validate(), o.validateUnset()}
+	host := o.host()
+	host.lenient = len(o.Seeds) == 0 && !o.AllowJoin && len(o.Frontends) == 0 // no released program sets these
+	p := problems{host.Validate(), o.validateUnset()}
 	for _, g := range o.Logs {
 		if g.Factory != nil {
 			p.addf("log %q has a Factory, expected none: use OpenHost for your own state machine", g.Name)
@@ -132,13 +133,7 @@ func (o *Options) host() HostOptions {
 	n.Dir, n.ID, n.Cluster, n.Peers = o.Dir, o.Node, o.Cluster, o.Peers
 	n.Join, n.Listen, n.Logger = o.Join, o.Listen, o.Logger
 	n.Seeds, n.Replace, n.AllowJoin = o.Seeds, o.Replace, o.AllowJoin
-	if n.ID == "" && n.Dir != "" {
-		// A directory that was created under the default name keeps working without one.
-		if held, err := node.ReadIdentity(n.FS, n.Dir); err == nil && held.Node == defaultNode {
-			n.ID = defaultNode
-		}
-	}
-	h := HostOptions{Node: n, Engine: o.Engine, CacheBytes: o.CacheBytes, Frontends: o.Frontends, allowOmitted: true}
+	h := HostOptions{Node: n, Engine: o.Engine, CacheBytes: o.CacheBytes, Frontends: o.Frontends, lenient: true}
 	own := o.GroupOptions
 	own.ID, own.Name, own.Lease = groupID, groupName, o.Lease
 	attach := AttachOptions{KeepHistory: o.KeepHistory, HistoryBytes: o.HistoryBytes, LeaderOnly: o.LeaderOnly}
