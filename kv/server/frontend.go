@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -33,7 +34,8 @@ type PortOptions struct {
 	// Members lists the client and admin addresses of the nodes, where they are known in advance.
 	// Default: the node's peers, which announce their client ports when they connect.
 	Members []Member
-	// The remaining fields are those of Options. Etcd defaults to the host's etcd port.
+	// The remaining fields are those of Options. Etcd defaults to the host's etcd port. Tables is
+	// called only after all groups have been opened; Identify may be called while they load.
 	Etcd         string
 	AdminAccess  AdminAccess
 	Identify     func(r *http.Request) (user string, err error)
@@ -56,11 +58,7 @@ func Frontend(ports PortOptions) kv.Frontend {
 		Start: func(h *kv.Host) (kv.FrontendServer, error) {
 			ports := ports
 			ports.Etcd = cmp.Or(ports.Etcd, h.Addr("etcd"))
-			s, err := ports.newServer(h, h.Options().Node, h.Groups(), h.Addr("admin"))
-			if err != nil {
-				return nil, err
-			}
-			return &frontend{Server: s, host: h, serving: ports.Serving}, nil
+			return ports.newFrontend(h, h.Options().Node, h.Groups(), h.Addr("admin"))
 		},
 	}
 }
@@ -99,8 +97,8 @@ func (p PortOptions) validate(host kv.HostOptions) error {
 	return errors.Join(problems...)
 }
 
-// newServer creates the server of a node whose groups are not open yet.
-func (p PortOptions) newServer(h *kv.Host, n node.Options, groups []kv.HostedGroup, admin string) (*Server, error) {
+// newFrontend creates the server of a node whose groups are not open yet.
+func (p PortOptions) newFrontend(h *kv.Host, n node.Options, groups []kv.HostedGroup, admin string) (*frontend, error) {
 	dir, err := filepath.Abs(n.Dir)
 	if err != nil {
 		return nil, err
@@ -108,8 +106,15 @@ func (p PortOptions) newServer(h *kv.Host, n node.Options, groups []kv.HostedGro
 	opts := Options{
 		ID: n.ID, Cluster: n.Cluster, Dir: dir, TLS: n.TLS, Logger: n.Logger, host: h,
 		Users: p.Users, Members: slices.Clone(p.Members), Etcd: p.Etcd, AdminAccess: p.AdminAccess,
-		Identify: p.Identify, Tables: p.Tables, Metrics: p.Metrics, ClientOf: p.ClientOf, Version: p.Version,
+		Identify: p.Identify, Metrics: p.Metrics, ClientOf: p.ClientOf, Version: p.Version,
 		MemoryBudget: p.MemoryBudget,
+	}
+	f := &frontend{host: h, serving: p.Serving}
+	opts.Tables = func(ctx context.Context) []overview.Table {
+		if p.Tables == nil || !f.opened.Load() {
+			return nil // the program's function would find no store yet
+		}
+		return p.Tables(ctx)
 	}
 	for _, g := range groups {
 		opts.Groups = append(opts.Groups, Group{ID: g.ID, Name: g.Name})
@@ -127,7 +132,8 @@ func (p PortOptions) newServer(h *kv.Host, n node.Options, groups []kv.HostedGro
 		}
 		opts.Members = append(opts.Members, m)
 	}
-	return New(opts)
+	f.Server, err = New(opts)
+	return f, err
 }
 
 // frontend is a Server as its host sees it.
@@ -137,6 +143,8 @@ type frontend struct {
 	serving func(*Server)
 	// told counts the groups that the server has been told about. They are opened in order.
 	told int
+	// opened is set when all groups have been opened and serving has returned.
+	opened atomic.Bool
 }
 
 func (f *frontend) Serve(endpoint string, l net.Listener) error {
@@ -165,5 +173,6 @@ func (f *frontend) update(n *node.Node, groups []kv.HostedGroup) error {
 	if f.serving != nil {
 		f.serving(f.Server)
 	}
+	f.opened.Store(true)
 	return nil
 }

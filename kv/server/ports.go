@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -25,16 +25,16 @@ func ClientPort(address string) func(node.Options) (kv.Port, error) {
 // Ports is Frontend in the form that kv.Options.Serve takes.
 func Ports(ports PortOptions) func(node.Options) (kv.Port, error) {
 	return func(opts node.Options) (kv.Port, error) {
+		opts.Logger = cmp.Or(opts.Logger, slog.Default())
 		p := &boundPorts{node: opts, ports: ports, endpoints: ports.endpoints()}
 		for i, e := range p.endpoints {
 			if e.Listener != nil {
 				continue
 			}
-			var l net.Listener
-			err := errors.New("expected host:port") // an empty address would listen on every interface
-			if e.Address != "" {
-				l, err = listen.Open(e.Name, e.Address, opts.TLS.TakesPlain(), opts.Logger)
+			if e.Address == "" { // Frontend refuses it, but released programs may depend on it
+				opts.Logger.Warn("the client port has no address, so it listens on every interface: set one")
 			}
+			l, err := listen.Open(e.Name, e.Address, opts.TLS.TakesPlain(), opts.Logger)
 			if err != nil {
 				return nil, errors.Join(&kv.ListenError{Name: e.Name, Address: e.Address, Err: err}, p.Close())
 			}
@@ -62,7 +62,7 @@ func (p *boundPorts) Frontend() kv.Frontend {
 
 func (p *boundPorts) Address() string { return p.endpoints[0].Listener.Addr().String() }
 
-func (p *boundPorts) Serve(n *node.Node, served []kv.Served) (err error) {
+func (p *boundPorts) Serve(n *node.Node, served []kv.Served) error {
 	var host *kv.Host
 	var groups []kv.HostedGroup
 	for _, g := range served {
@@ -79,17 +79,18 @@ func (p *boundPorts) Serve(n *node.Node, served []kv.Served) (err error) {
 	}
 	ports := p.ports
 	ports.Users = cmp.Or(ports.Users, "kv")
-	if p.server, err = ports.newServer(host, settings, groups, admin); err != nil {
+	f, err := ports.newFrontend(host, settings, groups, admin)
+	if err != nil {
 		return err
 	}
-	f := &frontend{Server: p.server, serving: ports.Serving}
+	p.server = f.Server
 	if err := f.update(n, groups); err != nil {
 		return err
 	}
 	for _, e := range p.endpoints {
 		p.serving.Go(func() {
 			if err := f.Serve(e.Name, e.Listener); err != nil {
-				p.server.opts.Logger.Error("a port has failed", "port", e.Name, "err", err)
+				p.node.Logger.Error("a port has failed", "port", e.Name, "err", err)
 			}
 		})
 	}
@@ -104,7 +105,7 @@ func (p *boundPorts) Close() (err error) {
 		ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 		defer cancel()
 		if err := p.server.Shutdown(ctx); err != nil {
-			p.server.opts.Logger.Warn("some requests were cut off", "err", err)
+			p.node.Logger.Warn("some requests were cut off", "err", err)
 		}
 		err = p.server.Close()
 		p.serving.Wait()

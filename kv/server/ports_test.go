@@ -1,14 +1,19 @@
 package server_test
 
 import (
+	"context"
+	"log/slog"
 	"net/http"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
+	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -40,4 +45,32 @@ func TestPortsOfAStore(t *testing.T) {
 	require.NoError(t, store.Close())
 	_, err = http.Get("http://" + admin + "/cluster")
 	require.Error(t, err, "the port is closed with the store")
+}
+
+// The admin port serves while the groups load. A program's Tables can't use its store by then.
+func TestTablesAreNotRequestedWhileTheGroupsLoad(t *testing.T) {
+	t.Parallel()
+	tables := func(context.Context) []overview.Table { return []overview.Table{{Title: "Orders"}} }
+	host, err := kv.NewHost(kv.HostOptions{
+		Node:      node.Options{Dir: t.TempDir(), Logger: silent},
+		Groups:    []kv.GroupOptions{kv.StoreGroup(1, "kv")},
+		Frontends: []kv.Frontend{server.Frontend(server.PortOptions{Client: "127.0.0.1:0", Tables: tables})},
+	})
+	require.NoError(t, err)
+	defer host.Close()
+	hasTables := func() bool { return len(server.Of(host).Look(t.Context()).Tables) > 0 }
+	require.False(t, hasTables())
+	require.NoError(t, host.Open(t.Context()))
+	require.Eventually(t, hasTables, time.Minute, 10*time.Millisecond)
+}
+
+func TestOnlyAFrontendRefusesAnEmptyClientAddress(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	port, err := server.ClientPort("")(node.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	require.NoError(t, err)
+	require.NoError(t, port.Close())
+	require.Contains(t, log.String(), "the client port has no address")
+	opts := kv.Options{Dir: "data", Frontends: []kv.Frontend{server.Frontend(server.PortOptions{})}}
+	require.ErrorContains(t, opts.Validate(), "expected host:port")
 }
