@@ -98,13 +98,8 @@ func openWithPage(c config.Config, page string, log *slog.Logger) (_ *Broker, er
 		ports := server.PortOptions{Client: net.JoinHostPort(host, "0"), Admin: page, Tables: b.tables}
 		options.Frontends = []kv.Frontend{server.Frontend(ports)}
 	}
-	if b.store, err = kv.Open(options); err != nil {
+	if b.store, err = openStore(options); err != nil {
 		return nil, err
-	}
-	for _, g := range b.store.Host().Groups() {
-		if g.Err != nil { // a broker needs both groups
-			return nil, g.Err
-		}
 	}
 	b.messages = b.store.Log(commitLog)
 	if b.index, err = topics.Open(topics.Options{Dir: filepath.Join(c.Dir, "index"), Log: b.messages, Parse: parseRecord, Logger: log}); err != nil {
@@ -159,6 +154,21 @@ func (b *Broker) Close() error {
 		errs = append(errs, b.store.Close())
 	}
 	return errors.Join(errs...)
+}
+
+// openStore opens the store and the commit log. A broker needs both, so it fails if the log is
+// damaged, which kv.Open would leave out.
+func openStore(options kv.Options) (*kv.Store, error) {
+	store, err := kv.Open(options)
+	if err != nil {
+		return nil, err
+	}
+	for _, g := range store.Host().Groups() {
+		if g.Err != nil {
+			return nil, errors.Join(g.Err, store.Host().Stop())
+		}
+	}
+	return store, nil
 }
 
 // storeOptions say who replicates what.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -12,9 +14,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/examples/broker/config"
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/ledger/topics"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -285,4 +289,20 @@ func TestADueMessageIsStoredOnceWhileTheSlaveLags(t *testing.T) {
 
 	slaveHas(math.MaxInt64)
 	require.NoError(t, <-delivered, "after an error it is stored again")
+}
+
+func TestABrokerWithADamagedLogNeitherStartsNorIsPromoted(t *testing.T) {
+	t.Parallel()
+	c := config.Config{Dir: t.TempDir(), Role: config.Slave, ID: 1, Host: "127.0.0.1", Bind: "127.0.0.1"}
+	log := slog.New(slog.DiscardHandler)
+	store, err := openStore(storeOptions(c, c.Host, log))
+	require.NoError(t, err)
+	require.NoError(t, store.Close())
+	require.NoError(t, os.RemoveAll(groupDir(c.Dir, 2)))
+
+	var damage *ledger.CorruptionError
+	_, err = OpenBroker(c, log)
+	require.ErrorAs(t, err, &damage)
+	require.ErrorAs(t, promote(t.Context(), c, log), &damage)
+	require.NoDirExists(t, c.Dir+".promoted")
 }

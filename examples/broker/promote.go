@@ -85,7 +85,7 @@ func copySlave(ctx context.Context, c config.Config, made string, log *slog.Logg
 	if err != nil {
 		return err
 	}
-	slave, err := kv.Open(storeOptions(c, host, log)) // fails if it runs
+	slave, err := openStore(storeOptions(c, host, log)) // fails if it runs
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func copySlave(ctx context.Context, c config.Config, made string, log *slog.Logg
 	}
 	old := c.Dir
 	c.Dir, c.Role = made, config.Master
-	master, err := kv.Open(storeOptions(c, host, log))
+	master, err := openStore(storeOptions(c, host, log))
 	if err != nil {
 		return err
 	}
