@@ -93,7 +93,11 @@ func (c *Cluster) close() {
 func (c *Cluster) Size() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.members)
+	size := len(c.members)
+	for size > 0 && c.members[size-1].host.Load() == nil { // Add is still starting it.
+		size--
+	}
+	return size
 }
 
 func (c *Cluster) member(i int) *member {
@@ -159,20 +163,13 @@ func (c *Cluster) Add() int {
 	m := c.newMember()
 	c.Restart(m.index)
 	peer := m.peer()
-	for _, g := range c.Host(m.index).Groups() {
-		for _, change := range []node.MemberChange{
-			{Kind: node.AddLearner, ID: peer.ID, Address: peer.Address},
-			{Kind: node.PromoteMember, ID: peer.ID},
-		} {
-			await(c.t, fmt.Sprintf("adding %s to group %q", peer.ID, g.Name), func(ctx context.Context) error {
-				leader := c.Host(c.LeaderOf(g.Name))
-				if _, err := leader.Node().Invite(ctx, peer.ID, peer.Address); err != nil {
-					return err
-				}
-				_, err := leader.Group(g.Name).ChangeMembers(ctx, []node.MemberChange{change}, nil)
-				return err
-			})
-		}
+	for _, change := range []node.MemberChange{
+		{Kind: node.AddLearner, ID: peer.ID, Address: peer.Address},
+		{Kind: node.PromoteMember, ID: peer.ID},
+	} {
+		await(c.t, fmt.Sprint("adding ", peer.ID), func(ctx context.Context) error {
+			return c.Host(c.Leader()).ChangeMembers(ctx, []node.MemberChange{change})
+		})
 	}
 	return m.index
 }

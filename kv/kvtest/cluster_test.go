@@ -147,6 +147,20 @@ func TestAnAddedNodeVotesInEveryGroup(t *testing.T) {
 	})
 }
 
+// A workload may use every node that Size counts, also while Add is starting one.
+func TestSizeCountsOnlyNodesThatHaveAHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c *kvtest.Cluster
+		c = kvtest.NewWith(t, 1, kvtest.Options{Configure: func(i int, _ *kv.HostOptions) {
+			if i == 1 {
+				require.NotNil(t, c.Host(c.Size()-1))
+			}
+		}})
+		c.Add()
+		require.Equal(t, 2, c.Size())
+	})
+}
+
 func TestAPortOfTheTestSharesTheFateOfItsNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := kvtest.New(t, 1)

@@ -39,10 +39,10 @@ type member struct {
 }
 
 func (c *Cluster) newMember() *member {
-	i := c.Size()
-	m := &member{index: i, link: c.Link(), clock: &clock{began: time.Now()}, disk: newDisk(c.opts.Seed + uint64(i))}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	i := len(c.members)
+	m := &member{index: i, link: c.Link(), clock: &clock{began: time.Now()}, disk: newDisk(c.opts.Seed + uint64(i))}
 	c.members = append(c.members, m)
 	return m
 }
