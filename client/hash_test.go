@@ -1,4 +1,4 @@
-package coordtest
+package client_test
 
 import (
 	"testing"
@@ -12,8 +12,8 @@ import (
 
 func TestHashAtTellsALeaseWithoutKeys(t *testing.T) {
 	t.Parallel()
-	ctx, c := testContext(t), kvtest.New(t, 1).Client()
-	_, err := c.Put(ctx, b("k"), nil)
+	ctx, c := t.Context(), kvtest.New(t, 1).Client()
+	_, err := c.Put(ctx, []byte("k"), nil)
 	require.NoError(t, err)
 	nodes, err := c.Status(ctx)
 	require.NoError(t, err)

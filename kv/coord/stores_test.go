@@ -1,8 +1,7 @@
-package coordtest
+package coord_test
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -10,8 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -45,8 +42,6 @@ func newSession(ctx context.Context, t *testing.T, store coord.Store) *coord.Ses
 	return s
 }
 
-var _ coord.Store = (*client.Client)(nil)
-
 // forgetful loses answers: of some writes before they are sent, of others after they were carried
 // out, and some are carried out later, when they have been repeated.
 type forgetful struct {
@@ -55,7 +50,7 @@ type forgetful struct {
 }
 
 func (f *forgetful) lose(ctx context.Context, write func(context.Context) error) error {
-	lost := fmt.Errorf("%w: the answer was lost", kv.ErrUncertain)
+	lost := errUncertain
 	switch rand.IntN(6) {
 	case 0:
 		return lost

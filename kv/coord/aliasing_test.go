@@ -1,4 +1,4 @@
-package coordtest
+package coord_test
 
 import (
 	"context"
@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -72,17 +71,17 @@ func TestACancelledCampaignDoesNotReadItsValueAgain(t *testing.T) {
 		second := func(_ context.Context, txn model.Txn) error {
 			<-returned
 			repeated <- string(txn.Success[0].Value)
-			return kv.ErrBusy
+			return errDown
 		}
 		first := func(context.Context, model.Txn) error {
 			stop()
 			broken.next.Store(&second)
-			return fmt.Errorf("%w: %w", kv.ErrUncertain, context.Canceled)
+			return fmt.Errorf("%w: %w", errUncertain, context.Canceled)
 		}
 		broken.next.Store(&first)
 		value := b("first")
 		_, err := election.Campaign(waiting, value)
-		require.ErrorIs(t, err, kv.ErrUncertain)
+		require.ErrorIs(t, err, errUncertain)
 		copy(value, "later")
 		close(returned)
 		require.Equal(t, "first", <-repeated)

@@ -1,4 +1,4 @@
-package coordtest
+package coord_test
 
 import (
 	"context"
@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -113,7 +112,7 @@ func TestALockThatWasGivenUpIsFree(t *testing.T) {
 
 		broken := &flawed{Store: store}
 		mutex := coord.NewMutex(newSession(ctx, t, broken), "lock")
-		busy := func(context.Context, model.Txn) error { return kv.ErrBusy }
+		busy := func(context.Context, model.Txn) error { return errDown }
 		waiting, stop := context.WithCancel(ctx)
 		go func() {
 			awaitLine(ctx, t, store, 2)
@@ -142,11 +141,11 @@ func TestALockWhoseRequestIsLateIsFree(t *testing.T) {
 				arrived <- err
 			}()
 			stop()
-			return fmt.Errorf("%w: %w", kv.ErrUncertain, context.Canceled)
+			return fmt.Errorf("%w: %w", errUncertain, context.Canceled)
 		}
 		broken.next.Store(&late)
 		_, err := mutex.Lock(waiting)
-		require.ErrorIs(t, err, kv.ErrUncertain)
+		require.ErrorIs(t, err, errUncertain)
 		close(arrive)
 		<-arrived
 		locks(ctx, t, newSession(ctx, t, store))
