@@ -142,9 +142,9 @@ func (s *Store) delete(ctx context.Context, op model.Op) (_ DeleteResult, err er
 			sum.Revision = Revision(result.Value)
 		}
 		switch deleted := result.Data.(type) {
-		case Deleted:
+		case kvmachine.Deleted:
 			sum.Deleted += uint64(deleted)
-		case DeletedPart:
+		case kvmachine.DeletedPart:
 			sum.Deleted += deleted.Keys
 			_, to := op.Range.Bounds()
 			op = model.DeleteRange(deleted.Next, to)

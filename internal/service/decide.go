@@ -80,7 +80,7 @@ func (r *Request) Decide(k Known) (reach bool, denied *rpc.Error) {
 	if r.Users && r.Op.has(write) && (r.Op == OpChangeAccess || k.Replica.Format() >= kvmachine.FormatAccess) {
 		r.allowed = k.State.Version + 1
 	}
-	if !k.State.Closed() {
+	if !k.State.AuthEnabled() {
 		return !k.Newest && !r.trustsNoUsers(k), nil
 	}
 	if r.Op.has(anonymous) || r.Who.Node && r.Op.has(diagnostic) { // another node, for its cluster page

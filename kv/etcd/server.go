@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/listen"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
@@ -97,7 +98,7 @@ func New(opts Options) (*Server, error) {
 	opts.Node, opts.Cluster = cmp.Or(opts.Node, "n1"), cmp.Or(opts.Cluster, "ledgerkv")
 	opts.Logger = cmp.Or(opts.Logger, slog.Default())
 	opts.Store = monitor.Uncounted(opts.Store).(*kv.Store)
-	spare, _ := node.SpareFiles(len(opts.Store.Members().Configuration.Members), 1)
+	spare, _ := fs.SpareFiles(len(opts.Store.Members().Configuration.Members), 1)
 	share := 0
 	if opts.Server != nil {
 		share, _ = opts.Server.EtcdLimits()

@@ -10,10 +10,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/listen"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -347,7 +347,10 @@ func (c *Config) Members() []Peer {
 // Peers.
 func (c *Config) Self() Peer {
 	said, _ := c.peer(c.ID)
-	return Peer{ID: c.ID, Peer: node.Furthest(c.Peer, said.Peer), Client: node.Furthest(c.Client, said.Client), Admin: node.Furthest(c.Admin, said.Admin)}
+	return Peer{
+		ID: c.ID, Peer: listen.Furthest(c.Peer, said.Peer),
+		Client: listen.Furthest(c.Client, said.Client), Admin: listen.Furthest(c.Admin, said.Admin),
+	}
 }
 
 // Path is where the configuration of a node's directory is.
