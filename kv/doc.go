@@ -1,22 +1,37 @@
-// Package kv is a replicated, versioned key-value store that a program embeds.
-//
-// A Host runs a node with any stores, logs and ports; see docs/embedding.md. Open starts a Host with
-// one store and returns that store.
-//
-// Attach gives the store of a group that runs on a node of one's own. A Store puts,
-// reads, deletes and compacts, and carries out transactions; a View reads one revision. What was
-// replaced can be read for ten minutes, or until 128 MiB are written, unless Options, AttachOptions
-// or Store.KeepHistory say otherwise.
-//
-// Store.Backup writes all keys and values to a file, and Restore puts them back.
+// Package kv is a replicated, versioned key-value store that runs inside your program.
 //
 //	store, err := kv.Open(kv.Options{Dir: dir}) // one node, no port
+//	defer store.Close()
 //	rev, err := store.Put(ctx, []byte("topics/orders"), value)
 //	item, err := store.Get(ctx, []byte("topics/orders"))
 //
-// A Factory makes the machines of a node, on either engine: BTree in memory or Pebble on disk.
-// Replicas of one group may have different ones.
+// # Running a node
 //
-// The types of what is asked and answered are those of package kv/model, aliased here, and the
-// errors are those of kv/model and node.
+// [Open] starts a node with one store. [Options] add peers, further stores and logs, and the ports of
+// packages kv/server and kv/etcd. [Store.Host] returns the node's [Host], which has its metrics,
+// health checks, membership changes and background jobs. For any other set of groups, or for your
+// own state machine, use [OpenHost]. docs/embedding.md is the guide.
+//
+// # Using a store
+//
+//   - Read with [Store.Get] and [Store.Range], or at one revision with [Store.View]. Reads are
+//     linearizable by default; a [ReadLevel] selects a weaker level.
+//   - Write with [Store.Put], [Store.Delete] and [Store.CompareAndSwap], on any node.
+//   - Build a transaction with [If] or [Do], and run it with [Store.Txn].
+//   - Follow changes with [Store.Watch]. Old revisions are kept for ten minutes or 128 MiB of writes;
+//     see [Store.KeepHistory].
+//   - Let keys expire with [Store.Grant] and [Store.KeepAlive]. Package kv/coord adds locks, elections
+//     and exactly-once writes.
+//   - Copy all keys with [Store.Backup] and [Restore].
+//
+// After [ErrUncertain] a write may or may not have happened. [Store] lists the other errors.
+// Requests and results are aliases of the types in package kv/model, which package client shares.
+//
+// Package kv/kvtest runs a cluster in memory for your tests.
+//
+// # Names that most programs don't need
+//
+// [NewFactory] and [Attach] put a store on a node that was opened with package node. [Frontend] and
+// [Port] are for serving a protocol of your own. [Machine], [Watcher], [Demand], the Append functions
+// and the other names that deal with log entries are deprecated.
 package kv
