@@ -154,7 +154,10 @@ func (b *Budget) wait(ctx context.Context, h *Hold, k kind, bytes, occupied int)
 	}
 	defer b.set(h, waiting, 0)
 	var timeout <-chan time.Time
-	if h.held[streams] == 0 { // clients don't repeat a part of a stream
+	// Clients don't repeat a part of a stream. A connection's only answer keeps its place in the queue,
+	// which it would lose by being refused.
+	alone := k == answers && h.conn.turns[k].claims == 0 && h.conn.held[k] <= allowance
+	if h.held[streams] == 0 && !alone {
 		timeout = time.After(maxWait)
 	}
 	c := b.enqueue(h, k, bytes)

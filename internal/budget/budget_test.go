@@ -135,6 +135,16 @@ func TestASlowClientStaysWhileThereIsMemory(t *testing.T) {
 	})
 }
 
+func TestAConnectionsOnlyAnswerIsNotRefusedForWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(64 * mib)
+		ctx, building := connect(t, b).request()
+		require.NoError(t, read(ctx, 47*mib))
+		time.AfterFunc(time.Minute, building.Release)
+		require.Equal(t, time.Minute, connect(t, b).call(t, 0, 2*mib))
+	})
+}
+
 func TestSmallClaimsDoNotStarveALargeOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, done := budget.New(64*mib), make(chan struct{})
