@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -81,6 +82,11 @@ func (h *hasher) check(ctx context.Context, a attempt) (key rights.PasswordKey, 
 	fromHost, fromAnywhere := h.cacheKey(a, "@"+host), h.cacheKey(a, "")
 	if key, found := h.cached(a, fromHost); found {
 		return key, true, nil
+	}
+	// The caller is not known yet, and may have padded its request. That must not keep memory from users.
+	if hold := budget.From(ctx); hold != nil {
+		hold.BeginTransfer()
+		defer hold.EndTransfer()
 	}
 	// The connection's gate is first, so that one connection has one place in its user's queue.
 	queue, err := h.join(

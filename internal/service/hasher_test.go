@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -130,4 +131,25 @@ func TestTheLoginCacheIsBounded(t *testing.T) {
 		h.remember(rights.PasswordKey{}, sha256.Sum256(fmt.Append(nil, i)))
 	}
 	require.Len(t, h.cache, maxCachedLogins)
+}
+
+func TestALargeLoginThatWaitsYieldsItsMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, memory := newTimedHasher(), budget.New(budget.MinBytes)
+		var clients sync.WaitGroup
+		defer clients.Wait()
+		for range 500 {
+			clients.Go(func() { _, _, _ = h.try(t.Context(), "host:1", "", "wrong") })
+		}
+		synctest.Wait()
+		ctx, evict := context.WithCancel(t.Context())
+		large := memory.Conn(evict).Hold(1)
+		require.True(t, large.TryReserve(budget.MinBytes))
+		clients.Go(func() {
+			defer large.Release()
+			_, _, _ = h.try(context.WithValue(ctx, budget.Key{}, &large), "host:1", "", "wrong")
+		})
+		user := memory.Conn(func() {}).Hold(1)
+		require.NoError(t, user.Reserve(t.Context(), 1<<20, 0))
+	})
 }
