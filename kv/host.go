@@ -133,7 +133,8 @@ func (h *Host) Groups() []HostedGroup {
 }
 
 // Store returns the named store. It returns nil if there is no such store, or if it is damaged or
-// not open yet; Groups tells which. Closing the store does nothing.
+// not open yet; Groups tells which. Closing the store does nothing, unless the function Open
+// returned it.
 func (h *Host) Store(name string) *Store { return h.hosted(name).Store }
 
 // Group returns the named group of any kind. It returns nil in the same cases as Store.

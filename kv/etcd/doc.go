@@ -1,12 +1,12 @@
-// Package etcd lets programs that speak to etcd speak to a store: a Server has the v3 API by gRPC,
-// and by JSON on the same port.
+// Package etcd serves a store to etcd's clients: the v3 API over gRPC, and as JSON on the same port.
 //
-//	door, err := etcd.New(etcd.Options{Store: store, Address: "host-a:2379"})
-//	err = door.Serve(listener)
+//	store, err := kv.Open(kv.Options{Dir: dir, Frontends: []kv.Frontend{
+//		etcd.Frontend(etcd.PortOptions{Address: ":2379"}),
+//	}})
 //
-// The keys are those of the store, whichever way they are reached. A revision here is one more than
-// the store's: etcd's begin at 1. docs/etcd.md says what there is of each method.
+// Most programs need only [Frontend]. [New] creates a [Server] that the caller runs and closes.
 //
-// For users, give it the server that server.PortOptions.Serving gets. It links gRPC; a program that
-// embeds a store without it does not.
+// The keys are those of the store. A revision here is one more than the store's, as etcd's begin at
+// 1. docs/etcd.md lists what is supported of each method. The package links gRPC, so it is a module of
+// its own.
 package etcd
