@@ -135,6 +135,7 @@ func New(cfg Config, at Restart) (*Core, error) {
 	}
 	c.votePromise.inStartup = c.cfg.LeaseDuration > 0
 	c.leadership.commitTimeout, c.preference.delay = c.cfg.CommitTimeout, c.cfg.PreferenceDelay
+	c.leadership.nextHandOver = distantPast // a clock may read below zero
 	c.log.sizes.seed(at.Base, at.Last.Index, at.Waypoints)
 	c.configurations = append(c.configurations, ConfigurationEntry{ID: at.Base.ID, Configuration: at.Base.Configuration})
 	c.configurations = append(c.configurations, at.Configurations...)

@@ -1,6 +1,7 @@
 package raft_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -61,4 +62,20 @@ func TestPatienceDoubles(t *testing.T) {
 	require.NoError(t, core.Propose([]raft.Entry{{Kind: raft.KindData, Size: 64}}))
 	lasted, _ = heartbeatsOnly(t, core, now)
 	require.Equal(t, time.Second, lasted)
+}
+
+// A monotonic clock has no fixed origin, so a hand-over must not wait for it to reach zero.
+func TestALeaderHandsOverWhileTheClockIsNegative(t *testing.T) {
+	core, err := raft.New(raft.Config{ID: "n1"}, raft.Restart{Base: raft.Base{Configuration: three()}})
+	require.NoError(t, err)
+	require.Negative(t, lead(t, core, -60*second))
+	last := core.Status().Last
+	accepted := raft.Message{Type: raft.MsgAppendResp, From: "n2", To: "n1", Term: last.Term, Last: last}
+	require.NoError(t, core.Step(accepted, nil))
+	carryOut(core)
+
+	core.Unreadable("n3", false)
+	require.True(t, slices.ContainsFunc(carryOut(core).Send, func(m raft.Message) bool {
+		return m.Type == raft.MsgTransfer && m.To == "n2"
+	}))
 }
