@@ -143,32 +143,56 @@ func (r *Request) withOwner(ctx context.Context) context.Context {
 	return session.WithOwner(ctx, session.Owner{User: r.user.Name, MaxLeases: r.user.Quota.MaxLeases})
 }
 
-// watchCounts are the numbers of open watches on this node, by user.
-type watchCounts struct {
+// spareStreams is how many streams a user may have besides one for each watch and lease of its quota.
+const spareStreams = 64
+
+// openCounts are the numbers of open watches or streams on this node, by user.
+type openCounts struct {
 	mu   sync.Mutex
-	open map[string]uint32
+	open map[string]uint64
 }
 
 // OpenWatch counts a watch of a caller, or fails with model.ErrQuota. Call release once, when the
 // watch has ended. release is never nil.
 func (s *Service) OpenWatch(who rpc.Credentials) (release func(), err error) {
-	if state := s.AccessState(); state != nil && state.AuthEnabled() {
-		if user, _ := rights.Identify(state, who, time.Now()); user != nil {
-			return s.watches.add(user.Name, user.Quota.MaxWatches)
-		}
+	user := s.userOf(who)
+	if user == nil {
+		return func() {}, nil
 	}
-	return func() {}, nil
+	return s.watches.add(user.Name, uint64(user.Quota.MaxWatches), "watches")
 }
 
-func (w *watchCounts) add(user string, most uint32) (release func(), err error) {
+// OpenStream is OpenWatch for a stream or a wait for a lock, which takes memory even if it has no
+// watch. Only users with a quota of watches are limited.
+func (s *Service) OpenStream(who rpc.Credentials) (release func(), err error) {
+	user := s.userOf(who)
+	if user == nil {
+		return func() {}, nil
+	}
+	var most uint64
+	if q := user.Quota; q.MaxWatches > 0 {
+		most = uint64(q.MaxWatches) + uint64(q.MaxLeases) + spareStreams
+	}
+	return s.streams.add(user.Name, most, "streams and waits for locks")
+}
+
+// userOf returns nil if authentication is not enabled, or if the caller is not a user.
+func (s *Service) userOf(who rpc.Credentials) (user *access.Subject) {
+	if state := s.AccessState(); state != nil && state.AuthEnabled() {
+		user, _ = rights.Identify(state, who, time.Now())
+	}
+	return user
+}
+
+func (w *openCounts) add(user string, most uint64, what string) (release func(), err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if most > 0 && w.open[user] >= most {
 		return func() {}, &model.InvalidError{Field: "quota", Err: model.ErrQuota, Problem: fmt.Sprintf(
-			"the user %s may have %d watches on each node: close some, or raise the quota", user, most)}
+			"the user %s may have %d %s on each node: close some, or raise the quota", user, most, what)}
 	}
 	if w.open == nil {
-		w.open = map[string]uint32{}
+		w.open = map[string]uint64{}
 	}
 	w.open[user]++
 	return func() {

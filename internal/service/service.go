@@ -61,7 +61,8 @@ type Service struct {
 	recorded atomic.Int32
 	sawUsers atomic.Bool
 	rates    rates
-	watches  watchCounts
+	watches  openCounts
+	streams  openCounts
 	hasher   *hasher
 	warnings rpc.Warnings
 }

@@ -8,11 +8,14 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
+	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
@@ -77,6 +80,17 @@ func senderOf(ctx context.Context) (who rpc.Credentials) {
 func (s *Server) stranger(ctx context.Context) bool {
 	state := s.svc.AccessState()
 	return state != nil && state.AuthEnabled() && userOf(state, senderOf(ctx)) == ""
+}
+
+// openStream is service.Service.OpenStream for the sender of a request. It counts and logs a refusal.
+func (s *Server) openStream(ctx context.Context) (release func(), err error) {
+	caller := s.request(ctx, service.OpWatch).Caller
+	if release, err = s.svc.OpenStream(caller.Who); err != nil {
+		s.refused()
+		s.svc.Warn(caller, "a request was refused", "stream", err.Error())
+		return nil, status.Error(codes.ResourceExhausted, "etcdserver: "+err.Error())
+	}
+	return release, nil
 }
 
 type pinnedLogin struct{}

@@ -196,3 +196,40 @@ func TestARevokedPasswordStaysOutOfTheLog(t *testing.T) {
 	require.Contains(t, string(text), "password:root")
 	require.NotContains(t, string(text), hash.ID())
 }
+
+func TestEmptyStreamsCountAgainstTheQuotaOfWatches(t *testing.T) {
+	t.Parallel()
+	n := openLoginNode(t, 5)
+	n.change(setRoot, access.SetUser(access.User{Name: "alice"}),
+		access.SetToken(access.Token{Hash: access.HashToken("root's"), User: root}),
+		access.SetToken(access.Token{Hash: access.HashToken("alice's"), User: "alice"}),
+		access.SetUserQuota(access.UserQuota{User: "alice", MaxWatches: 2, MaxLeases: 1}))
+	open := func(ctx context.Context) error { // The answer shows that the stream is being served.
+		stream, err := pb.NewWatchClient(n.conn).Watch(ctx)
+		if err == nil {
+			_ = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{ // Recv has the error
+				CreateRequest: &pb.WatchCreateRequest{StartRevision: -1}}})
+			_, err = stream.Recv()
+		}
+		return err
+	}
+	alice := n.with("alice's")
+	first, closeFirst := context.WithCancel(alice)
+	defer closeFirst()
+	require.NoError(t, open(first))
+	for range 66 {
+		require.NoError(t, open(alice))
+	}
+	const refusal = "the user alice may have 67 streams"
+	require.ErrorContains(t, open(alice), refusal)
+	renewals, err := pb.NewLeaseClient(n.conn).LeaseKeepAlive(alice)
+	require.NoError(t, err)
+	_, err = renewals.Recv()
+	require.ErrorContains(t, err, refusal)
+	err = n.conn.Invoke(alice, "/v3lockpb.Lock/Lock", &pb.StatusRequest{}, &pb.StatusResponse{}) // empty messages
+	require.ErrorContains(t, err, refusal)
+	require.NoError(t, open(n.with("root's")))
+
+	closeFirst()
+	require.Eventually(t, func() bool { return open(alice) == nil }, time.Minute, time.Millisecond)
+}

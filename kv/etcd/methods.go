@@ -27,6 +27,8 @@ type methods struct {
 	refused func()
 	// stranger reports whether there are users and the caller is none of them.
 	stranger func(context.Context) bool
+	// openStream charges a stream or a lock waiter to the caller's quota until release is called.
+	openStream func(context.Context) (release func(), err error)
 }
 
 // method is a unary or a streaming method.
@@ -63,6 +65,13 @@ func (all *methods) RegisterService(desc *grpc.ServiceDesc, service any) {
 
 // call runs a unary method. ctx has the request's hold, and decode reserves the request in it.
 func (m *method) call(ctx context.Context, decode func(any) error) (any, error) {
+	if m.waits {
+		release, err := m.all.openStream(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
+	}
 	hold := budget.From(ctx)
 	response, err := m.unary(m.service, ctx, func(request any) error {
 		err := decode(request)
@@ -81,6 +90,11 @@ func (m *method) call(ctx context.Context, decode func(any) error) (any, error) 
 func (m *method) run(stream grpc.ServerStream) error {
 	hold := budget.From(stream.Context())
 	defer hold.Release()
+	release, err := m.all.openStream(stream.Context())
+	if err != nil {
+		return err
+	}
+	defer release()
 	if err := hold.Keep(streamBytes + headerBytes(stream.Context())); err != nil {
 		m.all.refused()
 		return refusal(err)

@@ -110,7 +110,8 @@ func New(opts Options) (*Server, error) {
 	s.monitor = s.svc.Monitor()
 	s.refused = func() { s.monitor.Refused(monitor.Etcd) }
 	s.grpc = grpc.NewServer(grpcOptions()...)
-	s.methods = &methods{grpc: s.grpc, byName: map[string]*method{}, refused: s.refused, stranger: s.stranger}
+	s.methods = &methods{grpc: s.grpc, byName: map[string]*method{}, refused: s.refused, stranger: s.stranger,
+		openStream: s.openStream}
 	pb.RegisterKVServer(s.methods, &keys{Server: s})
 	pb.RegisterWatchServer(s.methods, &watches{Server: s})
 	pb.RegisterLeaseServer(s.methods, &leases{Server: s})
