@@ -80,7 +80,7 @@ func New(opts Options) *Service {
 func Do[T any](ctx context.Context, s *Service, r *Request, call func(context.Context, Group) (T, error)) (T, error) {
 	var result, none T
 	var err error
-	start := time.Now()
+	start, repeats := time.Now(), 0
 	for again := true; again; {
 		g := s.groupOf(r)
 		err = s.attempt(ctx, r, g, func(ctx context.Context) (err error) {
@@ -89,6 +89,9 @@ func Do[T any](ctx context.Context, s *Service, r *Request, call func(context.Co
 		})
 		switch r.After(s.AccessState(), err) {
 		case Repeat:
+			repeats++
+			err = awaitRepeat(ctx, repeats)
+			again = err == nil
 		case Recheck:
 			again, err = false, s.authorize(ctx, r, g)
 		case Finish:
@@ -100,6 +103,28 @@ func Do[T any](ctx context.Context, s *Service, r *Request, call func(context.Co
 		return none, err
 	}
 	return result, nil
+}
+
+// A write that is refused because the rights or a lease have changed is repeated promptRepeats times
+// at once, and then with pauses, up to maxRepeats times in all.
+const (
+	promptRepeats = 3
+	maxRepeats    = 50
+)
+
+// awaitRepeat waits until such a write may be repeated for the nth time. It fails with ctx's error,
+// or with rpc.CodeBusy beyond maxRepeats.
+func awaitRepeat(ctx context.Context, n int) error {
+	if n > maxRepeats {
+		return busy("the rights or the leases that the request depends on keep changing; try again later")
+	}
+	if n > promptRepeats {
+		select {
+		case <-time.After(retryInterval):
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
 }
 
 func (s *Service) groupOf(r *Request) Group {

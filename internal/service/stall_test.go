@@ -73,3 +73,34 @@ func TestWritesThroughAStuckFollowerEnd(t *testing.T) {
 		require.ErrorIs(t, err, kv.ErrNotFound)
 	})
 }
+
+func TestAWriteWhoseRightsKeepChangingEnds(t *testing.T) {
+	withStuckFollower(t, func(t *testing.T, _, leader *kv.Store, _ func()) {
+		g := service.Group{Name: "kv", Replica: leader.Group(), Store: leader}
+		m := monitor.New(monitor.Options{Groups: []monitor.Group{{Name: g.Name, Group: g.Replica}}})
+		defer m.Close()
+		s := service.New(service.Options{ID: "n2", Lookup: func(string) service.Group { return g }, Users: g.Name,
+			LeaderWait: time.Second, Monitor: m, Logger: slog.New(slog.DiscardHandler)})
+		admin := access.SetUser(access.User{Name: "alice", Roles: []string{access.AdminRole}})
+		_, err := leader.ChangeAccess(t.Context(), 0, admin)
+		require.NoError(t, err)
+		put := func(timeout time.Duration) (attempts int, err error) {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			r := request(service.OpPut)
+			r.Forward = true
+			_, err = service.Do(ctx, s, &r, func(context.Context, service.Group) (any, error) {
+				attempts++
+				require.Less(t, attempts, 100)
+				return nil, kv.ErrAccessChanged
+			})
+			return attempts, err
+		}
+		attempts, err := put(50 * time.Millisecond)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Less(t, attempts, 10)
+		attempts, err = put(time.Hour)
+		require.Equal(t, rpc.CodeBusy, errcode.Of(err))
+		require.Equal(t, 51, attempts)
+	})
+}
