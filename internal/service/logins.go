@@ -3,12 +3,14 @@ package service
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
@@ -17,7 +19,7 @@ const (
 	loginLifetime = time.Hour
 	// maxPasswordBytes bounds what a login holds while it waits for a hash.
 	maxPasswordBytes = 4096
-	// markTimeout bounds the write with which a login marks a password of an older version.
+	// markTimeout bounds each write with which a login marks a password of an older version.
 	markTimeout = time.Second
 )
 
@@ -54,7 +56,10 @@ func (s *Service) Login(ctx context.Context, r *Request, g Group, name, password
 		return "", rights.Denied("a login failed: %s", problem)
 	}
 	record, _ := recordOf(key)
-	marked := record.IsPassword() || markPassword(ctx, g, state.Version, record)
+	marked, err := markPassword(ctx, g, state, record)
+	if err != nil {
+		return "", err
+	}
 	if !marked || g.Replica.Format() < kvmachine.FormatOwners {
 		return key.Token(), nil // the only kind that older nodes accept
 	}
@@ -84,15 +89,32 @@ func saltOf(t access.Token) []byte {
 
 // markPassword records that a token which an older version has stored is a password, so that
 // listings hide its hash and login tokens can refer to it. Clients that hold the token can go on
-// using it. A failure is harmless: the next login tries again.
-func markPassword(ctx context.Context, g Group, version uint64, t access.Token) (marked bool) {
-	ctx, cancel := context.WithTimeout(ctx, markTimeout)
-	defer cancel()
-	password := access.Password(t.User, t.Hash, t.Salt)
-	password.Expires = t.Expires
-	_, _ = g.Store.ChangeAccess(ctx, version, access.SetToken(password)) // another login may be first
-	now, _ := kvmachine.AccessOf(g.Replica).Token(t.Hash)
-	return now.IsPassword()
+// using it. state is the one in which t was found.
+//
+// If another change comes first, it tries again with the new state. It fails if that change has
+// revoked the token, or as awaitRepeat does. If the store takes no writes it returns false, so that
+// the user can still log in; the next login tries again.
+func markPassword(ctx context.Context, g Group, state *access.State, t access.Token) (marked bool, _ error) {
+	for repeats := 1; !t.IsPassword(); repeats++ {
+		password := access.Password(t.User, t.Hash, t.Salt)
+		password.Expires = t.Expires
+		write, cancel := context.WithTimeout(ctx, markTimeout)
+		_, err := g.Store.ChangeAccess(write, state.Version, access.SetToken(password))
+		cancel()
+		if !errors.Is(err, kv.ErrAccessChanged) {
+			return err == nil, nil
+		}
+		if err := awaitRepeat(ctx, repeats); err != nil {
+			return false, err
+		}
+		state = kvmachine.AccessOf(g.Replica)
+		now, found := state.Token(t.Hash)
+		if !found || now.User != t.User {
+			return false, rights.Denied("a login failed: the password of the user %s has been revoked", t.User)
+		}
+		t = now
+	}
+	return true, nil
 }
 
 // HashPassword returns the record for a user's new password. It has a random salt unless older nodes

@@ -1,0 +1,45 @@
+package service
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/errcode"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+)
+
+func TestMarkingAPasswordAfterAnotherAccessChange(t *testing.T) {
+	t.Parallel()
+	store, err := kv.Open(kv.Options{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	defer store.Close()
+	g := Group{Replica: store.Group(), Store: store}
+	change := func(changes ...access.Change) *access.State {
+		_, err := store.ChangeAccess(t.Context(), 0, changes...)
+		require.NoError(t, err)
+		return kvmachine.AccessOf(g.Replica)
+	}
+	old := access.Token{Hash: access.HashToken("old"), User: "root", Created: time.Now()}
+	root := access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}})
+
+	seen := change(root, access.SetToken(old))
+	change(access.SetUser(access.User{Name: "alice"}))
+	marked, err := markPassword(t.Context(), g, seen, old)
+	require.NoError(t, err)
+	require.True(t, marked)
+	record, _ := kvmachine.AccessOf(g.Replica).Token(old.Hash)
+	require.True(t, record.IsPassword())
+
+	seen = change(access.SetToken(old))
+	change(access.RemoveToken(old.Hash))
+	_, err = markPassword(t.Context(), g, seen, old)
+	require.Equal(t, rpc.CodeDenied, errcode.Of(err))
+	_, found := kvmachine.AccessOf(g.Replica).Token(old.Hash)
+	require.False(t, found, "a revoked password stays revoked")
+}
