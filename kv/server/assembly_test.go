@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -146,16 +147,18 @@ func TestEachRequestIsCountedOnceUnderItsPort(t *testing.T) {
 
 func TestNothingIsRegisteredGlobally(t *testing.T) {
 	t.Parallel()
-	_, n := single(t)
-	for _, path := range []string{"/debug/pprof/", "/debug/pprof/cmdline", "/metrics", "/healthz", "/status", "/"} {
-		code, _, _ := fetch(t, n, path)
-		require.NotEqual(t, http.StatusNotFound, code, path)
-		_, pattern := http.DefaultServeMux.Handler(httptest.NewRequest(http.MethodGet, path, nil))
-		require.Empty(t, pattern, path)
-	}
-	families, err := prometheus.DefaultGatherer.Gather()
-	require.NoError(t, err)
-	for _, f := range families {
-		require.Regexp(t, `^(go|process)_`, f.GetName(), "Prometheus' client registers only these itself")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		_, n := single(t)
+		for _, path := range []string{"/debug/pprof/", "/debug/pprof/cmdline", "/metrics", "/healthz", "/status", "/"} {
+			code, _, _ := fetch(t, n, path)
+			require.NotEqual(t, http.StatusNotFound, code, path)
+			_, pattern := http.DefaultServeMux.Handler(httptest.NewRequest(http.MethodGet, path, nil))
+			require.Empty(t, pattern, path)
+		}
+		families, err := prometheus.DefaultGatherer.Gather()
+		require.NoError(t, err)
+		for _, f := range families {
+			require.Regexp(t, `^(go|process)_`, f.GetName(), "Prometheus' client registers only these itself")
+		}
+	})
 }

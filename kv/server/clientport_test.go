@@ -4,14 +4,15 @@ import (
 	"fmt"
 	"net"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/node/transport"
 )
 
 // anyPort is a ClientPort at a port that the system chooses, which is written to address.
@@ -37,6 +38,7 @@ func TestClientPort(t *testing.T) {
 	for revision := range uint64(2) { // the same options open it again
 		store, err := kv.Open(opts)
 		require.NoError(t, err)
+		require.Equal(t, address, store.Host().Options().Node.Client, "the node announces its port")
 		conn, err := rpc.Dial(c.context(), address, rpc.ConnOptions{Cluster: "test"})
 		require.NoError(t, err)
 		n := &testNode{conn: conn}
@@ -58,36 +60,22 @@ func TestClientPort(t *testing.T) {
 	}
 }
 
-// TestClientPortOfAFollower: it names the leader's port, of which the leader has told.
+// TestClientPortOfAFollower: it names the leader's port, which only the leader has told it.
 func TestClientPortOfAFollower(t *testing.T) {
 	t.Parallel()
-	c := &testCluster{t: t}
-	peers := []kv.Peer{{ID: "n1", Address: "memory:n1"}, {ID: "n2", Address: "memory:n2"}, {ID: "n3", Address: "memory:n3"}}
-	network, ports, stores := transport.NewNetwork(), map[node.NodeID]string{}, map[node.NodeID]*kv.Store{}
-	for _, p := range peers {
-		var address string
-		s, err := kv.Open(kv.Options{Dir: t.TempDir(), Cluster: "test", Node: p.ID, Peers: peers, Logger: silent, Serve: anyPort(&address),
-			NodeOptions: node.Options{Transport: network.Transport(p.ID)}})
-		require.NoError(t, err)
-		defer s.Close()
-		stores[p.ID], ports[p.ID] = s, address
-	}
-	_, err := stores["n1"].Put(c.context(), b("a"), b("1")) // there is a leader then
-	require.NoError(t, err)
-	for redirected := false; !redirected; {
-		for id := range stores {
-			conn, err := rpc.Dial(c.context(), ports[id], rpc.ConnOptions{Cluster: "test"})
-			require.NoError(t, err)
-			err = conn.Call(c.context(), "kv", rpc.VerbPut, &rpc.PutArgs{Key: b("a"), Value: b("2")}, &rpc.PutResult{})
-			require.NoError(t, conn.Close())
-			if e := (*rpc.Error)(nil); err != nil {
-				require.ErrorAs(t, err, &e)
-				require.Equal(t, rpc.CodeNotLeader, e.Code)
-				if e.Leader != "" {
-					require.Equal(t, ports[node.NodeID(e.Leader)], e.Address)
-					redirected = true
-				}
-			}
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			withoutMembers := server.PortOptions{ClientListener: opts.Frontends[0].Endpoints[0].Listener}
+			opts.Frontends[0] = server.Frontend(withoutMembers)
+		}})
+		for _, follower := range []int{1, 2} {
+			put := &rpc.PutArgs{Key: b("a"), Value: b("2")}
+			err := connectTo(t, c, follower).Call(t.Context(), "kv", rpc.VerbPut, put, &rpc.PutResult{})
+			var e *rpc.Error
+			require.ErrorAs(t, err, &e)
+			require.Equal(t, rpc.CodeNotLeader, e.Code)
+			require.Equal(t, string(c.ID(0)), e.Leader)
+			require.Equal(t, c.Address(0), e.Address)
 		}
-	}
+	})
 }

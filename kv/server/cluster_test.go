@@ -2,119 +2,204 @@ package server_test
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"io"
 	"log/slog"
-	"net"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/pace"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/server"
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // patience bounds every wait of the tests.
 const patience = 2 * time.Minute
 
-// testNode is a node with a client port, on a disk and a network in memory.
+var silent = slog.New(slog.NewTextHandler(io.Discard, nil))
+
+// testNode is a node of a kvtest.Cluster, with a connection to its client port.
 type testNode struct {
-	id      node.NodeID
-	disk    *disk.Disk
-	node    *node.Node
-	server  *server.Server
+	index  int
+	id     node.NodeID
+	disk   faultyDisk
+	host   *kv.Host
+	node   *node.Node
+	server *server.Server
+	// metrics count the node's events for a server that a test creates with server.New.
 	metrics *server.Metrics
 	address string
 	conn    *rpc.Conn
-	served  chan error
+	// served receives the result of Serve, for a server that testCluster.listen has started.
+	served chan error
 }
 
-// testCluster is some nodes with a group kv and a group log each.
+// faultyDisk is the part of a kvtest node's disk that injects finer faults than FillDisk.
+type faultyDisk interface {
+	Inject(disk.Fault) func()
+	SetCapacity(uint64)
+	Used() uint64
+}
+
+// testCluster adds connections in the wire protocol to a kvtest.Cluster. Each node has the store
+// "kv", the log "log" and the damaged group "broken".
 type testCluster struct {
+	*kvtest.Cluster
 	t       *testing.T
-	network *transport.Network
-	clock   *pace.Clock // runs fast until leader has found the leaders
-	peers   []node.Peer
 	members []server.Member
 	nodes   []*testNode
-	// ordinary nodes have the system's clock and the default timeouts.
-	ordinary bool
-	// imageBytes and keepBytes are GroupOptions of the store.
-	imageBytes, keepBytes uint64
+	// lastPort is the last port that listen has opened.
+	lastPort int
 }
 
-var silent = slog.New(slog.NewTextHandler(io.Discard, nil))
+// brokenGroup returns a group that a host finds damaged, and so leaves out.
+func brokenGroup() kv.GroupOptions {
+	group := kv.LogGroup(3, "broken")
+	group.Factory, group.SegmentSize = damagedFactory{}, 1<<16
+	return group
+}
 
-// newCluster opens nodes; those that start names, or all.
-func newCluster(t *testing.T, size int, start ...int) *testCluster {
+// damagedFactory has no stored state, and fails to open a new one.
+type damagedFactory struct{}
+
+func (damagedFactory) Epochs(uint64, string) ([]uint64, error) { return nil, nil }
+
+func (damagedFactory) Drop(statemachine.Place) error { return nil }
+
+func (damagedFactory) Open(statemachine.Place) (statemachine.Machine, error) {
+	return nil, &ledger.CorruptionError{Path: "broken", Err: errors.New("its disk is gone")}
+}
+
+// newCluster starts a cluster in which node 0 leads. configure changes a node's options at each start.
+func newCluster(t *testing.T, size int, configure ...func(int, *kv.HostOptions)) *testCluster {
 	t.Helper()
-	c := &testCluster{t: t, network: transport.NewNetwork()}
-	c.openAll(size, start)
+	c := &testCluster{t: t, lastPort: 8000}
+	for i := range size {
+		c.nodes = append(c.nodes, &testNode{index: i})
+	}
+	c.Cluster = kvtest.NewWith(t, size, kvtest.Options{Seed: 1, Configure: func(i int, opts *kv.HostOptions) {
+		n := c.nodes[i]
+		n.disk, n.metrics = opts.Node.FS.(faultyDisk), server.NewMetrics()
+		opts.Node.Cluster, opts.Node.Hooks = "test", n.metrics.Hooks()
+		opts.Groups = append(opts.Groups, brokenGroup())
+		smallSegments(i, opts)
+		opts.Groups[0].SegmentSize, opts.Groups[1].KeepBytes = 1<<18, 1<<16
+		for _, change := range configure {
+			change(i, opts)
+		}
+		c.members = membersOf(opts.Node.Peers)
+		opts.Frontends[0] = server.Frontend(server.PortOptions{
+			ClientListener: opts.Frontends[0].Endpoints[0].Listener, Members: c.members, Version: "v0",
+		})
+	}})
+	for _, n := range c.nodes {
+		c.connect(n)
+	}
 	return c
 }
 
-// openAll opens the nodes with the numbers in start, or all.
-func (c *testCluster) openAll(size int, start []int) {
-	t := c.t
-	t.Helper()
-	c.clock = pace.New()
-	var listeners []net.Listener
-	for i := range size {
-		id := node.NodeID(fmt.Sprintf("n%d", i+1))
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		t.Cleanup(func() { l.Close() })
-		listeners = append(listeners, l)
-		c.peers = append(c.peers, node.Peer{ID: id, Address: "memory:" + string(id)})
-		c.members = append(c.members, server.Member{ID: id, Peer: "memory:" + string(id), Client: l.Addr().String(), Admin: "admin-" + string(id)})
+func membersOf(peers []node.Peer) (members []server.Member) {
+	for _, p := range peers {
+		id := string(p.ID)
+		members = append(members, server.Member{ID: p.ID, Peer: p.Address, Client: id + ":7411", Admin: "admin-" + id})
 	}
-	if start == nil {
-		for i := range size {
-			start = append(start, i)
-		}
-	}
-	for _, i := range start {
-		c.nodes = append(c.nodes, c.open(i, listeners[i]))
-	}
+	return members
 }
 
-func (c *testCluster) open(i int, l net.Listener) *testNode {
-	c.t.Helper()
-	n := &testNode{id: c.peers[i].ID, disk: disk.New(uint64(i)), metrics: server.NewMetrics(), address: l.Addr().String(), served: make(chan error, 1)}
-	var err error
-	opts := node.Options{Dir: "data", ID: n.id, Client: n.address, Peers: c.peers, Transport: c.network.Transport(n.id), FS: n.disk, Logger: silent, Hooks: n.metrics.Hooks()}
-	if len(c.peers) > 1 && !c.ordinary {
-		opts.Clock, opts.ElectionTimeout, opts.HeartbeatInterval = c.clock, pace.ElectionTimeout, pace.HeartbeatInterval
+// newPartialCluster starts some nodes of a new cluster of three. The others have never run.
+func newPartialCluster(t *testing.T, started int) *testCluster {
+	t.Helper()
+	return newRestartedCluster(t, started, func(*kv.HostOptions) {}, func(opts *kv.HostOptions) {
+		opts.Node.Dir = "empty"
+		opts.Node.Peers = []node.Peer{
+			{ID: "n1", Address: "n1:7410"}, {ID: "n2", Address: "n2:7410"}, {ID: "n3", Address: "n3:7410"},
+		}
+	})
+}
+
+// newUpgradedCluster starts a cluster whose groups are at entry format 1, although its nodes know all.
+func newUpgradedCluster(t *testing.T, size int) *testCluster {
+	t.Helper()
+	c := newRestartedCluster(t, size, func(opts *kv.HostOptions) { opts.Node.Format = 1 }, func(*kv.HostOptions) {})
+	c.SetLeader(0)
+	require.EqualValues(t, 1, c.Store(0).Group().Format())
+	return c
+}
+
+// newRestartedCluster starts a cluster with the first options, stops it, and starts it with the second.
+func newRestartedCluster(t *testing.T, size int, first, second func(*kv.HostOptions)) *testCluster {
+	t.Helper()
+	configure := first
+	c := newCluster(t, size, func(_ int, opts *kv.HostOptions) { configure(opts) })
+	for _, n := range c.nodes {
+		n.close(t)
 	}
-	n.node, err = node.Open(opts)
+	configure = second
+	for _, n := range c.nodes {
+		c.restart(n)
+	}
+	return c
+}
+
+func (c *testCluster) restart(n *testNode) {
+	c.t.Helper()
+	c.Restart(n.index)
+	c.connect(n)
+}
+
+// connect points n at the node's current host.
+func (c *testCluster) connect(n *testNode) {
+	c.t.Helper()
+	n.id, n.address, n.host = c.ID(n.index), c.Address(n.index), c.Host(n.index)
+	n.node, n.server, n.conn = n.host.Node(), server.Of(n.host), c.dial(n.address, "")
+}
+
+func (c *testCluster) dial(address, token string) *rpc.Conn {
+	c.t.Helper()
+	conn, err := rpc.Dial(c.context(), address, rpc.ConnOptions{Cluster: "test", Token: token, Dial: c.Link().Dial})
 	require.NoError(c.t, err)
-	c.t.Cleanup(func() { n.node.Close() })
-	factory, err := kv.NewFactory(kv.BTree, kv.EngineOptions{})
-	require.NoError(c.t, err)
-	store, err := n.node.OpenGroup(node.GroupOptions{ID: 1, Name: "kv", Factory: factory, SegmentSize: 1 << 18, ImageEveryBytes: c.imageBytes, KeepBytes: c.keepBytes})
-	require.NoError(c.t, err)
-	log, err := n.node.OpenGroup(node.GroupOptions{ID: 2, Name: "log", SegmentSize: 1 << 16, KeepBytes: 1 << 16})
-	require.NoError(c.t, err)
-	attached, err := kv.Attach(store)
-	require.NoError(c.t, err)
-	n.server, err = server.New(server.Options{Node: n.node, Cluster: "test", Members: c.members, Dir: "data", Version: "v0", Metrics: n.metrics, Logger: silent,
-		LeaderWait: 200 * time.Millisecond, QuietInterval: 50 * time.Millisecond,
-		Groups: []server.Group{{ID: 1, Name: "kv", Group: store, Store: attached, Engine: "btree"}, {ID: 2, Name: "log", Group: log},
-			{ID: 3, Name: "broken", Err: fmt.Errorf("its disk is gone")}}})
-	require.NoError(c.t, err)
-	serving := n.server
-	go func() { n.served <- serving.Serve(l) }()
-	c.t.Cleanup(func() { serving.Close() })
-	n.conn, err = rpc.Dial(c.context(), n.address, rpc.ConnOptions{Cluster: "test"})
-	require.NoError(c.t, err)
-	c.t.Cleanup(func() { n.conn.Close() })
-	return n
+	c.t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
+// newServer calls server.New, and closes the server when the test ends.
+func newServer(t *testing.T, opts server.Options) *server.Server {
+	t.Helper()
+	s, err := server.New(opts)
+	require.NoError(t, err)
+	t.Cleanup(func() { s.Close() })
+	return s
+}
+
+// listen serves s at a further port of n, and connects to it.
+func (c *testCluster) listen(n *testNode, s *server.Server) *testNode {
+	c.t.Helper()
+	c.lastPort++
+	l, served := c.Listen(n.index, c.lastPort), make(chan error, 1)
+	go func() { served <- s.Serve(l) }()
+	address := l.Addr().String()
+	return &testNode{id: n.id, server: s, address: address, conn: c.dial(address, ""), served: served}
+}
+
+// close stops a node without a hand-over.
+func (n *testNode) close(t *testing.T) {
+	t.Helper()
+	require.NoError(t, n.host.Stop())
+}
+
+// damage returns why the group "broken" could not be opened.
+func damage(t *testing.T, c *kvtest.Cluster) string {
+	t.Helper()
+	err := c.Host(0).Groups()[2].Err
+	require.ErrorContains(t, err, "its disk is gone")
+	return err.Error()
 }
 
 func (c *testCluster) context() context.Context {
@@ -123,41 +208,17 @@ func (c *testCluster) context() context.Context {
 	return ctx
 }
 
-// leader gives the node that leads a group and is ready, and one that does not lead but knows who
-// does. It waits until every group has a leader, which stays from then on.
+// leader returns the leader of a group and, unless it is alone, a follower that knows it.
 func (c *testCluster) leader(group string) (leads, follows *testNode) {
 	c.t.Helper()
-	ctx := c.context()
-	for {
-		if c.settled("kv") && c.settled("log") {
-			c.clock.Settle()
-			if c.settled("kv") && c.settled("log") { // no election was under way
-				return c.roles(group)
-			}
-			c.clock.Hurry()
-		}
-		g := c.nodes[0].node.Group(group)
-		wait, cancel := context.WithTimeout(ctx, 10*time.Millisecond) // it may be another node whose role changes
-		_, _ = g.AwaitRole(wait, g.Role().Seq)
-		cancel()
-		require.NoError(c.t, ctx.Err(), "no leader of %s", group)
+	leads = c.nodes[c.LeaderOf(group)]
+	if len(c.nodes) == 1 {
+		return leads, nil
 	}
-}
-
-// settled says whether a group has a leader of which another node knows.
-func (c *testCluster) settled(group string) bool {
-	leads, follows := c.roles(group)
-	return leads != nil && (follows != nil || len(c.nodes) == 1)
-}
-
-func (c *testCluster) roles(group string) (leads, follows *testNode) {
-	for _, n := range c.nodes {
-		if r := n.node.Group(group).Role(); r.Ready {
-			leads = n
-		} else if r.Leader != "" {
-			follows = n
-		}
-	}
+	follows = c.nodes[(leads.index+1)%len(c.nodes)]
+	require.Eventually(c.t, func() bool {
+		return follows.node.Group(group).Role().Leader == leads.id
+	}, patience, time.Millisecond)
 	return leads, follows
 }
 

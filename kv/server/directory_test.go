@@ -3,11 +3,11 @@ package server_test
 import (
 	"context"
 	"errors"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -27,16 +27,8 @@ func (c *testCluster) again(n *testNode, change func(*server.Options)) (*testNod
 	opts := server.Options{Node: n.node, Cluster: "test", Logger: silent, LeaderWait: 50 * time.Millisecond,
 		Groups: []server.Group{{ID: 1, Name: "kv", Group: n.node.Group("kv"), Store: attached}, {ID: 2, Name: "log", Group: n.node.Group("log")}}}
 	change(&opts)
-	s, err := server.New(opts)
-	require.NoError(c.t, err)
-	c.t.Cleanup(func() { s.Close() })
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(c.t, err)
-	go s.Serve(l)
-	conn, err := rpc.Dial(c.context(), l.Addr().String(), rpc.ConnOptions{Cluster: "test"})
-	require.NoError(c.t, err)
-	c.t.Cleanup(func() { conn.Close() })
-	return &testNode{conn: conn, address: l.Addr().String()}, s
+	s := newServer(c.t, opts)
+	return c.listen(n, s), s
 }
 
 // noted is a directory in which a node has noted whether the cluster has users; empty for no note.
@@ -52,75 +44,78 @@ func noted(t *testing.T, note string) string {
 // more.
 func TestANodeWithADamagedStoreServesItsLogs(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	c.leader("log")
-	for _, note := range []string{"", "no\n", "yes\n", "rubbish"} {
-		n, _ := c.again(c.nodes[0], func(o *server.Options) {
-			o.Users, o.Dir = "kv", noted(t, note)
-			o.Groups[0] = server.Group{ID: 1, Name: "kv", Err: errors.New("it is damaged")}
-		})
-		if note == "" || note == "no\n" {
-			call[rpc.AppendResult](c, n, "log", rpc.VerbAppend, &rpc.AppendArgs{Body: []byte("x")})
-			continue
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.leader("log")
+		for _, note := range []string{"", "no\n", "yes\n", "rubbish"} {
+			n, _ := c.again(c.nodes[0], func(o *server.Options) {
+				o.Users, o.Dir = "kv", noted(t, note)
+				o.Groups[0] = server.Group{ID: 1, Name: "kv", Err: errors.New("it is damaged")}
+			})
+			if note == "" || note == "no\n" {
+				call[rpc.AppendResult](c, n, "log", rpc.VerbAppend, &rpc.AppendArgs{Body: []byte("x")})
+				continue
+			}
+			answer := refused(c, n, "log", rpc.VerbAppend, &rpc.AppendArgs{})
+			require.Equal(t, rpc.CodeUnavailable, answer.Code)
+			require.Contains(t, answer.Message, "can't tell what is allowed")
+			call[rpc.NodeStatus](c, n, "", rpc.VerbStatus, &rpc.Empty{})
 		}
-		answer := refused(c, n, "log", rpc.VerbAppend, &rpc.AppendArgs{})
-		require.Equal(t, rpc.CodeUnavailable, answer.Code)
-		require.Contains(t, answer.Message, "can't tell what is allowed")
-		call[rpc.NodeStatus](c, n, "", rpc.VerbStatus, &rpc.Empty{})
-	}
+	})
 }
 
 // TestWhoHasNotCaughtUpDoesNotLetEverybodyIn: a node that has applied nothing since it was opened
 // knows of no users, either.
 func TestWhoHasNotCaughtUpDoesNotLetEverybodyIn(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	leads, n := c.leader("log")
-	at := call[rpc.AppendResult](c, leads, "log", rpc.VerbAppend, &rpc.AppendArgs{Body: []byte("x")})
-	require.Eventually(t, func() bool { return uint64(n.node.Group("log").Committed()) >= at.Index }, patience, time.Millisecond)
-	for _, other := range c.nodes {
-		if other != n { // without them it does not catch up
-			require.NoError(t, other.server.Close())
-			require.NoError(t, other.node.Close())
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		leads, n := c.leader("log")
+		at := call[rpc.AppendResult](c, leads, "log", rpc.VerbAppend, &rpc.AppendArgs{Body: []byte("x")})
+		require.Eventually(t, func() bool { return uint64(n.node.Group("log").Committed()) >= at.Index }, patience, time.Millisecond)
+		for _, other := range c.nodes {
+			if other != n { // without them it does not catch up
+				other.close(t)
+			}
 		}
-	}
-	// While the log still has a leader and the store none, the log is served (servesWithoutStore).
-	c.clock.Hurry()
-	require.Eventually(t, func() bool { return n.node.Group("log").Role().Leader == "" }, patience, time.Millisecond)
-	c.clock.Settle()
-	for _, x := range []struct {
-		note       string
-		store, log bool // whether they may be read
-	}{{"", true, false}, {"no\n", true, true}, {"yes\n", false, false}} {
-		n, _ := c.again(n, func(o *server.Options) { o.Dir = noted(t, x.note) })
-		served := func(group string, verb rpc.Verb, args, result rpc.Message) bool {
-			ctx, cancel := context.WithTimeout(c.context(), 500*time.Millisecond)
-			defer cancel()
-			return n.conn.Call(ctx, group, verb, args, result) == nil
+		// While the log still has a leader and the store none, the log is served (servesWithoutStore).
+		require.Eventually(t, func() bool { return n.node.Group("log").Role().Leader == "" }, patience, time.Millisecond)
+		for _, x := range []struct {
+			note       string
+			store, log bool // whether they may be read
+		}{{"", true, false}, {"no\n", true, true}, {"yes\n", false, false}} {
+			n, _ := c.again(n, func(o *server.Options) { o.Dir = noted(t, x.note) })
+			served := func(group string, verb rpc.Verb, args, result rpc.Message) bool {
+				ctx, cancel := context.WithTimeout(c.context(), 500*time.Millisecond)
+				defer cancel()
+				return n.conn.Call(ctx, group, verb, args, result) == nil
+			}
+			require.Equal(t, x.store, served("kv", rpc.VerbRange, &rpc.RangeArgs{RangeOptions: model.RangeOptions{Level: model.Local}}, &rpc.RangeResult{}), "%q", x.note)
+			require.Equal(t, x.log, served("log", rpc.VerbLogGet, &rpc.LogGetArgs{Index: at.Index}, &rpc.Record{}), "%q", x.note)
+			require.False(t, served("kv", rpc.VerbPut, &rpc.PutArgs{Key: []byte("k")}, &rpc.PutResult{}))
+			call[rpc.NodeStatus](c, n, "", rpc.VerbStatus, &rpc.Empty{})
 		}
-		require.Equal(t, x.store, served("kv", rpc.VerbRange, &rpc.RangeArgs{RangeOptions: model.RangeOptions{Level: model.Local}}, &rpc.RangeResult{}), "%q", x.note)
-		require.Equal(t, x.log, served("log", rpc.VerbLogGet, &rpc.LogGetArgs{Index: at.Index}, &rpc.Record{}), "%q", x.note)
-		require.False(t, served("kv", rpc.VerbPut, &rpc.PutArgs{Key: []byte("k")}, &rpc.PutResult{}))
-		call[rpc.NodeStatus](c, n, "", rpc.VerbStatus, &rpc.Empty{})
-	}
+	})
 }
 
 // TestANodeNotesThatThereAreUsers, for when its store can't say.
 func TestANodeNotesThatThereAreUsers(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	c.leader("kv")
-	dir := t.TempDir()
-	n, _ := c.again(c.nodes[0], func(o *server.Options) { o.Dir = dir })
-	says := func(want string) {
-		require.Eventually(t, func() bool {
-			text, err := os.ReadFile(filepath.Join(dir, "USERS"))
-			return err == nil && string(text) == want
-		}, patience, 10*time.Millisecond)
-	}
-	says("no\n")
-	call[rpc.ChangeAccessResult](c, n, "kv", rpc.VerbChangeAccess, toAccess(access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}), tokenOf("root")))
-	says("yes\n")
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.leader("kv")
+		dir := t.TempDir()
+		n, _ := c.again(c.nodes[0], func(o *server.Options) { o.Dir = dir })
+		says := func(want string) {
+			require.Eventually(t, func() bool {
+				text, err := os.ReadFile(filepath.Join(dir, "USERS"))
+				return err == nil && string(text) == want
+			}, patience, 10*time.Millisecond)
+		}
+		says("no\n")
+		call[rpc.ChangeAccessResult](c, n, "kv", rpc.VerbChangeAccess, toAccess(access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}), tokenOf("root")))
+		says("yes\n")
+	})
 }
 
 // TestUsersAtTheAdminPort: a user's token opens the pages that are for known users.

@@ -14,6 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
@@ -87,16 +89,28 @@ func allAsked(c *overview.Cluster) bool {
 
 func TestTheWholeCluster(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	leads, follows := c.leader("kv")
+	// The pages query the other nodes over TCP, so this test needs sockets and runs in real time.
+	var members []server.Member
+	var ports []net.Listener
+	for _, id := range []node.NodeID{"n1", "n2", "n3"} {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		members, ports = append(members, server.Member{ID: id, Client: l.Addr().String()}), append(ports, l)
+	}
+	c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
+		opts.Node.Cluster, opts.Node.ElectionTimeout = "test", 10*time.Second
+		opts.Groups = append(opts.Groups, brokenGroup())
+		opts.Frontends[0] = server.Frontend(server.PortOptions{ClientListener: ports[i], Members: members})
+	}})
+	leads, follows := c.ID(c.Leader()), &testNode{id: c.ID(1), server: server.Of(c.Host(1))}
 	state := clusterOf(t, follows, func(s *overview.Cluster) bool { return allAsked(s) && len(s.Groups) == 3 })
 	require.Equal(t, "test", state.Cluster)
 	require.Equal(t, string(follows.id), state.Node)
 	require.Len(t, state.Nodes, 3)
-	require.Equal(t, string(leads.id), state.Groups[0].Leader)
+	require.Equal(t, string(leads), state.Groups[0].Leader)
 	require.Len(t, state.Groups[0].Replicas, 3)
 	require.Contains(t, state.Problems, overview.Problem{Severity: overview.SeverityProblem, Nodes: []string{"n1", "n2", "n3"}, Groups: []string{"broken"},
-		Text: "could not be opened: its disk is gone"})
+		Text: "could not be opened: " + damage(t, c)})
 }
 
 // TestNamesStayText: nothing that a node says gets into the page as anything but text.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -17,7 +18,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/node/transport"
 )
 
 // reasons are those that a server has logged.
@@ -50,13 +50,6 @@ func (r *reasons) has(reason string) bool {
 	return false
 }
 
-// close ends a node.
-func (n *testNode) close(t *testing.T) {
-	t.Helper()
-	require.NoError(t, n.server.Close())
-	require.NoError(t, n.node.Close())
-}
-
 // unready are clusters with a node that is not ready. bring gives it; its page has a line with
 // these parts then, which begins with the first.
 var unready = map[string]struct {
@@ -64,10 +57,10 @@ var unready = map[string]struct {
 	line  []string
 }{
 	"a new cluster waits for its members": {func(t *testing.T) (*testCluster, *testNode) {
-		c := newCluster(t, 3, 0, 1)
+		c := newPartialCluster(t, 2)
 		require.Eventually(t, func() bool { return !strings.Contains(strings.Join(c.nodes[0].server.Unready(), "\n"), "n2") }, patience, time.Millisecond)
 		return c, c.nodes[0]
-	}, []string{"the node is new", "n3 does not answer at memory:n3", "start the others"}},
+	}, []string{"the node is new", "n3 does not answer at n3:7410", "start the others"}},
 	"no majority": {func(t *testing.T) (*testCluster, *testNode) {
 		c := newCluster(t, 3)
 		leads, follows := c.leader("kv")
@@ -80,14 +73,15 @@ var unready = map[string]struct {
 		return c, follows
 	}, []string{"group kv knows no leader: no majority", "of 3 voters this node reaches 1, itself included, and 2 are needed", "does not answer"}},
 	"peers that do not reach this node": {func(t *testing.T) (*testCluster, *testNode) {
-		c := &testCluster{t: t, network: transport.NewNetwork(), ordinary: true} // silence is counted in ticks
-		c.openAll(3, nil)
+		c := newCluster(t, 3)
 		_, follows := c.leader("kv")
 		for _, n := range c.nodes {
-			c.network.Cut(n.id, follows.id)
+			if n != follows {
+				c.Cut(n.index, follows.index)
+			}
 		}
 		return c, follows
-	}, []string{"group kv knows no leader: no majority", "has taken a connection and says nothing: it stands still, or does not reach this node at memory:n"}},
+	}, []string{"group kv knows no leader: no majority", "has taken a connection and says nothing: it stands still, or does not reach this node at n2:7410"}},
 	"a failed flush": {func(t *testing.T) (*testCluster, *testNode) {
 		c := newCluster(t, 1)
 		n, _ := c.leader("kv")
@@ -122,33 +116,34 @@ func TestOneReason(t *testing.T) {
 	for name, x := range unready {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c, n := x.bring(t)
-			c.clock.Hurry()
-			log := &reasons{Handler: silent.Handler()}
-			var groups []server.Group
-			for _, g := range n.node.Groups() {
-				groups = append(groups, server.Group{ID: g.ID(), Name: g.Name(), Group: g})
-			}
-			s, err := server.New(server.Options{Node: n.node, Groups: groups, Cluster: "test", Members: c.members, Logger: slog.New(log)})
-			require.NoError(t, err)
-			defer s.Close()
-			ctx := c.context()
-			require.EventuallyWithT(t, func(t *assert.CollectT) { // the reason changes while more of the others answer
-				code, body := readyz(s)
-				require.Equal(t, http.StatusServiceUnavailable, code)
-				at := max(0, strings.Index(body, x.line[0]))
-				line, _, _ := strings.Cut(body[at:], "\n")
-				for _, part := range x.line {
-					require.Contains(t, line, part, body)
+			synctest.Test(t, func(t *testing.T) {
+				c, n := x.bring(t)
+				log := &reasons{Handler: silent.Handler()}
+				var groups []server.Group
+				for _, g := range n.node.Groups() {
+					groups = append(groups, server.Group{ID: g.ID(), Name: g.Name(), Group: g})
 				}
-				st := s.Report(ctx)
-				said := []string{st.Unready}
-				for _, g := range st.Groups {
-					said = append(said, "group "+g.Name+" "+g.Unready)
-				}
-				require.Contains(t, said, line)
-				require.True(t, log.has(line), line)
-			}, patience, 10*time.Millisecond)
+				s, err := server.New(server.Options{Node: n.node, Groups: groups, Cluster: "test", Members: c.members, Logger: slog.New(log)})
+				require.NoError(t, err)
+				defer s.Close()
+				ctx := c.context()
+				require.EventuallyWithT(t, func(t *assert.CollectT) { // the reason changes while more of the others answer
+					code, body := readyz(s)
+					require.Equal(t, http.StatusServiceUnavailable, code)
+					at := max(0, strings.Index(body, x.line[0]))
+					line, _, _ := strings.Cut(body[at:], "\n")
+					for _, part := range x.line {
+						require.Contains(t, line, part, body)
+					}
+					st := s.Report(ctx)
+					said := []string{st.Unready}
+					for _, g := range st.Groups {
+						said = append(said, "group "+g.Name+" "+g.Unready)
+					}
+					require.Contains(t, said, line)
+					require.True(t, log.has(line), line)
+				}, patience, 100*time.Millisecond)
+			})
 		})
 	}
 }
@@ -157,12 +152,13 @@ func TestOneReason(t *testing.T) {
 // would not help.
 func TestARemovedNodeSaysSo(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	leads, follows := c.leader("log")
-	_, err := leads.node.Group("log").ChangeMembers(c.context(), []node.MemberChange{{Kind: node.RemoveMember, ID: follows.id}}, nil)
-	require.NoError(t, err)
-	c.clock.Hurry()
-	require.EventuallyWithT(t, func(t *assert.CollectT) {
-		require.Contains(t, strings.Join(follows.server.Unready(), "\n"), "group log knows no leader: this node is none of its members")
-	}, patience, 10*time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		leads, follows := c.leader("log")
+		_, err := leads.node.Group("log").ChangeMembers(c.context(), []node.MemberChange{{Kind: node.RemoveMember, ID: follows.id}}, nil)
+		require.NoError(t, err)
+		require.EventuallyWithT(t, func(t *assert.CollectT) {
+			require.Contains(t, strings.Join(follows.server.Unready(), "\n"), "group log knows no leader: this node is none of its members")
+		}, patience, 100*time.Millisecond)
+	})
 }

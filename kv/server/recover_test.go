@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -20,48 +21,49 @@ import (
 // TestWhoMayWriteToTheDirectoryBecomesAdministrator, and nobody else by what lies there.
 func TestWhoMayWriteToTheDirectoryBecomesAdministrator(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	leads, follows := c.leader("kv")
-	call[rpc.ChangeAccessResult](c, leads, "kv", rpc.VerbChangeAccess, toAccess(access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}), tokenOf("root"),
-		access.SetUser(access.User{Name: "alice"})))
-	dir := noted(t, "yes\n")
-	require.ErrorIs(t, server.Recover(t.Context(), dir, "alice", access.HashToken("new")), server.ErrNoNode)
-	lock, err := fs.OS.Lock(filepath.Join(dir, "LOCK")) // as a node does
-	require.NoError(t, err)
-	defer lock.Close()
-	c.again(follows, func(o *server.Options) { o.Dir = dir })
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		leads, follows := c.leader("kv")
+		call[rpc.ChangeAccessResult](c, leads, "kv", rpc.VerbChangeAccess, toAccess(access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}), tokenOf("root"),
+			access.SetUser(access.User{Name: "alice"})))
+		dir := noted(t, "yes\n")
+		require.ErrorIs(t, server.Recover(t.Context(), dir, "alice", access.HashToken("new")), server.ErrNoNode)
+		lock, err := fs.OS.Lock(filepath.Join(dir, "LOCK")) // as a node does
+		require.NoError(t, err)
+		defer lock.Close()
+		c.again(follows, func(o *server.Options) { o.Dir = dir })
 
-	request := filepath.Join(dir, "RECOVER")
-	for name, put := range map[string]func() error{
-		"text":              func() error { return os.WriteFile(request, []byte("notes on how to recover"), 0o600) },
-		"another program's": func() error { return os.WriteFile(request, []byte(`{"user": "alice", "from": "backup"}`), 0o600) },
-		"a short hash":      func() error { return os.WriteFile(request, []byte(`{"user": "alice", "token_sha256": "00"}`), 0o600) },
-		"a long file":       func() error { return os.WriteFile(request, []byte(strings.Repeat(" ", 5000)), 0o600) },
-		"a pipe":            func() error { return syscall.Mkfifo(request, 0o600) },
-		"a directory":       func() error { return os.Mkdir(request, 0o700) },
-	} {
-		require.NoError(t, put(), name)
-		require.ErrorContains(t, server.Recover(t.Context(), dir, "alice", access.HashToken("new")), "RECOVER is there, and is no request of this kind: move it away", name)
-		require.NoError(t, os.Remove(request), "it was left as it is: %s", name)
-	}
-	require.ErrorContains(t, server.Recover(t.Context(), dir, strings.Repeat("x", 1000), access.HashToken("new")), "at most 128 bytes")
-
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	require.NoError(t, server.Recover(ctx, dir, "alice", access.HashToken("new")))
-	state := call[rpc.AccessResult](c, c.as(leads, "new"), "kv", rpc.VerbAccess, &rpc.AccessArgs{})
-	require.Equal(t, uint64(2), state.Version, "nothing else was changed")
-	call[rpc.NodeStatus](c, c.as(leads, "root"), "", rpc.VerbStatus, &rpc.Empty{})
-	require.NoFileExists(t, request)
-
-	for _, other := range c.nodes {
-		if other != follows {
-			require.NoError(t, other.server.Close())
-			require.NoError(t, other.node.Close())
+		request := filepath.Join(dir, "RECOVER")
+		for name, put := range map[string]func() error{
+			"text":              func() error { return os.WriteFile(request, []byte("notes on how to recover"), 0o600) },
+			"another program's": func() error { return os.WriteFile(request, []byte(`{"user": "alice", "from": "backup"}`), 0o600) },
+			"a short hash":      func() error { return os.WriteFile(request, []byte(`{"user": "alice", "token_sha256": "00"}`), 0o600) },
+			"a long file":       func() error { return os.WriteFile(request, []byte(strings.Repeat(" ", 5000)), 0o600) },
+			"a pipe":            func() error { return syscall.Mkfifo(request, 0o600) },
+			"a directory":       func() error { return os.Mkdir(request, 0o700) },
+		} {
+			require.NoError(t, put(), name)
+			require.ErrorContains(t, server.Recover(t.Context(), dir, "alice", access.HashToken("new")), "RECOVER is there, and is no request of this kind: move it away", name)
+			require.NoError(t, os.Remove(request), "it was left as it is: %s", name)
 		}
-	}
-	ctx, cancel = context.WithTimeout(t.Context(), 1500*time.Millisecond)
-	defer cancel()
-	require.ErrorIs(t, server.Recover(ctx, dir, "bob", access.HashToken("newer")), context.DeadlineExceeded, "there is no majority")
-	require.NoFileExists(t, request, "the request is withdrawn")
+		require.ErrorContains(t, server.Recover(t.Context(), dir, strings.Repeat("x", 1000), access.HashToken("new")), "at most 128 bytes")
+
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		require.NoError(t, server.Recover(ctx, dir, "alice", access.HashToken("new")))
+		state := call[rpc.AccessResult](c, c.as(leads, "new"), "kv", rpc.VerbAccess, &rpc.AccessArgs{})
+		require.Equal(t, uint64(2), state.Version, "nothing else was changed")
+		call[rpc.NodeStatus](c, c.as(leads, "root"), "", rpc.VerbStatus, &rpc.Empty{})
+		require.NoFileExists(t, request)
+
+		for _, other := range c.nodes {
+			if other != follows {
+				other.close(t)
+			}
+		}
+		ctx, cancel = context.WithTimeout(t.Context(), 1500*time.Millisecond)
+		defer cancel()
+		require.ErrorIs(t, server.Recover(ctx, dir, "bob", access.HashToken("newer")), context.DeadlineExceeded, "there is no majority")
+		require.NoFileExists(t, request, "the request is withdrawn")
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -28,10 +29,7 @@ import (
 // as gives a connection to a node with a token.
 func (c *testCluster) as(n *testNode, token string) *testNode {
 	c.t.Helper()
-	conn, err := rpc.Dial(c.context(), n.address, rpc.ConnOptions{Cluster: "test", Token: token})
-	require.NoError(c.t, err)
-	c.t.Cleanup(func() { conn.Close() })
-	return &testNode{conn: conn}
+	return &testNode{conn: c.dial(n.address, token)}
 }
 
 func toAccess(all ...access.Change) *rpc.ChangeAccessArgs {
@@ -59,135 +57,143 @@ func (c *testCluster) denied(n *testNode, group string, verb rpc.Verb, args rpc.
 // what its roles say.
 func TestUsersCloseTheCluster(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	leads, follows := c.leader("kv")
-	root := access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}})
-	err := leads.conn.Call(c.context(), "kv", rpc.VerbChangeAccess, toAccess(root), &rpc.Empty{})
-	require.ErrorContains(t, err, "nobody could get in")
-	orders := access.Role{Name: "orders", Rules: []access.Rule{{Rights: access.Read | access.Write, Group: "kv", From: []byte("orders/"), To: []byte("orders0")}}}
-	call[rpc.ChangeAccessResult](c, leads, "kv", rpc.VerbChangeAccess, toAccess(root, tokenOf("root"), access.SetRole(orders),
-		access.SetUser(access.User{Name: "alice", Roles: []string{"orders"}}), tokenOf("alice")))
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		leads, follows := c.leader("kv")
+		root := access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}})
+		err := leads.conn.Call(c.context(), "kv", rpc.VerbChangeAccess, toAccess(root), &rpc.Empty{})
+		require.ErrorContains(t, err, "nobody could get in")
+		orders := access.Role{Name: "orders", Rules: []access.Rule{{Rights: access.Read | access.Write, Group: "kv", From: []byte("orders/"), To: []byte("orders0")}}}
+		call[rpc.ChangeAccessResult](c, leads, "kv", rpc.VerbChangeAccess, toAccess(root, tokenOf("root"), access.SetRole(orders),
+			access.SetUser(access.User{Name: "alice", Roles: []string{"orders"}}), tokenOf("alice")))
 
-	const none = "show a client certificate or a token"
-	for verb := rpc.Verb(1); int(verb) < rpc.Verbs; verb++ {
-		if !verb.Streams() {
-			c.denied(leads, "kv", verb, &rpc.Empty{}, none)
+		const none = "show a client certificate or a token"
+		for verb := rpc.Verb(1); int(verb) < rpc.Verbs; verb++ {
+			if !verb.Streams() {
+				c.denied(leads, "kv", verb, &rpc.Empty{}, none)
+			}
 		}
-	}
-	c.denied(leads, "log", rpc.VerbAppend, &rpc.AppendArgs{}, none)
-	c.denied(c.as(leads, "bob"), "kv", rpc.VerbStatus, &rpc.Empty{}, "the token is not known here")
+		c.denied(leads, "log", rpc.VerbAppend, &rpc.AppendArgs{}, none)
+		c.denied(c.as(leads, "bob"), "kv", rpc.VerbStatus, &rpc.Empty{}, "the token is not known here")
 
-	alice, near := c.as(leads, "alice"), c.as(follows, "alice")
-	call[rpc.PutResult](c, alice, "kv", rpc.VerbPut, &rpc.PutArgs{Key: []byte("orders/1")})
-	local := rpc.GetArgs{Key: []byte("orders/1"), GetOptions: model.GetOptions{Level: model.Local}}
-	call[rpc.GetResult](c, near, "kv", rpc.VerbGet, &local)
-	for _, x := range []struct {
-		group string
-		verb  rpc.Verb
-		args  rpc.Message
-		says  string
-	}{
-		{"kv", rpc.VerbPut, &rpc.PutArgs{Key: []byte("other")}, `the user alice may not write "other" in the group kv`},
-		{"kv", rpc.VerbGet, &rpc.GetArgs{Key: []byte("other")}, `may not read "other"`},
-		{"kv", rpc.VerbRange, &rpc.RangeArgs{}, "may not read the keys from"},
-		{"kv", rpc.VerbDelete, &rpc.DeleteArgs{Range: &model.RangeOptions{Prefix: []byte("order")}}, "may not write the keys from"},
-		{"kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.If(model.ModRevision([]byte("other")).Equals(1)).Then(model.Put([]byte("orders/2"), nil))}, `may not read "other"`},
-		{"kv", rpc.VerbGrant, &rpc.GrantArgs{Lease: 1, TTL: time.Second}, "may not use leases"},
-		{"kv", rpc.VerbTransfer, &rpc.TransferArgs{To: "n2"}, "may not change members"},
-		{"kv", rpc.VerbFormat, &rpc.FormatArgs{}, "may not administrate"},
-		{"kv", rpc.VerbAccess, &rpc.AccessArgs{}, "may not administrate"},
-		{"kv", rpc.VerbLogGet, &rpc.LogGetArgs{Index: 1}, "may not administrate"},
-		{"log", rpc.VerbAppend, &rpc.AppendArgs{}, "may not write in the group log"},
-	} {
-		c.denied(alice, x.group, x.verb, x.args, x.says)
-	}
+		alice, near := c.as(leads, "alice"), c.as(follows, "alice")
+		call[rpc.PutResult](c, alice, "kv", rpc.VerbPut, &rpc.PutArgs{Key: []byte("orders/1")})
+		local := rpc.GetArgs{Key: []byte("orders/1"), GetOptions: model.GetOptions{Level: model.Local}}
+		call[rpc.GetResult](c, near, "kv", rpc.VerbGet, &local)
+		for _, x := range []struct {
+			group string
+			verb  rpc.Verb
+			args  rpc.Message
+			says  string
+		}{
+			{"kv", rpc.VerbPut, &rpc.PutArgs{Key: []byte("other")}, `the user alice may not write "other" in the group kv`},
+			{"kv", rpc.VerbGet, &rpc.GetArgs{Key: []byte("other")}, `may not read "other"`},
+			{"kv", rpc.VerbRange, &rpc.RangeArgs{}, "may not read the keys from"},
+			{"kv", rpc.VerbDelete, &rpc.DeleteArgs{Range: &model.RangeOptions{Prefix: []byte("order")}}, "may not write the keys from"},
+			{"kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.If(model.ModRevision([]byte("other")).Equals(1)).Then(model.Put([]byte("orders/2"), nil))}, `may not read "other"`},
+			{"kv", rpc.VerbGrant, &rpc.GrantArgs{Lease: 1, TTL: time.Second}, "may not use leases"},
+			{"kv", rpc.VerbTransfer, &rpc.TransferArgs{To: "n2"}, "may not change members"},
+			{"kv", rpc.VerbFormat, &rpc.FormatArgs{}, "may not administrate"},
+			{"kv", rpc.VerbAccess, &rpc.AccessArgs{}, "may not administrate"},
+			{"kv", rpc.VerbLogGet, &rpc.LogGetArgs{Index: 1}, "may not administrate"},
+			{"log", rpc.VerbAppend, &rpc.AppendArgs{}, "may not write in the group log"},
+		} {
+			c.denied(alice, x.group, x.verb, x.args, x.says)
+		}
 
-	admin := c.as(leads, "root")
-	call[rpc.ChangeAccessResult](c, admin, "kv", rpc.VerbChangeAccess, toAccess(access.RemoveUser("alice")))
-	c.denied(alice, "kv", rpc.VerbPut, &rpc.PutArgs{Key: []byte("orders/1")}, "the token is not known here")
-	c.denied(near, "kv", rpc.VerbGet, &rpc.GetArgs{Key: []byte("orders/1"), AnyReplica: true}, "the token is not known here")
-	result := call[rpc.AccessResult](c, admin, "kv", rpc.VerbAccess, &rpc.AccessArgs{})
-	require.Equal(t, uint64(2), result.Version)
-	require.Len(t, result.Records, 3)
+		admin := c.as(leads, "root")
+		call[rpc.ChangeAccessResult](c, admin, "kv", rpc.VerbChangeAccess, toAccess(access.RemoveUser("alice")))
+		c.denied(alice, "kv", rpc.VerbPut, &rpc.PutArgs{Key: []byte("orders/1")}, "the token is not known here")
+		c.denied(near, "kv", rpc.VerbGet, &rpc.GetArgs{Key: []byte("orders/1"), AnyReplica: true}, "the token is not known here")
+		result := call[rpc.AccessResult](c, admin, "kv", rpc.VerbAccess, &rpc.AccessArgs{})
+		require.Equal(t, uint64(2), result.Version)
+		require.Len(t, result.Records, 3)
+	})
 }
 
 // TestRightsEndStreams: a watch and a followed log end soon after the right to them is gone.
 func TestRightsEndStreams(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	n := c.nodes[0]
-	reader := access.Role{Name: "reader", Rules: []access.Rule{{Rights: access.Read}}}
-	call[rpc.ChangeAccessResult](c, n, "kv", rpc.VerbChangeAccess, toAccess(access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}), tokenOf("root"),
-		access.SetRole(reader), access.SetUser(access.User{Name: "alice", Roles: []string{"reader"}}), tokenOf("alice")))
-	alice := c.as(n, "alice")
-	watch, err := alice.conn.Stream(c.context(), "kv", rpc.VerbWatch, &rpc.WatchArgs{Revision: 1})
-	require.NoError(t, err)
-	follow, err := alice.conn.Stream(c.context(), "log", rpc.VerbLogFollow, &rpc.LogFollowArgs{From: 1})
-	require.NoError(t, err)
-	call[rpc.ChangeAccessResult](c, c.as(n, "root"), "kv", rpc.VerbChangeAccess, toAccess(access.SetUser(access.User{Name: "alice"})))
-	for {
-		if err = watch.Next(c.context(), &rpc.WatchPart{}); err != nil {
-			break
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		n := c.nodes[0]
+		reader := access.Role{Name: "reader", Rules: []access.Rule{{Rights: access.Read}}}
+		call[rpc.ChangeAccessResult](c, n, "kv", rpc.VerbChangeAccess, toAccess(access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}), tokenOf("root"),
+			access.SetRole(reader), access.SetUser(access.User{Name: "alice", Roles: []string{"reader"}}), tokenOf("alice")))
+		alice := c.as(n, "alice")
+		watch, err := alice.conn.Stream(c.context(), "kv", rpc.VerbWatch, &rpc.WatchArgs{Revision: 1})
+		require.NoError(t, err)
+		follow, err := alice.conn.Stream(c.context(), "log", rpc.VerbLogFollow, &rpc.LogFollowArgs{From: 1})
+		require.NoError(t, err)
+		call[rpc.ChangeAccessResult](c, c.as(n, "root"), "kv", rpc.VerbChangeAccess, toAccess(access.SetUser(access.User{Name: "alice"})))
+		for {
+			if err = watch.Next(c.context(), &rpc.WatchPart{}); err != nil {
+				break
+			}
 		}
-	}
-	require.ErrorContains(t, err, "the user alice may not read the keys")
-	for {
-		if err = follow.Next(c.context(), &rpc.LogPart{}); err != nil {
-			break
+		require.ErrorContains(t, err, "the user alice may not read the keys")
+		for {
+			if err = follow.Next(c.context(), &rpc.LogPart{}); err != nil {
+				break
+			}
 		}
-	}
-	require.ErrorContains(t, err, "the user alice may not read in the group log")
+		require.ErrorContains(t, err, "the user alice may not read in the group log")
+	})
 }
 
 // TestRates: requests over the rate of a quota are refused until time has passed.
 func TestRates(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	n := c.nodes[0]
-	call[rpc.ChangeAccessResult](c, n, "kv", rpc.VerbChangeAccess, toAccess(access.SetQuota(access.Quota{Prefix: []byte("a"), Rate: 1})))
-	put := func(key string) error {
-		return n.conn.Call(c.context(), "kv", rpc.VerbPut, &rpc.PutArgs{Key: []byte(key)}, &rpc.PutResult{})
-	}
-	refused := false
-	for range 1000 {
-		if err := put("ab"); err != nil {
-			require.ErrorContains(t, err, `the quota of "a" allows 1 requests a second`)
-			refused = true
-			break
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		n := c.nodes[0]
+		call[rpc.ChangeAccessResult](c, n, "kv", rpc.VerbChangeAccess, toAccess(access.SetQuota(access.Quota{Prefix: []byte("a"), Rate: 1})))
+		put := func(key string) error {
+			return n.conn.Call(c.context(), "kv", rpc.VerbPut, &rpc.PutArgs{Key: []byte(key)}, &rpc.PutResult{})
 		}
-	}
-	require.True(t, refused)
-	require.NoError(t, put("b"))
-	require.Eventually(t, func() bool { return put("ab") == nil }, patience, 50*time.Millisecond)
+		refused := false
+		for range 1000 {
+			if err := put("ab"); err != nil {
+				require.ErrorContains(t, err, `the quota of "a" allows 1 requests a second`)
+				refused = true
+				break
+			}
+		}
+		require.True(t, refused)
+		require.NoError(t, put("b"))
+		require.Eventually(t, func() bool { return put("ab") == nil }, patience, 50*time.Millisecond)
+	})
 }
 
 // TestACertificateOfARemovedUser opens no page of the admin port that is for known users.
 func TestACertificateOfARemovedUser(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	group := c.nodes[0].node.Group("kv")
-	store, err := kv.Attach(group)
-	require.NoError(t, err)
-	s, err := server.New(server.Options{Node: c.nodes[0].node, Groups: []server.Group{{ID: 1, Name: "kv", Group: group, Store: store}}, Logger: silent,
-		AdminAccess: server.AdminAccess{Metrics: server.AccessIdentity}, TLS: newAuthority(t).node("n1")})
-	require.NoError(t, err)
-	defer s.Close()
-	get := func() int {
-		r := httptest.NewRequest(http.MethodGet, "/metrics", nil)
-		r.TLS = &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{{Subject: pkix.Name{CommonName: "alice"}}}}}
-		w := httptest.NewRecorder()
-		s.Admin().ServeHTTP(w, r)
-		return w.Code
-	}
-	require.Equal(t, http.StatusOK, get(), "there are no users yet")
-	_, err = store.ChangeAccess(c.context(), 0, access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}), access.SetUser(access.User{Name: "alice"}))
-	require.NoError(t, err)
-	require.Equal(t, http.StatusOK, get())
-	_, err = store.ChangeAccess(c.context(), 0, access.RemoveUser("alice"))
-	require.NoError(t, err)
-	require.Equal(t, http.StatusUnauthorized, get())
-	require.NoError(t, c.nodes[0].node.Close())
-	require.Equal(t, http.StatusUnauthorized, get(), "the store has stopped")
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		group := c.nodes[0].node.Group("kv")
+		store, err := kv.Attach(group)
+		require.NoError(t, err)
+		s, err := server.New(server.Options{Node: c.nodes[0].node, Groups: []server.Group{{ID: 1, Name: "kv", Group: group, Store: store}}, Logger: silent,
+			AdminAccess: server.AdminAccess{Metrics: server.AccessIdentity}, TLS: newAuthority(t).node("n1")})
+		require.NoError(t, err)
+		defer s.Close()
+		get := func() int {
+			r := httptest.NewRequest(http.MethodGet, "/metrics", nil)
+			r.TLS = &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{{Subject: pkix.Name{CommonName: "alice"}}}}}
+			w := httptest.NewRecorder()
+			s.Admin().ServeHTTP(w, r)
+			return w.Code
+		}
+		require.Equal(t, http.StatusOK, get(), "there are no users yet")
+		_, err = store.ChangeAccess(c.context(), 0, access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}), access.SetUser(access.User{Name: "alice"}))
+		require.NoError(t, err)
+		require.Equal(t, http.StatusOK, get())
+		_, err = store.ChangeAccess(c.context(), 0, access.RemoveUser("alice"))
+		require.NoError(t, err)
+		require.Equal(t, http.StatusUnauthorized, get())
+		require.NoError(t, c.nodes[0].node.Close())
+		require.Equal(t, http.StatusUnauthorized, get(), "the store has stopped")
+	})
 }
 
 // addUsers makes the administrator root, and alice with some rules. Their names are their tokens.
@@ -208,101 +214,110 @@ func (c *testCluster) addUsers(n *testNode, rules ...string) (root, alice *testN
 // TestAReaderOfSomeKeysLearnsTheRevision by an empty range, as clients do before they watch.
 func TestAReaderOfSomeKeysLearnsTheRevision(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	root, alice := c.addUsers(c.nodes[0], "read kv:a/*")
-	call[rpc.PutResult](c, root, "kv", rpc.VerbPut, &rpc.PutArgs{Key: []byte{1}})
-	got := call[rpc.RangeResult](c, alice, "kv", rpc.VerbRange, &rpc.RangeArgs{RangeOptions: model.RangeOptions{From: []byte{1}, To: []byte{0}}})
-	require.EqualValues(t, 1, got.Revision)
-	require.Empty(t, got.Items)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		root, alice := c.addUsers(c.nodes[0], "read kv:a/*")
+		call[rpc.PutResult](c, root, "kv", rpc.VerbPut, &rpc.PutArgs{Key: []byte{1}})
+		got := call[rpc.RangeResult](c, alice, "kv", rpc.VerbRange, &rpc.RangeArgs{RangeOptions: model.RangeOptions{From: []byte{1}, To: []byte{0}}})
+		require.EqualValues(t, 1, got.Revision)
+		require.Empty(t, got.Items)
+	})
 }
 
 // TestWhoIsDeniedUsesUpNoRate, and learns nothing of the quota.
 func TestWhoIsDeniedUsesUpNoRate(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	root, alice := c.addUsers(c.nodes[0])
-	call[rpc.ChangeAccessResult](c, root, "kv", rpc.VerbChangeAccess, toAccess(access.SetQuota(access.Quota{Prefix: []byte("a"), Rate: 1})))
-	put := &rpc.PutArgs{Key: []byte("a")}
-	c.denied(alice, "kv", rpc.VerbPut, put, "may not write")
-	call[rpc.PutResult](c, root, "kv", rpc.VerbPut, put)
-	c.denied(alice, "kv", rpc.VerbPut, put, "may not write")
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		root, alice := c.addUsers(c.nodes[0])
+		call[rpc.ChangeAccessResult](c, root, "kv", rpc.VerbChangeAccess, toAccess(access.SetQuota(access.Quota{Prefix: []byte("a"), Rate: 1})))
+		put := &rpc.PutArgs{Key: []byte("a")}
+		c.denied(alice, "kv", rpc.VerbPut, put, "may not write")
+		call[rpc.PutResult](c, root, "kv", rpc.VerbPut, put)
+		c.denied(alice, "kv", rpc.VerbPut, put, "may not write")
+	})
 }
 
 // TestTheLogSaysWhoChangedWhat, by any protocol, and even if the change removes its maker.
 func TestTheLogSaysWhoChangedWhat(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	c.addUsers(c.nodes[0])
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	require.NoError(t, err)
-	defer log.Close()
-	n, s := c.again(c.nodes[0], func(o *server.Options) { o.Logger = slog.New(slog.NewTextHandler(log, nil)) })
-	for _, user := range []string{"root", "alice", "nobody"} {
-		f := server.Foreign{Who: rpc.Credentials{Name: user}, Verb: rpc.VerbCompact, Group: "kv"}
-		require.Error(t, s.Allow(c.context(), f, func(context.Context) error { return kv.ErrUncertain }))
-	}
-	call[rpc.ChangeAccessResult](c, c.as(n, "root"), "kv", rpc.VerbChangeAccess,
-		toAccess(access.SetUser(access.User{Name: "alice", Roles: []string{access.AdminRole}}), access.RemoveUser("root")))
-	require.NoError(t, s.Close())
-	text, err := os.ReadFile(log.Name())
-	require.NoError(t, err)
-	for _, line := range []string{`user=root .*verb=compact .*outcome=unknown`, `WARN .*alice may not`, `WARN .*no user ..nobody`,
-		`user=root .*alice..: roles \[admin\]; remove user ..root.* outcome=done`} {
-		require.Regexp(t, line, string(text))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.addUsers(c.nodes[0])
+		log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+		require.NoError(t, err)
+		defer log.Close()
+		n, s := c.again(c.nodes[0], func(o *server.Options) { o.Logger = slog.New(slog.NewTextHandler(log, nil)) })
+		for _, user := range []string{"root", "alice", "nobody"} {
+			f := server.Foreign{Who: rpc.Credentials{Name: user}, Verb: rpc.VerbCompact, Group: "kv"}
+			require.Error(t, s.Allow(c.context(), f, func(context.Context) error { return kv.ErrUncertain }))
+		}
+		call[rpc.ChangeAccessResult](c, c.as(n, "root"), "kv", rpc.VerbChangeAccess,
+			toAccess(access.SetUser(access.User{Name: "alice", Roles: []string{access.AdminRole}}), access.RemoveUser("root")))
+		require.NoError(t, s.Close())
+		text, err := os.ReadFile(log.Name())
+		require.NoError(t, err)
+		for _, line := range []string{`user=root .*verb=compact .*outcome=unknown`, `WARN .*alice may not`, `WARN .*no user ..nobody`,
+			`user=root .*alice..: roles \[admin\]; remove user ..root.* outcome=done`} {
+			require.Regexp(t, line, string(text))
+		}
+	})
 }
 
 func TestWhoIsOverItsRateLeavesTheRestToOthers(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	n := c.nodes[0]
-	call[rpc.ChangeAccessResult](c, n, "kv", rpc.VerbChangeAccess,
-		toAccess(access.SetQuota(access.Quota{Rate: 3}), access.SetQuota(access.Quota{Prefix: []byte("a"), Rate: 1})))
-	for range 10 {
-		_ = n.conn.Call(c.context(), "kv", rpc.VerbGet, &rpc.GetArgs{Key: []byte("a")}, &rpc.GetResult{}) // most are refused
-	}
-	call[rpc.GetResult](c, n, "kv", rpc.VerbGet, &rpc.GetArgs{Key: []byte("b")})
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		n := c.nodes[0]
+		call[rpc.ChangeAccessResult](c, n, "kv", rpc.VerbChangeAccess,
+			toAccess(access.SetQuota(access.Quota{Rate: 3}), access.SetQuota(access.Quota{Prefix: []byte("a"), Rate: 1})))
+		for range 10 {
+			_ = n.conn.Call(c.context(), "kv", rpc.VerbGet, &rpc.GetArgs{Key: []byte("a")}, &rpc.GetResult{}) // most are refused
+		}
+		call[rpc.GetResult](c, n, "kv", rpc.VerbGet, &rpc.GetArgs{Key: []byte("b")})
+	})
 }
 
 // TestASessionShowsNoKeysOfOthers to a user who repeats the number of another's write.
 func TestASessionShowsNoKeysOfOthers(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	root, alice := c.addUsers(c.nodes[0], "read,write kv:a*")
-	call[rpc.Empty](c, root, "kv", rpc.VerbGrant, &rpc.GrantArgs{Lease: 7, TTL: time.Hour})
-	sequence := uint64(0)
-	next := func() context.Context {
-		sequence++
-		return session.With(c.context(), session.Write{ID: 7, Sequence: sequence, Acknowledged: 1})
-	}
-	for name, write := range map[string]func(context.Context, *testNode, []byte) error{
-		"swap": func(ctx context.Context, n *testNode, key []byte) error {
-			return n.conn.Call(ctx, "kv", rpc.VerbSwap, &rpc.SwapArgs{Key: key}, &rpc.SwapResult{})
-		},
-		"get": func(ctx context.Context, n *testNode, key []byte) error {
-			return n.conn.Call(ctx, "kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.Do(model.Put(key, nil), model.Get(key))}, &rpc.TxnResult{})
-		},
-		"nested range": func(ctx context.Context, n *testNode, key []byte) error {
-			inner := model.Do(model.Put(key, nil), model.Op{Kind: model.OpRange, Range: model.RangeOptions{Prefix: key}})
-			return n.conn.Call(ctx, "kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.Do(model.Op{Kind: model.OpTxn, Txn: &inner})}, &rpc.TxnResult{})
-		},
-	} {
-		own, secret := []byte("a"), []byte("secret")
-		call[rpc.TxnResult](c, root, "kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.Do(model.Put(own, nil), model.Put(secret, nil))})
-		ctx := next()
-		require.NoError(t, write(ctx, root, secret), name)
-		require.ErrorContains(t, write(ctx, alice, own), "may not read the result", name)
-		ctx = next()
-		require.NoError(t, write(ctx, alice, own), name)
-		require.NoError(t, write(ctx, alice, own), "%s, repeated", name)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newUpgradedCluster(t, 1) // in format 5, alice could not use root's lease at all
+		root, alice := c.addUsers(c.nodes[0], "read,write kv:a*")
+		call[rpc.Empty](c, root, "kv", rpc.VerbGrant, &rpc.GrantArgs{Lease: 7, TTL: time.Hour})
+		sequence := uint64(0)
+		next := func() context.Context {
+			sequence++
+			return session.With(c.context(), session.Write{ID: 7, Sequence: sequence, Acknowledged: 1})
+		}
+		for name, write := range map[string]func(context.Context, *testNode, []byte) error{
+			"swap": func(ctx context.Context, n *testNode, key []byte) error {
+				return n.conn.Call(ctx, "kv", rpc.VerbSwap, &rpc.SwapArgs{Key: key}, &rpc.SwapResult{})
+			},
+			"get": func(ctx context.Context, n *testNode, key []byte) error {
+				return n.conn.Call(ctx, "kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.Do(model.Put(key, nil), model.Get(key))}, &rpc.TxnResult{})
+			},
+			"nested range": func(ctx context.Context, n *testNode, key []byte) error {
+				inner := model.Do(model.Put(key, nil), model.Op{Kind: model.OpRange, Range: model.RangeOptions{Prefix: key}})
+				return n.conn.Call(ctx, "kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.Do(model.Op{Kind: model.OpTxn, Txn: &inner})}, &rpc.TxnResult{})
+			},
+		} {
+			own, secret := []byte("a"), []byte("secret")
+			call[rpc.TxnResult](c, root, "kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.Do(model.Put(own, nil), model.Put(secret, nil))})
+			ctx := next()
+			require.NoError(t, write(ctx, root, secret), name)
+			require.ErrorContains(t, write(ctx, alice, own), "may not read the result", name)
+			ctx = next()
+			require.NoError(t, write(ctx, alice, own), name)
+			require.NoError(t, write(ctx, alice, own), "%s, repeated", name)
+		}
+	})
 }
 
 // leaveStore removes a follower from the store, and waits until it has noticed. It keeps its log.
 func (c *testCluster) leaveStore(leads, n *testNode) {
 	c.t.Helper()
 	call[rpc.Empty](c, leads, "kv", rpc.VerbChange, &rpc.ChangeArgs{Changes: []rpc.MemberChange{{Kind: uint8(raft.RemoveMember), ID: string(n.id)}}})
-	c.clock.Hurry()
 	require.Eventually(c.t, func() bool { return n.node.Group("kv").Role().Leader == "" }, patience, time.Millisecond)
 	c.leader("log")
 }
@@ -310,38 +325,42 @@ func (c *testCluster) leaveStore(leads, n *testNode) {
 // TestANodeThatMissesChangesOfRightsSendsUsersAway, also from a log that it still gets.
 func TestANodeThatMissesChangesOfRightsSendsUsersAway(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	leads, follows := c.leader("kv")
-	root, _ := c.addUsers(leads, "read *")
-	alice := c.as(follows, "alice")
-	call[rpc.GetResult](c, alice, "kv", rpc.VerbGet, &rpc.GetArgs{Key: []byte("k"), AnyReplica: true})
-	follow, err := alice.conn.Stream(c.context(), "log", rpc.VerbLogFollow, &rpc.LogFollowArgs{From: 1})
-	require.NoError(t, err)
-	require.NoError(t, follow.Next(c.context(), &rpc.LogPart{}))
-	c.leaveStore(root, follows)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		leads, follows := c.leader("kv")
+		root, _ := c.addUsers(leads, "read *")
+		alice := c.as(follows, "alice")
+		call[rpc.GetResult](c, alice, "kv", rpc.VerbGet, &rpc.GetArgs{Key: []byte("k"), AnyReplica: true})
+		follow, err := alice.conn.Stream(c.context(), "log", rpc.VerbLogFollow, &rpc.LogFollowArgs{From: 1})
+		require.NoError(t, err)
+		require.NoError(t, follow.Next(c.context(), &rpc.LogPart{}))
+		c.leaveStore(root, follows)
 
-	ctx, cancel := context.WithTimeout(c.context(), 200*time.Millisecond)
-	defer cancel()
-	require.Error(t, alice.conn.Call(ctx, "log", rpc.VerbLogGet, &rpc.LogGetArgs{Index: 1}, &rpc.Record{}))
-	for ctx := c.context(); err == nil; {
-		err = follow.Next(ctx, &rpc.LogPart{})
-	}
-	answer := new(rpc.Error)
-	require.ErrorAs(t, err, &answer)
-	require.Equal(t, rpc.CodeUnavailable, answer.Code)
-	call[rpc.NodeStatus](c, alice, "", rpc.VerbStatus, &rpc.Empty{})
+		ctx, cancel := context.WithTimeout(c.context(), 200*time.Millisecond)
+		defer cancel()
+		require.Error(t, alice.conn.Call(ctx, "log", rpc.VerbLogGet, &rpc.LogGetArgs{Index: 1}, &rpc.Record{}))
+		for ctx := c.context(); err == nil; {
+			err = follow.Next(ctx, &rpc.LogPart{})
+		}
+		answer := new(rpc.Error)
+		require.ErrorAs(t, err, &answer)
+		require.Equal(t, rpc.CodeUnavailable, answer.Code)
+		call[rpc.NodeStatus](c, alice, "", rpc.VerbStatus, &rpc.Empty{})
+	})
 }
 
 // TestANodeOutsideTheStoreServesItsLogs in an open cluster, also after a restart.
 func TestANodeOutsideTheStoreServesItsLogs(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	leads, follows := c.leader("kv")
-	c.leaveStore(leads, follows)
-	require.Eventually(t, func() bool {
-		log := follows.node.Group("log")
-		return log.Applied() > 0 && log.Role().Leader != ""
-	}, patience, time.Millisecond)
-	n, _ := c.again(follows, func(*server.Options) {})
-	call[rpc.Record](c, n, "log", rpc.VerbLogGet, &rpc.LogGetArgs{Index: 1})
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		leads, follows := c.leader("kv")
+		c.leaveStore(leads, follows)
+		require.Eventually(t, func() bool {
+			log := follows.node.Group("log")
+			return log.Applied() > 0 && log.Role().Leader != ""
+		}, patience, time.Millisecond)
+		n, _ := c.again(follows, func(*server.Options) {})
+		call[rpc.Record](c, n, "log", rpc.VerbLogGet, &rpc.LogGetArgs{Index: 1})
+	})
 }

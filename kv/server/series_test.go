@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -50,54 +51,58 @@ func constants(t *testing.T, file, typeName string) int {
 // node later needs a name, and gets its series.
 func TestEveryLabelHasASeriesFromTheStart(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	n, _ := c.leader("kv")
-	_, _, text := fetch(t, n, "/metrics")
-	has := func(label, value string) {
-		t.Helper()
-		require.NotContains(t, value, "(", "%s has a value without a name", label)
-		require.Contains(t, text, label+`="`+value+`"`)
-	}
-	for v := range constants(t, "../../internal/wire/rpc/verbs.go", "Verb") {
-		verb := rpc.Verb(v + 1)
-		has("verb", verb.String())
-		for code := range constants(t, "../../internal/wire/rpc/codes.go", "Code") {
-			has("code", rpc.Code(code).String())
-			require.Contains(t, text, `ledgerkv_requests_total{verb="`+verb.String()+`",code="`+rpc.Code(code).String()+`"} 0`+"\n")
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		n, _ := c.leader("kv")
+		_, _, text := fetch(t, n, "/metrics")
+		has := func(label, value string) {
+			t.Helper()
+			require.NotContains(t, value, "(", "%s has a value without a name", label)
+			require.Contains(t, text, label+`="`+value+`"`)
 		}
-		require.Equal(t, !verb.Streams(), strings.Contains(text, `ledgerkv_request_seconds_count{verb="`+verb.String()+`"} 0`+"\n"), "%v", verb)
-	}
-	for role := range constants(t, "../../raft/types.go", "Role") {
-		has("role", raft.Role(role).String())
-	}
-	for _, m := range c.members {
-		if m.ID != n.id {
-			require.Contains(t, text, `ledgerkv_peer_messages_dropped_total{peer="`+string(m.ID)+`"} `)
+		for v := range constants(t, "../../internal/wire/rpc/verbs.go", "Verb") {
+			verb := rpc.Verb(v + 1)
+			has("verb", verb.String())
+			for code := range constants(t, "../../internal/wire/rpc/codes.go", "Code") {
+				has("code", rpc.Code(code).String())
+				require.Contains(t, text, `ledgerkv_requests_total{verb="`+verb.String()+`",code="`+rpc.Code(code).String()+`"} 0`+"\n")
+			}
+			require.Equal(t, !verb.Streams(), strings.Contains(text, `ledgerkv_request_seconds_count{verb="`+verb.String()+`"} 0`+"\n"), "%v", verb)
 		}
-	}
-	for event := range constants(t, "../../node/hooks.go", "SnapshotEvent") {
-		_, _, before := fetch(t, n, "/metrics")
-		n.metrics.Hooks().Image(2, node.SnapshotEvent(event), 1)
-		_, _, after := fetch(t, n, "/metrics")
-		counts := regexp.MustCompile(`(?m)^ledgerkv_images_\w+_total\{group="log"\} .*$`)
-		require.NotEqual(t, counts.FindAllString(before, -1), counts.FindAllString(after, -1), "event %d is counted nowhere", event)
-	}
+		for role := range constants(t, "../../raft/types.go", "Role") {
+			has("role", raft.Role(role).String())
+		}
+		for _, m := range c.members {
+			if m.ID != n.id {
+				require.Contains(t, text, `ledgerkv_peer_messages_dropped_total{peer="`+string(m.ID)+`"} `)
+			}
+		}
+		for event := range constants(t, "../../node/hooks.go", "SnapshotEvent") {
+			_, _, before := fetch(t, n, "/metrics")
+			n.host.Options().Node.Hooks.Image(2, node.SnapshotEvent(event), 1)
+			_, _, after := fetch(t, n, "/metrics")
+			counts := regexp.MustCompile(`(?m)^ledgerkv_images_\w+_total\{group="log"\} .*$`)
+			require.NotEqual(t, counts.FindAllString(before, -1), counts.FindAllString(after, -1), "event %d is counted nowhere", event)
+		}
+	})
 }
 
 // TestVerbsAndCodesAreCountedAsWhatTheyAre: the last ones of the protocol, too.
 func TestVerbsAndCodesAreCountedAsWhatTheyAre(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	n, _ := c.leader("log")
-	refused(c, n, "log", rpc.VerbFormat, &rpc.FormatArgs{To: 99})
-	change := rpc.ChangeArgs{Changes: []rpc.MemberChange{{Kind: uint8(raft.SetPriority), ID: "n1", Priority: 1}}, Seen: true, SeenIndex: 99, SeenTerm: 99}
-	require.Equal(t, rpc.CodeConfigurationChanged, refused(c, n, "log", rpc.VerbChange, &change).Code)
-	refused(c, n, "log", rpc.Verb(99), &rpc.Empty{})
-	_, _, text := fetch(t, n, "/metrics")
-	for _, line := range []string{`{verb="raise format",code="bad request"} 1`, `{verb="change members",code="configuration changed"} 1`,
-		`{verb="change members",code="bad request"} 0`, `{verb="unknown",code="unsupported"} 1`} {
-		require.Contains(t, text, "ledgerkv_requests_total"+line+"\n")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		n, _ := c.leader("log")
+		refused(c, n, "log", rpc.VerbFormat, &rpc.FormatArgs{To: 99})
+		change := rpc.ChangeArgs{Changes: []rpc.MemberChange{{Kind: uint8(raft.SetPriority), ID: "n1", Priority: 1}}, Seen: true, SeenIndex: 99, SeenTerm: 99}
+		require.Equal(t, rpc.CodeConfigurationChanged, refused(c, n, "log", rpc.VerbChange, &change).Code)
+		refused(c, n, "log", rpc.Verb(99), &rpc.Empty{})
+		_, _, text := fetch(t, n, "/metrics")
+		for _, line := range []string{`{verb="raise format",code="bad request"} 1`, `{verb="change members",code="configuration changed"} 1`,
+			`{verb="change members",code="bad request"} 0`, `{verb="unknown",code="unsupported"} 1`} {
+			require.Contains(t, text, "ledgerkv_requests_total"+line+"\n")
+		}
+	})
 }
 
 // alerts gives the expressions that the documentation proposes.
@@ -125,57 +130,61 @@ func alerts(t *testing.T) []string {
 // label and value that the alerts of docs/monitoring.md name.
 func TestDocumentedAlertsHaveTheirSeries(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	n, _ := c.leader("kv")
-	code, _, text := fetch(t, n, "/metrics")
-	require.Equal(t, http.StatusOK, code)
-	expressions := alerts(t)
-	require.Greater(t, len(expressions), 10)
-	selector := regexp.MustCompile(`((?:ledgerkv|go|process)_\w+)(\{[^}]*\})?`)
-	matcher := regexp.MustCompile(`(\w+)(=~|=)"([^"]*)"`)
-	grouping := regexp.MustCompile(`\b(?:on|by)\s*\(([^)]*)\)`)
-	for _, expression := range expressions {
-		selected := selector.FindAllStringSubmatch(expression, -1)
-		require.NotEmpty(t, selected, expression)
-		for _, s := range selected {
-			series := regexp.MustCompile(`(?m)^`+s[1]+`[ {].*$`).FindAllString(text, -1)
-			require.NotEmpty(t, series, "%s of %s", s[1], expression)
-			for _, m := range matcher.FindAllStringSubmatch(s[2], -1) {
-				values := []string{m[3]}
-				if m[2] == "=~" {
-					values = strings.Split(m[3], "|")
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		n, _ := c.leader("kv")
+		code, _, text := fetch(t, n, "/metrics")
+		require.Equal(t, http.StatusOK, code)
+		expressions := alerts(t)
+		require.Greater(t, len(expressions), 10)
+		selector := regexp.MustCompile(`((?:ledgerkv|go|process)_\w+)(\{[^}]*\})?`)
+		matcher := regexp.MustCompile(`(\w+)(=~|=)"([^"]*)"`)
+		grouping := regexp.MustCompile(`\b(?:on|by)\s*\(([^)]*)\)`)
+		for _, expression := range expressions {
+			selected := selector.FindAllStringSubmatch(expression, -1)
+			require.NotEmpty(t, selected, expression)
+			for _, s := range selected {
+				series := regexp.MustCompile(`(?m)^`+s[1]+`[ {].*$`).FindAllString(text, -1)
+				require.NotEmpty(t, series, "%s of %s", s[1], expression)
+				for _, m := range matcher.FindAllStringSubmatch(s[2], -1) {
+					values := []string{m[3]}
+					if m[2] == "=~" {
+						values = strings.Split(m[3], "|")
+					}
+					for _, value := range values {
+						require.Contains(t, strings.Join(series, "\n"), m[1]+`="`+value+`"`, expression)
+					}
 				}
-				for _, value := range values {
-					require.Contains(t, strings.Join(series, "\n"), m[1]+`="`+value+`"`, expression)
-				}
-			}
-			for _, g := range grouping.FindAllStringSubmatch(expression, -1) {
-				for _, name := range strings.Split(g[1], ",") {
-					if name = strings.TrimSpace(name); name != "instance" && name != "job" { // those are Prometheus' own
-						require.Contains(t, series[0], name+`="`, expression)
+				for _, g := range grouping.FindAllStringSubmatch(expression, -1) {
+					for _, name := range strings.Split(g[1], ",") {
+						if name = strings.TrimSpace(name); name != "instance" && name != "job" { // those are Prometheus' own
+							require.Contains(t, series[0], name+`="`, expression)
+						}
 					}
 				}
 			}
 		}
-	}
+	})
 }
 
 // TestWhatThePortTurnsAwayIsCounted: a client that is told busy is one, whether or not a group was
 // asked.
 func TestWhatThePortTurnsAwayIsCounted(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	n, _ := c.leader("log")
-	args := &rpc.LogFollowArgs{From: 1}
-	for range 64 {
-		_, err := n.conn.Stream(c.context(), "log", rpc.VerbLogFollow, args)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		n, _ := c.leader("log")
+		args := &rpc.LogFollowArgs{From: 1}
+		for range 64 {
+			_, err := n.conn.Stream(c.context(), "log", rpc.VerbLogFollow, args)
+			require.NoError(t, err)
+		}
+		surplus, err := n.conn.Stream(c.context(), "log", rpc.VerbLogFollow, args)
 		require.NoError(t, err)
-	}
-	surplus, err := n.conn.Stream(c.context(), "log", rpc.VerbLogFollow, args)
-	require.NoError(t, err)
-	var answer *rpc.Error
-	require.ErrorAs(t, surplus.Next(c.context(), &rpc.LogPart{}), &answer)
-	require.Equal(t, rpc.CodeBusy, answer.Code)
-	_, _, text := fetch(t, n, "/metrics")
-	require.Contains(t, text, `ledgerkv_requests_total{verb="log follow",code="busy"} 1`+"\n")
+		var answer *rpc.Error
+		require.ErrorAs(t, surplus.Next(c.context(), &rpc.LogPart{}), &answer)
+		require.Equal(t, rpc.CodeBusy, answer.Code)
+		_, _, text := fetch(t, n, "/metrics")
+		require.Contains(t, text, `ledgerkv_requests_total{verb="log follow",code="busy"} 1`+"\n")
+	})
 }

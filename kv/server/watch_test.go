@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -41,27 +42,29 @@ func put(c *testCluster, n *testNode, key, value string) uint64 {
 
 func TestEveryReplicaServesWatches(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	leads, follows := c.leader("kv")
-	for _, n := range []*testNode{leads, follows} {
-		s := watch(c, n, rpc.WatchArgs{From: b("a"), To: b("b"), Revision: put(c, leads, "a", "1"), Previous: true})
-		events, _ := changes(c, s, 1)
-		require.Equal(t, b("1"), events[0].Item.Value)
-		put(c, leads, "b", "elsewhere")
-		put(c, leads, "a", "1")
-		events, upTo := changes(c, s, 1)
-		require.Equal(t, b("1"), events[0].Previous.Value)
-		require.Equal(t, events[0].Item.ModRevision, model.Revision(upTo))
-		require.EqualValues(t, 1, call[rpc.DeleteResult](c, leads, "kv", rpc.VerbDelete, &rpc.DeleteArgs{Key: b("a")}).Deleted)
-		events, _ = changes(c, s, 1)
-		require.True(t, events[0].Deleted)
-	}
-	require.Equal(t, rpc.CodeBadRequest, endOf(c, watch(c, leads, rpc.WatchArgs{})).Code)
-	require.Equal(t, rpc.CodeTooLarge, endOf(c, watch(c, leads, rpc.WatchArgs{Revision: 1, From: make([]byte, model.MaxBoundBytes+1)})).Code)
-	call[rpc.Empty](c, leads, "kv", rpc.VerbCompact, &rpc.CompactArgs{Revision: 3})
-	e := endOf(c, watch(c, leads, rpc.WatchArgs{Revision: 1}))
-	require.Equal(t, rpc.CodeRevisionCompacted, e.Code)
-	changes(c, watch(c, leads, rpc.WatchArgs{Revision: e.Bound, To: b("a")}), 0)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		leads, follows := c.leader("kv")
+		for _, n := range []*testNode{leads, follows} {
+			s := watch(c, n, rpc.WatchArgs{From: b("a"), To: b("b"), Revision: put(c, leads, "a", "1"), Previous: true})
+			events, _ := changes(c, s, 1)
+			require.Equal(t, b("1"), events[0].Item.Value)
+			put(c, leads, "b", "elsewhere")
+			put(c, leads, "a", "1")
+			events, upTo := changes(c, s, 1)
+			require.Equal(t, b("1"), events[0].Previous.Value)
+			require.Equal(t, events[0].Item.ModRevision, model.Revision(upTo))
+			require.EqualValues(t, 1, call[rpc.DeleteResult](c, leads, "kv", rpc.VerbDelete, &rpc.DeleteArgs{Key: b("a")}).Deleted)
+			events, _ = changes(c, s, 1)
+			require.True(t, events[0].Deleted)
+		}
+		require.Equal(t, rpc.CodeBadRequest, endOf(c, watch(c, leads, rpc.WatchArgs{})).Code)
+		require.Equal(t, rpc.CodeTooLarge, endOf(c, watch(c, leads, rpc.WatchArgs{Revision: 1, From: make([]byte, model.MaxBoundBytes+1)})).Code)
+		call[rpc.Empty](c, leads, "kv", rpc.VerbCompact, &rpc.CompactArgs{Revision: 3})
+		e := endOf(c, watch(c, leads, rpc.WatchArgs{Revision: 1}))
+		require.Equal(t, rpc.CodeRevisionCompacted, e.Code)
+		changes(c, watch(c, leads, rpc.WatchArgs{Revision: e.Bound, To: b("a")}), 0)
+	})
 }
 
 // endOf gives the answer that ends a watch.
@@ -79,74 +82,78 @@ func endOf(c *testCluster, s *rpc.Stream) *rpc.Error {
 // TestAWatchGoesElsewhereFromAReplicaThatIsCutOff, as what is written need not reach it any more.
 func TestAWatchGoesElsewhereFromAReplicaThatIsCutOff(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	leads, follows := c.leader("kv")
-	s := watch(c, follows, rpc.WatchArgs{Revision: 1})
-	put(c, leads, "a", "1")
-	changes(c, s, 1)
-	c.clock.Hurry()
-	for _, n := range c.nodes {
-		if n != follows {
-			require.NoError(t, n.server.Close())
-			require.NoError(t, n.node.Close())
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		leads, follows := c.leader("kv")
+		s := watch(c, follows, rpc.WatchArgs{Revision: 1})
+		put(c, leads, "a", "1")
+		changes(c, s, 1)
+		for _, n := range c.nodes {
+			if n != follows {
+				n.close(t)
+			}
 		}
-	}
-	require.Equal(t, rpc.CodeUnavailable, endOf(c, s).Code)
+		require.Equal(t, rpc.CodeUnavailable, endOf(c, s).Code)
+	})
 }
 
 // TestALargeRevisionComesWhole, in several parts.
 func TestALargeRevisionComesWhole(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	n, _ := c.leader("kv")
-	value := string(bytes.Repeat(b("v"), 60<<10))
-	for i := range 40 {
-		put(c, n, fmt.Sprintf("%02d", i), value)
-	}
-	s := watch(c, n, rpc.WatchArgs{Revision: 41, Previous: true})
-	call[rpc.DeleteResult](c, n, "kv", rpc.VerbDelete, &rpc.DeleteArgs{Range: &model.RangeOptions{}})
-	events, upTo := changes(c, s, 40)
-	require.EqualValues(t, 41, upTo)
-	for _, e := range events {
-		require.Len(t, e.Previous.Value, len(value))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		n, _ := c.leader("kv")
+		value := string(bytes.Repeat(b("v"), 60<<10))
+		for i := range 40 {
+			put(c, n, fmt.Sprintf("%02d", i), value)
+		}
+		s := watch(c, n, rpc.WatchArgs{Revision: 41, Previous: true})
+		call[rpc.DeleteResult](c, n, "kv", rpc.VerbDelete, &rpc.DeleteArgs{Range: &model.RangeOptions{}})
+		events, upTo := changes(c, s, 40)
+		require.EqualValues(t, 41, upTo)
+		for _, e := range events {
+			require.Len(t, e.Previous.Value, len(value))
+		}
+	})
 }
 
 // TestIdleWatchesCostLittle memory, no goroutine, and none is told of others' keys; a thousand are
 // told of one that concerns them all.
 func TestIdleWatchesCostLittle(t *testing.T) {
-	c := newCluster(t, 1)
-	n, _ := c.leader("kv")
-	const idle, concerned = 4000, 1000
-	heap := func() (bytes, goroutines int) {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return int(m.HeapAlloc), runtime.NumGoroutine()
-	}
-	put(c, n, "a", "1")
-	before, goroutinesBefore := heap()
-	var all []*rpc.Stream
-	for i := range idle {
-		s := watch(c, n, rpc.WatchArgs{From: fmt.Appendf(nil, "idle/%d/", i), To: fmt.Appendf(nil, "idle/%d0", i), Revision: 1})
-		changes(c, s, 0)
-		all = append(all, s)
-	}
-	after, goroutines := heap()
-	t.Logf("a watch takes %d bytes, its client's part included", (after-before)/idle)
-	require.Less(t, goroutines, goroutinesBefore+100)
-	all = all[:0]
-	for range concerned {
-		s := watch(c, n, rpc.WatchArgs{From: b("a"), To: b("b"), Revision: 2})
-		changes(c, s, 0)
-		all = append(all, s)
-	}
-	put(c, n, "a", "2")
-	for _, s := range all {
-		events, _ := changes(c, s, 1)
-		require.Equal(t, b("2"), events[0].Item.Value)
-	}
-	short, cancel := context.WithCancel(c.context())
-	cancel()
-	require.ErrorIs(t, all[0].Next(short, &rpc.WatchPart{}), context.Canceled)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		n, _ := c.leader("kv")
+		const idle, concerned = 4000, 1000
+		heap := func() (bytes, goroutines int) {
+			var m runtime.MemStats
+			runtime.GC()
+			runtime.ReadMemStats(&m)
+			return int(m.HeapAlloc), runtime.NumGoroutine()
+		}
+		put(c, n, "a", "1")
+		before, goroutinesBefore := heap()
+		var all []*rpc.Stream
+		for i := range idle {
+			s := watch(c, n, rpc.WatchArgs{From: fmt.Appendf(nil, "idle/%d/", i), To: fmt.Appendf(nil, "idle/%d0", i), Revision: 1})
+			changes(c, s, 0)
+			all = append(all, s)
+		}
+		after, goroutines := heap()
+		t.Logf("a watch takes %d bytes, its client's part included", (after-before)/idle)
+		require.Less(t, goroutines, goroutinesBefore+100)
+		all = all[:0]
+		for range concerned {
+			s := watch(c, n, rpc.WatchArgs{From: b("a"), To: b("b"), Revision: 2})
+			changes(c, s, 0)
+			all = append(all, s)
+		}
+		put(c, n, "a", "2")
+		for _, s := range all {
+			events, _ := changes(c, s, 1)
+			require.Equal(t, b("2"), events[0].Item.Value)
+		}
+		short, cancel := context.WithCancel(c.context())
+		cancel()
+		require.ErrorIs(t, all[0].Next(short, &rpc.WatchPart{}), context.Canceled)
+	})
 }
