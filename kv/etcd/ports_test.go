@@ -18,12 +18,11 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/server"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -80,34 +79,27 @@ func openPorts(t *testing.T, format uint32, log io.Writer) *ports {
 	identity, err := secure.Load(secure.Options{Config: p.tls("n1"), OpenToClients: true})
 	require.NoError(t, err)
 
-	n, err := node.Open(node.Options{Dir: "data", FS: disk.New(1), Logger: logger})
-	require.NoError(t, err)
-	t.Cleanup(func() { n.Close() })
-	factory, err := kv.NewFactory(kv.BTree, kv.EngineOptions{})
-	require.NoError(t, err)
-	group, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "kv", Factory: factory, SegmentSize: 1 << 18})
-	require.NoError(t, err)
-	logGroup, err := n.OpenGroup(node.GroupOptions{ID: 2, Name: "log", SegmentSize: 1 << 16})
-	require.NoError(t, err)
-	p.store, err = kv.Attach(group)
-	require.NoError(t, err)
-	require.NoError(t, p.store.RaiseFormat(t.Context(), format))
-	p.addUsers()
-
-	s, err := server.New(server.Options{Node: n, TLS: identity, Logger: logger,
-		AdminAccess: server.AdminAccess{Status: server.AccessIdentity},
-		Groups:      []server.Group{{ID: 1, Name: "kv", Group: group, Store: p.store, Engine: "btree"}, {ID: 2, Name: "log", Group: logGroup}}})
-	require.NoError(t, err)
-	t.Cleanup(func() { s.Close() })
-	p.etcd, err = New(Options{Store: p.store, Server: s, TLS: identity, Logger: logger})
-	require.NoError(t, err)
-	t.Cleanup(func() { p.etcd.Close() })
-	for i, serve := range []func(net.Listener) error{s.Serve, p.etcd.Serve, s.ServeAdmin} {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		p.addresses[i] = l.Addr().String()
-		go serve(l)
+	// The first start creates the store at format. The second knows every format and opens the ports.
+	configure := func(opts *kv.HostOptions) { opts.Node.Format = format }
+	c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) { configure(opts) }})
+	require.NoError(t, c.Store(0).RaiseFormat(t.Context(), format))
+	configure = func(opts *kv.HostOptions) {
+		opts.Node.TLS, opts.Node.Logger = identity, logger
+		opts.Frontends = []kv.Frontend{
+			server.Frontend(server.PortOptions{
+				Client: "127.0.0.1:0", Admin: "127.0.0.1:0",
+				AdminAccess: server.AdminAccess{Status: server.AccessIdentity},
+			}),
+			Frontend(PortOptions{Address: "127.0.0.1:0"}),
+		}
 	}
+	c.Restart(0)
+	c.SetLeader(0)
+	host := c.Host(0)
+	p.store, p.etcd = c.Store(0), host.Servers()[1].(*frontend).server.Load()
+	p.addresses = [3]string{host.Addr("client"), host.Addr("etcd"), host.Addr("admin")}
+	require.Equal(t, format, p.store.Group().Format())
+	p.addUsers()
 	return p
 }
 
