@@ -17,6 +17,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
@@ -45,34 +46,23 @@ func asOpen(d *disk.Disk) kv.Options {
 func TestCloseCausesNoUncertainWrite(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		network := transport.NewNetwork()
-		peers := []node.Peer{
-			{ID: "n1", Address: "memory:n1"}, {ID: "n2", Address: "memory:n2"}, {ID: "n3", Address: "memory:n3"},
-		}
-		disks, hosts := []*disk.Disk{disk.New(1), disk.New(2), disk.New(3)}, make([]*kv.Host, 3)
-		start := func(i int) {
-			opts := inMemory(disks[i])
-			opts.Node.ID, opts.Node.Peers, opts.Node.Transport = peers[i].ID, peers, network.Transport(peers[i].ID)
-			var err error
-			hosts[i], err = kv.OpenHost(t.Context(), opts)
-			require.NoError(t, err)
-		}
-		for i := range hosts {
-			start(i)
-			defer func() { require.NoError(t, hosts[i].Close()) }()
+		c := kvtest.New(t, 3)
+		for i := range c.Size() {
+			defer stop(t, c, i)
 		}
 		for round := range 6 {
+			hosts := []*kv.Host{c.Host(0), c.Host(1), c.Host(2)}
 			for _, h := range hosts {
 				_, err := h.Store("kv").Put(t.Context(), []byte("ready"), nil)
 				require.NoError(t, err)
 			}
 			closing := round % 3
-			if leader := hosts[0].Group("kv").Role().Leader; round%2 == 0 {
-				closing = int(leader[1] - '1')
+			if round%2 == 0 {
+				closing = c.Leader()
 			}
 			failures := writeWhileClosing(t.Context(), hosts, closing)
 			require.Empty(t, failures, "round %d", round)
-			start(closing)
+			c.Restart(closing)
 		}
 	})
 }

@@ -5,14 +5,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/node/transport"
 )
 
 var flagKey = []byte("flag")
@@ -43,22 +43,23 @@ func localReads(ctx context.Context, s *kv.Store) map[string]error {
 	return errs
 }
 
-// pair opens the stores of a cluster of two, in which one alone is no majority.
-type pair struct {
-	t       *testing.T
-	engine  kv.EngineKind
-	network *transport.Network
+// stop shuts node i down cleanly. Unlike Cluster.Stop, it fails the test on an error.
+func stop(t *testing.T, c *kvtest.Cluster, i int) {
+	t.Helper()
+	require.NoError(t, c.Host(i).Close())
+	c.Stop(i)
 }
 
-func (p pair) open(id kv.NodeID, dir string) *kv.Store {
-	s, err := kv.Open(kv.Options{
-		Dir: dir, Node: id, Engine: p.engine, Logger: quiet,
-		Peers:       []kv.Peer{{ID: "n1", Address: "memory:n1"}, {ID: "n2", Address: "memory:n2"}},
-		NodeOptions: node.Options{Transport: p.network.Transport(id)},
-	})
-	require.NoError(p.t, err)
-	p.t.Cleanup(func() { require.NoError(p.t, s.Close()) })
-	return s
+// onTwoNodes runs a test on each engine, in virtual time. One node alone is no majority.
+func onTwoNodes(t *testing.T, test func(context.Context, *testing.T, *kvtest.Cluster)) {
+	for _, engine := range kinds {
+		t.Run(string(engine), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				test(testContext(t), t, kvtest.NewWith(t, 2, kvtest.Options{Engine: engine}))
+			})
+		})
+	}
 }
 
 // afterKill returns a directory with what a killed process would leave in dir.
@@ -68,91 +69,88 @@ func afterKill(t *testing.T, dir string) string {
 	return to
 }
 
-func TestLocalReadsAfterARestartWithoutAMajority(t *testing.T) {
+func TestLocalReadsOfANewStoreWithoutAMajority(t *testing.T) {
 	for _, engine := range kinds {
-		t.Run(string(engine), func(t *testing.T) {
-			t.Parallel()
-			ctx, p, dir := testContext(t), pair{t, engine, transport.NewNetwork()}, t.TempDir()
-			s := p.open("n1", dir)
-			for name, err := range localReads(ctx, s) {
-				require.ErrorIs(t, err, kv.ErrNotFound, "%s in a new store", name)
-			}
-			other := p.open("n2", t.TempDir())
-			_, err := s.Put(ctx, flagKey, []byte("on"))
-			require.NoError(t, err)
-			require.NoError(t, other.Close())
-			short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
-			defer cancel()
-			_, err = s.Put(short, []byte("never committed"), nil)
-			require.Error(t, err)
-			require.NoError(t, s.Close())
-
-			for range 2 {
-				s = p.open("n1", dir)
-				for name, err := range localReads(ctx, s) {
-					require.NoError(t, err, name)
-				}
-				require.NoError(t, s.Close())
+		synctest.Test(t, func(t *testing.T) {
+			dir := "data"
+			c := kvtest.NewWith(t, 2, kvtest.Options{Engine: engine, Configure: func(_ int, opts *kv.HostOptions) {
+				opts.Node.Dir = dir
+			}})
+			stop(t, c, 1)
+			dir = "empty"
+			c.Restart(0)
+			for name, err := range localReads(testContext(t), c.Store(0)) {
+				require.ErrorIs(t, err, kv.ErrNotFound, "%s on %s", name, engine)
 			}
 		})
 	}
 }
 
-func TestLocalReadsAfterAKillWithoutAMajority(t *testing.T) {
-	for _, engine := range kinds {
-		t.Run(string(engine), func(t *testing.T) {
-			t.Parallel()
-			ctx, p, dir, otherDir := testContext(t), pair{t, engine, transport.NewNetwork()}, t.TempDir(), t.TempDir()
-			s, other := p.open("n1", dir), p.open("n2", otherDir)
-			_, err := s.Put(ctx, []byte("stored by a clean stop"), nil)
-			require.NoError(t, err)
-			require.NoError(t, s.Close())
-			s = p.open("n1", dir)
-			_, err = s.Get(ctx, flagKey)
-			require.ErrorIs(t, err, kv.ErrNotFound)
-			_, err = s.Put(ctx, flagKey, []byte("on"))
-			require.NoError(t, err)
-			require.NoError(t, other.Close())
-			dir = afterKill(t, dir)
-			require.NoError(t, s.Close())
+func TestLocalReadsAfterARestartWithoutAMajority(t *testing.T) {
+	onTwoNodes(t, func(ctx context.Context, t *testing.T, c *kvtest.Cluster) {
+		_, err := c.Store(0).Put(ctx, flagKey, []byte("on"))
+		require.NoError(t, err)
+		stop(t, c, 1)
+		short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+		defer cancel()
+		_, err = c.Store(0).Put(short, []byte("never committed"), nil)
+		require.Error(t, err)
+		stop(t, c, 0)
 
-			s = p.open("n1", dir)
-			for name, err := range localReads(ctx, s) {
-				require.ErrorContains(t, err, "not ready", name)
-			}
-			p.open("n2", otherDir)
-			_, err = s.Get(ctx, flagKey)
-			require.NoError(t, err)
-			for name, err := range localReads(ctx, s) {
+		for range 2 {
+			c.Restart(0)
+			for name, err := range localReads(ctx, c.Store(0)) {
 				require.NoError(t, err, name)
 			}
-		})
-	}
+			stop(t, c, 0)
+		}
+	})
+}
+
+// crashAfterAWrite writes flagKey after a clean restart of node 0. Then it stops node 1, and crashes
+// and restarts node 0. It returns the revision of the write.
+func crashAfterAWrite(ctx context.Context, t *testing.T, c *kvtest.Cluster) kv.Revision {
+	_, err := c.Store(0).Put(ctx, []byte("stored by a clean stop"), nil)
+	require.NoError(t, err)
+	stop(t, c, 0)
+	c.Restart(0)
+	_, err = c.Store(0).Get(ctx, flagKey)
+	require.ErrorIs(t, err, kv.ErrNotFound)
+	revision, err := c.Store(0).Put(ctx, flagKey, []byte("on"))
+	require.NoError(t, err)
+	stop(t, c, 1)
+	c.Crash(0)
+	c.Restart(0)
+	return revision
+}
+
+func TestLocalReadsAfterAKillWithoutAMajority(t *testing.T) {
+	onTwoNodes(t, func(ctx context.Context, t *testing.T, c *kvtest.Cluster) {
+		crashAfterAWrite(ctx, t, c)
+		for name, err := range localReads(ctx, c.Store(0)) {
+			require.ErrorContains(t, err, "not ready", name)
+		}
+		c.Restart(1)
+		_, err := c.Store(0).Get(ctx, flagKey)
+		require.NoError(t, err)
+		for name, err := range localReads(ctx, c.Store(0)) {
+			require.NoError(t, err, name)
+		}
+	})
 }
 
 // A watch reads from its own revision on, so it can wait for the replay.
 func TestAWatchWaitsForAMajorityAfterAKill(t *testing.T) {
-	t.Parallel()
-	ctx, p, dir, otherDir := testContext(t), pair{t, kv.Pebble, transport.NewNetwork()}, t.TempDir(), t.TempDir()
-	s, other := p.open("n1", dir), p.open("n2", otherDir)
-	_, err := s.Put(ctx, []byte("stored by a clean stop"), nil)
-	require.NoError(t, err)
-	require.NoError(t, s.Close())
-	s = p.open("n1", dir)
-	revision, err := s.Put(ctx, flagKey, []byte("on"))
-	require.NoError(t, err)
-	require.NoError(t, other.Close())
-	dir = afterKill(t, dir)
-	require.NoError(t, s.Close())
-
-	s = p.open("n1", dir)
-	short, cancel := context.WithTimeout(ctx, 1500*time.Millisecond) // a watch checks its replica each second
-	defer cancel()
-	var ended error
-	for _, err := range s.Watch(short, kv.WatchOptions{Revision: revision + 1}) {
-		ended = err
-	}
-	require.ErrorIs(t, ended, context.DeadlineExceeded)
+	onTwoNodes(t, func(ctx context.Context, t *testing.T, c *kvtest.Cluster) {
+		revision := crashAfterAWrite(ctx, t, c)
+		short, cancel := context.WithTimeout(ctx, 1500*time.Millisecond) // a watch checks its replica each second
+		defer cancel()
+		var ended error
+		for _, err := range c.Store(0).Watch(short, kv.WatchOptions{Revision: revision + 1}) {
+			ended = err
+		}
+		require.ErrorIs(t, ended, context.DeadlineExceeded)
+	})
 }
 
 // The only voter replays its log a moment after Open has returned. Reads wait for that.
