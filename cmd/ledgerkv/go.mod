@@ -3,8 +3,8 @@ module github.com/ledgerkv/ledgerkv/cmd/ledgerkv
 go 1.26.0
 
 require (
-	github.com/ledgerkv/ledgerkv v0.0.0-20261226085317-054cf6054b29
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261226085427-d33f939c1a78
+	github.com/ledgerkv/ledgerkv v0.0.0-20261226112843-db86717e792f
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261226112914-04473f1b90f0
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
