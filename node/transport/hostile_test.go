@@ -210,17 +210,24 @@ func TestRubbishFromADialedPeer(t *testing.T) {
 	require.Zero(t, n1.Count())
 }
 
+func TestHandshakesBeyondTheLimitAreRefused(t *testing.T) {
+	t.Parallel()
+	b := transporttest.NewBench(t, tcpFabric(func(o *transport.TCPOptions) {
+		o.HandshakeTimeout, o.MaxHandshakes = time.Minute, 1 // the first caller keeps its place
+	})(t))
+	n1 := b.Start("n1")
+	callNode(t, n1)
+	callNode(t, n1).expectEnd()
+	b.Await("a report", func() bool { return len(n1.Refusals(raft.None)) == 1 })
+}
+
 func TestASilentCallerIsHungUpOn(t *testing.T) {
 	t.Parallel()
 	b := transporttest.NewBench(t, tcpFabric(func(o *transport.TCPOptions) {
 		o.HandshakeTimeout, o.Timeout, o.PingInterval, o.MaxHandshakes = 500*time.Millisecond, time.Second, 100*time.Millisecond, 1
 	})(t))
 	n1 := b.Start("n1")
-	silent := callNode(t, n1)
-	crowd := callNode(t, n1)
-	crowd.expectEnd() // one handshake at a time
-	b.Await("a report", func() bool { return len(n1.Refusals(raft.None)) == 1 })
-	silent.expectEnd()
+	callNode(t, n1).expectEnd()
 
 	// One byte at a time does not make the handshake last longer.
 	slow := callNode(t, n1)
