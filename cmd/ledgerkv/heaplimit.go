@@ -14,7 +14,7 @@ import (
 // Otherwise it lets garbage grow beyond that limit, and the kernel kills the process.
 func limitHeap(log *slog.Logger) {
 	if limit := cgroupMemory(os.DirFS("/")); limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
-		heap := limit / 100 * 85 // sockets and the program's code count, too
+		heap := limit / 4 * 3 // the limit is soft, and sockets and the program's code count too
 		debug.SetMemoryLimit(heap)
 		log.Debug("the heap is limited to fit the cgroup", "cgroup_bytes", limit, "heap_bytes", heap)
 	}

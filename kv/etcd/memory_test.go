@@ -48,10 +48,11 @@ func TestMemoryStaysBounded(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "ledgerkv")
 	out, err := exec.Command("go", "build", "-C", "../../cmd/ledgerkv", "-o", binary).CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	t.Run("defaults", func(t *testing.T) { checkMemory(t, binary, "pebble", "off") })
-	// With all data on the heap, the garbage collector has to know the cap. This is the limit that the
-	// server derives from a cgroup of 1 GiB.
-	t.Run("btree", func(t *testing.T) { checkMemory(t, binary, "btree", "870MiB") })
+	// The garbage collector has to know the cap. This is the limit that the server derives from a cgroup
+	// of 1 GiB.
+	for _, engine := range []string{"pebble", "btree"} {
+		t.Run(engine, func(t *testing.T) { checkMemory(t, binary, engine, "768MiB") })
+	}
 }
 
 func checkMemory(t *testing.T, binary, engine, heapLimit string) {
