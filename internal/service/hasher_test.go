@@ -105,6 +105,8 @@ func TestAFloodOfWrongPasswordsDelaysOthersLittle(t *testing.T) {
 		stop()
 		flood.Wait()
 		time.Sleep(2 * cancelPenalty)
+		h.mu.Lock() // timers remove the gates of canceled logins
+		defer h.mu.Unlock()
 		require.Empty(t, h.gates)
 	})
 }
