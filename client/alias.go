@@ -98,3 +98,9 @@ func ModRevision(key []byte) model.RevisionOf { return model.ModRevision(key) }
 
 // Value begins a comparison of a key's value. No comparison of a missing key's value holds.
 func Value(key []byte) model.ValueOf { return model.Value(key) }
+
+// Count begins a comparison of the number of keys in [from, to), without end if to is empty.
+func Count(from, to []byte) model.CountOf { return model.Count(from, to) }
+
+// Add is the operation that adds delta to the decimal integer at key; see model.Add.
+func Add(key []byte, delta int64) Op { return model.Add(key, delta) }

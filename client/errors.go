@@ -22,6 +22,7 @@ var (
 	ErrSessionEnded   = model.ErrSessionEnded
 	ErrQuota          = model.ErrQuota
 	ErrAccessChanged  = model.ErrAccessChanged
+	ErrBadCounter     = model.ErrBadCounter
 )
 
 // Errors by what the caller may do. Check for ErrUncertain first: it wraps the reason why the call

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
@@ -93,7 +94,8 @@ func (c *Client) Range(ctx context.Context, opts RangeOptions) (RangeResult, err
 }
 
 // Txn carries a transaction out in one step. Whether its comparisons held is in the result, not an
-// error. One that only reads is a read, of txn.Level.
+// error. One that only reads is a read, of txn.Level. It fails with ErrUnsupported if the node is too
+// old for a comparison or an operation, such as Count or Add.
 func (c *Client) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 	if err := txn.Validate(); err != nil {
 		return TxnResult{}, err
@@ -109,9 +111,24 @@ func (c *Client) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 		r = c.newRead(txn.Level, rpc.VerbTxn, args, &result)
 	}
 	if err := c.do(ctx, r); err != nil {
-		return TxnResult{}, err
+		return TxnResult{}, unknownToNode(err)
 	}
 	return TxnResult(result), nil
+}
+
+// unknownToNode explains why a node has refused a part of a valid transaction as invalid: it runs an
+// older version. Other errors are returned as they are.
+func unknownToNode(err error) error {
+	invalid, ok := err.(*InvalidError) // not one inside ErrUncertain
+	if !ok || invalid.Err != nil {
+		return err
+	}
+	switch invalid.Field[strings.LastIndexByte(invalid.Field, ' ')+1:] {
+	case "target", "operator", "operation":
+		return &InvalidError{Field: invalid.Field, Err: ErrUnsupported,
+			Problem: "the node runs an older version that does not support it; upgrade all nodes"}
+	}
+	return err
 }
 
 // CompareAndSwap sets key to value if the revision of its last change is expected; 0 means that it

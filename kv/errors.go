@@ -18,6 +18,7 @@ var (
 	ErrSessionEnded   = model.ErrSessionEnded
 	ErrQuota          = model.ErrQuota
 	ErrAccessChanged  = model.ErrAccessChanged
+	ErrBadCounter     = model.ErrBadCounter
 )
 
 // Errors of replication; see package node.

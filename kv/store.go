@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
@@ -152,67 +151,6 @@ func (s *Store) delete(ctx context.Context, op model.Op) (_ DeleteResult, err er
 		}
 		return sum, nil
 	}
-}
-
-// Txn executes a transaction atomically. Whether its comparisons held is in the result, not an
-// error. A read-only transaction is a read of txn.Level.
-//
-// The first one that writes and is nested, or compares a lease or an interval, puts entry format 3
-// in force, as the first lease does format 2 (Grant).
-func (s *Store) Txn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
-	defer s.count(rpc.VerbTxn, &err)
-	return s.txn(ctx, txn)
-}
-
-func (s *Store) txn(ctx context.Context, txn Txn) (TxnResult, error) {
-	if err := txn.Validate(); err != nil {
-		return TxnResult{}, err
-	}
-	if txn.ReadOnly() {
-		if err := s.reach(ctx, txn.Level); err != nil {
-			return TxnResult{}, err
-		}
-		return read(ctx, s.replica, func(m *kvmachine.Machine, _ *budget.Hold) (TxnResult, error) {
-			return m.ReadTxn(ctx, txn)
-		})
-	}
-	if budget.From(ctx) != nil {
-		_, err := read(ctx, s.replica, func(m *kvmachine.Machine, hold *budget.Hold) (struct{}, error) {
-			return struct{}{}, kvmachine.ChargeResults(m, hold, &txn)
-		})
-		if err != nil {
-			return TxnResult{}, err
-		}
-	}
-	b := bodies.Get().(*body)
-	b.bytes = kvmachine.AppendTxn(b.bytes[:0], txn)
-	if err := s.fits("transaction", len(b.bytes)); err != nil {
-		return TxnResult{}, err
-	}
-	if kvmachine.IsNested(&txn) {
-		if err := s.raiseFormat(ctx, kvmachine.FormatNested); err != nil {
-			return TxnResult{}, err
-		}
-	}
-	result, err := s.proposePooled(ctx, b)
-	if err != nil {
-		return TxnResult{}, err
-	}
-	carriedOut, ok := result.Data.(*TxnResult)
-	if ok && answers(carriedOut, &txn) {
-		return *carriedOut, nil
-	}
-	if w := session.Of(ctx); w.ID != 0 {
-		return TxnResult{}, &InvalidError{Field: "session", Err: model.ErrMalformed,
-			Problem: fmt.Sprintf("expected a sequence for each write, found %d used for another one before", w.Sequence)}
-	}
-	// Only the leader's program can have sent this, on another node.
-	return TxnResult{}, fmt.Errorf("%w: the transaction was committed, and the leader answered with the result of something else (%T)", ErrUncertain, result.Data)
-}
-
-// answers reports whether a result can be that of a transaction: it has one for each operation.
-func answers(r *TxnResult, txn *Txn) bool {
-	return slices.EqualFunc(r.Results, txn.Branch(r.Succeeded), func(r model.OpResult, op model.Op) bool { return r.Kind == op.Kind })
 }
 
 // CompareAndSwap sets key to value if its mod revision is expected, 0 for a missing key. Otherwise

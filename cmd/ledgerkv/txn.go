@@ -28,7 +28,9 @@ Each line is one condition or operation. "else" takes the same operations as "th
 
   if version|create|mod|value|lease KEY =|!=|<|> OPERAND
   if version|create|mod|value|lease --prefix PREFIX =|!=|<|> OPERAND
+  if count --prefix PREFIX =|!=|<|> NUMBER
   then put KEY VALUE
+  then add KEY NUMBER
   then get KEY
   then del KEY
   then del --prefix PREFIX
@@ -37,8 +39,9 @@ Each line is one condition or operation. "else" takes the same operations as "th
   then txn             a nested transaction, up to the line "end"
 
 Conditions see the state before the transaction. For a missing key, version, create, mod and lease
-are 0. With --prefix, the condition must be true for every key with that prefix. A branch may write
-each key only once.
+are 0. With --prefix, the condition must be true for every key with that prefix; "count" compares
+the number of such keys. "add" adds to a decimal integer, 0 for a missing key, and prints the sum.
+A branch may write each key only once.
 
 A # starts a comment. Use double quotes for words that contain spaces or start with a quote or #.
 Go's escapes work inside them, as in "a\"b\"\n\xff".
@@ -109,6 +112,7 @@ type opJSON struct {
 	Found   *bool         `json:"found,omitempty"`
 	Item    *backup.Item  `json:"item,omitempty"`
 	Deleted *uint64       `json:"deleted,omitempty"`
+	Sum     *int64        `json:"sum,omitempty"`
 	Items   []backup.Item `json:"items,omitempty"`
 	More    bool          `json:"more,omitempty"`
 	Txn     *txnJSON      `json:"txn,omitempty"`
@@ -147,6 +151,8 @@ func newOpJSON(r *client.OpResult) opJSON {
 		}
 	case model.OpDelete, model.OpDeleteRange:
 		out.Deleted = &r.Deleted
+	case model.OpAdd:
+		out.Sum = &r.Sum
 	case model.OpRange:
 		out.More = r.Range.More
 		for _, item := range r.Range.Items {
@@ -194,6 +200,8 @@ func printOp(w io.Writer, r *client.OpResult) error {
 		_, err = fmt.Fprintf(w, "get\t%s\t%s\n", text.OnLine(r.Item.Key), text.OnLine(r.Item.Value))
 	case model.OpDelete, model.OpDeleteRange:
 		_, err = fmt.Fprintf(w, "del\t%d\n", r.Deleted)
+	case model.OpAdd:
+		_, err = fmt.Fprintf(w, "add\t%d\n", r.Sum)
 	case model.OpRange:
 		for _, item := range r.Range.Items {
 			if _, err = fmt.Fprintf(w, "range\t%s\t%s\n", text.OnLine(item.Key), text.OnLine(item.Value)); err != nil {

@@ -2,6 +2,7 @@ package kvmachine
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -26,11 +27,13 @@ type branch struct {
 }
 
 // chooseBranch fails with *model.InvalidError if the comparisons of intervals visit more than
-// model.MaxTxnVisits keys.
-func chooseBranch(s state, t *model.Txn) (branch, error) {
+// model.MaxTxnVisits keys. A transaction that yields takes its failure branch.
+func chooseBranch(s state, t *model.Txn, yields bool) (b branch, err error) {
 	visits := model.MaxTxnVisits
-	succeeded, err := holds(s, t.Compares, &visits)
-	b := branch{succeeded: succeeded, ops: t.Branch(succeeded)}
+	if !yields {
+		b.succeeded, err = holds(s, t.Compares, &visits)
+	}
+	b.ops = t.Branch(b.succeeded)
 	if err != nil || !slices.ContainsFunc(b.ops, func(op model.Op) bool { return op.Kind == model.OpTxn }) {
 		return b, err
 	}
@@ -116,32 +119,67 @@ func holds(s state, compares []model.Compare, visits *int) (bool, error) {
 		}
 	}
 	for i := 0; intervals && i < len(compares); i++ {
-		if c := &compares[i]; c.Interval {
-			if held, err := holdsForAll(s, c, visits); !held || err != nil {
-				return false, err
-			}
+		var each, count *model.Compare
+		switch c := &compares[i]; {
+		case !c.Interval:
+			continue
+		case c.Target == model.TargetCount:
+			count = c
+		case i+1 < len(compares) && countsKeysOf(&compares[i+1], c):
+			i++
+			each, count = c, &compares[i]
+		default:
+			each = c
+		}
+		if held, err := holdsForInterval(s, each, count, visits); !held || err != nil {
+			return false, err
 		}
 	}
 	return true, nil
 }
 
-// holdsForAll compares the keys of an interval.
-func holdsForAll(s state, c *model.Compare, visits *int) (held bool, err error) {
-	from, to := c.Bounds()
-	none, held := true, true
+// countsKeysOf reports whether count is a count of the interval that c compares.
+func countsKeysOf(count, c *model.Compare) bool {
+	return count.Target == model.TargetCount && count.Interval &&
+		bytes.Equal(count.Key, c.Key) && bytes.Equal(count.To, c.To)
+}
+
+// holdsForInterval compares each key of an interval, and their number, in one scan that stops as soon
+// as the outcome is known. One of the comparisons may be nil.
+func holdsForInterval(s state, each, count *model.Compare, visits *int) (held bool, err error) {
+	from, to := cmp.Or(each, count).Bounds()
+	keys, held := uint64(0), true
 	if !isEmpty(from, to) {
 		err = s.scan(from, to, func(item statemachine.Item) bool {
-			none, held = false, c.Holds(borrowItem(item), true)
+			keys++
 			*visits--
+			held = each == nil || each.Holds(borrowItem(item), true)
+			if count != nil && keys > count.Number && (each == nil || !countHolds(count, keys)) {
+				return false // More keys would not change the count's outcome.
+			}
 			return held && *visits >= 0
 		})
 	}
 	if *visits < 0 && err == nil {
-		err = &model.InvalidError{Field: "transaction", Err: model.ErrTooLarge,
-			Problem: fmt.Sprintf("expected its comparisons of intervals to visit at most %d keys, found more", model.MaxTxnVisits)}
+		err = &model.InvalidError{Field: "transaction", Err: model.ErrTooLarge, Problem: fmt.Sprintf(
+			"expected its comparisons of intervals to visit at most %d keys, found more in the one from %.256q: "+
+				"split it into transactions that read fewer keys", model.MaxTxnVisits, from)}
 	}
-	if none {
-		held = c.Holds(model.Item{}, false)
+	if keys == 0 && each != nil {
+		held = each.Holds(model.Item{}, false)
 	}
-	return held, err
+	return held && (count == nil || countHolds(count, keys)), err
+}
+
+// countHolds reports whether a count comparison holds for a number of keys.
+func countHolds(c *model.Compare, keys uint64) bool {
+	switch c.Operator {
+	case model.Equal:
+		return keys == c.Number
+	case model.NotEqual:
+		return keys != c.Number
+	case model.Less:
+		return keys < c.Number
+	}
+	return keys > c.Number
 }

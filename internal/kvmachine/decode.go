@@ -152,7 +152,13 @@ func (r *cursor) txn(t *model.Txn, depth int) {
 	if h == nil {
 		return
 	}
-	r.zero("transaction", h[1:4])
+	r.zero("transaction", h[2:4])
+	if h[1]&^txnReserves != 0 {
+		r.fail("transaction", "expected no flags but %#x, found %#x", txnReserves, h[1])
+	}
+	if t.Reservation = (model.Reservation{}); h[1]&txnReserves != 0 {
+		r.reservation(&t.Reservation)
+	}
 	compares := r.count("comparisons", h[4:], compareHeaderSize)
 	success := r.count("success operations", h[8:], keyHeaderSize)
 	failure := r.count("failure operations", h[12:], keyHeaderSize)
@@ -167,6 +173,17 @@ func (r *cursor) txn(t *model.Txn, depth int) {
 			r.op(&ops[i], depth)
 		}
 	}
+}
+
+func (r *cursor) reservation(v *model.Reservation) {
+	h := r.take("reservation", reservationHeaderSize)
+	if h == nil {
+		return
+	}
+	if v.ID = binary.LittleEndian.Uint64(h); v.ID == 0 {
+		r.fail("reservation", "expected an ID, found 0")
+	}
+	v.TTL, v.Spans = milliseconds(uint64(binary.LittleEndian.Uint32(h[8:]))), r.spans()
 }
 
 // cleared returns n zero elements, in list's memory if it is large enough.
@@ -206,6 +223,13 @@ func (r *cursor) op(op *model.Op, depth int) {
 		if h := r.take("operation", keyHeaderSize); h != nil {
 			r.zero("operation", h[1:2])
 			r.zero("operation", h[4:8])
+			op.Key = r.take("key", int(binary.LittleEndian.Uint16(h[2:])))
+		}
+	case model.OpAdd:
+		if h := r.take("add", addHeaderSize); h != nil {
+			r.zero("add", h[1:2])
+			r.zero("add", h[4:8])
+			op.Delta = int64(binary.LittleEndian.Uint64(h[8:]))
 			op.Key = r.take("key", int(binary.LittleEndian.Uint16(h[2:])))
 		}
 	case model.OpDeleteRange, model.OpRange:

@@ -1,18 +1,18 @@
 package kvmachine
 
-import (
-	"slices"
-
-	"github.com/ledgerkv/ledgerkv/kv/model"
-)
+import "github.com/ledgerkv/ledgerkv/kv/model"
 
 // refuseNewer refuses what the entry format in force does not have: programs that don't know it may
 // still be in the group, and all replicas have to refuse the same entries.
 func (c *command) refuseNewer(format uint32) error {
 	switch {
+	case format >= FormatCounts:
+		return nil
+	case c.kind == commandTxn && TxnFormat(&c.txn) == FormatCounts:
+		return unsupported("transaction", "expected no count, add or reservation below entry format %d", FormatCounts)
 	case format >= FormatNested:
 		return nil
-	case c.kind == commandTxn && IsNested(&c.txn):
+	case c.kind == commandTxn && TxnFormat(&c.txn) == FormatNested:
 		return unsupported("transaction", "expected no nested one, and no comparison of a lease or an interval, below entry format %d", FormatNested)
 	case format >= FormatLeases:
 		return nil
@@ -36,9 +36,30 @@ func refuseLease(op *model.Op) error {
 	return unsupported("lease", "expected none below entry format %d, found %d", FormatLeases, op.Lease)
 }
 
-// IsNested says whether a transaction needs FormatNested.
-func IsNested(t *model.Txn) bool {
-	nested := func(op model.Op) bool { return op.Kind == model.OpTxn }
-	return slices.ContainsFunc(t.Compares, func(c model.Compare) bool { return c.Interval || c.Target == model.TargetLease }) ||
-		slices.ContainsFunc(t.Success, nested) || slices.ContainsFunc(t.Failure, nested)
+// TxnFormat returns the entry format that a transaction needs. It ignores the leases of puts: a
+// format without leases has none that they could name.
+func TxnFormat(t *model.Txn) uint32 {
+	if t.Reservation.ID != 0 {
+		return FormatCounts
+	}
+	format := uint32(1)
+	for i := range t.Compares {
+		switch c := &t.Compares[i]; {
+		case c.Target == model.TargetCount:
+			return FormatCounts
+		case c.Interval || c.Target == model.TargetLease:
+			format = FormatNested
+		}
+	}
+	for _, ops := range [...][]model.Op{t.Success, t.Failure} {
+		for i := range ops {
+			switch ops[i].Kind {
+			case model.OpAdd:
+				return FormatCounts
+			case model.OpTxn:
+				format = max(format, FormatNested, TxnFormat(ops[i].Txn))
+			}
+		}
+	}
+	return format
 }

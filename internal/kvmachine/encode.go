@@ -3,6 +3,7 @@ package kvmachine
 import (
 	"encoding/binary"
 	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -33,7 +34,10 @@ const (
 	clockSize             = 16     // kind, 0 (7), reading in milliseconds 8
 	accessHeaderSize      = 16     // kind, 0 (3), number of changes 4, version seen 8
 	accessChangeSize      = 8      // kind of record, removed, name length 2, record length 4
-	txnHeaderSize         = 16     // kind, 0 (3), comparisons 4, success operations 4, failure operations 4
+	txnHeaderSize         = 16     // kind, flags, 0 (2), comparisons 4, success operations 4, failure operations 4
+	txnReserves           = 1 << 0 // flag: a reservation follows the header
+	reservationHeaderSize = 12     // ID 8, TTL in milliseconds 4; then the spans
+	addHeaderSize         = 16     // kind, 0, key length 2, 0 (4), delta 8
 	compareHeaderSize     = 16     // target, operator, key length 2, value length 4, number 8
 	compareToSize         = 4      // of an interval, behind the header: to length 2, 0 (2)
 	compareInterval       = 1 << 7 // set in the operator
@@ -79,6 +83,9 @@ func AppendTxn(dst []byte, txn model.Txn) []byte {
 
 func txnSize(txn *model.Txn) int {
 	size := txnHeaderSize + opsSize(txn.Success) + opsSize(txn.Failure)
+	if txn.Reservation.ID != 0 {
+		size += reservationHeaderSize + spansSize(txn.Reservation.Spans)
+	}
 	for i := range txn.Compares {
 		c := &txn.Compares[i]
 		size += compareHeaderSize + len(c.Key) + len(c.Value)
@@ -91,10 +98,15 @@ func txnSize(txn *model.Txn) int {
 
 // appendTxn appends a transaction: a command, or an operation of another one.
 func appendTxn(dst []byte, kind uint8, txn *model.Txn) []byte {
-	dst = append(dst, kind, 0, 0, 0)
+	dst = append(dst, kind, txnReserves*flag(txn.Reservation.ID != 0), 0, 0)
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(txn.Compares)))
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(txn.Success)))
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(txn.Failure)))
+	if r := &txn.Reservation; r.ID != 0 {
+		dst = binary.LittleEndian.AppendUint64(dst, r.ID)
+		dst = binary.LittleEndian.AppendUint32(dst, uint32((r.TTL+time.Millisecond-1)/time.Millisecond))
+		dst = appendSpans(dst, r.Spans)
+	}
 	for i := range txn.Compares {
 		dst = appendCompare(dst, &txn.Compares[i])
 	}
@@ -127,6 +139,8 @@ func opSize(op *model.Op) int {
 		return putHeaderSize + len(op.Key) + len(op.Value)
 	case model.OpDelete, model.OpGet:
 		return keyHeaderSize + len(op.Key)
+	case model.OpAdd:
+		return addHeaderSize + len(op.Key)
 	case model.OpTxn:
 		return txnSize(op.Txn)
 	}
@@ -146,10 +160,13 @@ func appendOp(dst []byte, op *model.Op) []byte {
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(op.Lease))
 		dst = append(dst, op.Key...)
 		return append(dst, op.Value...)
-	case model.OpDelete, model.OpGet:
+	case model.OpDelete, model.OpGet, model.OpAdd:
 		dst = append(dst, uint8(op.Kind), 0)
 		dst = binary.LittleEndian.AppendUint16(dst, uint16(len(op.Key)))
 		dst = append(dst, 0, 0, 0, 0)
+		if op.Kind == model.OpAdd {
+			dst = binary.LittleEndian.AppendUint64(dst, uint64(op.Delta))
+		}
 		return append(dst, op.Key...)
 	case model.OpTxn:
 		return appendTxn(dst, uint8(op.Kind), op.Txn)

@@ -29,6 +29,8 @@ const (
 	FormatAccess = 4
 	// FormatOwners is the one that has owners of leases, quotas of users, and salted passwords.
 	FormatOwners = 5
+	// FormatCounts is the one that has count comparisons, adds and reservations.
+	FormatCounts = 5
 )
 
 // appendEnvelope starts an entry whose command, appended by the caller, has commandSize bytes.

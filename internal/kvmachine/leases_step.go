@@ -69,7 +69,8 @@ func (s *applier) leaseCommand(c *command) (data any, err error) {
 	return nil, nil
 }
 
-// end removes leases with their keys, all at the command's revision.
+// end removes leases with their keys, all at the command's revision, and the reservations that are
+// over.
 func (s *applier) end(leases ...*lease) error {
 	for _, l := range leases {
 		for _, key := range s.leases.release(l) {
@@ -85,7 +86,7 @@ func (s *applier) end(leases ...*lease) error {
 		}
 		s.leases.remove(l)
 	}
-	return nil
+	return s.expireReservations()
 }
 
 // bind notes the lease of a key that is put, 0 for none, or deleted.

@@ -44,8 +44,9 @@ type Machine struct {
 	watchers *watch.Hub
 	leases   *leaseTable
 	// access says who may do what. Written by the applier.
-	access atomic.Pointer[access.State]
-	quotas *quotaTable
+	access       atomic.Pointer[access.State]
+	quotas       *quotaTable
+	reservations reservationQueue
 	// oldest is the lowest revision that can be read, where that is above what the engine says.
 	oldest atomic.Uint64
 
@@ -78,13 +79,14 @@ func NewMachine(engine statemachine.Engine) *Machine {
 	return m
 }
 
-// load reads the leases, sessions, access records and quotas from the engine's attributes.
+// load reads the leases, sessions, reservations, access records and quotas from the engine's attributes.
 func (m *Machine) load() error {
 	engine, ok := m.engine.(statemachine.AttributeEngine)
 	if !ok {
 		return nil
 	}
 	leases := newLeaseTable()
+	var reservations reservationQueue
 	var unknown error
 	var version uint64
 	var records []access.Change
@@ -99,7 +101,7 @@ func (m *Machine) load() error {
 			records = append(records, access.Change{Kind: access.Kind(a.Key[1]), Name: string(a.Key[2:]), Record: bytes.Clone(a.Value)})
 		case len(a.Key) > 0 && a.Key[0] == useAttribute && len(a.Value) == 16:
 			uses = append(uses, statemachine.Attribute{Key: bytes.Clone(a.Key), Value: bytes.Clone(a.Value)})
-		case !leases.load(a):
+		case !leases.load(a) && !reservations.load(a):
 			unknown = fmt.Errorf("kv: attribute %x = %x of the engine is not one that this program knows", a.Key, a.Value)
 		}
 		return unknown == nil
@@ -108,6 +110,7 @@ func (m *Machine) load() error {
 		return cmp.Or(err, unknown)
 	}
 	m.leases.replace(leases)
+	m.reservations = reservations
 	return m.loadAccess(version, records, uses)
 }
 
@@ -134,7 +137,10 @@ func (m *Machine) Apply(entries []statemachine.Entry, applied statemachine.Index
 const maxBatchBytes = 4 << 20
 
 func (m *Machine) apply(entries []statemachine.Entry, applied statemachine.Index, results []statemachine.Result) error {
-	s := applier{batch: m.engine.Begin(), leases: m.leases, access: &m.access, quotas: m.quotas, revision: m.engine.Revision(), compacted: statemachine.Revision(m.Compacted()), changes: m.watchers.Collect()}
+	s := applier{
+		batch: m.engine.Begin(), leases: m.leases, access: &m.access, quotas: m.quotas, reservations: &m.reservations,
+		revision: m.engine.Revision(), compacted: statemachine.Revision(m.Compacted()), changes: m.watchers.Collect(),
+	}
 	s.prefetcher, _ = m.engine.(prefetcher)
 	for i := range entries {
 		if i%prefetchEntries == 0 {

@@ -14,10 +14,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// MetadataHash returns a SHA-256 of what this replica holds besides keys: leases, sessions, users,
-// roles, tokens and quotas. These have no revisions, so the hash is of the present state, at the
-// returned applied index. Replicas at the same index must return the same hash. For keys see
-// View.Hash.
+// MetadataHash returns a SHA-256 of what this replica holds besides keys: leases, sessions,
+// reservations, users, roles, tokens and quotas. These have no revisions, so the hash is of the
+// present state, at the returned applied index. Replicas at the same index must return the same
+// hash. For keys see View.Hash.
 //
 // It waits for the batch that is being applied. Errors: ErrClosed, ctx's error.
 func MetadataHash(ctx context.Context, group *node.Group) (hash []byte, applied model.Index, err error) {
@@ -32,11 +32,12 @@ func MetadataHash(ctx context.Context, group *node.Group) (hash []byte, applied 
 
 // metadata is a copy of a machine's state besides its keys, so that hashing doesn't delay entries.
 type metadata struct {
-	applied model.Index
-	clock   uint64
-	leases  []leaseCopy
-	access  *access.State
-	uses    []access.Use
+	applied      model.Index
+	clock        uint64
+	leases       []leaseCopy
+	access       *access.State
+	uses         []access.Use
+	reservations []reservation
 }
 
 // leaseCopy has only the number of a lease's keys: View.Hash covers the lease of each key.
@@ -71,6 +72,7 @@ func (m *Machine) metadata(ctx context.Context) (*metadata, error) {
 		return nil, nil
 	}
 	state := &metadata{clock: m.leases.clock, access: m.Access(), uses: m.QuotaUse()}
+	state.reservations = slices.Clone(m.reservations.list)
 	state.leases = make([]leaseCopy, 0, len(m.leases.byID))
 	for _, l := range m.leases.byID {
 		session := sessionState{acknowledged: l.session.acknowledged, results: slices.Clone(l.session.results)}
@@ -110,6 +112,10 @@ func (s *metadata) hash() []byte {
 			writeNumbers(sum, uint64(l.id), uint64(len(l.owner)))
 			sum.Write([]byte(l.owner))
 		}
+	}
+	for _, r := range s.reservations {
+		writeNumbers(sum, r.place, uint64(len(r.value)))
+		sum.Write(r.value)
 	}
 	return sum.Sum(nil)
 }

@@ -26,7 +26,7 @@ func (m *Machine) ReadTxn(ctx context.Context, t model.Txn) (result model.TxnRes
 		rangeBytes: model.MaxTxnReadBytes, getBytes: model.MaxTxnReadBytes}
 	var taken branch
 	err = m.readStep(r.hold, func() (err error) {
-		taken, err = chooseBranch(r, &t)
+		taken, err = chooseBranch(r, &t, false)
 		return err
 	})
 	if gets(taken.ops) < 2 {

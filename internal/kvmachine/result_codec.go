@@ -22,14 +22,15 @@ const (
 	resultMissing     = 7
 	resultAccess      = 8
 
-	txnResultHeaderSize   = 16 // succeeded, 0 (3), number of operations 4, revision 8
+	txnResultHeaderSize   = 16 // succeeded, 0, reservations ahead 2, number of operations 4, revision 8
 	rangeResultHeaderSize = 12 // more, 0 (3), count 4, number of items 4
 	resultItemHeaderSize  = 40 // key length 2, keys only, 0, value length 4, create 8, mod 8, version 8, lease 8
 )
 
 // invalidReasons are the named reasons of an InvalidError. Their places are stored: add at the end.
 var invalidReasons = [...]error{nil, model.ErrTooLarge, model.ErrDuplicateWrite, model.ErrUnsupported, model.ErrMalformed,
-	model.ErrLeaseNotFound, model.ErrLeaseExists, model.ErrSessionEnded, model.ErrQuota, model.ErrAccessChanged}
+	model.ErrLeaseNotFound, model.ErrLeaseExists, model.ErrSessionEnded, model.ErrQuota, model.ErrAccessChanged,
+	model.ErrBadCounter}
 
 // revisionReasons are those of a RevisionError, in the same way.
 var revisionReasons = [...]error{model.ErrCompacted, model.ErrFutureRevision}
@@ -94,7 +95,7 @@ func appendText[T string | []byte](dst []byte, text T) []byte {
 
 // appendTxnResult appends the result of a transaction, or of one that is nested in another.
 func appendTxnResult(dst []byte, t *model.TxnResult) []byte {
-	dst = append(dst, flag(t.Succeeded), 0, 0, 0)
+	dst = binary.LittleEndian.AppendUint16(append(dst, flag(t.Succeeded), 0), uint16(t.Ahead))
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(t.Results)))
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(t.Revision))
 	for i := range t.Results {
@@ -103,6 +104,8 @@ func appendTxnResult(dst []byte, t *model.TxnResult) []byte {
 		switch r.Kind {
 		case model.OpDelete, model.OpDeleteRange:
 			dst = binary.LittleEndian.AppendUint64(dst, r.Deleted)
+		case model.OpAdd:
+			dst = binary.LittleEndian.AppendUint64(dst, uint64(r.Sum))
 		case model.OpGet:
 			if r.Found {
 				dst = appendResultItem(dst, &r.Item)
@@ -244,8 +247,9 @@ func (r *cursor) txnResult(depth int) *model.TxnResult {
 	if h == nil {
 		return nil
 	}
-	r.zero("transaction", h[1:4])
+	r.zero("transaction", h[1:2])
 	t := &model.TxnResult{Succeeded: r.flag("succeeded", h[0]), Revision: model.Revision(binary.LittleEndian.Uint64(h[8:]))}
+	t.Ahead = int(binary.LittleEndian.Uint16(h[2:]))
 	t.Results = make([]model.OpResult, r.count("operations", h[4:], 4))
 	for i := range t.Results {
 		r.opResult(&t.Results[i], t.Revision, depth)
@@ -267,6 +271,8 @@ func (r *cursor) opResult(result *model.OpResult, revision model.Revision, depth
 	case model.OpPut:
 	case model.OpDelete, model.OpDeleteRange:
 		result.Deleted = r.number()
+	case model.OpAdd:
+		result.Sum = int64(r.number())
 	case model.OpGet:
 		if result.Found {
 			result.Item = r.resultItem()

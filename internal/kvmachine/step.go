@@ -25,10 +25,11 @@ var errNotReturned = fmt.Errorf("%w: the transaction was carried out, but what o
 
 // applier applies the entries of one call of Machine.Apply.
 type applier struct {
-	batch  statemachine.Batch
-	leases *leaseTable
-	access *atomic.Pointer[access.State]
-	quotas *quotaTable
+	batch        statemachine.Batch
+	leases       *leaseTable
+	access       *atomic.Pointer[access.State]
+	quotas       *quotaTable
+	reservations *reservationQueue
 	// revision and compacted are those of the store after the last applied entry.
 	revision  statemachine.Revision
 	compacted statemachine.Revision

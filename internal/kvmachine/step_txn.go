@@ -13,19 +13,37 @@ import (
 // txn executes a transaction. Comparisons see the state before it, each operation what those before
 // it did.
 func (s *applier) txn(t *model.Txn) (data any, err error) {
-	taken, err := chooseBranch(s, t)
-	if err != nil {
-		if refusal := (*model.InvalidError)(nil); errors.As(err, &refusal) {
-			return refusal, nil
-		}
+	ahead := s.reservations.ahead(model.LeaseID(s.command.session.ID), t)
+	taken, err := chooseBranch(s, t, ahead > 0)
+	refusal, refused := errors.AsType[*model.InvalidError](err)
+	if err != nil && !refused {
 		return nil, err
 	}
+	if err := s.settleReservation(&t.Reservation, !refused && !taken.succeeded); err != nil {
+		return nil, err
+	}
+	if refused {
+		return refusal, nil
+	}
+	data, err = s.executeBranch(t, &taken)
+	if result, ok := data.(*model.TxnResult); ok {
+		result.Ahead = ahead
+	}
+	return data, err
+}
+
+// executeBranch executes the operations of the branch that a transaction has taken.
+func (s *applier) executeBranch(t *model.Txn, taken *branch) (data any, err error) {
 	ops := taken.ops
 	s.prefetchOps(ops)
 	// Everything that can refuse the transaction comes before its first write: a batch has no way
 	// back.
 	if refusal := s.refuseLeases(ops...); refusal != nil {
 		return refusal, nil
+	}
+	ops, refusal, err := s.resolveAdds(ops)
+	if refusal != nil || err != nil {
+		return refusal, err
 	}
 	if refusal, err := s.refuseQuota(ops...); refusal != nil || err != nil {
 		return refusal, err
@@ -48,6 +66,9 @@ func (s *applier) txn(t *model.Txn) (data any, err error) {
 	for i := range ops {
 		if err := s.executeOp(&ops[i], &results[i], &rangeBytes); err != nil {
 			return nil, err
+		}
+		if taken.ops[i].Kind == model.OpAdd {
+			results[i] = model.OpResult{Kind: model.OpAdd, Sum: ops[i].Delta}
 		}
 		s.returned += len(results[i].Item.Value)
 	}

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -136,6 +137,8 @@ func (t *StoreTxn) AppendNeeds(needs []rights.Need) []rights.Need {
 				needs = append(needs, rights.OnKey(access.Read, op.Key))
 			case model.OpPut:
 				needs = append(needs, rights.ToPut(op.Key, op.Value, op.Lease))
+			case model.OpAdd: // It returns the sum.
+				needs = append(needs, rights.OnKey(access.Read, op.Key), rights.OnKey(access.Write, op.Key))
 			case model.OpDelete:
 				needs = append(needs, rights.OnKey(access.Write, op.Key))
 			case model.OpRange:
@@ -147,7 +150,29 @@ func (t *StoreTxn) AppendNeeds(needs []rights.Need) []rights.Need {
 			}
 		}
 	}
+	// A reservation adds to the log even if nothing is written. For its spans see Request.Reservable.
+	if r := &t.Reservation; r.ID != 0 && (len(r.Spans) > 0 || !slices.ContainsFunc(needs, isWrite)) {
+		need := rights.Need{Right: access.Write}
+		for _, s := range r.Spans {
+			need.Bytes += len(s.From) + len(s.To)
+		}
+		needs = append(needs, need)
+	}
 	return needs
+}
+
+func isWrite(n rights.Need) bool { return n.Right == access.Write }
+
+// Reservable returns those of a reservation's spans that the caller may write. A user who may only
+// read keys must not delay their writers.
+func (r *Request) Reservable(spans []model.Span) []model.Span {
+	if len(spans) == 0 || !r.tenant(access.Write) {
+		return spans
+	}
+	return slices.DeleteFunc(slices.Clone(spans), func(s model.Span) bool {
+		from, to := model.RangeOptions{From: s.From, To: s.To}.Bounds()
+		return !r.user.Allows(access.Write, r.Group, from, to)
+	})
 }
 
 // ChangeAccess is the call of OpChangeAccess; see kv.Store.ChangeAccess.

@@ -20,6 +20,8 @@ const (
 	TargetValue Target = 4
 	// TargetLease is Item.Lease, 0 for none and for a missing key.
 	TargetLease Target = 5
+	// TargetCount is the number of keys in the comparison's interval.
+	TargetCount Target = 6
 )
 
 // String gives the target's name.
@@ -35,6 +37,8 @@ func (t Target) String() string {
 		return "value"
 	case TargetLease:
 		return "lease"
+	case TargetCount:
+		return "count"
 	}
 	return fmt.Sprintf("target(%d)", uint8(t))
 }
@@ -69,13 +73,13 @@ func (o Operator) String() string {
 }
 
 // Compare is a condition on one key, or on all keys of an interval. Make it with Version,
-// CreateRevision, ModRevision, Value or KeyLease, and ForPrefix or ForRange.
+// CreateRevision, ModRevision, Value or KeyLease, and ForPrefix or ForRange; or with Count.
 type Compare struct {
 	Target   Target
 	Operator Operator
 	Key      []byte
 	// Interval says that it is about the keys in [Key, To), without end if To is empty. It has to hold
-	// for each of them, or, if there is none, for a missing key.
+	// for each of them, or, if there is none, for a missing key. TargetCount counts them instead.
 	Interval bool
 	To       []byte
 	// Number is the operand of every target but TargetValue, where it is 0.
@@ -99,6 +103,16 @@ func Value(key []byte) ValueOf { return ValueOf{key} }
 
 // KeyLease begins a comparison of a key's lease, 0 for none and for a missing key.
 func KeyLease(key []byte) LeaseOf { return LeaseOf{key} }
+
+// Count begins a comparison of the number of keys in [from, to), without an upper bound if to is
+// empty. It detects deletions, which no other comparison of an interval does. These two hold if an
+// interval that had n keys at revision r has not changed since:
+//
+//	ModRevision(from).Less(r + 1).ForRange(to), Count(from, to).Equals(n)
+//
+// A count directly after another comparison of the same interval shares its scan, so that the keys
+// count only once towards MaxTxnVisits.
+func Count(from, to []byte) CountOf { return CountOf{from, to} }
 
 // ForPrefix is the same comparison for all keys that begin with its key.
 func (c Compare) ForPrefix() Compare {
@@ -186,13 +200,33 @@ func (v LeaseOf) compare(op Operator, id LeaseID) Compare {
 	return Compare{Target: TargetLease, Operator: op, Key: v.key, Number: uint64(id)}
 }
 
+// CountOf is the left side of a comparison that Count begins.
+type CountOf struct{ from, to []byte }
+
+// Equals holds when there are n keys.
+func (v CountOf) Equals(n uint64) Compare { return v.compare(Equal, n) }
+
+// NotEquals holds when there are more or fewer than n keys.
+func (v CountOf) NotEquals(n uint64) Compare { return v.compare(NotEqual, n) }
+
+// Less holds when there are fewer than n keys.
+func (v CountOf) Less(n uint64) Compare { return v.compare(Less, n) }
+
+// Greater holds when there are more than n keys.
+func (v CountOf) Greater(n uint64) Compare { return v.compare(Greater, n) }
+
+func (v CountOf) compare(op Operator, n uint64) Compare {
+	return Compare{Target: TargetCount, Operator: op, Key: v.from, Interval: true, To: v.to, Number: n}
+}
+
 // Validate fails with an *InvalidError if the comparison can't be evaluated.
 func (c Compare) Validate() error {
 	if err := c.validateKeys(); err != nil {
 		return err
 	}
-	if c.Target < TargetVersion || c.Target > TargetLease {
-		return &InvalidError{Field: "target", Problem: fmt.Sprintf("expected version, create, mod, value or lease, found %v", c.Target)}
+	if c.Target < TargetVersion || c.Target > TargetCount {
+		return &InvalidError{Field: "target",
+			Problem: fmt.Sprintf("expected version, create, mod, value, lease or count, found %v", c.Target)}
 	}
 	if c.Operator < Equal || c.Operator > Greater {
 		return &InvalidError{Field: "operator", Problem: fmt.Sprintf("expected =, !=, < or >, found %v", c.Operator)}
@@ -221,7 +255,7 @@ func (c Compare) validateKeys() error {
 func (c Compare) Bounds() (from, to []byte) { return RangeOptions{From: c.Key, To: c.To}.Bounds() }
 
 // Holds reports whether the comparison holds for a key's item, which is ignored unless found is
-// set. REQUIRES: c is valid.
+// set. For TargetCount that key is taken to be the only one. REQUIRES: c is valid.
 func (c Compare) Holds(item Item, found bool) bool {
 	if !found {
 		item = Item{}
@@ -236,6 +270,12 @@ func (c Compare) Holds(item Item, found bool) bool {
 		order = cmp.Compare(uint64(item.ModRevision), c.Number)
 	case TargetLease:
 		order = cmp.Compare(uint64(item.Lease), c.Number)
+	case TargetCount:
+		var count uint64
+		if found {
+			count = 1
+		}
+		order = cmp.Compare(count, c.Number)
 	case TargetValue:
 		if !found {
 			return false

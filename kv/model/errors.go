@@ -22,6 +22,9 @@ var (
 	ErrQuota = errors.New("over the quota")
 	// ErrAccessChanged: the access state is not the one that the caller has seen. See InvalidError.
 	ErrAccessChanged = errors.New("the access state was changed")
+	// ErrBadCounter: the value of an Add's key is not an integer, or the sum overflows. See
+	// InvalidError.
+	ErrBadCounter = errors.New("the value is not a 64-bit integer, or the sum overflows")
 	// ErrMalformed: a log entry has no command that this format knows. See InvalidError.
 	ErrMalformed = errors.New("malformed")
 )

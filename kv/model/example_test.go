@@ -36,3 +36,31 @@ func ExamplePrefixEnd() {
 	fmt.Printf("%q\n", model.PrefixEnd([]byte("topics/")))
 	// Output: "topics0"
 }
+
+// A count detects the deletion that a comparison of mod revisions misses.
+func ExampleCount() {
+	from, to := []byte("jobs/"), model.PrefixEnd([]byte("jobs/"))
+	// A range has returned 3 keys at revision 41.
+	unchanged := model.If(model.ModRevision(from).Less(41+1).ForRange(to), model.Count(from, to).Equals(3))
+	for _, c := range unchanged.Compares {
+		fmt.Println(c.Target, c.Operator, c.Number)
+	}
+	count := model.Count(from, to)
+	fmt.Println(count.NotEquals(0).Operator, count.Less(100).Operator, count.Greater(0).Operator)
+	// Output:
+	// mod < 42
+	// count = 3
+	// != < >
+}
+
+func ExampleAdd() {
+	add := model.Add([]byte("visits"), 2)
+	fmt.Println(add.Sum(model.Item{Value: []byte("40")}, true))
+	fmt.Println(add.Sum(model.Item{}, false))
+	_, err := add.Sum(model.Item{Value: []byte("many")}, true)
+	fmt.Println(errors.Is(err, model.ErrBadCounter), err)
+	// Output:
+	// 42 <nil>
+	// 2 <nil>
+	// true kv: invalid request: add to "visits": expected a decimal 64-bit integer, found "many"; nothing was done
+}

@@ -61,7 +61,7 @@ func fewDistinctKeys(ops []Op) bool {
 		return false
 	}
 	for i := range ops {
-		if kind := ops[i].Kind; kind != OpPut && kind != OpDelete && kind != OpGet {
+		if kind := ops[i].Kind; kind != OpPut && kind != OpDelete && kind != OpGet && kind != OpAdd {
 			return false
 		}
 		for j := range i {
@@ -78,7 +78,7 @@ func appendWrites(writes []write, ops []Op) []write {
 	for i := range ops {
 		op := &ops[i]
 		switch op.Kind {
-		case OpPut, OpDelete:
+		case OpPut, OpDelete, OpAdd:
 			writes = append(writes, write{from: op.Key, point: true, op: i})
 		case OpDeleteRange:
 			from, to := op.Range.Bounds()

@@ -21,6 +21,8 @@ const (
 	OpRange OpKind = 5
 	// OpTxn executes another transaction.
 	OpTxn OpKind = 6
+	// OpAdd adds to a counter.
+	OpAdd OpKind = 7
 )
 
 // String gives the kind's name.
@@ -38,15 +40,17 @@ func (k OpKind) String() string {
 		return "range"
 	case OpTxn:
 		return "txn"
+	case OpAdd:
+		return "add"
 	}
 	return fmt.Sprintf("op(%d)", uint8(k))
 }
 
 // Op is one operation of a transaction. Make it with Put, Delete, DeleteRange, DeletePrefix, Get,
-// Range or Nested.
+// Range, Add or Nested.
 type Op struct {
 	Kind OpKind
-	// Key is the key of OpPut, OpDelete and OpGet.
+	// Key is the key of OpPut, OpDelete, OpGet and OpAdd.
 	Key []byte
 	// Value and Lease are those of OpPut.
 	Value []byte
@@ -55,6 +59,8 @@ type Op struct {
 	Range RangeOptions
 	// Txn is that of OpTxn.
 	Txn *Txn
+	// Delta is that of OpAdd.
+	Delta int64
 }
 
 // Put sets key to value. An empty value is a value.
@@ -100,9 +106,7 @@ func (o Op) Validate() error { return o.validate(1) }
 // validate is Validate for an operation of a transaction that is nested so deep.
 func (o Op) validate(depth int) error {
 	switch o.Kind {
-	case OpPut:
-		return ValidateKey(o.Key)
-	case OpDelete, OpGet:
+	case OpPut, OpDelete, OpGet, OpAdd:
 		return ValidateKey(o.Key)
 	case OpDeleteRange:
 		if o.Range.Limit != 0 || o.Range.Reverse || o.Range.KeysOnly || o.Range.CountOnly {
@@ -119,10 +123,13 @@ func (o Op) validate(depth int) error {
 			return &InvalidError{Field: "transaction", Problem: fmt.Sprintf("expected it to be nested at most %d deep, found more", MaxTxnDepth)}
 		case o.Txn.Level != Linearizable:
 			return &InvalidError{Field: "level", Problem: fmt.Sprintf("expected that of the outermost transaction to count, found %v in a nested one", o.Txn.Level)}
+		case !o.Txn.Reservation.isZero():
+			return &InvalidError{Field: "reservation", Problem: "expected none in a nested transaction"}
 		}
 		return o.Txn.validate(depth + 1)
 	}
-	return &InvalidError{Field: "operation", Problem: fmt.Sprintf("expected put, delete, delete range, get, range or txn, found %v", o.Kind)}
+	return &InvalidError{Field: "operation",
+		Problem: fmt.Sprintf("expected put, delete, delete range, get, range, add or txn, found %v", o.Kind)}
 }
 
 // Txn is a transaction: if all comparisons hold, the success branch is executed, otherwise the
@@ -140,6 +147,8 @@ type Txn struct {
 	Failure  []Op
 	// Level is the read level of a read-only transaction. With writes it has to be zero.
 	Level ReadLevel
+	// Reservation orders the attempts of transactions that conflict. The zero value is none.
+	Reservation Reservation
 }
 
 // If begins a transaction whose success branch is executed if all comparisons hold.
@@ -180,10 +189,10 @@ func (t *Txn) Branch(succeeded bool) []Op {
 	return t.Failure
 }
 
-// ReadOnly reports whether neither branch writes.
+// ReadOnly reports whether neither branch writes, and there is no reservation.
 func (t Txn) ReadOnly() bool {
 	writes := func(op Op) bool { return op.writes() }
-	return !slices.ContainsFunc(t.Success, writes) && !slices.ContainsFunc(t.Failure, writes)
+	return t.Reservation.ID == 0 && !slices.ContainsFunc(t.Success, writes) && !slices.ContainsFunc(t.Failure, writes)
 }
 
 func (o *Op) writes() bool {
@@ -200,6 +209,9 @@ func (t Txn) Validate() error {
 	}
 	if t.Level != Linearizable && !t.ReadOnly() {
 		return &InvalidError{Field: "level", Problem: fmt.Sprintf("expected none for a transaction that writes, found %v", t.Level)}
+	}
+	if err := t.Reservation.validate(); err != nil {
+		return err
 	}
 	return t.validate(1)
 }
@@ -255,6 +267,8 @@ type OpResult struct {
 	Range *RangeResult
 	// Txn is the result of OpTxn, otherwise nil.
 	Txn *TxnResult
+	// Sum is the counter's value after OpAdd.
+	Sum int64
 }
 
 // TxnResult is the result of a transaction.
@@ -268,6 +282,9 @@ type TxnResult struct {
 	// Applied is the index up to which the replica had applied the log, for a read-only transaction;
 	// otherwise 0.
 	Applied Index
+	// Ahead is the number of reservations to which the transaction has yielded; see Reservation. If
+	// it is not 0, the failure branch was executed whatever the comparisons would have found.
+	Ahead int
 }
 
 // DeleteResult is the result of a delete.

@@ -63,7 +63,7 @@ func TestTxnValidate(t *testing.T) {
 		{"put", model.Do(model.Put(long, nil)), "then operation 1: key", model.ErrTooLarge},
 		{"delete", model.Do(model.Delete(nil)), "then operation 1: key", nil},
 		{"get", model.If().Else(model.Put(key, nil), model.Get(nil)), "else operation 2: key", nil},
-		{"kind", model.Do(model.Op{Kind: 7, Key: key}), "then operation 1: operation", nil},
+		{"kind", model.Do(model.Op{Kind: 8, Key: key}), "then operation 1: operation", nil},
 		{"no kind", model.Do(model.Op{}), "then operation 1: operation", nil},
 		{"delete with a limit", model.Do(model.Op{Kind: model.OpDeleteRange, Range: model.RangeOptions{Limit: 1}}), "then operation 1: range", nil},
 		{"past revision", model.Do(model.Range(model.RangeOptions{Revision: 1})), "then operation 1: revision", model.ErrUnsupported},

@@ -64,6 +64,7 @@ func txn(ctx context.Context, r *service.Request, store *kv.Store, txn kv.Txn) (
 	if r.Level != nil {
 		txn.Level = kv.Local
 	}
+	txn.Reservation.Spans = r.Reservable(txn.Reservation.Spans)
 	result, err := store.Txn(ctx, txn)
 	if err == nil {
 		err = r.CheckReplay(result.Results...)

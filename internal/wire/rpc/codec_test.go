@@ -19,7 +19,7 @@ import (
 func types() []Message {
 	return []Message{&hello{}, &Welcome{}, &requestHead{}, &answerHead{}, &creditHead{}, &cancelHead{}, &Error{}, &Empty{}, &Item{}, &PutArgs{},
 		&PutResult{}, &GetArgs{}, &GetResult{}, &DeleteArgs{}, &DeleteResult{}, &RangeArgs{}, &RangeResult{}, &rangeOptions{}, &compare{}, &op{}, &txn{}, &TxnArgs{},
-		&opResult{}, &TxnResult{}, &CompactArgs{}, &SwapArgs{}, &SwapResult{}, &AppendArgs{}, &AppendResult{}, &LogGetArgs{}, &Record{},
+		&span{}, &opResult{}, &TxnResult{}, &CompactArgs{}, &SwapArgs{}, &SwapResult{}, &AppendArgs{}, &AppendResult{}, &LogGetArgs{}, &Record{},
 		&LogFollowArgs{}, &LogPart{}, &TransferArgs{}, &member{}, &MembersArgs{}, &MembersResult{}, &MemberChange{}, &ChangeArgs{}, &FormatArgs{}, &FormatResult{}, &NodeStatus{}, &groupStatus{}, &HashArgs{}, &HashResult{},
 		&GrantArgs{}, &LeaseID{}, &RenewArgs{}, &RenewResult{}, &RevokeArgs{}, &LeasesArgs{}, &LeasesResult{}, &Lease{}, &LeaseKey{}, &sessionWrite{},
 		&WatchArgs{}, &WatchPart{}, &Event{}, &AppendBatchArgs{}, &EntryBody{}, &AppendBatchResult{}, &EntryPlace{},
@@ -70,6 +70,13 @@ func possible(v reflect.Value) {
 	}
 	if v.FieldByName("Txn").IsValid() && v.FieldByName("Lease").IsValid() {
 		v.FieldByName("Kind").SetUint(uint64(model.OpRange))
+	}
+	if r := v.FieldByName("Reservation"); r.IsValid() { // It travels only in TxnArgs.
+		r.SetZero()
+	}
+	if args, ok := v.Addr().Interface().(*TxnArgs); ok {
+		spans := []model.Span{{From: []byte("a"), To: []byte("b")}, {From: []byte("c")}}
+		args.Txn.Reservation = model.Reservation{ID: 7, TTL: time.Second, Spans: spans}
 	}
 	if operator := v.FieldByName("Operator"); operator.IsValid() {
 		operator.SetUint(operator.Uint() &^ flagBit)

@@ -66,6 +66,8 @@ const (
 	CodeQuota Code = 23
 	// CodeAccessChanged: the access state is not the one that the client saw any more.
 	CodeAccessChanged Code = 24
+	// CodeBadCounter: an add found a value that is not an integer, or its sum overflows.
+	CodeBadCounter Code = 25
 )
 
 // The Field of an Error that tells apart the causes of CodeNotFound and CodeBadRequest.
@@ -123,6 +125,7 @@ var codes = [...]struct {
 	CodeDenied:               {"denied", nil, grpcPermissionDenied, "permission denied"},
 	CodeQuota:                {"over quota", model.ErrQuota, grpcResourceExhausted, etcdNoSpace},
 	CodeAccessChanged:        {"access changed", model.ErrAccessChanged, grpcInvalidArgument, ""},
+	CodeBadCounter:           {"bad counter", model.ErrBadCounter, grpcFailedPrecondition, ""},
 }
 
 const (

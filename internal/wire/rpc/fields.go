@@ -143,6 +143,7 @@ func (o *op) fields(c *codec) {
 	number(c, &o.Lease)
 	c.messageIf(o.Kind == model.OpDeleteRange || o.Kind == model.OpRange, (*rangeOptions)(&o.Range))
 	optionalAs(c, &o.Txn, txnMessage)
+	c.int64(&o.Delta)
 }
 
 func (t *txn) fields(c *codec) {
@@ -155,6 +156,16 @@ func (t *txn) fields(c *codec) {
 func (t *TxnArgs) fields(c *codec) {
 	(*txn)(&t.Txn).fields(c)
 	c.bool(&t.AnyReplica)
+	number(c, &t.Txn.Reservation.ID)
+	c.duration(&t.Txn.Reservation.TTL)
+	listAs(c, &t.Txn.Reservation.Spans, spanMessage)
+}
+
+type span model.Span
+
+func (s *span) fields(c *codec) {
+	c.bytes(&s.From)
+	c.bytes(&s.To)
 }
 
 func (o *opResult) fields(c *codec) {
@@ -164,6 +175,7 @@ func (o *opResult) fields(c *codec) {
 	number(c, &o.Deleted)
 	optionalAs(c, &o.Range, rangeResultMessage)
 	optionalAs(c, &o.Txn, txnResultMessage)
+	c.int64(&o.Sum)
 }
 
 func (t *TxnResult) fields(c *codec) {
@@ -171,6 +183,7 @@ func (t *TxnResult) fields(c *codec) {
 	c.bool(&t.Succeeded)
 	listAs(c, &t.Results, opResultMessage)
 	number(c, &t.Applied)
+	c.int(&t.Ahead)
 }
 
 func (a *CompactArgs) fields(c *codec) { number(c, &a.Revision) }
@@ -375,6 +388,7 @@ func itemMessage(i *model.Item) Message               { return (*Item)(i) }
 func rangeMessage(r *model.RangeOptions) Message      { return (*rangeOptions)(r) }
 func rangeResultMessage(r *model.RangeResult) Message { return (*RangeResult)(r) }
 func compareMessage(c *model.Compare) Message         { return (*compare)(c) }
+func spanMessage(s *model.Span) Message               { return (*span)(s) }
 func opMessage(o *model.Op) Message                   { return (*op)(o) }
 func opResultMessage(o *model.OpResult) Message       { return (*opResult)(o) }
 func txnMessage(t *model.Txn) Message                 { return (*txn)(t) }

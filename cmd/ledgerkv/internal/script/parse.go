@@ -155,7 +155,7 @@ func suggestion(word string, candidates ...string) string {
 
 var (
 	targets = map[string]model.Target{"version": model.TargetVersion, "create": model.TargetCreate, "mod": model.TargetMod, "value": model.TargetValue,
-		"lease": model.TargetLease}
+		"lease": model.TargetLease, "count": model.TargetCount}
 	signs = map[string]model.Operator{"=": model.Equal, "!=": model.NotEqual, "<": model.Less, ">": model.Greater}
 )
 
@@ -166,11 +166,13 @@ func condition(w []word) (model.Compare, error) {
 		return c.ForPrefix(), err
 	}
 	if len(w) != 4 {
-		return model.Compare{}, fmt.Errorf("expected if version|create|mod|value|lease KEY =|!=|<|> OPERAND, found %d words behind if", len(w))
+		return model.Compare{}, fmt.Errorf(
+			"expected if version|create|mod|value|lease|count KEY =|!=|<|> OPERAND, found %d words behind if", len(w))
 	}
 	target, ok := targets[w[0].text]
 	if !ok {
-		return model.Compare{}, fmt.Errorf("expected version, create, mod, value or lease behind if, found %q%s", w[0].text, suggestion(w[0].text, "version", "create", "mod", "value", "lease"))
+		return model.Compare{}, fmt.Errorf("expected version, create, mod, value, lease or count behind if, found %q%s",
+			w[0].text, suggestion(w[0].text, "version", "create", "mod", "value", "lease", "count"))
 	}
 	sign, ok := signs[w[2].text]
 	if !ok {
@@ -197,6 +199,12 @@ func operation(branch string, w []word) (model.Op, error) {
 	switch {
 	case verb == "put" && len(w) == 2:
 		return model.Put([]byte(w[0].text), []byte(w[1].text)), nil
+	case verb == "add" && len(w) == 2:
+		delta, err := strconv.ParseInt(w[1].text, 10, 64)
+		if err != nil {
+			return model.Op{}, fmt.Errorf("expected a 64-bit integer to add, found %q", w[1].text)
+		}
+		return model.Add([]byte(w[0].text), delta), nil
 	case verb == "get" && len(w) == 1:
 		return model.Get([]byte(w[0].text)), nil
 	case verb == "del" && len(w) == 1 && w[0].isOption("--all"):
@@ -210,11 +218,12 @@ func operation(branch string, w []word) (model.Op, error) {
 		return model.Delete([]byte(w[0].text)), nil
 	case verb == "range" && len(w) == 1:
 		return model.Range(model.RangeOptions{Prefix: []byte(w[0].text)}), nil
-	case verb == "put" || verb == "get" || verb == "del" || verb == "range":
+	case verb == "put" || verb == "get" || verb == "del" || verb == "range" || verb == "add":
 		return model.Op{}, fmt.Errorf("expected %s behind %s, found %s", map[string]string{"put": "KEY VALUE", "get": "KEY", "del": "KEY or --prefix PREFIX",
-			"range": "PREFIX"}[verb], verb, describe(w))
+			"range": "PREFIX", "add": "KEY NUMBER"}[verb], verb, describe(w))
 	}
-	return model.Op{}, fmt.Errorf("expected put, get, del, range or txn behind %s, found %q%s", branch, verb, suggestion(verb, "put", "get", "del", "range", "txn"))
+	return model.Op{}, fmt.Errorf("expected put, get, del, range, add or txn behind %s, found %q%s",
+		branch, verb, suggestion(verb, "put", "get", "del", "range", "add", "txn"))
 }
 
 func describe(w []word) string {

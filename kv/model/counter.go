@@ -1,0 +1,37 @@
+package model
+
+import (
+	"fmt"
+	"strconv"
+)
+
+// maxCounterBytes is the length of the lowest int64 as text.
+const maxCounterBytes = len("-9223372036854775808")
+
+// Add adds delta, which may be negative, to the counter at key. A counter is an int64 stored as
+// decimal text; a missing key counts as 0. The key keeps its lease. OpResult.Sum has the new value.
+//
+// If the value is not such a number, or the sum overflows, the whole transaction is refused with
+// ErrBadCounter. Add needs the rights to read and to write the key.
+func Add(key []byte, delta int64) Op { return Op{Kind: OpAdd, Key: key, Delta: delta} }
+
+// Sum returns the value that an Add would leave in place of item, which is ignored unless found is
+// set. It fails with ErrBadCounter (*InvalidError).
+func (o Op) Sum(item Item, found bool) (int64, error) {
+	if !found {
+		return o.Delta, nil
+	}
+	n, err := strconv.ParseInt(string(item.Value[:min(len(item.Value), maxCounterBytes)]), 10, 64)
+	if err != nil || len(item.Value) > maxCounterBytes {
+		return 0, o.badCounter("expected a decimal 64-bit integer, found %.32q", item.Value)
+	}
+	sum := n + o.Delta
+	if (sum < n) != (o.Delta < 0) {
+		return 0, o.badCounter("expected a sum that fits 64 bits, found %d + %d", n, o.Delta)
+	}
+	return sum, nil
+}
+
+func (o *Op) badCounter(format string, args ...any) error {
+	return &InvalidError{Field: fmt.Sprintf("add to %q", o.Key), Problem: fmt.Sprintf(format, args...), Err: ErrBadCounter}
+}

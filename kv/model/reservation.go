@@ -1,0 +1,68 @@
+package model
+
+import (
+	"fmt"
+	"time"
+)
+
+// Limits of reservations. They are part of the format.
+const (
+	// MaxReservationTTL is the longest Reservation.TTL.
+	MaxReservationTTL = 10 * time.Second
+	// MaxReservationSpans limits the number of a reservation's spans, and MaxReservationBytes the
+	// total size of their bounds.
+	MaxReservationSpans = 1 << 10
+	MaxReservationBytes = 64 << 10
+)
+
+// Reservation lets a transaction that is retried after conflicts take its turn, so that faster ones
+// can't starve it. Package kv/txn sets it for you; you need it only for a retry loop of your own.
+//
+// The store keeps reservations in a queue. A transaction with an ID yields if its success branch
+// could write a key that is reserved ahead of it: it executes its failure branch, and its result has
+// Ahead set. Writes without an ID never yield.
+//
+// If a transaction of a session fails and has a TTL, it reserves Spans. A later failure with the same
+// ID replaces them and keeps the place in the queue. Any other outcome ends the reservation, as do
+// the TTL and the end of the session. An empty transaction with the ID does nothing else.
+//
+// Reservations never affect safety, so the store may ignore them: below entry format 5, when its
+// queue is full, and for spans that the user may not write.
+type Reservation struct {
+	// ID is the same in all attempts of a transaction, and unique in its session. 0 means none.
+	ID uint64
+	// TTL is how long Spans stay reserved, at most MaxReservationTTL. 0 reserves nothing.
+	TTL time.Duration
+	// Spans are the keys that the next attempt will read. They may overlap.
+	Spans []Span
+}
+
+// Span is the keys in [From, To), without an upper bound if To is empty.
+type Span struct{ From, To []byte }
+
+func (r *Reservation) isZero() bool { return r.ID == 0 && r.TTL == 0 && len(r.Spans) == 0 }
+
+func (r *Reservation) validate() error {
+	if r.isZero() {
+		return nil
+	}
+	size := 0
+	for _, s := range r.Spans {
+		if err := (RangeOptions{From: s.From, To: s.To}).Validate(); err != nil {
+			return within("reservation", err)
+		}
+		size += len(s.From) + len(s.To)
+	}
+	switch {
+	case r.ID == 0:
+		return &InvalidError{Field: "reservation", Problem: "expected an ID, found 0"}
+	case r.TTL < 0 || r.TTL > MaxReservationTTL:
+		return &InvalidError{Field: "reservation",
+			Problem: fmt.Sprintf("expected a TTL of 0 to %v, found %v", MaxReservationTTL, r.TTL)}
+	case len(r.Spans) > MaxReservationSpans || size > MaxReservationBytes:
+		return &InvalidError{Field: "reservation", Err: ErrTooLarge, Problem: fmt.Sprintf(
+			"expected at most %d spans with %d bytes, found %d with %d",
+			MaxReservationSpans, MaxReservationBytes, len(r.Spans), size)}
+	}
+	return nil
+}

@@ -1,0 +1,108 @@
+package kv
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/budget"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// Txn executes a transaction atomically. Whether its comparisons held is in the result, not an
+// error. A read-only transaction is a read of txn.Level.
+//
+// A transaction that writes raises the entry format if it has to, as the first lease does (Grant):
+// to 3 if it is nested or compares a lease or an interval, and to 5 if it has a Count or an Add.
+func (s *Store) Txn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
+	defer s.count(rpc.VerbTxn, &err)
+	return s.txn(ctx, txn)
+}
+
+func (s *Store) txn(ctx context.Context, txn Txn) (TxnResult, error) {
+	if err := txn.Validate(); err != nil {
+		return TxnResult{}, err
+	}
+	if txn.Reservation.ID != 0 && !s.hasReservations(ctx, txn.Reservation.TTL > 0) {
+		txn.Reservation = model.Reservation{}
+	}
+	if txn.ReadOnly() {
+		if err := s.reach(ctx, txn.Level); err != nil {
+			return TxnResult{}, err
+		}
+		return read(ctx, s.replica, func(m *kvmachine.Machine, _ *budget.Hold) (TxnResult, error) {
+			return m.ReadTxn(ctx, txn)
+		})
+	}
+	if budget.From(ctx) != nil {
+		_, err := read(ctx, s.replica, func(m *kvmachine.Machine, hold *budget.Hold) (struct{}, error) {
+			return struct{}{}, kvmachine.ChargeResults(m, hold, &txn)
+		})
+		if err != nil {
+			return TxnResult{}, err
+		}
+	}
+	result, err := s.proposeTxn(ctx, &txn)
+	if txn.Reservation.ID != 0 && errors.Is(err, ErrUnsupported) { // The raise of the format was not committed.
+		txn.Reservation = model.Reservation{}
+		result, err = s.proposeTxn(ctx, &txn)
+	}
+	if err != nil {
+		return TxnResult{}, err
+	}
+	carriedOut, ok := result.Data.(*TxnResult)
+	if ok && answers(carriedOut, &txn) {
+		return *carriedOut, nil
+	}
+	if w := session.Of(ctx); w.ID != 0 {
+		return TxnResult{}, &InvalidError{Field: "session", Err: model.ErrMalformed,
+			Problem: fmt.Sprintf("expected a sequence for each write, found %d used for another one before", w.Sequence)}
+	}
+	// Only the leader's program can have sent this, on another node.
+	return TxnResult{}, fmt.Errorf(
+		"%w: the transaction was committed, and the leader answered with the result of something else (%T)",
+		ErrUncertain, result.Data)
+}
+
+// hasReservations reports whether the entry format in force has reservations. With raise it tries
+// once to raise the format. A transaction works without them, so it neither waits nor fails for that.
+func (s *Store) hasReservations(ctx context.Context, raise bool) bool {
+	if s.group.Format() >= kvmachine.FormatCounts {
+		return true
+	}
+	if !raise {
+		return false
+	}
+	_, err := s.group.RaiseFormat(ctx, kvmachine.FormatCounts)
+	return err == nil
+}
+
+// proposeTxn commits the entry of a transaction.
+func (s *Store) proposeTxn(ctx context.Context, txn *Txn) (statemachine.Result, error) {
+	b := bodies.Get().(*body)
+	b.bytes = kvmachine.AppendTxn(b.bytes[:0], *txn)
+	if txn.Reservation.ID != 0 && len(b.bytes) > s.replica.MaxBody() { // It may fit without.
+		txn.Reservation = model.Reservation{}
+		b.bytes = kvmachine.AppendTxn(b.bytes[:0], *txn)
+	}
+	if err := s.fits("transaction", len(b.bytes)); err != nil {
+		return statemachine.Result{}, err
+	}
+	if format := kvmachine.TxnFormat(txn); format > 1 {
+		if err := s.raiseFormat(ctx, format); err != nil {
+			return statemachine.Result{}, err
+		}
+	}
+	return s.proposePooled(ctx, b)
+}
+
+// answers reports whether a result can be that of a transaction: it has one for each operation.
+func answers(r *TxnResult, txn *Txn) bool {
+	sameKind := func(r model.OpResult, op model.Op) bool { return r.Kind == op.Kind }
+	return slices.EqualFunc(r.Results, txn.Branch(r.Succeeded), sameKind)
+}
