@@ -39,16 +39,16 @@ var (
 	// read asks them all before that.
 	ErrCorrupt = errors.New("client: what was asked for is damaged on the disk of a node")
 	// ErrNoGroup: the node that was asked has no group of this name.
-	ErrNoGroup = errors.New("client: there is no such group")
+	ErrNoGroup = fault.Permanent("client: there is no such group")
 	// ErrNoEntry: the log does not reach to the index asked for yet.
 	ErrNoEntry = errors.New("client: the log has no such entry yet")
 	// ErrDenied: the cluster has users, and this one may not do that, or has not said who it is; or
 	// the nodes and this client don't accept each other's certificates. See Options.TLS and
 	// Options.Token.
-	ErrDenied = errors.New("client: denied")
+	ErrDenied = fault.Permanent("client: denied")
 	// ErrWrongCluster: an endpoint belongs to another cluster than Options.Cluster. Correct the
 	// endpoints, or the name.
-	ErrWrongCluster = errors.New("client: an endpoint belongs to another cluster")
+	ErrWrongCluster = fault.Permanent("client: an endpoint belongs to another cluster")
 	// ErrClosed: the client was closed.
 	ErrClosed = fault.New(fault.Closed, "client: closed")
 	// ErrFailed: the node could not do it, for a reason that has no name here; the message says which.

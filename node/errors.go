@@ -78,6 +78,9 @@ func (e *FailedError) Error() string {
 // Unwrap gives the cause.
 func (e *FailedError) Unwrap() error { return e.Err }
 
+// Is marks the error as permanent, so that mirrors and elections stop retrying.
+func (e *FailedError) Is(target error) bool { return target == fault.ErrPermanent }
+
 // uncertain is ErrUncertain with its reason.
 func uncertain(reason error) error { return fmt.Errorf("%w: %w", ErrUncertain, fault.Reason(reason)) }
 
