@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 
+	"github.com/ledgerkv/ledgerkv/internal/paging"
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -25,7 +26,7 @@ import (
 func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBatch, error] {
 	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
 	err := opts.Validate()
-	if err == nil && opts.Revision == 0 {
+	if err == nil && opts.Revision == 0 && !opts.Initial {
 		var newest RangeResult
 		newest, err = c.Range(ctx, RangeOptions{From: []byte{1}, To: []byte{0}}) // nothing but the revision
 		opts.Revision = newest.Revision + 1
@@ -43,6 +44,13 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBa
 
 // watch gives batches until there is an error, or yield wants no more.
 func (c *Client) watch(ctx context.Context, opts WatchOptions, yield func(WatchBatch, error) bool) error {
+	if opts.Initial {
+		current, err := paging.Current(ctx, c, opts)
+		if err != nil || !yield(current, nil) {
+			return err
+		}
+		opts.Revision, opts.Initial = current.Revision+1, false
+	}
 	r := newRequest(c.opts.Group, rpc.VerbWatch, nil, nil)
 	r.Anywhere, r.Nearby = true, c.opts.ReadFrom == Any
 	w := &watcher{client: c, args: rpc.WatchArgs{Revision: uint64(opts.Revision), Previous: opts.Previous, Progress: opts.Progress},

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/paging"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
@@ -37,7 +38,7 @@ func (s *Store) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBat
 		return do(ctx)
 	}
 	err := opts.Validate()
-	if err == nil && opts.Revision == 0 {
+	if err == nil && opts.Revision == 0 && !opts.Initial {
 		if err = run(func(ctx context.Context) error { return s.reach(ctx, Linearizable) }); err == nil {
 			opts.Revision = s.replica.Current().Revision() + 1
 		}
@@ -56,6 +57,13 @@ func (s *Store) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBat
 
 // watch gives batches until there is an error, or yield wants no more.
 func (s *Store) watch(ctx context.Context, opts WatchOptions, yield func(WatchBatch, error) bool) error {
+	if opts.Initial {
+		current, err := paging.Current(ctx, s, opts)
+		if err != nil || !yield(current, nil) {
+			return err
+		}
+		opts.Revision, opts.Initial = current.Revision+1, false
+	}
 	woken := make(chan struct{}, 1)
 	w := kvmachine.WatchReplica(s.replica, opts, func() {
 		select {

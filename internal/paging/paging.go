@@ -49,3 +49,19 @@ func Read(ctx context.Context, store Store, opts model.RangeOptions, limit uint6
 		}
 	}
 }
+
+// Current returns the first batch of a watch with opts.Initial: an event for each selected key, at
+// the newest revision.
+func Current(ctx context.Context, store Store, opts model.WatchOptions) (model.WatchBatch, error) {
+	var batch model.WatchBatch
+	for page, err := range Read(ctx, store, model.RangeOptions{Prefix: opts.Prefix, From: opts.From, To: opts.To}, 0) {
+		if err != nil {
+			return model.WatchBatch{}, err
+		}
+		batch.Revision = page.Revision
+		for _, item := range page.Items {
+			batch.Events = append(batch.Events, model.Event{Item: item})
+		}
+	}
+	return batch, nil
+}

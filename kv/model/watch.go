@@ -1,5 +1,7 @@
 package model
 
+import "fmt"
+
 // MaxWatchPreviousBytes limits the previous items of one revision in a watch. An item counts as its
 // key, its value and ItemOverheadBytes.
 const MaxWatchPreviousBytes = 64 << 20
@@ -24,6 +26,10 @@ type WatchOptions struct {
 	// up with the group. By default the watch waits until the replica catches up. A remote watch
 	// ignores it, and always continues at another node.
 	FailIfBehind bool
+	// Initial begins the watch with the current values. The first batch has one event for each
+	// selected key, in key order and at one revision, and is delivered even if it is empty. It is read
+	// when the loop begins, and held in memory as a whole. Revision must be 0.
+	Initial bool
 }
 
 // Bounds gives the keys selected as an interval [from, to). A nil to means no upper bound.
@@ -34,7 +40,12 @@ func (o WatchOptions) keys() RangeOptions {
 }
 
 // Validate says whether the options can be carried out, with an *InvalidError.
-func (o WatchOptions) Validate() error { return o.keys().Validate() }
+func (o WatchOptions) Validate() error {
+	if o.Initial && o.Revision != Latest {
+		return &InvalidError{Field: "revision", Problem: fmt.Sprintf("expected 0 with Initial, found %d", o.Revision)}
+	}
+	return o.keys().Validate()
+}
 
 // Event is a change of a key.
 type Event struct {
@@ -49,7 +60,7 @@ type Event struct {
 
 // WatchBatch is what a watch delivers at a time: the changes of one or more revisions, in order. A
 // revision is never split. A batch ends with the revision at which it reaches 1 MiB, previous items
-// included.
+// included. The first batch of WatchOptions.Initial has no size limit.
 type WatchBatch struct {
 	// Revision: with this batch, every change up to it has been delivered.
 	Revision Revision
