@@ -39,6 +39,8 @@ type Host struct {
 	mu     sync.Mutex
 	groups []HostedGroup // in the order of opts.Groups
 	jobs   sync.WaitGroup
+	// callers are the running calls of Store.WhileOpen.
+	callers sync.WaitGroup
 
 	// closing ends when Close or Stop is called, patient when Stop is called, and running when the
 	// jobs have to return.

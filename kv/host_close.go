@@ -4,25 +4,29 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // Time limits of the steps of Close.
 const (
+	callerTimeout   = 2 * time.Second
 	handOverTimeout = 2 * time.Second
 	requestTimeout  = 3 * time.Second
 	drainTimeout    = 2 * time.Second
 )
 
-// Close shuts the host down gracefully. It hands over the leadership of its groups, lets the
-// requests at its ports and the writes in flight finish, stops its jobs, and closes the node. New
-// calls fail with ErrClosed. As long as each group keeps a working majority, no write on any node
-// ends with ErrUncertain because of Close. Each step has a time limit (docs/embedding.md).
+// Close shuts the host down gracefully. It ends the calls of Store.WhileOpen, hands over the
+// leadership of its groups, lets the requests at its ports and the writes in flight finish, stops
+// its jobs, and closes the node. New calls fail with ErrClosed. As long as each group keeps a
+// working majority, no write on any node ends with ErrUncertain because of Close. Each step has a
+// time limit (docs/embedding.md).
 //
 // Close interrupts a running Open. Further calls wait for the first and return the same error.
 func (h *Host) Close() error {
@@ -49,6 +53,7 @@ func (h *Host) close() error {
 
 	n := h.Node()
 	if n != nil && h.patient.ctx.Err() == nil {
+		h.awaitCallers()
 		h.HandOver(h.patient.ctx)
 		h.shutDownFrontends()
 		h.drain(n)
@@ -64,6 +69,58 @@ func (h *Host) close() error {
 		errs = append(errs, h.factory.Close())
 	}
 	return errors.Join(errs...)
+}
+
+// WhileOpen calls do with a context that is canceled when the store's host begins to close. The
+// store still works then, and Close waits up to two seconds for do to return, so that do can release
+// what it holds in the store. coord.WhileLeader uses it to hand over.
+//
+// It returns the error of do, or ErrClosed if do fails after that cancellation. If the host is
+// already closing, it returns ErrClosed without calling do. On a store from Attach it just calls do.
+func (s *Store) WhileOpen(ctx context.Context, do func(context.Context) error) error {
+	h := s.host
+	if h == nil {
+		return do(ctx)
+	}
+	if !h.addCaller() {
+		return ErrClosed
+	}
+	defer h.callers.Done()
+	open, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(h.closing.ctx, func() { cancel(ErrClosed) })()
+	err := do(open)
+	if err != nil && open.Err() != nil && ctx.Err() == nil {
+		if errors.Is(err, ErrUncertain) {
+			return fmt.Errorf("%w: %w", ErrUncertain, fault.Reason(ErrClosed))
+		}
+		return ErrClosed
+	}
+	return err
+}
+
+// addCaller registers a call of WhileOpen, unless the host is closing.
+func (h *Host) addCaller() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.closing.ctx.Err() != nil {
+		return false
+	}
+	h.callers.Add(1)
+	return true
+}
+
+// awaitCallers waits until the calls of WhileOpen have returned, for at most callerTimeout.
+func (h *Host) awaitCallers() {
+	ctx, cancel := context.WithTimeout(h.patient.ctx, callerTimeout)
+	defer cancel()
+	go func() { // It ends with the last caller.
+		h.callers.Wait()
+		cancel()
+	}()
+	if <-ctx.Done(); errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		h.log.Warn("a function passed to WhileLeader or WhileOpen has not returned; closing without it")
+	}
 }
 
 func (h *Host) drain(n *node.Node) {

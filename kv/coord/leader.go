@@ -1,0 +1,183 @@
+package coord
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/clock"
+	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+const (
+	defaultLeaderTTL = 5 * time.Second
+	// maxLeaderTTL keeps the arithmetic on durations far from overflow.
+	maxLeaderTTL = 24 * time.Hour
+)
+
+// ErrLeadershipLost is matched by context.Cause of a leader's context when WhileLeader has canceled
+// it because the leadership has ended, or may have.
+var ErrLeadershipLost = errors.New("coord: leadership was lost")
+
+// LeaderOptions configure WhileLeaderWith. Zero values mean the defaults.
+type LeaderOptions struct {
+	// TTL is how long a leader continues without reaching the store. After a leader crashes, the next
+	// one starts within about two TTLs. Default 5 s; from 1 s to 24 h.
+	TTL time.Duration
+	// Value describes this candidate, for example by its address. Election.Leader and Election.Observe
+	// return the leader's value.
+	Value []byte
+	// Logger receives failed campaigns and lost leaderships. Default: slog.Default().
+	Logger *slog.Logger
+}
+
+// WhileLeader campaigns in the election of a name, and calls lead each time that it wins. Among all
+// callers with that name on the same store, lead runs on one at a time. WhileLeader blocks until ctx
+// ends or an error is permanent.
+//
+// The context of lead is canceled when the leadership is lost or can't be confirmed for a TTL, and
+// lead must then return promptly. The next leader starts once lead has returned. If it can't learn
+// that, it first waits until that context must have been canceled. A paused process can outlast any
+// wait, so fence your writes: with [Fence] in this store, and elsewhere with token, which is higher
+// for each new leader.
+//
+// When lead returns, WhileLeader resigns and campaigns again, after a pause of up to a second. When
+// lead panics, it resigns and the panic continues. When ctx ends or an embedded store begins to
+// close, it cancels lead, waits for it and resigns, so that the next leader starts at once.
+//
+// It returns the error of ctx, or a permanent error: invalid arguments, a store that is closed or
+// has failed, or missing rights. It logs other errors and retries. It opens its own sessions, even
+// if store is one.
+func WhileLeader(ctx context.Context, store Store, name string, lead func(ctx context.Context, token Token)) error {
+	return WhileLeaderWith(ctx, store, name, LeaderOptions{}, lead)
+}
+
+// WhileLeaderWith is WhileLeader with options.
+func WhileLeaderWith(
+	ctx context.Context, store Store, name string, opts LeaderOptions, lead func(ctx context.Context, token Token),
+) error {
+	for s, ok := store.(*Session); ok; s, ok = store.(*Session) {
+		store = s.Store
+	}
+	c := &candidate{
+		store: store, name: name, lead: lead, value: bytes.Clone(opts.Value),
+		ttl: cmp.Or(opts.TTL, defaultLeaderTTL),
+		log: cmp.Or(opts.Logger, slog.Default()).With("election", name),
+	}
+	err := c.validate()
+	if embedded, ok := store.(closingStore); ok && err == nil {
+		err = embedded.WhileOpen(ctx, c.run)
+	} else if err == nil {
+		err = c.run(ctx)
+	}
+	if ctx.Err() == nil && !errors.Is(err, fault.New(fault.Closed, "")) {
+		c.log.Error("stopped campaigning", "err", err) // A go statement discards the result.
+	}
+	return err
+}
+
+// Fence returns a comparison that holds as long as the leadership lasts for which WhileLeader
+// created ctx, or a parent of ctx. A transaction that requires it commits nothing after another
+// leader has started:
+//
+//	tx.Require(coord.Fence(ctx))
+//
+// For any other context, the comparison never holds.
+func Fence(ctx context.Context) model.Compare {
+	if p, ok := ctx.Value(fenceKey{}).(place); ok {
+		return p.unchanged()
+	}
+	return model.Version([]byte("coord.Fence needs a context from WhileLeader")).Less(0)
+}
+
+// fenceKey is the context key of the leader's place.
+type fenceKey struct{}
+
+// closingStore is a Store that announces its shutdown, as *kv.Store does.
+type closingStore interface {
+	WhileOpen(ctx context.Context, do func(context.Context) error) error
+}
+
+// candidate is the state of one call of WhileLeader.
+type candidate struct {
+	store Store
+	name  string
+	value []byte
+	ttl   time.Duration
+	log   *slog.Logger
+	lead  func(context.Context, Token)
+	// lastMarker is the value of the marker that this candidate wrote last.
+	lastMarker []byte
+}
+
+func (c *candidate) validate() error {
+	var problems []error
+	invalid := func(field, format string, args ...any) {
+		problems = append(problems, &model.InvalidError{Field: field, Problem: fmt.Sprintf(format, args...)})
+	}
+	if longest := model.MaxKeyBytes - len(lockqueue.Named("").Key(1, 1)); c.name == "" || len(c.name) > longest {
+		invalid("name", "expected 1 to %d bytes, found %d", longest, len(c.name))
+	}
+	if c.ttl < model.MinLeaseTTL || c.ttl > maxLeaderTTL {
+		invalid("ttl", "expected %v to %v, found %v", model.MinLeaseTTL, maxLeaderTTL, c.ttl)
+	}
+	if c.lead == nil {
+		invalid("lead", "expected a function, found nil")
+	}
+	return errors.Join(problems...)
+}
+
+// run campaigns again and again.
+func (c *candidate) run(ctx context.Context) error {
+	for attempt := 0; ; attempt++ {
+		began := clock.System().Now()
+		err := c.campaign(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case fault.IsPermanent(err), errors.Is(err, model.ErrTooLarge):
+			return err
+		case err != nil:
+			c.log.Warn("campaigning again", "err", err)
+		}
+		if clock.System().Now()-began > c.ttl {
+			attempt = 0
+		}
+		if err := pause(ctx, attempt); err != nil {
+			return err
+		}
+	}
+}
+
+// campaign waits for its turn in a new session, and leads once.
+func (c *candidate) campaign(ctx context.Context) error {
+	session, err := NewSession(ctx, c.store, SessionOptions{TTL: c.ttl})
+	if err != nil {
+		return err
+	}
+	t := &term{candidate: c, queue: newQueue(session, c.name)}
+	defer t.resign(ctx)
+	t.place, err = t.queue.enter(ctx, c.value)
+	if _, deleted := errors.AsType[*model.InvalidError](err); deleted && errors.Is(err, model.ErrSessionEnded) {
+		// If the whole prefix was deleted, no marker shows that the leader may still be running.
+		sleep(ctx, stopTime(c.ttl))
+	}
+	if err != nil {
+		return err
+	}
+	return t.serve(ctx)
+}
+
+// sleep waits for d, or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}
