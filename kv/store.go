@@ -80,14 +80,19 @@ func (s *Store) Put(ctx context.Context, key, value []byte) (_ Revision, err err
 // proposePooled is propose for a body from the pool, to which it goes back.
 func (s *Store) proposePooled(ctx context.Context, b *body) (statemachine.Result, error) {
 	result, err := s.propose(ctx, b.bytes)
-	if err == nil && cap(b.bytes) <= maxPooledBody { // after an error somebody may still read it
-		bodies.Put(b)
-	}
+	b.recycle(err)
 	return result, err
 }
 
 // body is a pooled buffer for the entry of a put or a transaction.
 type body struct{ bytes []byte }
+
+// recycle returns b to the pool unless its proposal failed, as the node may still read it then.
+func (b *body) recycle(proposalErr error) {
+	if proposalErr == nil && cap(b.bytes) <= maxPooledBody {
+		bodies.Put(b)
+	}
+}
 
 var bodies = sync.Pool{New: func() any { return new(body) }}
 
@@ -182,11 +187,14 @@ func (s *Store) Compact(ctx context.Context, revision Revision) (err error) {
 }
 
 // propose commits an entry. A refusal is an error.
-func (s *Store) propose(ctx context.Context, body []byte) (statemachine.Result, error) {
+func (s *Store) propose(ctx context.Context, entry []byte) (result statemachine.Result, err error) {
 	if w := session.Of(ctx); w != (session.Write{}) {
-		body = kvmachine.Stamp(body, w)
+		stamped := bodies.Get().(*body)
+		defer func() { stamped.recycle(err) }()
+		stamped.bytes = kvmachine.StampInto(stamped.bytes, entry, w)
+		entry = stamped.bytes
 	}
-	result, err := s.replica.propose(ctx, body)
+	result, err = s.replica.propose(ctx, entry)
 	if err != nil {
 		return statemachine.Result{}, err
 	}

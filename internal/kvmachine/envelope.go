@@ -58,11 +58,14 @@ func AllowedBy(body []byte, version uint64) []byte {
 
 // Stamp returns a copy of an entry, which has neither, with the session of a write and what
 // allowed it.
-func Stamp(body []byte, w session.Write) []byte {
-	b := make([]byte, 0, len(body)+sessionSize+allowedSize)
+func Stamp(body []byte, w session.Write) []byte { return StampInto(nil, body, w) }
+
+// StampInto is Stamp, and overwrites buf with the copy if that is large enough.
+func StampInto(buf, body []byte, w session.Write) []byte {
+	b := slices.Grow(buf[:0], len(body)+sessionSize+allowedSize)
 	b = append(b, body[:envelopeHeaderSize]...)
 	if w.Tenant.User != "" {
-		b = appendTenant(slices.Grow(b, cap(b)+tenantHeaderSize+len(w.Tenant.User)), w.Tenant)
+		b = appendTenant(slices.Grow(b, len(body)+sessionSize+allowedSize+tenantHeaderSize+len(w.Tenant.User)), w.Tenant)
 	}
 	if w.ID != 0 {
 		b = binary.LittleEndian.AppendUint64(b, w.ID)

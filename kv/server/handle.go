@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/ledgerkv/ledgerkv/internal/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
@@ -22,24 +23,36 @@ type handler struct{ *Server }
 
 // Handle decodes a request, passes it through the service and encodes its error.
 func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error) {
-	r := service.Request{
+	r := requests.Get().(*service.Request)
+	if !call.Verb.Streams() { // a stream may use it after Handle has returned
+		defer recycle(r)
+	}
+	*r = service.Request{
 		Caller: service.Caller{Port: monitor.Client, Who: call.Credentials(), Address: call.Remote()},
 		Group:  call.Group, Session: call.Session, Forward: call.HandOn,
 	}
-	args := newArgs(&r, call.Verb)
+	args := newArgs(r, call.Verb)
 	if args != nil {
 		r.Invalid = call.Decode(args)
 	}
 	if r.Invalid == nil {
-		r.Invalid = describe(&r, args)
+		r.Invalid = describe(r, args)
 	}
-	result, err := service.Do(ctx, h.svc, &r, func(ctx context.Context, g service.Group) (rpc.Message, error) {
-		return h.call(ctx, &r, g, call, args)
+	result, err := service.Do(ctx, h.svc, r, func(ctx context.Context, g service.Group) (rpc.Message, error) {
+		return h.call(ctx, r, g, call, args)
 	})
 	if err != nil {
 		return nil, h.translate(err)
 	}
 	return result, nil
+}
+
+// requests pools the largest allocation of a call.
+var requests = sync.Pool{New: func() any { return new(service.Request) }}
+
+func recycle(r *service.Request) {
+	*r = service.Request{}
+	requests.Put(r)
 }
 
 // verbs has the operation and the arguments of each verb. describe may refine the operation.

@@ -83,11 +83,11 @@ func (c *serverConn) sendKeepAlives() (stop func()) {
 
 // request serves a request once there is memory for it.
 func (c *serverConn) request(f wire.Frame, bodyBytes int) error {
-	var head requestHead
-	if err := decode(f.Head, &head, requestShape); err != nil {
+	c.head = requestHead{}
+	if err := decode(f.Head, &c.head, requestShape); err != nil {
 		return err
 	}
-	call := newCall(c, &head)
+	call := newCall(c, &c.head)
 	refusal, err := c.receive(call, &f, bodyBytes)
 	if refusal == nil && err == nil {
 		refusal, err = c.admit(call)

@@ -17,6 +17,9 @@ import (
 
 // serverConn is a client's connection, as the node sees it.
 type serverConn struct {
+	// head is where the reading goroutine decodes each request's head.
+	head requestHead
+
 	server *Server
 	conn   net.Conn
 	reader *wire.Reader
