@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/clock"
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
@@ -29,6 +30,8 @@ type Client struct {
 	extendRetries bool
 	// streamTimeout is the longest silence of a node whose log is followed.
 	streamTimeout time.Duration
+	// implicit is the session in which Update commits.
+	implicit *once.Implicit
 
 	mu sync.Mutex
 	// endpoints are the configured ones, then those learned; there is at least one.
@@ -58,12 +61,15 @@ func Open(opts Options) (*Client, error) {
 		c.addEndpoint(address)
 	}
 	c.configured = len(c.endpoints)
+	c.implicit = once.NewImplicit(c)
 	return c, nil
 }
 
 // Close closes all connections. Running calls fail: writes that were sent with ErrUncertain, all
-// others with ErrClosed.
+// others with ErrClosed. If Update was used in the last few seconds, Close first waits up to a
+// second to finish its commits and to end its session.
 func (c *Client) Close() error {
+	c.implicit.Close(c.ctx)
 	c.stop()
 	c.mu.Lock()
 	c.closed = true

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -102,6 +103,9 @@ func (c *Client) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 	}
 	if err := checkSize("transaction", model.MaxEntryBytes, sizeOf(txn)); err != nil {
 		return TxnResult{}, err
+	}
+	if once.Requested(ctx) && !txn.ReadOnly() {
+		return c.implicit.Txn(ctx, txn)
 	}
 	var result rpc.TxnResult
 	args := &rpc.TxnArgs{Txn: txn}

@@ -3,9 +3,9 @@ package client
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -28,7 +28,7 @@ func (c *Client) PutWith(ctx context.Context, key, value []byte, opts PutOptions
 // (KeepAlive); then it is gone, with the keys that were put with it. It ends no earlier, and less
 // than a second later, but time in which the store can't commit doesn't count.
 func (c *Client) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
-	id := LeaseID(rand.Uint64N(1<<63-1<<32) + 1<<32)
+	id := once.NewLeaseID()
 	if err := c.grant(ctx, id, ttl, true); err != nil && !errors.Is(err, ErrLeaseExists) { // only an attempt of this call can have granted it
 		return 0, err
 	}

@@ -56,9 +56,11 @@ func (h *Host) close() error {
 		h.awaitCallers()
 		h.HandOver(h.patient.ctx)
 		h.shutDownFrontends()
+		h.closeSessions()
 		h.drain(n)
 	}
 	h.patient.end()
+	h.closeSessions() // in case the steps above were skipped
 	h.running.end()
 	errs := []error{h.closeFrontends()}
 	if n != nil {
@@ -121,6 +123,17 @@ func (h *Host) awaitCallers() {
 	if <-ctx.Done(); errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		h.log.Warn("a function passed to WhileLeader or WhileOpen has not returned; closing without it")
 	}
+}
+
+// closeSessions ends the sessions in which the stores commit for Update.
+func (h *Host) closeSessions() {
+	var closing sync.WaitGroup
+	for _, g := range h.Groups() {
+		if g.Store != nil {
+			closing.Go(func() { g.Store.implicit.Close(h.patient.ctx) })
+		}
+	}
+	closing.Wait()
 }
 
 func (h *Host) drain(n *node.Node) {

@@ -64,6 +64,6 @@ func (s *Store) count(verb rpc.Verb, err *error) {
 func init() {
 	monitor.Uncounted = func(store any) any {
 		s := store.(*Store)
-		return &Store{replica: s.replica, group: s.group, maintainer: s.maintainer, host: s.host}
+		return &Store{replica: s.replica, group: s.group, maintainer: s.maintainer, implicit: s.implicit, host: s.host}
 	}
 }

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -46,8 +46,7 @@ func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions)
 // The first lease of a store puts entry format 2 in force, for which every node has to run a
 // program that knows it: otherwise *node.FormatRefusedError says which one doesn't.
 func (s *Store) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
-	// Other programs may take a part of the id for a number of seconds or a signed number.
-	id := LeaseID(rand.Uint64N(1<<63-1<<32) + 1<<32)
+	id := once.NewLeaseID()
 	var earlier error // of the last attempt, whose outcome is unknown
 	for {
 		err := s.GrantID(ctx, id, ttl)

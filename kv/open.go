@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -103,7 +104,9 @@ func AttachWith(group *node.Group, opts AttachOptions) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Store{replica: groupReplica{kvmachine.Group{Group: group}, opts.LeaderOnly}, group: group, maintainer: maintainer}, nil
+	s := &Store{replica: groupReplica{kvmachine.Group{Group: group}, opts.LeaderOnly}, group: group, maintainer: maintainer}
+	s.implicit = once.NewImplicit(s)
+	return s, nil
 }
 
 // Group returns the store's group, for its roles and its log.

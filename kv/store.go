@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -42,6 +43,8 @@ type Store struct {
 	replica    replica
 	group      *node.Group
 	maintainer *maintainer
+	// implicit is the session in which Update commits.
+	implicit *once.Implicit
 	// counters is nil unless calls count as embedded ones. Ports count their requests themselves.
 	counters *monitor.Counters
 	// host is nil for an attached store. ownsHost is set for the store that Open returned.
@@ -281,8 +284,12 @@ func (s *Store) reach(ctx context.Context, level ReadLevel) error {
 }
 
 // Close calls Host.Close if Open returned this store: it hands over leadership, lets writes in
-// flight finish and closes the node. On any other store it does nothing.
+// flight finish and closes the node. On a store from Attach it ends the session that Update uses,
+// after which Update fails with ErrClosed. On any other store it does nothing.
 func (s *Store) Close() error {
+	if s.host == nil {
+		s.implicit.Close(context.Background())
+	}
 	if !s.ownsHost {
 		return nil
 	}

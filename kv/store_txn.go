@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -20,6 +21,9 @@ import (
 // A transaction that writes raises the entry format if it has to, as the first lease does (Grant):
 // to 3 if it is nested or compares a lease or an interval, and to 5 if it has a Count or an Add.
 func (s *Store) Txn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
+	if once.Requested(ctx) && !txn.ReadOnly() {
+		return s.implicit.Txn(ctx, txn)
+	}
 	defer s.count(rpc.VerbTxn, &err)
 	return s.txn(ctx, txn)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -149,7 +150,7 @@ func (c *candidate) run(ctx context.Context) error {
 		if clock.System().Now()-began > c.ttl {
 			attempt = 0
 		}
-		if err := pause(ctx, attempt); err != nil {
+		if err := once.Pause(ctx, attempt); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -84,10 +85,10 @@ func (q queue) join(ctx context.Context, value []byte) (place, error) {
 		return place{}, err
 	}
 	do := func(ctx context.Context) (model.TxnResult, error) { return s.Store.Txn(ctx, txn) }
-	r, err := attempts(ctx, w, do)
+	r, err := once.Resolve(ctx, w, do)
 	if errors.Is(err, errUncertain) {
 		go func() {
-			defer s.end(w.Sequence)
+			defer s.writes.End(w)
 			insist(s.alive, func() error { // from then on no earlier attempt can take the place
 				_, err := do(session.With(s.alive, w))
 				return err
@@ -96,7 +97,7 @@ func (q queue) join(ctx context.Context, value []byte) (place, error) {
 		}()
 		return place{}, err
 	}
-	s.end(w.Sequence)
+	s.writes.End(w)
 	switch {
 	case err != nil:
 		return place{}, err

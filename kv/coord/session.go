@@ -9,7 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
-	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -23,15 +23,16 @@ type SessionOptions struct {
 	TTL time.Duration
 }
 
-// Session is a lease that is kept alive, and a Store whose writes happen exactly once: a write
-// whose outcome is unknown is repeated until it is known, and the store carries it out once. Keys
+// Session is a lease that is kept alive, and a model.DB whose writes happen exactly once: a write
+// whose outcome is unknown is repeated until it is known, and the store executes it once. Keys
 // that are put with the session's lease (ID) are deleted when the session ends.
 //
 // Its methods may be called from any goroutine. Close it when done.
 type Session struct {
-	Store // for what only reads, and for leases
-	id    model.LeaseID
-	ttl   time.Duration
+	Store  // for what only reads, and for leases
+	id     model.LeaseID
+	ttl    time.Duration
+	writes *once.Sequencer
 
 	// alive ends with the session.
 	alive context.Context
@@ -45,11 +46,6 @@ type Session struct {
 	ended error
 	// closed is set by the first call of Close.
 	closed bool
-	// last is the sequence of the last write begun, open are those without an answer, and lowest is
-	// the lowest of them, or last+1. moved is closed when lowest rises.
-	last, lowest uint64
-	open         map[uint64]struct{}
-	moved        chan struct{}
 	// numbers are those of places in queues that can be taken again. None above taken was ever used.
 	numbers []uint64
 	taken   uint64
@@ -72,7 +68,8 @@ func NewSession(ctx context.Context, store Store, opts SessionOptions) (*Session
 	if err != nil {
 		return nil, err
 	}
-	s := &Session{Store: store, id: id, ttl: opts.TTL, until: began + opts.TTL, done: make(chan struct{}), lowest: 1, open: map[uint64]struct{}{}, moved: make(chan struct{})}
+	s := &Session{Store: store, id: id, ttl: opts.TTL, until: began + opts.TTL, done: make(chan struct{})}
+	s.writes = once.NewSequencer(id)
 	s.alive, s.stop = context.WithCancel(context.Background())
 	go s.keepAlive()
 	return s, nil
@@ -119,7 +116,7 @@ func (s *Session) keepAlive() {
 			return
 		}
 		if wait = next(); err != nil {
-			wait = min(s.ttl/20, maxPause, s.until-clock.System().Now())
+			wait = min(s.ttl/20, once.MaxPause, s.until-clock.System().Now())
 		}
 	}
 }
@@ -172,97 +169,6 @@ func (s *Session) Close(ctx context.Context) error {
 	return err
 }
 
-// PutWith sets key to value, once. Errors as those of Txn.
-func (s *Session) PutWith(ctx context.Context, key, value []byte, opts model.PutOptions) (model.Revision, error) {
-	return once(ctx, s, func(ctx context.Context) (model.Revision, error) { return s.Store.PutWith(ctx, key, value, opts) })
-}
-
-// Put is PutWith without options.
-func (s *Session) Put(ctx context.Context, key, value []byte) (model.Revision, error) {
-	return s.PutWith(ctx, key, value, model.PutOptions{})
-}
-
-// Txn carries a transaction out, once. If it has an operation that writes it may read
-// model.MaxSessionReadBytes at most.
-//
-// Its outcome is unknown (ErrUncertain of packages kv and client) only if ctx or the session ended
-// before the answer came, or if a node refused to propose the retry of an unanswered attempt.
-func (s *Session) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
-	if txn.ReadOnly() {
-		return s.Store.Txn(ctx, txn)
-	}
-	return once(ctx, s, func(ctx context.Context) (model.TxnResult, error) { return s.Store.Txn(ctx, txn) })
-}
-
-// once carries a write out, once.
-func once[T any](ctx context.Context, s *Session, do func(context.Context) (T, error)) (result T, err error) {
-	w, err := s.begin(ctx)
-	if err != nil {
-		return result, err
-	}
-	defer s.end(w.Sequence)
-	return attempts(ctx, w, do)
-}
-
-// attempts makes attempts at a write of a session until its outcome is known, or ctx ends.
-func attempts[T any](ctx context.Context, w session.Write, do func(context.Context) (T, error)) (result T, err error) {
-	marked := session.With(ctx, w)
-	var doubt error // of an earlier attempt, which may have been carried out
-	for attempt := 0; ; attempt++ {
-		result, err = do(marked)
-		var invalid *model.InvalidError
-		switch {
-		case err == nil:
-			return result, nil
-		case errors.Is(err, errUncertain):
-			doubt = err
-		case doubt == nil:
-			return result, err
-		case refusesEveryAttempt(err):
-			return result, err
-		case errors.As(err, &invalid), errors.Is(err, model.ErrSessionEnded), errors.Is(err, fault.New(fault.Closed, "")):
-			return result, fmt.Errorf("%w: %w", doubt, fault.Reason(err))
-		}
-		if pause(ctx, attempt) != nil {
-			return result, fmt.Errorf("%w: %w", doubt, fault.Reason(err))
-		}
-	}
-}
-
-// refusesEveryAttempt reports whether err shows that no attempt of a session's write takes effect.
-// The store checks leases and quotas after it has looked for an earlier attempt, and remembers the
-// refusal. Size limits are the same on all nodes. Other refusals, such as that of an entry format,
-// come before the write is proposed, and say nothing about other attempts.
-func refusesEveryAttempt(err error) bool {
-	return errors.Is(err, model.ErrLeaseNotFound) || errors.Is(err, model.ErrQuota) || errors.Is(err, model.ErrTooLarge)
-}
-
-// begin numbers a write. It waits while too many are under way.
-func (s *Session) begin(ctx context.Context) (session.Write, error) {
-	for {
-		s.mu.Lock()
-		if s.ended != nil {
-			defer s.mu.Unlock()
-			return session.Write{}, fmt.Errorf("%w: %w", model.ErrSessionEnded, s.ended)
-		}
-		if s.last+1-s.lowest < model.MaxSessionWrites {
-			s.last++
-			s.open[s.last] = struct{}{}
-			w := session.Write{ID: uint64(s.id), Sequence: s.last, Acknowledged: s.lowest}
-			s.mu.Unlock()
-			return w, nil
-		}
-		moved := s.moved
-		s.mu.Unlock()
-		select {
-		case <-moved:
-		case <-s.done:
-		case <-ctx.Done():
-			return session.Write{}, ctx.Err()
-		}
-	}
-}
-
 // takeNumber gives a number that no place of the session has.
 func (s *Session) takeNumber() uint64 {
 	s.mu.Lock()
@@ -281,21 +187,4 @@ func (s *Session) freeNumber(number uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.numbers = append(s.numbers, number)
-}
-
-// end notes that nobody waits for a write any more.
-func (s *Session) end(sequence uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.open, sequence)
-	before := s.lowest
-	for ; s.lowest <= s.last; s.lowest++ {
-		if _, open := s.open[s.lowest]; open {
-			break
-		}
-	}
-	if s.lowest != before {
-		close(s.moved)
-		s.moved = make(chan struct{})
-	}
 }

@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Store is a key-value store: a *kv.Store, a *client.Client or a *Session.
+// Store is the part of model.DB that this package needs. *kv.Store, *client.Client and *Session
+// implement it.
 type Store interface {
 	// PutWith sets a key.
 	PutWith(ctx context.Context, key, value []byte, opts model.PutOptions) (model.Revision, error)
@@ -32,29 +34,12 @@ type Store interface {
 // errUncertain is in the chain of errors of writes whose outcome is unknown, whoever reports them.
 var errUncertain = fault.New(fault.Uncertain, "coord: the outcome of the write is unknown")
 
-const (
-	firstPause = 10 * time.Millisecond
-	maxPause   = time.Second
-)
-
-// pause waits before another attempt, longer each time. It fails with ctx's error.
-func pause(ctx context.Context, attempt int) error {
-	timer := time.NewTimer(min(firstPause<<min(attempt, 10), maxPause))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // insist makes attempts at something that may be done twice until the store has carried it out or
 // refused it, or ctx ends.
 func insist(ctx context.Context, do func() error) {
 	var refused *model.InvalidError
 	for attempt := 0; ; attempt++ {
-		if err := do(); err == nil || errors.As(err, &refused) || pause(ctx, attempt) != nil {
+		if err := do(); err == nil || errors.As(err, &refused) || once.Pause(ctx, attempt) != nil {
 			return
 		}
 	}
@@ -70,7 +55,7 @@ func repeat(ctx context.Context, do func() error) error {
 		if err != nil && !uncertain && earlier != nil {
 			return fmt.Errorf("%w; the next attempt failed: %w", earlier, fault.Reason(err))
 		}
-		if !uncertain || pause(ctx, attempt) != nil {
+		if !uncertain || once.Pause(ctx, attempt) != nil {
 			return err
 		}
 		earlier = err

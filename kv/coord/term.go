@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -95,7 +96,7 @@ func (t *term) awaitPredecessor(ctx context.Context) error {
 				break
 			}
 		}
-		_ = pause(wait, attempt)
+		_ = once.Pause(wait, attempt)
 	}
 	return ctx.Err()
 }

@@ -1,0 +1,186 @@
+package coord
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/once"
+	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// Range, Watch and Grant are those of the embedded Store.
+var _ model.DB = (*Session)(nil)
+
+// Get reads the newest value of key, linearizably. It fails with model.ErrNotFound.
+func (s *Session) Get(ctx context.Context, key []byte) (model.Item, error) {
+	result, err := s.GetWith(ctx, key, model.GetOptions{})
+	return result.Item, err
+}
+
+// GetWith is Get at a revision or a read level; see model.DB.
+func (s *Session) GetWith(ctx context.Context, key []byte, opts model.GetOptions) (model.GetResult, error) {
+	if db, ok := s.Store.(model.DB); ok {
+		return db.GetWith(ctx, key, opts)
+	}
+	if err := model.ValidateKey(key); err != nil {
+		return model.GetResult{}, err
+	}
+	r, err := s.Store.Range(ctx, model.RangeOptions{
+		From: key, To: slices.Concat(key, []byte{0}), Revision: opts.Revision, Level: opts.Level,
+	})
+	item, err := first(r, err)
+	return model.GetResult{Item: item, Revision: r.Revision, Applied: r.Applied}, err
+}
+
+// Put is PutWith without options.
+func (s *Session) Put(ctx context.Context, key, value []byte) (model.Revision, error) {
+	return s.PutWith(ctx, key, value, model.PutOptions{})
+}
+
+// PutWith sets key to value, exactly once. Its errors are those of Txn.
+func (s *Session) PutWith(ctx context.Context, key, value []byte, opts model.PutOptions) (model.Revision, error) {
+	return write(ctx, s, func(ctx context.Context) (model.Revision, error) {
+		return s.Store.PutWith(ctx, key, value, opts)
+	})
+}
+
+// Txn executes a transaction, exactly once. If it has an operation that writes, it may read at most
+// model.MaxSessionReadBytes.
+//
+// Its outcome is unknown (ErrUncertain of packages kv and client) only if ctx or the session ended
+// before the answer came, or if a node refused to propose the retry of an unanswered attempt.
+func (s *Session) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
+	if txn.ReadOnly() {
+		return s.Store.Txn(ctx, txn)
+	}
+	return write(ctx, s, func(ctx context.Context) (model.TxnResult, error) { return s.Store.Txn(ctx, txn) })
+}
+
+// Delete removes key, exactly once. Deleting a missing key is not an error.
+func (s *Session) Delete(ctx context.Context, key []byte) (model.DeleteResult, error) {
+	return s.delete(ctx, model.Delete(key))
+}
+
+// DeleteRange removes the keys in [from, to), without an upper bound if to is empty. Up to
+// model.MaxTxnVisits keys are removed at one revision. More are removed in ascending steps, which
+// needs the right to read them. Each step happens exactly once, and if one after the first fails,
+// the error is ErrUncertain.
+func (s *Session) DeleteRange(ctx context.Context, from, to []byte) (model.DeleteResult, error) {
+	return s.deleteRange(ctx, model.DeleteRange(from, to))
+}
+
+// DeletePrefix is DeleteRange for the keys with prefix, or for all keys if it is empty.
+func (s *Session) DeletePrefix(ctx context.Context, prefix []byte) (model.DeleteResult, error) {
+	return s.deleteRange(ctx, model.DeletePrefix(prefix))
+}
+
+func (s *Session) delete(ctx context.Context, op model.Op) (model.DeleteResult, error) {
+	if err := op.Validate(); err != nil {
+		return model.DeleteResult{}, err
+	}
+	r, err := s.Txn(ctx, model.Do(op))
+	if err != nil {
+		return model.DeleteResult{}, err
+	}
+	return model.DeleteResult{Revision: r.Revision, Deleted: r.Results[0].Deleted}, nil
+}
+
+func (s *Session) deleteRange(ctx context.Context, op model.Op) (model.DeleteResult, error) {
+	sum, err := s.delete(ctx, op)
+	if !errors.Is(err, model.ErrTooLarge) || errors.Is(err, errUncertain) || op.Validate() != nil {
+		return sum, err
+	}
+	from, to := op.Range.Bounds()
+	for more := true; more; {
+		var step model.DeleteResult
+		page, err := s.Store.Range(ctx, model.RangeOptions{
+			From: from, To: to, KeysOnly: true, Limit: model.MaxDeleteKeys, MaxBytes: model.MaxTxnReadBytes,
+		})
+		end := to
+		if more = page.More; more {
+			end = append(page.Items[len(page.Items)-1].Key, 0)
+		}
+		if err == nil {
+			step, err = s.delete(ctx, model.DeleteRange(from, end))
+		}
+		if err != nil && sum.Deleted > 0 {
+			err = fmt.Errorf("%w: %d keys were removed: %w", errUncertain, sum.Deleted, fault.Reason(err))
+		}
+		if err != nil {
+			return model.DeleteResult{}, err
+		}
+		sum.Revision, sum.Deleted, from = step.Revision, sum.Deleted+step.Deleted, end
+	}
+	return sum, nil
+}
+
+// CompareAndSwap sets key to value, exactly once, if its mod revision is expected, which is 0 for a
+// missing key. Otherwise the result has the current item.
+func (s *Session) CompareAndSwap(
+	ctx context.Context, key []byte, expected model.Revision, value []byte,
+) (model.SwapResult, error) {
+	if err := model.ValidateKey(key); err != nil {
+		return model.SwapResult{}, err
+	}
+	for {
+		r, err := s.Txn(ctx, model.If(model.ModRevision(key).Equals(expected)).Then(model.Put(key, value)))
+		if err != nil || r.Succeeded {
+			return model.SwapResult{Swapped: r.Succeeded, Revision: r.Revision}, err
+		}
+		// The item is read separately, because it may be larger than a result that the store keeps.
+		now, err := s.GetWith(ctx, key, model.GetOptions{Level: model.AtLeastRevision(r.Revision)})
+		if err != nil && !errors.Is(err, model.ErrNotFound) {
+			return model.SwapResult{}, err
+		}
+		if now.Item.ModRevision != expected {
+			return model.SwapResult{Revision: now.Revision, Found: err == nil, Current: now.Item}, nil
+		}
+	}
+}
+
+// KeepAlive renews a lease, and repeats that while the outcome is unknown. The session renews its
+// own lease by itself.
+func (s *Session) KeepAlive(ctx context.Context, id model.LeaseID) error {
+	return repeat(ctx, func() error { return s.Store.KeepAlive(ctx, id) })
+}
+
+// Revoke ends a lease and deletes its keys. While the session is alive, that happens exactly once
+// for every lease but its own; use Close for that one. It fails with model.ErrLeaseNotFound.
+func (s *Session) Revoke(ctx context.Context, id model.LeaseID) error {
+	if id != s.id {
+		_, err := write(ctx, s, func(ctx context.Context) (struct{}, error) { return struct{}{}, s.Store.Revoke(ctx, id) })
+		if !errors.Is(err, model.ErrSessionEnded) || errors.Is(err, errUncertain) {
+			return err
+		}
+	}
+	return s.Store.Revoke(ctx, id)
+}
+
+// write executes a write of the session exactly once.
+func write[T any](ctx context.Context, s *Session, do func(context.Context) (T, error)) (result T, err error) {
+	w, err := s.begin(ctx)
+	if err != nil {
+		return result, err
+	}
+	defer s.writes.End(w)
+	return once.Resolve(ctx, w, do)
+}
+
+// begin numbers a write. It waits while too many are in progress.
+func (s *Session) begin(ctx context.Context) (session.Write, error) {
+	s.mu.Lock()
+	ended := s.ended
+	s.mu.Unlock()
+	if ended == nil {
+		w, err := s.writes.Begin(ctx, s.done)
+		if !errors.Is(err, model.ErrSessionEnded) {
+			return w, err
+		}
+		ended = s.Err()
+	}
+	return session.Write{}, fmt.Errorf("%w: %w", model.ErrSessionEnded, ended)
+}

@@ -1,0 +1,58 @@
+package model
+
+import (
+	"context"
+	"iter"
+	"time"
+)
+
+// DB is a key-value store. *kv.Store (embedded), *client.Client (remote) and *coord.Session implement
+// it, so code that takes a DB works with all three. All methods are safe for concurrent use, and
+// block until they have a result or ctx ends.
+//
+// The implementations report the same errors: errors.Is(err, kv.ErrUncertain) and
+// errors.Is(err, client.ErrUncertain) are equivalent, and so are the other errors that both packages
+// declare. ErrUncertain means that a write may have happened. After any other error it has not.
+// An invalid request fails with an *InvalidError.
+//
+// A DB does not keep the slices that it is passed. Slices in results belong to the caller.
+//
+// To add behavior to a DB, embed it in a struct and override methods. Pass the context on: it
+// carries what makes a write happen exactly once.
+type DB interface {
+	// Get reads the newest value of key, linearizably. It fails with ErrNotFound.
+	Get(ctx context.Context, key []byte) (Item, error)
+	// GetWith is Get at a revision or a read level. The result has the revision that was read, even
+	// with ErrNotFound. It fails with ErrCompacted or ErrFutureRevision (*RevisionError).
+	GetWith(ctx context.Context, key []byte, opts GetOptions) (GetResult, error)
+	// Range reads the keys that opts select. It fails with ErrCompacted or ErrFutureRevision.
+	Range(ctx context.Context, opts RangeOptions) (RangeResult, error)
+
+	// Put sets key to value and returns the new revision. The value may be empty.
+	Put(ctx context.Context, key, value []byte) (Revision, error)
+	// PutWith is Put with options. It fails with ErrLeaseNotFound.
+	PutWith(ctx context.Context, key, value []byte, opts PutOptions) (Revision, error)
+	// Delete removes key. Deleting a missing key is not an error.
+	Delete(ctx context.Context, key []byte) (DeleteResult, error)
+	// DeleteRange removes the keys in [from, to), without an upper bound if to is empty. It is atomic
+	// for up to MaxDeleteKeys keys. More may be removed in several steps, in ascending order.
+	DeleteRange(ctx context.Context, from, to []byte) (DeleteResult, error)
+	// DeletePrefix is DeleteRange for the keys with prefix, or for all keys if it is empty.
+	DeletePrefix(ctx context.Context, prefix []byte) (DeleteResult, error)
+	// CompareAndSwap sets key to value if its mod revision is expected, which is 0 for a missing key.
+	// Otherwise the result has the current item.
+	CompareAndSwap(ctx context.Context, key []byte, expected Revision, value []byte) (SwapResult, error)
+	// Txn executes a transaction atomically. The result says whether its comparisons held.
+	Txn(ctx context.Context, txn Txn) (TxnResult, error)
+
+	// Watch yields the changes of the keys that opts select, in order, until ctx ends. An error is the
+	// last element.
+	Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBatch, error]
+
+	// Grant creates a lease that expires ttl after its last renewal. The minimum is MinLeaseTTL.
+	Grant(ctx context.Context, ttl time.Duration) (LeaseID, error)
+	// KeepAlive renews a lease. It fails with ErrLeaseNotFound.
+	KeepAlive(ctx context.Context, id LeaseID) error
+	// Revoke ends a lease and deletes its keys at one revision. It fails with ErrLeaseNotFound.
+	Revoke(ctx context.Context, id LeaseID) error
+}
