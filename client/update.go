@@ -1,0 +1,26 @@
+package client
+
+import (
+	"context"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// DB is the interface of *kv.Store, *client.Client and *coord.Session; see [model.DB].
+type DB = model.DB
+
+var _ DB = (*Client)(nil)
+
+// Tx is a transaction of Update or Read; see [txn.Tx] for its methods.
+type Tx = txn.Tx
+
+// ErrConditionFailed means that a condition of Tx.Require does not hold. Nothing was written.
+var ErrConditionFailed = txn.ErrConditionFailed
+
+// Update runs fn in a strictly serializable transaction, and commits its writes exactly once if it
+// returns nil. After a conflict it calls fn again, so fn must have no other effects. See [txn.Update].
+func Update(ctx context.Context, db DB, fn func(*Tx) error) error { return txn.Update(ctx, db, fn) }
+
+// Read runs fn in a read-only transaction, in which all reads see the same revision. See [txn.Read].
+func Read(ctx context.Context, db DB, fn func(*Tx) error) error { return txn.Read(ctx, db, fn) }

@@ -1,0 +1,3 @@
+// Package conformance checks that *kv.Store, *client.Client and *coord.Session behave alike as a
+// model.DB, also inside a user's wrapper. It has tests only.
+package conformance

@@ -1,0 +1,189 @@
+package txn
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// interval is the keys in [from, to). A nil to means no upper bound. Its slices are never modified.
+type interval struct{ from, to []byte }
+
+// intervalOf returns a copy of the bounds of opts.
+func intervalOf(opts model.RangeOptions) interval {
+	from, to := opts.Bounds()
+	return interval{bytes.Clone(from), bytes.Clone(to)}
+}
+
+// below reports whether key is below the upper bound to.
+func below(key, to []byte) bool { return to == nil || bytes.Compare(key, to) < 0 }
+
+// successor returns the smallest key that is greater than key.
+func successor(key []byte) []byte { return slices.Concat(key, []byte{0}) }
+
+func (r interval) empty() bool { return !below(r.from, r.to) }
+
+// intervals are sorted and disjoint. They are replaced, never modified, so a copy is a snapshot.
+type intervals []interval
+
+// after returns the intervals that end after key.
+func (s intervals) after(key []byte) intervals {
+	i, _ := slices.BinarySearchFunc(s, key, func(r interval, key []byte) int {
+		if below(key, r.to) {
+			return 1
+		}
+		return -1
+	})
+	return s[i:]
+}
+
+func (s intervals) contain(key []byte) bool {
+	s = s.after(key)
+	return len(s) > 0 && bytes.Compare(s[0].from, key) <= 0
+}
+
+func (s intervals) overlap(r interval) bool {
+	s = s.after(r.from)
+	return len(s) > 0 && below(s[0].from, r.to)
+}
+
+// with returns the union with r, which is not empty.
+func (s intervals) with(r interval) intervals {
+	rest := s.after(r.from)
+	before := s[:len(s)-len(rest)]
+	for ; len(rest) > 0 && below(rest[0].from, r.to); rest = rest[1:] {
+		if bytes.Compare(rest[0].from, r.from) < 0 {
+			r.from = rest[0].from
+		}
+		if r.to != nil && below(r.to, rest[0].to) {
+			r.to = rest[0].to
+		}
+	}
+	return slices.Concat(before, intervals{r}, rest)
+}
+
+// write is the net effect of a transaction's writes to one key.
+type write struct {
+	// kind is OpPut, OpDelete or OpAdd, or 0 for no write.
+	kind  model.OpKind
+	value []byte
+	lease model.LeaseID
+	delta int64
+}
+
+// entry is what a transaction has done with one key.
+type entry struct {
+	key []byte
+	write
+	// read is set once the key was read from the store. stored is the result, with ModRevision 0 for
+	// a missing key. It has no Key, and its Value only if cached is set.
+	read, cached bool
+	stored       model.Item
+}
+
+// buffer holds a transaction's point reads and its writes.
+type buffer struct {
+	// entries are sorted by key. Small transactions keep them in few.
+	entries []*entry
+	few     [4]*entry
+	// cleared are the deleted ranges. A write in entries is later than any of them that has its key,
+	// and is then never an OpAdd.
+	cleared intervals
+	// cachedBytes is the size of the cached values.
+	cachedBytes int
+}
+
+func (b *buffer) search(key []byte) (int, bool) {
+	return slices.BinarySearchFunc(b.entries, key, func(e *entry, key []byte) int { return bytes.Compare(e.key, key) })
+}
+
+// find returns the entry of key, or nil.
+func (b *buffer) find(key []byte) *entry {
+	if i, found := b.search(key); found {
+		return b.entries[i]
+	}
+	return nil
+}
+
+// entry returns the entry of key, which it adds if necessary.
+func (b *buffer) entry(key []byte) *entry {
+	i, found := b.search(key)
+	if b.entries == nil {
+		b.entries = b.few[:0]
+	}
+	if !found {
+		b.entries = slices.Insert(b.entries, i, &entry{key: bytes.Clone(key)})
+	}
+	return b.entries[i]
+}
+
+// within returns the entries of the keys in r, which is not empty.
+func (b *buffer) within(r interval) []*entry {
+	first, _ := b.search(r.from)
+	end := len(b.entries)
+	if r.to != nil {
+		end, _ = b.search(r.to)
+	}
+	return b.entries[first:end]
+}
+
+// deletes reports whether the last write to key is a delete, of the key or of a range.
+func (b *buffer) deletes(key []byte) bool {
+	if e := b.find(key); e != nil && e.kind != 0 {
+		return e.kind == model.OpDelete
+	}
+	return b.cleared.contain(key)
+}
+
+// clear deletes a range.
+func (b *buffer) clear(r interval) {
+	if r.empty() {
+		return
+	}
+	for _, e := range b.within(r) {
+		e.write = write{}
+	}
+	b.cleared = b.cleared.with(r)
+}
+
+// writesIn returns a snapshot of the entries in r that have a write. r is not empty.
+func (b *buffer) writesIn(r interval) []entry {
+	var written []entry
+	for _, e := range b.within(r) {
+		if e.kind != 0 {
+			written = append(written, *e)
+		}
+	}
+	return written
+}
+
+// ops returns the operations of the commit. The store accepts one write to each key, so deleted
+// ranges are split around the keys that were written later.
+func (b *buffer) ops() []model.Op {
+	var ops []model.Op
+	for i, e := range b.entries {
+		if e.kind == 0 {
+			continue
+		}
+		if ops == nil {
+			ops = make([]model.Op, 0, len(b.entries)-i+len(b.cleared))
+		}
+		ops = append(ops, model.Op{Kind: e.kind, Key: e.key, Value: e.value, Lease: e.lease, Delta: e.delta})
+	}
+	deleteRange := func(r interval) {
+		if !r.empty() {
+			ops = append(ops, model.DeleteRange(r.from, r.to))
+		}
+	}
+	for _, r := range b.cleared {
+		for _, e := range b.within(r) {
+			if e.kind != 0 {
+				deleteRange(interval{r.from, e.key})
+				r.from = successor(e.key)
+			}
+		}
+		deleteRange(r)
+	}
+	return ops
+}

@@ -1,0 +1,71 @@
+package txn
+
+import (
+	"errors"
+
+	"github.com/ledgerkv/ledgerkv/internal/once"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// commit sends the writes, on the condition that nothing that was read has changed. It returns the
+// revision at which the transaction took effect, or errConflict.
+func (tx *Tx) commit() (model.Revision, error) {
+	ops := tx.buffer.ops()
+	if len(ops) > model.MaxOps {
+		return 0, tooLarge("writes", model.MaxOps)
+	}
+	if len(ops) == 0 { // It takes effect at the revision that it has read.
+		return tx.revision, tx.checkRequired()
+	}
+	t := model.Txn{Compares: append(tx.unchanged(), tx.required...), Success: ops}
+	result, err := tx.db.Txn(once.Request(tx.ctx), t)
+	switch {
+	case errors.Is(err, model.ErrLeaseNotFound) && !errors.Is(err, once.ErrUncertain) && tx.lostGrant():
+		return 0, errConflict
+	case err != nil:
+		return 0, err
+	case result.Succeeded:
+		return result.Revision, nil
+	}
+	if err := tx.checkRequired(); err != nil {
+		return 0, err
+	}
+	return 0, errConflict
+}
+
+// unchanged returns comparisons that hold if everything that an Update has read is still the same.
+func (tx *Tx) unchanged() []model.Compare {
+	if tx.readOnly {
+		return nil
+	}
+	compares := make([]model.Compare, 0, tx.checks)
+	for _, e := range tx.buffer.entries {
+		if e.read {
+			compares = append(compares, model.ModRevision(e.key).Equals(e.stored.ModRevision))
+		}
+	}
+	for _, s := range tx.spans {
+		// An insert or an update leaves a newer key. Without one, a delete lowers the count.
+		if !s.countOnly {
+			compares = append(compares, model.ModRevision(s.from).Less(tx.revision+1).ForRange(s.to))
+		}
+		compares = append(compares, model.Count(s.from, s.to).Equals(uint64(s.count)))
+	}
+	return compares
+}
+
+// checkRequired returns nil if the conditions of Require hold now. Otherwise it fails with
+// ErrConditionFailed, or with errConflict if they may have been derived from an outdated read.
+func (tx *Tx) checkRequired() error {
+	if len(tx.required) == 0 {
+		return nil
+	}
+	result, err := tx.db.Txn(tx.ctx, model.If(tx.required...).Else(model.Nested(model.If(tx.unchanged()...))))
+	switch {
+	case err != nil || result.Succeeded:
+		return err
+	case result.Results[0].Txn.Succeeded:
+		return ErrConditionFailed
+	}
+	return errConflict
+}

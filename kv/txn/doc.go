@@ -1,0 +1,17 @@
+// Package txn runs transactions that are written as functions, on an embedded or a remote store.
+// Packages kv and client have [Update], [Read] and [Tx] under the same names.
+//
+//	err := txn.Update(ctx, db, func(tx *txn.Tx) error {
+//		item, err := tx.Get([]byte("draft"))
+//		if err != nil {
+//			return err
+//		}
+//		tx.Put([]byte("published"), item.Value)
+//		tx.Delete([]byte("draft"))
+//		return nil
+//	})
+//
+// The function reads one revision of the store, and its writes are buffered. They are committed
+// together if nothing that it has read has changed. Otherwise the function is called again, so it
+// must have no other effects; use [Tx.OnCommit] for those. docs/transactions.md is the guide.
+package txn

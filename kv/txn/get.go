@@ -1,0 +1,139 @@
+package txn
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// maxCachedBytes limits the values that a Tx keeps in order to answer a repeated Get.
+const maxCachedBytes = 4 << 20
+
+// Get reads key. It fails with ErrNotFound. The transaction conflicts with any later change of the
+// key, including its creation, unless it had already put or deleted the key itself.
+func (tx *Tx) Get(key []byte) (model.Item, error) {
+	if err := tx.readable(model.ValidateKey(key)); err != nil {
+		return model.Item{}, err
+	}
+	if tx.buffer.deletes(key) {
+		return model.Item{}, model.ErrNotFound
+	}
+	e := tx.buffer.find(key)
+	if e != nil && e.kind == model.OpPut {
+		return e.item(), nil
+	}
+	item, err := tx.load(key, e)
+	found := item.ModRevision != 0
+	switch {
+	case err != nil:
+		return model.Item{}, err
+	case e != nil && e.kind == model.OpAdd:
+		return tx.sum(key, e.delta, item, found)
+	case !found:
+		return model.Item{}, model.ErrNotFound
+	}
+	return item, nil
+}
+
+// item returns the item that a put has written.
+func (e *entry) item() model.Item {
+	return model.Item{Key: bytes.Clone(e.key), Value: bytes.Clone(e.value), Lease: e.lease}
+}
+
+// readable returns why a read may not proceed, or nil. invalid is the result of validating it.
+func (tx *Tx) readable(invalid error) error {
+	if tx.Err() == nil {
+		tx.err = invalid
+	}
+	return tx.Err()
+}
+
+// load returns the stored item of key, which is zero if there is none, and notes the read. e is the
+// key's entry, or nil.
+func (tx *Tx) load(key []byte, e *entry) (model.Item, error) {
+	if e != nil && e.cached {
+		item := e.stored
+		item.Key, item.Value = bytes.Clone(key), bytes.Clone(item.Value)
+		return item, nil
+	}
+	var result model.GetResult
+	if !tx.emptyStore() {
+		var err error
+		result, err = tx.db.GetWith(tx.ctx, key, model.GetOptions{Revision: tx.revision, Level: tx.level()})
+		if errors.Is(err, model.ErrNotFound) {
+			result.Item, err = model.Item{}, nil
+		}
+		if err := tx.observe(result.Revision, err); err != nil {
+			return model.Item{}, err
+		}
+	}
+	if !tx.readOnly || len(tx.buffer.entries) < model.MaxOps { // Read needs entries only as a cache.
+		tx.noteRead(tx.buffer.entry(key), result.Item)
+	}
+	return result.Item, tx.err
+}
+
+func (tx *Tx) noteRead(e *entry, item model.Item) {
+	if !e.read && !tx.readOnly {
+		tx.charge(1, 0)
+	}
+	e.read, e.stored = true, item
+	e.stored.Key, e.stored.Value = nil, nil
+	if size := tx.buffer.cachedBytes + len(item.Value); size <= maxCachedBytes {
+		e.cached, e.stored.Value, tx.buffer.cachedBytes = true, bytes.Clone(item.Value), size
+	}
+}
+
+// charge counts comparisons and visited keys, and fails the transaction once it could not commit.
+func (tx *Tx) charge(checks, visits int) {
+	if tx.checks += checks; tx.checks > model.MaxOps {
+		tx.Fail(tooLarge("reads and conditions (a range counts twice)", model.MaxOps))
+	}
+	if tx.visits += visits; tx.visits > model.MaxTxnVisits {
+		tx.Fail(tooLarge("keys in the ranges that an Update reads", model.MaxTxnVisits))
+	}
+}
+
+// Revision returns the revision that the transaction reads. The first read fixes it. If there has
+// been none, Revision asks the store, and returns 0 if that fails the transaction.
+func (tx *Tx) Revision() model.Revision {
+	if !tx.pinned && tx.Err() == nil {
+		_, _ = tx.read(model.RangeOptions{From: []byte{1}, To: []byte{0}}) // The error is kept in tx.
+	}
+	return tx.revision
+}
+
+// read reads a range from the store, at the transaction's revision.
+func (tx *Tx) read(opts model.RangeOptions) (model.RangeResult, error) {
+	if tx.emptyStore() {
+		return model.RangeResult{}, nil
+	}
+	opts.Revision, opts.Level = tx.revision, tx.level()
+	result, err := tx.db.Range(tx.ctx, opts)
+	return result, tx.observe(result.Revision, err)
+}
+
+// emptyStore reports whether the transaction reads revision 0. That has no keys, and the store can't
+// be asked for it, since 0 means the latest.
+func (tx *Tx) emptyStore() bool { return tx.pinned && tx.revision == 0 }
+
+// level returns the level of the next read. Only the first needs a quorum: any replica that has the
+// revision can serve the others.
+func (tx *Tx) level() model.ReadLevel {
+	if tx.pinned {
+		return model.AtLeastRevision(tx.revision)
+	}
+	return model.Linearizable
+}
+
+// observe takes note of the outcome of a read from the store, and returns err.
+func (tx *Tx) observe(revision model.Revision, err error) error {
+	switch {
+	case err != nil:
+		tx.err, tx.compacted = err, errors.Is(err, model.ErrCompacted)
+	case !tx.pinned:
+		tx.revision, tx.pinned = revision, true
+	}
+	return err
+}

@@ -1,0 +1,90 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/once"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// revokeTimeout limits each revocation at the end of a transaction.
+const revokeTimeout = time.Second
+
+// grant is a lease that is revoked at the end of the transaction, unless the commit may use it.
+type grant struct {
+	id  model.LeaseID
+	ttl time.Duration
+	// taken is set once Grant has returned the lease in this attempt.
+	taken bool
+}
+
+// Grant returns a new lease for PutWith, which expires ttl after this call. If the transaction does
+// not commit, the lease is revoked. If it expires before the commit, the transaction is retried.
+func (tx *Tx) Grant(ttl time.Duration) (model.LeaseID, error) {
+	if tx.Err() != nil || !tx.writable(model.ValidateTTL(ttl)) {
+		return 0, tx.Err()
+	}
+	id, err := tx.grant(ttl)
+	if err != nil {
+		tx.err = once.GrantFailed("a lease", err)
+		return 0, tx.err
+	}
+	tx.grants = append(tx.grants, grant{id: id, ttl: ttl, taken: true})
+	return id, nil
+}
+
+// grant renews a lease that an earlier attempt has left, or else creates one.
+func (tx *Tx) grant(ttl time.Duration) (model.LeaseID, error) {
+	if i := slices.IndexFunc(tx.grants, func(g grant) bool { return !g.taken && g.ttl == ttl }); i >= 0 {
+		if id := tx.grants[i].id; tx.db.KeepAlive(tx.ctx, id) == nil {
+			tx.grants = slices.Delete(tx.grants, i, i+1)
+			return id, nil
+		}
+		tx.grants[i].ttl = 0 // It is not tried again.
+	}
+	return tx.db.Grant(tx.ctx, ttl)
+}
+
+// Revoke revokes a lease after the transaction has committed, for example the old lease of a key
+// that now has another. That is not part of the commit: if it fails, the lease is left to expire.
+func (tx *Tx) Revoke(id model.LeaseID) {
+	if tx.writable(model.ValidateLease(id)) {
+		tx.revokes = append(tx.revokes, id)
+	}
+}
+
+// lostGrant reports whether a lease that Grant returned in this attempt has expired.
+func (tx *Tx) lostGrant() bool {
+	return slices.ContainsFunc(tx.grants, func(g grant) bool {
+		return g.taken && errors.Is(tx.db.KeepAlive(tx.ctx, g.id), model.ErrLeaseNotFound)
+	})
+}
+
+// spareGrants returns the leases for the next attempt.
+func (tx *Tx) spareGrants() []grant {
+	for i := range tx.grants {
+		tx.grants[i].taken = false
+	}
+	return tx.grants
+}
+
+// keepTakenGrants protects the leases of this attempt from revokeLeases.
+func (tx *Tx) keepTakenGrants() {
+	tx.grants = slices.DeleteFunc(tx.grants, func(g grant) bool { return g.taken })
+}
+
+// revokeLeases revokes the leases in grants, even if the context has ended. It gives up at the first
+// failure and leaves the rest to expire.
+func (tx *Tx) revokeLeases() {
+	for _, g := range tx.grants {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(tx.ctx), revokeTimeout)
+		err := tx.db.Revoke(ctx, g.id)
+		cancel()
+		if err != nil && !errors.Is(err, model.ErrLeaseNotFound) {
+			return
+		}
+	}
+}

@@ -1,0 +1,219 @@
+package txn
+
+import (
+	"bytes"
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// Pages grow from firstPage to maxPage items, so that a loop that stops early reads little.
+const (
+	firstPage = 64
+	maxPage   = 4096
+	pageBytes = 1 << 20
+)
+
+// span is a range that a transaction has read, and the number of keys that the store had in it.
+type span struct {
+	interval
+	count int
+	// countOnly is set if the transaction has seen nothing but that number.
+	countOnly bool
+}
+
+// Range yields the items that opts select, reading them from the store in pages. An error is the
+// last element. opts may set the bounds, Limit, Reverse and KeysOnly.
+//
+// The transaction conflicts with any later insert, update or delete in the part of the range that
+// the loop has covered. That is the whole range, unless Limit or a break ends the loop.
+//
+// The loop may write. It sees the transaction's writes from before it began, and no later ones.
+func (tx *Tx) Range(opts model.RangeOptions) iter.Seq2[model.Item, error] {
+	invalid := model.Range(opts).Validate()
+	if opts.CountOnly {
+		invalid = &model.InvalidError{Field: "range", Problem: "expected no CountOnly in Tx.Range; use Tx.Count"}
+	}
+	keys := intervalOf(opts)
+	return func(yield func(model.Item, error) bool) {
+		err := tx.readable(invalid)
+		if err == nil && !keys.empty() {
+			err = tx.newScan(keys, opts).run(func(item model.Item) bool { return yield(item, nil) })
+		}
+		if err != nil {
+			yield(model.Item{}, err)
+		}
+	}
+}
+
+// Count returns the number of keys that opts select, up to opts.Limit if that is set. The transaction
+// conflicts with a later change of that number, and may conflict with other changes of those keys.
+func (tx *Tx) Count(opts model.RangeOptions) (count int, err error) {
+	keys := intervalOf(opts)
+	if err := tx.readable(model.Range(opts).Validate()); err != nil || keys.empty() {
+		return 0, err
+	}
+	if opts.Limit > 0 || tx.buffer.cleared.overlap(keys) || tx.buffer.writesIn(keys) != nil {
+		opts.KeysOnly = true
+		err := tx.newScan(keys, opts).run(func(model.Item) bool { count++; return true })
+		return count, err
+	}
+	result, err := tx.read(model.RangeOptions{From: keys.from, To: keys.to, CountOnly: true})
+	if err != nil {
+		return 0, err
+	}
+	tx.track(&span{interval: keys, count: result.Count, countOnly: true})
+	return result.Count, tx.err
+}
+
+// track adds a span to those that the commit checks.
+func (tx *Tx) track(s *span) {
+	if !tx.readOnly {
+		tx.spans = append(tx.spans, s)
+		tx.charge(2, s.count)
+	}
+}
+
+// scan merges a range of the store with the transaction's writes.
+type scan struct {
+	tx   *Tx
+	keys interval
+	// limit, reverse and keysOnly are the caller's options.
+	limit             int
+	reverse, keysOnly bool
+
+	// written and cleared are the transaction's writes when the scan began. written has those that
+	// are still ahead, in the order of the scan.
+	written []entry
+	cleared intervals
+
+	// page has the stored items that were fetched and are still ahead. If more is set, unread may have
+	// further ones, of which pageSize are fetched next.
+	page     []model.Item
+	more     bool
+	unread   interval
+	pageSize int
+
+	// covered is the part of keys that the scan has passed. bound is the memory of its moving end.
+	covered *span
+	bound   []byte
+}
+
+func (tx *Tx) newScan(keys interval, opts model.RangeOptions) *scan {
+	s := &scan{
+		tx: tx, keys: keys, limit: opts.Limit, reverse: opts.Reverse, keysOnly: opts.KeysOnly,
+		written: tx.buffer.writesIn(keys), cleared: tx.buffer.cleared,
+		more: true, unread: keys, pageSize: min(cmp.Or(opts.Limit, firstPage), maxPage),
+		covered: &span{interval: keys},
+	}
+	if s.reverse {
+		slices.Reverse(s.written)
+	}
+	tx.track(s.covered)
+	return s
+}
+
+// run calls yield with each item until that returns false.
+func (s *scan) run(yield func(model.Item) bool) error {
+	for count := 0; s.limit == 0 || count < s.limit; {
+		if err := s.fetch(); err != nil {
+			return err
+		}
+		if len(s.page) == 0 && len(s.written) == 0 {
+			s.covered.interval = s.keys
+			return nil
+		}
+		item, exists := s.next()
+		if s.tx.err != nil {
+			return s.tx.err
+		}
+		if !exists {
+			continue
+		}
+		if count++; !yield(item) {
+			return nil
+		}
+	}
+	return nil
+}
+
+// fetch reads the next page if the last one is used up.
+func (s *scan) fetch() error {
+	if err := s.tx.Err(); err != nil || len(s.page) > 0 || !s.more {
+		return err
+	}
+	result, err := s.tx.read(model.RangeOptions{From: s.unread.from, To: s.unread.to,
+		Limit: s.pageSize, MaxBytes: pageBytes, Reverse: s.reverse, KeysOnly: s.keysOnly})
+	if err != nil {
+		return err
+	}
+	s.page, s.more, s.pageSize = result.Items, result.More, min(4*s.pageSize, maxPage)
+	switch {
+	case !s.more:
+	case s.reverse:
+		s.unread.to = bytes.Clone(s.page[len(s.page)-1].Key)
+	default:
+		s.unread.from = successor(s.page[len(s.page)-1].Key)
+	}
+	return nil
+}
+
+// next passes the next key that is stored or written, and returns the item that the transaction sees
+// there, if any.
+func (s *scan) next() (item model.Item, exists bool) {
+	order := s.order()
+	if exists = order <= 0; exists {
+		item, s.page = s.page[0], s.page[1:]
+		s.covered.count++
+		if !s.tx.readOnly {
+			s.tx.charge(0, 1)
+		}
+	}
+	if order < 0 {
+		s.cover(item.Key)
+		return item, !s.cleared.contain(item.Key)
+	}
+	e := &s.written[0]
+	s.written = s.written[1:]
+	s.cover(e.key)
+	switch {
+	case e.kind == model.OpDelete:
+		return model.Item{}, false
+	case e.kind == model.OpPut:
+		item = e.item()
+	case s.keysOnly:
+		item = model.Item{Key: bytes.Clone(e.key), Lease: item.Lease}
+	default:
+		item, _ = s.tx.sum(e.key, e.delta, item, exists) // The error is kept in tx.
+	}
+	if s.keysOnly {
+		item.Value = nil
+	}
+	return item, true
+}
+
+// order is negative if the next key is only stored, positive if it is only written, and 0 if both.
+func (s *scan) order() int {
+	switch {
+	case len(s.written) == 0:
+		return -1
+	case len(s.page) == 0:
+		return 1
+	case s.reverse:
+		return bytes.Compare(s.written[0].key, s.page[0].Key)
+	}
+	return bytes.Compare(s.page[0].Key, s.written[0].key)
+}
+
+// cover moves the end of the covered part so that it just includes key.
+func (s *scan) cover(key []byte) {
+	s.bound = append(s.bound[:0], key...)
+	if s.reverse {
+		s.covered.from = s.bound
+		return
+	}
+	s.bound = append(s.bound, 0)
+	s.covered.to = s.bound
+}

@@ -1,0 +1,108 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/once"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// Update runs fn in a strictly serializable transaction, and commits its writes if it returns nil.
+// If fn returns an error or panics, nothing is written, and Update does the same.
+//
+// If a key or range that fn has read changes before the commit, or its revision is compacted, Update
+// calls fn again after a short pause. It continues until ctx ends. Every call of fn sees one
+// consistent revision, which includes all writes that completed before Update was called.
+//
+// The writes are applied exactly once: a commit whose answer is lost is repeated in a session until
+// its outcome is known. The error is ErrUncertain (of package kv or client) only if ctx ends or db is
+// closed before that, or if the session expires because db can't reach the cluster. After any other
+// error nothing was written. A remote user needs the right to use leases.
+func Update(ctx context.Context, db model.DB, fn func(*Tx) error) error {
+	return run(&Tx{ctx: ctx, db: db}, fn)
+}
+
+// Read runs fn in a read-only transaction and returns its error. All reads see one revision, which
+// includes all writes that completed before Read was called. Read never conflicts with a writer, and
+// may read any amount. It calls fn again if the revision is compacted while fn still needs it.
+func Read(ctx context.Context, db model.DB, fn func(*Tx) error) error {
+	return run(&Tx{ctx: ctx, db: db, readOnly: true}, fn)
+}
+
+// errConflict ends an attempt that has written nothing and has to be repeated.
+var errConflict = errors.New("txn: conflict")
+
+// run makes attempts, beginning with tx, until one commits or fails.
+func run(tx *Tx, fn func(*Tx) error) error {
+	defer func() { tx.revokeLeases() }()
+	for attempt := 0; ; attempt++ {
+		if err := tx.ctx.Err(); err != nil {
+			return err
+		}
+		revision, err := tx.attempt(fn)
+		if err != errConflict {
+			tx.finish(revision, err)
+			return err
+		}
+		if err := backOff(tx.ctx, attempt); err != nil {
+			return fmt.Errorf("txn: gave up after %d conflicts; nothing was written: %w", attempt+1, err)
+		}
+		tx = &Tx{ctx: tx.ctx, db: tx.db, readOnly: tx.readOnly, grants: tx.spareGrants()}
+	}
+}
+
+// attempt calls fn and commits. It returns the revision at which the transaction took effect.
+func (tx *Tx) attempt(fn func(*Tx) error) (model.Revision, error) {
+	err := tx.call(fn)
+	switch {
+	case tx.compacted:
+		return 0, errConflict
+	case tx.err != nil && !errors.Is(err, tx.err): // fn went on after a failure, so its result means nothing
+		return 0, tx.err
+	case err != nil:
+		return 0, err
+	}
+	return tx.commit()
+}
+
+func (tx *Tx) call(fn func(*Tx) error) error {
+	defer tx.done.Store(true)
+	return fn(tx)
+}
+
+// finish acts on the outcome of the last attempt.
+func (tx *Tx) finish(revision model.Revision, err error) {
+	if err == nil || errors.Is(err, once.ErrUncertain) {
+		tx.keepTakenGrants()
+	}
+	if err != nil {
+		return
+	}
+	for _, id := range tx.revokes {
+		tx.grants = append(tx.grants, grant{id: id})
+	}
+	for _, f := range tx.onCommit {
+		f(revision)
+	}
+}
+
+// The longest pause after a conflict doubles from firstBackoff to maxBackoff.
+const (
+	firstBackoff = 500 * time.Microsecond
+	maxBackoff   = 50 * time.Millisecond
+)
+
+// backOff pauses for a random time after a conflict. It fails with ctx's error.
+func backOff(ctx context.Context, attempt int) error {
+	timer := time.NewTimer(rand.N(min(firstBackoff<<min(attempt, 10), maxBackoff)))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}

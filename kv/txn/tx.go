@@ -1,0 +1,188 @@
+package txn
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+var (
+	// ErrConditionFailed means that a condition of Tx.Require does not hold. Nothing was written.
+	ErrConditionFailed = errors.New("txn: a required condition does not hold; nothing was written")
+	// ErrReadOnly means that the function of Read tried to write.
+	ErrReadOnly = errors.New("txn: a write in a read-only transaction; use Update instead of Read")
+	// ErrDone means that a Tx was used after its function had returned.
+	ErrDone = errors.New("txn: the Tx was used after its function had returned")
+)
+
+// Tx is one attempt at a transaction. It is valid until the function that received it returns, and
+// is not safe for concurrent use.
+//
+// Reads see the store at one revision, with the transaction's own writes applied. An item that the
+// transaction has written has zero revisions and a zero version, as the commit assigns those. A Tx
+// copies the slices that it is passed, and slices in results belong to the caller.
+//
+// Writes are buffered and return nothing. The first error of any method, except ErrNotFound, fails
+// the transaction: later reads return it, later writes do nothing, and Update or Read returns it even
+// if the function ignores it. After the function has returned, methods with an error result return
+// ErrDone. Writes then panic with it, because they would otherwise be lost unnoticed.
+type Tx struct {
+	ctx      context.Context
+	db       model.DB
+	readOnly bool
+	done     atomic.Bool
+	// err is the first failure. compacted is set if that was the compaction of revision.
+	err       error
+	compacted bool
+
+	// revision is the one that reads see, once pinned is set. It is 0 for an empty store.
+	revision model.Revision
+	pinned   bool
+
+	buffer buffer
+	// spans are the ranges that were read.
+	spans []*span
+	// checks counts the comparisons that the commit needs, at most, and visits the keys in spans.
+	checks, visits int
+
+	required []model.Compare
+	onCommit []func(model.Revision)
+	grants   []grant
+	revokes  []model.LeaseID
+}
+
+// Context returns the context that was passed to Update or Read.
+func (tx *Tx) Context() context.Context { return tx.ctx }
+
+// Err returns the error that has failed the transaction, ErrDone after its function has returned,
+// and otherwise nil.
+func (tx *Tx) Err() error {
+	if tx.done.Load() {
+		return ErrDone
+	}
+	return tx.err
+}
+
+// Fail makes the transaction fail with err, unless err is nil or it has already failed. It lets a
+// helper that writes report an error without returning one.
+func (tx *Tx) Fail(err error) {
+	if tx.active() {
+		tx.err = err
+	}
+}
+
+// active reports whether the transaction has not failed. It is for methods that can't return ErrDone.
+func (tx *Tx) active() bool {
+	if tx.done.Load() {
+		panic(ErrDone)
+	}
+	return tx.err == nil
+}
+
+// writable reports whether a write may proceed. invalid is the result of validating it.
+func (tx *Tx) writable(invalid error) bool {
+	switch {
+	case !tx.active():
+	case tx.readOnly:
+		tx.err = ErrReadOnly
+	case invalid != nil:
+		tx.err = invalid
+	case len(tx.buffer.entries)+len(tx.buffer.cleared) > 2*model.MaxOps: // The commit checks the exact number.
+		tx.err = tooLarge("writes", model.MaxOps)
+	}
+	return tx.err == nil
+}
+
+// tooLarge returns the error of a transaction that has more than limit of something.
+func tooLarge(what string, limit int) error {
+	return &model.InvalidError{Field: "transaction", Err: model.ErrTooLarge,
+		Problem: fmt.Sprintf("expected at most %d %s, found more; split it into several", limit, what)}
+}
+
+// Put sets key to value, and detaches it from any lease. The value may be empty.
+func (tx *Tx) Put(key, value []byte) { tx.PutWith(key, value, model.PutOptions{}) }
+
+// PutWith is Put with options. The commit fails with ErrLeaseNotFound if the lease does not exist.
+func (tx *Tx) PutWith(key, value []byte, opts model.PutOptions) {
+	if tx.writable(model.ValidateKey(key)) {
+		tx.buffer.entry(key).write = write{kind: model.OpPut, value: bytes.Clone(value), lease: opts.Lease}
+	}
+}
+
+// Delete removes key. Deleting a missing key is not an error.
+func (tx *Tx) Delete(key []byte) {
+	if tx.writable(model.ValidateKey(key)) && !tx.buffer.deletes(key) {
+		tx.buffer.entry(key).write = write{kind: model.OpDelete}
+	}
+}
+
+// DeleteRange removes the keys that are in [from, to) at the commit, without an upper bound if to is
+// empty. It does not read them, so it causes no conflict.
+func (tx *Tx) DeleteRange(from, to []byte) { tx.deleteRange(model.DeleteRange(from, to)) }
+
+// DeletePrefix is DeleteRange for the keys with prefix, or for all keys if it is empty.
+func (tx *Tx) DeletePrefix(prefix []byte) { tx.deleteRange(model.DeletePrefix(prefix)) }
+
+func (tx *Tx) deleteRange(op model.Op) {
+	if tx.writable(op.Validate()) {
+		tx.buffer.clear(intervalOf(op.Range))
+	}
+}
+
+// Add adds delta to the counter at key, which is an int64 in decimal. A missing key counts as 0, and
+// the key keeps its lease. Add does not read the key, so concurrent transactions that add to it don't
+// conflict, unless they also read it. If the value is not a counter or the sum overflows, the
+// transaction fails with model.ErrBadCounter.
+func (tx *Tx) Add(key []byte, delta int64) {
+	if !tx.writable(model.ValidateKey(key)) {
+		return
+	}
+	deleted, e := tx.buffer.deletes(key), tx.buffer.entry(key)
+	sum := e.delta + delta
+	if overflows := (sum < e.delta) != (delta < 0); e.kind != model.OpPut && !deleted && !overflows {
+		e.write = write{kind: model.OpAdd, delta: sum}
+		return
+	}
+	// The value is known, or two deltas don't fit into one operation.
+	item, err := tx.Get(key)
+	if item, err = tx.sum(key, delta, item, err == nil); err == nil {
+		e.write = write{kind: model.OpPut, value: item.Value, lease: item.Lease}
+	}
+}
+
+// sum returns the item that results from adding delta to a counter, or fails the transaction.
+func (tx *Tx) sum(key []byte, delta int64, item model.Item, found bool) (model.Item, error) {
+	sum, err := model.Add(key, delta).Sum(item, found)
+	if tx.Fail(err); tx.err != nil {
+		return model.Item{}, tx.err
+	}
+	return model.Item{Key: bytes.Clone(key), Value: strconv.AppendInt(nil, sum, 10), Lease: item.Lease}, nil
+}
+
+// Require makes the commit depend on conditions, such as coord.Leadership.Held. They are checked
+// atomically with the commit, against the store without the transaction's writes. If one does not
+// hold, the transaction fails with ErrConditionFailed instead of being retried. A transaction that
+// writes nothing checks them when its function has returned.
+func (tx *Tx) Require(conditions ...model.Compare) {
+	for i := 0; tx.active() && i < len(conditions); i++ {
+		c := conditions[i]
+		c.Key, c.To, c.Value = bytes.Clone(c.Key), bytes.Clone(c.To), bytes.Clone(c.Value)
+		tx.required = append(tx.required, c)
+		tx.Fail(c.Validate())
+		tx.charge(1, 0)
+	}
+}
+
+// OnCommit registers f to be called once the transaction has committed, before Update or Read
+// returns. Functions run in order of registration, and only those of the successful attempt. They
+// receive the revision of the commit. If nothing was written, it is the revision that was read, or 0.
+func (tx *Tx) OnCommit(f func(model.Revision)) {
+	if tx.active() {
+		tx.onCommit = append(tx.onCommit, f)
+	}
+}
