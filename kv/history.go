@@ -32,7 +32,7 @@ const (
 // KeepHistory compacts the store periodically. A replaced or deleted value stays readable for the
 // time keep, up to a tenth longer, unless more than bytes of keys and values are written sooner, or
 // more than the store holds if that is larger. 0 means DefaultKeepHistory and DefaultHistoryBytes;
-// a negative keep disables compaction. Space is freed once no snapshot is being written.
+// a negative keep disables compaction. A snapshot that is being written delays freeing the space.
 //
 // While a call is running, its bounds replace those with which the store was opened (Options,
 // AttachOptions). With several calls the strictest bounds apply. The first call ends for good the

@@ -11,7 +11,8 @@
 // Ranges take one for a slice of keys at a time; events and older versions take one for a moment.
 //
 // Compaction takes effect at once. Later commits free the memory, a bounded number of versions
-// each, but not while a view or a snapshot that was opened before is still open. It goes to the
+// each, but not while a view that was opened before is still open. A snapshot delays that only for
+// the first part of its keys; afterwards it keeps just its own versions. The memory goes to the
 // garbage collector, or to new versions (Engine.ReuseMemory). Reading a key at a past revision
 // takes time in proportion to the key's newer versions.
 //

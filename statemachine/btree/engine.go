@@ -13,6 +13,8 @@ type Engine struct {
 	// state is the last committed one. The writing goroutine stores, any loads.
 	state  atomic.Pointer[state]
 	closed atomic.Bool
+	// snapshots counts the open snapshots. They may refer to compacted versions, so none is reused.
+	snapshots atomic.Int64
 
 	table  *table
 	order  *order

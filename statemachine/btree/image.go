@@ -17,13 +17,14 @@ import (
 // errNotEmpty: Restore was called on an engine that has been written to.
 var errNotEmpty = errors.New("btree: expected an empty engine to restore into")
 
-// Image gives a snapshot of the last committed state. It holds back space until it is closed, and
-// takes a lock for a slice of keys at a time. Any goroutine may call it, and any one goroutine at a
-// time read the image.
+// Image returns a snapshot of the last committed state, which stays in memory until it is read or
+// closed. Reading takes a lock for a slice of keys at a time. Any goroutine may call Image, and one
+// goroutine at a time may read the snapshot.
 func (e *Engine) Image() (statemachine.Image, error) {
 	if e.closed.Load() {
 		return nil, statemachine.ErrClosed
 	}
+	e.snapshots.Add(1)
 	s, attributes := e.attributes.snapshot(e.pin)
 	head := image.Header{Applied: s.applied, Revision: s.revision, Compacted: s.epoch.compacted}
 	return image.New(head, &cursor{engine: e, state: s, walk: walk{order: e.order}, attributes: attributes}), nil
@@ -36,8 +37,11 @@ type cursor struct {
 	walk    walk
 	keys    [][]byte // the rest of the slice at hand
 	fetched int      // how many of keys were prefetched
-	// versions are what is left of the current key's versions, the oldest last.
+	// versions[next:] are collected and not returned yet.
 	versions []*version
+	next     int
+	// unpinned is set once all versions are collected. Engine.snapshots keeps them from being reused.
+	unpinned bool
 
 	attributes *btree.BTreeG[attribute]
 	// taken are the next attributes, and from is where those behind them begin.
@@ -45,41 +49,67 @@ type cursor struct {
 	from  []byte
 }
 
+// keysAhead is how many keys a cursor collects for each version that it returns, once its pin keeps
+// compacted versions in memory. So the pin ends early, however slowly the snapshot is written.
+const keysAhead = 16
+
 func (c *cursor) Next() (statemachine.Event, error) {
-	for len(c.versions) == 0 {
-		if len(c.keys) == 0 {
-			c.keys = c.walk.next()
-		}
-		if len(c.keys) == 0 {
-			return statemachine.Event{}, io.EOF
-		}
-		if c.fetched == 0 {
-			c.fetched = min(len(c.keys), prefetchKeys)
-			c.engine.prefetchHistory(c.keys[:c.fetched], c.state.epoch.compacted)
-		}
-		c.collect(c.keys[0])
-		c.keys, c.fetched = c.keys[1:], c.fetched-1
+	if c.next == len(c.versions) {
+		c.versions, c.next = c.versions[:0], 0
 	}
-	last := len(c.versions) - 1
-	v := c.versions[last]
-	c.versions = c.versions[:last]
+	ahead := 0
+	if c.engine.state.Load().epoch != c.state.epoch {
+		ahead = keysAhead
+	}
+	for ; !c.unpinned && (ahead > 0 || len(c.versions) == 0); ahead-- {
+		c.collectKey()
+	}
+	if len(c.versions) == 0 {
+		return statemachine.Event{}, io.EOF
+	}
+	v := c.versions[c.next]
+	c.versions[c.next] = nil
+	c.next++
 	return v.change(), nil
 }
 
-// collect gathers the versions of a key from the newest down to the newest at or below the
-// compacted revision. Those that are above the state's revision are left out by package image.
-func (c *cursor) collect(key []byte) {
-	c.versions = c.versions[:0]
-	for v := c.engine.table.get(key); v != nil; v = c.engine.events.older(v) {
-		c.versions = append(c.versions, v)
-		if v.mod <= c.state.epoch.compacted {
-			return
+// collectKey appends the next key's versions, from the newest at or below the compacted revision up
+// to the state's revision. After the last key it releases the pin.
+func (c *cursor) collectKey() {
+	if len(c.keys) == 0 {
+		c.keys = c.walk.next()
+	}
+	if len(c.keys) == 0 {
+		c.unpin()
+		return
+	}
+	compacted, first := c.state.epoch.compacted, len(c.versions)
+	if c.fetched == 0 {
+		c.fetched = min(len(c.keys), prefetchKeys)
+		c.engine.prefetchHistory(c.keys[:c.fetched], compacted)
+	}
+	for v := c.engine.table.get(c.keys[0]); v != nil; v = c.engine.events.older(v) {
+		if v.mod <= c.state.revision {
+			c.versions = append(c.versions, v)
 		}
+		if v.mod <= compacted {
+			break
+		}
+	}
+	slices.Reverse(c.versions[first:])
+	c.keys, c.fetched = c.keys[1:], c.fetched-1
+}
+
+func (c *cursor) unpin() {
+	if !c.unpinned {
+		c.unpinned = true
+		c.state.unpin()
 	}
 }
 
 func (c *cursor) Close() error {
-	c.state.unpin()
+	c.unpin()
+	c.engine.snapshots.Add(-1)
 	return nil
 }
 

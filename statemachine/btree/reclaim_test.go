@@ -1,7 +1,9 @@
 package btree_test
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"runtime"
 	"testing"
 
@@ -133,6 +135,35 @@ func TestAnImageHoldsUntilItIsClosed(t *testing.T) {
 	compact(t, e, e.Revision(), 16*kib)
 	require.Less(t, heap()-before, int64(2*mib))
 	runtime.KeepAlive(e)
+}
+
+// A store must not grow with what is written while a slow disk takes its snapshot.
+func TestASlowSnapshotKeepsOnlyItsOwnVersions(t *testing.T) {
+	e := reusing()
+	revisions(t, e, 100, 2*kib)
+	want := imageOf(t, e)
+	before := heap()
+	img, err := e.Image()
+	require.NoError(t, err)
+	compact(t, e, e.Revision(), 2*kib)
+	first, err := img.Next()
+	require.NoError(t, err)
+	got := bytes.Clone(first)
+
+	compact(t, e, e.Revision(), 2*kib)
+	revisions(t, e, 100, 16*kib) // would overwrite the snapshot's versions if they were reused
+	compact(t, e, e.Revision(), 18*kib)
+	require.Less(t, heap()-before, int64(4*mib))
+	for {
+		chunk, err := img.Next()
+		if err == io.EOF {
+			break
+		}
+		require.NoError(t, err)
+		got = append(got, chunk...)
+	}
+	require.NoError(t, img.Close())
+	require.True(t, bytes.Equal(want, got), "the snapshot has changed")
 }
 
 // TestCommitIsBounded: a compaction of much is not one long commit.
