@@ -79,6 +79,7 @@ The read is linearizable by default: it sees every write that completed before i
 		Examples: [][2]string{
 			{"@ get topics/orders", "print a value"},
 			{"@ get topics/orders -o json", "include the revisions"},
+			{"@ get jobs/row/j1 --msgpack", "print a row of a table as JSON"},
 			{"@ get topics/orders --revision 7", "print the value as of revision 7"},
 			{"@ get topics/orders --at-least 7 --nearest", "read from the nearest node once it has revision 7"},
 		},
@@ -87,6 +88,8 @@ The read is linearizable by default: it sees every write that completed before i
 			var conn connection
 			var out format
 			var read readFlags
+			var values valueFormat
+			values.define(flags)
 			conn.define(flags, "kv")
 			out.define(flags)
 			read.define(flags, &conn)
@@ -102,14 +105,7 @@ The read is linearizable by default: it sees every write that completed before i
 					if err != nil {
 						return fmt.Errorf("%s: %w", text.OnLine([]byte(call.Args[0])), err)
 					}
-					if out == asText {
-						return raw(call.Out, r.Item.Value)
-					}
-					return writeJSON(call.Out, struct {
-						backup.Item
-						Revision uint64 `json:"revision"`
-						Applied  uint64 `json:"applied"`
-					}{backup.NewItem(r.Item, true), uint64(r.Revision), uint64(r.Applied)})
+					return values.printGet(call.Out, out, r)
 				})
 			}
 		},

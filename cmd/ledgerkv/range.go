@@ -18,6 +18,7 @@ type selection struct {
 	conn                         connection
 	out                          format
 	read                         readFlags
+	values                       valueFormat
 	from, to                     string
 	limit                        uint64
 	revision                     *uint64
@@ -32,16 +33,19 @@ func rangeVerb() cli.Verb {
 Unprintable keys and values are quoted as Go strings. Without PREFIX, it prints the keys in [--from,
 --to), or all keys.
 
-All results come from one revision. An empty result is not an error.`,
+All results come from one revision. An empty result is not an error. With --msgpack, values that
+are not MessagePack are printed as usual.`,
 		Examples: [][2]string{
 			{"@ range topics/", "list all keys that start with topics/"},
 			{"@ range --from a --to c --limit 10 --reverse", "list the last ten keys in [a, c)"},
 			{"@ range topics/ --count-only", "count the keys"},
+			{"@ range jobs/row/ --msgpack", "list the rows of a table as JSON"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var s selection
 			s.conn.define(flags, "kv")
 			s.out.define(flags)
+			s.values.define(flags)
 			s.read.define(flags, &s.conn)
 			s.revision = revisionFlag(flags)
 			flags.StringVar(&s.from, "from", "", "start at this `key`")
@@ -97,15 +101,15 @@ func (s *selection) count(ctx context.Context, call *cli.Call, c *client.Client,
 // rangeJSON is a range's result as it is printed.
 type rangeJSON struct {
 	backup.Found
-	Items []backup.Item `json:"items,omitempty"`
+	Items []itemJSON `json:"items,omitempty"`
 }
 
 func (s *selection) print(ctx context.Context, call *cli.Call, c *client.Client, opts client.RangeOptions) error {
 	w := bufio.NewWriter(call.Out)
-	var items []backup.Item
+	var items []itemJSON
 	all, err := backup.Pages(ctx, c, opts, s.limit, func(item client.Item) error {
 		if s.out == asJSON {
-			items = append(items, backup.NewItem(item, !s.keysOnly))
+			items = append(items, s.values.item(item, !s.keysOnly))
 			return nil
 		}
 		return s.line(w, item)
@@ -114,7 +118,7 @@ func (s *selection) print(ctx context.Context, call *cli.Call, c *client.Client,
 		return err
 	}
 	if s.out == asJSON {
-		return writeJSON(call.Out, rangeJSON{all, items})
+		return s.values.writeJSON(call.Out, rangeJSON{all, items})
 	}
 	return w.Flush()
 }
@@ -124,6 +128,6 @@ func (s *selection) line(w *bufio.Writer, item client.Item) error {
 		_, err := fmt.Fprintln(w, text.OnLine(item.Key))
 		return err
 	}
-	_, err := fmt.Fprintf(w, "%s\t%s\n", text.OnLine(item.Key), text.OnLine(item.Value))
+	_, err := fmt.Fprintf(w, "%s\t%s\n", text.OnLine(item.Key), s.values.onLine(item.Value))
 	return err
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
-	"github.com/ledgerkv/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 )
 
@@ -16,7 +15,7 @@ import (
 type eventJSON struct {
 	Revision uint64 `json:"revision"`
 	Event    string `json:"event"`
-	backup.Item
+	itemJSON
 }
 
 func watchVerb() cli.Verb {
@@ -36,6 +35,8 @@ watch continues on another without missing a change. --timeout applies only to t
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format
+			var values valueFormat
+			values.define(flags)
 			conn.define(flags, "kv")
 			out.define(flags)
 			from := flags.Uint64("from", 0, "start at this `revision` (default the next one)")
@@ -47,7 +48,7 @@ watch continues on another without missing a change. --timeout applies only to t
 				if err := opts.Validate(); err != nil {
 					return err
 				}
-				err := watchKeys(ctx, call, conn, out, opts)
+				err := watchKeys(ctx, call, conn, out, values, opts)
 				if ended(ctx) {
 					return nil
 				}
@@ -57,7 +58,9 @@ watch continues on another without missing a change. --timeout applies only to t
 	}
 }
 
-func watchKeys(ctx context.Context, call *cli.Call, conn connection, out format, opts client.WatchOptions) error {
+func watchKeys(
+	ctx context.Context, call *cli.Call, conn connection, out format, values valueFormat, opts client.WatchOptions,
+) error {
 	c, limited, cancel, err := conn.open(ctx)
 	if err != nil {
 		return err
@@ -80,7 +83,7 @@ func watchKeys(ctx context.Context, call *cli.Call, conn connection, out format,
 		}
 		w := bufio.NewWriter(call.Out)
 		for _, e := range batch.Events {
-			if err := printEvent(w, out, e); err != nil {
+			if err := printEvent(w, out, values, e); err != nil {
 				return err
 			}
 		}
@@ -91,18 +94,19 @@ func watchKeys(ctx context.Context, call *cli.Call, conn connection, out format,
 	return nil
 }
 
-func printEvent(w *bufio.Writer, out format, e client.Event) error {
+func printEvent(w *bufio.Writer, out format, values valueFormat, e client.Event) error {
 	kind := "put"
 	if e.Deleted {
 		kind = "delete"
 	}
 	if out == asJSON {
-		return writeJSONLine(w, eventJSON{Revision: uint64(e.Item.ModRevision), Event: kind, Item: backup.NewItem(e.Item, !e.Deleted)})
+		return writeJSONLine(w, eventJSON{uint64(e.Item.ModRevision), kind, values.item(e.Item, !e.Deleted)})
 	}
 	if e.Deleted {
 		_, err := fmt.Fprintf(w, "%d\t%s\t%s\n", e.Item.ModRevision, kind, text.OnLine(e.Item.Key))
 		return err
 	}
-	_, err := fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", e.Item.ModRevision, kind, text.OnLine(e.Item.Key), text.OnLine(e.Item.Value))
+	key, value := text.OnLine(e.Item.Key), values.onLine(e.Item.Value)
+	_, err := fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", e.Item.ModRevision, kind, key, value)
 	return err
 }

@@ -1,0 +1,83 @@
+package main
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/backup"
+	"github.com/ledgerkv/ledgerkv/internal/msgpackscan"
+	"github.com/ledgerkv/ledgerkv/internal/text"
+)
+
+// valueFormat is the flag --msgpack.
+type valueFormat struct{ msgpack bool }
+
+func (f *valueFormat) define(flags *flag.FlagSet) {
+	flags.BoolVar(&f.msgpack, "msgpack", false, "print MessagePack values, such as the rows of a table, as JSON")
+}
+
+// itemJSON is an item as -o json prints it. With --msgpack, Decoded replaces the value.
+type itemJSON struct {
+	backup.Item
+	Decoded json.RawMessage `json:"value_json,omitempty"`
+}
+
+// decode returns a value as JSON, or nil if it is to be printed as usual. A listing must not stop
+// at a value that is not MessagePack, because most prefixes also have keys of other kinds.
+func (f valueFormat) decode(value []byte) []byte {
+	if !f.msgpack {
+		return nil
+	}
+	decoded, _ := msgpackscan.JSON(value)
+	return decoded
+}
+
+// onLine returns a value for a line of a listing.
+func (f valueFormat) onLine(value []byte) string {
+	if decoded := f.decode(value); decoded != nil {
+		return string(decoded)
+	}
+	return text.OnLine(value)
+}
+
+func (f valueFormat) item(item client.Item, withValue bool) itemJSON {
+	var decoded []byte
+	if withValue {
+		decoded = f.decode(item.Value)
+	}
+	return itemJSON{backup.NewItem(item, withValue && decoded == nil), decoded}
+}
+
+// writeJSON does not indent decoded values: that would multiply the size of deeply nested ones.
+func (f valueFormat) writeJSON(w io.Writer, v any) error {
+	if f.msgpack {
+		return writeJSONLine(w, v)
+	}
+	return writeJSON(w, v)
+}
+
+// printGet prints the result of a get. With --msgpack, any other value is an error.
+func (f valueFormat) printGet(w io.Writer, out format, r client.GetResult) error {
+	var decoded []byte
+	if f.msgpack {
+		var err error
+		if decoded, err = msgpackscan.JSON(r.Item.Value); err != nil {
+			return fmt.Errorf("%s: cannot print the value as JSON: %w; omit --msgpack", text.OnLine(r.Item.Key), err)
+		}
+	}
+	switch {
+	case out == asJSON:
+		return f.writeJSON(w, struct {
+			itemJSON
+			Revision uint64 `json:"revision"`
+			Applied  uint64 `json:"applied"`
+		}{itemJSON{backup.NewItem(r.Item, !f.msgpack), decoded}, uint64(r.Revision), uint64(r.Applied)})
+	case f.msgpack:
+		_, err := fmt.Fprintf(w, "%s\n", decoded)
+		return err
+	}
+	return raw(w, r.Item.Value)
+}
