@@ -287,7 +287,7 @@ func (s *Store) reach(ctx context.Context, level ReadLevel) error {
 // flight finish and closes the node. On a store from Attach it ends the session that Update uses,
 // after which Update fails with ErrClosed. On any other store it does nothing.
 func (s *Store) Close() error {
-	if s.host == nil {
+	if s.host == nil && s.implicit != nil {
 		s.implicit.Close(context.Background())
 	}
 	if !s.ownsHost {
