@@ -1,0 +1,208 @@
+package mirror
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+const (
+	defaultStaleAfter = 5 * time.Second
+	minStaleAfter     = 100 * time.Millisecond
+)
+
+var errClosed = fault.New(fault.Closed, "closed")
+
+// Options configure a mirror. The zero value mirrors all keys.
+type Options struct {
+	// Prefix, From and To select the keys, as in model.RangeOptions.
+	Prefix, From, To []byte
+	// StaleAfter is how far the mirror may lag before Stale reports it. The mirror checks the store's
+	// revision three times in that period. Default 5 s; at least 100 ms.
+	StaleAfter time.Duration
+}
+
+func (o Options) validate() error {
+	err := model.RangeOptions{Prefix: o.Prefix, From: o.From, To: o.To}.Validate()
+	if o.StaleAfter < minStaleAfter {
+		problem := fmt.Sprintf("expected at least %v, found %v", minStaleAfter, o.StaleAfter)
+		err = errors.Join(err, &model.InvalidError{Field: "StaleAfter", Problem: problem})
+	}
+	return err
+}
+
+// Codec converts between the store's items and a mirror's keys and values. Both functions are
+// required.
+type Codec[K, V any] struct {
+	// EncodeKey returns the whole key in the store, including the prefix. Readers call it
+	// concurrently.
+	EncodeKey func(K) ([]byte, error)
+	// Decode is called on the mirror's goroutine for each new item, and may keep the item's slices. An
+	// error does not stop the mirror: it becomes the entry's Err. Return the key with it if possible.
+	Decode func(model.Item) (K, V, error)
+}
+
+// Mirror is a local copy of a range of keys. Its methods are safe for concurrent use.
+//
+// It retries after every failure except a permanent one: invalid options, a store that is closed or
+// has failed, missing rights, or a store whose revision went back. Then it stops, and its methods
+// return that error. It also stops when it is closed or its context ends.
+type Mirror[K, V any] struct {
+	db    model.DB
+	opts  Options
+	codec Codec[K, V]
+
+	// life ends when the mirror stops. Its cause is the reason.
+	life    context.Context
+	stop    context.CancelCauseFunc
+	running sync.WaitGroup
+	// current is the newest snapshot. Until the first load has finished, it has no tree.
+	current atomic.Pointer[Snapshot[K, V]]
+	// polls asks the feed to find out at once how far the store is.
+	polls  chan struct{}
+	health health
+}
+
+// New starts a mirror of raw keys and values. Keys include the prefix. New does not block: the
+// first read waits until the range is loaded, and returns the error if opts are invalid. The mirror
+// runs until ctx ends or Close is called.
+func New(ctx context.Context, db model.DB, opts Options) *Mirror[string, []byte] {
+	return NewTyped(ctx, db, opts, Codec[string, []byte]{
+		EncodeKey: func(key string) ([]byte, error) { return []byte(key), nil },
+		Decode:    func(item model.Item) (string, []byte, error) { return string(item.Key), item.Value, nil },
+	})
+}
+
+// NewTyped is New for keys and values that codec decodes.
+func NewTyped[K, V any](ctx context.Context, db model.DB, opts Options, codec Codec[K, V]) *Mirror[K, V] {
+	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
+	opts.StaleAfter = cmp.Or(opts.StaleAfter, defaultStaleAfter)
+	m := &Mirror[K, V]{db: db, opts: opts, codec: codec, polls: make(chan struct{}, 1)}
+	m.health.confirmed = now()
+	m.life, m.stop = context.WithCancelCause(ctx)
+	m.current.Store(&Snapshot[K, V]{replaced: make(chan struct{})})
+	err := opts.validate()
+	if codec.EncodeKey == nil || codec.Decode == nil {
+		err = errors.Join(err, &model.InvalidError{Field: "codec", Problem: "expected EncodeKey and Decode, found nil"})
+	}
+	if err != nil {
+		m.stop(err)
+		return m
+	}
+	m.running.Go((&follower[K, V]{mirror: m}).run)
+	m.running.Go(m.checkFreshness)
+	return m
+}
+
+// Close stops the mirror and waits for its goroutines. Later calls return an error that matches
+// ErrClosed of packages kv and client. Snapshots remain valid.
+func (m *Mirror[K, V]) Close() {
+	m.stop(errClosed)
+	m.running.Wait()
+}
+
+// stopped returns why the mirror has stopped, or nil while it runs.
+func (m *Mirror[K, V]) stopped() error {
+	if m.life.Err() == nil {
+		return nil
+	}
+	return fmt.Errorf("mirror: stopped: %w", context.Cause(m.life))
+}
+
+// Revision returns the revision of the newest snapshot, or 0 before the first load has finished. It
+// never decreases. It does not block.
+func (m *Mirror[K, V]) Revision() model.Revision { return m.current.Load().revision }
+
+// Get returns the value of a key in the newest snapshot; see Mirror.Snapshot and Snapshot.Get.
+func (m *Mirror[K, V]) Get(ctx context.Context, key K) (V, error) {
+	s, err := m.Snapshot(ctx)
+	if err != nil {
+		var zero V
+		return zero, err
+	}
+	return s.Get(key)
+}
+
+// Snapshot returns the newest snapshot, even if it is stale. It copies nothing, and blocks only
+// until the first load has finished. It fails if ctx ends before that, or if the mirror has stopped.
+func (m *Mirror[K, V]) Snapshot(ctx context.Context) (*Snapshot[K, V], error) { return m.Wait(ctx, 0) }
+
+// Wait returns a snapshot at the given revision or a later one. The revision need not have changed
+// a mirrored key. Wait blocks until there is such a snapshot, ctx ends or the mirror stops.
+func (m *Mirror[K, V]) Wait(ctx context.Context, revision model.Revision) (*Snapshot[K, V], error) {
+	var p poller
+	for {
+		s := m.current.Load()
+		if err := m.stopped(); err != nil {
+			return nil, err
+		}
+		if s.tree != nil && s.revision >= revision {
+			return s, nil
+		}
+		select {
+		case <-s.replaced:
+		case <-m.life.Done():
+		case <-p.due():
+			p.poll(m.polls)
+		case <-ctx.Done():
+			state := "the keys are not loaded yet"
+			if s.tree != nil {
+				state = fmt.Sprintf("at revision %d, waiting for %d", s.revision, revision)
+			}
+			if err := m.health.interruption(); err != nil {
+				state += fmt.Sprintf(" (%v)", err)
+			}
+			return nil, fmt.Errorf("mirror: %s: %w", state, ctx.Err())
+		}
+	}
+}
+
+// Sync returns a snapshot that includes every write that completed before the call. It costs a
+// linearizable read of the store's revision, and fails as that read or Wait does.
+func (m *Mirror[K, V]) Sync(ctx context.Context) (*Snapshot[K, V], error) {
+	if err := m.stopped(); err != nil {
+		return nil, err
+	}
+	began := now()
+	revision, err := m.storeRevision(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s, err := m.Wait(ctx, revision)
+	if err == nil {
+		m.health.confirm(began)
+	}
+	return s, err
+}
+
+// storeRevision reads the store's newest revision, linearizably.
+func (m *Mirror[K, V]) storeRevision(ctx context.Context) (model.Revision, error) {
+	known := m.Revision()
+	nothing, err := m.db.Range(ctx, model.RangeOptions{From: []byte{1}, To: []byte{0}})
+	if err != nil {
+		return 0, fmt.Errorf("reading the store's revision: %w", err)
+	}
+	if nothing.Revision < known {
+		return 0, fault.Permanent(fmt.Sprintf(
+			"the store's revision went back from %d to %d, as after a restore; create a new mirror",
+			known, nothing.Revision))
+	}
+	return nothing.Revision, nil
+}
+
+// sleep waits for d. It returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,96 @@
+package mirror
+
+import (
+	"iter"
+
+	"github.com/google/btree"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// Entry is a mirrored key and its value.
+type Entry[K, V any] struct {
+	Key   K
+	Value V
+	// ModRevision is the revision of the key's last change.
+	ModRevision model.Revision
+	// Err is set if the item could not be decoded, and names its key in the store. Value is zero then.
+	Err error
+}
+
+// row is an entry under its key in the store, which determines the order.
+type row[K, V any] struct {
+	key   string
+	entry *Entry[K, V]
+}
+
+// treeDegree keeps nodes small, because each snapshot copies those that have changed.
+const treeDegree = 16
+
+func newTree[K, V any]() *btree.BTreeG[row[K, V]] {
+	return btree.NewG(treeDegree, func(a, b row[K, V]) bool { return a.key < b.key })
+}
+
+// Snapshot is the mirrored range at one revision. It never changes, is safe for concurrent use, and
+// needs no release. Snapshots share the entries that they have in common. Don't modify keys or
+// values.
+type Snapshot[K, V any] struct {
+	revision  model.Revision
+	tree      *btree.BTreeG[row[K, V]]
+	encodeKey func(K) ([]byte, error)
+	recent    changeLog
+	// replaced is closed when the mirror has a newer snapshot.
+	replaced chan struct{}
+}
+
+// Revision returns the revision of the store that the snapshot shows.
+func (s *Snapshot[K, V]) Revision() model.Revision { return s.revision }
+
+// Len returns the number of entries, including those that could not be decoded.
+func (s *Snapshot[K, V]) Len() int { return s.tree.Len() }
+
+// Get returns the value of a key. It fails with model.ErrNotFound, also for a key outside the
+// mirrored range, or with the entry's Err.
+func (s *Snapshot[K, V]) Get(key K) (V, error) {
+	var zero V
+	encoded, err := s.encodeKey(key)
+	if err != nil {
+		return zero, err
+	}
+	entry := s.find(string(encoded))
+	if entry == nil {
+		return zero, model.ErrNotFound
+	}
+	return entry.Value, entry.Err
+}
+
+// find returns the entry of a key in the store, or nil.
+func (s *Snapshot[K, V]) find(key string) *Entry[K, V] {
+	if s.tree == nil {
+		return nil
+	}
+	found, _ := s.tree.Get(row[K, V]{key: key})
+	return found.entry
+}
+
+// All iterates over the entries in the order of their keys in the store. An entry that could not be
+// decoded comes with its Err, and the loop may continue after it.
+func (s *Snapshot[K, V]) All() iter.Seq2[Entry[K, V], error] { return s.ascend("") }
+
+// From is All, beginning at key or the next greater one. If key can't be encoded, it yields only
+// that error.
+func (s *Snapshot[K, V]) From(key K) iter.Seq2[Entry[K, V], error] {
+	encoded, err := s.encodeKey(key)
+	if err != nil {
+		return func(yield func(Entry[K, V], error) bool) { yield(Entry[K, V]{Key: key, Err: err}, err) }
+	}
+	return s.ascend(string(encoded))
+}
+
+func (s *Snapshot[K, V]) ascend(from string) iter.Seq2[Entry[K, V], error] {
+	return func(yield func(Entry[K, V], error) bool) {
+		s.tree.AscendGreaterOrEqual(row[K, V]{key: from}, func(r row[K, V]) bool {
+			return yield(*r.entry, r.entry.Err)
+		})
+	}
+}

@@ -1,0 +1,122 @@
+package mirror
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// Update is a snapshot, and how it differs from that of the previous update.
+type Update[K, V any] struct {
+	Snapshot *Snapshot[K, V]
+	// Changes has one element for each key that differs, in key order.
+	Changes []Change[K, V]
+}
+
+// Change is the difference of one key between two snapshots.
+type Change[K, V any] struct {
+	Key K
+	// Old is nil if the key was added, and New is nil if it was deleted. Don't modify them.
+	Old, New *Entry[K, V]
+}
+
+// Updates yields the current snapshot, with all entries as additions, and then a new one whenever
+// entries have changed. An error is the last element: that of ctx, or why the mirror has stopped.
+//
+// A slow loop does not delay the mirror, and nothing is queued for it. Its next update leads to the
+// newest snapshot in one step, so it may not see every intermediate value. To see each change,
+// watch the store instead.
+func (m *Mirror[K, V]) Updates(ctx context.Context) iter.Seq2[Update[K, V], error] {
+	return func(yield func(Update[K, V], error) bool) {
+		for seen := new(Snapshot[K, V]); ; {
+			s, err := m.Snapshot(ctx)
+			if err == nil {
+				err = ctx.Err()
+			}
+			if err != nil {
+				yield(Update[K, V]{}, err)
+				return
+			}
+			update, first := Update[K, V]{s, s.changesSince(seen)}, seen.tree == nil
+			seen = s
+			if (first || len(update.Changes) > 0) && !yield(update, nil) {
+				return
+			}
+			select {
+			case <-s.replaced:
+			case <-m.life.Done():
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// changesSince returns the differences from an earlier snapshot of the same mirror.
+func (s *Snapshot[K, V]) changesSince(old *Snapshot[K, V]) []Change[K, V] {
+	keys, complete := s.recent.since(old.revision)
+	if !complete || old.tree == nil {
+		keys = append(s.keysNotIn(old), old.keysNotIn(s)...)
+	}
+	slices.Sort(keys)
+	var changes []Change[K, V]
+	for _, key := range slices.Compact(keys) {
+		switch before, after := old.find(key), s.find(key); {
+		case after != nil:
+			changes = append(changes, Change[K, V]{after.Key, before, after})
+		case before != nil:
+			changes = append(changes, Change[K, V]{before.Key, before, nil})
+		}
+	}
+	return changes
+}
+
+// keysNotIn returns the keys that are missing in other, or have another revision there.
+func (s *Snapshot[K, V]) keysNotIn(other *Snapshot[K, V]) (keys []string) {
+	if s.tree == nil {
+		return nil
+	}
+	s.tree.Ascend(func(r row[K, V]) bool {
+		if entry := other.find(r.key); entry == nil || entry.ModRevision != r.entry.ModRevision {
+			keys = append(keys, r.key)
+		}
+		return true
+	})
+	return keys
+}
+
+// maxLogged is the most changes that a changeLog holds.
+const maxLogged = 8192
+
+// changeLog lists the keys that changed recently, so that a subscriber that keeps up need not
+// compare whole snapshots. Elements are never overwritten, so a copy of the log stays valid.
+type changeLog struct {
+	// keys has every change after the revision floor, oldest first.
+	floor model.Revision
+	keys  []changedKey
+}
+
+type changedKey struct {
+	revision model.Revision
+	key      string
+}
+
+func (l *changeLog) add(revision model.Revision, key string) {
+	if len(l.keys) == maxLogged {
+		l.floor = l.keys[maxLogged/2-1].revision
+		l.keys = slices.Clone(l.keys[maxLogged/2:])
+	}
+	l.keys = append(l.keys, changedKey{revision, key})
+}
+
+// since returns the keys that changed after a revision, or false if the log does not reach back to it.
+func (l *changeLog) since(revision model.Revision) (keys []string, complete bool) {
+	if revision < l.floor {
+		return nil, false
+	}
+	for i := len(l.keys) - 1; i >= 0 && l.keys[i].revision > revision; i-- {
+		keys = append(keys, l.keys[i].key)
+	}
+	return keys, true
+}
