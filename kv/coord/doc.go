@@ -1,16 +1,20 @@
-// Package coord has what services coordinate with, on top of a store: sessions, locks, leader
-// elections, sequence keys, updates that retry, and iteration over a range at one revision.
+// Package coord provides leader election, locks, sessions and sequence keys. It works on an embedded
+// store (*kv.Store), a remote one (*client.Client) and a [Session].
 //
-// All of it works on a store in the program (*kv.Store) and on a remote one (*client.Client) alike:
-// it needs a Store, which both are. So is a Session, whose writes happen once however often they
-// have to be sent.
+// [WhileLeader] runs a function on one replica at a time:
+//
+//	go coord.WhileLeader(ctx, store, "scheduler", func(ctx context.Context, token coord.Token) {
+//		// Work until ctx is canceled.
+//	})
+//
+// A lock needs a session, which is a lease that renews itself and applies each write exactly once:
 //
 //	session, err := coord.NewSession(ctx, store, coord.SessionOptions{TTL: 10 * time.Second})
 //	lock := coord.NewMutex(session, "jobs/billing")
 //	token, err := lock.Lock(ctx)
 //
-// A lock alone excludes nobody: its holder may be stopped (by a pause of its machine, say) while
-// the lock expires, and go on afterwards as if it held it. So give the token that Lock returns to
-// whatever the lock protects, and have that refuse tokens lower than the highest it has seen. If
-// that is the store itself, Mutex.Held is a comparison for the transactions that write.
+// A holder may be paused while its lock or leadership expires, and then continue as if it still had
+// it. So pass the token to the protected resource, which must refuse tokens lower than the highest
+// it has seen. If that resource is the store itself, add [Fence] or [Mutex.Held] to each transaction
+// that writes.
 package coord
