@@ -131,6 +131,11 @@ func TestTxnVerb(t *testing.T) {
 	require.Equal(t, result{0, "then, revision 3\ntxn\telse\nget\ta\tb\nget\ta\tb\n", ""}, r)
 	r = s.runIn(nested, "txn", "-o", "json")
 	require.Contains(t, r.out, `"op": "txn",`)
+	const adds = "if count --prefix a = 1\nthen add n -5\n"
+	require.Equal(t, result{0, "then, revision 4\nadd\t-5\n", ""}, s.runIn(adds, "txn"))
+	require.Contains(t, s.runIn(adds, "txn", "-o", "json").out, `"sum": -10`)
+	require.Contains(t, s.runIn("then add a 1", "txn").err, `add to "a": expected a decimal 64-bit integer, found "b"`)
+	require.Contains(t, s.runIn("then add n one", "txn").err, `line 1: expected a 64-bit integer to add, found "one"`)
 	r = s.runIn("then put a b\nthen putt a b", "txn")
 	require.Equal(t, cli.ExitFailed, r.status)
 	require.Equal(t, "ledgerkv txn: standard input: line 2: expected put, get, del, range, add or txn behind then, found \"putt\"; did you mean \"put\"?\n", r.err)

@@ -95,6 +95,12 @@ func TestComparisonsVisitBoundedly(t *testing.T) {
 		require.ErrorIs(t, err, model.ErrTooLarge)
 	}
 	require.False(t, f.has("l"))
+
+	to := fmt.Appendf(nil, "%07d", model.MaxTxnVisits)
+	each, count := all.ForRange(to), model.Count(nil, to).Equals(model.MaxTxnVisits)
+	require.True(t, txnOf(t, f.ok(AppendTxn(nil, model.If(each, count)))).Succeeded, "they share one scan")
+	require.True(t, txnOf(t, f.ok(AppendTxn(nil, model.If(model.Count(nil, nil).Greater(5))))).Succeeded, "it stops early")
+	f.refused(AppendTxn(nil, model.If(model.Count(nil, nil).Less(1<<20))), model.ErrTooLarge)
 }
 
 // TestOlderFormatsHaveNoNestedTransactions: all replicas refuse the same entries.

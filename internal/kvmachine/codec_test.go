@@ -98,6 +98,19 @@ var entries = []struct {
 				model.Range(model.RangeOptions{From: []byte("a"), To: []byte{}, Limit: 3, Reverse: true, KeysOnly: true, CountOnly: true})},
 		}},
 	},
+	{
+		"count, add and reservation", "01 00 0000 4c000000 | 09 01 0000 01000000 01000000 00000000" +
+			"| 0500000000000000 e8030000 01000000 0100 0100 61 62" +
+			"| 06 81 0000 00000000 0300000000000000 0100 0000 62 | 07 00 0100 00000000 feffffffffffffff 6e",
+		AppendTxn(nil, counting),
+		command{kind: commandTxn, txn: counting},
+	},
+}
+
+var counting = model.Txn{
+	Compares:    []model.Compare{model.Count([]byte{}, []byte("b")).Equals(3)},
+	Success:     []model.Op{model.Add([]byte("n"), -2)},
+	Reservation: model.Reservation{ID: 5, TTL: time.Second, Spans: []model.Span{{From: []byte("a"), To: []byte("b")}}},
 }
 
 // fromHex reads hex digits with spaces and bars between them.
@@ -113,7 +126,7 @@ func TestEntriesAreAsDrawn(t *testing.T) {
 		t.Run(e.name, func(t *testing.T) {
 			require.Equal(t, hex.EncodeToString(fromHex(t, e.hex)), hex.EncodeToString(e.body))
 			var c command
-			require.NoError(t, c.decode(e.body, FormatAccess))
+			require.NoError(t, c.decode(e.body, FormatCounts))
 			withoutEmptyFields(&c)
 			want := e.command
 			withoutEmptyFields(&want)
@@ -127,7 +140,7 @@ func TestTheFormatPageShowsTheseEntries(t *testing.T) {
 	page, err := os.ReadFile("../../docs/format.md")
 	require.NoError(t, err)
 	for _, e := range entries {
-		if e.name != "transaction" && e.name != "delete range" {
+		if e.command.kind != commandTxn && e.name != "delete range" {
 			require.Contains(t, string(page), e.hex)
 		}
 	}
@@ -268,8 +281,8 @@ func TestNothingOfTheCommandBeforeIsLeft(t *testing.T) {
 	var reused command
 	for _, first := range entries {
 		for _, second := range entries {
-			require.NoError(t, reused.decode(first.body, FormatAccess))
-			require.NoError(t, reused.decode(second.body, FormatAccess))
+			require.NoError(t, reused.decode(first.body, FormatCounts))
+			require.NoError(t, reused.decode(second.body, FormatCounts))
 			require.Equal(t, second.body, encode(&reused), "%s after %s", second.name, first.name)
 		}
 	}
@@ -281,7 +294,7 @@ func TestEveryCutIsRefused(t *testing.T) {
 	for _, e := range entries {
 		for n := range e.body {
 			var c command
-			require.ErrorIs(t, c.decode(e.body[:n], FormatAccess), model.ErrMalformed, "%s cut to %d bytes", e.name, n)
+			require.ErrorIs(t, c.decode(e.body[:n], FormatCounts), model.ErrMalformed, "%s cut to %d bytes", e.name, n)
 		}
 	}
 }
@@ -313,7 +326,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(fuzz.Deep(func(t *testing.T, body []byte) {
 		original := string(body)
 		var c command
-		if err := c.decode(body, FormatAccess); err != nil {
+		if err := c.decode(body, FormatCounts); err != nil {
 			var invalid *model.InvalidError
 			if !errors.As(err, &invalid) {
 				t.Fatalf("decoding %x failed with %T %v, expected an *model.InvalidError", body, err, err)
@@ -332,7 +345,7 @@ func TestFormatOneHasNoLeases(t *testing.T) {
 	for _, e := range entries {
 		var c command
 		err := c.decode(e.body, 1)
-		if later := e.command.session != (session.Write{}) || e.command.kind >= commandGrant; later {
+		if e.command.session != (session.Write{}) || e.command.kind >= commandGrant || e.command.txn.Reservation.ID != 0 {
 			require.ErrorIs(t, err, model.ErrUnsupported, e.name)
 		} else {
 			require.NoError(t, err, e.name)

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
@@ -19,17 +21,22 @@ func FuzzApply(f *testing.F) {
 	g := generator{rand.New(rand.NewPCG(1, 1))}
 	for range 50 {
 		f.Add(g.command(3).body)
+		f.Add(kvmachine.InSession(kvmachine.AppendTxn(nil, g.reserving(3)), 7, 1, 1))
 	}
 	f.Fuzz(fuzz.Deep(func(t *testing.T, body []byte) {
 		before := bytes.Clone(body)
-		bodies := [][]byte{kvmachine.AppendPut(nil, b("a"), b("1")), kvmachine.AppendPut(nil, b("b"), b("2")), body, kvmachine.AppendPut(nil, b("a"), b("3"))}
+		last := model.Do(model.Put(b("a"), b("3"))) // It yields if the entry has reserved its key.
+		last.Reservation.ID = 1
+		bodies := [][]byte{kvmachine.AppendPut(nil, b("a"), b("1")), kvmachine.AppendPut(nil, b("b"), b("2")),
+			kvmachine.AppendGrant(nil, 7, time.Second), body, kvmachine.AppendTxn(nil, last)}
 		var entries []statemachine.Entry
 		for i, body := range bodies {
-			entries = append(entries, statemachine.Entry{Index: statemachine.Index(i + 1), Format: uint32(1 + len(body)%node.HighestFormat), Body: body})
+			entries = append(entries, statemachine.Entry{Index: statemachine.Index(i + 1), Format: node.HighestFormat, Body: body})
 		}
+		entries[3].Format = uint32(min(1+len(body)%(2*node.HighestFormat), node.HighestFormat))
 		together, apart := kvmachine.NewMachine(btree.New()), kvmachine.NewMachine(smtest.NewModel())
 		results := make([]statemachine.Result, len(entries))
-		if err := together.Apply(entries, 4, results); err != nil {
+		if err := together.Apply(entries, 5, results); err != nil {
 			t.Fatal(err)
 		}
 		for i, e := range entries {

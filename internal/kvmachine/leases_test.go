@@ -26,7 +26,7 @@ func newFed(t *testing.T) fed { return fed{NewMachine(btree.New()), t} }
 
 func (f fed) do(body []byte) statemachine.Result {
 	f.t.Helper()
-	entry := statemachine.Entry{Index: f.Applied() + 1, Format: FormatAccess, Body: body}
+	entry := statemachine.Entry{Index: f.Applied() + 1, Format: node.HighestFormat, Body: body}
 	results := make([]statemachine.Result, 1)
 	require.NoError(f.t, f.Apply([]statemachine.Entry{entry}, entry.Index, results))
 	return results[0]

@@ -59,7 +59,9 @@ func (g generator) rangeOptions() model.RangeOptions {
 }
 
 func (g generator) op() model.Op {
-	switch g.rng.IntN(8) {
+	switch g.rng.IntN(9) {
+	case 8:
+		return model.Add(g.key(), g.rng.Int64N(21)-10)
 	case 0, 1, 2:
 		return model.Put(g.key(), g.value())
 	case 3:
@@ -74,9 +76,9 @@ func (g generator) op() model.Op {
 }
 
 func (g generator) compare(now model.Revision) model.Compare {
-	c := model.Compare{Target: model.Target(1 + g.rng.IntN(5)), Operator: model.Operator(1 + g.rng.IntN(4)), Key: g.key()}
+	c := model.Compare{Target: model.Target(1 + g.rng.IntN(6)), Operator: model.Operator(1 + g.rng.IntN(4)), Key: g.key()}
 	switch c.Target {
-	case model.TargetVersion:
+	case model.TargetVersion, model.TargetCount:
 		c.Number = g.rng.Uint64N(3)
 	case model.TargetValue:
 		c.Value = g.value()
@@ -106,7 +108,12 @@ func (g generator) txn(now model.Revision) model.Txn {
 func (g generator) flat(now model.Revision) model.Txn {
 	var t model.Txn
 	for range g.rng.IntN(3) {
-		t = t.If(g.compare(now))
+		c := g.compare(now)
+		if t = t.If(c); c.Interval && g.rng.IntN(2) == 0 { // a count that shares its scan
+			count := model.Count(c.Key, c.To).Equals(g.rng.Uint64N(4))
+			count.Operator = model.Operator(1 + g.rng.IntN(4))
+			t = t.If(count)
+		}
 	}
 	for range g.rng.IntN(4) {
 		t = t.Then(g.op())
@@ -161,10 +168,7 @@ func (g generator) plainCommand(now model.Revision) commandOf {
 		if err := t.Validate(); err != nil {
 			return model.ErrDuplicateWrite // the only fault that the generator makes
 		}
-		if o.overQuota(t) {
-			return model.ErrQuota
-		}
-		return o.txn(t)
+		return o.outcome(t)
 	}}
 }
 

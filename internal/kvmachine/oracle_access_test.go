@@ -69,9 +69,10 @@ func (g generator) allowed(now model.Revision) commandOf {
 // overQuota says whether the puts of a transaction go over a quota.
 func (o *oracle) overQuota(t model.Txn) bool {
 	now := o.states[len(o.states)-1]
+	puts, _ := o.puts(t)
 	for _, use := range o.uses() {
 		keys, size := int(use.Keys), int(use.Bytes)
-		for _, put := range o.puts(t) {
+		for _, put := range puts {
 			before, found := now[string(put.Key)]
 			switch {
 			case !bytes.HasPrefix(put.Key, use.Prefix):
@@ -88,17 +89,23 @@ func (o *oracle) overQuota(t model.Txn) bool {
 	return false
 }
 
-// puts are those that a transaction would carry out.
-func (o *oracle) puts(t model.Txn) (puts []model.Op) {
+// puts are those that a transaction would carry out, including its adds. ok is false if one of those
+// finds no number.
+func (o *oracle) puts(t model.Txn) (puts []model.Op, ok bool) {
+	ok = true
 	for _, op := range o.branch(t) {
 		switch op.Kind {
 		case model.OpPut:
 			puts = append(puts, op)
+		case model.OpAdd:
+			put, valid := addAsPut(o.states[len(o.states)-1], op)
+			puts, ok = append(puts, put), ok && valid
 		case model.OpTxn:
-			puts = append(puts, o.puts(*op.Txn)...)
+			nested, valid := o.puts(*op.Txn)
+			puts, ok = append(puts, nested...), ok && valid
 		}
 	}
-	return puts
+	return puts, ok
 }
 
 // uses counts what is below the prefixes with a quota.

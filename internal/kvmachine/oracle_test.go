@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -28,6 +29,17 @@ func (o *oracle) change(fn func(state map[string]model.Item, rev model.Revision)
 	if fn(state, o.revision()+1) {
 		o.states = append(o.states, state)
 	}
+}
+
+// outcome returns the result of a valid transaction, or the reason to refuse it.
+func (o *oracle) outcome(t model.Txn) any {
+	if _, ok := o.puts(t); !ok {
+		return model.ErrBadCounter
+	}
+	if o.overQuota(t) {
+		return model.ErrQuota
+	}
+	return o.txn(t)
 }
 
 // txn gives the result of a valid transaction.
@@ -77,6 +89,13 @@ func (o *oracle) holds(compares []model.Compare) bool {
 		if c.Interval {
 			items = interval(now, model.RangeOptions{From: c.Key, To: c.To})
 		}
+		if c.Target == model.TargetCount {
+			n := uint64(len(slices.DeleteFunc(items, func(item model.Item) bool { return item.Version == 0 })))
+			if !map[string]bool{"=": n == c.Number, "!=": n != c.Number, "<": n < c.Number, ">": n > c.Number}[c.Operator.String()] {
+				return false
+			}
+			continue
+		}
 		if len(items) == 0 && !c.Holds(model.Item{}, false) {
 			return false
 		}
@@ -109,6 +128,11 @@ func operate(state map[string]model.Item, rev model.Revision, op model.Op) (resu
 		item.Value, item.ModRevision, item.Version = op.Value, rev, item.Version+1
 		state[key] = item
 		return result, true
+	case model.OpAdd:
+		put, _ := addAsPut(state, op)
+		operate(state, rev, put)
+		result.Sum, _ = strconv.ParseInt(string(put.Value), 10, 64)
+		return result, true
 	case model.OpDelete:
 		if _, found := state[key]; found {
 			delete(state, key)
@@ -126,6 +150,13 @@ func operate(state map[string]model.Item, rev model.Revision, op model.Op) (resu
 		result.Range = &r
 	}
 	return result, result.Deleted > 0
+}
+
+// addAsPut returns the put that an add amounts to. ok is false if its key holds no number.
+func addAsPut(state map[string]model.Item, add model.Op) (put model.Op, ok bool) {
+	item, found := state[string(add.Key)]
+	n, err := strconv.ParseInt(string(item.Value), 10, 64)
+	return model.Put(add.Key, strconv.AppendInt(nil, n+add.Delta, 10)), !found || err == nil
 }
 
 // interval gives the items that opts select, in ascending order.

@@ -23,7 +23,7 @@ func digest(r *statemachine.Result) uint64 {
 			h = mix(h, uint64(id))
 		}
 	case *kv.TxnResult:
-		h = mix(h, uint64(d.Revision)<<1|bit(d.Succeeded))
+		h = mix(mix(h, uint64(d.Revision)<<1|bit(d.Succeeded)), uint64(d.Ahead))
 		for i := range d.Results {
 			h = digestOp(h, &d.Results[i])
 		}
@@ -37,7 +37,7 @@ func digest(r *statemachine.Result) uint64 {
 
 func digestOp(h uint64, r *model.OpResult) uint64 {
 	h = mix(h, uint64(r.Kind)<<1|bit(r.Found))
-	h = digestItem(mix(h, r.Deleted), &r.Item)
+	h = digestItem(mix(mix(h, r.Deleted), uint64(r.Sum)), &r.Item)
 	if r.Txn != nil {
 		h = mix(h, digest(&statemachine.Result{Data: r.Txn}))
 	}

@@ -62,6 +62,8 @@ type Plan struct {
 	Leases bool
 	// Nested: transactions are nested, once the entry format for that is in force.
 	Nested bool
+	// Counts: transactions also have count comparisons and adds.
+	Counts bool
 	// Users: the clients are users, and administrators change what they may do.
 	Users bool
 	// Owners: leases have owners and users have quotas, once the entry format for that is in force.
@@ -285,6 +287,7 @@ func Draw(seed uint64) Plan {
 	p.drawFiles(rand.New(rand.NewPCG(seed, 0xf11e5)))
 	p.drawFullReturn(rand.New(rand.NewPCG(seed, 0xf0115)))
 	p.drawUsers(rand.New(rand.NewPCG(seed, 0x05e45)))
+	p.drawCounts(rand.New(rand.NewPCG(seed, 0xc047)))
 	p.drawOwners(rand.New(rand.NewPCG(seed, 0x03e45)))
 	if p.Rough {
 		p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool { return f.Kind.ofData() || f.Kind.ofMembers() })

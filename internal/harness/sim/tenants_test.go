@@ -15,10 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
-	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
 
 var tenantSeeds = flag.Uint64("tenant-seeds", 2, "how many seeds TestTenantsStayApartUnderFaults runs")
@@ -51,58 +48,10 @@ type tenantRequest struct {
 // tenantRun has tenants compete for leases. Any replica allows a request, however far it is behind,
 // and the entry is proposed later, so only the check at apply time keeps the tenants apart.
 type tenantRun struct {
-	*members
-	random *rand.Rand
-	// requests has the tenants' entries by body. delayed are the entries that are not proposed yet.
+	*referenceRun
+	// requests has the tenants' entries by body.
 	requests map[string]tenantRequest
-	delayed  [][]byte
 	sequence uint64
-	// reference applies the committed entries one at a time, and results has the digests of its results.
-	reference *kvmachine.Machine
-	results   map[statemachine.Index]uint64
-	reached   map[string]bool
-}
-
-// tenantFactory opens machines that report to a run.
-type tenantFactory struct {
-	statemachine.Factory
-	run *tenantRun
-}
-
-func (f tenantFactory) Open(p statemachine.Place) (statemachine.Machine, error) {
-	m, err := f.Factory.Open(p)
-	if err != nil {
-		return nil, err
-	}
-	return &tenantMachine{m.(*kvmachine.Machine), f.run}, nil
-}
-
-type tenantMachine struct {
-	*kvmachine.Machine
-	run *tenantRun
-}
-
-// Apply compares each result with that of the reference.
-func (m *tenantMachine) Apply(
-	entries []statemachine.Entry, to statemachine.Index, results []statemachine.Result,
-) error {
-	for i := range entries {
-		entries[i].Unheard = false
-	}
-	if err := m.Machine.Apply(entries, to, results); err != nil {
-		return err
-	}
-	for i, e := range entries {
-		if e.Index > m.run.reference.Applied() {
-			if err := m.run.check(e); err != nil {
-				return fmt.Errorf("tenants: entry %d: %w", e.Index, err)
-			}
-		}
-		if digest(&results[i]) != m.run.results[e.Index] {
-			return fmt.Errorf("tenants: entry %d: replicas differ, and one returns %v", e.Index, results[i])
-		}
-	}
-	return nil
 }
 
 // leasesOf returns a machine's leases by ID. A missing one has the ID 0.
@@ -122,14 +71,11 @@ func ownedByOther(l model.LeaseStatus, user string) bool { return l.Owner != "" 
 // check applies an entry to the reference. A tenant's entry must leave other users' keys and leases
 // alone, and must be refused if and only if what allowed it no longer holds.
 func (r *tenantRun) check(e statemachine.Entry) error {
-	before, results := leasesOf(r.reference), make([]statemachine.Result, 1)
-	if err := r.reference.Apply([]statemachine.Entry{e}, e.Index, results); err != nil {
-		return err
-	}
-	r.results[e.Index] = digest(&results[0])
+	before := leasesOf(r.reference)
+	result, err := r.applyToReference(e)
 	q, found := r.requests[string(e.Body)]
-	if !found {
-		return nil
+	if !found || err != nil {
+		return err
 	}
 	for id, now := range leasesOf(r.reference) {
 		if harm := harmDone(q.user, before[id], now); harm != "" {
@@ -144,7 +90,7 @@ func (r *tenantRun) check(e statemachine.Entry) error {
 	case q.use == revokes && lease.ID != 0 && !slices.EqualFunc(lease.Keys, q.keys, bytes.Equal):
 		outcome = "a changed"
 	}
-	refusal, _ := results[0].Data.(error)
+	refusal, _ := result.Data.(error)
 	if errors.Is(refusal, model.ErrAccessChanged) != (outcome != "its own") {
 		return fmt.Errorf("%s %s %s lease %d, with the error %v", q.user, q.use, outcome, q.lease, refusal)
 	}
@@ -172,8 +118,6 @@ func harmDone(user string, was, now model.LeaseStatus) string {
 	}
 	return ""
 }
-
-func (r *tenantRun) pick() *Server { return r.servers[r.random.IntN(len(r.servers))] }
 
 // draw returns a random entry, or nil if a replica with the machine m denies it.
 func (r *tenantRun) draw(m *kvmachine.Machine) []byte {
@@ -222,95 +166,13 @@ func (r *tenantRun) draw(m *kvmachine.Machine) []byte {
 	return body
 }
 
-// work sends requests for some time. Their outcomes don't matter: check sees those that commit.
-func (r *tenantRun) work(d time.Duration) {
-	for end := r.Now() + d; r.Now() < end; r.runFor(tick) {
-		for range 5 {
-			if s := r.pick(); s.node != nil {
-				if body := r.draw(kvmachine.Of(s.node.Group(kvGroup))); body != nil {
-					r.delayed = append(r.delayed, body)
-				}
-			}
-		}
-		for len(r.delayed) > 16 {
-			i := r.random.IntN(len(r.delayed))
-			if l := r.Leader(kvGroup); l != nil {
-				_, _ = l.node.Group(kvGroup).Append(r.t.Context(), node.AppendOptions{Async: true}, r.delayed[i])
-			}
-			r.delayed = slices.Delete(r.delayed, i, i+1)
-		}
-	}
-}
-
-// fault makes one thing go wrong while the tenants work, and repairs it.
-func (r *tenantRun) fault(kind int) {
-	switch s := r.pick(); {
-	case s.node == nil:
-	case kind == 0:
-		s.PowerCut()
-	case kind == 1:
-		s.disk.CrashAt(s.disk.Ops() + 1 + r.random.IntN(8))
-	case kind == 2:
-		for _, other := range r.servers {
-			if other != s {
-				r.network.Hold(s.id, other.id)
-				r.network.Hold(other.id, s.id)
-			}
-		}
-	default:
-		r.cutAll()
-	}
-	r.work(between(r.random, 100*time.Millisecond, 2*time.Second))
-	r.network.HealAll()
-	r.restart()
-	r.leader()
-	r.work(between(r.random, 100*time.Millisecond, 400*time.Millisecond))
-}
-
-func (r *tenantRun) restart() {
-	for _, s := range r.servers {
-		if s.node == nil {
-			require.NoError(r.t, s.Start())
-		}
-	}
-}
-
 func runTenants(t *testing.T, seed uint64, reached map[string]bool) {
-	r := &tenantRun{random: rand.New(rand.NewPCG(seed, 8)), requests: map[string]tenantRequest{}, reached: reached,
-		reference: kvmachine.NewMachine(btree.New()), results: map[statemachine.Index]uint64{}}
-	opts := powerOptions(seed, seed%2 == 0, nil)
-	machines := opts.Machines
-	opts.Groups = opts.Groups[kvAt : kvAt+1]
-	opts.Groups[0].NewestFormat = true
-	opts.Machines = func(server int, group raft.GroupID) (statemachine.Factory, func(*rand.Rand)) {
-		factory, crashed := machines(server, group)
-		return tenantFactory{factory, r}, crashed
-	}
-	r.members = &members{Cluster: NewCluster(opts), t: t}
-	r.restart()
-	r.until("the format with owners", func() bool {
-		return r.servers[0].node.Group(kvGroup).Format() >= kvmachine.FormatOwners
-	})
-	r.write(1)
-	for round := range 8 {
-		r.fault(round % 4)
-	}
+	r := &tenantRun{requests: map[string]tenantRequest{}}
+	r.referenceRun = newReferenceRun(t, seed, rand.New(rand.NewPCG(seed, 8)), r, reached)
+	r.runFaults()
 	for _, s := range r.servers {
-		if s.node != nil {
-			s.PowerCut() // which also cancels a crash that is still due
-		}
+		require.Equal(t, leasesOf(r.reference), leasesOf(kvmachine.Of(s.node.Group(kvGroup))), "%s", s.id)
 	}
-	r.restart()
-	r.write(1)
-	r.settled(r.servers...)
-	for _, s := range r.servers {
-		g := s.node.Group(kvGroup)
-		require.Equal(t, leasesOf(r.reference), leasesOf(kvmachine.Of(g)), "%s", s.id)
-		if g.Ledger().EngineEpoch() > firstEpoch {
-			reached[reachedInstall] = true
-		}
-	}
-	require.NoError(t, r.Violation())
 }
 
 func TestTenantsStayApartUnderFaults(t *testing.T) {

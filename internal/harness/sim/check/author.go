@@ -49,6 +49,9 @@ func (s *storeCheck) addAuthor(id OpID, key, value []byte) {
 // authorOf gives the one write of a value, noOp if there is none; several if there is more than
 // one.
 func (s *storeCheck) authorOf(item *model.Item) (id OpID, several bool) {
+	if s.keys.counters[string(item.Key)] {
+		return noOp, true
+	}
 	a, known := s.authors[authorKey{s.keys.id(item.Key), string(item.Value)}]
 	if !known {
 		return noOp, false

@@ -45,6 +45,8 @@ func describeOp(op *model.Op) string {
 		return fmt.Sprintf("put %s = %s%s", quote(op.Key), quote(op.Value), describeLease(op.Lease))
 	case model.OpDelete, model.OpGet:
 		return fmt.Sprintf("%v %s", op.Kind, quote(op.Key))
+	case model.OpAdd:
+		return fmt.Sprintf("add %d to %s", op.Delta, quote(op.Key))
 	case model.OpTxn:
 		return "(" + describeTxn(op.Txn) + ")"
 	}

@@ -28,6 +28,9 @@ func (c *cell) name() cellName { return cellName{string(c.value), c.create, c.mo
 // violation, but not every violation is found.
 func (r *replay) eachKey() *Violation {
 	for _, key := range r.hidden.touched {
+		if r.keys.counters[r.keys.names[key]] { // Each uncertain add would double its possible values.
+			continue
+		}
 		k := oneKey{replay: r, key: key, cells: map[cellName]cell{{}: {}}}
 		if v := k.follow(); v != nil {
 			return v

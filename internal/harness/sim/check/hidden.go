@@ -165,7 +165,7 @@ func (s *storeCheck) eachWrite(op *Op, which branches, visit func(keyWrite)) {
 
 func (s *storeCheck) eachWritten(op *model.Op, visit func(keyWrite)) {
 	switch op.Kind {
-	case model.OpPut, model.OpDelete:
+	case model.OpPut, model.OpDelete, model.OpAdd:
 		visit(keyWrite{key: s.keys.id(op.Key), value: op.Value, lease: op.Lease, deletes: op.Kind == model.OpDelete})
 	case model.OpDeleteRange:
 		lo, hi := s.keys.span(op.Range.Bounds())

@@ -12,10 +12,12 @@ import (
 type keyspace struct {
 	names []string
 	ids   map[string]int32
+	// counters are the keys of adds. Their values don't tell who wrote them.
+	counters map[string]bool
 }
 
 func newKeyspace(ops []Op) *keyspace {
-	k := &keyspace{ids: map[string]int32{}}
+	k := &keyspace{ids: map[string]int32{}, counters: map[string]bool{}}
 	for i := range ops {
 		k.collectRequest(ops[i].Request)
 		k.collectResult(ops[i].Result)
@@ -59,6 +61,9 @@ func (k *keyspace) collectOp(op *model.Op) {
 	switch op.Kind {
 	case model.OpPut, model.OpDelete, model.OpGet:
 		k.collect(op.Key)
+	case model.OpAdd:
+		k.collect(op.Key)
+		k.counters[string(op.Key)] = true
 	}
 }
 

@@ -97,6 +97,14 @@ func (s *state) holds(c *model.Compare) bool {
 	if !c.Interval {
 		return c.Holds(s.item(s.keys.id(c.Key)))
 	}
+	if c.Target == model.TargetCount {
+		keys := uint64(0)
+		for lo, hi := s.keys.span(c.Bounds()); lo < hi; lo++ {
+			keys += min(s.cells[lo].version, 1)
+		}
+		asVersion := model.Compare{Target: model.TargetVersion, Operator: c.Operator, Number: c.Number}
+		return asVersion.Holds(model.Item{Version: keys}, true)
+	}
 	none := true
 	for lo, hi := s.keys.span(c.Bounds()); lo < hi; lo++ {
 		if item, found := s.item(int32(lo)); found {

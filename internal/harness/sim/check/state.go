@@ -3,6 +3,7 @@ package check
 import (
 	"bytes"
 	"fmt"
+	"strconv"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -202,6 +203,8 @@ func (s *state) operation(op *model.Op, r *model.OpResult, rev uint64, answer *m
 	switch op.Kind {
 	case model.OpPut:
 		s.put(s.keys.id(op.Key), op.Value, op.Lease, rev)
+	case model.OpAdd:
+		return s.add(op, r, rev)
 	case model.OpDelete, model.OpDeleteRange:
 		deleted := s.deleteOp(op)
 		return r == nil || s.sameCount(op, deleted, r.Deleted)
@@ -217,6 +220,15 @@ func (s *state) operation(op *model.Op, r *model.OpResult, rev uint64, answer *m
 		return s.sameRange(&op.Range, r.Range)
 	}
 	return true
+}
+
+// add executes an add, and compares the sum with r unless that is nil.
+func (s *state) add(op *model.Op, r *model.OpResult, rev uint64) bool {
+	key := s.keys.id(op.Key)
+	sum, _ := strconv.ParseInt(string(s.cells[key].value), 10, 64) // 0 for a missing key
+	sum += op.Delta
+	s.put(key, strconv.AppendInt(nil, sum, 10), s.cells[key].lease, rev)
+	return r == nil || r.Sum == sum || s.fail(key, nil, "expected %s to return %d, found %d", describeOp(op), sum, r.Sum)
 }
 
 // sameItem holds what a client was told of a key against the state.

@@ -1,0 +1,33 @@
+package client_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+)
+
+// TestAnOlderNodeDoesNotSupportCountOrAdd scripts the answers of the released versions.
+func TestAnOlderNodeDoesNotSupportCountOrAdd(t *testing.T) {
+	t.Parallel()
+	txn := client.If(client.Count(nil, nil).Equals(0)).Then(client.Add([]byte("n"), 1))
+	n := newNode(t, "a")
+	c := newClient(t, nil, n)
+	for field, problem := range map[string]string{
+		"if comparison 1: target":     "expected version, create, mod, value or lease, found target(6)",
+		"then operation 1: operation": "expected put, delete, delete range, get, range or txn, found op(7)",
+	} {
+		n.do(fail(rpc.Error{Code: rpc.CodeBadRequest, Field: field, Problem: problem}))
+		_, err := c.Txn(t.Context(), txn)
+		require.ErrorIs(t, err, client.ErrUnsupported)
+		require.ErrorContains(t, err, field+": the node runs an older version")
+	}
+	n.do(fail(rpc.Error{Code: rpc.CodeBadRequest, Field: "format", Problem: "n2 is not connected"}))
+	_, err := c.Txn(t.Context(), txn)
+	require.ErrorContains(t, err, "n2 is not connected")
+	n.do(fail(rpc.Error{Code: rpc.CodeBadCounter, Field: `add to "n"`, Problem: "not a number"}))
+	_, err = c.Txn(t.Context(), txn)
+	require.ErrorIs(t, err, client.ErrBadCounter)
+}

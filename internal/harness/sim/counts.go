@@ -1,0 +1,33 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// countsFormat is the entry format that count comparisons and adds need.
+const countsFormat = 5
+
+// drawCounts has count comparisons and adds in half of the plans with nested transactions.
+func (p *Plan) drawCounts(r *rand.Rand) { p.Counts = p.Nested && !p.Users && r.IntN(2) == 0 }
+
+// counting returns a transaction that counts the shared keys, sometimes in one scan with another
+// comparison. Either branch writes a unique value to key, and changes a counter.
+func (c *client) counting(key []byte) model.Txn {
+	from, to := []byte("key-"), []byte("key-9")
+	count := model.Count(from, to).Equals(c.random.Uint64N(uint64(c.world.Plan.Keys) + 1))
+	count.Operator = model.Operator(1 + c.random.IntN(4))
+	txn := model.If(count)
+	if c.random.IntN(2) == 0 {
+		txn = model.If(model.ModRevision(from).Less(model.Revision(c.seen.revision+1)).ForRange(to), count)
+	}
+	counter := fmt.Appendf(nil, "sum-%d", c.random.IntN(2))
+	otherwise := model.Add(counter, -c.random.Int64N(10))
+	if c.random.IntN(8) == 0 {
+		otherwise = model.Delete(counter)
+	}
+	return txn.Then(model.Put(key, c.value()), model.Add(counter, c.random.Int64N(100)), model.Get(counter)).
+		Else(model.Put(key, c.value()), otherwise)
+}
