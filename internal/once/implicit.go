@@ -72,6 +72,9 @@ type lease struct {
 	users   int
 	used    bool
 	drained chan struct{}
+	// reservedUntil is when the last reservation expires, which would end early with the session.
+	// Guarded by Implicit.mu.
+	reservedUntil time.Time
 }
 
 // NewImplicit returns the implicit session of a store. It does not call the store.
@@ -101,7 +104,7 @@ func (s *Implicit) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, err
 
 // send executes a transaction in a session that was acquired, and releases that.
 func (s *Implicit) send(ctx context.Context, l *lease, txn model.Txn) (model.TxnResult, error) {
-	defer s.release(l)
+	defer s.release(l, txn.Reservation.TTL)
 	w, err := l.writes.Begin(ctx, nil)
 	if err != nil {
 		return model.TxnResult{}, err
@@ -153,9 +156,13 @@ func (s *Implicit) join() (*lease, error) {
 	return s.current, nil
 }
 
-func (s *Implicit) release(l *lease) {
+// release ends a write, which may have reserved keys for some time.
+func (s *Implicit) release(l *lease, reserved time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if reserved > 0 && time.Until(l.reservedUntil) < reserved {
+		l.reservedUntil = time.Now().Add(reserved)
+	}
 	l.used = true
 	if l.users--; l.users == 0 && l.drained != nil {
 		close(l.drained)
@@ -243,7 +250,7 @@ func (s *Implicit) retireIfIdle(l *lease) (over bool) {
 		return true
 	}
 	s.mu.Lock()
-	replaced, idle := s.current != l, l.users == 0 && !l.used
+	replaced, idle := s.current != l, l.users == 0 && !l.used && time.Now().After(l.reservedUntil)
 	if l.used = false; idle && !replaced {
 		s.current = nil
 	}

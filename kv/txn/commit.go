@@ -17,14 +17,15 @@ func (tx *Tx) commit() (model.Revision, error) {
 	if len(ops) == 0 { // It takes effect at the revision that it has read.
 		return tx.revision, tx.checkRequired()
 	}
-	t := model.Txn{Compares: append(tx.unchanged(), tx.required...), Success: ops}
+	t := model.Txn{Compares: append(tx.unchanged(), tx.required...), Success: ops, Reservation: tx.reservation()}
 	result, err := tx.db.Txn(once.Request(tx.ctx), t)
 	switch {
 	case errors.Is(err, model.ErrLeaseNotFound) && !errors.Is(err, once.ErrUncertain) && tx.lostGrant():
 		return 0, errConflict
 	case err != nil:
 		return 0, err
-	case result.Succeeded:
+	}
+	if tx.contention.committed(&result); result.Succeeded {
 		return result.Revision, nil
 	}
 	if err := tx.checkRequired(); err != nil {

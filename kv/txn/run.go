@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -17,6 +15,9 @@ import (
 // If a key or range that fn has read changes before the commit, or its revision is compacted, Update
 // calls fn again after a short pause. It continues until ctx ends. Every call of fn sees one
 // consistent revision, which includes all writes that completed before Update was called.
+//
+// An Update that keeps conflicting reserves the keys that it reads, and other Updates in any process
+// then wait for their turn. So only plain writes, such as Put and Txn, can make it conflict forever.
 //
 // The writes are applied exactly once: a commit whose answer is lost is repeated in a session until
 // its outcome is known. The error is ErrUncertain (of package kv or client) only if ctx ends or db is
@@ -38,7 +39,11 @@ var errConflict = errors.New("txn: conflict")
 
 // run makes attempts, beginning with tx, until one commits or fails.
 func run(tx *Tx, fn func(*Tx) error) error {
-	defer func() { tx.revokeLeases() }()
+	tx.contention = newContention()
+	defer func() {
+		tx.releaseReservation()
+		tx.revokeLeases()
+	}()
 	for attempt := 0; ; attempt++ {
 		if err := tx.ctx.Err(); err != nil {
 			return err
@@ -48,10 +53,10 @@ func run(tx *Tx, fn func(*Tx) error) error {
 			tx.finish(revision, err)
 			return err
 		}
-		if err := backOff(tx.ctx, attempt); err != nil {
+		if err := tx.contention.backOff(tx.ctx); err != nil {
 			return fmt.Errorf("txn: gave up after %d conflicts; nothing was written: %w", attempt+1, err)
 		}
-		tx = &Tx{ctx: tx.ctx, db: tx.db, readOnly: tx.readOnly, grants: tx.spareGrants()}
+		tx = &Tx{ctx: tx.ctx, db: tx.db, readOnly: tx.readOnly, grants: tx.spareGrants(), contention: tx.contention}
 	}
 }
 
@@ -88,21 +93,4 @@ func (tx *Tx) finish(revision model.Revision, err error) {
 	for _, f := range tx.onCommit {
 		f(revision)
 	}
-}
-
-// The longest pause after a conflict doubles from firstBackoff to maxBackoff.
-const (
-	firstBackoff = 500 * time.Microsecond
-	maxBackoff   = 50 * time.Millisecond
-)
-
-// backOff pauses for a random time after a conflict. It fails with ctx's error.
-func backOff(ctx context.Context, attempt int) error {
-	timer := time.NewTimer(rand.N(min(firstBackoff<<min(attempt, 10), maxBackoff)))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-	return ctx.Err()
 }

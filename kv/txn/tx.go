@@ -54,6 +54,9 @@ type Tx struct {
 	onCommit []func(model.Revision)
 	grants   []grant
 	revokes  []model.LeaseID
+
+	// contention is passed on from one attempt to the next.
+	contention contention
 }
 
 // Context returns the context that was passed to Update or Read.
