@@ -56,6 +56,8 @@ var Rooms = []Room{
 	{Dir: "kv/etcd/importer", Ours: []string{"kv/coord", "kv/model", "internal/fault", "internal/paging"},
 		Theirs: []string{"go.etcd.io/bbolt", "go.etcd.io/etcd/api/v3", "google.golang.org/grpc", "google.golang.org/protobuf"}},
 	{Dir: "kv/watch", Ours: []string{"kv/model", "statemachine"}},
+	{Dir: "kv/table", Ours: []string{"kv/mirror", "kv/model", "kv/txn", "internal/msgpackscan", "internal/paging"},
+		Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
 	{Dir: "kv/txn", Ours: []string{"kv/model", "internal/once"}},
 	{Dir: "kv/coord", Ours: []string{"internal/once", "kv/model", "internal/clock", "internal/fault", "internal/lockqueue", "internal/paging", "internal/session"}},
 	{Dir: "kv/server", Ours: []string{"internal/budget", "internal/errcode", "internal/fault", "internal/monitor", "internal/service",

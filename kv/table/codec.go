@@ -1,0 +1,59 @@
+package table
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/ledgerkv/ledgerkv/internal/msgpackscan"
+)
+
+// Codec converts a table's values to bytes and back. It must be safe for concurrent use.
+type Codec interface {
+	// Marshal encodes a value of the table's value type.
+	Marshal(value any) ([]byte, error)
+	// Unmarshal decodes data into a pointer to a zero value of that type. It must not modify data.
+	Unmarshal(data []byte, pointer any) error
+}
+
+// JSON is a Codec that uses package encoding/json.
+type JSON struct{}
+
+// Marshal calls json.Marshal.
+func (JSON) Marshal(value any) ([]byte, error) { return json.Marshal(value) }
+
+// Unmarshal calls json.Unmarshal.
+func (JSON) Unmarshal(data []byte, pointer any) error { return json.Unmarshal(data, pointer) }
+
+// msgpackCodec is the default. It encodes a struct as a map from field names to values.
+type msgpackCodec struct{}
+
+func (msgpackCodec) Marshal(value any) ([]byte, error) {
+	var out bytes.Buffer
+	encoder := msgpack.GetEncoder()
+	defer msgpack.PutEncoder(encoder)
+	encoder.Reset(&out)
+	encoder.UseCompactInts(true)
+	if err := encoder.Encode(value); err != nil {
+		return nil, err
+	}
+	// Don't store what Unmarshal would refuse.
+	return out.Bytes(), msgpackscan.Check(out.Bytes())
+}
+
+func (msgpackCodec) Unmarshal(data []byte, pointer any) (err error) {
+	// The library allocates whatever length an array claims, recurses without a limit and ignores
+	// trailing bytes.
+	if err := msgpackscan.Check(data); err != nil {
+		return err
+	}
+	// It also panics on some valid data, such as an array as the key of a map[any]any.
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("msgpack: %v", cause)
+		}
+	}()
+	return msgpack.Unmarshal(data, pointer)
+}

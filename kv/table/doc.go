@@ -1,0 +1,37 @@
+// Package table stores Go values under typed keys, with secondary indexes and TTLs. It works on an
+// embedded store, a remote client and a session alike.
+//
+//	var (
+//		jobs    = table.New[string, Job]("jobs")
+//		byState = table.Index(jobs, "state", func(j Job) string { return j.State })
+//	)
+//
+//	err := jobs.On(db).Put(ctx, "j1", Job{State: "queued"})
+//	for job, err := range byState.All(ctx, db, "queued") { ... }
+//
+// A [Table] is a declaration. It holds no data and no connection, so it can be a package variable.
+//
+//	                  in a transaction          on a store
+//	one row           jobs.Get(tx, key)         jobs.On(db).Get(ctx, key)
+//	many rows         query.RowsIn(tx)          query.Rows(ctx, db)
+//	changes                                     jobs.Watch(ctx, db, opts), jobs.Mirror(ctx, db)
+//
+// [Table.Query], [Secondary.Query] and [Secondary.Where] return a [Query].
+//
+// # Keys
+//
+// Keys and index values can be strings, byte slices, byte arrays, integers, booleans, times, named
+// types of these, and tuples: structs whose fields are all exported and of such types. They sort
+// naturally, and tuples field by field. Times must be in the years 0 to 9999 and are read back in
+// UTC.
+//
+// # Indexes
+//
+// A write updates the row and its index entries in one transaction. The indexes of a new table are
+// ready at once. An index that is added to a table with rows needs [Secondary.Build]. The store
+// records a table's indexes, and a program that lacks one of them cannot put rows.
+//
+// A table owns all keys that start with its name and a slash. Do not write them in any other way.
+//
+// docs/tables.md is the guide, and docs/format.md describes the keys.
+package table

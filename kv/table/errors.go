@@ -1,0 +1,63 @@
+package table
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Test for these errors with errors.Is. A write that fails with one of them has changed nothing.
+var (
+	// ErrExists means that Create found a row with the same key.
+	ErrExists = errors.New("the row exists already")
+	// ErrDuplicate means that two rows have the same value in a unique index. See DuplicateError.
+	ErrDuplicate = errors.New("duplicate value in a unique index")
+	// ErrNotBuilt means that an index cannot be queried until Secondary.Build has completed.
+	ErrNotBuilt = errors.New("the index is not built")
+	// ErrIndexMismatch means that the program and the store disagree about an index: the program does
+	// not declare it, declares another type or uniqueness, or computes other values for a row.
+	ErrIndexMismatch = errors.New("the index does not match this program")
+)
+
+// DuplicateError reports two rows with the same value in a unique index. It wraps ErrDuplicate.
+type DuplicateError struct {
+	Table, Index string
+	// Value is the shared value, of the index's type.
+	Value any
+	// Key is the row that was being written or indexed, and Other is the row that already has the
+	// value. Both are of the table's key type.
+	Key, Other any
+}
+
+func (e *DuplicateError) Error() string {
+	return fmt.Sprintf("table %s: index %s: %v: rows %#v and %#v both have %#v",
+		e.Table, e.Index, ErrDuplicate, e.Key, e.Other, e.Value)
+}
+
+func (e *DuplicateError) Unwrap() error { return ErrDuplicate }
+
+// DecodeError reports a row that cannot be decoded. Put and Delete still work on a row whose value
+// is the problem.
+type DecodeError struct {
+	// StoreKey is the row's key in the store, as "ledgerkv get" takes it.
+	StoreKey []byte
+	// Key is of the table's key type, or nil if it is the key that cannot be decoded.
+	Key any
+	// Err is the cause.
+	Err error
+}
+
+func (e *DecodeError) Error() string {
+	return fmt.Sprintf("table: cannot decode %q: %v", e.StoreKey, e.Err)
+}
+
+func (e *DecodeError) Unwrap() error { return e.Err }
+
+// rowError adds a row's key to an error. It formats lazily, because a missing row is common.
+type rowError struct {
+	storeKey []byte
+	err      error
+}
+
+func (e *rowError) Error() string { return fmt.Sprintf("table: row %.200q: %v", e.storeKey, e.err) }
+
+func (e *rowError) Unwrap() error { return e.err }

@@ -1,0 +1,277 @@
+package table
+
+import (
+	"bytes"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// The encoding of keys preserves their order and is printable. See "Tables" in docs/format.md.
+const (
+	// terminator ends a field. It sorts before every byte that a terminated field can contain.
+	terminator = ' '
+	// escape and b+escapeOffset replace each byte b <= escape in a terminated string.
+	escape       = '!'
+	escapeOffset = 0x40
+	// An integer has intWidth characters. A negative one is "-" and the digits of negativeBase+n.
+	intWidth     = 20
+	negativeBase = 10_000_000_000_000_000_000
+	timeLayout   = "2006-01-02T15:04:05.000000000Z"
+)
+
+// class is a set of Go types with the same encoding. Its name is stored in the catalog.
+type class string
+
+const (
+	classString class = "string"
+	classArray  class = "array"
+	classInt    class = "int"
+	classBool   class = "bool"
+	classTime   class = "time"
+)
+
+var timeType = reflect.TypeFor[time.Time]()
+
+// field is a scalar in a key. path leads to it through nested structs.
+type field struct {
+	class class
+	path  []int
+}
+
+// fieldsOf returns the scalars of a key type in order.
+func fieldsOf(t reflect.Type, path []int) ([]field, error) {
+	one := func(c class) ([]field, error) { return []field{{c, path}}, nil }
+	switch kind := t.Kind(); {
+	case kind == reflect.String, kind == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
+		return one(classString)
+	case kind == reflect.Array && t.Elem().Kind() == reflect.Uint8:
+		return one(classArray)
+	case kind >= reflect.Int && kind <= reflect.Uintptr:
+		return one(classInt)
+	case kind == reflect.Bool:
+		return one(classBool)
+	case kind != reflect.Struct || t.NumField() == 0:
+		return nil, fmt.Errorf("expected a string, bytes, an integer, a bool, a time or a struct of them, found %v", t)
+	case t.ConvertibleTo(timeType):
+		return one(classTime)
+	}
+	var all []field
+	for i := range t.NumField() {
+		if !t.Field(i).IsExported() {
+			return nil, fmt.Errorf("expected only exported fields, found %s in %v", t.Field(i).Name, t)
+		}
+		fields, err := fieldsOf(t.Field(i).Type, append(slices.Clip(path), i))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, fields...)
+	}
+	return all, nil
+}
+
+func (f field) in(v reflect.Value) reflect.Value {
+	for _, i := range f.path {
+		v = v.Field(i)
+	}
+	return v
+}
+
+// keyCodec encodes row keys or index values of type T.
+type keyCodec[T any] struct {
+	fields []field
+	// open is set for row keys. Nothing follows their last field, so it is neither escaped nor
+	// terminated.
+	open bool
+}
+
+func newKeyCodec[T any](open bool) (keyCodec[T], error) {
+	fields, err := fieldsOf(reflect.TypeFor[T](), nil)
+	return keyCodec[T]{fields, open}, err
+}
+
+func (c keyCodec[T]) terminated(i int) bool { return !c.open || i < len(c.fields)-1 }
+
+// encode returns prefix followed by the encoding of key.
+func (c keyCodec[T]) encode(prefix string, key T) ([]byte, error) {
+	if s, ok := any(key).(string); ok && c.open {
+		return append(append(make([]byte, 0, len(prefix)+len(s)), prefix...), s...), nil
+	}
+	out := append(make([]byte, 0, len(prefix)+32*len(c.fields)), prefix...)
+	v := reflect.ValueOf(key)
+	for i, f := range c.fields {
+		var err error
+		if out, err = appendField(out, f.class, f.in(v), c.terminated(i)); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+// encodeLeading returns prefix followed by the encoding of a key's first fields, and their number.
+// A value need only be of its field's class, so that untyped constants work.
+func (c keyCodec[T]) encodeLeading(prefix string, values []any) (out []byte, count int, err error) {
+	out = []byte(prefix)
+	for _, value := range values {
+		if value == nil {
+			return nil, 0, fmt.Errorf("expected a value for field %d, found nil", count+1)
+		}
+		v := reflect.ValueOf(value)
+		fields, err := fieldsOf(v.Type(), nil)
+		if err != nil {
+			return nil, 0, err
+		}
+		for _, f := range fields {
+			if count == len(c.fields) {
+				return nil, 0, fmt.Errorf("expected at most %d fields, found more", count)
+			}
+			if want := c.fields[count].class; f.class != want {
+				return nil, 0, fmt.Errorf("expected %s for field %d, found %v", want, count+1, f.in(v).Type())
+			}
+			if out, err = appendField(out, f.class, f.in(v), c.terminated(count)); err != nil {
+				return nil, 0, err
+			}
+			count++
+		}
+	}
+	return out, count, nil
+}
+
+func appendField(out []byte, c class, v reflect.Value, terminated bool) ([]byte, error) {
+	switch c {
+	case classString:
+		if v.Kind() == reflect.String {
+			out = appendString(out, v.String(), terminated)
+		} else {
+			out = appendString(out, v.Bytes(), terminated)
+		}
+	case classArray:
+		for i := range v.Len() {
+			out = hex.AppendEncode(out, []byte{byte(v.Index(i).Uint())})
+		}
+	case classInt:
+		out = appendInt(out, v)
+	case classBool:
+		out = strconv.AppendBool(out, v.Bool())
+	case classTime:
+		t := v.Convert(timeType).Interface().(time.Time).UTC()
+		if t.Year() < 0 || t.Year() > 9999 {
+			return nil, fmt.Errorf("expected a time in the years 0 to 9999, found %v", t)
+		}
+		out = t.AppendFormat(out, timeLayout)
+	}
+	if terminated {
+		out = append(out, terminator)
+	}
+	return out, nil
+}
+
+func appendString[S string | []byte](out []byte, s S, escaped bool) []byte {
+	if !escaped {
+		return append(out, s...)
+	}
+	for i := range len(s) {
+		if s[i] <= escape {
+			out = append(out, escape, s[i]+escapeOffset)
+		} else {
+			out = append(out, s[i])
+		}
+	}
+	return out
+}
+
+func appendInt(out []byte, v reflect.Value) []byte {
+	var n uint64
+	negative := v.CanInt() && v.Int() < 0
+	switch {
+	case negative:
+		n = negativeBase + uint64(v.Int())
+	case v.CanInt():
+		n = uint64(v.Int())
+	default:
+		n = v.Uint()
+	}
+	var digits [intWidth]byte
+	for i := intWidth - 1; i >= 0; i-- {
+		digits[i], n = '0'+byte(n%10), n/10
+	}
+	if negative {
+		digits[0] = '-'
+	}
+	return append(out, digits[:]...)
+}
+
+// split separates an index value from the row key that follows it in an entry.
+func (c keyCodec[T]) split(entry []byte) (value, rowKey []byte) {
+	rowKey = entry
+	for range c.fields {
+		_, rowKey, _ = bytes.Cut(rowKey, []byte{terminator})
+	}
+	return entry[:len(entry)-len(rowKey)], rowKey
+}
+
+// decode is the inverse of encode. It accepts only what encode produces.
+func (c keyCodec[T]) decode(data []byte) (T, error) {
+	var key, zero T
+	if s, ok := any(&key).(*string); ok && c.open {
+		*s = string(data)
+		return key, nil
+	}
+	rest := data
+	for i, f := range c.fields {
+		text := rest
+		if c.terminated(i) {
+			text, rest, _ = bytes.Cut(rest, []byte{terminator})
+		}
+		setField(f.in(reflect.ValueOf(&key).Elem()), f.class, text, c.terminated(i))
+	}
+	if again, err := c.encode("", key); err != nil || !bytes.Equal(again, data) {
+		return zero, errors.New("the key is not of type " + reflect.TypeFor[T]().String())
+	}
+	return key, nil
+}
+
+// setField parses a field. Invalid text and overflows leave a value with a different encoding,
+// which is how decode detects them.
+func setField(v reflect.Value, c class, text []byte, escaped bool) {
+	switch c {
+	case classString:
+		plain := make([]byte, 0, len(text))
+		for i := 0; i < len(text); i++ {
+			b := text[i]
+			if escaped && b == escape && i+1 < len(text) {
+				i++
+				b = text[i] - escapeOffset
+			}
+			plain = append(plain, b)
+		}
+		if v.Kind() == reflect.String {
+			v.SetString(string(plain))
+		} else {
+			v.SetBytes(plain)
+		}
+	case classArray:
+		plain, _ := hex.AppendDecode(nil, text)
+		copy(v.Bytes(), plain)
+	case classInt:
+		digits, negative := bytes.CutPrefix(text, []byte("-"))
+		n, _ := strconv.ParseUint(string(digits), 10, 64)
+		if negative {
+			n -= negativeBase
+		}
+		if v.CanInt() {
+			v.SetInt(int64(n))
+		} else {
+			v.SetUint(n)
+		}
+	case classBool:
+		v.SetBool(string(text) == "true")
+	case classTime:
+		t, _ := time.Parse(timeLayout, string(text))
+		v.Set(reflect.ValueOf(t).Convert(v.Type()))
+	}
+}

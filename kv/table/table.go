@@ -1,0 +1,226 @@
+package table
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// Table declares rows with keys of type K and values of type V. It is safe for concurrent use, with
+// any number of stores. Its row operations run in a transaction; On returns them for a store.
+type Table[K, V any] struct {
+	space *keyspace
+	keys  keyCodec[K]
+	codec Codec
+
+	mu sync.RWMutex
+	// indexes is only appended to.
+	indexes []*index[V]
+}
+
+// Options configure a table.
+type Options struct {
+	// Codec encodes the values. The default is MessagePack with field names, so a struct can gain
+	// and lose fields. A table's codec cannot change once it has rows.
+	Codec Codec
+}
+
+// PutOptions control when a row expires, together with its index entries. Set at most one field.
+// By default the row does not expire, even if it had a TTL before.
+type PutOptions struct {
+	// TTL deletes the row after this time, which is at least one second. The row gets a lease of its
+	// own, which is revoked when the row is replaced or deleted.
+	TTL time.Duration
+	// Lease deletes the row when this lease ends, for example that of a session.
+	Lease model.LeaseID
+	// KeepTTL leaves an existing row's TTL or lease as it is.
+	KeepTTL bool
+}
+
+// Row is a key and its value.
+type Row[K, V any] struct {
+	Key   K
+	Value V
+	// Revision is the revision of the row's last change, or 0 if the reading transaction made it.
+	Revision model.Revision
+}
+
+// New declares a table. It does not access a store. The name has 1 to 128 ASCII letters, digits,
+// '_', '-' or '.'. New panics if the name is invalid or K is not a key type (see the package's
+// documentation).
+func New[K, V any](name string) *Table[K, V] { return NewWith[K, V](name, Options{}) }
+
+// NewWith is New with options.
+func NewWith[K, V any](name string, opts Options) *Table[K, V] {
+	keys, err := newKeyCodec[K](true)
+	if err := errors.Join(checkName(name), err); err != nil {
+		panic(fmt.Sprintf("table %q: %v", name, err))
+	}
+	if opts.Codec == nil {
+		opts.Codec = msgpackCodec{}
+	}
+	return &Table[K, V]{space: newKeyspace(name), keys: keys, codec: opts.Codec}
+}
+
+// Get returns the value of a row. It fails with kv.ErrNotFound or a *DecodeError. The transaction
+// can continue after either.
+func (t *Table[K, V]) Get(tx *txn.Tx, key K) (value V, err error) {
+	storeKey, err := t.storeKey(key)
+	if err != nil {
+		return value, err
+	}
+	item, err := tx.Get(storeKey)
+	return t.found(key, storeKey, item.Value, err)
+}
+
+// Put creates or replaces a row and updates its index entries. If that fails, for example with
+// ErrDuplicate, the transaction fails with the error and writes nothing.
+func (t *Table[K, V]) Put(tx *txn.Tx, key K, value V) { t.PutWith(tx, key, value, PutOptions{}) }
+
+// PutWith is Put with options.
+func (t *Table[K, V]) PutWith(tx *txn.Tx, key K, value V, opts PutOptions) {
+	if err := t.put(tx, key, value, opts); err != nil {
+		tx.Fail(err)
+	}
+}
+
+// Create adds a row. It fails with ErrExists if the key is taken, and with ErrDuplicate if a value
+// of a unique index is. The transaction can continue after either.
+func (t *Table[K, V]) Create(tx *txn.Tx, key K, value V) error {
+	return t.CreateWith(tx, key, value, PutOptions{})
+}
+
+// CreateWith is Create with options.
+func (t *Table[K, V]) CreateWith(tx *txn.Tx, key K, value V, opts PutOptions) error {
+	storeKey, err := t.storeKey(key)
+	if err != nil {
+		return err
+	}
+	if _, exists, err := (inTx{tx}).get(storeKey); err != nil {
+		return err
+	} else if exists {
+		return &rowError{storeKey, ErrExists}
+	}
+	return t.put(tx, key, value, opts)
+}
+
+// Delete removes a row and its index entries. Deleting a missing row is not an error. Any other
+// failure fails the transaction.
+func (t *Table[K, V]) Delete(tx *txn.Tx, key K) {
+	if err := t.delete(tx, key); err != nil {
+		tx.Fail(err)
+	}
+}
+
+// All yields all values in key order, as Query.Rows does.
+func (t *Table[K, V]) All(ctx context.Context, db model.DB) iter.Seq2[V, error] {
+	return valuesOf(t.Query().Rows(ctx, db))
+}
+
+// On returns the table's row operations on a store, client or session.
+func (t *Table[K, V]) On(db model.DB) Bound[K, V] { return Bound[K, V]{t, db} }
+
+// Bound is a table on one store. Each write is a transaction of its own, with the guarantees and
+// errors of kv.Update.
+type Bound[K, V any] struct {
+	table *Table[K, V]
+	db    model.DB
+}
+
+// Get returns the value of a row, with one linearizable read. It fails with kv.ErrNotFound or a
+// *DecodeError.
+func (b Bound[K, V]) Get(ctx context.Context, key K) (value V, err error) {
+	storeKey, err := b.table.storeKey(key)
+	if err != nil {
+		return value, err
+	}
+	item, err := b.db.Get(ctx, storeKey)
+	return b.table.found(key, storeKey, item.Value, err)
+}
+
+// Put creates or replaces a row. See Table.Put.
+func (b Bound[K, V]) Put(ctx context.Context, key K, value V) error {
+	return b.PutWith(ctx, key, value, PutOptions{})
+}
+
+// PutWith is Put with options.
+func (b Bound[K, V]) PutWith(ctx context.Context, key K, value V, opts PutOptions) error {
+	return txn.Update(ctx, b.db, func(tx *txn.Tx) error { return b.table.put(tx, key, value, opts) })
+}
+
+// Create adds a row, or fails with ErrExists. See Table.Create.
+func (b Bound[K, V]) Create(ctx context.Context, key K, value V) error {
+	return b.CreateWith(ctx, key, value, PutOptions{})
+}
+
+// CreateWith is Create with options.
+func (b Bound[K, V]) CreateWith(ctx context.Context, key K, value V, opts PutOptions) error {
+	return txn.Update(ctx, b.db, func(tx *txn.Tx) error { return b.table.CreateWith(tx, key, value, opts) })
+}
+
+// Delete removes a row. Deleting a missing row is not an error.
+func (b Bound[K, V]) Delete(ctx context.Context, key K) error {
+	return txn.Update(ctx, b.db, func(tx *txn.Tx) error { return b.table.delete(tx, key) })
+}
+
+func (t *Table[K, V]) storeKey(key K) ([]byte, error) {
+	storeKey, err := t.keys.encode(t.space.rows, key)
+	if err != nil {
+		return nil, t.space.invalid("key", err)
+	}
+	return storeKey, nil
+}
+
+// found returns the result of a get that returned data and err.
+func (t *Table[K, V]) found(key K, storeKey, data []byte, err error) (zero V, _ error) {
+	if err != nil {
+		return zero, &rowError{storeKey, err}
+	}
+	value, err := t.decodeValue(data)
+	if err != nil {
+		return zero, &DecodeError{StoreKey: storeKey, Key: key, Err: err}
+	}
+	return value, nil
+}
+
+func (t *Table[K, V]) decodeValue(data []byte) (zero V, _ error) {
+	var value V
+	if err := t.codec.Unmarshal(data, &value); err != nil {
+		return zero, err
+	}
+	return value, nil
+}
+
+// decodeKey returns the key of a row in the store.
+func (t *Table[K, V]) decodeKey(storeKey []byte) (K, error) {
+	key, err := t.keys.decode(storeKey[len(t.space.rows):])
+	if err != nil {
+		return key, &DecodeError{StoreKey: storeKey, Err: err}
+	}
+	return key, nil
+}
+
+// decodeRow returns as much of a row as it can decode.
+func (t *Table[K, V]) decodeRow(item model.Item) (row Row[K, V], err error) {
+	row.Revision = item.ModRevision
+	if row.Key, err = t.decodeKey(item.Key); err == nil {
+		row.Value, err = t.found(row.Key, item.Key, item.Value, nil)
+	}
+	return row, err
+}
+
+func valuesOf[K, V any](rows iter.Seq2[Row[K, V], error]) iter.Seq2[V, error] {
+	return func(yield func(V, error) bool) {
+		for row, err := range rows {
+			if !yield(row.Value, err) {
+				return
+			}
+		}
+	}
+}
