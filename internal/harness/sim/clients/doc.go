@@ -22,6 +22,10 @@
 //   - At most one live session holds a lock or leads an election. Tokens rise, a fenced write succeeds
 //     only for the holder, and every waiter gets its turn.
 //
+// A second test runs clients of package kv/table under the same faults, while indexes are dropped
+// and built. At every revision a ready index must equal its table, and every query must return the
+// rows of one recent revision.
+//
 // The seed decides the faults and the clients' choices, but not the order in which goroutines run.
 // To repeat a failure, run its seed with -count 20.
 package clients

@@ -33,7 +33,10 @@ const (
 	recoveryTime = 60 * time.Second
 )
 
-func TestClientsUnderFaults(t *testing.T) {
+func TestClientsUnderFaults(t *testing.T) { runSeeds(t, (*run).startClients, situations) }
+
+// runSeeds simulates the clients that start creates, for each seed that the flags select.
+func runSeeds(t *testing.T, start func(*run), situations []string) {
 	first, count := *firstSeed, *seedCount
 	if first == 0 {
 		first = 1 + rand.Uint64N(1e9)
@@ -45,8 +48,9 @@ func TestClientsUnderFaults(t *testing.T) {
 	}
 	reached := &counters{counts: map[string]int{}}
 	for seed := first; seed < first+uint64(count); seed++ {
-		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed, reached) }) {
-			t.Fatalf("replay: go test ./internal/harness/sim/clients -seed %d -seeds 1 -count 20 -failfast", seed)
+		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed, start, reached) }) {
+			t.Fatalf("replay: go test ./internal/harness/sim/clients -run %s -seed %d -seeds 1 -count 20 -failfast",
+				t.Name(), seed)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(reached.counts)) {
@@ -104,7 +108,7 @@ type run struct {
 	failures int
 }
 
-func runSeed(t *testing.T, seed uint64, reached *counters) {
+func runSeed(t *testing.T, seed uint64, start func(*run), reached *counters) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	synctest.Test(t, func(t *testing.T) {
 		r := &run{t: t, seed: seed, began: time.Now(), reached: reached, random: random}
@@ -112,7 +116,7 @@ func runSeed(t *testing.T, seed uint64, reached *counters) {
 		r.cluster = kvtest.NewWith(t, len(r.disks), opts)
 		r.pending = map[string]bool{}
 		r.history = newHistory(r)
-		r.simulate()
+		r.simulate(start)
 	})
 }
 
@@ -137,16 +141,20 @@ func (r *run) configure(i int, opts *kv.HostOptions) {
 // boundedDisk is the disk of a node. A capacity of 0 is no bound.
 type boundedDisk interface{ SetCapacity(bytes uint64) }
 
-func (r *run) simulate() {
+func (r *run) startClients() {
+	r.startWriters()
+	r.startStreams()
+	r.startLockers()
+}
+
+func (r *run) simulate(start func(*run)) {
 	defer r.history.record()()
 	ctx, stop := context.WithCancel(r.t.Context())
 	defer r.actors.Wait()
 	defer stop()
 	r.ctx = ctx
 	r.enableLeases()
-	r.startWriters()
-	r.startStreams()
-	r.startLockers()
+	start(r)
 	r.injectFaults()
 	r.awaitProgress()
 	stop()

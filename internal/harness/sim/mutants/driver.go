@@ -167,6 +167,10 @@ var drivers = []driver{
 		name: "clients", dir: "internal/harness/sim/clients", module: ".", first: from(3),
 		args: func(n int) []string { return seeds("^TestClientsUnderFaults$", "seed", "seeds", n, 3) },
 	},
+	{
+		name: "tables", dir: "internal/harness/sim/clients", module: ".", first: from(2),
+		args: func(n int) []string { return seeds("^TestTablesUnderFaults$", "seed", "seeds", n, 2) },
+	},
 	everyOrder("btree", "statemachine/btree"),
 	everyOrder("pebble", "statemachine/pebble"),
 	everyOrder("rpc", "internal/wire/rpc"),

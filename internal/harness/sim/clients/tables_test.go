@@ -1,0 +1,278 @@
+package clients
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/table"
+)
+
+// person is a row of the table "people".
+type person struct {
+	// ID differs for every write.
+	ID          uint64
+	City, Email string
+	Tags        []string
+}
+
+// personIndexes are the functions of the table's indexes. "email" is unique.
+var personIndexes = map[string]func(person) []string{
+	"city":  func(p person) []string { return []string{p.City} },
+	"email": func(p person) []string { return []string{p.Email} },
+	"tag":   func(p person) []string { return p.Tags },
+}
+
+// people is the table as one program declares it.
+type people struct {
+	*table.Table[string, person]
+	indexes map[string]*table.Secondary[string, string, person]
+}
+
+func declarePeople(indexes ...string) people {
+	p := people{table.New[string, person]("people"), map[string]*table.Secondary[string, string, person]{}}
+	for _, name := range indexes {
+		declare := table.MultiIndex[string, string, person]
+		if name == "email" {
+			declare = table.UniqueMultiIndex[string, string, person]
+		}
+		p.indexes[name] = declare(p.Table, name, personIndexes[name])
+	}
+	return p
+}
+
+func TestTablesUnderFaults(t *testing.T) { runSeeds(t, (*run).startTables, tableSituations) }
+
+// tableSituations must occur in a long test.
+var tableSituations = []string{
+	"index built", "row written during a build", "row with a TTL removed", "duplicate refused",
+	"duplicate found by a build", "outdated writer refused", "index queried",
+}
+
+// startTables starts clients that write and query a table while its indexes are dropped and built.
+func (r *run) startTables() {
+	// Range reads in transactions need format 5, and raising it needs all nodes.
+	if err := r.cluster.Store(0).RaiseFormat(r.ctx, kvmachine.FormatCounts); err != nil {
+		r.t.Fatalf("seed %d: %v", r.seed, err)
+	}
+	var queries []indexQuery // guarded by r.mu
+	for i := range 3 {
+		program := declarePeople("city", "email", "tag")
+		r.start(fmt.Sprint("table writer ", i), func(a *actor) { a.writePeople(program) })
+	}
+	outdated, current := declarePeople("city", "email"), declarePeople("city", "email", "tag")
+	r.start("outdated table writer", func(a *actor) { a.writePeople(outdated) })
+	for i := range 2 {
+		r.start(fmt.Sprint("index builder ", i), func(a *actor) { a.buildIndex(current) })
+	}
+	r.start("index reader", func(a *actor) {
+		if q, ok := a.queryIndex(current); ok {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			queries = append(queries, q)
+		}
+	})
+	r.atEnd(func() { r.checkTable(queries) })
+}
+
+func (a *actor) writePeople(p people) {
+	ctx, cancel := a.callContext()
+	defer cancel()
+	err := client.Update(ctx, a.client, func(tx *client.Tx) error {
+		for range 1 + a.random.IntN(2) {
+			key := fmt.Sprint("p", a.random.IntN(12))
+			row := person{ID: a.random.Uint64(), City: pick(a.random, "a", "b"), Email: fmt.Sprint("e", a.random.IntN(30))}
+			for range a.random.IntN(3) {
+				row.Tags = append(row.Tags, pick(a.random, "a", "b", "c"))
+			}
+			switch a.random.IntN(8) {
+			case 0:
+				p.Delete(tx, key)
+			case 1:
+				if err := p.Create(tx, key, row); !errors.Is(err, table.ErrExists) {
+					tx.Fail(err)
+				}
+			case 2:
+				p.PutWith(tx, key, row, table.PutOptions{TTL: time.Second})
+			case 3:
+				p.PutWith(tx, key, row, table.PutOptions{KeepTTL: true})
+			default:
+				p.Put(tx, key, row)
+			}
+		}
+		return nil
+	})
+	switch {
+	case err == nil:
+		a.progressed()
+	case errors.Is(err, table.ErrDuplicate):
+		a.reached.add("duplicate refused")
+	case errors.Is(err, table.ErrIndexMismatch) && p.indexes["tag"] == nil:
+		a.reached.add("outdated writer refused")
+		a.progressed()
+	case errors.Is(err, table.ErrIndexMismatch):
+		a.failf("%s declares all indexes: %v", a.name, err)
+	}
+}
+
+// buildIndex sometimes drops an index, and then builds one, which the other builder may do too.
+func (a *actor) buildIndex(p people) {
+	ctx, cancel := a.callContext()
+	defer cancel()
+	if !a.isCalm() && a.random.IntN(3) == 0 {
+		_ = p.DropIndex(ctx, a.client, pick(a.random, "email", "tag")) // The check accepts either outcome.
+		a.pause(time.Second)
+	}
+	opts := table.BuildOptions{BatchRows: 1 + a.random.IntN(4), Progress: func(int) { a.pause(50 * time.Millisecond) }}
+	err := p.indexes[pick(a.random, "city", "email", "email", "tag", "tag")].BuildWith(ctx, a.client, opts)
+	if duplicate, ok := errors.AsType[*table.DuplicateError](err); ok {
+		a.reached.add("duplicate found by a build")
+		_ = p.On(a.client).Delete(ctx, duplicate.Key.(string)) // If it fails, the next build reports it again.
+	}
+	if err == nil {
+		a.progressed()
+	}
+}
+
+// indexQuery is the result of a query that began after a revision was committed.
+type indexQuery struct {
+	index, value string
+	after        model.Revision
+	ids          []uint64
+}
+
+func (a *actor) queryIndex(p people) (indexQuery, bool) {
+	ctx, cancel := a.callContext()
+	defer cancel()
+	q := indexQuery{index: pick(a.random, "city", "tag"), value: pick(a.random, "a", "b"), after: a.history.revision()}
+	for row, err := range p.indexes[q.index].All(ctx, a.client, q.value) {
+		if errors.Is(err, table.ErrIndexMismatch) {
+			a.failf("%s: %v", a.name, err)
+		}
+		if err != nil {
+			return q, false
+		}
+		q.ids = append(q.ids, row.ID)
+	}
+	a.reached.add("index queried")
+	a.progressed()
+	return q, true
+}
+
+// tableState is the table at one revision. It is decoded as docs/format.md describes, without
+// package table.
+type tableState struct {
+	items   map[string]model.Item
+	rows    map[string]person
+	indexes map[string]catalogIndex
+}
+
+type catalogIndex struct {
+	State      string
+	Generation int
+}
+
+// checkTable checks the indexes at every revision, and that each query saw one of these revisions.
+func (r *run) checkTable(queries []indexQuery) {
+	s := tableState{items: map[string]model.Item{}, rows: map[string]person{}}
+	for revision := range r.history.revision() + 1 {
+		if revision > 0 {
+			if err := s.apply(r.history.changes(revision, revision+1), r.reached); err != nil {
+				r.failf("revision %d: %v", revision, err)
+			}
+		}
+		for name := range s.indexes {
+			if err := s.checkIndex(name); err != nil {
+				r.failf("revision %d: index %s: %v", revision, name, err)
+			}
+		}
+		queries = slices.DeleteFunc(queries, func(q indexQuery) bool {
+			return q.after <= revision && slices.Equal(q.ids, s.find(q.index, q.value))
+		})
+	}
+	for _, q := range queries {
+		r.failf("no revision from %d on has the rows %v for %s=%s", q.after, q.ids, q.index, q.value)
+	}
+}
+
+func (s *tableState) apply(events []model.Event, reached *counters) (err error) {
+	for _, e := range events {
+		key := string(e.Item.Key)
+		if s.items[key] = e.Item; e.Deleted {
+			delete(s.items, key)
+		}
+		switch rowKey, isRow := strings.CutPrefix(key, "people/row/"); {
+		case isRow && e.Deleted:
+			if delete(s.rows, rowKey); e.Previous.Lease != 0 {
+				reached.add("row with a TTL removed")
+			}
+		case isRow:
+			var row person
+			err = errors.Join(err, msgpack.Unmarshal(e.Item.Value, &row))
+			if s.rows[rowKey] = row; s.indexes["tag"].State == "building" {
+				reached.add("row written during a build")
+			}
+		case key == "people/catalog":
+			var catalog struct{ Indexes map[string]catalogIndex }
+			err = errors.Join(err, json.Unmarshal(e.Item.Value, &catalog))
+			for name, index := range catalog.Indexes {
+				if index.State == "ready" && s.indexes[name].State == "building" {
+					reached.add("index built")
+				}
+			}
+			s.indexes = catalog.Indexes
+		}
+	}
+	return err
+}
+
+// checkIndex checks that a ready index equals the table, and that one being built is a part of it.
+func (s *tableState) checkIndex(name string) error {
+	index := s.indexes[name]
+	if index.State == "unbuilt" {
+		return nil
+	}
+	prefix := fmt.Sprintf("people/index/%s/%d/value/", name, index.Generation)
+	expected, owners := map[string]model.LeaseID{}, map[string]string{}
+	for key, row := range s.rows {
+		for _, value := range personIndexes[name](row) {
+			entry := prefix + value + " " + key
+			expected[entry] = s.items["people/row/"+key].Lease
+			_, present := s.items[entry]
+			switch {
+			case !present && index.State == "ready":
+				return fmt.Errorf("entry %q is missing", entry)
+			case present && name == "email" && owners[value] != "":
+				return fmt.Errorf("rows %s and %s both have %s", key, owners[value], value)
+			case present:
+				owners[value] = key
+			}
+		}
+	}
+	for key, item := range s.items {
+		if lease, ok := expected[key]; strings.HasPrefix(key, prefix) && (!ok || lease != item.Lease) {
+			return fmt.Errorf("entry %q has no row with its value and its lease", key)
+		}
+	}
+	return nil
+}
+
+// find returns the IDs of the rows that have a value, in key order.
+func (s *tableState) find(index, value string) (ids []uint64) {
+	for _, key := range slices.Sorted(maps.Keys(s.rows)) {
+		if slices.Contains(personIndexes[index](s.rows[key]), value) {
+			ids = append(ids, s.rows[key].ID)
+		}
+	}
+	return ids
+}
