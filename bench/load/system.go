@@ -180,6 +180,13 @@ const (
 	// ReadModifyWrite is a Get and then a Put of the same key. No system implements it: Run does it in
 	// two calls. [Key, Value]
 	ReadModifyWrite Kind = "read-modify-write"
+	// RowPut puts a struct that contains Value into a typed table. [Key, Value]
+	RowPut Kind = "row-put"
+	// RowGet reads such a row through the table. RowGetRaw reads only its bytes, and RowGetDecode
+	// then decodes them itself. [Key]
+	RowGet       Kind = "row-get"
+	RowGetRaw    Kind = "row-get-raw"
+	RowGetDecode Kind = "row-get-decode"
 	// Append appends Value to a log durably. [Value]
 	Append Kind = "append"
 	// AppendLeader is Append, and done as soon as the leader has flushed the entry. [Value]

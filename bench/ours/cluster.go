@@ -217,6 +217,14 @@ func (c *cluster) Do(ctx context.Context, op *load.Op) (load.Done, error) {
 		}
 		return c.sessions.do(ctx, s, op)
 	}
+	switch op.Kind {
+	case load.RowPut, load.RowGet, load.RowGetRaw, load.RowGetDecode:
+		s, err := c.calls.store(ctx, op.Worker)
+		if err != nil {
+			return load.Done{}, err
+		}
+		return doRow(ctx, s, op)
+	}
 	return c.calls.Do(ctx, op)
 }
 

@@ -14,7 +14,7 @@ import (
 
 // store is what services coordinate by, in the program or remote.
 type store interface {
-	coord.Store
+	kv.DB
 	KeepAliveAll(ctx context.Context, ids ...kv.LeaseID) (missing []kv.LeaseID, err error)
 }
 

@@ -1,6 +1,7 @@
 package suite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,8 +33,8 @@ func (c *cell) preload(ctx context.Context, cluster load.Cluster, t *traffic, p 
 		return err
 	}
 	f := filler{cluster: cluster, log: c.work.setup.Log, keys: t.keys, groups: t.groups, valueBytes: t.valueBytes, seed: c.Seed}
-	f.batch = 1
-	if info := c.system.Info(); t.keys >= manyToFill && !f.log && info.Can(c.Shape, load.Txn) {
+	f.batch, f.kind = 1, c.work.preloadKind
+	if info := c.system.Info(); t.keys >= manyToFill && !f.log && f.kind == "" && info.Can(c.Shape, load.Txn) {
 		f.batch = fillBatch
 	}
 	return f.fill(ctx)
@@ -43,7 +44,8 @@ func (c *cell) preload(ctx context.Context, cluster load.Cluster, t *traffic, p 
 type filler struct {
 	cluster       load.Cluster
 	log           bool
-	first, keys   uint64 // numbers [first, first+keys)
+	kind          load.Kind // of a single write, by default load.Put
+	first, keys   uint64    // numbers [first, first+keys)
 	groups, batch int
 	valueBytes    int
 	lease         load.Lease // of all keys
@@ -109,7 +111,7 @@ func (f *filler) prepare(op *load.Op, number, n uint64) {
 	case f.log:
 		op.Kind = load.Append
 	case f.batch == 1:
-		op.Kind, op.Key = load.Put, load.AppendKey(op.Key[:0], number)
+		op.Kind, op.Key = cmp.Or(f.kind, load.Put), load.AppendKey(op.Key[:0], number)
 	default:
 		op.Kind, op.Keys = load.Txn, op.Keys[:0]
 		for i := range n {

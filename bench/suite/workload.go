@@ -22,6 +22,8 @@ type workload struct {
 	// the number of entries.
 	keys    uint64
 	preload bool
+	// preloadKind is the operation that writes a key beforehand, by default load.Put.
+	preloadKind load.Kind
 	// valueBytes is the size of values and entries.
 	valueBytes int
 	// setup has what the cluster is to be started as, beside its shape.
@@ -112,6 +114,7 @@ func describe(name, title, about string, axis report.Axis, shows report.Figure) 
 func workloads() []workload {
 	all := writes()
 	all = append(all, reads()...)
+	all = append(all, tables()...)
 	all = append(all, logs()...)
 	all = append(all, coordination()...)
 	all = append(all, stores()...)
