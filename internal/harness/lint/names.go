@@ -143,7 +143,7 @@ var (
 	// goFile matches a Go file with its directory on a page.
 	goFile = regexp.MustCompile(`(?:^|[\s(\x60*])((?:[\w.-]+/)+[\w-]+\.go)\b`)
 	// link matches a relative link on a page.
-	link = regexp.MustCompile(`\]\(([^)\s:#]+)(?:#[^)\s]*)?\)`)
+	link = regexp.MustCompile(`\]\(([^)\s:#"]+)(?:#[^)\s]*)?\)`) // not New[K, V]("name")
 )
 
 // PageNames finds what the pages (README.md and docs, down to the decisions) name and does not
