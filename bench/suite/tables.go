@@ -20,6 +20,6 @@ func tables() []workload {
 	return []workload{
 		get("table-get", "Typed get", "Linearizable reads through package table.", load.RowGet),
 		get("table-get-raw", "Raw get of a row", "Linearizable reads of the rows' bytes.", load.RowGetRaw),
-		get("table-get-decode", "Raw get and decoding", "Raw reads, each followed by msgpack.Unmarshal.", load.RowGetDecode),
+		get("table-get-decode", "Raw get and decoding", "Raw reads with msgpack.Unmarshal.", load.RowGetDecode),
 	}
 }

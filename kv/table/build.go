@@ -44,7 +44,8 @@ func (x *Secondary[I, K, V]) Build(ctx context.Context, db model.DB) error {
 // BuildWith is Build with options.
 func (x *Secondary[I, K, V]) BuildWith(ctx context.Context, db model.DB, opts BuildOptions) error {
 	if opts.BatchRows < 0 || opts.BatchRows > maxBatchRows {
-		return x.table.space.invalid("BatchRows", fmt.Errorf("expected 0 to %d, found %d", maxBatchRows, opts.BatchRows))
+		problem := fmt.Errorf("expected 0 to %d, found %d", maxBatchRows, opts.BatchRows)
+		return x.table.space.invalid("BatchRows", problem)
 	}
 	if opts.BatchRows == 0 {
 		opts.BatchRows = defaultBatchRows
@@ -280,7 +281,8 @@ func (x *Secondary[I, K, V]) Verify(ctx context.Context, db model.DB) error {
 	}
 	found, err := from.count(model.RangeOptions{Prefix: []byte(keys.entries())})
 	if err == nil && found != expected {
-		err = s.indexError(x.index.name, ErrIndexMismatch, "expected %d entries, found %d; call Rebuild", expected, found)
+		err = s.indexError(x.index.name, ErrIndexMismatch,
+			"expected %d entries, found %d; call Rebuild", expected, found)
 	}
 	return err
 }

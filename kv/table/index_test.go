@@ -59,7 +59,8 @@ func TestUniqueIndex(t *testing.T) {
 
 		var duplicate *table.DuplicateError
 		require.ErrorAs(t, on.Put(ctx, "bob", user{Email: "a"}), &duplicate)
-		require.Equal(t, table.DuplicateError{Table: "users", Index: "email", Value: "a", Key: "bob", Other: "ann"}, *duplicate)
+		want := table.DuplicateError{Table: "users", Index: "email", Value: "a", Key: "bob", Other: "ann"}
+		require.Equal(t, want, *duplicate)
 		require.NoError(t, kv.Update(ctx, db, func(tx *kv.Tx) error {
 			require.ErrorIs(t, users.Create(tx, "cy", user{Email: "c", Tags: []string{"z"}}), table.ErrDuplicate)
 			users.Delete(tx, "ann")
@@ -120,7 +121,10 @@ func TestBuildResumes(t *testing.T) {
 		byCity := table.Index(users, "city", city)
 		var reported []int
 		first, crash := context.WithCancel(ctx)
-		opts := table.BuildOptions{BatchRows: 4, Progress: func(rows int) { reported = append(reported, rows); crash() }}
+		opts := table.BuildOptions{BatchRows: 4, Progress: func(rows int) {
+			reported = append(reported, rows)
+			crash()
+		}}
 		require.ErrorIs(t, byCity.BuildWith(first, store, opts), context.Canceled)
 		_, err := byCity.Query().First(ctx, store)
 		require.ErrorIs(t, err, table.ErrNotBuilt)
@@ -146,7 +150,8 @@ func TestConcurrentBuilds(t *testing.T) {
 		for i := range errs {
 			replicas.Go(func() {
 				byEmail := table.UniqueIndex(newUsers(), "email", email)
-				errs[i] = errors.Join(byEmail.BuildWith(ctx, store, table.BuildOptions{BatchRows: 4}), byEmail.Verify(ctx, store))
+				err := byEmail.BuildWith(ctx, store, table.BuildOptions{BatchRows: 4})
+				errs[i] = errors.Join(err, byEmail.Verify(ctx, store))
 			})
 		}
 		replicas.Wait()
@@ -226,8 +231,9 @@ func TestChangedIndexIsDetectedAndRebuilt(t *testing.T) {
 		require.ErrorIs(t, byCity.Verify(ctx, store), table.ErrIndexMismatch)
 		require.NoError(t, users.On(store).Put(ctx, "u00", moved{"Rome"}))
 		require.NoError(t, users.On(store).Delete(ctx, "u01"))
-		require.Equal(t, map[string]string{"users/index/city/1/value/Oslo u02": "", "users/index/city/1/value/Rome u00": ""},
-			dump(t, store, "users/index/city/1/value/"), "writes remove the entries of the old function")
+		const entries = "users/index/city/1/value/"
+		require.Equal(t, map[string]string{entries + "Oslo u02": "", entries + "Rome u00": ""},
+			dump(t, store, entries), "writes remove the entries of the old function")
 		require.NoError(t, byCity.Rebuild(ctx, store))
 		require.NoError(t, byCity.Verify(ctx, store))
 

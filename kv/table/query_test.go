@@ -62,7 +62,9 @@ func checkQuery[S any](t *testing.T, db kv.DB, q table.Query[S, cell, cell], wan
 }
 
 func TestQueriesSelectRowsInOrder(t *testing.T) {
-	all := []cell{{"", 0, ""}, {"a", -5, "x"}, {"a", 2, "x"}, {"a", 2, "xy"}, {"a", 10, "\xff"}, {"a b", 1, ""}, {"b", 1, ""}}
+	all := []cell{
+		{"", 0, ""}, {"a", -5, "x"}, {"a", 2, "x"}, {"a", 2, "xy"}, {"a", 10, "\xff"}, {"a b", 1, ""}, {"b", 1, ""},
+	}
 	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
 		cells := table.New[cell, cell]("cells")
 		byValue := table.Index(cells, "value", func(c cell) cell { return c })

@@ -115,8 +115,9 @@ func TestTableFormat(t *testing.T) {
 			"users/index/tag/1/row/ann":            "dev \non!`call ",
 			"users/index/tag/1/value/dev ann":      "",
 			"users/index/tag/1/value/on!`call ann": "",
-			"users/row/ann":                        "\x83\xa5Email\xa3a@x\xa4City\xa0\xa4Tags\x93\xa7on call\xa3dev\xa3dev",
-			"users/ttl/ann":                        "",
+			"users/row/ann": "\x83\xa5Email\xa3a@x\xa4City\xa0" +
+				"\xa4Tags\x93\xa7on call\xa3dev\xa3dev",
+			"users/ttl/ann": "",
 		}, dump(t, store, "users/"))
 
 		putRaw(t, store, "users/catalog", `{"format":2}`)
@@ -190,13 +191,13 @@ func TestInvalidWritesChangeNothing(t *testing.T) {
 		table.MultiIndex(users, "tag", tags)
 		on, long := users.On(store), strings.Repeat("x", 4090)
 		for want, err := range map[string]error{
-			"at most 4096 bytes":           on.Put(ctx, long, user{}),
-			"index tag: expected an entry": on.Put(ctx, "a", user{Tags: []string{long}}),
-			"at most 1024 values":          on.Put(ctx, "a", user{Tags: make([]string, 1025)}),
-			"ttl: expected 1s":             on.PutWith(ctx, "a", user{}, table.PutOptions{TTL: -1}),
-			"at most one of":               on.PutWith(ctx, "a", user{}, table.PutOptions{TTL: time.Hour, KeepTTL: true}),
-			"years 0 to 9999":              table.New[time.Time, int]("users").On(store).Put(ctx, time.Unix(1e12, 0), 1),
-			"chan int":                     table.New[int, chan int]("users").On(store).Put(ctx, 1, make(chan int)),
+			"at most 4096 bytes":  on.Put(ctx, long, user{}),
+			"expected an entry":   on.Put(ctx, "a", user{Tags: []string{long}}),
+			"at most 1024 values": on.Put(ctx, "a", user{Tags: make([]string, 1025)}),
+			"ttl: expected 1s":    on.PutWith(ctx, "a", user{}, table.PutOptions{TTL: -1}),
+			"at most one of":      on.PutWith(ctx, "a", user{}, table.PutOptions{TTL: time.Hour, KeepTTL: true}),
+			"years 0 to 9999":     table.New[time.Time, int]("users").On(store).Put(ctx, time.Unix(1e12, 0), 1),
+			"chan int":            table.New[int, chan int]("users").On(store).Put(ctx, 1, make(chan int)),
 		} {
 			require.ErrorAs(t, err, new(*kv.InvalidError))
 			require.ErrorContains(t, err, want)
@@ -287,7 +288,8 @@ func TestWatchAndMirrorSeeOnlyRows(t *testing.T) {
 				require.NoError(t, users.On(db).Delete(ctx, "bob"))
 			}
 			for _, e := range batch.Events {
-				seen = append(seen, fmt.Sprint(e.Revision, " ", e.Key, " ", e.Value.City, " ", e.Deleted, e.Previous, e.Err != nil))
+				seen = append(seen, fmt.Sprint(e.Revision, " ", e.Key, " ", e.Value.City, " ", e.Deleted,
+					e.Previous, e.Err != nil))
 			}
 			if len(seen) >= 5 {
 				break

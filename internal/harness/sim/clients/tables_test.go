@@ -91,7 +91,8 @@ func (a *actor) writePeople(p people) {
 	err := client.Update(ctx, a.client, func(tx *client.Tx) error {
 		for range 1 + a.random.IntN(2) {
 			key := fmt.Sprint("p", a.random.IntN(12))
-			row := person{ID: a.random.Uint64(), City: pick(a.random, "a", "b"), Email: fmt.Sprint("e", a.random.IntN(30))}
+			row := person{ID: a.random.Uint64(), City: pick(a.random, "a", "b")}
+			row.Email = fmt.Sprint("e", a.random.IntN(30))
 			for range a.random.IntN(3) {
 				row.Tags = append(row.Tags, pick(a.random, "a", "b", "c"))
 			}
