@@ -14,6 +14,8 @@ type Room struct {
 	Dir string
 	// Ours are the rooms that this one may import; its own packages it always may.
 	Ours []string
+	// Tests are further rooms that only its tests may import.
+	Tests []string
 	// Theirs are the modules outside the standard library that it may import, by prefix of the import
 	// path.
 	Theirs []string
@@ -57,7 +59,7 @@ var Rooms = []Room{
 		Theirs: []string{"go.etcd.io/bbolt", "go.etcd.io/etcd/api/v3", "google.golang.org/grpc", "google.golang.org/protobuf"}},
 	{Dir: "kv/watch", Ours: []string{"kv/model", "statemachine"}},
 	{Dir: "kv/table", Ours: []string{"kv/mirror", "kv/model", "kv/txn", "internal/msgpackscan", "internal/paging"},
-		Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
+		Tests: []string{"kv", "kv/coord"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
 	{Dir: "kv/txn", Ours: []string{"kv/model", "internal/once"}},
 	{Dir: "kv/coord", Ours: []string{"internal/once", "kv/model", "internal/clock", "internal/fault", "internal/lockqueue", "internal/paging", "internal/session"}},
 	{Dir: "kv/server", Ours: []string{"internal/budget", "internal/errcode", "internal/fault", "internal/monitor", "internal/service",
@@ -177,6 +179,8 @@ func (t *Tree) refuses(room *Room, test bool, dir, imported string) string {
 	case other == nil:
 		return fmt.Sprintf("imports %s, which belongs to no room", target)
 	case test && (isKit(target) || slices.Contains(ForTests.Ours, other.Dir) || slices.Contains(room.below(), other.Dir)):
+		return ""
+	case test && slices.Contains(room.Tests, other.Dir):
 		return ""
 	case isKit(target) && !test && !room.Closed:
 		return fmt.Sprintf("imports the conformance kit %s; only tests may", target)
