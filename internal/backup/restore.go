@@ -9,21 +9,9 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
-	"github.com/ledgerkv/ledgerkv/internal/paging"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
-
-// Store is where a backup is restored: a *kv.Store or a *model.Client.
-type Store interface {
-	paging.Store
-	// Get reads a key.
-	Get(ctx context.Context, key []byte) (model.Item, error)
-	// Put sets a key.
-	Put(ctx context.Context, key, value []byte) (model.Revision, error)
-	// Txn carries a transaction out.
-	Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error)
-}
 
 // Options are the settings of a restore.
 type Options struct {
@@ -54,7 +42,7 @@ type Restored struct {
 }
 
 // Restore checks the whole backup that in has, then puts its items into the store.
-func Restore(ctx context.Context, store Store, in io.Reader, opts Options) (Restored, error) {
+func Restore(ctx context.Context, store model.DB, in io.Reader, opts Options) (Restored, error) {
 	s, err := newSource(in, opts.Name)
 	if err != nil {
 		return Restored{}, err
@@ -83,7 +71,7 @@ const (
 
 // restore is a restore under way.
 type restore struct {
-	store Store
+	store model.DB
 	opts  Options
 	// next are the operations that are put together, bytes the length of their keys and values.
 	next  []model.Op

@@ -18,14 +18,8 @@ import (
 
 // This file has the code of docs/testing-your-service.md.
 
-// Store is what the service needs. Both *kv.Store and *client.Client implement it.
-type Store interface {
-	Get(ctx context.Context, key []byte) (kv.Item, error)
-	CompareAndSwap(ctx context.Context, key []byte, expected kv.Revision, value []byte) (kv.SwapResult, error)
-}
-
 // NextID returns a number that it has never returned before.
-func NextID(ctx context.Context, store Store) (int, error) {
+func NextID(ctx context.Context, store kv.DB) (int, error) {
 	for key := []byte("last-id"); ; {
 		item, err := store.Get(ctx, key)
 		if err != nil && !errors.Is(err, kv.ErrNotFound) {
@@ -85,7 +79,7 @@ func TestALostAnswerIsUncertain(t *testing.T) {
 }
 
 // drawIDs returns a workload that fails the test if IDs don't rise, and counts them.
-func drawIDs(t *testing.T, store Store, drawn *atomic.Int64) func(context.Context) {
+func drawIDs(t *testing.T, store kv.DB, drawn *atomic.Int64) func(context.Context) {
 	last := 0
 	return func(ctx context.Context) {
 		id, err := NextID(ctx, store)
