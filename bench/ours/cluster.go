@@ -210,6 +210,9 @@ func (s *seat) askNumber(ctx context.Context, question string) (uint64, error) {
 
 // Do does an operation; see load.Cluster.
 func (c *cluster) Do(ctx context.Context, op *load.Op) (load.Done, error) {
+	if op.Kind == load.Transfer {
+		return c.transfer(ctx, op)
+	}
 	if op.Kind == load.Lock || op.Kind == load.SessionPut {
 		s, err := c.calls.store(ctx, op.Worker)
 		if err != nil {

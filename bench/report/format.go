@@ -143,7 +143,7 @@ func (f Figure) text(v float64) string {
 		return threeDigits(v*100) + " %"
 	case WritePerOp, DeviceWritePerOp, Peak, WatchMemory:
 		return bytesOf(v)
-	case Duration, WatchLag:
+	case Duration, WatchLag, Slowest:
 		return seconds(v / 1e3)
 	}
 	return threeDigits(v)
@@ -198,6 +198,10 @@ func (f Figure) title() string {
 		return "allocations per operation"
 	case Duration:
 		return "time"
+	case Fewest:
+		return "fewest/caller"
+	case Slowest:
+		return "slowest"
 	case WatchLag:
 		return "watchers behind"
 	case WatchMemory:

@@ -13,7 +13,7 @@ import (
 // columns are the figures of a table, for workloads that are under load and for those that take a
 // time or idle.
 var (
-	loadColumns    = []Figure{Rate, ByteRate, P50, P99, CPUPerOp, WritePerOp, DeviceWritePerOp, FlushPerOp, FlushRate, DeviceRate, AllocPerOp, Peak, WatchLag, WatchMemory}
+	loadColumns    = []Figure{Rate, ByteRate, P50, P99, CPUPerOp, WritePerOp, DeviceWritePerOp, FlushPerOp, FlushRate, DeviceRate, AllocPerOp, Peak, WatchLag, WatchMemory, Fewest, Slowest}
 	episodeColumns = []Figure{Duration, "max_ms"}
 	idleColumns    = []Figure{CPUShare, FlushRate, WritePerOp, Peak}
 )

@@ -99,6 +99,8 @@ func (s *source) Next(op *load.Op, before load.Done) {
 		op.Key, op.Value = s.pick(op), s.values.Next()
 	case load.Txn:
 		op.Keys, op.Value = s.distinct(), s.values.Next()
+	case load.Transfer:
+		op.Keys = s.twoAccounts()
 	case load.Range:
 		op.Key, op.Limit = s.pick(op), cmp.Or(s.pageKeys, rangeLimit)
 		if s.scanLimit > 0 {

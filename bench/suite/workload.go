@@ -113,6 +113,7 @@ func describe(name, title, about string, axis report.Axis, shows report.Figure) 
 // workloads are all of them, in the order of reports.
 func workloads() []workload {
 	all := writes()
+	all = append(all, transfers()...)
 	all = append(all, reads()...)
 	all = append(all, tables()...)
 	all = append(all, logs()...)

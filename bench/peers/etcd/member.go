@@ -7,7 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
 
 	"github.com/ledgerkv/ledgerkv/bench/peers/trio"
 )
@@ -16,6 +18,8 @@ import (
 type member struct {
 	etcd *embed.Etcd
 	spec trio.Spec
+	// client calls the server without gRPC.
+	client *clientv3.Client
 }
 
 // quota of the backend, in bytes.
@@ -43,7 +47,7 @@ func open(_ context.Context, spec trio.Spec) (*member, error) {
 	if err != nil {
 		return nil, fmt.Errorf("etcd: opening the member in %s: %w", spec.Dir, err)
 	}
-	return &member{etcd: e, spec: spec}, nil
+	return &member{etcd: e, spec: spec, client: v3client.New(e.Server)}, nil
 }
 
 func memberName(node int) string { return fmt.Sprintf("node%d", node) }
@@ -70,6 +74,7 @@ func (m *member) HandOver(ctx context.Context, _, to int) error {
 func (m *member) Applied(int) uint64 { return m.etcd.Server.AppliedIndex() }
 
 func (m *member) Close() error {
+	_ = m.client.Close() // It has no connection, and reports that it was canceled.
 	select {
 	case <-m.etcd.Server.ReadyNotify():
 	default:

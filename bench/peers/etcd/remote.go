@@ -83,6 +83,8 @@ func call(ctx context.Context, c *clientv3.Client, op *load.Op) (load.Done, erro
 		return readClient(c.Get(ctx, string(op.Key), clientv3.WithSerializable()))
 	case load.Range:
 		return readClient(c.Get(ctx, string(op.Key), clientv3.WithFromKey(), clientv3.WithLimit(int64(op.Limit))))
+	case load.Transfer:
+		return transfer(ctx, c, op)
 	case load.Txn:
 		value := string(op.Value)
 		var puts []clientv3.Op

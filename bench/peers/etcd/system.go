@@ -30,10 +30,11 @@ func (System) Info() load.Info {
 			"remote calls are etcd's client over gRPC, four clients connected to the leader, so that no request takes a detour through a follower: \"etcd gRPC\"",
 			"quota of the backend 8 GiB (2 by default): long runs would end in an alarm",
 			"watches, leases, sessions and mutexes, remote alone: etcd's client and its package concurrency, by default",
+			"transfers: concurrency.NewSTM, serializable, without prefetching; embedded, on the in-process client (v3client)",
 			"limit of a transaction by default (128); snapshots, batches of the backend and timing by default",
 		},
 		Shapes:   shapes,
-		Kinds:    []load.Kind{load.Put, load.Get, load.GetLocal, load.Range, load.Txn, load.Lock, load.SessionPut, load.Coordinate},
+		Kinds:    []load.Kind{load.Put, load.Get, load.GetLocal, load.Range, load.Txn, load.Lock, load.SessionPut, load.Coordinate, load.Transfer},
 		Operable: true,
 	}
 }
@@ -134,6 +135,8 @@ func (m *member) do(ctx context.Context, op *load.Op) (load.Done, error) {
 		return read(s.Range(ctx, &pb.RangeRequest{Key: slices.Clone(op.Key), Serializable: op.Kind == load.GetLocal}))
 	case load.Range:
 		return read(s.Range(ctx, &pb.RangeRequest{Key: slices.Clone(op.Key), RangeEnd: []byte{0}, Limit: int64(op.Limit)}))
+	case load.Transfer:
+		return transfer(ctx, m.client, op)
 	case load.Txn:
 		_, err := s.Txn(ctx, transaction(op))
 		return load.Done{Items: len(op.Keys), Bytes: len(op.Keys) * len(op.Value)}, err
