@@ -60,7 +60,7 @@ var Rooms = []Room{
 	{Dir: "kv/watch", Ours: []string{"kv/model", "statemachine"}},
 	{Dir: "kv/table", Ours: []string{"kv/mirror", "kv/model", "kv/txn", "internal/msgpackscan", "internal/paging"},
 		Tests: []string{"kv", "kv/coord"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
-	{Dir: "kv/txn", Ours: []string{"kv/model", "internal/once"}},
+	{Dir: "kv/txn", Ours: []string{"kv/model", "internal/once"}, Tests: []string{"client", "kv", "kv/coord"}},
 	{Dir: "kv/coord", Ours: []string{"internal/once", "kv/model", "internal/clock", "internal/fault", "internal/lockqueue", "internal/paging", "internal/session"}},
 	{Dir: "kv/server", Ours: []string{"internal/budget", "internal/errcode", "internal/fault", "internal/monitor", "internal/service",
 		"internal/kvmachine", "secure", "kv", "kv/access", "kv/model", "node", "ledger", "raft", "statemachine", "statemachine/image", "internal/fs", "internal/rights", "internal/session", "internal/wire",
