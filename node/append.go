@@ -15,7 +15,8 @@ type AppendOptions struct {
 	Ack Ack
 	// Forward lets any replica take the entries. A follower sends them to the leader, and returns once
 	// it has applied them itself. While no leader can be reached, Append waits. It then fails with
-	// *NotLeaderError only if the leader's release is too old to take writes from other nodes.
+	// *NotLeaderError only if the leader's release is too old to take writes from other nodes, or if
+	// the group's machine does not implement statemachine.ResultCodec.
 	Forward bool
 	// Async makes Append return as soon as the entries are queued; Receipt.Wait returns the outcome.
 	// Entries get their indexes in the order of the calls. If one is refused after it was queued, later

@@ -35,6 +35,8 @@ type applyState struct {
 	unreadable atomic.Bool
 	// answering: callers have left waiting, and may not have their outcome yet. Applier to Drain.
 	answering atomic.Bool
+	// blocked: the machine's gate was closed at the last turn. Applier to snapshots loop.
+	blocked atomic.Bool
 	// ended: the machine has refused a batch because the node is closing. Later entries must not be
 	// applied without it.
 	ended bool
@@ -78,9 +80,33 @@ func (a *applier) retry() {
 // applyBytes bounds what one step applies at a time, in bytes of records.
 const applyBytes = 1 << 20
 
-// turn applies up to the owner's limit, one batch a turn.
+// gate is a machine that is sometimes in use elsewhere, as those of package kv/fsm are. The applier
+// serves all groups, so it must not wait for one of them.
+type gate interface {
+	// TryEnter reports whether the applier has the machine to itself, until it calls Leave. If not, the
+	// machine calls wake when another attempt will succeed. An error stops the replica.
+	TryEnter(wake func()) (bool, error)
+	Leave()
+}
+
+// turn switches to an installed machine, and applies a batch unless the machine is in use.
 func (s *applyState) turn() (more bool) {
 	s.switchMachine()
+	if g, ok := s.machine.(gate); ok {
+		entered, err := g.TryEnter(func() { s.r.node.applier.work.add(s.r) })
+		if s.blocked.Store(!entered); err != nil {
+			s.r.fail(err)
+		}
+		if !entered {
+			return false
+		}
+		defer g.Leave()
+	}
+	return s.advance()
+}
+
+// advance applies one batch, up to the owner's limit.
+func (s *applyState) advance() (more bool) {
 	if s.r.failed() || s.ended || s.snapshots.lostState.Load() != nil {
 		return false
 	}

@@ -58,7 +58,8 @@ func (g *Group) Propose(ctx context.Context, body []byte) (Proposed, error) {
 	return g.ProposeWith(ctx, body, ProposeOptions{})
 }
 
-// ProposeAnywhere appends one entry on any replica.
+// ProposeAnywhere appends one entry on any replica. A machine has to implement
+// statemachine.ResultCodec for that.
 //
 // Deprecated: use Append with Forward.
 func (g *Group) ProposeAnywhere(ctx context.Context, body []byte) (Proposed, error) {

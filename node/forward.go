@@ -29,7 +29,7 @@ const forwardingFormat = 2
 const (
 	// batchProtocol is the first version of the peer protocol in which a call can carry a batch.
 	batchProtocol = ProtocolVersion + 1
-	// changeProtocol is the first one in which a call can carry a membership change.
+	// changeProtocol is the first one in which a call can carry a membership change or a trim.
 	changeProtocol = batchProtocol + 1
 	// highestProtocol is the newest version of the peer protocol that this program speaks.
 	highestProtocol = changeProtocol
@@ -57,8 +57,14 @@ func (g *Group) mayRetry(err error, protocol uint32) bool {
 // protocol is what it has to know, 0 for an entry alone.
 func (g *Group) leaderFor(refusal error, protocol uint32) (raft.NodeID, error) {
 	var elsewhere *raft.NotLeaderError
-	if !errors.As(refusal, &elsewhere) || elsewhere.Leader == g.r.node.opts.ID ||
-		!g.r.calls.canForwardTo(elsewhere.Leader, protocol) {
+	if !errors.As(refusal, &elsewhere) || elsewhere.Leader == g.r.node.opts.ID {
+		return raft.None, refusal
+	}
+	if !g.r.calls.canSendResults() {
+		return raft.None, fmt.Errorf("%w; a write can't be forwarded, as the machine (%T) does not implement "+
+			"statemachine.ResultCodec: add that, or use package kv/fsm", refusal, g.Machine())
+	}
+	if !g.r.calls.canForwardTo(elsewhere.Leader, protocol) {
 		return raft.None, refusal
 	}
 	if g.r.lag.reason.Load() == &errApplyStalls { // The write would be committed, and never answered.
@@ -84,13 +90,14 @@ func (g *Group) forwardsTo(role RoleState) bool {
 // canForwardTo reports whether a leader takes writes of this replica: its program knows calls and
 // the protocol, and the machine's results can be sent. Any goroutine.
 func (s *calls) canForwardTo(leader raft.NodeID, protocol uint32) bool {
-	if s.r.opts.Factory != nil {
-		if _, ok := (&Group{s.r}).Machine().(statemachine.ResultCodec); !ok {
-			return false
-		}
-	}
-	return leader != raft.None && s.r.node.announcedFormat(leader) >= forwardingFormat &&
+	return s.canSendResults() && leader != raft.None && s.r.node.announcedFormat(leader) >= forwardingFormat &&
 		s.r.node.announcedProtocol(leader) >= protocol
+}
+
+// canSendResults reports whether the result of a write can travel between nodes. Any goroutine.
+func (s *calls) canSendResults() bool {
+	_, ok := (&Group{s.r}).Machine().(statemachine.ResultCodec)
+	return ok || s.r.opts.Factory == nil
 }
 
 // calls are a replica's calls that are not answered, bounded in bytes.
@@ -150,6 +157,8 @@ func (s *calls) send(r *replica, leader raft.NodeID, p *Pending) error {
 		kind = callFormat
 	case p.kind == raft.KindConfig:
 		kind = callChange
+	case p.kind == raft.KindTrim:
+		kind = callTrim
 	case p.batch != nil:
 		kind, body = callBatch, p.batch.appendBodies(nil)
 	}

@@ -23,6 +23,7 @@ const (
 	callBatch     = 10 // body: for each entry its length, in 4 bytes, and its body
 	callChange    = 11 // body: a changeCall
 	callChanged   = 12 // body: a changeAnswer
+	callTrim      = 13 // body: the first index to keep, in 8 bytes
 
 	callHeadSize = 32 // kind, ack, fingerprint 2, length 4, group 8, boot 8, number 8
 	callDoneSize = 32 // index 8, term 8, position 8, value 8

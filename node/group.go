@@ -161,8 +161,12 @@ func (g *Group) Ledger() *ledger.Ledger { return g.r.ledger }
 // Record reads a committed entry. Errors: *ledger.CompactedError, ErrNotCommitted,
 // *ledger.CorruptionError.
 func (g *Group) Record(index Index) (ledger.Record, error) {
-	if index > g.Committed() || index == 0 {
-		return ledger.Record{}, fmt.Errorf("%w: index %d, the last one is %d", ErrNotCommitted, index, g.Committed())
+	// A snapshot that is being installed moves the log's base before the commit index.
+	if last := max(g.Committed(), g.r.ledger.BaseID().Index); index > last || index == 0 {
+		return ledger.Record{}, fmt.Errorf("%w: index %d, the last one is %d", ErrNotCommitted, index, last)
+	}
+	if err := g.checkTrimmed(index); err != nil {
+		return ledger.Record{}, err
 	}
 	return g.r.ledger.Record(index)
 }
@@ -302,7 +306,7 @@ func (g *Group) Status(ctx context.Context) (Status, error) {
 	s.DiskFull, s.Damaged = r.space.full.Load() || r.noSpace() || r.ledger.Shortage() != nil, r.damagedPlaces()
 	s.StateLost, s.Format = g.Serving(), g.Format()
 	tip := r.ledger.Tip()
-	s.First, s.Last, s.Position, s.Checksum = r.ledger.Base().ID.Index+1, tip.ID.Index, tip.End, tip.Checksum
+	s.First, s.Last, s.Position, s.Checksum = g.First(), tip.ID.Index, tip.End, tip.Checksum
 	if f := r.failure.Load(); f != nil {
 		return s, nil
 	}

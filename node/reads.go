@@ -31,6 +31,20 @@ func (g *Group) Read(ctx context.Context) (Index, error) {
 	return read.wait(ctx)
 }
 
+// Barrier is Read, except that it waits while no leader is known and asks again when the leader
+// changes. It fails with *NotLeaderError or ErrNotAdmitted only together with ctx's error.
+func (g *Group) Barrier(ctx context.Context) (Index, error) {
+	for role := (RoleState{}); ; {
+		index, err := g.Read(ctx)
+		if !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrNotAdmitted) {
+			return index, err
+		}
+		if role, err = g.AwaitLeader(ctx, role.Seq); err != nil {
+			return 0, err
+		}
+	}
+}
+
 // SubmitRead is Read without the wait: the outcome's Index is the read's. Among concurrent readers
 // it may let other goroutines run first.
 func (g *Group) SubmitRead() (*Pending, error) {

@@ -67,6 +67,8 @@ type progress struct {
 	commit, applyLimit watermark
 	// applied is the last applied entry, and appliedEnd where it ends in the log. Applier to anyone.
 	applied, appliedEnd watermark
+	// trimmedTo is the highest first index of a committed Group.Trim in the log. Owner to anyone.
+	trimmedTo watermark
 	// throttled: the owner waits for the applier or the syncer, and wants to be woken by their progress.
 	throttled atomic.Bool
 }

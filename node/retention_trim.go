@@ -24,6 +24,8 @@ import (
 type trimEntry struct {
 	at       raft.Index
 	keepFrom raft.Index
+	// exact is set for the second of the two entries of Group.Trim.
+	exact bool
 }
 
 // retention decides how much of the head of a replica's log may go, and has it removed. Owner.
@@ -39,6 +41,8 @@ type retention struct {
 
 	// trims are in the log, and not committed yet.
 	trims []trimEntry
+	// newest is the last trim in the log, committed or not.
+	newest trimEntry
 	// checkedAt is when the rules were last applied.
 	checkedAt raft.Monotonic
 	// target is the highest keepFrom that is committed, or that a leader's base allows.
@@ -68,12 +72,17 @@ func (rt *retention) due() raft.Monotonic {
 func (rt *retention) truncate(from raft.Index) {
 	rt.ages.truncate(rt.ledger.Tip())
 	rt.trims = slices.DeleteFunc(rt.trims, func(t trimEntry) bool { return t.at >= from })
+	if rt.newest.at >= from {
+		rt.newest = trimEntry{}
+	}
 }
 
 // noteTrim notes a trim entry in the log. keepFrom is at most the entry's own index, so that it
 // never removes entries that aren't committed.
 func (rt *retention) noteTrim(at, keep raft.Index) {
-	rt.trims = append(rt.trims, trimEntry{at: at, keepFrom: min(keep, at)})
+	exact := rt.newest.at+1 == at && rt.newest.keepFrom == keep
+	rt.newest = trimEntry{at: at, keepFrom: min(keep, at), exact: exact}
+	rt.trims = append(rt.trims, rt.newest)
 }
 
 // takeTrims carries out the trims that are committed now, including those from before this process
@@ -82,6 +91,9 @@ func (rt *retention) takeTrims(commit raft.Index) {
 	n := 0
 	for n < len(rt.trims) && rt.trims[n].at <= commit {
 		rt.target = max(rt.target, rt.trims[n].keepFrom)
+		if rt.trims[n].exact {
+			rt.progress.trimmedTo.raise(uint64(rt.trims[n].keepFrom))
+		}
 		n++
 	}
 	if n > 0 {

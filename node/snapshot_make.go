@@ -301,7 +301,8 @@ func (m *snapshots) arrived(a snapshot.Arrival) {
 func (k *snapshotInProgress) pausing(now raft.Monotonic) bool {
 	// Nothing is durable of a state machine in memory.
 	slow := k.machine.Durable() == 0 && k.replica.progress.appliedEnd.load() > k.pace
-	return now < k.resume && (k.made != nil || !slow && !k.replica.snapshots.wanted.Load())
+	awaited := k.replica.snapshots.wanted.Load() || k.replica.apply.blocked.Load()
+	return now < k.resume && (k.made != nil || !slow && !awaited)
 }
 
 // wrote counts a chunk, and ends the stretch where it is long enough.

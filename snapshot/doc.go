@@ -1,9 +1,9 @@
 // Package snapshot keeps snapshots of a machine's state on disk and moves them between nodes.
 //
 // A snapshot is the state of a group's machine at one entry, cut into numbered chunks: an
-// engine-neutral stream (statemachine.Image) whose bytes depend on the log alone, so that replicas
-// make the same snapshot at the same entry and a transfer begun from one sender goes on from
-// another. Meta says which snapshot it is; Meta.Digest says which bytes.
+// engine-neutral stream (statemachine.Image). Meta says which snapshot it is; Meta.Digest says which
+// bytes. Replicas may write different bytes for the same entry, so files and transfers are keyed by
+// the digest. A transfer begun from one sender continues from another only if the digests are equal.
 //
 // On disk (docs/format.md, "Image file"):
 //   - Store is a directory of snapshots of one group. It is opened with the group's Identity; View

@@ -20,8 +20,8 @@ const (
 	maxChunks = 1 << 30
 )
 
-// Identity says whose state a snapshot holds. Images of one identity with the same base are the
-// same bytes.
+// Identity says whose state a snapshot holds. Snapshots of one identity with the same base hold the
+// same state, but not necessarily the same bytes.
 type Identity struct {
 	// Cluster is the first 16 bytes of the SHA-256 of the cluster's name.
 	Cluster [16]byte

@@ -116,15 +116,15 @@ func (r *Receiver) beginAgain(err error) error {
 }
 
 // reserve keeps a part file to one receiver, and from Retain, which holds names while it removes.
-// Parts of older snapshots that nobody receives any more go, so that a receiver which is offered
-// one snapshot after the other keeps one part.
+// Parts of older snapshots, and of other replicas' snapshots at the same entry, are removed unless
+// they are being received. So a receiver that is offered one snapshot after the other keeps one part.
 func (s *Store) reserve(name string) error {
 	s.names.Lock()
 	defer s.names.Unlock()
 	if !s.mark(name) {
 		return ErrBusy
 	}
-	stale, err := s.staleParts(indexInName(name) - 1)
+	stale, err := s.staleParts(indexInName(name))
 	if err == nil {
 		err = s.remove(stale)
 	}

@@ -34,7 +34,7 @@ type Result struct {
 
 // Machine is a deterministic state machine: its state is a function of the entries alone (no clock,
 // random source, map order or environment). All methods but Durable and Flush are called from one
-// goroutine at a time.
+// goroutine at a time. Package kv/fsm implements it from three methods, for a state in memory.
 type Machine interface {
 	// Apply applies entries in order, in atomic steps of one or more, each of which advances the
 	// applied index, the last one to applied, which is at or above the last entry's index (entries
@@ -79,8 +79,9 @@ type ResultCodec interface {
 	DecodeResult(b []byte) (data any, err error)
 }
 
-// Image is a stable, engine-neutral stream of a machine's state: the same state gives the same
-// chunks, byte for byte, on every replica and engine.
+// Image is a stable, engine-neutral stream of a machine's state. If the same state yields the same
+// chunks on every replica, an interrupted transfer resumes from any sender. Otherwise it starts over
+// when the sender changes.
 type Image interface {
 	// Applied is the index whose state this is.
 	Applied() Index

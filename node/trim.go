@@ -1,0 +1,139 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// Retention removes whole segments. Trim is exact: it also hides the entries that share a segment
+// with the first one to keep. It appends the same trim entry twice in a row, which retention never
+// does (docs/format.md, "Trim entries"). Older releases take the pair for two ordinary trims, so it
+// needs no new entry format.
+
+var errTrimLogOnly = fmt.Errorf("%w: a trim", ErrLogOnly)
+
+// Trim removes the entries below first from a log-only group. Any replica accepts it. It blocks
+// until the trim is committed and this replica knows that, or until ctx is done. From then on Record
+// fails for those entries. Their disk space is freed in whole segments, and a reader of Ledger sees
+// them until then. Trimming what is already trimmed does nothing.
+//
+// Errors: ErrNotCommitted if first is more than one above the last committed entry, and those of
+// Append with Forward. After ErrUncertain the call can be repeated.
+func (g *Group) Trim(ctx context.Context, first Index) error {
+	if g.r.opts.Factory != nil {
+		return errTrimLogOnly
+	}
+	if first > g.Committed()+1 {
+		last, err := g.Barrier(ctx)
+		if err != nil {
+			return err
+		}
+		if first > last+1 {
+			return fmt.Errorf("%w: index %d, the last one is %d", ErrNotCommitted, first-1, last)
+		}
+	}
+	for role := (RoleState{}); ; {
+		err := cmp.Or(ctx.Err(), g.usable())
+		if err == nil && first > max(g.trimmedTo(), 1) {
+			err = g.tryTrim(ctx, first)
+		}
+		if !g.mayRetry(err, changeProtocol) {
+			return err
+		}
+		if role, err = g.AwaitLeader(ctx, role.Seq); err != nil {
+			return err
+		}
+	}
+}
+
+// tryTrim is Trim for the leader that is known now.
+func (g *Group) tryTrim(ctx context.Context, first Index) error {
+	p := g.r.node.newPending(raft.KindTrim, raft.AppendTrim(nil, first), 0)
+	err := g.mayPropose()
+	if err == nil {
+		err = g.ask(ctx, func(d *driver) error { return d.proposeTrim(p, first) })
+		if err != nil && (ctx.Err() != nil || g.r.node.stopping()) {
+			return uncertain(err) // the owner may have run the request
+		}
+	} else if leader, refusal := g.leaderFor(err, changeProtocol); refusal != nil {
+		err = refusal
+	} else {
+		p, err = g.forward(p, leader)
+	}
+	if err == nil {
+		_, err = p.waitOnce(ctx)
+	}
+	return err
+}
+
+// trim proposes a trim that another node has forwarded. It fails if the call is malformed. Receiver.
+func (c *remoteCaller) trim(h *callHead, body []byte) (malformed error) {
+	r := c.replica
+	first, err := raft.DecodeTrim(body)
+	if err != nil {
+		return fmt.Errorf("a call: %w", err)
+	}
+	if !r.isSameGroup(c.node, h.fingerprint) || r.opts.Factory != nil {
+		c.answer(Proposed{}, &raft.NotLeaderError{})
+		return nil
+	}
+	p := r.node.newPending(raft.KindTrim, raft.AppendTrim(nil, first), 0)
+	p.remoteCaller = c
+	r.runOnOwner(func(d *driver) {
+		if err := d.proposeTrim(p, first); err != nil {
+			p.complete(Proposed{}, err)
+		}
+	})
+	return nil
+}
+
+// proposeTrim proposes the pair of entries for p. It bypasses the queue of proposals, which is
+// refused on a full disk. With an error nothing was done, and p is not completed. Owner.
+func (d *driver) proposeTrim(p *Pending, first Index) error {
+	d.takeOutput(nil, nil) // the proposal needs an output of its own
+	if err := (&Group{d.r}).mayPropose(); err != nil {
+		return err
+	}
+	if d.r.proposals.draining.Load() {
+		return ErrClosed
+	}
+	// The little space that a full log keeps in reserve is for trims that free a segment.
+	if d.ledger.Shortage() != nil && !d.retention.freesSegment(first) {
+		return d.r.noSpaceError()
+	}
+	crc, size := ledger.BodyChecksum(p.body), raft.RecordSize(len(p.body))
+	p.batch = &batch{bodies: [][]byte{p.body, p.body}, crcs: []uint64{crc, crc}, bytes: 2 * size, largest: size}
+	d.proposer.propose([]*Pending{p})
+	return nil
+}
+
+// freesSegment reports whether a trim to first would remove the oldest segment.
+func (rt *retention) freesSegment(first Index) bool {
+	second := uint64(rt.ledger.Base().Position)&^(rt.opts.SegmentSize-1) + rt.opts.SegmentSize
+	return uint64(rt.ledger.End()) > second && rt.segmentAt(second) < first
+}
+
+// First returns the lowest index that was not trimmed, as far as this replica knows. It does not
+// block.
+func (g *Group) First() Index { return max(g.r.ledger.BaseID().Index+1, g.trimmedTo()) }
+
+func (g *Group) trimmedTo() Index { return Index(g.r.progress.trimmedTo.load()) }
+
+// checkTrimmed returns a *ledger.CompactedError for an entry that Trim has removed.
+func (g *Group) checkTrimmed(index Index) error {
+	first := g.trimmedTo()
+	if index >= first {
+		return nil
+	}
+	record, err := g.r.ledger.Record(first)
+	if errors.As(err, new(*ledger.CompactedError)) {
+		return err // retention has removed even more
+	}
+	// If the first entry is damaged, only its position is unknown.
+	return &ledger.CompactedError{FirstIndex: first, FirstPosition: record.Position}
+}
