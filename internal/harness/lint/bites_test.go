@@ -73,7 +73,7 @@ func Old(fs.FS) {}
 		"client/a.go:2: the arrow client → node is not in the drawing",
 		"examples/a.go:2: imports bench/load, which is there for tests and programs",
 		"kv/a.go:2: imports bench, which is there for tests and programs",
-		"kv/model/a.go:2: the arrow kv/model → ledger is not in the drawing (docs/architecture.md, internal/harness/lint/rooms.go); kv/model may import statemachine",
+		"kv/model/a.go:2: the arrow kv/model → ledger is not in the drawing (docs/architecture.md, internal/harness/lint/rooms.go); kv/model may import internal/fault, statemachine",
 		"ledger/a.go:2: ledger may not import github.com/stretchr/testify/require; outside the standard library it may import nothing",
 		"ledger/a.go:3: imports internal/harness/sim/disk, which is there for tests",
 		"ledger/a.go:4: the arrow ledger → node",

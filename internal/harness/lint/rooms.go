@@ -45,7 +45,7 @@ var Rooms = []Room{
 	{Dir: "node", Ours: []string{"vfs", "raft", "ledger", "snapshot", "statemachine", "node/transport", "secure", "internal/fault", "internal/fs", "internal/clock", "internal/logqueue",
 		"internal/listen", "internal/watchdog"}},
 	{Dir: "node/transport", Ours: []string{"raft", "secure", "internal/wire", "internal/listen", "internal/logqueue"}},
-	{Dir: "kv", Ours: []string{"kv/txn", "internal/once", "internal/budget", "ledger", "internal/listen", "kv/access", "kv/model", "node", "raft", "statemachine", "statemachine/image", "statemachine/btree", "statemachine/pebble", "internal/kvmachine",
+	{Dir: "kv", Ours: []string{"internal/commitlog", "kv/txn", "internal/once", "internal/budget", "ledger", "internal/listen", "kv/access", "kv/model", "node", "raft", "statemachine", "statemachine/image", "statemachine/btree", "statemachine/pebble", "internal/kvmachine",
 		"internal/backup", "internal/fault", "internal/session", "internal/wire", "internal/logqueue",
 		"internal/errcode", "internal/monitor", "internal/paging"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5", "github.com/prometheus"}},
 	{Dir: "kv/access", Ours: []string{"kv/model"}},
@@ -54,15 +54,16 @@ var Rooms = []Room{
 		Theirs: []string{"go.etcd.io/etcd/api/v3", "google.golang.org/grpc", "google.golang.org/protobuf", "github.com/grpc-ecosystem/grpc-gateway/v2"}},
 	{Dir: "kv/kvtest", Ours: []string{"client", "kv", "kv/server"}},
 	{Dir: "kv/mirror", Ours: []string{"kv/model", "internal/clock", "internal/fault"}, Theirs: []string{"github.com/google/btree"}},
-	{Dir: "kv/model", Ours: []string{"statemachine"}},
+	{Dir: "kv/model", Ours: []string{"internal/fault", "statemachine"}},
 	{Dir: "kv/etcd/importer", Ours: []string{"kv/coord", "kv/model", "internal/fault", "internal/paging"},
 		Theirs: []string{"go.etcd.io/bbolt", "go.etcd.io/etcd/api/v3", "google.golang.org/grpc", "google.golang.org/protobuf"}},
+	{Dir: "kv/fsm", Ours: []string{"kv/model", "node", "statemachine"}},
 	{Dir: "kv/watch", Ours: []string{"kv/model", "statemachine"}},
 	{Dir: "kv/table", Ours: []string{"kv/mirror", "kv/model", "kv/txn", "internal/msgpackscan", "internal/paging"},
 		Tests: []string{"kv", "kv/coord"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
 	{Dir: "kv/txn", Ours: []string{"kv/model", "internal/once"}, Tests: []string{"client", "kv", "kv/coord"}},
 	{Dir: "kv/coord", Ours: []string{"internal/once", "kv/model", "internal/clock", "internal/fault", "internal/lockqueue", "internal/paging", "internal/session"}},
-	{Dir: "kv/server", Ours: []string{"internal/budget", "internal/errcode", "internal/fault", "internal/monitor", "internal/service",
+	{Dir: "kv/server", Ours: []string{"internal/commitlog", "internal/budget", "internal/errcode", "internal/fault", "internal/monitor", "internal/service",
 		"internal/kvmachine", "secure", "kv", "kv/access", "kv/model", "node", "ledger", "raft", "statemachine", "statemachine/image", "internal/fs", "internal/rights", "internal/session", "internal/wire",
 		"internal/listen", "internal/logqueue"}, Theirs: []string{"github.com/prometheus"}},
 	{Dir: "client", Ours: []string{"kv/txn", "internal/once", "internal/paging", "secure", "kv/access", "kv/model", "internal/fault", "internal/session", "internal/wire", "internal/clock"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
@@ -75,6 +76,7 @@ var Rooms = []Room{
 	{Dir: "internal/benchclient", Ours: []string{"bench", "client", "kv/model"}, Closed: true},
 	{Dir: "internal/backup", Ours: []string{"kv/access", "kv/model", "internal/fault", "internal/paging", "internal/text"}},
 	{Dir: "internal/budget", Ours: []string{"kv/model", "raft"}},
+	{Dir: "internal/commitlog", Ours: []string{"kv/model", "ledger", "node", "internal/budget", "internal/wire"}},
 	{Dir: "internal/fault"},
 	{Dir: "internal/fs", Ours: []string{"vfs"}},
 	{Dir: "vfs"},
@@ -92,7 +94,7 @@ var Rooms = []Room{
 	{Dir: "internal/paging", Ours: []string{"kv/model"}},
 	{Dir: "internal/errcode", Ours: []string{"kv/model", "ledger", "node", "raft", "statemachine", "internal/wire"}},
 	{Dir: "internal/rights", Ours: []string{"kv/access", "kv/model", "internal/wire"}},
-	{Dir: "internal/service", Ours: []string{"internal/budget", "kv", "kv/access", "kv/model", "node", "raft", "internal/errcode", "internal/fault",
+	{Dir: "internal/service", Ours: []string{"kv/fsm", "internal/budget", "kv", "kv/access", "kv/model", "node", "raft", "internal/errcode", "internal/fault",
 		"internal/fs", "internal/kvmachine", "internal/monitor", "internal/rights", "internal/session", "internal/wire"}},
 	{Dir: "internal/session"},
 	{Dir: "internal/once", Ours: []string{"kv/model", "internal/fault", "internal/session"}},
@@ -107,7 +109,7 @@ var Rooms = []Room{
 
 // ForTests is what tests and conformance kits may import on top of what their room stands on.
 var ForTests = Room{
-	Ours: []string{"internal/harness/sim", "internal/harness/behind", "internal/fs", "internal/harness/fuzz", "internal/harness/interleave", "statemachine", "statemachine/image", "statemachine/btree", "statemachine/pebble", "statemachine/smtest"},
+	Ours: []string{"kv", "internal/harness/sim", "internal/harness/behind", "internal/fs", "internal/harness/fuzz", "internal/harness/interleave", "statemachine", "statemachine/image", "statemachine/btree", "statemachine/pebble", "statemachine/smtest"},
 	// The kit is the same for all; goleak and the like would be listed here. Porcupine is what
 	// internal/harness/sim/check is held against.
 	Theirs: []string{"github.com/stretchr/testify", "github.com/anishathalye/porcupine"},

@@ -1,0 +1,161 @@
+package fsm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// Machine is a deterministic state machine whose state is in memory. Apply and Restore never run at
+// the same time as another method or a read. Snapshot may run at the same time as reads.
+//
+// If a method panics, or returns an error other than those described below, the replica stops. Its
+// calls then fail with a *kv.FailedError that wraps the cause. The node's other groups keep running.
+type Machine interface {
+	// Apply applies a committed entry. Each machine gets each entry at most once, in the order of the
+	// log. The result, of at most MaxResultBytes, is copied and returned by Replica.Propose.
+	//
+	// Apply must depend only on the state and the entry: no clock, random numbers, map order or I/O.
+	// It must not block, as one goroutine applies the entries of all groups of a node. To refuse an
+	// entry, return an error that wraps ErrRejected.
+	Apply(entry Entry) (result []byte, err error)
+	// Snapshot writes the whole state to w, and must not modify it. The bytes may differ between
+	// replicas, as those of a gob-encoded map do. w is buffered and streams to disk. If w fails, the
+	// snapshot is abandoned and the returned error is ignored.
+	//
+	// The group applies no entries on this node while Snapshot runs, unless the machine is a Freezer.
+	Snapshot(w io.Writer) error
+	// Restore reads what Snapshot has written, on this node or another. It is called at most once, on
+	// a new machine, before any Apply. If r fails, the machine is discarded.
+	Restore(r io.Reader) error
+}
+
+// Freezer is a Machine that keeps applying entries while a snapshot is written. Implement it if a
+// snapshot takes longer than writes may pause.
+type Freezer interface {
+	Machine
+	// Freeze is called in place of Snapshot, between two entries. It must quickly capture the state,
+	// for example by copying a map. The returned function writes that state as Snapshot would, while
+	// Apply continues.
+	Freeze() (write func(w io.Writer) error)
+}
+
+// Entry is a committed proposal.
+type Entry struct {
+	// Index is the entry's place in the log. Indexes increase, with gaps.
+	Index model.Index
+	// Time is when the leader appended the entry, in UTC. It is the same on every replica and never
+	// goes back. Use it instead of time.Now.
+	Time time.Time
+	// Body is what was passed to Replica.Propose. The machine may keep it.
+	Body []byte
+}
+
+// MaxResultBytes limits the result of Machine.Apply, and the text of a rejection.
+const MaxResultBytes = 4 << 20
+
+// ErrRejected refuses an entry without stopping the replica. If Machine.Apply returns an error that
+// wraps it, Replica.Propose returns an error with the same text that wraps ErrRejected alone. Apply
+// should leave the state unchanged: nothing is rolled back.
+var ErrRejected = errors.New("rejected")
+
+// rejection is an error of Apply that wraps ErrRejected, as the proposer sees it.
+type rejection string
+
+func (r rejection) Error() string { return string(r) }
+func (r rejection) Unwrap() error { return ErrRejected }
+
+// Replica is a node's replica of a group whose machine has the type M. Its methods are safe for
+// concurrent use, and block until the result is there or ctx is done. Errors are those of kv.Store.
+type Replica[M Machine] struct{ group *node.Group }
+
+// Attach returns the replica of a group that was opened with Factory, such as host.Group(name) of a
+// kv.Host. It fails if group is nil or its machine is not an M. The replica is closed with its node.
+func Attach[M Machine](group *node.Group) (*Replica[M], error) {
+	if group == nil {
+		return nil, fmt.Errorf("fsm: %w, or it is damaged; Host.Groups lists the groups", model.ErrNoGroup)
+	}
+	m, ok := group.Machine().(*adapter)
+	if !ok {
+		return nil, fmt.Errorf("fsm: group %q was not opened with fsm.Factory", group.Name())
+	}
+	if m.state == nil {
+		return nil, group.Fail(m.failed())
+	}
+	if _, ok := m.state.(M); !ok {
+		return nil, fmt.Errorf("fsm: expected a machine of type %v in group %q, found %T",
+			reflect.TypeFor[M](), group.Name(), m.state)
+	}
+	return &Replica[M]{group}, nil
+}
+
+// Propose commits an entry and returns the result of Machine.Apply. A follower forwards it to the
+// leader. When Propose returns, this replica has applied the entry. It does not keep body.
+//
+// After kv.ErrUncertain the entry may have been applied, or may still be. An error that wraps
+// ErrRejected comes from the machine. After any other error nothing was done. A body that exceeds a
+// quarter of the group's SegmentSize or 16 MiB, less 64 bytes, fails with kv.ErrTooLarge.
+func (r *Replica[M]) Propose(ctx context.Context, body []byte) ([]byte, error) {
+	if limit := r.group.MaxBody(); len(body) > limit {
+		problem := fmt.Sprintf("expected at most %d bytes, found %d", limit, len(body))
+		return nil, &model.InvalidError{Field: "body", Problem: problem, Err: model.ErrTooLarge}
+	}
+	receipt, err := r.group.Append(ctx, node.AppendOptions{Forward: true}, body)
+	if err != nil {
+		return nil, err
+	}
+	result, _ := receipt.Result.Data.([]byte)
+	switch receipt.Result.Value {
+	case outcomeRejected:
+		return nil, rejection(result)
+	case outcomeTooLarge:
+		return nil, fmt.Errorf("%w: entry %d was applied, but its result exceeds fsm.MaxResultBytes",
+			node.ErrUncertain, receipt.Index)
+	}
+	return result, nil
+}
+
+// Read calls read with the machine and returns its error. It is linearizable on any replica: the
+// machine has applied every proposal that succeeded before Read was called. That needs a majority.
+//
+// Reads run in parallel with each other, and the group applies no entries on this node meanwhile. So
+// read should be short, and must not call the Replica. It must not modify the machine, nor keep the
+// machine or its maps and slices after it returns.
+func (r *Replica[M]) Read(ctx context.Context, read func(M) error) error {
+	if _, err := r.group.Barrier(ctx); err != nil {
+		return err
+	}
+	return r.view(ctx, read)
+}
+
+// ReadLocal is Read without asking other nodes, so the state may be out of date. It never goes back
+// on one node: after a crash, ReadLocal fails with kv.ErrNotReady if the replica needs a leader to
+// recover its state and there is none.
+func (r *Replica[M]) ReadLocal(ctx context.Context, read func(M) error) error {
+	if err := r.group.WaitApplied(ctx, 0); err != nil && !errors.Is(err, node.ErrNotAdmitted) {
+		return err // the replica has stopped or has lost its state
+	}
+	if err := r.group.WaitReplayed(ctx); err != nil {
+		return err
+	}
+	return r.view(ctx, read)
+}
+
+// view calls read with the current machine. An installed snapshot replaces the machine.
+func (r *Replica[M]) view(ctx context.Context, read func(M) error) error {
+	m := r.group.Machine().(*adapter)
+	if err := m.gate.beginRead(ctx); err != nil {
+		return err
+	}
+	defer m.gate.endRead()
+	if err := m.failed(); err != nil { // the state may be half changed
+		return r.group.Fail(err)
+	}
+	return read(m.state.(M))
+}
