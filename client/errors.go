@@ -39,9 +39,9 @@ var (
 	// read asks them all before that.
 	ErrCorrupt = errors.New("client: what was asked for is damaged on the disk of a node")
 	// ErrNoGroup: the node that was asked has no group of this name.
-	ErrNoGroup = fault.Permanent("client: there is no such group")
+	ErrNoGroup = model.ErrNoGroup
 	// ErrNoEntry: the log does not reach to the index asked for yet.
-	ErrNoEntry = errors.New("client: the log has no such entry yet")
+	ErrNoEntry = model.ErrNoEntry
 	// ErrDenied: the cluster has users, and this one may not do that, or has not said who it is; or
 	// the nodes and this client don't accept each other's certificates. See Options.TLS and
 	// Options.Token.
@@ -88,22 +88,6 @@ func (e *lackError) Error() string {
 
 // Unwrap gives the class and the answer.
 func (e *lackError) Unwrap() []error { return []error{ErrDiskFull, e.answer} }
-
-// CompactedError says that the log asked for begins later: what was before is removed. errors.Is
-// finds ErrCompacted.
-type CompactedError struct {
-	// FirstIndex is the first entry that is there, FirstPosition where the log begins.
-	FirstIndex    Index
-	FirstPosition uint64
-}
-
-// Error says where the log begins.
-func (e *CompactedError) Error() string {
-	return fmt.Sprintf("client: removed; the log begins at index %d, position %d", e.FirstIndex, e.FirstPosition)
-}
-
-// Is makes it an ErrCompacted.
-func (e *CompactedError) Is(target error) bool { return target == ErrCompacted }
 
 // reason gives a node's answer as the error that callers know. REQUIRES: the answer is final.
 func reason(e *rpc.Error) error {

@@ -4,18 +4,28 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
-// FollowOptions say what a Follower reads. The zero value reads the data of the whole log.
-type FollowOptions struct {
-	// From is the first index; 0 and 1 are the beginning of the log.
-	From Index
-	// AllKinds gives entries of every kind, not only data.
-	AllKinds bool
+// Records follows the log: it yields the committed entries in order, and then waits for new ones.
+// It continues on another node after a failure, without gaps or duplicates. Each loop over the result
+// begins at opts.From. An error is the last element: ctx's, or one that ends Follower.Next.
+func (l *Log) Records(ctx context.Context, opts FollowOptions) iter.Seq2[Record, error] {
+	return func(yield func(Record, error) bool) {
+		f := l.Follow(opts)
+		defer f.Close()
+		for ctx.Err() == nil {
+			record, err := f.Next(ctx)
+			if !yield(record, err) || err != nil {
+				return
+			}
+		}
+		yield(Record{}, ctx.Err())
+	}
 }
 
 // Follower reads a log in order, entry by entry, and waits for those that are still to come. When a
@@ -36,7 +46,8 @@ type Follower struct {
 	ended  error
 }
 
-// Follow begins to read a log. It connects with the first Next. Close it when done.
+// Follow begins to read a log. It connects with the first Next. Close it when done. Records
+// does the same as an iterator; use Follow to give each wait its own deadline.
 func (l *Log) Follow(opts FollowOptions) *Follower {
 	r := newRequest(l.group, rpc.VerbLogFollow, nil, nil)
 	r.Anywhere, r.Nearby = true, l.client.opts.ReadFrom == Any

@@ -7,80 +7,43 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Kind says what an entry of a log is. The numbers are those of the record header (docs/format.md).
-type Kind uint8
+// The types of a log; see package kv/model. Package kv has the same.
+type (
+	Kind           = model.Kind
+	Record         = model.Record
+	Appended       = model.Appended
+	Ack            = model.Ack
+	AppendOptions  = model.AppendOptions
+	FollowOptions  = model.FollowOptions
+	CompactedError = model.CompactedError
+)
 
-// The kinds of entries. Everything but KindData is the group's own business.
+// The kinds of entries, and the acknowledgement levels of an append; see package kv/model.
 const (
-	KindEmpty         Kind = 1
-	KindData          Kind = 2
-	KindConfiguration Kind = 3
-	KindTrim          Kind = 4
-	KindFormat        Kind = 5
+	KindEmpty         = model.KindEmpty
+	KindData          = model.KindData
+	KindConfiguration = model.KindConfiguration
+	KindTrim          = model.KindTrim
+	KindFormat        = model.KindFormat
+
+	AckQuorum = model.AckQuorum
+	AckLeader = model.AckLeader
+	AckAll    = model.AckAll
 )
 
-// Record is a committed entry of a log.
-type Record struct {
-	Index Index
-	Term  uint64
-	Kind  Kind
-	// Position is where the record begins in the log, in bytes, the same on every replica.
-	Position uint64
-	// Time is when the leader appended the entry, by its clock, never before its predecessor's.
-	Time time.Time
-	Body []byte
-}
-
-// Appended says where an appended entry is.
-type Appended struct {
-	Index Index
-	Term  uint64
-	// Position and Length say where the record is in the log, in bytes, header and padding included.
-	Position uint64
-	Length   uint32
-	// Ack is on whose disks the entry was: as was asked for, or AckQuorum instead.
-	Ack Ack
-}
-
-// Ack says on which disks an entry has to be before Append returns.
-type Ack uint8
-
-const (
-	// AckQuorum: on those of a quorum.
-	AckQuorum Ack = 0
-	// AckLeader: on that of the leader. Replication goes on. If the leader dies before a quorum has
-	// the entry, the entry may be lost, and nobody is told.
-	AckLeader Ack = 1
-	// AckAll: on those of all voters; learners don't count. Where one lags for half a second, a quorum
-	// has to do.
-	AckAll Ack = 2
-)
-
-var ackNames = [...]string{"quorum", "leader", "all"}
-
-// String gives the level's name in lower case.
-func (a Ack) String() string {
-	if int(a) >= len(ackNames) {
-		return fmt.Sprintf("ack(%d)", uint8(a))
-	}
-	return ackNames[a]
-}
-
-// AppendOptions say how entries are appended.
-type AppendOptions struct {
-	// Ack is when the append returns. Nodes older than this option do with AckQuorum, and say so.
-	Ack Ack
-}
-
-// Log is a log group. Its methods are safe for concurrent use.
+// Log is a log group. Its methods are safe for concurrent use. The embedded kv.Log has the same
+// methods, except Follow; the interface model.Log accepts both.
 type Log struct {
 	client *Client
 	group  string
 }
 
-// Log gives a log group by its name.
+var _ model.Log = (*Log)(nil)
+
+// Log returns a log group by its name.
 func (c *Client) Log(group string) *Log { return &Log{client: c, group: group} }
 
 // Append appends an entry and returns once a quorum has it on disk.
@@ -164,6 +127,17 @@ func (l *Log) Get(ctx context.Context, index Index) (Record, error) {
 		return Record{}, err
 	}
 	return recordFrom(result), nil
+}
+
+// Trim removes the entries below first on all replicas. Reading them fails with ErrCompacted on each
+// replica that has caught up. Disk space is freed in whole segments. Trim needs the admin right.
+//
+// It fails with ErrNoEntry if first is more than one above the last committed entry. Trimming what
+// is already trimmed does nothing, so the call can be repeated after ErrUncertain.
+func (l *Log) Trim(ctx context.Context, first Index) error {
+	r := newRequest(l.group, rpc.VerbTrim, &rpc.TrimArgs{First: uint64(first)}, &rpc.Empty{})
+	r.Repeatable = true
+	return l.client.do(ctx, r)
 }
 
 func recordFrom(r rpc.Record) Record {

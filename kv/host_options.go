@@ -53,8 +53,9 @@ func StoreGroup(id node.GroupID, name string) GroupOptions {
 // LogGroup returns the default options of a log, which has no state machine.
 func LogGroup(id node.GroupID, name string) GroupOptions { return MachineGroup(id, name, nil) }
 
-// MachineGroup returns the default options of a group with the program's own state machine. If the
-// factory has to be closed, close it after the host.
+// MachineGroup returns the default options of a group with the program's own state machine.
+// Package kv/fsm makes a factory from three methods. If the factory has to be closed, close it after
+// the host.
 func MachineGroup(id node.GroupID, name string, factory statemachine.Factory) GroupOptions {
 	return GroupOptions{GroupOptions: node.GroupOptions{ID: id, Name: name, Factory: factory}}
 }

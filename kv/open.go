@@ -19,8 +19,8 @@ import (
 // A new cluster elects a leader once every initial member has been started; until then calls wait.
 // Open fails, and changes nothing, if the directory is in use or belongs to another node or
 // cluster, if the store "kv" is damaged, or if a port can't be bound. A damaged group of
-// opts.Stores or opts.Logs is logged and left out; Host.Groups reports it. A group that the
-// directory holds and opts omit is logged and stays closed.
+// opts.Groups, opts.Stores or opts.Logs is logged and left out; Host.Groups reports it. A group that
+// the directory holds and opts omit is logged and stays closed.
 func Open(opts Options) (*Store, error) {
 	if err := opts.Validate(); err != nil {
 		closeListeners(opts.Frontends)
@@ -71,8 +71,8 @@ func (s *Store) Other(name string) *Store {
 	return s.host.Store(name)
 }
 
-// Log returns a log that Options.Logs names, or nil if there is none or it is damaged. It is closed
-// with s.
+// Log returns the replica of a log that Options.Logs names, for its role and its ledger, or nil if
+// there is none or it is damaged. It is closed with s. To append and read, use CommitLog.
 func (s *Store) Log(name string) *node.Group {
 	if !s.ownsHost || s.host.Store(name) != nil {
 		return nil

@@ -72,6 +72,10 @@ type Options struct {
 	// GroupOptions are further settings of the store's log and snapshots, such as KeepBytes,
 	// ImageEveryBytes and ImageEveryEntries. ID, Name, Factory and Lease stay zero there.
 	GroupOptions node.GroupOptions
+	// Groups are further groups on the same node, made with LogGroup, MachineGroup or StoreGroup. Each
+	// needs an ID, from 2 on, and a name, the same on every node. Store.CommitLog returns a log, and
+	// Store.Host has the others.
+	Groups []GroupOptions
 	// Stores and Logs are further groups on the same node, which Store.Other and Store.Log return.
 	// Each needs an ID, from 2 on, and a Name, the same on every node. The stores have the Engine and
 	// the history bounds of this one.
@@ -92,7 +96,7 @@ func (o Options) Validate() error {
 	p := problems{host.Validate(), o.validateUnset()}
 	for _, g := range o.Logs {
 		if g.Factory != nil {
-			p.addf("log %q has a Factory, expected none: use OpenHost for your own state machine", g.Name)
+			p.addf("log %q has a Factory, expected none: put your own state machine into Options.Groups", g.Name)
 		}
 	}
 	return errors.Join(p...)
@@ -144,5 +148,6 @@ func (o *Options) host() HostOptions {
 	for _, g := range o.Logs {
 		h.Groups = append(h.Groups, GroupOptions{GroupOptions: g})
 	}
+	h.Groups = append(h.Groups, o.Groups...)
 	return h
 }

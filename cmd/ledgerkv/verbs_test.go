@@ -187,7 +187,7 @@ func TestLogAndStatusVerbs(t *testing.T) {
 	require.Equal(t, []any{uint64(3), "data", uint64(136), "two\nlines"}, []any{rec.Index, rec.Kind, rec.Position, *rec.Body})
 	r = s.run("log", "get", "4")
 	require.Equal(t, cli.ExitNotFound, r.status)
-	require.Contains(t, r.err, "index 4: client: the log has no such entry yet")
+	require.Contains(t, r.err, "index 4: the log has no such entry yet")
 	require.Equal(t, cli.ExitMisuse, s.run("log", "get", "0").status)
 	require.Equal(t, cli.ExitMisuse, s.run("log", "get", "x").status)
 

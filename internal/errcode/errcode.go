@@ -35,6 +35,7 @@ var classes = func() []class {
 		{is(raft.ErrConfigurationPending), rpc.CodeConfigurationPending, ""},
 		{as[*node.NotLeaderError], rpc.CodeNotLeader, ""},
 		{as[*node.FailedError], rpc.CodeUnavailable, ""},
+		{as[*model.CompactedError], rpc.CodeCompacted, ""},
 		{as[*ledger.CompactedError], rpc.CodeCompacted, ""},
 		{as[*ledger.CorruptionError], rpc.CodeCorrupt, ""},
 		{is(node.ErrTooLarge), rpc.CodeTooLarge, "body"},
@@ -105,6 +106,9 @@ func Wire(err error) *rpc.Error {
 	}
 	if e, ok := errors.AsType[*ledger.CompactedError](err); ok {
 		out.First, out.Position = uint64(e.FirstIndex), uint64(e.FirstPosition)
+	}
+	if e, ok := errors.AsType[*model.CompactedError](err); ok {
+		out.First, out.Position = uint64(e.FirstIndex), e.FirstPosition
 	}
 	if e, ok := errors.AsType[*model.RevisionError](err); ok {
 		out.Asked, out.Bound = uint64(e.Asked), uint64(e.Bound)

@@ -33,6 +33,7 @@ const (
 	OpAppendBatch
 	OpLogGet
 	OpLogFollow
+	OpTrim
 	OpTransfer
 	OpCheckMembers
 	OpChangeMembers
@@ -95,6 +96,7 @@ var operations = [Ops]struct {
 	OpAppendBatch:   {rpc.VerbAppendBatch, access.Write, write | viaLeader | onLog},
 	OpLogGet:        {rpc.VerbLogGet, access.Read, 0},
 	OpLogFollow:     {rpc.VerbLogFollow, access.Read, streams},
+	OpTrim:          {rpc.VerbTrim, access.Admin, write | viaLeader | onLog | audited},
 	OpTransfer:      {rpc.VerbTransfer, access.Members, write | atLeader | audited},
 	OpCheckMembers:  {rpc.VerbCheckChange, access.Members, atLeader},
 	OpChangeMembers: {rpc.VerbChange, access.Members, write | atLeader | audited},

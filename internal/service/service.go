@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/fsm"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -167,9 +168,28 @@ func (r *Request) checkGroup(g Group) error {
 	case r.Op.has(onStore) && g.Store == nil:
 		return rpc.BadRequest(rpc.FieldGroup, "expected a key-value group for %v, found %q, which is a log", r.Op, g.Name)
 	case r.Op.has(onLog) && g.Store != nil:
-		return rpc.BadRequest(rpc.FieldGroup, "expected a log group to append to, found %q, which is a key-value group", g.Name)
+		return rpc.BadRequest(rpc.FieldGroup, "expected a log group to %v, found %q, which is a key-value group",
+			r.Op.logAction(), g.Name)
+	case r.Op.has(onLog) && g.Replica.Machine() != nil && (r.Op == OpTrim || runsUserMachine(g.Replica)):
+		return rpc.BadRequest(rpc.FieldGroup, "expected a log group to %v, found %q, which has a state machine",
+			r.Op.logAction(), g.Name)
 	}
 	return nil
+}
+
+// runsUserMachine reports whether a group has a machine of package fsm. Only its own program may
+// propose entries, since one that it can't apply stops every replica.
+func runsUserMachine(g *node.Group) bool {
+	_, err := fsm.Attach[fsm.Machine](g)
+	return err == nil
+}
+
+// logAction says what an operation does with a log.
+func (op Op) logAction() string {
+	if op == OpTrim {
+		return "trim"
+	}
+	return "append to"
 }
 
 // record counts a request that has ended, and logs refusals and administrative changes.

@@ -20,7 +20,7 @@ const (
 	Lease
 	// Members: change who is in a group, and hand its leadership over.
 	Members
-	// Admin: everything, users, formats and compactions included.
+	// Admin: everything, users, formats, compactions and trims included.
 	Admin
 
 	allRights = Read | Write | Lease | Members | Admin

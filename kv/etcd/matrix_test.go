@@ -182,6 +182,7 @@ func otherRows(unique uint64) []row {
 		{service.OpLogFollow, []string{"root", "reader"}, []request{native("log", rpc.VerbLogFollow, &rpc.LogFollowArgs{From: 1})}},
 		{service.OpLogGet, admins, []request{native("kv", rpc.VerbLogGet, &rpc.LogGetArgs{Index: 1})}},
 		{service.OpLogFollow, admins, []request{native("kv", rpc.VerbLogFollow, &rpc.LogFollowArgs{From: 1})}},
+		{service.OpTrim, admins, []request{native("log", rpc.VerbTrim, &rpc.TrimArgs{First: 1})}},
 		{service.OpTransfer, operators, []request{native("kv", rpc.VerbTransfer, &rpc.TransferArgs{To: "n9"}),
 			viaEtcd("Maintenance/MoveLeader", &pb.MoveLeaderRequest{TargetID: idOf("n9")})}},
 		{service.OpCheckMembers, operators, []request{native("kv", rpc.VerbCheckChange, members)}},

@@ -126,7 +126,7 @@ func (c *Cluster) Host(i int) *kv.Host { return c.member(i).host.Load() }
 func (c *Cluster) Store(i int) *kv.Store { return c.Host(i).Store(storeName) }
 
 // Log returns the log "log" of node i; see Host.
-func (c *Cluster) Log(i int) *node.Group { return c.Host(i).Group(logName) }
+func (c *Cluster) Log(i int) *kv.Log { return c.Host(i).Log(logName) }
 
 // Client opens a remote client of all nodes, which is closed with the cluster.
 func (c *Cluster) Client() *client.Client {

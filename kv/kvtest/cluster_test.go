@@ -13,7 +13,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
@@ -66,7 +65,7 @@ func TestAcknowledgedWritesSurviveOnBothEngines(t *testing.T) {
 				require.Equal(t, engine, c.Host(0).Groups()[0].Engine)
 				for round, end := range []func(int){c.Stop, c.Crash, c.Stop} {
 					put(t, c.Store(c.Leader()), fmt.Sprint(round))
-					appended, err := c.Log(c.LeaderOf("log")).Append(t.Context(), node.AppendOptions{}, key)
+					appended, err := c.Log(c.LeaderOf("log")).Append(t.Context(), key)
 					require.NoError(t, err)
 					for i := range 3 {
 						end(i)
@@ -77,7 +76,7 @@ func TestAcknowledgedWritesSurviveOnBothEngines(t *testing.T) {
 						c.Restart(i)
 					}
 					requireValue(t, c.Store(1), fmt.Sprint(round))
-					require.NoError(t, c.Log(1).WaitApplied(t.Context(), appended.Index))
+					require.NoError(t, c.Host(1).Group("log").WaitApplied(t.Context(), appended.Index))
 				}
 			})
 			require.NoDirExists(t, "data")

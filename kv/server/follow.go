@@ -1,72 +1,56 @@
 package server
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"io"
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
+	"github.com/ledgerkv/ledgerkv/internal/commitlog"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
-	"github.com/ledgerkv/ledgerkv/ledger"
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/kv"
 )
 
-const (
-	// followBytes is about how much a part holds unless the client says otherwise, maxFollowBytes the
-	// most that it may ask for.
-	followBytes    = 256 << 10
-	maxFollowBytes = 4 << 20
-)
+// maxFollowBytes is the largest part that a client may ask for.
+const maxFollowBytes = 4 << 20
 
-// follow sends the log's committed entries from an index on, and then those that come, until the
-// client has enough.
+// follow sends the log's committed entries from an index on, and then new ones, until the client
+// ends the stream.
 func (h handler) follow(ctx context.Context, r *service.Request, call *rpc.Call, args *rpc.LogFollowArgs) error {
 	if args.From == 0 {
 		return rpc.BadRequest("from", "expected 1 or more, found 0")
 	}
 	g := h.group(r.Group)
 	group := g.Group.Group
-	f := follower{reader: group.Ledger().Reader(node.Index(args.From)), client: call, limit: int(min(args.MaxBytes, maxFollowBytes)), end: group.Applied,
-		grown: func(ctx context.Context, end node.Index) (bool, error) {
+	partBytes := cmp.Or(int(min(args.MaxBytes, maxFollowBytes)), commitlog.BatchBytes)
+	f := follower{cursor: commitlog.NewCursor(group, kv.Index(args.From), partBytes), client: call,
+		wait: func(ctx context.Context, end kv.Index) (bool, error) {
 			grown, err := g.progress.await(ctx, h.ctx, end, h.opts.QuietInterval)
 			if err == nil {
 				err = group.KeepingUp() // The client continues at another node.
 			}
 			return grown, err
 		}}
-	if f.limit == 0 {
-		f.limit = followBytes
-	}
-	defer f.reader.Close()
+	defer f.cursor.Release()
 	f.permission = h.svc.Stream(r)
 	return fault.Guard(ctx, service.StreamInterval, f.permission.Check, f.run)
 }
 
-// follower sends a log to a client. It closes its reader before it waits, which opens again by
-// itself: an open reader would keep a segment file from being removed.
+// follower sends a log to a client. If the log does not grow for a while, it sends an empty part.
 type follower struct {
-	reader logReader
+	cursor logCursor
+	wait   commitlog.Wait
 	client partSender
-	// limit is about how many bytes a part holds.
-	limit int
-	// end is the last entry that may be read.
-	end func() node.Index
 	// permission may be withdrawn; nil where there can be no users.
 	permission *rights.Stream
-	// grown waits for the log to grow above an index, and gives false when it did not for a while.
-	grown func(ctx context.Context, end node.Index) (bool, error)
-
-	records []ledger.Record
 }
 
-// logReader is a *ledger.Reader.
-type logReader interface {
-	Batch(limit node.Index, maxBytes int, recs []ledger.Record) ([]ledger.Record, error)
-	Seek(index node.Index)
-	Close() error
+// logCursor is a *commitlog.Cursor.
+type logCursor interface {
+	Next(ctx context.Context, wait commitlog.Wait) ([]kv.Record, kv.Index, error)
+	Release() error
 }
 
 // partSender is a *rpc.Call.
@@ -81,61 +65,28 @@ type partSender interface {
 func (f *follower) run(ctx context.Context) error {
 	for {
 		if !f.client.Wanted() {
-			if err := f.reader.Close(); err != nil {
+			if err := f.cursor.Release(); err != nil {
 				return err
 			}
 			if err := f.client.Await(ctx); err != nil {
 				return err
 			}
 		}
-		end, err := f.read(ctx)
+		records, end, err := f.cursor.Next(ctx, f.wait)
 		if err != nil {
 			return err
 		}
 		if err := f.permission.Check(); err != nil {
 			return err
 		}
-		if err := f.client.Send(ctx, logPart(f.records, end)); err != nil {
+		if err := f.client.Send(ctx, logPart(records, end)); err != nil {
 			return err
 		}
-		f.records = nil // They are parts of larger pieces of the log.
 		budget.From(ctx).Drop()
 	}
 }
 
-// read gives the next records, or none when the log has not grown for a while, and how far it was
-// to be read.
-func (f *follower) read(ctx context.Context) (end node.Index, err error) {
-	for {
-		end = f.end()
-		f.records, err = budget.Load(ctx, func(hold *budget.Hold) ([]ledger.Record, error) { return f.batch(hold, end) })
-		if !errors.Is(err, io.EOF) {
-			return end, err
-		}
-		if err := f.reader.Close(); err != nil {
-			return end, err
-		}
-		if grown, err := f.grown(ctx, end); err != nil || !grown {
-			return end, err
-		}
-	}
-}
-
-// batch reads the next records up to end, or puts them back if hold has no memory for them.
-func (f *follower) batch(hold *budget.Hold, end node.Index) ([]ledger.Record, error) {
-	records, err := f.reader.Batch(end, f.limit, nil)
-	bytes := 0
-	for i := range records {
-		bytes += len(records[i].Body)
-	}
-	if err != nil || hold.Charge(len(records), bytes) {
-		return records, err
-	}
-	f.reader.Seek(records[0].ID.Index)
-	return nil, f.reader.Close()
-}
-
-func logPart(records []ledger.Record, end node.Index) *rpc.LogPart {
+func logPart(records []kv.Record, end kv.Index) *rpc.LogPart {
 	part := &rpc.LogPart{Commit: uint64(end), Records: make([]rpc.Record, len(records))}
 	for i := range records {
 		part.Records[i] = recordOf(&records[i])

@@ -3,41 +3,37 @@ package server
 import (
 	"context"
 	"errors"
-	"io"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/commitlog"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
-	"github.com/ledgerkv/ledgerkv/ledger"
-	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/kv"
 )
 
-// scriptedLog is a log, and the client that follows it. Reading holds a segment file, Close lets go
-// of it.
+// scriptedLog is a cursor, and the client that follows it. Next holds a segment file until Release.
 type scriptedLog struct {
 	t      *testing.T
-	next   node.Index
-	end    node.Index // as far as there is anything
+	reads  int
+	last   kv.Index
 	held   bool
 	credit int
 	waits  int // for credit
-	sent   []node.Index
+	sent   []kv.Index
 }
 
-func (l *scriptedLog) Batch(limit node.Index, _ int, recs []ledger.Record) ([]ledger.Record, error) {
-	l.held = true
-	if l.next > limit {
-		return recs, io.EOF
+// Next returns one entry, except that the log is quiet at the third call.
+func (l *scriptedLog) Next(context.Context, commitlog.Wait) ([]kv.Record, kv.Index, error) {
+	if l.reads++; l.reads == 3 {
+		return nil, l.last, nil
 	}
-	l.next++
-	return append(recs, ledger.Record{ID: raft.EntryID{Index: l.next - 1}}), nil
+	l.held = true
+	l.last++
+	return []kv.Record{{Index: l.last}}, l.last, nil
 }
 
-func (l *scriptedLog) Seek(index node.Index) { l.next = index }
-
-func (l *scriptedLog) Close() error {
+func (l *scriptedLog) Release() error {
 	l.held = false
 	return nil
 }
@@ -60,25 +56,15 @@ func (l *scriptedLog) Send(_ context.Context, part rpc.Message) error {
 	require.Positive(l.t, l.credit)
 	l.credit--
 	for _, r := range part.(*rpc.LogPart).Records {
-		l.sent = append(l.sent, node.Index(r.Index))
+		l.sent = append(l.sent, kv.Index(r.Index))
 	}
 	return nil
 }
 
-func TestWhoWaitsHoldsNoFile(t *testing.T) {
-	l := &scriptedLog{t: t, next: 1, end: 2}
-	grows := 0
-	f := follower{reader: l, client: l, limit: 1, end: func() node.Index { return l.end }, grown: func(_ context.Context, end node.Index) (bool, error) {
-		require.False(t, l.held, "a file is held while the log does not grow")
-		require.Equal(t, l.end, end)
-		grows++
-		if grows == 1 {
-			return false, nil // quiet: an empty part goes out
-		}
-		l.end++
-		return true, nil
-	}}
+func TestASlowFollowerHoldsNoFile(t *testing.T) {
+	l := &scriptedLog{t: t}
+	f := follower{cursor: l, client: l}
 	require.ErrorIs(t, f.run(t.Context()), errEnough)
-	require.Equal(t, []node.Index{1, 2, 3, 4, 5}, l.sent, "six parts, one of them empty")
+	require.Equal(t, []kv.Index{1, 2, 3, 4, 5}, l.sent, "six parts, one of them empty")
 	require.False(t, l.held)
 }

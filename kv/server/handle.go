@@ -85,6 +85,7 @@ var verbs = [rpc.Verbs]struct {
 	rpc.VerbAccess:       {service.OpAccess, empty[rpc.AccessArgs]},
 	rpc.VerbChangeAccess: {service.OpChangeAccess, empty[rpc.ChangeAccessArgs]},
 	rpc.VerbCheckChange:  {service.OpCheckMembers, empty[rpc.ChangeArgs]},
+	rpc.VerbTrim:         {service.OpTrim, empty[rpc.TrimArgs]},
 }
 
 func empty[T any]() rpc.Message { return any(new(T)).(rpc.Message) }
@@ -192,6 +193,8 @@ func (h handler) call(
 		return h.logGet(ctx, r, g, a)
 	case *rpc.LogFollowArgs:
 		return nil, h.follow(ctx, r, call, a)
+	case *rpc.TrimArgs:
+		return trim(ctx, r, g.Replica, a)
 	case *rpc.MembersArgs:
 		return h.members(ctx, g, a)
 	case *rpc.ChangeArgs:

@@ -68,7 +68,7 @@ func (c *Cluster) write(key string, padding []byte) {
 		return err
 	})
 	c.untilDone(func(ctx context.Context) error {
-		_, err := c.Log(1).Append(ctx, node.AppendOptions{Forward: true}, append([]byte(key), padding...))
+		_, err := c.Log(1).Append(ctx, append([]byte(key), padding...))
 		return err
 	})
 }

@@ -79,7 +79,7 @@ func TestStreamsLeaveANodeThatIsBehind(t *testing.T) {
 		status, err := c.Store(1).Status(ctx)
 		require.NoError(t, err)
 		require.EqualValues(t, status.Revision, revision.Load(), "the watch")
-		require.EqualValues(t, c.Log(1).Applied(), index.Load(), "the log follower")
+		require.EqualValues(t, c.Host(1).Group("log").Applied(), index.Load(), "the log follower")
 		require.Len(t, locked, 1, "the lock waiter")
 		require.NoError(t, <-locked)
 		c.Repair()

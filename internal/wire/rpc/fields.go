@@ -233,6 +233,8 @@ func (e *EntryPlace) fields(c *codec) {
 	number(c, &e.Length)
 }
 
+func (t *TrimArgs) fields(c *codec) { number(c, &t.First) }
+
 func (l *LogGetArgs) fields(c *codec) { number(c, &l.Index) }
 
 func (r *Record) fields(c *codec) {

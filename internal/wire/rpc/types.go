@@ -125,6 +125,11 @@ type EntryPlace struct {
 	Length   uint32
 }
 
+// TrimArgs removes the entries of a log below First.
+type TrimArgs struct {
+	First uint64
+}
+
 // LogGetArgs reads a committed entry.
 type LogGetArgs struct {
 	Index uint64

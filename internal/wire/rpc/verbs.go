@@ -39,11 +39,13 @@ const (
 	VerbChangeAccess Verb = 24
 	// VerbCheckChange: ChangeArgs → Empty. It is refused as VerbChange would be, and changes nothing.
 	VerbCheckChange Verb = 25
+	// VerbTrim: TrimArgs → Empty.
+	VerbTrim Verb = 26
 )
 
 var verbNames = [...]string{"", "put", "get", "delete", "range", "txn", "compact", "swap", "append", "log get", "log follow", "status",
 	"transfer", "members", "hash", "change members", "raise format", "watch", "grant", "renew", "revoke", "leases", "append batch", "access", "change access",
-	"check members"}
+	"check members", "trim"}
 
 // Verbs is one more than the highest verb, Codes one more than the highest code: the sizes of
 // tables by verb and by code.
@@ -65,7 +67,7 @@ func (v Verb) String() string {
 func (v Verb) Writes() bool {
 	switch v {
 	case VerbPut, VerbDelete, VerbTxn, VerbCompact, VerbSwap, VerbAppend, VerbTransfer, VerbChange, VerbFormat,
-		VerbGrant, VerbRenew, VerbRevoke, VerbAppendBatch, VerbChangeAccess:
+		VerbGrant, VerbRenew, VerbRevoke, VerbAppendBatch, VerbChangeAccess, VerbTrim:
 		return true
 	}
 	return false

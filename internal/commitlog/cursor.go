@@ -1,0 +1,92 @@
+package commitlog
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"github.com/ledgerkv/ledgerkv/internal/budget"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// BatchBytes is the usual size of a cursor's batches.
+const BatchBytes = 256 << 10
+
+// Cursor reads the committed entries of a replica in order. It belongs to one goroutine.
+type Cursor struct {
+	reader reader
+	log    committed
+	// limit is about how many bytes a batch holds.
+	limit int
+}
+
+// reader is a *ledger.Reader.
+type reader interface {
+	Index() node.Index
+	Batch(limit node.Index, maxBytes int, recs []ledger.Record) ([]ledger.Record, error)
+	Seek(index node.Index)
+	Close() error
+}
+
+// committed is a *node.Group.
+type committed interface {
+	First() node.Index
+	Applied() node.Index
+	Record(index node.Index) (ledger.Record, error)
+}
+
+// Wait waits for the log to grow beyond end. It may return false after a while instead.
+type Wait func(ctx context.Context, end model.Index) (grown bool, err error)
+
+// NewCursor returns a cursor at the entry from, which reads about batchBytes at a time. The caller
+// must call Release in the end.
+func NewCursor(g *node.Group, from model.Index, batchBytes int) *Cursor {
+	return &Cursor{reader: g.Ledger().Reader(from), log: g, limit: batchBytes}
+}
+
+// Release closes the segment file that the cursor has open, which would otherwise keep its space
+// after a trim. Call it before a long pause. Next opens the file again.
+func (c *Cursor) Release() error { return c.reader.Close() }
+
+// Next returns the next entries of any kind, and the last committed index that it saw. At the end
+// of the log it calls wait, and returns no entries if that returns false. The bodies must not be
+// modified, and are valid until the next call. They are charged to the memory budget in ctx, if any.
+func (c *Cursor) Next(ctx context.Context, wait Wait) (records []model.Record, end model.Index, err error) {
+	for {
+		end = c.log.Applied()
+		records, err = budget.Load(ctx, func(hold *budget.Hold) ([]model.Record, error) { return c.batch(hold, end) })
+		if !errors.Is(err, io.EOF) {
+			return records, end, translate(err)
+		}
+		if err := c.Release(); err != nil {
+			return nil, end, err
+		}
+		if grown, err := wait(ctx, end); err != nil || !grown {
+			return nil, end, err
+		}
+	}
+}
+
+// batch reads the next records up to end, or puts them back if hold has no memory for them.
+func (c *Cursor) batch(hold *budget.Hold, end node.Index) ([]model.Record, error) {
+	if next := c.reader.Index(); next < c.log.First() { // the reader may still see trimmed entries
+		_, err := c.log.Record(next)
+		return nil, err
+	}
+	read, err := c.reader.Batch(end, c.limit, nil)
+	if err != nil {
+		return nil, err
+	}
+	records, bytes := make([]model.Record, len(read)), 0
+	for i := range read {
+		records[i] = recordOf(&read[i])
+		bytes += len(read[i].Body)
+	}
+	if hold.Charge(len(records), bytes) {
+		return records, nil
+	}
+	c.reader.Seek(records[0].Index)
+	return nil, c.Release()
+}

@@ -1,0 +1,209 @@
+package kv
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+
+	"github.com/ledgerkv/ledgerkv/internal/commitlog"
+	"github.com/ledgerkv/ledgerkv/internal/errcode"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// The types of a log; see package kv/model.
+type (
+	Record         = model.Record
+	Appended       = model.Appended
+	Ack            = model.Ack
+	AppendOptions  = model.AppendOptions
+	FollowOptions  = model.FollowOptions
+	CompactedError = model.CompactedError
+)
+
+// The acknowledgement levels of an append, and the kind of an appended entry; see package kv/model.
+const (
+	AckQuorum = model.AckQuorum
+	AckLeader = model.AckLeader
+	AckAll    = model.AckAll
+	KindData  = model.KindData
+)
+
+// Errors of a log; see package kv/model.
+var (
+	ErrNoEntry = model.ErrNoEntry
+	ErrNoGroup = model.ErrNoGroup
+)
+
+// Log is a node's replica of a log. It has the same methods as the remote client.Log; the interface
+// model.Log accepts both. See docs/logs.md.
+//
+// Every replica accepts appends and trims, and forwards them to the leader. The methods are safe for
+// concurrent use and block until the result is there or ctx is done. Don't modify slices passed in
+// until the call returns; slices in results are the caller's. Errors are those of Store.
+type Log struct {
+	host *Host
+	// group is nil if err is set.
+	group *node.Group
+	err   error
+}
+
+var _ model.Log = (*Log)(nil)
+
+// Log returns the named log. It never returns nil: if the host has no such log, the log's methods
+// fail with ErrNoGroup, and if its replica is damaged, with that error. Call it after Open.
+func (h *Host) Log(name string) *Log {
+	switch g := h.hosted(name); {
+	case g.Name == "":
+		return &Log{err: fmt.Errorf("kv: %w: %q; add kv.LogGroup to the groups in the options", ErrNoGroup, name)}
+	case g.Err != nil:
+		return &Log{err: g.Err}
+	case g.Group == nil:
+		return &Log{err: fmt.Errorf("kv: group %q was not open when Host.Log was called", name)}
+	case g.Group.Machine() != nil:
+		problem := fmt.Sprintf("expected a log, found %q, which is a store or a state machine", name)
+		return &Log{err: &InvalidError{Field: "group", Problem: problem}}
+	default:
+		return &Log{host: h, group: g.Group}
+	}
+}
+
+// CommitLog returns a log that runs beside the store; see Options.Groups and Host.Log.
+func (s *Store) CommitLog(name string) *Log {
+	if s.host == nil {
+		return &Log{err: fmt.Errorf("kv: %w: %q; a store from Attach has no logs", ErrNoGroup, name)}
+	}
+	return s.host.Log(name)
+}
+
+// Append appends an entry, and returns its place once a majority has flushed it. Indexes increase,
+// but have gaps where the group has written entries of its own. A body that exceeds a quarter of the
+// log's SegmentSize or 16 MiB, less 64 bytes, fails with ErrTooLarge.
+func (l *Log) Append(ctx context.Context, body []byte) (Appended, error) {
+	return l.AppendWith(ctx, body, AppendOptions{})
+}
+
+// AppendWith is Append with options. Appended.Ack says which level was reached.
+func (l *Log) AppendWith(ctx context.Context, body []byte, opts AppendOptions) (_ Appended, err error) {
+	if l.err != nil {
+		return Appended{}, l.err
+	}
+	defer l.count(rpc.VerbAppend, &err)
+	return commitlog.Append(ctx, l.group, opts.Ack, body)
+}
+
+// AppendBatch appends consecutive entries and returns their places. A batch has 1 to 32,768 entries
+// and at most 16 MiB, counting up to 72 bytes for each entry besides its body. It is not atomic:
+// after ErrUncertain the log may have only its first entries.
+func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptions) (_ []Appended, err error) {
+	if l.err != nil {
+		return nil, l.err
+	}
+	defer l.count(rpc.VerbAppendBatch, &err)
+	return commitlog.AppendBatch(ctx, l.group, opts.Ack, bodies)
+}
+
+// Get returns a committed entry of any kind. It needs a leader only if this replica does not have
+// the entry yet. It fails with ErrNoEntry beyond the end of the log, and with ErrCompacted
+// (*CompactedError) before its beginning.
+func (l *Log) Get(ctx context.Context, index Index) (_ Record, err error) {
+	if l.err != nil {
+		return Record{}, l.err
+	}
+	defer l.count(rpc.VerbLogGet, &err)
+	err = commitlog.Await(l.group, index, func() error {
+		_, err := l.group.Barrier(ctx)
+		return err
+	})
+	if err == nil {
+		err = l.check(ctx)
+	}
+	if err != nil {
+		return Record{}, err
+	}
+	record, err := commitlog.Get(l.group, index)
+	record.Body = bytes.Clone(record.Body)
+	return record, err
+}
+
+// check fails if ctx is done or the replica has stopped.
+func (l *Log) check(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return l.group.WaitApplied(ctx, 0)
+}
+
+// Records follows the log: it yields the committed entries in order, without gaps or duplicates, and
+// then waits for new ones. Each loop over the result begins at opts.From.
+//
+// An error is the last element: ctx's, ErrClosed, *FailedError, or ErrCompacted (*CompactedError) if
+// the next entry was removed. While this replica is cut off, the loop waits. A slow loop delays
+// neither appends nor trims.
+func (l *Log) Records(ctx context.Context, opts FollowOptions) iter.Seq2[Record, error] {
+	return func(yield func(Record, error) bool) {
+		err := l.err
+		if err == nil {
+			l.count(rpc.VerbLogFollow, &err)
+			err = l.follow(ctx, opts, yield)
+		}
+		if err != nil {
+			yield(Record{}, err)
+		}
+	}
+}
+
+// follow yields entries until there is an error or yield returns false.
+func (l *Log) follow(ctx context.Context, opts FollowOptions, yield func(Record, error) bool) error {
+	if err := l.host.Node().WaitAdmitted(ctx); err != nil {
+		return err
+	}
+	cursor := commitlog.NewCursor(l.group, max(opts.From, 1), commitlog.BatchBytes)
+	wait := func(ctx context.Context, end Index) (bool, error) { return true, l.group.WaitApplied(ctx, end+1) }
+	for {
+		if err := l.check(ctx); err != nil {
+			return err
+		}
+		records, _, err := cursor.Next(ctx, wait)
+		for i := range records {
+			records[i].Body = bytes.Clone(records[i].Body)
+		}
+		if released := cursor.Release(); released != nil { // the loop's body may take long
+			err = errors.Join(err, released)
+		}
+		if err != nil {
+			return err
+		}
+		for _, r := range records {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if (opts.AllKinds || r.Kind == KindData) && !yield(r, nil) {
+				return nil
+			}
+		}
+	}
+}
+
+// Trim removes the entries below first on all replicas. Reading them then fails with ErrCompacted:
+// here once Trim has returned, and on each other replica once it has caught up. Disk space is freed
+// in whole segments. Trim also works on a full disk, if it frees a segment.
+//
+// It fails with ErrNoEntry if first is more than one above the last committed entry. Trimming what
+// is already trimmed does nothing, so the call can be repeated after ErrUncertain.
+func (l *Log) Trim(ctx context.Context, first Index) (err error) {
+	if l.err != nil {
+		return l.err
+	}
+	defer l.count(rpc.VerbTrim, &err)
+	return commitlog.Trim(ctx, l.group, first)
+}
+
+// count records an embedded call.
+func (l *Log) count(verb rpc.Verb, err *error) {
+	l.host.monitor.Counters.Request(monitor.Embedded, verb, errcode.Of(*err))
+}

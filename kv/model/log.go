@@ -1,0 +1,123 @@
+package model
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/fault"
+)
+
+// Log is a replicated log. The embedded *kv.Log and the remote *client.Log implement it, with the
+// same results and errors. It may gain methods.
+type Log interface {
+	// Append appends an entry, and returns its place once a majority has flushed it.
+	Append(ctx context.Context, body []byte) (Appended, error)
+	// AppendWith is Append with options.
+	AppendWith(ctx context.Context, body []byte, opts AppendOptions) (Appended, error)
+	// AppendBatch appends consecutive entries. It is not atomic.
+	AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptions) ([]Appended, error)
+	// Get returns a committed entry. It fails with ErrNoEntry or *CompactedError.
+	Get(ctx context.Context, index Index) (Record, error)
+	// Records yields the committed entries in order, and then waits for new ones.
+	Records(ctx context.Context, opts FollowOptions) iter.Seq2[Record, error]
+	// Trim removes the entries below first.
+	Trim(ctx context.Context, first Index) error
+}
+
+// Kind is the type of a log entry. The numbers are those of the record header (docs/format.md).
+type Kind uint8
+
+// The kinds of entries. Appended entries are KindData; the group writes the others itself.
+const (
+	KindEmpty         Kind = 1
+	KindData          Kind = 2
+	KindConfiguration Kind = 3
+	KindTrim          Kind = 4
+	KindFormat        Kind = 5
+)
+
+// Record is a committed entry of a log.
+type Record struct {
+	Index Index
+	Term  uint64
+	Kind  Kind
+	// Position is where the record begins in the log, in bytes. It is the same on every replica.
+	Position uint64
+	// Time is when the leader appended the entry, by its clock. It is never before the previous entry's.
+	Time time.Time
+	Body []byte
+}
+
+// Appended says where an appended entry is.
+type Appended struct {
+	Index Index
+	Term  uint64
+	// Position and Length locate the record in the log, in bytes, including its header and padding.
+	Position uint64
+	Length   uint32
+	// Ack is the level that was reached: the requested one, or else AckQuorum.
+	Ack Ack
+}
+
+// Ack says which nodes must have flushed an entry before an append returns.
+type Ack uint8
+
+const (
+	// AckQuorum waits for a majority of the voters.
+	AckQuorum Ack = 0
+	// AckLeader waits for the leader only. If the leader fails before a majority has the entry, the
+	// entry may be lost without an error.
+	AckLeader Ack = 1
+	// AckAll waits for all voters. If one lags for half a second, a majority is enough.
+	AckAll Ack = 2
+)
+
+var ackNames = [...]string{"quorum", "leader", "all"}
+
+// String returns the level's name in lower case.
+func (a Ack) String() string {
+	if int(a) >= len(ackNames) {
+		return fmt.Sprintf("ack(%d)", uint8(a))
+	}
+	return ackNames[a]
+}
+
+// AppendOptions configure an append.
+type AppendOptions struct {
+	// Ack is when the append returns. Nodes that predate this option use AckQuorum, and report that.
+	Ack Ack
+}
+
+// FollowOptions select the entries to read. The zero value selects the data of the whole log.
+type FollowOptions struct {
+	// From is the first index; 0 means 1. If that entry was trimmed, reading fails with *CompactedError.
+	From Index
+	// AllKinds includes the entries that the group writes itself.
+	AllKinds bool
+}
+
+var (
+	// ErrNoEntry means that the log has no committed entry at that index yet.
+	ErrNoEntry = errors.New("the log has no such entry yet")
+	// ErrNoGroup means that the node has no group of that name.
+	ErrNoGroup = fault.Permanent("there is no such group")
+)
+
+// CompactedError says that a log entry was removed by a trim or by retention. errors.Is finds
+// ErrCompacted.
+type CompactedError struct {
+	// FirstIndex is the first entry that can be read, and FirstPosition is where it begins.
+	FirstIndex    Index
+	FirstPosition uint64
+}
+
+// Error says where the log begins.
+func (e *CompactedError) Error() string {
+	return fmt.Sprintf("removed; the log begins at index %d, position %d", e.FirstIndex, e.FirstPosition)
+}
+
+// Is matches ErrCompacted.
+func (e *CompactedError) Is(target error) bool { return target == ErrCompacted }
