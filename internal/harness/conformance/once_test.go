@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -213,5 +214,36 @@ func TestUnansweredGrantsDoNotAddUp(t *testing.T) {
 		}
 		require.NoError(t, kv.Update(s.ctx, s.db, increment))
 		require.Len(t, s.leases(), 1)
+	})
+}
+
+func TestATenantNeedsTheLeaseRightAndOneLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 1)
+		role := func(version uint64, rights access.Right) {
+			rules := []access.Rule{{Rights: access.Read | access.Write, From: b("n"), To: b("o")}, {Rights: rights}}
+			require.NoError(t, errorOf(c.Store(0).ChangeAccess(t.Context(), version,
+				access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}),
+				access.SetRole(access.Role{Name: "counter", Rules: rules}),
+				access.SetUser(access.User{Name: "ann", Roles: []string{"counter"}}),
+				access.SetToken(access.Token{User: "ann", Hash: access.HashToken("ann's token"), Created: time.Now()}),
+				access.SetUserQuota(access.UserQuota{User: "ann", MaxLeases: 1}),
+			)))
+		}
+		role(0, access.Members)
+		db := c.ClientWith(client.Options{Token: "ann's token"})
+		err := kv.Update(t.Context(), db, increment)
+		require.ErrorIs(t, err, client.ErrDenied)
+		require.ErrorContains(t, err, "the lease of its session")
+
+		role(1, access.Lease)
+		for _, idle := range []time.Duration{0, once.IdleTime, 2 * once.IdleTime, 3 * once.IdleTime, 0} {
+			time.Sleep(idle)
+			require.NoError(t, kv.Update(t.Context(), db, increment))
+		}
+		second := c.ClientWith(client.Options{Token: "ann's token"})
+		require.ErrorIs(t, kv.Update(t.Context(), second, increment), kv.ErrQuota)
+		require.NoError(t, db.Close())
+		require.NoError(t, kv.Update(t.Context(), second, increment))
 	})
 }

@@ -26,6 +26,10 @@
 // and built. At every revision a ready index must equal its table, and every query must return the
 // rows of one recent revision.
 //
+// A third runs kv.Update and kv.Read on embedded stores, clients and a session. Each transaction must
+// have read what the store held just before its commit, and is applied exactly once. So transfers
+// keep their total, and neither write skew nor a phantom commits.
+//
 // The seed decides the faults and the clients' choices, but not the order in which goroutines run.
 // To repeat a failure, run its seed with -count 20.
 package clients

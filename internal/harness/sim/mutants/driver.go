@@ -171,6 +171,10 @@ var drivers = []driver{
 		name: "tables", dir: "internal/harness/sim/clients", module: ".", first: from(2),
 		args: func(n int) []string { return seeds("^TestTablesUnderFaults$", "seed", "seeds", n, 2) },
 	},
+	{
+		name: "transactions", dir: "internal/harness/sim/clients", module: ".", first: from(2),
+		args: func(n int) []string { return seeds("^TestTransactionsUnderFaults$", "seed", "seeds", n, 2) },
+	},
 	everyOrder("btree", "statemachine/btree"),
 	everyOrder("pebble", "statemachine/pebble"),
 	everyOrder("rpc", "internal/wire/rpc"),
