@@ -21,6 +21,10 @@
 //     revisions. It catches up, or fails with ErrCompacted where that is true.
 //   - At most one live session holds a lock or leads an election. Tokens rise, a fenced write succeeds
 //     only for the holder, and every waiter gets its turn.
+//   - Every snapshot of a mirror equals the history at its revision, and the changes that it reports
+//     add up to it. A mirror that is not stale, or has synced, has the writes that it promises.
+//   - The functions passed to coord.WhileLeader never overlap, even when a leader's key is deleted or
+//     its lease revoked. Their tokens rise, and their fenced writes commit in that order.
 //
 // A second test runs clients of package kv/table under the same faults, while indexes are dropped
 // and built. At every revision a ready index must equal its table, and every query must return the

@@ -175,6 +175,10 @@ var drivers = []driver{
 		name: "transactions", dir: "internal/harness/sim/clients", module: ".", first: from(2),
 		args: func(n int) []string { return seeds("^TestTransactionsUnderFaults$", "seed", "seeds", n, 2) },
 	},
+	{
+		name: "mirrors", dir: "internal/harness/sim/clients", module: ".", first: from(3),
+		args: func(n int) []string { return seeds("^TestMirrorsAndLeadersUnderFaults$", "seed", "seeds", n, 3) },
+	},
 	everyOrder("btree", "statemachine/btree"),
 	everyOrder("pebble", "statemachine/pebble"),
 	everyOrder("rpc", "internal/wire/rpc"),
