@@ -16,7 +16,7 @@ import (
 
 // Host runs one node of a cluster: its groups, its ports and its background jobs. NewHost binds the
 // ports, Open loads the groups, and Close hands over leadership and shuts everything down. All
-// methods are safe for concurrent use. See docs/embedding.md.
+// methods are safe for concurrent use. See docs/hosting.md.
 type Host struct {
 	opts     HostOptions // with defaults; fixed once NewHost returns
 	log      *slog.Logger
@@ -39,8 +39,9 @@ type Host struct {
 	mu     sync.Mutex
 	groups []HostedGroup // in the order of opts.Groups
 	jobs   sync.WaitGroup
-	// callers are the running calls of Store.WhileOpen.
-	callers sync.WaitGroup
+	// callers counts the running calls of Store.WhileOpen. callerReturned wakes Close when one ends.
+	callers        atomic.Int64
+	callerReturned chan struct{}
 
 	// closing ends when Close or Stop is called, patient when Stop is called, and running when the
 	// jobs have to return.
@@ -99,7 +100,7 @@ func NewHost(opts HostOptions) (*Host, error) {
 	opts.setDefaults()
 	h := &Host{
 		opts: opts, listeners: map[string]net.Listener{}, addrs: map[string]string{}, failed: make(chan error, 1),
-		closing: newPhase(), patient: newPhase(), running: newPhase(),
+		closing: newPhase(), patient: newPhase(), running: newPhase(), callerReturned: make(chan struct{}, 1),
 	}
 	h.log, h.flushLog = logqueue.Wrap(opts.Node.Logger) // one queue for all keeps the order
 	if opts.flushLog != nil {

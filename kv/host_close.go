@@ -26,7 +26,7 @@ const (
 // leadership of its groups, lets the requests at its ports and the writes in flight finish, stops
 // its jobs, and closes the node. New calls fail with ErrClosed. As long as each group keeps a
 // working majority, no write on any node ends with ErrUncertain because of Close. Each step has a
-// time limit (docs/embedding.md).
+// time limit (docs/hosting.md).
 //
 // Close interrupts a running Open. Further calls wait for the first and return the same error.
 func (h *Host) Close() error {
@@ -52,8 +52,9 @@ func (h *Host) close() error {
 	defer h.opening.Unlock()
 
 	n := h.Node()
+	callersDue := time.Now().Add(callerTimeout)
 	if n != nil && h.patient.ctx.Err() == nil {
-		h.awaitCallers()
+		h.awaitCallers(h.patient.ctx, callersDue)
 		h.HandOver(h.patient.ctx)
 		h.shutDownFrontends()
 		h.closeSessions()
@@ -65,6 +66,9 @@ func (h *Host) close() error {
 	errs := []error{h.closeFrontends()}
 	if n != nil {
 		errs = append(errs, n.Close())
+	}
+	if !h.awaitCallers(context.Background(), callersDue) {
+		h.log.Warn("a function passed to WhileLeader or WhileOpen has not returned; closing without it")
 	}
 	h.jobs.Wait()
 	if h.factory != nil {
@@ -87,7 +91,7 @@ func (s *Store) WhileOpen(ctx context.Context, do func(context.Context) error) e
 	if !h.addCaller() {
 		return ErrClosed
 	}
-	defer h.callers.Done()
+	defer h.removeCaller()
 	open, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(h.closing.ctx, func() { cancel(ErrClosed) })()
@@ -112,17 +116,26 @@ func (h *Host) addCaller() bool {
 	return true
 }
 
-// awaitCallers waits until the calls of WhileOpen have returned, for at most callerTimeout.
-func (h *Host) awaitCallers() {
-	ctx, cancel := context.WithTimeout(h.patient.ctx, callerTimeout)
-	defer cancel()
-	go func() { // It ends with the last caller.
-		h.callers.Wait()
-		cancel()
-	}()
-	if <-ctx.Done(); errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		h.log.Warn("a function passed to WhileLeader or WhileOpen has not returned; closing without it")
+func (h *Host) removeCaller() {
+	h.callers.Add(-1)
+	select {
+	case h.callerReturned <- struct{}{}:
+	default:
 	}
+}
+
+// awaitCallers waits until the calls of WhileOpen have returned, and reports whether they have. It
+// gives up at the deadline, or when ctx ends.
+func (h *Host) awaitCallers(ctx context.Context, deadline time.Time) bool {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	for h.callers.Load() > 0 && ctx.Err() == nil {
+		select {
+		case <-h.callerReturned:
+		case <-ctx.Done():
+		}
+	}
+	return h.callers.Load() == 0
 }
 
 // closeSessions ends the sessions in which the stores commit for Update.

@@ -77,7 +77,7 @@ func WhileLeaderWith(
 	} else if err == nil {
 		err = c.run(ctx)
 	}
-	if ctx.Err() == nil && !errors.Is(err, fault.New(fault.Closed, "")) {
+	if ctx.Err() == nil && !errors.Is(err, once.ErrClosed) {
 		c.log.Error("stopped campaigning", "err", err) // A go statement discards the result.
 	}
 	return err
@@ -164,7 +164,7 @@ func (c *candidate) campaign(ctx context.Context) error {
 	}
 	t := &term{candidate: c, queue: newQueue(session, c.name)}
 	defer t.resign(ctx)
-	t.place, err = t.queue.enter(ctx, c.value)
+	err = whileKeepingUp(ctx, c.store, t.awaitTurn)
 	if _, deleted := errors.AsType[*model.InvalidError](err); deleted && errors.Is(err, model.ErrSessionEnded) {
 		// If the whole prefix was deleted, no marker shows that the leader may still be running.
 		sleep(ctx, stopTime(c.ttl))

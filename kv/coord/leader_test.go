@@ -247,3 +247,20 @@ func TestWhileLeaderRefusesInvalidArguments(t *testing.T) {
 		require.Len(t, f.items("boss/"), 1)
 	})
 }
+
+// A goroutine that still waits for a timer when the test ends makes synctest panic.
+func TestWhileLeaderNeedsNoTimeToEndWithATestCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 3)
+		leading := make(chan struct{}, 1)
+		for i := range c.Size() {
+			go coord.WhileLeaderWith(t.Context(), c.Store(i), "boss", leaderOptions,
+				func(ctx context.Context, _ coord.Token) {
+					leading <- struct{}{}
+					<-ctx.Done()
+				})
+		}
+		time.Sleep(time.Second)
+		require.Len(t, leading, 1)
+	})
+}

@@ -48,6 +48,19 @@ func (p place) unchanged() model.Compare {
 
 func (t *term) markerKey() []byte { return []byte(string(t.queue.prefix) + markerName) }
 
+// awaitTurn joins the queue and blocks until the place is the first. Unlike queue.enter, it leaves the
+// place behind after an error, because resign removes it with the session.
+func (t *term) awaitTurn(ctx context.Context) (err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	session := t.queue.session
+	defer context.AfterFunc(session.alive, func() { cancel(session.Err()) })()
+	if t.place, err = t.queue.join(ctx, t.value); err != nil {
+		return cause(ctx, err)
+	}
+	return t.queue.await(ctx, t.place)
+}
+
 // serve calls the leader's function once the previous leader has stopped. It returns why the
 // leadership was lost, or nil if the function returned before that. REQUIRES: the place is the first.
 func (t *term) serve(ctx context.Context) error {
