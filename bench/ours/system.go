@@ -15,7 +15,7 @@ import (
 )
 
 // coordinating are the operations that need leases.
-var coordinating = []load.Kind{load.Lock, load.SessionPut, load.Coordinate, load.Transfer}
+var coordinating = []load.Kind{load.Lock, load.SessionPut, load.Coordinate, load.Transfer, load.Mirror}
 
 // System is LedgerKV on one of its engines.
 type System struct {

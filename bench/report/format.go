@@ -141,7 +141,7 @@ func (f Figure) text(v float64) string {
 		return seconds(v)
 	case CPUShare:
 		return threeDigits(v*100) + " %"
-	case WritePerOp, DeviceWritePerOp, Peak, WatchMemory:
+	case WritePerOp, DeviceWritePerOp, Peak, WatchMemory, MirrorMemory:
 		return bytesOf(v)
 	case Duration, WatchLag, Slowest:
 		return seconds(v / 1e3)
@@ -204,6 +204,8 @@ func (f Figure) title() string {
 		return "slowest"
 	case WatchLag:
 		return "watchers behind"
+	case MirrorMemory:
+		return "memory/key"
 	case WatchMemory:
 		return "memory/watcher"
 	}

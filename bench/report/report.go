@@ -100,6 +100,7 @@ const (
 	Duration         Figure = "ms"              // Values["ms"], in milliseconds
 	WatchLag         Figure = "watch-lag-ms"    // milliseconds from the end of the load until the last change has come to all who watch
 	WatchMemory      Figure = "watch-bytes"     // bytes that the nodes hold for a watcher
+	MirrorMemory     Figure = "mirror-bytes"    // bytes that a mirror holds per key
 	Fewest           Figure = "fewest"          // operations of the caller that completed the fewest, warm-up included
 	Slowest          Figure = "slowest-ms"      // milliseconds that the slowest operation took
 )

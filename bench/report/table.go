@@ -14,7 +14,7 @@ import (
 // time or idle.
 var (
 	loadColumns    = []Figure{Rate, ByteRate, P50, P99, CPUPerOp, WritePerOp, DeviceWritePerOp, FlushPerOp, FlushRate, DeviceRate, AllocPerOp, Peak, WatchLag, WatchMemory, Fewest, Slowest}
-	episodeColumns = []Figure{Duration, "max_ms"}
+	episodeColumns = []Figure{Duration, "max_ms", MirrorMemory}
 	idleColumns    = []Figure{CPUShare, FlushRate, WritePerOp, Peak}
 )
 

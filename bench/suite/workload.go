@@ -118,6 +118,7 @@ func workloads() []workload {
 	all = append(all, tables()...)
 	all = append(all, logs()...)
 	all = append(all, coordination()...)
+	all = append(all, mirrorLoad())
 	all = append(all, stores()...)
 	all = append(all, episodes()...)
 	return append(all, ycsb()...)
