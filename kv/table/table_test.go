@@ -271,6 +271,20 @@ func TestLeasesDoNotPileUp(t *testing.T) {
 	})
 }
 
+func TestRowsThatLostTheirLeaseInARestoreCanBeWritten(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		users := newUsers()
+		byCity := table.Index(users, "city", city)
+		require.NoError(t, users.On(store).PutWith(ctx, "ann", user{}, table.PutOptions{TTL: time.Hour}))
+		for key, value := range dump(t, store, "users/") {
+			putRaw(t, store, key, value)
+		}
+		require.NoError(t, users.On(store).Put(ctx, "ann", user{City: "Oslo"}))
+		require.NoError(t, byCity.Verify(ctx, store))
+		require.Empty(t, dump(t, store, "users/ttl/"))
+	})
+}
+
 func TestWatchAndMirrorSeeOnlyRows(t *testing.T) {
 	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
 		users := newUsers()

@@ -265,6 +265,8 @@ func (s *keyspace) releaseLease(tx *txn.Tx, c catalog, rowKey []byte) error {
 	marker, found, err := inTx{tx}.get(key)
 	if found {
 		tx.Delete(key)
+	}
+	if marker.Lease != 0 { // Keys from a backup have lost their leases.
 		tx.Revoke(marker.Lease)
 	}
 	return err
