@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // countsFormat is the entry format that count comparisons and adds need.
@@ -14,9 +17,9 @@ const countsFormat = 5
 func (p *Plan) drawCounts(r *rand.Rand) { p.Counts = p.Nested && !p.Users && r.IntN(2) == 0 }
 
 // counting returns a transaction that counts the shared keys, sometimes in one scan with another
-// comparison. Either branch writes a unique value to key, and changes a counter.
-func (c *client) counting(key []byte) model.Txn {
-	from, to := []byte("key-"), []byte("key-9")
+// comparison. Either branch writes a unique value, and changes a counter.
+func (c *client) counting() operation {
+	key, from, to := c.key(), []byte("key-"), []byte("key-9")
 	count := model.Count(from, to).Equals(c.random.Uint64N(uint64(c.world.Plan.Keys) + 1))
 	count.Operator = model.Operator(1 + c.random.IntN(4))
 	txn := model.If(count)
@@ -28,6 +31,11 @@ func (c *client) counting(key []byte) model.Txn {
 	if c.random.IntN(8) == 0 {
 		otherwise = model.Delete(counter)
 	}
-	return txn.Then(model.Put(key, c.value()), model.Add(counter, c.random.Int64N(100)), model.Get(counter)).
+	txn = txn.Then(model.Put(key, c.value()), model.Add(counter, c.random.Int64N(100)), model.Get(counter)).
 		Else(model.Put(key, c.value()), otherwise)
+	answer := func(out node.Proposed) check.Result {
+		c.world.reach.add(transactionCounted)
+		return check.TxnDone{TxnResult: *out.Result.Data.(*model.TxnResult)}
+	}
+	return operation{request: check.Txn{Txn: txn}, body: kvmachine.AppendTxn(nil, txn), answer: answer}
 }

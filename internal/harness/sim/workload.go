@@ -55,6 +55,9 @@ func (c *client) invent() operation {
 	} else {
 		op = c.draw(n)
 	}
+	if c.world.Plan.Counts && c.random.IntN(6) == 0 {
+		op = c.counting()
+	}
 	if c.world.Plan.Oversized && c.random.IntN(20) == 0 {
 		op = c.oversized()
 	}
@@ -191,16 +194,9 @@ func (c *client) txn() operation {
 	if c.world.Plan.Nested && c.random.IntN(2) == 0 {
 		txn = c.nested(txn, a, b)
 	}
-	counts := c.world.Plan.Counts && c.random.IntN(2) == 0
-	if counts {
-		txn = c.counting(a)
-	}
 	return operation{request: check.Txn{Txn: txn}, body: kvmachine.AppendTxn(nil, txn), answer: func(out node.Proposed) check.Result {
 		if txn.Success[len(txn.Success)-1].Kind == model.OpRange {
 			c.world.reach.add(transactionNested)
-		}
-		if counts {
-			c.world.reach.add(transactionCounted)
 		}
 		return check.TxnDone{TxnResult: *out.Result.Data.(*model.TxnResult)}
 	}}
