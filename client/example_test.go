@@ -60,3 +60,29 @@ func ExampleClient_CompareAndSwap() {
 	// alice has it
 	// bob waits for alice
 }
+
+// Count bounds a queue, and Add keeps statistics without reading them.
+func ExampleCount() {
+	address, stop := serveMemory()
+	defer stop()
+	c, err := client.Open(client.Options{Endpoints: []string{address}})
+	if err != nil {
+		panic(err)
+	}
+	defer c.Close()
+
+	from, to := []byte("jobs/"), []byte("jobs0")
+	for _, job := range []string{"jobs/a", "jobs/b", "jobs/c"} {
+		result, err := c.Txn(context.Background(), client.If(client.Count(from, to).Less(2)).
+			Then(client.Put([]byte(job), nil), client.Add([]byte("accepted"), 1)).
+			Else(client.Add([]byte("rejected"), 1)))
+		if err != nil {
+			panic(err)
+		}
+		fmt.Println(job, result.Succeeded, result.Results[len(result.Results)-1].Sum)
+	}
+	// Output:
+	// jobs/a true 1
+	// jobs/b true 2
+	// jobs/c false 1
+}

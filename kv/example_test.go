@@ -182,3 +182,24 @@ func ExampleStore_View() {
 	fmt.Printf("%s at revision %d\n", item.Value, past.Revision())
 	// Output: old at revision 1
 }
+
+// Count bounds a queue, and Add keeps statistics without reading them.
+func ExampleCount() {
+	store, done := exampleStore()
+	defer done()
+
+	from, to := []byte("jobs/"), []byte("jobs0")
+	for _, job := range []string{"jobs/a", "jobs/b", "jobs/c"} {
+		result, err := store.Txn(context.Background(), kv.If(kv.Count(from, to).Less(2)).
+			Then(kv.Put([]byte(job), nil), kv.Add([]byte("accepted"), 1)).
+			Else(kv.Add([]byte("rejected"), 1)))
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(job, result.Succeeded, result.Results[len(result.Results)-1].Sum)
+	}
+	// Output:
+	// jobs/a true 1
+	// jobs/b true 2
+	// jobs/c false 1
+}

@@ -33,5 +33,6 @@ func (o Op) Sum(item Item, found bool) (int64, error) {
 }
 
 func (o *Op) badCounter(format string, args ...any) error {
-	return &InvalidError{Field: fmt.Sprintf("add to %q", o.Key), Problem: fmt.Sprintf(format, args...), Err: ErrBadCounter}
+	field := fmt.Sprintf("add to %q", o.Key)
+	return &InvalidError{Field: field, Problem: fmt.Sprintf(format, args...), Err: ErrBadCounter}
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-var reservationSeeds = flag.Uint64("reservation-seeds", 2, "how many seeds TestReservationsKeepTheirOrderUnderFaults runs")
+var reservationSeeds = flag.Uint64("reservation-seeds", 2,
+	"how many seeds TestReservationsKeepTheirOrderUnderFaults runs")
 
 // reservationRun has transactions of a few sessions compete for a few keys, and compares the outcome
 // of each committed entry with a model of the queue.
@@ -113,7 +114,8 @@ func TestReservationsKeepTheirOrderUnderFaults(t *testing.T) {
 	if t.Failed() || ran < 2 { // One seed need not reach everything.
 		return
 	}
-	for _, what := range []string{reachedInstall, "stops a commit", "moves to the back", "expires", "ends with its session"} {
+	require.Contains(t, reached, reachedInstall)
+	for _, what := range []string{"stops a commit", "moves to the back", "expires", "ends with its session"} {
 		require.Contains(t, reached, what)
 	}
 }
