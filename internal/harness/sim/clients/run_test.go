@@ -65,6 +65,7 @@ func runSeeds(t *testing.T, start func(*run), situations []string) {
 
 // situations must occur in a long test, or its checks say little.
 var situations = []string{
+	"machine restored", "machine installed", "proposal forwarded", "proposal rejected", "log trimmed",
 	"snapshot installed", "write ok", "write uncertain", "write failed", "session lost", "watch compacted",
 	"follower compacted", "lock acquired", "lock given up", "fenced write refused", "leader observed",
 }
@@ -89,6 +90,8 @@ type run struct {
 	cluster *kvtest.Cluster
 	reached *counters
 	history *history
+	// sequence is the history of the user's state machine.
+	sequence sequence
 	// random, links and disks belong to the test's goroutine.
 	random *rand.Rand
 	links  []*kvtest.Link
@@ -128,8 +131,11 @@ func (r *run) configure(i int, opts *kv.HostOptions) {
 	store, log := &opts.Groups[0], &opts.Groups[1]
 	store.SegmentSize, store.ImageEveryBytes, store.KeepBytes, store.KeepHistory = 1<<16, 1<<16, 1, -1
 	log.SegmentSize, log.KeepBytes = 1<<16, 1<<17
-	opts.Node.Hooks.Image = func(_ node.GroupID, event node.SnapshotEvent, _ node.Index) {
-		if event == node.SnapshotInstalled {
+	opts.Groups = append(opts.Groups, r.sequencerOptions(i))
+	opts.Node.Hooks.Image = func(group node.GroupID, event node.SnapshotEvent, _ node.Index) {
+		if event == node.SnapshotInstalled && group == sequencerID {
+			r.reached.add("machine installed")
+		} else if event == node.SnapshotInstalled {
 			r.reached.add("snapshot installed")
 		}
 	}
@@ -144,6 +150,8 @@ type boundedDisk interface{ SetCapacity(bytes uint64) }
 func (r *run) startClients() {
 	r.startWriters()
 	r.startStreams()
+	r.startLogs()
+	r.startMachines()
 	r.startLockers()
 }
 
