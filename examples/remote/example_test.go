@@ -176,24 +176,27 @@ func Example_log() {
 	fmt.Println(string(record.Body)) // order 1
 
 	bodies := [][]byte{[]byte("order 2"), []byte("order 3")}
-	if _, err := orders.AppendBatch(ctx, bodies, client.AppendOptions{}); err != nil {
+	places, err := orders.AppendBatch(ctx, bodies, client.AppendOptions{})
+	if err != nil {
 		log.Fatal(err)
 	}
 
-	follower := orders.Follow(client.FollowOptions{From: at.Index})
-	defer follower.Close()
-	for range 3 {
-		record, err := follower.Next(ctx) // blocks until the next entry is committed
+	for record, err := range orders.Records(ctx, client.FollowOptions{From: at.Index}) {
 		if err != nil {
 			log.Fatal(err)
 		}
 		fmt.Println(string(record.Body))
+		if record.Index == places[1].Index {
+			break // otherwise the loop waits for the next entry
+		}
 	}
+	fmt.Println(orders.Trim(ctx, places[1].Index))
 	// Output:
 	// order 1
 	// order 1
 	// order 2
 	// order 3
+	// <nil>
 }
 
 func Example_errors() {

@@ -12,7 +12,7 @@ import (
 // Lean are the rooms that link the standard library and ours alone, so that who embeds them takes
 // on nothing else.
 var Lean = []string{"raft", "raft/quorum", "ledger", "ledger/topics", "snapshot", "statemachine", "statemachine/image", "node", "node/transport",
-	"kv/model", "internal/fs", "internal/listen", "internal/wire"}
+	"kv/model", "kv/fsm", "internal/fs", "internal/listen", "internal/wire"}
 
 // Linked asks the go command what the lean rooms link, directly or not, and finds what they must
 // not. Rooms that do not exist yet are passed over.

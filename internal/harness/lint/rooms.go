@@ -58,7 +58,7 @@ var Rooms = []Room{
 	{Dir: "kv/model", Ours: []string{"internal/fault", "statemachine"}},
 	{Dir: "kv/etcd/importer", Ours: []string{"kv/coord", "kv/model", "internal/fault", "internal/paging"},
 		Theirs: []string{"go.etcd.io/bbolt", "go.etcd.io/etcd/api/v3", "google.golang.org/grpc", "google.golang.org/protobuf"}},
-	{Dir: "kv/fsm", Ours: []string{"kv/model", "node", "statemachine"}},
+	{Dir: "kv/fsm", Ours: []string{"kv/model", "node", "statemachine"}, Tests: []string{"kv"}},
 	{Dir: "kv/watch", Ours: []string{"kv/model", "statemachine"}},
 	{Dir: "kv/table", Ours: []string{"kv/mirror", "kv/model", "kv/txn", "internal/msgpackscan", "internal/paging"},
 		Tests: []string{"kv", "kv/coord"}, Theirs: []string{"github.com/vmihailenco/msgpack/v5"}},
@@ -111,7 +111,7 @@ var Rooms = []Room{
 
 // ForTests is what tests and conformance kits may import on top of what their room stands on.
 var ForTests = Room{
-	Ours: []string{"kv", "internal/harness/sim", "internal/harness/behind", "internal/fs", "internal/harness/fuzz", "internal/harness/interleave", "statemachine", "statemachine/image", "statemachine/btree", "statemachine/pebble", "statemachine/smtest"},
+	Ours: []string{"internal/harness/sim", "internal/harness/behind", "internal/fs", "internal/harness/fuzz", "internal/harness/interleave", "statemachine", "statemachine/image", "statemachine/btree", "statemachine/pebble", "statemachine/smtest"},
 	// The kit is the same for all; goleak and the like would be listed here. Porcupine is what
 	// internal/harness/sim/check is held against.
 	Theirs: []string{"github.com/stretchr/testify", "github.com/anishathalye/porcupine"},
