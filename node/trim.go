@@ -43,6 +43,9 @@ func (g *Group) Trim(ctx context.Context, first Index) error {
 			err = g.tryTrim(ctx, first)
 		}
 		if !g.mayRetry(err, changeProtocol) {
+			if errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUncertain) {
+				err = fmt.Errorf("%w; the leader's release has no trims, upgrade it", err)
+			}
 			return err
 		}
 		if role, err = g.AwaitLeader(ctx, role.Seq); err != nil {

@@ -1,6 +1,7 @@
 package snapshot_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -382,4 +383,31 @@ func receiveAll(s *snapshot.Store, m snapshot.Meta, data [][]byte) error {
 		return err
 	}
 	return r.Commit()
+}
+
+// A user's machine may write other bytes on each replica. A new leader's snapshot must not be
+// continued from the old leader's part.
+func TestSnapshotsOfOneEntryMayDiffer(t *testing.T) {
+	t.Parallel()
+	first, data := source(t)
+	reordered := slices.Clone(data)
+	slices.Reverse(reordered)
+	second := mustWrite(t, open(t, disk.New(98)), 9, reordered)
+	require.Equal(t, first.Base, second.Base)
+
+	d := disk.New(1)
+	s := open(t, d)
+	r := receive(t, s, first)
+	require.NoError(t, put(r, data, 3))
+	require.NoError(t, r.Close())
+
+	r = receive(t, s, second)
+	require.Zero(t, r.Have())
+	require.Len(t, files(t, d, ".part"), 1, "the other part takes no space")
+	require.NoError(t, put(r, reordered, 6))
+	require.NoError(t, r.Commit())
+	mustWrite(t, s, 9, data) // this replica's own
+	s = open(t, d)
+	requireImage(t, s, first, data)
+	requireImage(t, s, second, reordered)
 }

@@ -158,7 +158,14 @@ func (t *Tree) PageNames() ([]Finding, error) {
 		if err != nil {
 			return nil, err
 		}
+		inCode := false
 		for i, line := range strings.Split(string(data), "\n") {
+			if strings.HasPrefix(line, "```") {
+				inCode = !inCode
+			}
+			if inCode { // a call such as New[T](x) is no link
+				line = strings.ReplaceAll(line, "](", "] (")
+			}
 			for _, text := range t.pageLine(page, line) {
 				found = append(found, Finding{page, i + 1, text})
 			}
