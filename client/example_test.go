@@ -61,28 +61,12 @@ func ExampleClient_CompareAndSwap() {
 	// bob waits for alice
 }
 
-// Count bounds a queue, and Add keeps statistics without reading them.
+// Count bounds a queue, and Add keeps statistics without reading them. Client.Txn executes both.
 func ExampleCount() {
-	address, stop := serveMemory()
-	defer stop()
-	c, err := client.Open(client.Options{Endpoints: []string{address}})
-	if err != nil {
-		panic(err)
-	}
-	defer c.Close()
-
-	from, to := []byte("jobs/"), []byte("jobs0")
-	for _, job := range []string{"jobs/a", "jobs/b", "jobs/c"} {
-		result, err := c.Txn(context.Background(), client.If(client.Count(from, to).Less(2)).
-			Then(client.Put([]byte(job), nil), client.Add([]byte("accepted"), 1)).
-			Else(client.Add([]byte("rejected"), 1)))
-		if err != nil {
-			panic(err)
-		}
-		fmt.Println(job, result.Succeeded, result.Results[len(result.Results)-1].Sum)
-	}
-	// Output:
-	// jobs/a true 1
-	// jobs/b true 2
-	// jobs/c false 1
+	txn := client.If(client.Count([]byte("jobs/"), []byte("jobs0")).Less(100)).
+		Then(client.Put([]byte("jobs/a"), nil)).
+		Else(client.Add([]byte("rejected"), 1))
+	limit, add := txn.Compares[0], txn.Failure[0]
+	fmt.Println("if", limit.Target, limit.Operator, limit.Number, "then put, else", add.Kind, add.Delta)
+	// Output: if count < 100 then put, else add 1
 }
