@@ -35,16 +35,23 @@ func newDigestJSON(p place, in *ledger.Inspection, d ledger.Digest) digestJSON {
 func ledgerDigestVerb() cli.Verb {
 	return cli.Verb{
 		Name: "ledger digest", Args: "DIR", Min: 1, Max: 1,
-		Short: "print ledgers on disk in short, to compare replicas",
-		Long: `Prints a line for each ledger below DIR: which entries it holds, from which position to which, and the chained checksum of the last entry, which stands for
-all entries below it. Two replicas that agree on an entry's index and checksum agree on everything below it that both hold, byte for byte. --at takes the digest at an index,
-so that replicas that stopped at different places can be compared. It reads the files of nodes that do not run, and changes nothing.`,
-		Examples: [][2]string{{"@ ledger digest ledgerkv-dev", "all ledgers of all nodes"}, {"@ ledger digest ledgerkv-dev --group kv --at 1000", "up to entry 1000"}},
-		Exits:    map[int]string{cli.ExitNotFound: "the log does not hold the entry of --at", cli.ExitFailed: "something is damaged, or could not be read"},
+		Short: "print the log checksums of stopped nodes, to compare replicas",
+		Long: `Prints one line for each log under DIR: its first and last entry, their positions, and the chained
+checksum of the last entry. Two replicas with the same checksum at the same index agree on all
+earlier entries that both hold. Use --at to compare replicas that stopped at different indexes. The
+nodes must be stopped. Nothing is changed.`,
+		Examples: [][2]string{
+			{"@ ledger digest ledgerkv-dev", "all logs of all nodes"},
+			{"@ ledger digest ledgerkv-dev --group kv --at 1000", "one group, up to entry 1000"},
+		},
+		Exits: map[int]string{
+			cli.ExitNotFound: "the log does not hold the entry of --at",
+			cli.ExitFailed:   "a file is damaged or could not be read",
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var o offline
 			o.define(flags)
-			at := flags.Uint64("at", 0, "up to this `index`; 0 is the end of each log")
+			at := flags.Uint64("at", 0, "up to this `index`; 0 means the end of each log")
 			return func(_ context.Context, call *cli.Call) error { return digest(&o, call, raft.Index(*at)) }
 		},
 	}

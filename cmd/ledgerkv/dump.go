@@ -41,20 +41,23 @@ type dump struct {
 func ledgerDumpVerb() cli.Verb {
 	return cli.Verb{
 		Name: "ledger dump", Args: "DIR", Min: 1, Max: 1,
-		Short: "print the entries of ledgers on disk",
-		Long: `Prints a line for each entry in the ledgers below DIR, which is the directory of a group, of a node, or of several nodes: index, term, kind, position,
-time, length of the record and of its body, the body's CRC and the chained checksum. It reads the files of a node that does not run, and changes nothing. Where a
-ledger is damaged it goes on behind the damage and fails in the end; "ledger verify" says more.`,
+		Short: "print the log entries of a stopped node",
+		Long: `Prints each entry of the logs under DIR, which is the directory of a group, of a node, or of several
+nodes. A line shows the index, term, kind, position, time, the lengths of the record and its body,
+the body's CRC and the chained checksum.
+
+The node must be stopped. Nothing is changed. If a log is damaged, the command continues after the
+damage and exits with an error; run "ledger verify" for details.`,
 		Examples: [][2]string{
-			{"@ ledger dump ledgerkv-dev/n1 --group log --bodies", "the log group of a node, with what the entries hold"},
-			{"@ ledger dump ledgerkv-dev/n1 --from 100 --to 110 -o json", "some entries, a JSON object a line"},
+			{"@ ledger dump ledgerkv-dev/n1 --group log --bodies", "print a log with its bodies"},
+			{"@ ledger dump ledgerkv-dev/n1 --from 100 --to 110 -o json", "print a range of entries as JSON lines"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var d dump
 			d.define(flags)
 			flags.Uint64Var(&d.from, "from", 0, "the first `index`")
-			flags.Uint64Var(&d.to, "to", 0, "the last `index`; 0 is the end")
-			flags.BoolVar(&d.bodies, "bodies", false, "print the bodies, too, in quotes where they are not printable")
+			flags.Uint64Var(&d.to, "to", 0, "the last `index`; 0 means the end of the log")
+			flags.BoolVar(&d.bodies, "bodies", false, "also print the bodies, quoted if they are not printable")
 			return d.run
 		},
 	}

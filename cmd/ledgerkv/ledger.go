@@ -30,8 +30,8 @@ func (o *offline) define(flags *flag.FlagSet) {
 
 // defineWhere declares the flags without -o.
 func (o *offline) defineWhere(flags *flag.FlagSet) {
-	flags.StringVar(&o.group, "group", "", "only the group of this `name or id`")
-	flags.BoolVar(&o.live, "live", false, "look even if a running node uses the directory; what it is writing may look damaged")
+	flags.StringVar(&o.group, "group", "", "only the group with this `name or id`")
+	flags.BoolVar(&o.live, "live", false, "read even if the node is running; writes in progress may look damaged")
 }
 
 // place is a ledger on disk.

@@ -21,15 +21,19 @@ import (
 func ledgerBackupVerb() cli.Verb {
 	return cli.Verb{
 		Name: "ledger backup", Args: "DIR [FILE]", Min: 1, Max: 2,
-		Short: "write a store's content from a node's disk, when the majority is lost",
-		Long: `Writes what "backup" writes, from the directory of a node that does not run: the newest image of the store, and everything that the log holds behind it. It says
-up to which entry that is: of several nodes take the one with the highest term, and of those the one with the highest entry. The last entries may never have been committed. Where
-something is damaged it stops before that, and fails in the end if anything is missing. It changes nothing in DIR, and takes memory for all of the store.`,
+		Short: "back up a store from a stopped node, when the majority is lost",
+		Long: `Writes a backup from the directory of a stopped node, in the format of "ledgerkv backup". It applies
+the whole log to the latest snapshot, so the last entries may never have been committed. It prints
+the last entry that it applied. If you have several nodes, use the one with the highest term, and
+then the highest index.
+
+The command stops at the first damaged entry, and exits with an error if data is missing. It changes
+nothing in DIR. It needs enough memory for the whole store.`,
 		Examples: [][2]string{
-			{"@ ledger backup ledgerkv-dev/n1 store.json", "to be put into a new cluster with restore"},
-			{"@ ledger backup /var/lib/ledgerkv/n1 --group orders store.json", "one store of several"},
+			{"@ ledger backup ledgerkv-dev/n1 store.json", "then restore the file into a new cluster"},
+			{"@ ledger backup /var/lib/ledgerkv/n1 --group orders store.json", "select one of several stores"},
 		},
-		Exits: map[int]string{cli.ExitFailed: "failed, or something is missing in what was written"},
+		Exits: map[int]string{cli.ExitFailed: "the command failed, or the backup is incomplete"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var o offline
 			o.defineWhere(flags)

@@ -42,12 +42,13 @@ type membershipJSON struct {
 func memberListVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "member list",
-		Short: "print who is in the groups",
-		Long: `Asks the leader of each group who is in it, and prints a line for each member: voter or learner, or, while one set of voters takes over
-from another, joining or leaving; its priority; how many entries it is behind; when it was heard of last; and the directory that alone may use the
-name. A directory that no configuration names yet is printed as a dash.`,
+		Short: "list the members of each group",
+		Long: `Lists the members of each group, as reported by its leader. Each line shows the member's role, its
+priority, how many entries it is behind, when it was last heard from, and the UUID of its directory.
+The role is voter or learner, or joining or leaving during a change of voters. The directory is a
+dash until a configuration records it.`,
 		Examples: [][2]string{
-			{"@ member list", "a table"},
+			{"@ member list", "print a table"},
 			{"@ member list -o json", `{"groups":[{"group","leader","members":[{"id","role","priority","lag","heard_ms",...}]}]}`},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {

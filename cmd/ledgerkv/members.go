@@ -41,9 +41,10 @@ type memberCommand struct {
 
 func (c *memberCommand) define(flags *flag.FlagSet) {
 	c.conn.define(flags, "")
-	flags.Lookup("timeout").Usage = "how long to try each step; the wait for a node to catch up has no end"
+	flags.Lookup("timeout").Usage = "how long to try each step; waiting for a node to catch up has no limit"
 	c.out.define(flags)
-	flags.BoolVar(&c.wait, "wait", true, "wait until it has come true; with --wait=false only until it is on its way")
+	flags.BoolVar(&c.wait, "wait", true,
+		"wait until the change is complete; with --wait=false, only until it has started")
 }
 
 // defineForce is for the verbs that may change who votes.

@@ -14,30 +14,33 @@ import (
 
 // repeatable is what the help of every verb that changes members says.
 const repeatable = `
-It goes through the groups one after the other, or takes the one that --group names. Each step is carried out on the condition that the members
-are those that were seen; so two commands at a time do no harm, and one that failed or was interrupted can be given again: it does what is left.`
+
+Changes each group in turn, or only the one named by --group. Each step applies only if the members
+have not changed meanwhile, so concurrent commands are safe. If the command fails or is interrupted,
+run it again to finish the change.`
 
 // checksMajority is what the help of every verb that may change the voters says.
 const checksMajority = `
-It is refused, and changes no group, unless in every group a majority of the new voters answers and can store entries.
---force overrides that.`
+
+The command changes nothing unless, in every group, a majority of the new voters responds and can
+store entries. --force skips this check.`
 
 func memberAddVerb() cli.Verb {
 	return cli.Verb{
 		Name: "member add", Args: "NODE=HOST:PORT", Min: 1, Max: 1,
 		Short: "add a node",
-		Long: `Adds a node, which has to run already ("ledgerkv server --join"), at its peer port HOST:PORT. It begins as a learner, which has no vote, and becomes
-a voter by itself when it has caught up.` + checksMajority + repeatable,
+		Long: `Adds the node whose peer port is HOST:PORT. Start it first with "ledgerkv server --join". It joins
+as a learner, and becomes a voter automatically once it has caught up.` + checksMajority + repeatable,
 		Examples: [][2]string{
-			{"@ member add n4=host-d:7412", "as a learner that becomes a voter"},
-			{"@ member add n4=host-d:7412 --no-promote", "as a learner that stays one: a reader, or a copy far away"},
+			{"@ member add n4=host-d:7412", "add a voter, which starts as a learner"},
+			{"@ member add n4=host-d:7412 --no-promote", "add a permanent learner, such as a read replica"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var c memberCommand
 			c.define(flags)
 			c.defineForce(flags)
-			voter := flags.Bool("voter", false, "with a vote at once; until it has caught up, the cluster may stand still for the want of it")
-			stays := flags.Bool("no-promote", false, "it stays a learner")
+			voter := flags.Bool("voter", false, "add it as a voter immediately; writes may stall until it has caught up")
+			stays := flags.Bool("no-promote", false, "keep it as a learner")
 			return func(ctx context.Context, call *cli.Call) error {
 				id, address, err := newNodeAt(call.Args[0])
 				if err != nil {
@@ -76,10 +79,11 @@ func newNodeAt(argument string) (id, address string, err error) {
 func memberReplaceVerb() cli.Verb {
 	return cli.Verb{
 		Name: "member replace", Args: "OLD NEW=HOST:PORT", Min: 2, Max: 2,
-		Short: "put a node in the place of one that is lost",
-		Long: `For a node that has lost its directory or its machine: adds NEW, which has to run already ("ledgerkv server --join") and needs a name that no node
-had before, and removes OLD in the same step in which NEW, having caught up, gets its vote. OLD need not run.` + checksMajority + repeatable,
-		Examples: [][2]string{{"@ member replace n2 n4=host-b:7412", "n4 takes the place of n2"}},
+		Short: "replace a lost node",
+		Long: `Replaces a node that has lost its directory or its machine. Start NEW first with "ledgerkv server
+--join", under an ID that was never used. Once NEW has caught up, it becomes a voter and OLD is
+removed, in one step. OLD does not have to be running.` + checksMajority + repeatable,
+		Examples: [][2]string{{"@ member replace n2 n4=host-b:7412", "replace n2 with n4"}},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var c memberCommand
 			c.define(flags)
@@ -132,18 +136,19 @@ func goalVerb(v cli.Verb, define func(*memberCommand, *flag.FlagSet), newGoal fu
 func memberRemoveVerb() cli.Verb {
 	return voterVerb(cli.Verb{
 		Name: "member remove", Args: "NODE", Max: 1,
-		Short:    "remove a node",
-		Long:     `Removes a node, which need not run. A leader hands over first. Afterwards stop its process; its name can't be used by another directory.`,
-		Examples: [][2]string{{"@ member remove n3", "the others go on without it"}},
+		Short: "remove a node",
+		Long: `Removes a node, which does not have to be running. A leader transfers its leadership first. Stop the
+process afterwards. Its ID cannot be reused with another directory.`,
+		Examples: [][2]string{{"@ member remove n3", "remove n3 from all groups"}},
 	}, func(args []string) (goal, error) { return removeNode(args[0]), nil })
 }
 
 func memberPromoteVerb() cli.Verb {
 	return voterVerb(cli.Verb{
 		Name: "member promote", Args: "NODE", Max: 1,
-		Short:    "give a learner its vote",
-		Long:     `Gives a learner its vote now, caught up or not.`,
-		Examples: [][2]string{{"@ member promote n4", "n4 votes"}},
+		Short:    "make a learner a voter",
+		Long:     `Makes a learner a voter immediately, even if it has not caught up.`,
+		Examples: [][2]string{{"@ member promote n4", "make n4 a voter"}},
 	}, func(args []string) (goal, error) {
 		return changeEach(args, args[0]+" is a voter", func(m client.Member) bool { return m.Voter },
 			func(id string) client.MemberChange { return client.MemberChange{Kind: client.PromoteMember, ID: id} }), nil
@@ -153,9 +158,9 @@ func memberPromoteVerb() cli.Verb {
 func memberDemoteVerb() cli.Verb {
 	return voterVerb(cli.Verb{
 		Name: "member demote", Args: "NODE", Max: 1,
-		Short:    "take a voter's vote",
-		Long:     `Makes a voter a learner, which goes on to get and serve what is written, but no longer votes.`,
-		Examples: [][2]string{{"@ member demote n3", "n3 is a learner"}},
+		Short:    "make a voter a learner",
+		Long:     `Makes a voter a learner. It still replicates and serves data, but no longer votes.`,
+		Examples: [][2]string{{"@ member demote n3", "make n3 a learner"}},
 	}, func(args []string) (goal, error) {
 		return changeEach(args, args[0]+" is a learner", func(m client.Member) bool { return !m.Voter },
 			func(id string) client.MemberChange { return client.MemberChange{Kind: client.DemoteMember, ID: id} }), nil
@@ -165,10 +170,11 @@ func memberDemoteVerb() cli.Verb {
 func memberAddressVerb() cli.Verb {
 	return memberVerb(cli.Verb{
 		Name: "member address", Args: "NODE=HOST:PORT", Max: 1,
-		Short: "change where the others reach a node",
-		Long: `Changes the peer port of a node that has moved, with its directory. Start it there with --peer HOST:PORT and its new
---client and --admin, or with these in its config.json. It tells the others where clients reach it.`,
-		Examples: [][2]string{{"@ member address n3=host-e:7412", "the others look for n3 there"}},
+		Short: "change a node's peer address",
+		Long: `Changes the peer address of a node that has moved with its directory. Start the node with --peer
+HOST:PORT and its new --client and --admin, or set them in its config.json. It announces its client
+address to the other nodes.`,
+		Examples: [][2]string{{"@ member address n3=host-e:7412", "n3 has moved to host-e"}},
 	}, func(args []string) (goal, error) {
 		id, address, err := nodeAt(args[0])
 		g := changeEach([]string{id}, id+" is at "+address, func(m client.Member) bool { return m.Peer == address },
@@ -205,10 +211,11 @@ func checkFree(address, id string, m client.Members) error {
 func priorityVerb() cli.Verb {
 	return memberVerb(cli.Verb{
 		Name: "priority", Args: "NODE=N...", Max: -1,
-		Short: "say which nodes are to lead",
-		Long: `Sets how much nodes are preferred as leaders, 0 to 255; 0 is where all begin. A leader hands over to a voter with a higher number that has been up and
-caught up for some seconds; of nodes with the same number any may lead.`,
-		Examples: [][2]string{{"@ priority n1=10 n2=5", "n1 leads while it can, otherwise n2"}},
+		Short: "set the preferred leaders",
+		Long: `Sets the leader priority of nodes, from 0 (the default) to 255. A leader transfers leadership to a
+voter with a higher priority once that voter has been up to date for a few seconds. Among nodes with
+the same priority, any can lead.`,
+		Examples: [][2]string{{"@ priority n1=10 n2=5", "prefer n1 as leader, then n2"}},
 	}, func(args []string) (goal, error) {
 		ids, values, err := pairs(args, "NODE=N with N from 0 to 255")
 		if err != nil {

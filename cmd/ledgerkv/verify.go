@@ -121,14 +121,19 @@ func ledgerVerifyVerb() cli.Verb {
 	return cli.Verb{
 		Name: "ledger verify", Args: "DIR", Min: 1, Max: 1,
 		Short: "check the files of stopped nodes for damage",
-		Long: `Reads every file below DIR that a start depends on. DIR is the directory of a group, of a node, or of several nodes.
-For each group it checks the records and their checksum chain, the group file, the base, the segment indexes and the
-snapshots. For each node it checks the node file, the journal, config.json and Pebble's files.
-It prints the file of each fault, and for a log the offset and the entry. Bytes past the end of a log are shown and are
-not damage: a power cut, a truncation or a reused file leaves them. The node must not be running. Nothing is changed.
-What to do about damage is printed with it, and is in docs/recovery.md.`,
-		Examples: [][2]string{{"@ ledger verify ledgerkv-dev/n1", "all ledgers of a node"}, {"@ ledger verify ledgerkv-dev", "those of all nodes"}},
-		Exits:    map[int]string{cli.ExitFailed: "something is damaged, or could not be read"},
+		Long: `Checks every file under DIR that a node needs to start. DIR is the directory of a group, of a node,
+or of several nodes. For each group it checks the records and their checksum chain, the group file,
+the base, the segment indexes and the snapshots. For each node it checks the node file, the journal,
+config.json and Pebble's files.
+
+It prints the file of each fault, for a log also the offset and the entry, and what to do; see
+docs/recovery.md. Bytes past the end of a log are shown but are not damage: power failures,
+truncations and reused files leave them. The node must be stopped. Nothing is changed.`,
+		Examples: [][2]string{
+			{"@ ledger verify ledgerkv-dev/n1", "check one node"},
+			{"@ ledger verify ledgerkv-dev", "check all nodes"},
+		},
+		Exits: map[int]string{cli.ExitFailed: "a file is damaged or could not be read"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var o offline
 			o.define(flags)
