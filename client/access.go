@@ -33,10 +33,9 @@ func (c *Client) Access(ctx context.Context) (*access.State, []access.Use, error
 	return state, uses, nil
 }
 
-// ChangeAccess makes changes to users, roles, tokens and quotas in one step, and returns the state's
-// new version. If seen is not 0, it is the version that the caller has seen: if there is a newer
-// one, nothing is done (ErrAccessChanged). Users, roles and tokens are those of one store for all
-// groups, the first of the cluster.
+// ChangeAccess atomically changes users, roles, tokens and quotas, and returns the new version of
+// the access state. If seen is not 0 and the state's version is newer, it does nothing and returns
+// ErrAccessChanged. The users, roles and tokens of the cluster's first store apply to all groups.
 func (c *Client) ChangeAccess(ctx context.Context, seen uint64, changes ...access.Change) (version uint64, err error) {
 	args := &rpc.ChangeAccessArgs{Seen: seen, Changes: make([]rpc.AccessRecord, len(changes))}
 	for i, change := range changes {

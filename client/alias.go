@@ -6,7 +6,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// The types of package kv/model, where they are described. Package kv has the same.
+// Aliases of the types in package kv/model, which documents them. Package kv uses the same types.
 type (
 	Revision     = model.Revision
 	Index        = model.Index
@@ -44,17 +44,17 @@ var (
 	Lease        = model.Lease
 )
 
-// AtLeastIndex is the level of reads that hold all entries up to an index.
+// AtLeastIndex, as a read level, waits until all entries up to an index are applied.
 func AtLeastIndex(index Index) ReadLevel { return model.AtLeastIndex(index) }
 
-// AtLeastRevision is the level of reads that hold everything up to a revision, such as that of a
+// AtLeastRevision, as a read level, waits until a revision is applied, such as that of your last
 // write.
 func AtLeastRevision(revision Revision) ReadLevel { return model.AtLeastRevision(revision) }
 
-// MaxStaleness is the level of reads that hold what was written d ago or earlier.
+// MaxStaleness, as a read level, accepts a state that was current at most d ago.
 func MaxStaleness(d time.Duration) ReadLevel { return model.MaxStaleness(d) }
 
-// If begins a transaction whose success branch is carried out when all comparisons hold.
+// If begins a transaction whose success branch runs if all comparisons hold.
 func If(compares ...Compare) Txn { return model.If(compares...) }
 
 // Do is a transaction without a condition.
@@ -89,8 +89,7 @@ func KeyLease(key []byte) model.LeaseOf { return model.KeyLease(key) }
 // Version begins a comparison of a key's version, 0 for a missing key.
 func Version(key []byte) model.VersionOf { return model.Version(key) }
 
-// CreateRevision begins a comparison of the revision at which a key came into being, 0 for a
-// missing key.
+// CreateRevision begins a comparison of a key's create revision, 0 for a missing key.
 func CreateRevision(key []byte) model.RevisionOf { return model.CreateRevision(key) }
 
 // ModRevision begins a comparison of the revision of a key's last change, 0 for a missing key.
@@ -99,7 +98,8 @@ func ModRevision(key []byte) model.RevisionOf { return model.ModRevision(key) }
 // Value begins a comparison of a key's value. No comparison of a missing key's value holds.
 func Value(key []byte) model.ValueOf { return model.Value(key) }
 
-// Count begins a comparison of the number of keys in [from, to), without end if to is empty.
+// Count begins a comparison of the number of keys in [from, to), without an upper bound if to is
+// empty.
 func Count(from, to []byte) model.CountOf { return model.Count(from, to) }
 
 // Add is the operation that adds delta to the decimal integer at key; see model.Add.

@@ -16,7 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
-// Client speaks to a cluster. All methods are safe for concurrent use.
+// Client is a connection to a cluster. It is safe for concurrent use.
 type Client struct {
 	opts Options
 	// ctx ends with the client.

@@ -1,17 +1,27 @@
-// Package client talks to a LedgerKV cluster over its client ports.
+// Package client connects a Go program to a LedgerKV cluster. docs/client.md is the guide.
 //
-// A Client is given some endpoints and learns the others from them. It finds the leader of each
-// group, remembers it and follows it when it changes. It has the verbs of the embedded store
-// (package kv), with the same types, and those of log groups (Log).
+//	c, err := client.Open(client.Options{Endpoints: []string{"127.0.0.1:7411"}})
+//	defer c.Close()
+//	rev, err := c.Put(ctx, []byte("topics/orders"), value)
+//	item, err := c.Get(ctx, []byte("topics/orders"))
 //
-// What may be repeated is repeated, with a growing, jittered pause, until the call's context or
-// Options.RetryTimeout ends: reads always, and writes where it is certain that nothing was done
-// (the node that was asked does not lead, is busy, or was not reached). A write whose fate is
-// unknown, because the connection broke or the time ran out after it was sent, is never repeated:
-// it fails with ErrUncertain. Compact alone is, as it does no harm twice. A context that ends
-// otherwise gives the context's error without ErrUncertain: nothing was done.
+// A [Client] has the methods and types of the embedded store in package kv. [Update] runs a
+// function as a transaction, and [Client.Log] appends to and reads logs. The client discovers all
+// nodes from the endpoints it is given, and follows leader changes.
 //
-// A Client is safe for concurrent use, and one is enough for a program: it keeps one connection to
-// each endpoint, on which any number of requests are under way at once. Slices passed in must stay
-// unchanged until the call has returned; slices in results are the caller's.
+// # Retries
+//
+// The client retries with exponential backoff until the call's context ends or Options.RetryTimeout
+// passes. It always retries reads. It retries a write only if that is known to have had no effect,
+// for example because the node was not the leader, was busy or was unreachable.
+//
+// If the connection breaks or time runs out after a write was sent, the write fails with
+// [ErrUncertain]. Only Compact, which is idempotent, is retried then. After any other error, a
+// write had no effect.
+//
+// # Concurrency
+//
+// A Client is safe for concurrent use, so a program needs only one. It multiplexes all requests
+// over one connection per node. Do not modify the slices passed to a call until it returns. Slices
+// in results belong to the caller.
 package client

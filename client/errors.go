@@ -9,7 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// The errors of package kv/model, where they are described.
+// Aliases of the errors in package kv/model, which documents them.
 var (
 	ErrNotFound       = model.ErrNotFound
 	ErrCompacted      = model.ErrCompacted
@@ -25,33 +25,34 @@ var (
 	ErrBadCounter     = model.ErrBadCounter
 )
 
-// Errors by what the caller may do. Check for ErrUncertain first: it wraps the reason why the call
-// ended, which may be another of these. Without ErrUncertain nothing was done.
+// The client's errors; see docs/errors.md. Check for ErrUncertain first, because it can wrap one of
+// the others. After any other error, nothing was done.
 var (
-	// ErrUncertain: the write may have been carried out or may yet be. Read before you repeat it.
+	// ErrUncertain means that the write may have been committed, or may still be. Read before you
+	// retry it.
 	ErrUncertain = fault.New(fault.Uncertain, "client: the outcome of the write is unknown; read before you repeat it")
-	// ErrUnavailable: no node could serve the request in time. The last reason is wrapped with it.
+	// ErrUnavailable means that no node served the request in time. The error also wraps the last
+	// reason.
 	ErrUnavailable = errors.New("client: no node could serve the request; nothing was done")
-	// ErrDiskFull: the leader's disk is full, or something else that a write needs is lacking there
-	// for now, as the error says. Reads go on, and writes do again when that has passed.
+	// ErrDiskFull means that the leader lacks disk space or another resource, which the error
+	// names. Reads continue, and writes resume once the resource is available.
 	ErrDiskFull = fault.New(fault.DiskFull, "client: the disk of the node is full; nothing was written")
-	// ErrCorrupt: what was asked for is damaged on a node's disk, and no other node could serve it. A
-	// read asks them all before that.
+	// ErrCorrupt means that the requested data is damaged on one node's disk, and that no other
+	// node could serve it.
 	ErrCorrupt = errors.New("client: what was asked for is damaged on the disk of a node")
-	// ErrNoGroup: the node that was asked has no group of this name.
+	// ErrNoGroup means that the node has no group with this name.
 	ErrNoGroup = model.ErrNoGroup
-	// ErrNoEntry: the log does not reach to the index asked for yet.
+	// ErrNoEntry means that the log has not reached the requested index yet.
 	ErrNoEntry = model.ErrNoEntry
-	// ErrDenied: the cluster has users, and this one may not do that, or has not said who it is; or
-	// the nodes and this client don't accept each other's certificates. See Options.TLS and
-	// Options.Token.
+	// ErrDenied means that authentication failed, that the user lacks a right, or that a
+	// certificate was rejected. See Options.TLS and Options.Token.
 	ErrDenied = fault.Permanent("client: denied")
-	// ErrWrongCluster: an endpoint belongs to another cluster than Options.Cluster. Correct the
-	// endpoints, or the name.
+	// ErrWrongCluster means that an endpoint belongs to a cluster other than Options.Cluster.
+	// Correct the endpoints or the name.
 	ErrWrongCluster = fault.Permanent("client: an endpoint belongs to another cluster")
-	// ErrClosed: the client was closed.
+	// ErrClosed means that the client was closed.
 	ErrClosed = fault.New(fault.Closed, "client: closed")
-	// ErrFailed: the node could not do it, for a reason that has no name here; the message says which.
+	// ErrFailed is any other failure on the node. The message gives the reason.
 	ErrFailed = errors.New("client: the node failed to do it")
 )
 

@@ -28,9 +28,9 @@ func (l *Log) Records(ctx context.Context, opts FollowOptions) iter.Seq2[Record,
 	}
 }
 
-// Follower reads a log in order, entry by entry, and waits for those that are still to come. When a
-// connection breaks or a node falls behind, it continues at another node, without leaving out or
-// repeating an entry. It belongs to one goroutine at a time.
+// Follower reads a log's entries in order, and waits for new ones. If a connection breaks or a node
+// falls behind, it resumes on another node without gaps or duplicates. It is not safe for
+// concurrent use.
 type Follower struct {
 	log    *Log
 	opts   FollowOptions
@@ -54,11 +54,12 @@ func (l *Log) Follow(opts FollowOptions) *Follower {
 	return &Follower{log: l, opts: opts, next: max(opts.From, 1), call: retry.Call{Request: r.Request}}
 }
 
-// Next gives the next committed entry, waiting for it if need be. A ctx that is done ends the wait,
-// and Next may be called again. It fails with *CompactedError when the log begins later than what
-// is wanted on every node that can be asked, which ends the follower; begin another one there.
-// ErrCorrupt, which ends it as well, says that the next entry is damaged on every node that is
-// known.
+// Next returns the next committed entry, and waits for it if necessary. If ctx ends the wait, Next
+// can be called again.
+//
+// Two errors end the follower. A *CompactedError means that every reachable node has trimmed the
+// entry; start a new follower at its FirstIndex. ErrCorrupt means that the entry is damaged on
+// every known node.
 func (f *Follower) Next(ctx context.Context) (Record, error) {
 	for f.ended == nil {
 		if len(f.part) > 0 {
@@ -175,7 +176,7 @@ func (f *Follower) drop() {
 	}
 }
 
-// Close ends the follower. It may not be called while Next runs; end that by its context.
+// Close ends the follower. Do not call it while Next is running; cancel that call's context first.
 func (f *Follower) Close() {
 	f.drop()
 	if f.ended == nil {

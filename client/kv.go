@@ -11,7 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Put sets key to value and gives the store's new revision. An empty value is a value.
+// Put sets key to value and returns the store's new revision. The value may be empty.
 func (c *Client) Put(ctx context.Context, key, value []byte) (Revision, error) {
 	if err := model.ValidateKey(key); err != nil {
 		return 0, err
@@ -30,9 +30,9 @@ func (c *Client) Get(ctx context.Context, key []byte) (Item, error) {
 	return result.Item, err
 }
 
-// GetWith reads key as opts say and gives the state it was read from besides. It fails with
-// ErrNotFound, the result's revision and index being set all the same, and with ErrCompacted or
-// ErrFutureRevision (*RevisionError).
+// GetWith is Get at a revision or a read level. The result includes the revision and index of the
+// read, even with ErrNotFound. It also fails with ErrCompacted or ErrFutureRevision
+// (*RevisionError).
 func (c *Client) GetWith(ctx context.Context, key []byte, opts GetOptions) (GetResult, error) {
 	if err := model.ValidateKey(key); err != nil {
 		return GetResult{}, err
@@ -51,7 +51,7 @@ func (c *Client) GetWith(ctx context.Context, key []byte, opts GetOptions) (GetR
 	return result.GetResult, nil
 }
 
-// Delete removes key. It is no error when it does not exist; the result says so.
+// Delete removes key. Deleting a missing key is not an error; the result's Deleted is then 0.
 func (c *Client) Delete(ctx context.Context, key []byte) (DeleteResult, error) {
 	if err := model.ValidateKey(key); err != nil {
 		return DeleteResult{}, err
@@ -59,10 +59,10 @@ func (c *Client) Delete(ctx context.Context, key []byte) (DeleteResult, error) {
 	return c.delete(ctx, &rpc.DeleteArgs{Key: key})
 }
 
-// DeleteRange removes the keys in [from, to). An empty from is the beginning; an empty to means no
-// upper bound. Up to model.MaxDeleteKeys (16,384) keys go at one revision. More go in several
-// steps, in ascending order, each at a revision of its own, of which the result has the last;
-// others may read and write in between, and after ErrUncertain the first of the keys may be gone.
+// DeleteRange removes the keys in [from, to). An empty from or to means no bound on that side. Up
+// to model.MaxDeleteKeys keys are deleted at one revision. More take several steps in ascending
+// order, each at its own revision, the last of which is returned. Other clients can read and write
+// in between, and after ErrUncertain the first keys may have been deleted.
 func (c *Client) DeleteRange(ctx context.Context, from, to []byte) (DeleteResult, error) {
 	return c.delete(ctx, &rpc.DeleteArgs{Range: &RangeOptions{From: from, To: to}})
 }
@@ -79,9 +79,9 @@ func (c *Client) delete(ctx context.Context, args *rpc.DeleteArgs) (DeleteResult
 }
 
 // Range reads the keys that opts select. It fails with ErrCompacted or ErrFutureRevision
-// (*RevisionError), and with ErrTooLarge (*InvalidError) when MaxBytes is 0 and the answer would be
-// over the node's own bound, 8 MiB: set MaxBytes, or a lower Limit, and go on behind the last key
-// while More says so.
+// (*RevisionError). If MaxBytes is 0 and the response would exceed 8 MiB, it fails with ErrTooLarge
+// (*InvalidError). To read a large range, use coord.All, or set MaxBytes or Limit and continue
+// after the last key while More is true.
 func (c *Client) Range(ctx context.Context, opts RangeOptions) (RangeResult, error) {
 	if err := opts.Validate(); err != nil {
 		return RangeResult{}, err
@@ -94,9 +94,9 @@ func (c *Client) Range(ctx context.Context, opts RangeOptions) (RangeResult, err
 	return RangeResult(result), nil
 }
 
-// Txn carries a transaction out in one step. Whether its comparisons held is in the result, not an
-// error. One that only reads is a read, of txn.Level. It fails with ErrUnsupported if the node is too
-// old for a comparison or an operation, such as Count or Add.
+// Txn executes a transaction atomically. Whether its comparisons held is in the result, not an
+// error. A read-only transaction is a read at txn.Level. It fails with ErrUnsupported if the node
+// is too old for a comparison or an operation, such as Count or Add.
 func (c *Client) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 	if err := txn.Validate(); err != nil {
 		return TxnResult{}, err
@@ -135,8 +135,8 @@ func unknownToNode(err error) error {
 	return err
 }
 
-// CompareAndSwap sets key to value if the revision of its last change is expected; 0 means that it
-// must not exist. Otherwise the result has the key as it stands.
+// CompareAndSwap sets key to value if its mod revision equals expected. Pass 0 to require that the
+// key does not exist. If the comparison fails, the result has the current item.
 func (c *Client) CompareAndSwap(ctx context.Context, key []byte, expected Revision, value []byte) (SwapResult, error) {
 	if err := model.ValidateKey(key); err != nil {
 		return SwapResult{}, err
@@ -152,8 +152,8 @@ func (c *Client) CompareAndSwap(ctx context.Context, key []byte, expected Revisi
 	return SwapResult(result), nil
 }
 
-// Compact makes everything below revision unreadable, so that the space of old values can be given
-// back. Doing it twice does no harm, so it is repeated where its outcome is unknown. It fails with
+// Compact makes the revisions below revision unreadable, so that their space can be reclaimed. It
+// is idempotent, so the client retries it if its outcome is unknown. It fails with
 // ErrFutureRevision (*RevisionError).
 func (c *Client) Compact(ctx context.Context, revision Revision) error {
 	if revision == 0 {
@@ -166,8 +166,9 @@ func (c *Client) Compact(ctx context.Context, revision Revision) error {
 
 // StateHash has hashes of a replica's state, for comparison between nodes.
 type StateHash struct {
-	// Hash covers the keys at Revision, with their values, revisions and lease ids. It is the same on
-	// all replicas, whatever version they run. Applied is how far the replica had applied the log.
+	// Hash covers the keys at Revision, with their values, revisions and lease IDs. It is the same
+	// on all replicas, whatever version they run. Applied is how far the replica had applied the
+	// log.
 	Hash     []byte
 	Revision Revision
 	Applied  Index

@@ -24,9 +24,10 @@ func (c *Client) PutWith(ctx context.Context, key, value []byte, opts PutOptions
 	return Revision(result.Revision), err
 }
 
-// Grant makes a lease and gives its id. It lasts for ttl, at least a second, from its last renewal
-// (KeepAlive); then it is gone, with the keys that were put with it. It ends no earlier, and less
-// than a second later, but time in which the store can't commit doesn't count.
+// Grant creates a lease and returns its ID. The lease expires ttl after its last renewal
+// (KeepAlive), and its keys are then deleted. ttl must be at least one second. A lease never
+// expires early, and expires less than a second late, not counting time in which the store cannot
+// commit.
 func (c *Client) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 	id := once.NewLeaseID()
 	if err := c.grant(ctx, id, ttl, true); err != nil && !errors.Is(err, ErrLeaseExists) { // only an attempt of this call can have granted it
@@ -35,8 +36,8 @@ func (c *Client) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) 
 	return id, nil
 }
 
-// GrantID is Grant with an id of the caller's choice, not 0. It fails with ErrLeaseExists
-// (*InvalidError) if there is such a lease.
+// GrantID is like Grant, but uses the given ID, which must not be 0. It fails with ErrLeaseExists
+// (*InvalidError) if the ID is in use.
 func (c *Client) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) error {
 	return c.grant(ctx, id, ttl, false)
 }
@@ -50,8 +51,8 @@ func (c *Client) grant(ctx context.Context, id LeaseID, ttl time.Duration, repea
 	return c.do(ctx, r)
 }
 
-// KeepAlive gives a lease its whole TTL again, counted from this call. It fails with
-// ErrLeaseNotFound (*InvalidError).
+// KeepAlive renews a lease for its full TTL, counted from this call. It fails with ErrLeaseNotFound
+// (*InvalidError).
 func (c *Client) KeepAlive(ctx context.Context, id LeaseID) error {
 	missing, err := c.KeepAliveAll(ctx, id)
 	if err == nil && len(missing) > 0 {
@@ -60,8 +61,8 @@ func (c *Client) KeepAlive(ctx context.Context, id LeaseID) error {
 	return err
 }
 
-// KeepAliveAll is KeepAlive for up to model.MaxRenewals leases in one step. It gives those that do
-// not exist.
+// KeepAliveAll renews up to model.MaxRenewals leases in one step, and returns those that do not
+// exist.
 func (c *Client) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []LeaseID, err error) {
 	if err := model.ValidateLeases(ids); err != nil {
 		return nil, err
@@ -88,8 +89,8 @@ func (c *Client) Revoke(ctx context.Context, id LeaseID) error {
 	return c.do(ctx, newRequest(c.opts.Group, rpc.VerbRevoke, &rpc.RevokeArgs{Lease: uint64(id)}, &rpc.Empty{}))
 }
 
-// LeaseStatus gives a lease with what is left of its TTL and its keys. It fails with
-// ErrLeaseNotFound (*InvalidError).
+// LeaseStatus returns a lease with its remaining TTL and its keys. It fails with ErrLeaseNotFound
+// (*InvalidError).
 func (c *Client) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, error) {
 	if err := model.ValidateLease(id); err != nil {
 		return LeaseStatus{}, err
@@ -101,7 +102,7 @@ func (c *Client) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, erro
 	return list[0], nil
 }
 
-// Leases gives all leases in order of their ids, without their keys.
+// Leases returns all leases, sorted by ID, without their keys.
 func (c *Client) Leases(ctx context.Context) ([]LeaseStatus, error) { return c.leases(ctx, 0) }
 
 func (c *Client) leases(ctx context.Context, id LeaseID) ([]LeaseStatus, error) {

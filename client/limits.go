@@ -6,9 +6,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
-// MaxRequestBytes is the most that a request carries, all of it together, in bytes. A group takes
-// less at once: a quarter of one of its segments, which leaves 4,186,112 bytes for a value where
-// nothing else was configured.
+// MaxRequestBytes limits the total size of a request. A single entry is also limited to a quarter
+// of its group's segment size, which by default allows a value of 4,186,112 bytes.
 const MaxRequestBytes = rpc.DefaultMaxFrame
 
 // maxGroupBytes is how long a group's name may be, maxClusterBytes what fits of a cluster's into

@@ -69,10 +69,10 @@ const MaxBatchEntries = rpc.MaxList
 // entryOverhead is what an entry of a batch counts besides its body: header and padding.
 const entryOverhead = 72
 
-// AppendBatch appends entries that follow each other in the log, with one request and one answer,
-// and says where each of them is. Together they take at most MaxRequestBytes, each with 72 bytes
-// besides its body. The batch is not atomic: with ErrUncertain the first few entries may be there
-// without the others. Nodes that are older than batches get the entries one by one.
+// AppendBatch appends consecutive entries in one request, and returns the location of each. Their
+// total size is limited to MaxRequestBytes, counting 72 bytes of overhead per entry. The batch is
+// not atomic: after ErrUncertain, the log may contain only its first entries. Nodes that predate
+// batches receive the entries one at a time.
 func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptions) ([]Appended, error) {
 	if len(bodies) == 0 || len(bodies) > MaxBatchEntries {
 		return nil, &InvalidError{Field: "entries", Problem: fmt.Sprintf("expected 1 to %d, found %d", MaxBatchEntries, len(bodies))}
@@ -116,8 +116,8 @@ func (l *Log) appendEach(ctx context.Context, bodies [][]byte, opts AppendOption
 	return all, nil
 }
 
-// Get reads a committed entry. It fails with *CompactedError when it was removed on every node that
-// can be asked, and with ErrNoEntry when the log has not come so far.
+// Get returns a committed entry. It returns a *CompactedError if every reachable node has trimmed
+// the entry, and ErrNoEntry if the log has not reached the index.
 func (l *Log) Get(ctx context.Context, index Index) (Record, error) {
 	if index == 0 {
 		return Record{}, &InvalidError{Field: "index", Problem: "expected 1 or more, found 0"}

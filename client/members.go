@@ -7,59 +7,62 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
-// ErrConfigurationChanged: a membership change was asked for on the condition that the
-// configuration is still one that was seen, and it isn't. Look at the members, and decide again.
+// ErrConfigurationChanged means that a conditional membership change was refused, because the
+// configuration has changed since the caller read it. Read the members and decide again.
 var ErrConfigurationChanged = errors.New("client: the members of the group have changed; nothing was done, look at them and decide again")
 
-// ErrNoMajority: a membership change was refused because no majority of the new voters answers and
-// can store entries. The *InvalidError that wraps it names them. MemberChange.Force overrides it.
+// ErrNoMajority means that a membership change was refused, because no majority of the new voters
+// responds and can store entries. The *InvalidError that wraps it names them. MemberChange.Force
+// overrides the check.
 var ErrNoMajority = errors.New("client: the change would leave the group without a reachable majority")
 
-// ChangeKind says what a MemberChange does. Its numbers are those of the client port.
+// ChangeKind is the type of a MemberChange. Its values are those of the client protocol.
 type ChangeKind uint8
 
 // The kinds of changes.
 const (
-	// AddLearner adds a node without a vote; with Promote it gets one when it has caught up.
+	// AddLearner adds a non-voting member. With Promote, it becomes a voter once it has caught up.
 	AddLearner ChangeKind = 1
-	// AddVoter adds a node with a vote at once, caught up or not: prefer AddLearner with Promote.
+	// AddVoter adds a voter immediately, before it has caught up. Prefer AddLearner with Promote.
 	AddVoter ChangeKind = 2
-	// RemoveMember takes a node out of the group.
+	// RemoveMember removes a node from the group.
 	RemoveMember ChangeKind = 3
-	// PromoteMember gives a learner its vote now, DemoteMember makes a voter a learner.
+	// PromoteMember makes a learner a voter immediately. DemoteMember makes a voter a learner.
 	PromoteMember ChangeKind = 4
 	DemoteMember  ChangeKind = 5
-	// SetAddress changes where the other nodes reach a node.
+	// SetAddress changes a node's peer address.
 	SetAddress ChangeKind = 6
 	// SetPriority changes how much a node is preferred as leader.
 	SetPriority ChangeKind = 7
 )
 
-// MemberChange is a wish for a group's members. What is so already is no change.
+// MemberChange is one requested change to a group's members. A change that is already in effect
+// does nothing.
 type MemberChange struct {
 	Kind ChangeKind
-	// ID is the node in question.
+	// ID is the node to change.
 	ID string
-	// Address is its peer port, host:port: for AddLearner, AddVoter and SetAddress.
+	// Address is the node's peer address, host:port, for AddLearner, AddVoter and SetAddress.
 	Address string
 	// Priority, 0 to 255, is for AddLearner, AddVoter and SetPriority.
 	Priority uint16
-	// Promote is for AddLearner. Replaces, with Promote, is the member that leaves when the new one
-	// gets its vote, in the same step.
+	// Promote applies to AddLearner. With it, Replaces can name a member that is removed in the
+	// same step as the promotion.
 	Promote  bool
 	Replaces string
 	// Force, on any of the changes of a call, skips the check that the new voters have a reachable
-	// majority. Without one the group stops until enough of them are back.
+	// majority. Without one the group stops until enough voters are reachable.
 	Force bool
 }
 
-// Members says who is in a group as far as the node that answers knows, or, with an empty name,
-// which nodes the cluster has. The client then knows their endpoints.
+// Members returns a group's members, as known to the node that responds. With an empty name, it
+// returns the nodes of the cluster. The client also learns their endpoints.
 func (c *Client) Members(ctx context.Context, group string) (Members, error) {
 	return c.members(ctx, group, false)
 }
 
-// LeaderMembers says who is in a group as its leader knows, and how far each is.
+// LeaderMembers returns a group's members as known to its leader, with the replication progress of
+// each.
 func (c *Client) LeaderMembers(ctx context.Context, group string) (Members, error) {
 	return c.members(ctx, group, true)
 }
@@ -79,16 +82,17 @@ func (c *Client) members(ctx context.Context, group string, leader bool) (Member
 	return m, nil
 }
 
-// ChangeMembers makes all the changes to a group's members in one step and returns when they are in
-// force; a learner that is to be promoted is one then. A node that is added has to run, in a
-// directory made to join. While another change is under way it waits.
+// ChangeMembers applies all the changes to a group's members atomically, and returns once they are
+// active. A learner with Promote is promoted later. A node that is added must be running, and must
+// have been started with --join. If another change is in progress, ChangeMembers waits for it.
 //
-// seen, unless it is nil, is a configuration that LeaderMembers gave: nothing is done unless it is
-// still in force. So it does no harm to ask twice, and the client does where no answer comes.
-// Errors: ErrConfigurationChanged; *InvalidError for what can't be done, such as to remove the last
-// voter or to leave no reachable majority (ErrNoMajority); ErrUncertain: look at the members. If an
-// earlier attempt was not answered, ErrUncertain comes with ErrConfigurationChanged, and mostly
-// means that it is done.
+// If seen is not nil, the changes are made only if that configuration from LeaderMembers is still
+// active. That makes the request idempotent, so the client repeats it if it gets no response.
+//
+// It returns ErrConfigurationChanged, or an *InvalidError for an impossible change, such as
+// removing the last voter or leaving no reachable majority (ErrNoMajority). After ErrUncertain,
+// read the members. If the error matches both ErrUncertain and ErrConfigurationChanged, an earlier
+// attempt has probably succeeded.
 func (c *Client) ChangeMembers(ctx context.Context, group string, changes []MemberChange, seen *ConfigurationID) error {
 	args := changeArgs(changes)
 	if seen != nil {

@@ -13,56 +13,57 @@ import (
 
 // Options are the settings of a Client. Zero values mean the defaults.
 type Options struct {
-	// Endpoints are the client ports of some nodes of the cluster, host:port. At least one is
-	// required; the others are found through it, also those that take the place of these while the
-	// client is in use.
+	// Endpoints are the client addresses of one or more nodes, host:port. The client discovers the
+	// other nodes, including any that replace these later.
 	Endpoints []string
-	// Group is the key-value group that Put, Get and so on speak of. Default "kv".
+	// Group is the store that Put, Get and the other key-value methods use. Default "kv".
 	Group string
-	// ReadFrom says which replica reads are asked of. Default Leader.
+	// ReadFrom selects the replica that serves reads. Default Leader.
 	ReadFrom ReadFrom
-	// Cluster is the name of the cluster; a node of another one refuses the connection. Empty means
-	// any.
+	// Cluster is the expected name of the cluster. Nodes of other clusters refuse the connection.
+	// If it is empty, any cluster is accepted.
 	Cluster string
 	// Agent names the program in the nodes' logs. Default "ledgerkv-client".
 	Agent string
-	// DialTimeout bounds connecting to a node. Default 2 s.
+	// DialTimeout limits each attempt to connect to a node. Default 2 s.
 	DialTimeout time.Duration
-	// AttemptTimeout bounds the wait for one node's answer while that node gives no sign of life. A
-	// read then asks another node; a write fails with ErrUncertain. A node that lives is waited for as
-	// long as the call may last, and a read is asked of others besides. Default 5 s.
+	// AttemptTimeout is how long to wait for a node that has gone silent. A read then tries another
+	// node, and a write fails with ErrUncertain. A node that is responsive but slow is waited for
+	// until the call ends, while a read also tries other nodes. Default 5 s.
 	AttemptTimeout time.Duration
-	// RetryTimeout bounds all attempts of a call together, when its context does not end before.
-	// Default 30 s, and, where the context has a deadline, as long as that allows while some node
-	// shows that it lives.
+	// RetryTimeout limits the total duration of a call, unless its context ends first. If it is
+	// unset, the limit is 30 s, but a call with a later deadline continues as long as some node
+	// responds.
 	RetryTimeout time.Duration
-	// MinPause and MaxPause bound the pause between attempts, which doubles and is jittered. Defaults
-	// 10 ms and 500 ms.
+	// MinPause and MaxPause limit the exponential, jittered backoff between attempts. Defaults 10
+	// ms and 500 ms.
 	MinPause time.Duration
 	MaxPause time.Duration
-	// Token proves who the client is, where the cluster has users and its certificate doesn't. It is
-	// not sent to another machine without TLS.
+	// Token authenticates the client, and takes precedence over its certificate. Without TLS, it is
+	// sent only to loopback addresses.
 	Token string
-	// TLS secures the connections; nil: none.
+	// TLS secures the connections. If it is nil, they are not encrypted.
 	TLS *secure.Identity
-	// Dial makes the connections; by default TCP, with TLS if that is set.
+	// Dial opens connections. The default is TCP, with TLS if that is set.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
-// ReadFrom says which replica serves a client's reads. Their level (ReadLevel) promises the same
-// wherever they are served.
+// ReadFrom selects the replica that serves a client's reads. A ReadLevel makes the same guarantee
+// on every replica.
 type ReadFrom uint8
 
 const (
-	// Leader: linearizable reads go to the leader, which serves them in one round.
+	// Leader sends linearizable reads to the leader, which serves them in one round trip to a
+	// quorum.
 	Leader ReadFrom = 0
-	// Any: reads go to the first of Options.Endpoints that serves them, so the nearest should stand
-	// first; when it fails, to the next for a while. It spares the leader; a linearizable read takes a
-	// message to the leader and back besides, but its answer comes from near by.
+	// Any sends reads to the first of Options.Endpoints that serves them, so list the nearest node
+	// first. After a failure, the next one is used for a while. This takes load off the leader. A
+	// linearizable read needs an extra round trip to the leader, but the data comes from the nearby
+	// node.
 	Any ReadFrom = 1
 )
 
-// Validate reports every fault of the options at once, and nil when there is none.
+// Validate reports all problems at once.
 func (o Options) Validate() error {
 	var faults []error
 	if len(o.Endpoints) == 0 {

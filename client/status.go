@@ -10,28 +10,28 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// ConfigurationID names the entry of a group's log that says who is in the group.
+// ConfigurationID identifies the log entry that holds a group's membership.
 type ConfigurationID struct {
 	Index Index
 	Term  uint64
 }
 
-// Members is who is in a group.
+// Members is the membership of a group.
 type Members struct {
 	Cluster string
-	// Leader is the leader's id as far as the node that answered knows, or empty.
+	// Leader is the leader's ID as known to the responding node, or empty.
 	Leader  string
 	Term    uint64
 	Members []Member
-	// Configuration is the entry that says so. Joint: it is on the way from one to another. Committed:
-	// a quorum has it.
+	// Configuration is the entry that holds this membership. Joint is true during a transition
+	// between two sets of voters. Committed is true once a quorum has the entry.
 	Configuration    ConfigurationID
 	Joint, Committed bool
 	// Last is the last entry of the log.
 	Last Index
 }
 
-// Member is a node's place in a group.
+// Member is one member of a group.
 type Member model.Member
 
 func membersFrom(members []model.Member) []Member {
@@ -42,7 +42,7 @@ func membersFrom(members []model.Member) []Member {
 	return out
 }
 
-// Member finds a member by its id.
+// Member returns the member with the given ID.
 func (m Members) Member(id string) (Member, bool) {
 	i := slices.IndexFunc(m.Members, func(x Member) bool { return x.ID == id })
 	if i < 0 {
@@ -53,8 +53,8 @@ func (m Members) Member(id string) (Member, bool) {
 
 // NodeStatus is a node's state.
 type NodeStatus struct {
-	// Endpoint is where it was asked. Reachable says that it answered, and Err why not; then nothing
-	// else is set.
+	// Endpoint is the address that was queried. Reachable is true if the node responded. Otherwise
+	// Err is the reason, and no other field is set.
 	Endpoint  string
 	Reachable bool
 	Err       error
@@ -66,14 +66,13 @@ type NodeStatus struct {
 	Peer    string
 	Admin   string
 	Dir     string
-	// Format is the highest entry format that the node knows.
+	// Format is the highest entry format that the node supports.
 	Format uint32
-	// Unready is why the node as a whole is not ready, a line for each reason; what concerns one group
-	// is with that. A node of an older version leaves it empty.
+	// Unready lists why the node as a whole is not ready, one reason per line. Reasons for single
+	// groups are in their status. Older nodes leave it empty.
 	Unready string
 	Groups  []GroupStatus
-	// Report is what the node said, for programs that print it as JSON: it is the same as on the
-	// node's page /status.
+	// Report is the node's full response, the same as its /status page.
 	Report model.NodeStatus
 }
 
@@ -84,46 +83,46 @@ type GroupStatus struct {
 	Role   string
 	Term   uint64
 	Leader string
-	// Commit, Applied and Synced are how far the log is known to be committed, applied, and on this
-	// node's disk.
+	// Commit, Applied and Synced are the last indexes that are known to be committed, applied, and
+	// durable on this node.
 	Commit  Index
 	Applied Index
 	Synced  Index
-	// First and Last are the entries that the replica has. Position is where the log ends, Checksum
-	// the chained one there.
+	// First and Last are the replica's first and last index. Position is where the log ends, and
+	// Checksum is the chained checksum there.
 	First    Index
 	Last     Index
 	Position uint64
 	Checksum uint32
-	// Ready: the replica leads and has applied every entry of earlier leaders.
+	// Ready is true if the replica is the leader and has applied every entry of earlier leaders.
 	Ready    bool
 	DiskFull bool
 	// Problem is why the replica has stopped, or empty.
 	Problem string
-	// Machine names what the group keeps its state in; empty for a log group, where Revision and
-	// Compacted are 0.
+	// Machine is the name of the group's engine. For a log it is empty, and Revision and Compacted
+	// are 0.
 	Machine   string
 	Revision  Revision
 	Compacted Revision
-	// Format is the entry format in force.
+	// Format is the active entry format.
 	Format uint32
-	// Unready is why the replica is not ready, in the words of the node's page /readyz, or empty. A
-	// node of an older version leaves it empty.
+	// Unready is why the replica is not ready, as on the node's /readyz page, or empty. Older nodes
+	// leave it empty.
 	Unready string
 	Members []Member
 }
 
-// Transfer hands a group's leadership to a node and returns when that leads.
+// Transfer transfers a group's leadership to a node, and returns once that node leads.
 func (c *Client) Transfer(ctx context.Context, group, to string) error {
 	return c.do(ctx, newRequest(group, rpc.VerbTransfer, &rpc.TransferArgs{To: to}, &rpc.Empty{}))
 }
 
-// RaiseFormat puts a higher entry format in force in a group and returns when that is committed; 0
-// stands for the highest that the leader knows. It gives the format in force. It can't be taken
-// back. What is in force already is no error, and it does no harm to ask twice. While the members
-// are being changed it waits. Errors: *InvalidError, when a member does not know the format or
-// can't be asked, or it is lower than the one in force: nothing was done. ErrUncertain: look at the
-// status.
+// RaiseFormat permanently activates a higher entry format in a group, and returns the active format
+// once that is committed. 0 selects the highest format that the leader supports. The call is
+// idempotent, and waits for any membership change in progress.
+//
+// It returns an *InvalidError, and does nothing, if a member is unreachable or does not support the
+// format, or if the format is below the active one. After ErrUncertain, check the status.
 func (c *Client) RaiseFormat(ctx context.Context, group string, to uint32) (uint32, error) {
 	var result rpc.FormatResult
 	r := newRequest(group, rpc.VerbFormat, &rpc.FormatArgs{To: to}, &result)
@@ -132,9 +131,9 @@ func (c *Client) RaiseFormat(ctx context.Context, group string, to uint32) (uint
 	return result.Format, err
 }
 
-// Status asks every known node for its state, all at once, and the nodes that their answers name.
-// Nodes that don't answer are in the result too, by their endpoint. It fails only when none
-// answers. The result is sorted by id, then by endpoint; a node with two endpoints is in it once.
+// Status queries all known nodes in parallel, and any further nodes that their responses name.
+// Nodes that do not respond are listed by their endpoint. Status fails only if no node responds.
+// The result has one element per node, sorted by ID and then by endpoint.
 func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
 	var nodes []NodeStatus
 	for asked := 0; ; {

@@ -12,17 +12,18 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Watch gives the changes of keys as they come:
+// Watch returns an iterator over the changes to the selected keys:
 //
 //	for batch, err := range c.Watch(ctx, client.WatchOptions{Prefix: []byte("topics/")}) { … }
 //
-// All changes of a revision come together, revisions in order, none twice and none left out. When a
-// connection breaks, or a node stops applying writes, it continues at another node. It blocks
-// first, unless opts name a revision, to learn which is the newest: what is written after Watch has
-// returned comes, whenever the loop begins. An error is the last element: ctx's, *InvalidError,
-// ErrNoGroup, ErrClosed, ErrUnsupported where no node that can be reached knows watches, or
-// ErrCompacted (*RevisionError) where the history is gone that a slow reader, or opts.Revision,
-// would need.
+// Revisions arrive in order, without gaps or duplicates, and all changes of a revision arrive
+// together. If a connection breaks or a node falls behind, the watch resumes on another node.
+// Unless opts set a revision, Watch first blocks to learn the latest one. The watch then includes
+// every write made after Watch has returned, even if the loop starts later.
+//
+// An error is always the last element: ctx's error, *InvalidError, ErrNoGroup, ErrClosed,
+// ErrUnsupported if no reachable node supports watches, or ErrCompacted (*RevisionError) if the
+// next revision is no longer in the history. That can happen to a slow reader.
 func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBatch, error] {
 	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
 	err := opts.Validate()

@@ -18,13 +18,13 @@ func (s *Store) Access(ctx context.Context) (*access.State, error) {
 	return access.Load(state.Version, state.Records())
 }
 
-// ChangeAccess makes changes to users, roles, tokens and quotas in one step, and gives the state's
-// new version. If seen is not 0, it is the version that the caller has seen: if there is a newer
-// one, nothing is done (ErrAccessChanged). Rights bind the clients of a port; whoever embeds a
-// store may do everything.
+// ChangeAccess atomically changes users, roles, tokens and quotas, and returns the new version of
+// the access state. If seen is not 0 and the state's version is newer, it does nothing and returns
+// ErrAccessChanged. Rights apply only to the clients of a port, not to the program that embeds the
+// store.
 //
-// The first change puts entry format 4 in force, as the first lease does format 2 (Grant). The first
-// user quota or salted password puts format 5 in force.
+// The first change raises the entry format to 4; see Grant. The first user quota or salted password
+// raises it to 5.
 func (s *Store) ChangeAccess(ctx context.Context, seen uint64, changes ...access.Change) (version uint64, err error) {
 	if len(changes) == 0 || len(changes) > access.MaxChanges {
 		return 0, &model.InvalidError{Field: "access", Problem: fmt.Sprintf("expected 1 to %d changes, found %d", access.MaxChanges, len(changes))}
@@ -48,7 +48,7 @@ func (s *Store) ChangeAccess(ctx context.Context, seen uint64, changes ...access
 	return uint64(changed), err
 }
 
-// QuotaUse gives how much there is below the prefixes that have a quota.
+// QuotaUse returns the current usage of each prefix that has a quota.
 func (s *Store) QuotaUse(ctx context.Context) ([]access.Use, error) {
 	if err := s.reach(ctx, Linearizable); err != nil {
 		return nil, err

@@ -6,7 +6,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// The types of package kv/model, where they are described.
+// Aliases of the types in package kv/model, which documents them.
 type (
 	Revision     = model.Revision
 	Index        = model.Index
@@ -44,13 +44,14 @@ var (
 // AtLeastIndex, as a read level, waits until all entries up to index are applied.
 func AtLeastIndex(index Index) ReadLevel { return model.AtLeastIndex(index) }
 
-// AtLeastRevision, as a read level, waits until revision is applied, such as that of one's write.
+// AtLeastRevision, as a read level, waits until revision is applied, such as that of your last
+// write.
 func AtLeastRevision(revision Revision) ReadLevel { return model.AtLeastRevision(revision) }
 
 // MaxStaleness, as a read level, accepts a state that was current at most d ago.
 func MaxStaleness(d time.Duration) ReadLevel { return model.MaxStaleness(d) }
 
-// If begins a transaction whose success branch is carried out when all comparisons hold.
+// If begins a transaction whose success branch runs if all comparisons hold.
 func If(compares ...Compare) Txn { return model.If(compares...) }
 
 // Do is a transaction without a condition.
@@ -65,7 +66,8 @@ func PutWith(key, value []byte, opts PutOptions) Op { return model.PutWith(key, 
 // Delete is the operation that removes key.
 func Delete(key []byte) Op { return model.Delete(key) }
 
-// DeleteRange is the operation that removes the keys in [from, to), without end if to is empty.
+// DeleteRange is the operation that removes the keys in [from, to), without an upper bound if to is
+// empty.
 func DeleteRange(from, to []byte) Op { return model.DeleteRange(from, to) }
 
 // DeletePrefix is the operation that removes the keys with prefix; all of them if it is empty.
@@ -95,7 +97,8 @@ func ModRevision(key []byte) model.RevisionOf { return model.ModRevision(key) }
 // Value begins a comparison of a key's value. For a missing key it never holds.
 func Value(key []byte) model.ValueOf { return model.Value(key) }
 
-// Count begins a comparison of the number of keys in [from, to), without end if to is empty.
+// Count begins a comparison of the number of keys in [from, to), without an upper bound if to is
+// empty.
 func Count(from, to []byte) model.CountOf { return model.Count(from, to) }
 
 // Add is the operation that adds delta to the decimal integer at key; see model.Add.

@@ -8,16 +8,16 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/backup"
 )
 
-// ErrNotEmpty: Restore found keys in the store, and RestoreOptions.Overwrite is not set.
+// ErrNotEmpty means that Restore found keys in the store, and RestoreOptions.Overwrite is not set.
 var ErrNotEmpty = backup.ErrNotEmpty
 
-// Backup writes all keys and values to w, at one revision, while others go on writing. It is the
-// file that ledgerkv backup writes; Restore and ledgerkv restore read it, and they notice when it
-// was cut off. After an error w has a part of it.
+// Backup writes all keys and values at one revision to w, without blocking writers. The format is
+// that of "ledgerkv backup". Restore and "ledgerkv restore" read it, and detect truncation. After
+// an error, w holds an incomplete backup.
 //
-// It has the users, roles, quotas and tokens, of which there are only hashes. It has no leases, and
-// does not say which keys had one. It fails with ErrCompacted if it takes longer than the store
-// keeps its history (Options.KeepHistory, HistoryBytes).
+// The backup includes users, roles, quotas and the hashes of tokens. It does not include leases, or
+// record which keys had one. Backup fails with ErrCompacted if it takes longer than the store keeps
+// its history (Options.KeepHistory, HistoryBytes).
 func (s *Store) Backup(ctx context.Context, w io.Writer) error {
 	state, err := s.Access(ctx)
 	if err != nil {
@@ -29,24 +29,23 @@ func (s *Store) Backup(ctx context.Context, w io.Writer) error {
 
 // RestoreOptions are the settings of Restore.
 type RestoreOptions struct {
-	// Overwrite: the store need not be empty. Keys of the backup get its values, and others stay. So a
-	// restore that failed can be repeated.
+	// Overwrite allows a store that is not empty. Keys in the backup are overwritten, and others
+	// are kept. Use it to repeat a failed restore.
 	Overwrite bool
-	// KeysOnly: the users, roles, tokens and quotas of the backup are left out. Otherwise they come to
-	// those of the store. If one of them is there in another form, Restore fails unless Overwrite is
-	// set.
+	// KeysOnly skips the backup's users, roles, tokens and quotas. By default they are added to the
+	// store's, and Restore fails if one differs from an existing one, unless Overwrite is set.
 	KeysOnly bool
-	// Name is what errors call the backup, that of its file for instance. Default "the backup".
+	// Name identifies the backup in errors, for example by its file name. Default "the backup".
 	Name string
 }
 
-// Restore puts what Backup or ledgerkv backup has written into a store, which has to be empty:
-// otherwise it fails with ErrNotEmpty. Revisions begin anew, and no key has a lease, even if it had
-// one: delete those that nobody renews any more, such as locks.
+// Restore loads a backup from Backup or "ledgerkv backup" into a store. It returns ErrNotEmpty if
+// the store has keys. Restored keys get new revisions and no leases, so delete any that were meant
+// to expire, such as locks.
 //
-// It reads r twice, and writes nothing unless all of it is right. If r is no io.Seeker, or a pipe,
-// it is kept in a temporary file meanwhile. The keys are put in many transactions: after an error
-// some may be there. Errors: as those of Txn.
+// Restore reads r twice, and writes nothing unless the whole backup is valid. If r is not seekable,
+// it is buffered in a temporary file. The keys are written in many transactions, so an error can
+// leave some of them restored. Other errors are those of Txn.
 func Restore(ctx context.Context, store *Store, r io.Reader, opts RestoreOptions) error {
 	settings := backup.Options{Name: cmp.Or(opts.Name, "the backup"), Overwrite: opts.Overwrite}
 	if !opts.KeysOnly {

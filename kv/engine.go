@@ -22,7 +22,7 @@ const (
 	Pebble EngineKind = "pebble"
 )
 
-// Validate says whether there is such an engine.
+// Validate returns an error if the engine is unknown.
 func (k EngineKind) Validate() error {
 	if k != BTree && k != Pebble {
 		return fmt.Errorf("kv: unknown engine %q, expected %q or %q", string(k), BTree, Pebble)

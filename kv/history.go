@@ -29,17 +29,18 @@ const (
 	compactRetry = 20 * time.Millisecond
 )
 
-// KeepHistory compacts the store periodically. A replaced or deleted value stays readable for the
-// time keep, up to a tenth longer, unless more than bytes of keys and values are written sooner, or
-// more than the store holds if that is larger. 0 means DefaultKeepHistory and DefaultHistoryBytes;
-// a negative keep disables compaction. A snapshot that is being written delays freeing the space.
+// KeepHistory compacts the store periodically. An overwritten or deleted value stays readable for
+// the duration keep, or up to a tenth longer. It is compacted sooner once more than bytes of keys
+// and values have been written after it, or more than the store's size if that is larger. Zero
+// values select DefaultKeepHistory and DefaultHistoryBytes, and a negative keep disables
+// compaction. A snapshot that is being written delays freeing the space.
 //
-// While a call is running, its bounds replace those with which the store was opened (Options,
-// AttachOptions). With several calls the strictest bounds apply. The first call ends for good the
-// default bounds of a store that was attached without any.
+// While a call is running, its limits replace those of Options or AttachOptions. With several
+// calls, the strictest limits apply. On a store that was attached without limits, the first call
+// permanently disables the default ones.
 //
-// Call it on every replica: the leader proposes the compactions. It blocks until ctx is done or the
-// group is closed or has stopped, and returns the reason.
+// Call it on every replica, because the leader proposes the compactions. It blocks until ctx is
+// done or the group is closed or has stopped, and returns the reason.
 func (s *Store) KeepHistory(ctx context.Context, keep time.Duration, bytes uint64) error {
 	h := newRetention(keep, bytes)
 	s.maintainer.begin(h)

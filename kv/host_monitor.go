@@ -25,8 +25,8 @@ func (h *Host) Handler() http.Handler { return h.monitor.Handler() }
 // lists, one per line. It does not block. A node is unready while it starts or stops.
 func (h *Host) Ready() error { return h.problems(monitor.Unready) }
 
-// Healthy is Ready for the problems that don't pass by themselves, as /healthz lists them: stalled
-// loops, and replicas that have stopped, could not be opened or have lost their state.
+// Healthy is Ready for the problems that do not resolve by themselves, as /healthz lists them:
+// stalled loops, and replicas that have stopped, could not be opened or have lost their state.
 func (h *Host) Healthy() error { return h.problems(monitor.Unhealthy) }
 
 func (h *Host) problems(level monitor.Level) error {

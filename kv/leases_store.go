@@ -39,12 +39,13 @@ func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions)
 	return Revision(result.Value), err
 }
 
-// Grant makes a lease and gives its id. It lasts for ttl, at least a second, from its last renewal
-// (KeepAlive); then it is gone, with the keys that were put with it. It ends no earlier, and less
-// than a second later, but time in which the store can't commit doesn't count.
+// Grant creates a lease and returns its ID. The lease expires ttl after its last renewal
+// (KeepAlive), and its keys are then deleted. ttl must be at least one second. A lease never
+// expires early, and expires less than a second late, not counting time in which the store cannot
+// commit.
 //
-// The first lease of a store puts entry format 2 in force, for which every node has to run a
-// program that knows it: otherwise *node.FormatRefusedError says which one doesn't.
+// A store's first lease raises its entry format to 2, if that is not active yet. If a member does
+// not support that format, Grant returns a *node.FormatRefusedError that names it.
 func (s *Store) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 	id := once.NewLeaseID()
 	var earlier error // of the last attempt, whose outcome is unknown
@@ -63,8 +64,8 @@ func (s *Store) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 	}
 }
 
-// GrantID is Grant with an id of the caller's choice, not 0. It fails with ErrLeaseExists
-// (*InvalidError) if there is such a lease.
+// GrantID is like Grant, but uses the given ID, which must not be 0. It fails with ErrLeaseExists
+// (*InvalidError) if the ID is in use.
 func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) (err error) {
 	defer s.count(rpc.VerbGrant, &err)
 	if err := errors.Join(model.ValidateLease(id), model.ValidateTTL(ttl)); err != nil {
@@ -89,8 +90,8 @@ func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) (err
 	return err
 }
 
-// KeepAlive gives a lease its whole TTL again, counted from this call. It fails with
-// ErrLeaseNotFound (*InvalidError).
+// KeepAlive renews a lease for its full TTL, counted from this call. It fails with ErrLeaseNotFound
+// (*InvalidError).
 func (s *Store) KeepAlive(ctx context.Context, id LeaseID) error {
 	missing, err := s.KeepAliveAll(ctx, id)
 	if err == nil && len(missing) > 0 {
@@ -99,8 +100,8 @@ func (s *Store) KeepAlive(ctx context.Context, id LeaseID) error {
 	return err
 }
 
-// KeepAliveAll is KeepAlive for up to model.MaxRenewals leases in one step. It gives those that do
-// not exist.
+// KeepAliveAll renews up to model.MaxRenewals leases in one step, and returns those that do not
+// exist.
 func (s *Store) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []LeaseID, err error) {
 	defer s.count(rpc.VerbRenew, &err)
 	if err := model.ValidateLeases(ids); err != nil {
@@ -128,8 +129,8 @@ func (s *Store) Revoke(ctx context.Context, id LeaseID) (err error) {
 	return err
 }
 
-// LeaseStatus gives a lease with what is left of its TTL and its keys. It fails with
-// ErrLeaseNotFound (*InvalidError).
+// LeaseStatus returns a lease with its remaining TTL and its keys. It fails with ErrLeaseNotFound
+// (*InvalidError).
 func (s *Store) LeaseStatus(ctx context.Context, id LeaseID) (_ LeaseStatus, err error) {
 	defer s.count(rpc.VerbLeases, &err)
 	if err := errors.Join(model.ValidateLease(id), s.reach(ctx, Linearizable)); err != nil {
@@ -144,7 +145,7 @@ func (s *Store) LeaseStatus(ctx context.Context, id LeaseID) (_ LeaseStatus, err
 	})
 }
 
-// Leases gives all leases in order of their ids, without their keys.
+// Leases returns all leases, sorted by ID, without their keys.
 func (s *Store) Leases(ctx context.Context) (_ []LeaseStatus, err error) {
 	defer s.count(rpc.VerbLeases, &err)
 	if err := s.reach(ctx, Linearizable); err != nil {
@@ -165,8 +166,8 @@ const (
 	connectPatience = 5 * time.Second
 )
 
-// RaiseFormat puts an entry format in force (docs/format.md), unless it or a higher one is. It
-// fails with *node.FormatRefusedError if a member doesn't know it.
+// RaiseFormat activates an entry format (docs/upgrading.md), unless it or a higher one is already
+// active. It returns a *node.FormatRefusedError if a member does not support it.
 func (s *Store) RaiseFormat(ctx context.Context, format uint32) error {
 	return s.raiseFormat(ctx, format)
 }

@@ -30,11 +30,11 @@ type Options struct {
 	Node NodeID
 	// Cluster names the cluster; nodes of different clusters refuse each other. Default "ledgerkv".
 	Cluster string
-	// Peers are the initial members, this node included, the same on every node. Empty: a single node
-	// without a port.
+	// Peers are the initial members, including this node. They must be the same on every node. If
+	// Peers is empty, the node forms a cluster of one and opens no peer port.
 	Peers []Peer
-	// Join: a new node waits until it is added to a running cluster (Store.ChangeMembers on any
-	// member). Peers may be empty; Listen is required.
+	// Join makes a new node wait until it is added to a running cluster, by Store.ChangeMembers on
+	// any member. Peers may be empty, and Listen is required.
 	Join bool
 	// Seeds are the peer addresses of some members. A new node that Peers does not name asks them to
 	// add it to every group and promote it; see Host.WaitJoined. Node and Listen are required. A node
@@ -52,11 +52,11 @@ type Options struct {
 	Engine EngineKind
 	// CacheBytes is Pebble's memory for its cache and memtables. Default 48 MiB; at least 1 MiB.
 	CacheBytes int64
-	// Lease, if not 0, lets the leader serve reads of level Lease without a round of messages. The
-	// same on every node. See node.GroupOptions.Lease.
+	// Lease, if not 0, lets the leader serve reads of level Lease without a round trip. It must be
+	// the same on every node. See node.GroupOptions.Lease.
 	Lease time.Duration
-	// KeepHistory and HistoryBytes bound how long old revisions can be read; see Store.KeepHistory. A
-	// negative KeepHistory: until Compact is called.
+	// KeepHistory and HistoryBytes limit how long old revisions stay readable; see
+	// Store.KeepHistory. A negative KeepHistory keeps them until Compact is called.
 	KeepHistory  time.Duration
 	HistoryBytes uint64
 	// LeaderOnly makes writes fail with *NotLeaderError where another node leads, instead of being
@@ -67,25 +67,25 @@ type Options struct {
 	Logger *slog.Logger
 
 	// NodeOptions are further settings of the node, such as ElectionTimeout, HeartbeatInterval,
-	// CommitTimeout and Hooks. What Options has a field for itself stays zero there.
+	// CommitTimeout and Hooks. Leave the fields zero that Options also has.
 	NodeOptions node.Options
 	// GroupOptions are further settings of the store's log and snapshots, such as KeepBytes,
-	// ImageEveryBytes and ImageEveryEntries. ID, Name, Factory and Lease stay zero there.
+	// ImageEveryBytes and ImageEveryEntries. Leave ID, Name, Factory and Lease zero.
 	GroupOptions node.GroupOptions
 	// Groups are further groups on the same node, made with LogGroup, MachineGroup or StoreGroup. Each
 	// needs an ID, from 2 on, and a name, the same on every node. Store.CommitLog returns a log, and
 	// Store.Host has the others.
 	Groups []GroupOptions
-	// Stores and Logs are further groups on the same node, which Store.Other and Store.Log return.
-	// Each needs an ID, from 2 on, and a Name, the same on every node. The stores have the Engine and
-	// the history bounds of this one.
+	// Stores and Logs are additional groups on the same node; see Store.Other and Store.Log. Each
+	// needs an ID of at least 2 and a Name, which must be the same on every node. The stores use
+	// the same Engine and history limits as the main store.
 	Stores, Logs []node.GroupOptions
 	// Frontends serve all groups to other processes, such as server.Frontend and etcd.Frontend.
 	// Default: none.
 	Frontends []Frontend
-	// Serve opens a port at which other processes reach all groups, as server.ClientPort(":7411") of
-	// package kv/server does. Open calls it with the node's settings before it opens anything.
-	// Default: no port.
+	// Serve opens a port that serves all groups to other processes, such as
+	// server.ClientPort(":7411"). Open calls it with the node's settings before it opens anything
+	// else. Default: no port.
 	Serve func(node.Options) (Port, error)
 }
 

@@ -12,11 +12,12 @@ import (
 // Port is a port at which other processes reach the groups of a node. See Options.Serve. Unlike a
 // Frontend, it is served only when all groups have been opened.
 type Port interface {
-	// Address is where clients reach it, host:port. Peers are told, unless NodeOptions.Client is set.
+	// Address returns the port's address, host:port. It is advertised to peers, unless
+	// NodeOptions.Client is set.
 	Address() string
-	// Serve begins to serve the groups, that of the store first. It does not block.
+	// Serve starts serving the groups. The main store's group is the first. It does not block.
 	Serve(n *node.Node, groups []Served) error
-	// Close ends it, served or not. The node is closed afterwards.
+	// Close closes the port, even if Serve was never called. The node is closed afterwards.
 	Close() error
 }
 

@@ -16,19 +16,21 @@ import (
 // is if that was asked for.
 const progressInterval = time.Second
 
-// Watch gives the changes of keys as they come, from this replica, whether it leads or not:
+// Watch returns an iterator over the changes to the selected keys. It works on any replica:
 //
 //	for batch, err := range store.Watch(ctx, kv.WatchOptions{Prefix: []byte("topics/")}) { … }
 //
-// All changes of a revision come together, revisions in order, none twice and none left out. It
-// blocks first, unless opts name a revision, until every write that has completed is behind it:
-// what is written after Watch has returned comes, whenever the loop begins. An error is the last
-// element: ctx's, *InvalidError, ErrStateLost, ErrClosed, *FailedError, or ErrCompacted
-// (*RevisionError) where the history is gone that a slow reader, or opts.Revision, would need. How
-// much history there is says Options.KeepHistory. Slices belong to the caller.
+// Revisions arrive in order, without gaps or duplicates, and all changes of a revision arrive
+// together. Unless opts set a revision, Watch first blocks until this replica has applied every
+// completed write. The watch then includes every write made after Watch has returned, even if the
+// loop starts later. Slices in the batches belong to the caller.
 //
-// While this replica is cut off or can't apply entries, the watch is silent. With opts.FailIfBehind
-// it ends with ErrBehind instead.
+// An error is always the last element: ctx's error, *InvalidError, ErrStateLost, ErrClosed,
+// *FailedError, or ErrCompacted (*RevisionError) if the next revision is no longer in the history.
+// That can happen to a slow reader; see Options.KeepHistory.
+//
+// While this replica is partitioned or cannot apply entries, the watch is silent. With
+// opts.FailIfBehind it ends with ErrBehind instead.
 func (s *Store) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBatch, error] {
 	opts = kvmachine.WithOwnKeys(opts)
 	run := func(do func(context.Context) error) error {

@@ -38,20 +38,20 @@ type run struct {
 	bufs [][]byte
 }
 
-// Placed says where a record was placed.
+// Placed is the location of an appended record.
 type Placed struct {
 	Position raft.Position
-	// Length is the record's, header and padding included, in bytes.
+	// Length is the record's size in bytes, including its header and padding.
 	Length uint32
 }
 
-// Append appends a leader's entry in memory and says where it is. The entry must be the next one;
-// its time is the later of now (nanoseconds since the Unix epoch) and its predecessor's. bodyCRC is
-// BodyChecksum(e.Body), which the caller has computed; the body is copied.
+// Append appends a leader's entry in memory and returns its location. The entry must be the next
+// one, and its body is copied. Its time is the later of now, in nanoseconds since the Unix epoch,
+// and the previous entry's time. bodyCRC must be BodyChecksum(e.Body).
 //
-// It fails, with nothing done, with an error that wraps ErrTooLarge, ErrMismatch (index or term
-// does not follow) or, for data only and beyond what the last Room said, ErrNoSpace. Owner; it does
-// not block.
+// After an error nothing was done. The error wraps ErrTooLarge, ErrMismatch if the index or term
+// does not follow, or ErrNoSpace if a data entry exceeds the last result of Room. Only the owner
+// may call Append. It does not block.
 func (l *Ledger) Append(e raft.Entry, bodyCRC uint64, now int64) (Placed, error) {
 	if err := checkBodyLen(e.Kind, len(e.Body)); err != nil {
 		return Placed{}, fmt.Errorf("ledger: append %v: %w", e.ID, err)
@@ -74,11 +74,10 @@ func (l *Ledger) Append(e raft.Entry, bodyCRC uint64, now int64) (Placed, error)
 	return Placed{Position: r.Position, Length: size}, nil
 }
 
-// AppendRecord appends a record that came from the leader, exactly as it is. It must have been
-// verified by DecodeRecord; that it follows the last entry is checked here. Raw is copied.
+// AppendRecord appends a copy of a record from the leader, unchanged. The record must have been
+// verified by DecodeRecord; AppendRecord checks that it follows the last entry.
 //
-// It fails, with nothing done, with an error that wraps ErrMismatch, ErrTooLarge or, for data only
-// and beyond what the last Room said, ErrNoSpace. Owner; it does not block.
+// Its errors are those of Append. Only the owner may call it. It does not block.
 func (l *Ledger) AppendRecord(r Record) error {
 	size := uint32(len(r.Raw))
 	l.mu.Lock()
@@ -158,11 +157,11 @@ func (o *ownerState) extend(pos raft.Position, n int, segmentSize uint64) *run {
 	return r
 }
 
-// Room is how many bytes of data entries Append and AppendRecord will take before they fail with
-// ErrNoSpace, when none of their records is larger than largest bytes. They go by the latest call
-// of Room, even if space runs out meanwhile. So entries that the core has accepted because of Room
-// can be appended. Room is math.MaxInt64 while nothing is lacking (Shortage), and 0 while a write
-// has to be repeated. Owner.
+// Room returns how many bytes of data entries Append and AppendRecord will accept before they fail
+// with ErrNoSpace, provided that no record exceeds largest bytes. They honor the latest result even
+// if the disk fills up meanwhile, so entries that the Raft core accepted on that basis can be
+// appended. Room returns math.MaxInt64 while there is no Shortage, and 0 while a write has to be
+// retried. Only the owner may call it.
 func (l *Ledger) Room(largest uint32) uint64 {
 	l.mu.Lock()
 	tip := l.ownerTip()

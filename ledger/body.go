@@ -2,10 +2,10 @@ package ledger
 
 import "github.com/ledgerkv/ledgerkv/raft"
 
-// ReadBody gives the body of a committed entry, as ReadAt does for the body's position and length.
-// It is faster, as the caller also knows the header checksum of the entry (Record.Checksum). That
-// proves which record it is, so one read of the disk is enough, where ReadAt reads up to a MiB
-// before it. Errors are those of ReadAt. Any goroutine.
+// ReadBody returns the body of a committed entry, like ReadAt with the body's position and length.
+// It is faster, because the entry's header checksum (Record.Checksum) identifies the record. One
+// disk read is enough, whereas ReadAt reads up to 1 MiB before the body. The errors are those of
+// ReadAt. It is safe for concurrent use.
 func (l *Ledger) ReadBody(pos raft.Position, length int, checksum uint32) ([]byte, error) {
 	if body := l.readBody(pos, length, checksum); body != nil {
 		return body, nil

@@ -12,11 +12,13 @@ import (
 
 const firstEpoch = 1
 
-// Create makes a new, empty ledger in o.Dir, with boot as the group's first configuration; one
-// without members is for a replica that learns from the leader who they are. The group file comes
-// last: until it is there, which Exists tells, Create may be interrupted and called again. It fails
-// with ErrExists when there is one, and with a *CorruptionError when only the group file of a
-// ledger in use is missing: a new one would have forgotten its vote. It blocks on the device.
+// Create creates an empty ledger in o.Dir, with boot as the group's first configuration. Pass a
+// configuration without members for a replica that learns them from the leader. The group file is
+// written last; until Exists reports it, an interrupted Create can be repeated.
+//
+// Create returns ErrExists if there is a group file. It returns a *CorruptionError if the directory
+// holds a used ledger whose group file is missing, because a new group file would forget the
+// replica's vote.
 func Create(o Options, boot raft.Configuration) error {
 	if o.SegmentSize == 0 {
 		o.SegmentSize = DefaultSegmentSize

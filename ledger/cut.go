@@ -2,8 +2,8 @@ package ledger
 
 import "github.com/ledgerkv/ledgerkv/raft"
 
-// Write is what the owner did to the log between two Cuts, and a hard state, for the syncer to
-// write. It refers to the tail's bytes and holds no copy.
+// Write holds the owner's changes to the log between two calls of Cut, and a hard state, for the
+// syncer to write. It refers to the tail's bytes without copying them.
 type Write struct {
 	epoch uint32
 	// truncatedTo, when not nil: first truncate to this tip.
@@ -16,7 +16,7 @@ type Write struct {
 	hard        *raft.HardState
 }
 
-// Bytes is how many bytes of log the write holds.
+// Bytes returns the number of log bytes in the write.
 func (w *Write) Bytes() int {
 	n := 0
 	for _, r := range w.runs {
@@ -25,12 +25,12 @@ func (w *Write) Bytes() int {
 	return n
 }
 
-// Tip is the end of the log once the write is done.
+// Tip returns the end of the log after the write.
 func (w *Write) Tip() Tip { return w.tip }
 
-// Cut gives everything that was appended or truncated since the last Cut, with hs if that isn't
-// nil, as one unit for the syncer; ok is false when there is nothing. Writes are to be given to
-// Write in the order in which they were cut. Owner; it does not block.
+// Cut returns everything that was appended or truncated since the last Cut as one unit for the
+// syncer, together with hs if that is not nil. ok is false if there is nothing to write. Pass the
+// results to Write in order. Only the owner may call Cut. It does not block.
 func (l *Ledger) Cut(hs *raft.HardState) (w Write, ok bool) {
 	o := &l.owner
 	l.mu.Lock()
@@ -48,12 +48,14 @@ func (l *Ledger) Cut(hs *raft.HardState) (w Write, ok bool) {
 	return w, true
 }
 
-// PrepareTruncate is called before records from a peer are given to the core. If they conflict with
-// the log, the core will have it truncated, and Truncate needs the end of the last entry that
-// stays. PrepareTruncate looks for that now, because Truncate can't be put off when a file can't be
-// opened. If it fails with an error that wraps ErrNoSpace, don't give the records to the core for
-// now; any other error will also come from Truncate. Owner; it may read the disk, at most 64 KiB
-// and a record.
+// PrepareTruncate must be called before a peer's records are passed to the Raft core. If they
+// conflict with the log, the core requests a truncation, and Truncate needs the end of the last
+// remaining entry. PrepareTruncate finds that position in advance, because Truncate cannot be
+// postponed if a file fails to open.
+//
+// If the error wraps ErrNoSpace, do not pass the records to the core yet. Truncate reports any
+// other error again. Only the owner may call PrepareTruncate. It may read up to 64 KiB and one
+// record from disk.
 func (l *Ledger) PrepareTruncate(records []Record) error {
 	if len(records) == 0 || records[0].ID.Index > l.Last().Index {
 		return nil
@@ -72,12 +74,12 @@ func (l *Ledger) PrepareTruncate(records []Record) error {
 	return nil
 }
 
-// Truncate removes the entries from index from on, from memory at once and from the disk with the
-// next Write. from must be above the base; when it is above the last entry nothing is done.
+// Truncate removes the entry at index from and all later ones: from memory immediately, and from
+// disk with the next Write. from must be above the base. If it is above the last entry, Truncate
+// does nothing. Only the owner may call it.
 //
-// It does not block, with one exception: when the entry before from is no longer in memory, and
-// PrepareTruncate has not found it, it is read from the disk (at most 64 KiB and a record), which
-// can fail with a *CorruptionError. Owner.
+// It blocks only if the entry before from is no longer in memory and PrepareTruncate has not found
+// it. It then reads up to 64 KiB and one record from disk, and can fail with a *CorruptionError.
 func (l *Ledger) Truncate(from raft.Index) error {
 	l.mu.Lock()
 	tip, first := l.ownerTip(), l.idx.first()

@@ -1,36 +1,39 @@
-// Package ledger is a replica's log on disk: records, segments, the tail in memory, the durable
-// mark, the group file, the base, recovery and readers. docs/format.md draws every byte, and the
-// names here are the names there.
+// Package ledger stores a replica's log on disk. It implements records, segments, recovery and
+// readers; docs/format.md specifies the files, using the same names.
 //
-// # Who calls what
+// Most programs get a [Ledger] from node.Group.Ledger and only read it, with [Ledger.Reader],
+// [Ledger.Record] or [Ledger.ReadAt].
 //
-// A Ledger is shared by four kinds of goroutines, and each method says which of them it is for:
+// # Concurrency
 //
-//   - the owner, one goroutine, appends and truncates in memory (Append, AppendRecord, Truncate)
-//     and hands what it did to the syncer as a [Write] (Cut). It never waits for the disk, with the
-//     one exception that Truncate names.
-//   - the syncer, one goroutine, is the only one that writes records and the group file: Write,
-//     Flush, Idle, Trim, CommitReset.
-//   - the provisioner, one goroutine, prepares zero-filled space ahead of need, and does the
-//     housekeeping: sidecars, removal and recycling of segments (Provision).
-//   - readers, any number on any goroutine: Records, Reader, HoldingReader, Record, RecordAt,
-//     ReadAt, BaseAt.
+// Four kinds of goroutines share a Ledger, and each method says which of them may call it:
 //
-// What they share is the index: where the log begins and ends, which entry is where, and the tail
-// in memory. A mutex guards it, which nobody holds while touching a file. The provisioner's own
-// lock is held across its file work. The syncer waits for it when it has outrun the provisioner or
-// resets the ledger; on a full device so do Trim and PrepareReset.
+//   - The owner, a single goroutine, appends and truncates in memory (Append, AppendRecord,
+//     Truncate). It passes its changes to the syncer as a [Write] (Cut). It waits for the disk only
+//     to prepare a truncation.
+//   - The syncer, a single goroutine, writes the records and the group file (Write, Flush, Idle,
+//     Trim, CommitReset).
+//   - The provisioner, a single goroutine, preallocates zero-filled space, writes sidecars, and
+//     removes and recycles segments (Provision).
+//   - Any number of goroutines read (Records, Reader, HoldingReader, Record, RecordAt, ReadAt,
+//     BaseAt).
 //
-// # What is durable when
+// They share the index, which holds the bounds of the log, the locations of its entries, and the
+// tail: the newest part of the log, cached in memory. The index's mutex is never held during file
+// operations. The provisioner holds a separate lock during its file operations. The syncer waits
+// for that lock when it runs out of preallocated space or resets the ledger. On a full disk, so do
+// Trim and PrepareReset.
 //
-// Nothing that was given to Append is durable before a Flush that began after the Write holding it
-// has returned without error. The hard state given to Cut is made durable by the same Flush. After
-// a failed flush the ledger is latched: every later Write and Flush gives the same [FailedError],
-// because the kernel may have dropped what it could not write and says so once.
+// # Durability
+//
+// An appended entry is durable once a Flush that began after its Write has succeeded. The same
+// holds for the hard state passed to Cut. After a failed flush, every later Write and Flush returns
+// the same [FailedError], because the kernel may have discarded the unwritten data and reports that
+// only once.
 //
 // # Lifetimes
 //
-// Bytes in the tail never change once they were appended; truncation starts new buffers. So slices
-// that readers got from memory stay valid as long as they are referenced. Slices read from disk
-// belong to the caller, but for those of a Reader, which reuses its buffer.
+// Bytes in the tail never change, because a truncation starts new buffers. Slices that were read
+// from memory therefore stay valid for as long as they are referenced. Slices that were read from
+// disk belong to the caller, except those of a Reader, which reuses its buffer.
 package ledger

@@ -10,26 +10,26 @@ import (
 )
 
 var (
-	// ErrNoSpace: the device is full, or something else that a call needs is lacking for now, open
-	// files say. Nothing that was there is lost, and the call may be repeated when that has passed.
+	// ErrNoSpace means that the disk is full, or that another resource such as file descriptors is
+	// exhausted. Nothing is lost, and the call can be repeated later.
 	ErrNoSpace = fs.ErrNoSpace
-	// ErrMismatch: an entry id does not fit the log as it is now (any more).
+	// ErrMismatch means that an entry ID does not match the current log.
 	ErrMismatch = errors.New("ledger: the entry does not fit the log")
-	// ErrTooLarge: a record would take more than a quarter of a segment.
+	// ErrTooLarge means that a record would exceed a quarter of a segment.
 	ErrTooLarge = errors.New("ledger: the record is larger than a quarter of a segment")
-	// ErrExists: a directory already holds a replica of a group.
+	// ErrExists means that the directory already holds a replica.
 	ErrExists = errors.New("ledger: the directory already holds a group file")
-	// ErrClosed: the ledger has been closed.
+	// ErrClosed means that the ledger is closed.
 	ErrClosed = fault.New(fault.Closed, "ledger: closed")
 )
 
-// CorruptionError says that the disk does not hold what was written to it. The replica must stop:
-// it may neither vote nor lead. Nothing has been removed or truncated.
+// CorruptionError reports that the disk does not hold what was written to it. The replica must
+// stop, and may neither vote nor lead. Nothing has been removed or truncated.
 type CorruptionError struct {
-	// Path is the file, Offset the byte in it at which what is wrong begins.
+	// Path is the file, and Offset is where the damage begins in it.
 	Path   string
 	Offset int64
-	// Index is the entry concerned, 0 if it isn't known.
+	// Index is the affected entry, or 0 if it is unknown.
 	Index raft.Index
 	// Err says what was expected and what was found.
 	Err error
@@ -43,7 +43,7 @@ func (e *CorruptionError) Error() string {
 		e.Path, e.Offset, e.Index, e.Err)
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *CorruptionError) Unwrap() error { return e.Err }
 
 // damage is a *CorruptionError, unless err wraps ErrNoSpace: a file that can't be opened for now
@@ -55,11 +55,10 @@ func damage(path string, offset int64, i raft.Index, err error) error {
 	return &CorruptionError{Path: path, Offset: offset, Index: i, Err: err}
 }
 
-// CompactedError says that what was asked for lies below the first entry that the ledger still
-// holds.
+// CompactedError reports that the requested entry or position has been trimmed from the ledger.
 type CompactedError struct {
-	// FirstIndex is the first index that is, or will be, in the ledger; FirstPosition is where the
-	// ledger begins.
+	// FirstIndex is the ledger's first index, or its next one if the ledger is empty. FirstPosition
+	// is the position at which the ledger begins.
 	FirstIndex    raft.Index
 	FirstPosition raft.Position
 }
@@ -69,8 +68,8 @@ func (e *CompactedError) Error() string {
 	return fmt.Sprintf("ledger: removed; the log begins at index %d, position %d", e.FirstIndex, e.FirstPosition)
 }
 
-// IdentityError says that a directory belongs to another node, group or cluster than the one it was
-// opened for. Nothing was written.
+// IdentityError reports that a directory belongs to another node, group or cluster than the one it
+// was opened for. Nothing was written.
 type IdentityError struct {
 	Path string
 	// Field is what differs: "cluster", "group", "incarnation", "node", "directory" or "segment size".
@@ -85,12 +84,12 @@ func (e *IdentityError) Error() string {
 		e.Path, e.Field, e.Want, e.Found)
 }
 
-// FormatError says that a file or record was written in a format that this version doesn't know.
-// Nothing was written.
+// FormatError reports a file or record in a format that this version does not support. Nothing was
+// written.
 type FormatError struct {
 	Path   string
 	Offset int64
-	// What is the thing in question, with the value found.
+	// What names the unsupported item and the value that was found.
 	What string
 }
 
@@ -100,10 +99,10 @@ func (e *FormatError) Error() string {
 		e.Path, e.Offset, e.What)
 }
 
-// FailedError says that a write or flush failed and that the ledger is latched: nothing more is
-// written, and every later call that would write gives this error.
+// FailedError reports that a write or flush has failed. The ledger writes nothing more, and every
+// later call that would write returns this error.
 type FailedError struct {
-	// Op is what was done: "write", "datasync" …
+	// Op is the failed operation, such as "write" or "datasync".
 	Op   string
 	Path string
 	Err  error
@@ -114,24 +113,25 @@ func (e *FailedError) Error() string {
 	return fmt.Sprintf("ledger: %s of %s failed, the replica must stop: %v", e.Op, e.Path, e.Err)
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *FailedError) Unwrap() error { return e.Err }
 
-// NoSpaceError says that an entry was refused, or a write is to be repeated, because the device is
-// full or something else is lacking for now, as Err says. It wraps ErrNoSpace.
+// NoSpaceError reports that an entry was refused, or that a write must be retried, because the disk
+// is full or another resource is exhausted. It wraps ErrNoSpace.
 type NoSpaceError struct {
-	// Need and Room are bytes of log: what was asked for and what could still be written.
+	// Need is the number of log bytes that were requested, and Room the number that could still be
+	// written.
 	Need, Room uint64
 	Err        error
 }
 
-// Error names the cause and what to do, how much was asked for and how much room there is.
+// Error describes the cause, the sizes, and what to do.
 func (e *NoSpaceError) Error() string {
 	return fmt.Sprintf("ledger: no write for now: %s; writes resume by themselves: %d bytes needed, room for %d: %v",
 		fs.Shortage(e.Err), e.Need, e.Room, e.Err)
 }
 
-// Unwrap gives the system's error, which wraps ErrNoSpace.
+// Unwrap returns the system's error, which wraps ErrNoSpace.
 func (e *NoSpaceError) Unwrap() error { return e.Err }
 
 // mismatch is ErrMismatch with what was expected and found.

@@ -12,15 +12,15 @@ type hold struct {
 	trimmed *index
 }
 
-// HoldingReader is Reader for those who must not lose a segment while they read it. The reader
-// holds one segment: that of entry from, and then that of the entry it last read or sought. If a
-// trim takes this segment out of the log, the reader can still read all of it. It gets a
-// *CompactedError when it goes on to another segment that has gone, or when a snapshot has replaced
-// the whole log (CommitReset).
+// HoldingReader is like Reader, but a trim cannot remove the segment that it is reading. The reader
+// holds one segment: first that of entry from, and then that of the last entry it read or sought.
+// It returns a *CompactedError only if it moves on to a segment that has been removed, or if a
+// snapshot has replaced the whole log (CommitReset).
 //
-// A holding reader delays no trim, and keeps at most one segment file on the disk. That file goes
-// with the first Provision after the last reader has left it, or after the next Open. A batch ends
-// with its segment. The reader is to be closed. Any goroutine.
+// A holding reader never delays a trim, and keeps at most one segment file on disk. That file is
+// removed by the first Provision after its last reader has left it, or after the next Open. A batch
+// never spans two segments. The caller must close the reader. HoldingReader may be called from any
+// goroutine.
 func (l *Ledger) HoldingReader(from raft.Index) *Reader {
 	r := l.Reader(from)
 	r.holding = true

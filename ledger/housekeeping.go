@@ -87,16 +87,17 @@ func (l *Ledger) removeOne() (more bool, err error) {
 	return false, err
 }
 
-// DiskSpace is what is known of the device that holds a log, in bytes.
+// DiskSpace describes the device that holds a log, in bytes.
 type DiskSpace struct {
-	// Free is what an unprivileged user can still take, Total that and what is in use.
+	// Free is the space available to an unprivileged user. Total is Free plus the space in use.
 	Free, Total uint64
-	// Leaving is what segment files take that are no longer part of the log: they are about to be
-	// removed, or a reader holds them.
+	// Leaving is the size of trimmed segment files that are about to be removed or are held by a
+	// reader.
 	Leaving uint64
 }
 
-// DiskSpace asks for the space on the log's device. Any goroutine; it may block on the device.
+// DiskSpace returns the space on the log's device. It is safe for concurrent use, and may block on
+// the device.
 func (l *Ledger) DiskSpace() (DiskSpace, error) {
 	l.mu.Lock()
 	leaving := slices.Clone(l.removedSegments)

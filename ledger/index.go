@@ -13,7 +13,8 @@ type formatEntry struct {
 	format uint32
 }
 
-// TrimEntry is an entry of raft.KindTrim: once it is committed, what is below KeepFrom may go.
+// TrimEntry is an entry of raft.KindTrim. Once it is committed, the entries below KeepFrom may be
+// removed.
 type TrimEntry struct {
 	At       raft.Index
 	KeepFrom raft.Index

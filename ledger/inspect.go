@@ -13,32 +13,30 @@ import (
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
-// Inspection looks at a group's directory without changing anything in it, and makes the best of
-// one that is damaged. The directory should not be in use by a running node: what is being written
-// would look damaged. One goroutine at a time.
+// Inspection reads a group's directory without modifying it, and tolerates damage. Stop the node
+// first, or writes in progress will look like damage. It is not safe for concurrent use.
 type Inspection struct {
 	Identity    Identity
 	SegmentSize uint64
 	// State is the hard state that the group file holds.
 	State                               raft.HardState
 	LedgerEpoch, BaseEpoch, EngineEpoch uint32
-	// Base is where the ledger begins; where a new one does if its file is damaged, which Faults then
-	// says.
+	// Base is where the ledger begins. If the base file is damaged, it is that of a new ledger, and
+	// Faults reports the damage.
 	Base raft.Base
-	// Durable and DurableEnd are the mark in force: the entry, and the position at which it ends, up
-	// to which every record must be there.
+	// Durable and DurableEnd are the durable mark: the last entry that must be present, and its end
+	// position.
 	Durable    raft.EntryID
 	DurableEnd raft.Position
-	// Truncations is how often the log was truncated, as far as the mark knows.
+	// Truncations is the number of truncations that the durable mark records.
 	Truncations uint64
 	// Segments are the segment files, ascending.
 	Segments []SegmentFile
-	// Faults is what was found wrong while looking around, before any record is read:
-	// *CorruptionError, *FormatError. Notes is what is damaged but does no harm, as it is held twice
-	// or made again.
+	// Faults are the problems that were found before any record was read: *CorruptionError and
+	// *FormatError. Notes are harmless damage, to data that is redundant or will be rebuilt.
 	Faults []error
 	Notes  []string
-	// Leftovers is what stands behind the log's end and is no part of it, as the last Walk found it.
+	// Leftovers is the data after the log's end that the last Walk found.
 	Leftovers []Leftover
 
 	rec       recovery
@@ -55,9 +53,9 @@ type SegmentFile struct {
 	Begin raft.Position
 }
 
-// Inspect looks around in a group's directory; a nil fsys is the operating system's files. It fails
-// only when there is nothing to go by, no group file or none that can be read, and, with an error
-// that wraps ErrNoSpace, when a file can't be opened for now.
+// Inspect opens a group's directory for inspection. A nil fsys selects the operating system's file
+// system. It fails only if the group file is missing or unreadable, or with ErrNoSpace if a file
+// temporarily cannot be opened.
 func Inspect(fsys vfs.FS, dir string) (*Inspection, error) {
 	fsys = cmp.Or(fsys, fs.OS)
 	names := layout{dir}
@@ -117,14 +115,14 @@ func (in *Inspection) noteSlots() {
 	}
 }
 
-// Digest is a log in short: two ledgers with the same Last and Checksum hold the same entries, as
-// far as both hold them.
+// Digest summarizes a log. Two ledgers with the same Last and Checksum agree on all entries that
+// both hold.
 type Digest struct {
-	// First and Last are the first and last entry; the base's id in both when there is none.
+	// First and Last are the first and last entry. In an empty log, both are the base's ID.
 	First, Last raft.EntryID
 	// Begin is where the first record begins, End where the last one ends.
 	Begin, End raft.Position
-	// Checksum is the header checksum of the last entry, which stands for all below.
+	// Checksum is the header checksum of the last entry, which covers all earlier entries.
 	Checksum uint32
 	// Records counts the records that were read, Bytes their bytes.
 	Records int
@@ -134,22 +132,23 @@ type Digest struct {
 // errStop ends a walk early.
 var errStop = errors.New("stop")
 
-// Leftover is a stretch of a segment file behind the log's end that is not zeros. It is legal: a
-// power cut leaves what was not flushed, a truncation what it took back, and a file that is used
-// again what it held before. What is appended next overwrites it.
+// Leftover is a non-zero region of a segment file after the log's end. It is not damage: power
+// failures, truncations and recycled files all leave such data. Later appends overwrite it.
 type Leftover struct {
 	Path string
-	// Offset is the first byte in the file that is not zero, Bytes the distance to behind the last
-	// one.
+	// Offset is the file offset of the first non-zero byte, and Bytes is the length up to and
+	// including the last one.
 	Offset, Bytes int64
 }
 
-// Walk reads every record from the base to the log's end, checking each and the chain, and gives it
-// to visit in order; the record is valid during the call. Behind a damaged place it looks for the
-// next sound record and goes on. The faults are all that is wrong: those of looking around, damaged
-// places (*CorruptionError, with path, offset and index), records of an unknown format
-// (*FormatError). Where the log ends above the mark is no fault. err is what visit returned, if it
-// stopped the walk, or wraps ErrNoSpace, when a file can't be read for now.
+// Walk reads every record from the base to the end of the log, verifies it and the checksum chain,
+// and passes it to visit. The record is valid only during that call. After damage, Walk continues
+// at the next intact record.
+//
+// The faults are those of Inspect, plus damaged records (*CorruptionError) and records of an
+// unknown format (*FormatError). Wherever the log ends above the durable mark, that is not a fault.
+// err is the error with which visit stopped the walk, or wraps ErrNoSpace if a file temporarily
+// cannot be read.
 func (in *Inspection) Walk(visit func(Record) error) (d Digest, faults []error, err error) {
 	w := &walk{in: in, visit: visit, tip: baseTip(in.Base), faults: slices.Clone(in.Faults), digest: in.baseDigest()}
 	w.lost = !in.baseKnown
@@ -168,8 +167,9 @@ func (in *Inspection) Walk(visit func(Record) error) (d Digest, faults []error, 
 	return w.digest, w.faults, err
 }
 
-// DigestAt is the digest of the log up to entry last, or of all of it when last is 0. It fails with
-// the first fault below, and with an error that wraps ErrMismatch when the log ends before.
+// DigestAt returns the digest of the log up to entry last, or of the whole log if last is 0. It
+// returns the first fault up to that entry, or an error that wraps ErrMismatch if the log ends
+// before it.
 func (in *Inspection) DigestAt(last raft.Index) (Digest, error) {
 	if last != 0 && last < in.Base.ID.Index {
 		return Digest{}, &CompactedError{FirstIndex: in.Base.ID.Index + 1, FirstPosition: in.Base.Position}

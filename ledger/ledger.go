@@ -56,17 +56,18 @@ type segmentID struct {
 	number uint64
 }
 
-// Restart is what the core is to be started from: the state that Open found. Commit is the base's
-// index; the node raises it to what a machine has durably applied. It is for the goroutine that
-// called Open, before any other call.
+// Restart returns the state that Open recovered, from which the Raft core starts. Its Commit is the
+// base's index; the node raises it to the state machine's durable index. Call it on the goroutine
+// that called Open, before any other method.
 func (l *Ledger) Restart() raft.Restart {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.idx.restart(l.hard)
 }
 
-// Configurations returns copies of the base's configuration and of those in the log, ascending,
-// committed or not. The first has the base's id. Any goroutine; it never touches the disk.
+// Configurations returns copies of the base's configuration and of those in the log, in order,
+// whether committed or not. The first has the base's ID. It is safe for concurrent use and never
+// reads the disk.
 func (l *Ledger) Configurations() []raft.ConfigurationEntry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,28 +79,30 @@ func (l *Ledger) Configurations() []raft.ConfigurationEntry {
 	return all
 }
 
-// Trims are the trim entries that the log holds, ascending, committed or not. Any goroutine.
+// Trims returns the trim entries in the log, in order, whether committed or not. It is safe for
+// concurrent use.
 func (l *Ledger) Trims() []TrimEntry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.idx.trims)
 }
 
-// EngineEpoch is the epoch under which the state machine keeps its data, as the group file says.
-// Any goroutine.
+// EngineEpoch returns the epoch of the state machine's data, as recorded in the group file. It is
+// safe for concurrent use.
 func (l *Ledger) EngineEpoch() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return uint64(l.group.engineEpoch)
 }
 
-// SegmentSize is S, in bytes. Any goroutine.
+// SegmentSize returns the size of a segment in bytes. It is safe for concurrent use.
 func (l *Ledger) SegmentSize() uint64 { return l.segmentSize }
 
-// MaxRecordSize is what the largest record may take, in bytes: S/4. Any goroutine.
+// MaxRecordSize returns the maximum size of a record in bytes, a quarter of a segment. It is safe
+// for concurrent use.
 func (l *Ledger) MaxRecordSize() uint32 { return uint32(min(l.segmentSize/4, maxBodyLen)) }
 
-// Base is where the ledger begins now. Any goroutine.
+// Base returns where the ledger currently begins. It is safe for concurrent use.
 func (l *Ledger) Base() raft.Base {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -108,28 +111,31 @@ func (l *Ledger) Base() raft.Base {
 	return b
 }
 
-// BaseID is the entry behind which the log begins, Base's ID. Any goroutine.
+// BaseID returns the ID of Base: the entry after which the log begins. It is safe for concurrent
+// use.
 func (l *Ledger) BaseID() raft.EntryID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.idx.base.ID
 }
 
-// Tip is the end of the log as the owner has built it, durable or not. Any goroutine.
+// Tip returns the end of the log, including entries that are not durable yet. It is safe for
+// concurrent use.
 func (l *Ledger) Tip() Tip {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.idx.tip
 }
 
-// Last is the last entry; the base's id when the ledger is empty. Any goroutine.
+// Last returns the ID of the last entry, or that of the base if the ledger is empty. It is safe for
+// concurrent use.
 func (l *Ledger) Last() raft.EntryID { return l.Tip().ID }
 
-// End is the position at which the last entry ends. Any goroutine.
+// End returns the position at which the last entry ends. It is safe for concurrent use.
 func (l *Ledger) End() raft.Position { return l.Tip().End }
 
-// ChecksumAt gives the header checksum of an entry, if it is the base, the last entry or in memory.
-// Any goroutine; it never touches the disk.
+// ChecksumAt returns the header checksum of an entry, if that is the base, the last entry or in
+// memory. It is safe for concurrent use and never reads the disk.
 func (l *Ledger) ChecksumAt(id raft.EntryID) (checksum uint32, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -151,15 +157,15 @@ func (x *index) tipInMemory(i raft.Index) (Tip, bool) {
 	return Tip{}, false
 }
 
-// UnsyncedBytes is how many bytes of records were appended and are not known to be durable. Records
-// that were truncated since count until the next flush. Any goroutine.
+// UnsyncedBytes returns the size of the appended records that are not known to be durable.
+// Truncated records count until the next flush. It is safe for concurrent use.
 func (l *Ledger) UnsyncedBytes() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.idx.tail.appended - l.idx.tail.synced
 }
 
-// Failed gives the error that latched the ledger, or nil. Any goroutine.
+// Failed returns the error that stopped the ledger, or nil. It is safe for concurrent use.
 func (l *Ledger) Failed() error {
 	if err := l.latched.Load(); err != nil {
 		return err
@@ -196,8 +202,8 @@ func (l *Ledger) failUnlessNoSpace(op, path string, err error) error {
 	return l.fail(op, path, err)
 }
 
-// Close closes the files. It neither writes nor flushes. REQUIRES: the owner, the syncer and the
-// provisioner have stopped; readers may still be at work and get ErrClosed.
+// Close closes the files, without writing or flushing. The owner, the syncer and the provisioner
+// must have stopped. Readers may still be active, and get ErrClosed.
 func (l *Ledger) Close() error {
 	if l.closed.Swap(true) {
 		return nil

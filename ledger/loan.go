@@ -1,14 +1,15 @@
 package ledger
 
-// Loan stands for records that were read from memory and are needed for a moment only. After Return
-// the ledger may use their memory for new records, which spares the garbage collector most of a
-// busy log's bytes. The zero value is ready for use. One goroutine at a time.
+// Loan tracks records that were read from memory and are needed only briefly. After Return, the
+// ledger can reuse their memory, which avoids most of a busy log's garbage. The zero value is ready
+// for use. A Loan is not safe for concurrent use.
 //
-// Why nobody sees bytes change:
-//   - Whoever is given bytes of a chunk is counted as its borrower, under the ledger's mutex.
-//   - Only Return takes that back. Those who read without a Loan stay borrowers for ever.
-//   - A buffer is used again only if it has no borrower when it is evicted, under the same mutex.
-//     From then on nobody can find it. It is durable, so the syncer has done with it, too.
+// No reader ever sees its bytes change:
+//
+//   - Each reader of a buffer is counted as a borrower, under the ledger's mutex.
+//   - Only Return releases a buffer. A reader without a Loan remains a borrower forever.
+//   - A buffer is reused only if it has no borrowers when it is evicted, under the same mutex. No
+//     reader can find it after that, and the syncer is done with it because it is durable.
 type Loan struct{ chunks []*chunk }
 
 // add counts a borrower of a chunk; on a nil Loan, one who never returns it. REQUIRES: the mutex.
@@ -19,8 +20,8 @@ func (l *Loan) add(c *chunk) {
 	}
 }
 
-// Return says that nothing is used any more that was borrowed since the last Return. It does not
-// block.
+// Return releases all records that were borrowed since the last Return. They must not be used
+// afterwards. It does not block.
 func (l *Loan) Return() {
 	for _, c := range l.chunks {
 		c.borrowers.Add(-1)

@@ -6,8 +6,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// TermAt gives the term of an entry of the log, or of its base. Errors: *CompactedError,
-// ErrMismatch above the last entry. Any goroutine; it never touches the disk.
+// TermAt returns the term of an entry or of the base. It returns a *CompactedError below the base,
+// and ErrMismatch above the last entry. It is safe for concurrent use and never reads the disk.
 func (l *Ledger) TermAt(i raft.Index) (raft.Term, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -20,25 +20,27 @@ func (l *Ledger) TermAt(i raft.Index) (raft.Term, error) {
 	return 0, mismatch("entry %d, the last one is %v", i, l.idx.tip.ID)
 }
 
-// FormatAt is the format in force behind entry i, as the last entry of raft.KindFormat up to i
-// says; behind the last entry, committed or not, it is that with which the next one is written.
-// Below the base it is the base's. Any goroutine; it never touches the disk.
+// FormatAt returns the entry format that is active after entry i, committed or not. That is the
+// value of the last raft.KindFormat entry up to i. Below the base, it returns the base's format. It
+// is safe for concurrent use and never reads the disk.
 func (l *Ledger) FormatAt(i raft.Index) uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.idx.formatAt(i)
 }
 
-// Format is the format in force behind the last entry. Any goroutine; it never touches the disk.
+// Format returns the entry format that is active after the last entry. It is safe for concurrent
+// use and never reads the disk.
 func (l *Ledger) Format() uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.idx.formatAt(l.idx.tip.ID.Index)
 }
 
-// IndexAt gives the last entry that is known, from memory, to begin at or before pos; the first
-// entry when all begin behind it. It is exact to one waypoint (64 KiB and a record; a MiB and a
-// record in segments that are not among the last 16). Any goroutine; it never touches the disk.
+// IndexAt returns the last entry that the in-memory index knows to begin at or before pos, or the
+// first entry if there is none. The result is accurate to 64 KiB plus one record in the last 16
+// segments, and to 1 MiB plus one record in older ones. It is safe for concurrent use and never
+// reads the disk.
 func (l *Ledger) IndexAt(pos raft.Position) raft.Index {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -51,9 +53,9 @@ func (l *Ledger) IndexAt(pos raft.Position) raft.Index {
 	return points[sort.Search(len(points), func(i int) bool { return points[i].pos > pos })-1].index
 }
 
-// IndexSince gives the first entry of the first segment that has an entry appended at or after a
-// time (nanoseconds since the Unix epoch); the index after the last one when there is none. Any
-// goroutine; it never touches the disk.
+// IndexSince returns the first entry of the first segment that has an entry appended at or after a
+// time, in nanoseconds since the Unix epoch. If there is none, it returns the index after the last
+// entry. It is safe for concurrent use and never reads the disk.
 func (l *Ledger) IndexSince(time int64) raft.Index {
 	l.mu.Lock()
 	defer l.mu.Unlock()

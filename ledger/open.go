@@ -8,14 +8,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Open recovers the ledger in o.Dir: it checks whose it is, reads sidecars below the mark and
-// records above it, writes again what it found above the mark and flushes it, and removes the
-// leftovers of a crash. Nothing is written before everything has been read and found right.
+// Open recovers the ledger in o.Dir. It verifies the directory's identity, and reads the sidecars
+// below the durable mark and the records above it. It then rewrites and flushes those records, and
+// removes leftovers from a crash. It writes nothing until everything has been read and verified.
 //
-// Errors: an *IdentityError when the directory is another's, a *FormatError when a later version
-// wrote it, a *CorruptionError, one that wraps fs.ErrNotExist when there is no group file (see
-// Create), one that wraps ErrNoSpace when something is lacking for now, as on a full device, after
-// which Open may be called again, or what the file system gave. It blocks on the device.
+// It returns an *IdentityError if the directory belongs to another replica, a *FormatError if a
+// later version wrote it, a *CorruptionError, or the file system's error. The error wraps
+// fs.ErrNotExist if there is no group file; see Create. After an error that wraps ErrNoSpace, Open
+// can be called again.
 func Open(o Options) (*Ledger, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err

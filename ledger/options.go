@@ -39,18 +39,18 @@ const (
 	DefaultTailBytes   = 4 << 20
 )
 
-// FormatInitial is the format in force at the start of every log, before any entry of
+// FormatInitial is the format that is active at the start of every log, before any entry of
 // raft.KindFormat.
 const FormatInitial = 1
 
-// Identity says whose log a ledger is. All of it is in the group file, and Open refuses a directory
-// that says otherwise.
+// Identity identifies the replica that a ledger belongs to. It is stored in the group file, and
+// Open refuses a directory with a different one.
 type Identity struct {
 	// Cluster is the first 16 bytes of the SHA-256 of the cluster's name.
 	Cluster [16]byte
 	Group   raft.GroupID
-	// Incarnation is 1 for the first life of a group of this id. It seeds the checksum chain, with
-	// Cluster and Group.
+	// Incarnation distinguishes groups that had the same ID, starting at 1. Together with Cluster
+	// and Group, it seeds the checksum chain.
 	Incarnation uint64
 	Node        raft.NodeID
 	// Directory is the UUID of the node's directory.
@@ -83,51 +83,51 @@ func (id Identity) check(file string, found Identity) error {
 	return nil
 }
 
-// Options say where a ledger is, whose it is and how it uses space. Zero values mean the defaults.
+// Options are the settings of a ledger. Zero values mean the defaults.
 type Options struct {
 	// FS is the file system. Default: the operating system's.
 	FS vfs.FS
 	// Dir is the group's directory; required.
 	Dir string
-	// Identity is whose log it is; Group, Incarnation and Node are required.
+	// Identity identifies the replica. Group, Incarnation and Node are required.
 	Identity Identity
-	// SegmentSize is S, in bytes: a power of two from 64 KiB to 1 TiB. Default 64 MiB for Create; Open
-	// takes what the group file says when it is 0, and refuses another value.
+	// SegmentSize is the size of a segment in bytes: a power of two from 64 KiB to 1 TiB. The
+	// default for Create is 64 MiB. Open accepts only 0 or the size in the group file.
 	SegmentSize uint64
-	// Format is the highest format of entries that the caller knows: Open refuses, with a
-	// *FormatError, a log in which a higher one was put in force, be the entry committed or not.
-	// Default FormatInitial.
+	// Format is the highest entry format that the caller supports. Open returns a *FormatError for
+	// a log with an entry, committed or not, that activates a higher one. Default FormatInitial.
 	Format uint32
 	// ChunkBytes is how much space is zero-filled at a time, in bytes; it is rounded to pages. Default
 	// 1 MiB, or a quarter of a smaller segment.
 	ChunkBytes uint64
-	// TailBytes is how much of what is already durable stays in memory for readers, in bytes. Default
-	// 4 MiB.
+	// TailBytes is how much of the durable log is cached in memory for readers. Default 4 MiB.
 	TailBytes int
-	// RecycleSegments is how many removed segment files are kept to be used again. Default 1; negative
-	// for none.
+	// RecycleSegments is how many trimmed segment files are kept for reuse. Default 1; negative for
+	// none.
 	RecycleSegments int
-	// Logger gets what happens rarely: recovery, removal, a full disk. Default: nothing is logged.
+	// Logger receives rare events, such as recovery, trims and a full disk. By default nothing is
+	// logged.
 	Logger *slog.Logger
-	// Progress is told how far Open is with reading the log. May be nil.
+	// Progress, if not nil, receives the progress of Open.
 	Progress Progress
-	// Damage is told of the damaged records that reads of the open ledger hit. May be nil.
+	// Damage, if not nil, is notified of damaged records that reads encounter.
 	Damage DamageObserver
 }
 
-// DamageObserver is told of each read that fails with a *CorruptionError or *FormatError.
+// DamageObserver is notified of each read that fails with a *CorruptionError or *FormatError.
 type DamageObserver interface {
-	// Damaged is called on the goroutine that reads, with the error that it gets. It must not block.
+	// Damaged is called with the read's error, on the reading goroutine. It must not block.
 	Damaged(err error)
 }
 
-// Progress is told, while Open reads the log, how many bytes of it are done.
+// Progress receives the number of bytes that Open has read.
 type Progress interface {
-	// Recovered gives an error to end Open with that error; nothing was written then.
+	// Recovered reports progress. If it returns an error, Open returns that error and writes
+	// nothing.
 	Recovered(done, total uint64) error
 }
 
-// Validate reports every fault of the options at once.
+// Validate reports all problems at once.
 func (o Options) Validate() error {
 	var errs []error
 	fault := func(format string, args ...any) { errs = append(errs, fmt.Errorf("ledger: options: "+format, args...)) }

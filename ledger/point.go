@@ -75,9 +75,9 @@ func (x *index) bytesTo(i raft.Index) uint64 {
 	return uint64(to.pos-from.pos) * uint64(i+1-from.index) / uint64(to.index-from.index)
 }
 
-// Record gives entry i; the record is the caller's to read, not to change. It fails with a
-// *CompactedError, with an error that wraps ErrMismatch when the log does not reach so far, or with
-// a *CorruptionError. Any goroutine; it may read the disk.
+// Record returns entry i. The caller must not modify the record. It returns a *CompactedError, a
+// *CorruptionError, or an error that wraps ErrMismatch if the log ends before i. It is safe for
+// concurrent use, and may read the disk.
 func (l *Ledger) Record(i raft.Index) (Record, error) {
 	l.mu.Lock()
 	size := l.idx.bytesTo(i)
@@ -94,8 +94,9 @@ func (l *Ledger) Record(i raft.Index) (Record, error) {
 	return rec, err
 }
 
-// RecordAt gives a copy of the record that begins at pos. Errors are those of Record; ErrMismatch
-// also when no record begins there. Any goroutine; it may read the disk.
+// RecordAt returns a copy of the record that begins at pos. Its errors are those of Record, and it
+// also returns ErrMismatch if no record begins there. It is safe for concurrent use, and may read
+// the disk.
 func (l *Ledger) RecordAt(pos raft.Position) (Record, error) {
 	recs, err := l.recordsOver(pos, 1)
 	if err != nil {
@@ -107,11 +108,11 @@ func (l *Ledger) RecordAt(pos raft.Position) (Record, error) {
 	return recs[0], nil
 }
 
-// ReadAt gives length bytes of the log from pos on, in place: the records that hold them are
-// verified, and none but the bytes asked for are returned, which must not be changed. They must be
-// within contiguous records: not in a filler or across it. Only where the entry is committed on
-// this replica are they the same as on others. Errors are those of RecordAt. Any goroutine; it may
-// read the disk.
+// ReadAt returns length bytes of the log, starting at pos, after verifying the records that contain
+// them. The caller must not modify the bytes. The range must lie within contiguous records, and not
+// touch the filler at the end of a segment. The bytes are the same on other replicas only if this
+// replica has committed them. The errors are those of RecordAt. It is safe for concurrent use, and
+// may read the disk.
 func (l *Ledger) ReadAt(pos raft.Position, length int) ([]byte, error) {
 	if length < 0 || uint64(length) > l.segmentSize {
 		return nil, mismatch("%d bytes are asked for, at most %d are possible", length, l.segmentSize)

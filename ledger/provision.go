@@ -55,15 +55,14 @@ func (p *space) closeFile() error {
 	return err
 }
 
-// Provision does one piece of the work that is better done ahead of need: it zero-fills the next
-// chunk, makes or recycles the next segment file, writes a sidecar, or removes what is no longer
-// part of the ledger. more says that there is more to do now.
+// Provision does one piece of background work: it zero-fills the next chunk, creates or recycles
+// the next segment file, writes a sidecar, or removes trimmed files. more reports whether further
+// work is pending. Only the provisioner may call it.
 //
-// An error that wraps ErrNoSpace means that no space can be prepared for now, as on a full device:
-// Append refuses data beyond what is prepared. Call Provision again from time to time: it succeeds
-// once there is space again. A *FailedError has latched the ledger. Any other error means that
-// something could not be removed or written that the log does not need; it is tried again after the
-// next write. Provisioner; it blocks on the device.
+// An error that wraps ErrNoSpace means that no space can be preallocated for now, so Append refuses
+// data beyond the space that is ready. Call Provision periodically until it succeeds. A
+// *FailedError means that the ledger has stopped. Any other error concerns a file that the log does
+// not need, and the work is retried after the next write.
 func (l *Ledger) Provision() (more bool, err error) {
 	if err := l.usable(); err != nil {
 		return false, err
@@ -92,8 +91,8 @@ func (l *Ledger) Provision() (more bool, err error) {
 	return more, errors.Join(err, cleanupError(discarding))
 }
 
-// NeedsProvision reports whether Provision has something to do after a flush. Asking costs less
-// than waking another goroutine for nothing. Any goroutine; it does not block.
+// NeedsProvision reports whether Provision has work to do after a flush, which avoids waking the
+// provisioner needlessly. It is safe for concurrent use and does not block.
 func (l *Ledger) NeedsProvision() bool {
 	if l.shortage.space.Load() != nil || l.wanted() > l.space.end.Load() {
 		return true

@@ -8,9 +8,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Reader reads the log in order. It follows the tail: at its limit it gives io.EOF, and goes on
-// when the limit has risen. While it reads from a segment file, that file is not recycled. A trim
-// overtakes it at once, unless it is a HoldingReader. One goroutine at a time.
+// Reader reads the log in order. It returns io.EOF at its limit, and continues when it is called
+// with a higher limit. A segment file is not recycled while a Reader reads it, but a trim makes the
+// Reader fail unless it is a HoldingReader. It is not safe for concurrent use.
 type Reader struct {
 	l    *Ledger
 	next raft.Index
@@ -21,12 +21,13 @@ type Reader struct {
 	holding bool
 }
 
-// Reader gives a reader whose first record is entry from. It is to be closed. Any goroutine.
+// Reader returns a reader that starts at entry from. The caller must close it. Reader may be called
+// from any goroutine.
 func (l *Ledger) Reader(from raft.Index) *Reader {
 	return &Reader{l: l, next: from, disk: diskCursor{l: l}}
 }
 
-// Index is the entry that is read next.
+// Index returns the index of the next entry to be read.
 func (r *Reader) Index() raft.Index { return r.next }
 
 // Seek makes entry i the next to be read.
@@ -40,7 +41,7 @@ func (r *Reader) Seek(i raft.Index) {
 	}
 }
 
-// Close gives back what the reader holds.
+// Close releases the reader's resources.
 func (r *Reader) Close() error {
 	r.disk.close()
 	if r.holding {
@@ -51,10 +52,10 @@ func (r *Reader) Close() error {
 	return nil
 }
 
-// Next gives the next record, up to and including entry limit, which should be committed: what is
-// above may be truncated. It fails with io.EOF when there is none yet, with a *CompactedError when
-// it has been removed, and with a *CorruptionError. The record's slices must not be changed and are
-// valid until the following call of Next or Batch. It may read the disk.
+// Next returns the next record, up to and including entry limit. Pass a committed index as limit,
+// because later entries may be truncated. Next returns io.EOF if there is no such record yet, a
+// *CompactedError if it has been trimmed, or a *CorruptionError. The record's slices must not be
+// modified, and are valid until the next call of Next or Batch. Next may read the disk.
 func (r *Reader) Next(limit raft.Index) (Record, error) {
 	recs, err := r.Batch(limit, 0, r.one[:0])
 	if err != nil {
@@ -63,14 +64,14 @@ func (r *Reader) Next(limit raft.Index) (Record, error) {
 	return recs[0], nil
 }
 
-// Batch appends to recs the next records up to and including entry limit, as far as they are at
-// hand, not more than maxBytes of records but at least one. Errors and lifetimes are those of Next;
-// recs is returned as it was when there is an error. It allocates nothing per record.
+// Batch appends the next readily available records to recs, up to and including entry limit. It
+// appends at most maxBytes, but at least one record. Errors and lifetimes are those of Next. After
+// an error, recs is returned unchanged. Batch does not allocate per record.
 func (r *Reader) Batch(limit raft.Index, maxBytes int, recs []Record) ([]Record, error) {
 	return r.BorrowBatch(nil, limit, maxBytes, recs)
 }
 
-// BorrowBatch is Batch for a caller who also stops using the records when the loan is returned.
+// BorrowBatch is like Batch, but the records are also invalid once the loan is returned.
 func (r *Reader) BorrowBatch(loan *Loan, limit raft.Index, maxBytes int, recs []Record) ([]Record, error) {
 	return retryStale(func() ([]Record, error) {
 		r.l.mu.Lock()
@@ -162,9 +163,10 @@ func (c *diskCursor) unread(r *Record) {
 	c.at.tip = Tip{ID: raft.EntryID{Index: r.ID.Index - 1}, End: r.Position, Checksum: r.PrevChecksum, Time: minTime}
 }
 
-// BaseAt is what a snapshot of the state after entry i says of the log: id, end, checksum and time
-// of the entry, and the format and the configuration in force behind it. i may also be the index of
-// the base. Errors are those of Record. Any goroutine; it may read the disk.
+// BaseAt returns the base of a log that continues after entry i, as a snapshot at i records it: the
+// entry's ID, end position, checksum and time, and the format and configuration that are active
+// after it. i may be the index of the current base. The errors are those of Record. It is safe for
+// concurrent use, and may read the disk.
 func (l *Ledger) BaseAt(i raft.Index) (raft.Base, error) {
 	for {
 		t, err := l.tipAt(i)

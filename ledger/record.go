@@ -35,7 +35,7 @@ const (
 	maxBodyLen = 1<<31 - headerSize - 8
 )
 
-// Record is an entry as it stands in a ledger and as it travels.
+// Record is an entry as it is stored in a ledger and sent between nodes.
 type Record struct {
 	ID    raft.EntryID
 	Kind  raft.Kind
@@ -44,32 +44,32 @@ type Record struct {
 	Position raft.Position
 	// Time is the leader's clock when it appended the entry, in nanoseconds since the Unix epoch.
 	Time int64
-	// Body is the entry's content: a part of Raw.
+	// Body is the entry's content. It is a subslice of Raw.
 	Body []byte
 	// BodyCRC is the body's BodyChecksum. Old records have only its lower half; the upper one is 0.
 	BodyCRC uint64
-	// PrevChecksum is the header checksum of the record before, Checksum that of this one.
+	// PrevChecksum is the header checksum of the previous record, and Checksum that of this one.
 	PrevChecksum uint32
 	Checksum     uint32
 	// Raw is the whole record with header and padding.
 	Raw []byte
 }
 
-// End is the position at which the record ends.
+// End returns the position at which the record ends.
 func (r *Record) End() raft.Position { return r.Position + raft.Position(len(r.Raw)) }
 
-// Entry is the record as the core sees it. The body is that of the record.
+// Entry returns the record as a Raft entry, which shares the record's body.
 func (r *Record) Entry() raft.Entry {
 	return raft.Entry{ID: r.ID, Kind: r.Kind, Size: uint32(len(r.Raw)), Body: r.Body}
 }
 
-// Tip is the end of a log, or of a part of it that begins at its base.
+// Tip is the end of a log, or of a prefix of it.
 type Tip struct {
 	// ID is the last entry.
 	ID raft.EntryID
 	// End is the position at which it ends.
 	End raft.Position
-	// Checksum is its header checksum: two logs that agree on it agree on everything below.
+	// Checksum is its header checksum. Two logs that agree on it agree on all earlier entries.
 	Checksum uint32
 	// Time is its time, in nanoseconds since the Unix epoch by the leader's clock.
 	Time int64
@@ -83,8 +83,8 @@ func baseTip(b raft.Base) Tip {
 	return Tip{ID: b.ID, End: b.Position, Checksum: b.Checksum, Time: b.LogTime}
 }
 
-// BodyChecksum is what the record header says of a body: its CRC-32C, and in the upper half its
-// CRC-32 (IEEE).
+// BodyChecksum returns the checksum that a record header stores for a body: its CRC-32C in the
+// lower half, and its CRC-32 (IEEE) in the upper half.
 func BodyChecksum(body []byte) uint64 { return fs.Checksum(0, body) }
 
 // headerChecksum is computed over everything in the header but itself.
@@ -114,9 +114,9 @@ func putRecord(dst []byte, r *Record) (checksum uint32) {
 	return checksum
 }
 
-// AppendRecord encodes a record behind dst and returns the extended slice. Raw and Checksum of r
-// are not used; the header checksum is computed, and Body, BodyCRC and the rest are taken as they
-// are.
+// AppendRecord appends the encoding of a record to dst and returns the extended slice. It ignores
+// r.Raw and r.Checksum and computes the header checksum. All other fields, including BodyCRC, are
+// used as they are.
 func AppendRecord(dst []byte, r *Record) []byte {
 	n, size := len(dst), int(raft.RecordSize(len(r.Body)))
 	dst = append(dst, make([]byte, size)...)
@@ -208,10 +208,10 @@ func (r *Record) attach(raw []byte) error {
 	return nil
 }
 
-// DecodeRecord decodes and verifies the first record of raw: its header's and its body's checksum,
-// its fields, its padding. It returns the record, whose slices are parts of raw, and its size in
-// bytes. It never panics, whatever raw holds. An error wraps io.ErrUnexpectedEOF when raw is
-// shorter than the record. Whether the record fits a log is not checked; see Record.Follows.
+// DecodeRecord decodes the first record in raw, and verifies its checksums, fields and padding. It
+// returns the record, whose slices refer to raw, and its size in bytes. It never panics. If raw is
+// shorter than the record, the error wraps io.ErrUnexpectedEOF. Use Record.Follows to check that
+// the record fits a log.
 func DecodeRecord(raw []byte) (r Record, n int, err error) {
 	if len(raw) < headerSize {
 		return r, 0, fmt.Errorf("ledger: record: %d bytes are less than a header: %w", len(raw), io.ErrUnexpectedEOF)
@@ -229,8 +229,8 @@ func DecodeRecord(raw []byte) (r Record, n int, err error) {
 	return r, n, nil
 }
 
-// Follows checks that the record can stand behind prev in a log with segments of segmentSize bytes:
-// index, term, position, time and chain. The error wraps ErrMismatch.
+// Follows checks that the record can follow prev in a log with the given segment size, by its
+// index, term, position, time and checksum chain. The error wraps ErrMismatch.
 func (r *Record) Follows(prev Tip, segmentSize uint64) error {
 	return r.follows(prev, uint32(len(r.Raw)), segmentSize)
 }

@@ -7,20 +7,19 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Records appends to bufs the records (prev, last] as they are to be sent: contiguous bytes, as few
-// pieces as there are, without fillers. It stops before the record that would make it more than
-// maxBytes, but gives at least one. got is the last entry given and size the number of bytes.
+// Records appends the encoded records in (prev, last] to bufs, ready to be sent: in as few
+// contiguous pieces as possible, without fillers. It returns at most maxBytes, but at least one
+// record. got is the last entry returned, and size is the number of bytes. One call returns records
+// either from memory or from one segment file.
 //
-// Both ids are checked against the log that is read: the error wraps ErrMismatch when one of them
-// is not, or no longer, an entry of it, and is a *CompactedError when prev lies below the base.
-// Records from memory are parts of the tail and must not be changed; those from the disk are
-// verified and the caller's. One call gives records from memory or from one segment file. Any
-// goroutine; it may read the disk.
+// The error wraps ErrMismatch if prev or last is not in the log, and is a *CompactedError if prev
+// is below the base. Records from memory must not be modified. Records from disk are verified, and
+// belong to the caller. Records is safe for concurrent use.
 func (l *Ledger) Records(prev, last raft.EntryID, maxBytes int, bufs [][]byte) (recs [][]byte, got raft.EntryID, size int, err error) {
 	return l.BorrowRecords(nil, prev, last, maxBytes, bufs)
 }
 
-// BorrowRecords is Records for a caller who uses them only until the loan is returned.
+// BorrowRecords is like Records, but the records are valid only until the loan is returned.
 func (l *Ledger) BorrowRecords(loan *Loan, prev, last raft.EntryID, maxBytes int, bufs [][]byte) (recs [][]byte, got raft.EntryID, size int, err error) {
 	type found struct {
 		recs [][]byte

@@ -7,21 +7,21 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Reset is a ledger that begins at a snapshot's base, on the disk under fresh epochs and not yet in
-// force.
+// Reset is an empty ledger that begins at a snapshot's base. It exists on disk under new epochs,
+// but is not active yet.
 type Reset struct {
 	base        raft.Base
 	ledgerEpoch uint32
 	baseEpoch   uint32
 }
 
-// Base is where the ledger will begin.
+// Base returns where the ledger will begin.
 func (r *Reset) Base() raft.Base { return r.base }
 
-// PrepareReset makes an empty ledger that begins at b, durable but not in force: that is
-// CommitReset's. A crash before then leaves the ledger as it was. On a full device the sidecars of
-// the old log make room. Any goroutine; it blocks on the device. Errors that wrap ErrNoSpace may be
-// tried again.
+// PrepareReset durably creates an empty ledger that begins at b, which CommitReset then activates.
+// A crash before that leaves the old ledger unchanged. On a full disk, it deletes the old log's
+// sidecars to make room. It can be retried after an error that wraps ErrNoSpace. It may be called
+// from any goroutine.
 func (l *Ledger) PrepareReset(b raft.Base) (*Reset, error) {
 	if err := checkBase(b); err != nil {
 		return nil, fmt.Errorf("ledger: reset to %v: %w", b.ID, err)
@@ -48,7 +48,7 @@ func (l *Ledger) PrepareReset(b raft.Base) (*Reset, error) {
 	return r, nil
 }
 
-// DropReset gives up a reset that will not be committed. Any goroutine; it blocks on the device.
+// DropReset discards a reset that will not be committed. It may be called from any goroutine.
 func (l *Ledger) DropReset(r *Reset) {
 	l.removeOld(l.names.base(r.baseEpoch))
 	l.mu.Lock()
@@ -56,14 +56,13 @@ func (l *Ledger) DropReset(r *Reset) {
 	l.oldLedgers = append(l.oldLedgers, r.ledgerEpoch)
 }
 
-// CommitReset puts a prepared reset in force, durably, and engineEpoch with it (EngineEpoch). It
-// flushes the group file: before that the old ledger is in force, and after it the new one. The
-// ledger is then empty; readers get a *CompactedError, and of Writes that were cut before only the
-// hard state is written.
+// CommitReset durably activates a prepared reset, together with engineEpoch (see EngineEpoch). The
+// flush of the group file is the commit point. Afterwards the ledger is empty and readers get a
+// *CompactedError. Of the Writes that were cut earlier, only the hard state is written.
 //
-// REQUIRES: from asking for the reset until it knows the outcome, the owner does not call Append,
-// AppendRecord or Truncate. It may call Cut. Errors are those of Flush. Syncer; it blocks on the
-// device, and waits until the provisioner has done its piece of work.
+// The owner must not call Append, AppendRecord or Truncate between requesting the reset and
+// learning its outcome, but it may call Cut. The errors are those of Flush. Only the syncer may
+// call CommitReset. It waits for the provisioner's current piece of work.
 func (l *Ledger) CommitReset(r *Reset, engineEpoch uint64) error {
 	if err := l.usable(); err != nil {
 		return err

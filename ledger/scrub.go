@@ -8,9 +8,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Scrubber reads the sealed segments on the disk again, so that damage is known while other
-// replicas still hold the entries. It checks each record's checksums, the chain, and that both
-// agree with the index. It holds no file between two calls. One goroutine at a time.
+// Scrubber rereads the sealed segments, to find damage while other replicas still have the entries.
+// It verifies each record's checksums and the checksum chain, and compares them with the index. It
+// keeps no file open between calls. It is not safe for concurrent use.
 type Scrubber struct {
 	l    *Ledger
 	next raft.Index
@@ -25,13 +25,14 @@ type fullPass struct {
 	last  raft.Index
 }
 
-// Scrubber gives a scrubber at the beginning of the log. Any goroutine.
+// Scrubber returns a scrubber that starts at the beginning of the log. It may be called from any
+// goroutine.
 func (l *Ledger) Scrubber() *Scrubber { return &Scrubber{l: l} }
 
 // FullScrubber returns a scrubber that checks everything that Open needs. A pass reads the group
 // file, the base, and each segment's header and sidecar, and then the durable records up to where
-// the log ended when it began, sealed or not. Provision writes a damaged sidecar again. Any
-// goroutine.
+// the log ended when it began, sealed or not. Provision rewrites damaged sidecars. FullScrubber may
+// be called from any goroutine.
 func (l *Ledger) FullScrubber() *Scrubber { return &Scrubber{l: l, full: true} }
 
 // scrubPiece is a part of a segment from one waypoint to the next, or to the segment's end.
@@ -43,14 +44,14 @@ type scrubPiece struct {
 	endsSegment bool
 }
 
-// Next reads the next piece of the sealed segments: one waypoint's distance (IndexAt), or up to the
-// segment's end if that is nearer. n is how many bytes that were. At the end of what is sealed and
-// durable it gives 0 and begins anew.
+// Next verifies the next piece of the sealed segments, and returns its size in bytes. A piece
+// extends to the next indexed position (see IndexAt) or the end of the segment. At the end of the
+// sealed, durable data, Next returns 0 and starts over.
 //
-// A *CorruptionError or *FormatError says what is damaged and where; the next call goes on behind
-// the piece. After an error that wraps ErrNoSpace, which says nothing of the disk, n is 0 and the
-// next call tries the same piece. It blocks on the device; the operating system may give what it
-// has in memory. One goroutine at a time, which may be any.
+// A *CorruptionError or *FormatError describes the damage, and the next call continues after that
+// piece. An error that wraps ErrNoSpace does not indicate damage; n is then 0, and the next call
+// retries the piece. Next blocks on the disk, although the operating system may serve it from the
+// page cache.
 func (s *Scrubber) Next() (n int, err error) {
 	if s.full && s.pass == nil {
 		files, err := s.l.fileChecks()

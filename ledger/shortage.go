@@ -21,8 +21,8 @@ func (s *shortage) now() *NoSpaceError {
 	return cmp.Or(s.write.Load(), s.flush.Load(), s.space.Load())
 }
 
-// Shortage is why data is refused for now: the device is full, say, or the process can't open more
-// files. It is nil while nothing is lacking, and a *NoSpaceError otherwise. Any goroutine.
+// Shortage returns a *NoSpaceError while data entries are refused, for example because the disk is
+// full or file descriptors are exhausted. Otherwise it returns nil. It is safe for concurrent use.
 func (l *Ledger) Shortage() error {
 	if e := l.shortage.now(); e != nil {
 		return e

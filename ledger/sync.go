@@ -54,7 +54,7 @@ type writeFile struct {
 
 var zeroPage [pageSize]byte
 
-// Synced says what a Flush made durable.
+// Synced describes what a Flush made durable.
 type Synced struct {
 	// Tip is the end of the log that is durable now.
 	Tip Tip
@@ -83,14 +83,14 @@ func (l *Ledger) datasync(f fs.File, path string) error {
 	return l.Failed()
 }
 
-// Flush makes everything durable that was given to Write: one datasync for each segment file that
-// was written (one, or two where the log enters a new segment), and one for the group file when the
-// hard state changed. If the mark is due, it is written first, and says what earlier flushes made
-// durable.
+// Flush makes everything durable that was passed to Write. It calls datasync once for each segment
+// file that was written, normally one or two, and once for the group file if the hard state
+// changed. If the durable mark is due for an update, Flush first writes it, to record what earlier
+// flushes made durable. Only the syncer may call Flush.
 //
-// An error that wraps ErrNoSpace may be followed by another Flush; any other is a *FailedError,
-// which latches the ledger. When it fails, nothing that was written since the last Flush may be
-// taken for durable. Syncer; it blocks on the device.
+// After an error, nothing that was written since the last Flush may be considered durable. If the
+// error wraps ErrNoSpace, Flush can be retried. Any other error is a *FailedError, which stops the
+// ledger.
 func (l *Ledger) Flush() (Synced, error) {
 	files, err := l.BeginFlush(nil)
 	if err != nil {
@@ -112,10 +112,10 @@ func (l *Ledger) Flush() (Synced, error) {
 	return Synced{Tip: s.written, Flushes: len(files)}, l.EndFlush()
 }
 
-// BeginFlush is the first half of a Flush, for a caller that flushes the files of several ledgers
-// together. It writes what Flush writes, and appends to files those that are to be made durable.
-// Call EndFlush once all of them are. If making them durable fails, call Flush, which tells whether
-// this ledger is concerned. Errors are those of Flush. Syncer; it may block on the device.
+// BeginFlush is the first half of a Flush, for a caller that flushes several ledgers together. It
+// writes what Flush writes, and appends the files that must be made durable to files. Call EndFlush
+// once they all are. If that fails, call Flush to learn whether this ledger is affected. The errors
+// are those of Flush. Only the syncer may call BeginFlush.
 func (l *Ledger) BeginFlush(files []vfs.File) ([]vfs.File, error) {
 	files, err := l.beginFlush(files)
 	l.noteShortage(&l.shortage.flush, err)
@@ -149,9 +149,9 @@ func (l *Ledger) beginFlush(files []fs.File) ([]fs.File, error) {
 	return files, nil
 }
 
-// EndFlush is the second half of a Flush: the files that BeginFlush gave are durable. It fails,
-// with a *FailedError, where a flush elsewhere has failed meanwhile and may have dropped what these
-// were to make durable. REQUIRES: nothing was written between. Syncer; it does not block.
+// EndFlush is the second half of a Flush. Call it once the files from BeginFlush are durable, with
+// no Write in between. It returns a *FailedError if another flush has failed meanwhile and may have
+// discarded their data. Only the syncer may call it. It does not block.
 func (l *Ledger) EndFlush() error {
 	if err := l.Failed(); err != nil {
 		return err
@@ -256,9 +256,9 @@ func (l *Ledger) adoptGroup() {
 	s.hard, s.nextGroup = nil, nil
 }
 
-// Idle brings the mark up to date, when nothing was written since the last Flush, and lets go of
-// memory and of files that only traffic needs. It costs at most one flush. Errors are those of
-// Flush. Syncer; it blocks on the device.
+// Idle updates the durable mark if nothing was written since the last Flush, and releases memory
+// and files that an idle ledger does not need. It costs at most one flush. The errors are those of
+// Flush. Only the syncer may call it.
 func (l *Ledger) Idle() error {
 	if err := l.usable(); err != nil {
 		return err
@@ -288,8 +288,8 @@ func (l *Ledger) Idle() error {
 	return nil
 }
 
-// InlineProvisions is how many chunks of space a Write found missing and had to prepare itself. Any
-// goroutine.
+// InlineProvisions returns how many chunks Write had to preallocate itself, because the provisioner
+// was behind. It is safe for concurrent use.
 func (l *Ledger) InlineProvisions() uint64 { return l.sync.inline.Load() }
 
 func (s *syncerState) close() error {

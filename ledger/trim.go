@@ -5,17 +5,16 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Trim removes whole segments below entry keepFrom and reports the new base, for
-// raft.Core.Compacted, or false when there is no whole segment to remove, or the entry that says
-// who the members are is not below keepFrom. The new base is made durable first; readers get a
-// *CompactedError from then on, except in a segment that they hold (HoldingReader). The files
-// themselves go, or are recycled, with Provision.
+// Trim removes the whole segments below entry keepFrom, and returns the new base for
+// raft.Core.Compacted. keepFrom must be at most one above the commit index. The segment with the
+// last durable entry is always kept. Trim returns false if there is no whole segment to remove, or
+// if the members are not known as of keepFrom.
 //
-// REQUIRES: keepFrom is at most one above the commit index. The segment with the last durable entry
-// always stays.
+// The new base is made durable first. From then on, readers get a *CompactedError, except within a
+// segment that they hold (HoldingReader). Provision later deletes or recycles the files.
 //
-// An error that wraps ErrNoSpace leaves everything as it was; any other latches the ledger. Syncer;
-// it blocks on the device.
+// An error that wraps ErrNoSpace leaves the ledger unchanged, and any other error stops it. Only
+// the syncer may call Trim.
 func (l *Ledger) Trim(keepFrom raft.Index) (raft.Base, bool, error) {
 	if err := l.usable(); err != nil {
 		return raft.Base{}, false, err
@@ -126,8 +125,8 @@ func (l *Ledger) withRoom(segments []uint64, write func() error) error {
 	return write()
 }
 
-// RemoveSpares removes the segment files that wait to be recycled, for others on the device who
-// need the space. It reports whether there were any. Provisioner; it blocks on the device.
+// RemoveSpares deletes the segment files that are kept for recycling, to free their space. It
+// reports whether there were any. Only the provisioner may call it.
 func (l *Ledger) RemoveSpares() bool {
 	l.space.mu.Lock()
 	defer l.space.mu.Unlock()

@@ -6,15 +6,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Write writes a Write to the disk, without making it durable: whole pages to segment files, where
-// space was prepared for them. The hard state is kept for the next Flush. A write that truncates
-// makes the lowered mark durable first, which is a flush.
+// Write writes whole pages to the preallocated space of the segment files, without making them
+// durable. The hard state is kept for the next Flush. A write that truncates the log first lowers
+// the durable mark and flushes it. Only the syncer may call Write.
 //
-// An error that wraps ErrNoSpace means that something is lacking for now, as on a full device:
-// nothing is latched, and the same Write is to be given again once Provision has succeeded. A part
-// of it may have been written, which does no harm: nobody takes it for durable, and the whole is
-// written again over it. Any other error is a *FailedError, which latches the ledger. Syncer; it
-// blocks on the device.
+// After an error that wraps ErrNoSpace, repeat the same Write once Provision has succeeded. A
+// partial write is harmless, because it is not considered durable and is overwritten. Any other
+// error is a *FailedError, which stops the ledger.
 func (l *Ledger) Write(w Write) error {
 	err := l.write(w)
 	l.noteShortage(&l.shortage.write, err)

@@ -9,24 +9,26 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Ack says on which disks an entry has to be before its proposer is told (docs/guarantees.md,
-// "Acknowledgement of appends").
+// Ack selects which nodes must flush an entry before it is acknowledged. See "Acknowledgement of
+// appends" in docs/guarantees.md.
 type Ack uint8
 
 const (
-	// AckQuorum: on those of a quorum, so that the entry is committed.
+	// AckQuorum waits for a quorum, so the entry is committed.
 	AckQuorum Ack = iota
-	// AckLeader: on that of the leader. Replication goes on. If the leader dies before a quorum has
-	// the entry, the next one may replace it, and nobody is told. Readers see it once it is committed.
+	// AckLeader waits only for the leader, while replication continues in the background. If the
+	// leader dies before a quorum has the entry, the entry may be lost without notice. Readers see
+	// it once it is committed.
 	AckLeader
-	// AckAll: on those of all voters of the configuration in force; learners don't count. If one lags
-	// for an ElectionTimeout, or ctx is done before, a quorum is enough, and the result says so.
+	// AckAll waits for all voters of the active configuration; learners do not count. If a voter
+	// lags for an ElectionTimeout, or ctx is done first, a quorum suffices and the result reports
+	// AckQuorum.
 	AckAll
 )
 
 var ackNames = [...]string{"quorum", "leader", "all"}
 
-// String gives the level's name in lower case.
+// String returns the level's name in lower case.
 func (a Ack) String() string {
 	if int(a) >= len(ackNames) {
 		return fmt.Sprintf("ack(%d)", uint8(a))
@@ -34,7 +36,8 @@ func (a Ack) String() string {
 	return ackNames[a]
 }
 
-// ErrLogOnly: this is for groups without a machine; nothing was done.
+// ErrLogOnly means that the request is valid only for groups without a state machine. Nothing was
+// done.
 var ErrLogOnly = errors.New("node: only a group without a machine takes this")
 
 // checkAck says why the group can't acknowledge at a level.

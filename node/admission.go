@@ -330,8 +330,8 @@ func (m *knownNodes) get(id raft.NodeID) knownNode {
 	return m.nodes[id]
 }
 
-// ClientOf is where clients reach a peer, as it has said itself (Options.Client); empty when this
-// process has not met it, or it has not said. Any goroutine.
+// ClientOf returns the client address that a peer has announced (Options.Client). It returns "" if
+// the peer has announced none, or has not connected since this process started.
 func (n *Node) ClientOf(peer NodeID) string {
 	return n.knownNodes.get(peer).client
 }

@@ -8,13 +8,16 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Invite dials a node that is to be added to groups, and blocks until it has answered or ctx is
-// done. It returns the node's directory, under which ChangeMembers on this node then adds it; on
-// another node the directory has to be named in the change. The node has to be started with
-// Options.Join, or to be a member already. The connection is kept up for a while, for the addition
-// to come. Errors: ErrBusy, when 64 nodes are invited; ErrClosed; ErrAlone, when this node opens no
-// port; ctx's, with the reason of the last refusal: a node whose directory is not the one known
-// under its id has to take another id.
+// Invite connects to a node that is to be added to groups, and blocks until it responds or ctx is
+// done. That node must have been started with Options.Join, or already be a member. The connection
+// stays open for a while, in anticipation of the membership change.
+//
+// Invite returns the UUID of the node's directory. ChangeMembers on this node uses it
+// automatically; on another node, pass it in the change.
+//
+// It returns ErrBusy if 64 nodes are already invited, ErrAlone if this node has no peer port,
+// ErrClosed, or ctx's error with the reason for the last refusal. A node that is refused because
+// its ID is known with another directory needs a new ID.
 func (n *Node) Invite(ctx context.Context, id NodeID, address string) (UUID, error) {
 	if err := n.StartInvite(id, address); err != nil {
 		return UUID{}, err
@@ -76,7 +79,7 @@ func (m *knownNodes) needsRedial(id raft.NodeID) bool {
 	return true
 }
 
-// StartInvite is Invite without the wait; Met tells when the node has answered.
+// StartInvite is like Invite, but does not wait. Met reports when the node has responded.
 func (n *Node) StartInvite(id NodeID, address string) error {
 	if err := id.Validate(); err != nil {
 		return err

@@ -8,10 +8,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// AppendOptions say how Group.Append adds entries. With the zero value it works on the leader only,
-// and waits until a quorum has them.
+// AppendOptions configure Group.Append. With the zero value, Append works only on the leader and
+// waits until a quorum has the entries.
 type AppendOptions struct {
-	// Ack is which disks must have the entries. A group with a state machine takes AckQuorum only.
+	// Ack selects which nodes must flush the entries. A group with a state machine accepts only
+	// AckQuorum.
 	Ack Ack
 	// Forward lets any replica take the entries. A follower sends them to the leader, and returns once
 	// it has applied them itself. While no leader can be reached, Append waits. It then fails with
@@ -43,7 +44,8 @@ func (r *Receipt) Wait(ctx context.Context) (err error) {
 	return err
 }
 
-// Entry describes the entry of the i-th body, counted from 0. REQUIRES: the append has succeeded.
+// Entry describes the entry of the i-th body, counting from 0. Call it only after the append has
+// succeeded.
 func (r Receipt) Entry(i int) Proposed {
 	if r.batch == nil && i == 0 {
 		return r.Proposed
@@ -54,18 +56,19 @@ func (r Receipt) Entry(i int) Proposed {
 	return out
 }
 
-// Append adds one entry for each body to the group's log. By default it blocks until they are
-// applied (in a log-only group: committed) or ctx is done, and does not use the bodies afterwards.
-// Without a majority only ctx ends the wait, so give it a deadline. With AckAll, entries that a
-// quorum has by then have succeeded, and the receipt says AckQuorum.
+// Append adds one entry for each body to the group's log. By default it blocks until the entries
+// are applied (committed, in a log-only group) or ctx is done, and does not retain the bodies.
+// Without a majority it waits until ctx is done, so set a deadline. With AckAll, entries that a
+// quorum has by then succeed, and the receipt reports AckQuorum.
 //
-// Several bodies are a batch, for log-only groups: their entries are consecutive and have one
-// outcome. A batch is not atomic. A crash may keep its first entries; the error is then ErrUncertain.
+// Several bodies form a batch, which only log-only groups accept. Its entries are consecutive and
+// have one outcome. A batch is not atomic: a crash may keep only its first entries, and the error
+// is then ErrUncertain.
 //
-// Errors: ErrUncertain: the outcome is unknown. Check for it first, as it wraps its reason, which
-// may be one of the others. After any other error nothing was done: ErrBusy, *NotLeaderError,
-// ErrTooLarge (see MaxBody and MaxBatchBytes), ErrLogOnly, ErrDiskFull, ErrNotAdmitted,
-// ErrStateLost, ErrClosed, *FailedError, or ctx's.
+// ErrUncertain means that the outcome is unknown. Check for it first, because it can wrap one of
+// the other errors. After any other error nothing was done: ErrBusy, *NotLeaderError, ErrTooLarge
+// (see MaxBody and MaxBatchBytes), ErrLogOnly, ErrDiskFull, ErrNotAdmitted, ErrStateLost,
+// ErrClosed, *FailedError, or ctx's error.
 func (g *Group) Append(ctx context.Context, o AppendOptions, bodies ...[]byte) (Receipt, error) {
 	if err := ctx.Err(); err != nil {
 		return Receipt{}, err // once queued the entries could not be taken back

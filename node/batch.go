@@ -10,7 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// MaxBatchBytes bounds what the records of a batch take in the log together, headers included.
+// MaxBatchBytes limits the total size of a batch's records in the log, including their headers.
 const MaxBatchBytes = 16 << 20
 
 // batch is the part of a proposal that has several entries.

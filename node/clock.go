@@ -12,10 +12,10 @@ import (
 // systemClock is the Clock of a node that is given none.
 type systemClock struct{}
 
-// Monotonic goes on while the computer is suspended, if the system has such a clock.
+// Monotonic keeps advancing while the computer is suspended, if the system has such a clock.
 func (systemClock) Monotonic() raft.Monotonic { return raft.Monotonic(clock.System().Now()) }
 
-// Wall is the time of day.
+// Wall returns the time of day.
 func (systemClock) Wall() int64 { return time.Now().UnixNano() }
 
 var suspendsMissing sync.Once

@@ -10,30 +10,32 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Errors of a group, by what the caller may do.
+// The errors of a group. docs/errors.md says what to do about each.
 var (
-	// ErrBusy: a queue is full; nothing was done, try again later.
+	// ErrBusy means that a queue is full. Nothing was done; retry later.
 	ErrBusy = raft.ErrBusy
-	// ErrUncertain: the entry may have been committed or may yet be; retry only what may be done
-	// twice.
+	// ErrUncertain means that the entry may have been committed, or may still be. Retry only if
+	// that is idempotent.
 	ErrUncertain = fault.New(fault.Uncertain, "node: the outcome is unknown; the entry may have been committed or may yet be")
-	// ErrClosed: the node or group is closed; nothing was done.
+	// ErrClosed means that the node or group is closed. Nothing was done.
 	ErrClosed = ledger.ErrClosed
-	// ErrTooLarge: the body does not fit into an entry of this group; nothing was done.
+	// ErrTooLarge means that the body exceeds the group's MaxBody. Nothing was done.
 	ErrTooLarge = errors.New("node: the body is larger than an entry of this group may be")
-	// ErrDiskFull: the disk is full, or a write lacks something else for now, such as open files; the
-	// error says what. Nothing was done. Reads go on, and writes work again once the cause has passed.
+	// ErrDiskFull means that a write lacks disk space or another resource, such as file
+	// descriptors; the error says which. Nothing was done. Reads continue, and writes resume once
+	// the resource is available.
 	ErrDiskFull = fault.New(fault.DiskFull, "node: the disk is full; nothing was written, free some space and try again")
-	// ErrAlone: the node has no peers and no address, and opens no port; give it an address.
+	// ErrAlone means that the node has no peer port, because it has neither peers nor an address.
+	// Set Options.Listen.
 	ErrAlone = errors.New("node: alone, without a port for peers; give it a Listen address")
-	// ErrStateLost: the state of this replica's machine could not be read when it was opened, and the
-	// leader has not sent another snapshot yet; nothing was done, ask another replica.
+	// ErrStateLost means that this replica's state was unreadable when it was opened, and that the
+	// leader has not sent a snapshot yet. Nothing was done; use another replica.
 	ErrStateLost = errors.New("node: this replica has lost the state of its machine and waits for a snapshot from the leader; ask another one")
-	// ErrNoMajority: a membership change would leave the group without a reachable majority; nothing
-	// was done. See Group.ChangeMembers.
+	// ErrNoMajority means that a membership change would leave the group without a reachable
+	// majority. Nothing was done. See Group.ChangeMembers.
 	ErrNoMajority = raft.ErrNoMajority
-	// ErrNotAdmitted: this directory is new and not every initial member has recognised it yet; try
-	// again later.
+	// ErrNotAdmitted means that this directory is new and not all initial members have accepted it
+	// yet. Retry later.
 	ErrNotAdmitted = errors.New("node: waiting for every initial member to recognise this new directory")
 )
 
@@ -56,15 +58,15 @@ func (r *replica) noSpaceError() error {
 	return ErrDiskFull
 }
 
-// NotLeaderError names the leader, if one is known; nothing was done, ask there. errors.Is finds
-// ErrNotLeader.
+// NotLeaderError reports that the request needs the leader, and names the leader if it is known.
+// Nothing was done. It matches ErrNotLeader.
 type NotLeaderError = raft.NotLeaderError
 
-// ErrNotLeader: the request must go to the leader. See NotLeaderError.
+// ErrNotLeader means that the request must go to the leader. See NotLeaderError.
 var ErrNotLeader = raft.ErrNotLeader
 
-// FailedError says that a replica has stopped because of Err: a failed flush, corruption, a broken
-// machine. Nothing that was waiting was acknowledged.
+// FailedError reports that a replica has stopped because of Err, such as a failed flush, corruption
+// or a state machine error. No pending request was acknowledged.
 type FailedError struct {
 	Group string
 	Err   error
@@ -75,7 +77,7 @@ func (e *FailedError) Error() string {
 	return fmt.Sprintf("node: the replica of group %q has stopped: %v", e.Group, e.Err)
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *FailedError) Unwrap() error { return e.Err }
 
 // Is marks the error as permanent, so that mirrors and elections stop retrying.
@@ -84,8 +86,8 @@ func (e *FailedError) Is(target error) bool { return target == fault.ErrPermanen
 // uncertain is ErrUncertain with its reason.
 func uncertain(reason error) error { return fmt.Errorf("%w: %w", ErrUncertain, fault.Reason(reason)) }
 
-// ErrNotCommitted: the entry is not committed yet, as far as this replica knows.
+// ErrNotCommitted means that this replica does not know the entry to be committed yet.
 var ErrNotCommitted = errors.New("node: the entry is not committed yet")
 
-// ErrNotTransferred: leadership stayed where it was, or went elsewhere.
+// ErrNotTransferred means that leadership did not move, or moved to a node other than the target.
 var ErrNotTransferred = errors.New("node: leadership was not transferred")

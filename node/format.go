@@ -17,24 +17,24 @@ import (
 // it knows the format. From then on only nodes that know it are added, so every member can read
 // every entry. A new group may start at a higher format (format_start.go).
 
-// Laggard is a member that keeps a format from being raised.
+// Laggard is a member that prevents the entry format from being raised.
 type Laggard struct {
 	ID NodeID
-	// Knows is the highest format that it has announced; 0: the leader has no connection with it at
-	// the moment.
+	// Knows is the highest format that the member supports, or 0 if the leader is not connected to
+	// it.
 	Knows uint32
 }
 
-// FormatRefusedError says that a format was not raised. Nothing was done.
+// FormatRefusedError reports that the entry format was not raised. Nothing was done.
 type FormatRefusedError struct {
-	// Asked is the format that was asked for, InForce the one in force.
+	// Asked is the requested format, and InForce is the active one.
 	Asked, InForce uint32
-	// Laggards are the members that do not know the format, or can't be asked; empty when Asked is
-	// below InForce, which can't be taken back.
+	// Laggards are the members that do not support the format or are unreachable. It is empty if
+	// Asked is below InForce, because a format cannot be lowered.
 	Laggards []Laggard
 }
 
-// Error says who or what is in the way, and what to do.
+// Error describes the obstacle and what to do.
 func (e *FormatRefusedError) Error() string {
 	if len(e.Laggards) == 0 {
 		return fmt.Sprintf("node: format %d is in force, and a lower one, %d, was asked for; a format is never taken back", e.InForce, e.Asked)
@@ -51,19 +51,19 @@ func (e *FormatRefusedError) Error() string {
 		e.InForce, e.Asked, strings.Join(who, "; "))
 }
 
-// Format is the entry format in force after the last entry that this replica knows to be
+// Format returns the active entry format, as of the last entry that this replica knows to be
 // committed. It does not block.
 func (g *Group) Format() uint32 { return g.r.committedFormat() }
 
-// RaiseFormat puts a higher entry format in force, and blocks until that is committed or ctx is
-// done. Any replica has the leader do it; 0 stands for the highest that the leader knows, and only
-// the leader itself takes that. It returns the format asked for. It can't be undone: members can't
-// go back to a program that does not know the format. If the format is in force already, nothing is
-// done.
+// RaiseFormat activates a higher entry format, and blocks until that is committed or ctx is done.
+// It works on any replica, except that only the leader accepts 0, which selects the highest format
+// that it supports. It returns the requested format, and does nothing if that is already active. A
+// raise is permanent: members cannot be downgraded to a version that does not support the format.
 //
-// Errors: *NotLeaderError, *FormatRefusedError, raft.ErrConfigurationPending (the members are being
-// changed, a format is being raised, or the term has only begun; try again), ErrNotAdmitted,
-// ErrClosed, *FailedError: nothing was done. ErrUncertain: unknown; it may be repeated.
+// After ErrUncertain the call can be repeated. After these errors nothing was done:
+// *NotLeaderError, *FormatRefusedError, ErrNotAdmitted, ErrClosed, *FailedError, and
+// raft.ErrConfigurationPending. The last means that a membership change or another raise is in
+// progress, or that the term has just begun; retry later.
 func (g *Group) RaiseFormat(ctx context.Context, to uint32) (uint32, error) {
 	if role := g.Role(); to != 0 && g.forwardsTo(role) {
 		return to, g.raiseOnLeader(ctx, role, to)

@@ -11,18 +11,17 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Group is a group's replica on this node, as its users see it. All methods may be called from any
-// goroutine.
+// Group is this node's replica of a group. It is safe for concurrent use.
 type Group struct{ r *replica }
 
-// ID and Name are the group's.
+// ID and Name return the group's ID and name.
 func (g *Group) ID() GroupID  { return g.r.opts.ID }
 func (g *Group) Name() string { return g.r.opts.Name }
 
 // maxEntryBytes bounds an entry whatever the size of the segments: one has to fit a frame.
 const maxEntryBytes = 16 << 20
 
-// MaxBody is the largest body that an entry of this group takes, in bytes.
+// MaxBody returns the maximum size of an entry's body in this group, in bytes.
 func (g *Group) MaxBody() int {
 	return int(min(g.r.opts.SegmentSize/4, maxEntryBytes)) - raft.RecordHeaderSize
 }
@@ -61,8 +60,8 @@ func (g *Group) usable() error {
 	return nil
 }
 
-// Serving returns nil while this replica's machine can be read, and otherwise an error that wraps
-// ErrStateLost. Reads that go directly to Machine have to check it. It does not block.
+// Serving returns nil if this replica's state machine is readable, and otherwise an error that
+// wraps ErrStateLost. Check it before you read Machine directly. It does not block.
 func (g *Group) Serving() error {
 	if l := g.r.snapshots.lostState.Load(); l != nil {
 		return fmt.Errorf("%w: %w", ErrStateLost, l.cause)
@@ -70,8 +69,8 @@ func (g *Group) Serving() error {
 	return nil
 }
 
-// AppendError says why this replica refused the leader's last entries: they are of a newer format,
-// or differ from this log. It is nil when they were taken. It does not block.
+// AppendError returns why this replica refused the leader's latest entries, or nil if it accepted
+// them. Entries are refused if they have a newer format or contradict this log. It does not block.
 func (g *Group) AppendError() error {
 	if refused := g.r.status.refusedBecause.Load(); refused != nil {
 		return *refused
@@ -79,9 +78,8 @@ func (g *Group) AppendError() error {
 	return nil
 }
 
-// MismatchedPeers are those that have opened another group under this one's id, with another name,
-// kind or segment size, as the nodes' configurations differ. Their messages in this group are
-// ignored. It does not block.
+// MismatchedPeers returns the peers whose configuration gives this group's ID a different name,
+// kind or segment size. Their messages for this group are ignored. It does not block.
 func (g *Group) MismatchedPeers() (peers []NodeID) {
 	g.r.mismatchedPeers.Range(func(id, _ any) bool {
 		peers = append(peers, id.(NodeID))
@@ -90,20 +88,18 @@ func (g *Group) MismatchedPeers() (peers []NodeID) {
 	return peers
 }
 
-// Removed reports whether the leader has said that this node is no member any more. It does not
-// block.
+// Removed reports whether this node was told that it is no longer a member. It does not block.
 func (g *Group) Removed() bool { return g.r.status.removed.Load() }
 
-// Fail stops the replica, for a caller who finds that its machine can't be read any more. An entry
-// that can't be applied stops it in the same way. Fail returns the *FailedError that says so, and
-// does not block.
+// Fail stops the replica, as a failure to apply an entry does. Call it if the state machine has
+// become unreadable. It returns the resulting *FailedError, and does not block.
 func (g *Group) Fail(cause error) error {
 	g.r.fail(cause)
 	return g.r.failure.Load()
 }
 
-// WaitApplied blocks until this replica has applied an index, or ctx is done. Errors: ErrStateLost,
-// ErrNotAdmitted, ErrClosed, *FailedError, or ctx's.
+// WaitApplied blocks until this replica has applied an index, or ctx is done. It returns nil,
+// ErrStateLost, ErrNotAdmitted, ErrClosed, a *FailedError, or ctx's error.
 func (g *Group) WaitApplied(ctx context.Context, index Index) error {
 	if err := errors.Join(g.usable(), g.Serving()); err != nil || g.Applied() >= index {
 		return err
@@ -122,21 +118,20 @@ func (g *Group) WaitApplied(ctx context.Context, index Index) error {
 	return err
 }
 
-// Applied is the index up to which this replica has applied; Committed the one up to which it knows
-// entries to be committed.
+// Applied returns the last index that this replica has applied. Committed returns the last index
+// that it knows to be committed.
 func (g *Group) Applied() Index   { return Index(g.r.progress.applied.load()) }
 func (g *Group) Committed() Index { return Index(g.r.progress.commit.load()) }
 
-// Synced is the last entry that is durable on this replica. It may go back where an uncommitted
-// entry is replaced.
+// Synced returns the last index that is durable on this replica. It can decrease when an
+// uncommitted entry is replaced.
 func (g *Group) Synced() Index { return Index(g.r.progress.synced.Load()) }
 
-// SnapshotBytes is the size in bytes of the newest snapshot from which this replica can start
-// again; 0 without one.
+// SnapshotBytes returns the size of this replica's latest usable snapshot, or 0 if it has none.
 func (g *Group) SnapshotBytes() uint64 { return g.r.snapshots.newest().bytes }
 
-// Machine is the group's state machine, nil in a log-only group. Call it for each use, as the
-// machine is replaced when a snapshot is installed.
+// Machine returns the group's state machine, or nil in a log-only group. Do not keep the result,
+// because installing a snapshot replaces the machine.
 func (g *Group) Machine() statemachine.Machine {
 	if m := g.r.snapshots.current.Load(); m != nil {
 		return m.machine
@@ -144,21 +139,23 @@ func (g *Group) Machine() statemachine.Machine {
 	return nil
 }
 
-// Role is what this replica is at the moment. AwaitRole waits for a change of it.
+// Role returns this replica's current role. AwaitRole waits for it to change.
 func (g *Group) Role() RoleState { return g.r.roles.load() }
 
-// AwaitRole blocks until the role state's Seq is above after, or ctx is done, or, with ErrClosed,
-// the node is closed. When the replica has stopped it returns that state once, and fails with its
-// Err from then on. After any error but ctx's this replica no longer leads. A caller that passes
-// the last Seq it saw always gets the latest state; it may miss states in between.
+// AwaitRole blocks until the role state's Seq is greater than after, or ctx is done. Pass the last
+// Seq you saw to get the latest state; intermediate states may be skipped.
+//
+// It returns ErrClosed if the node is closed. If the replica has stopped, it returns that state
+// once, and the state's Err from then on. After any error other than ctx's, this replica is not the
+// leader.
 func (g *Group) AwaitRole(ctx context.Context, after uint64) (RoleState, error) {
 	return g.r.roles.await(ctx, g.r.node.stop, after)
 }
 
-// Ledger is the replica's log, for readers. Entries above Committed may still disappear.
+// Ledger returns the replica's log, for reading. Entries above Committed may still be replaced.
 func (g *Group) Ledger() *ledger.Ledger { return g.r.ledger }
 
-// Record reads a committed entry. Errors: *ledger.CompactedError, ErrNotCommitted,
+// Record returns a committed entry. It fails with *ledger.CompactedError, ErrNotCommitted or
 // *ledger.CorruptionError.
 func (g *Group) Record(index Index) (ledger.Record, error) {
 	// A snapshot that is being installed moves the log's base before the commit index.
@@ -200,9 +197,9 @@ func (r *replica) askOwner(f func(*driver) error) <-chan error {
 	return answer
 }
 
-// Transfer hands leadership to another voter and blocks until this replica sees a new leader, or
-// ctx is done. Proposals are refused meanwhile. Errors: *NotLeaderError, or why that node can't
-// take over.
+// Transfer transfers leadership to another voter, and blocks until this replica sees a new leader
+// or ctx is done. Proposals are refused during the transfer. It returns a *NotLeaderError, or an
+// error that says why the target cannot take over.
 func (g *Group) Transfer(ctx context.Context, to NodeID) error {
 	before := g.Role()
 	if before.Role == raft.Leader && to == g.r.node.opts.ID {
@@ -250,8 +247,8 @@ func (g *Group) awaitTransfer(ctx context.Context, after uint64) (RoleState, err
 	}
 }
 
-// Shortage names what keeps this replica from taking writes for now, and what to do about it; empty
-// while nothing does. It never blocks. Any goroutine.
+// Shortage describes the resource that this replica lacks for writes, and what to do about it. It
+// returns "" if nothing is lacking. It does not block.
 func (g *Group) Shortage() string {
 	if lack := g.r.ledger.Shortage(); lack != nil {
 		return fs.Shortage(lack)
@@ -262,7 +259,7 @@ func (g *Group) Shortage() string {
 	return ""
 }
 
-// Status is a replica's state, for people and programs that look at a cluster.
+// Status is a replica's state, for monitoring.
 type Status struct {
 	Group    GroupID
 	Name     string
@@ -275,22 +272,22 @@ type Status struct {
 	Position Position
 	Checksum uint32
 	DiskFull bool
-	// Format is the entry format in force after the last entry that is committed.
+	// Format is the active entry format as of the last committed entry.
 	Format uint32
-	// StateLost is why the machine has no state until a snapshot comes, nil while it has; see
+	// StateLost, if not nil, is why the state machine has no state until a snapshot arrives; see
 	// ErrStateLost.
 	StateLost error
-	// Damaged is how many damaged places the scrubber and other reads have found in the files on which
-	// the replica depends. Files that replicas share count for each of them.
+	// Damaged is the number of damaged locations that the scrubber and other reads have found in
+	// the replica's files. Damage in a shared file counts for every replica that uses it.
 	Damaged int
 	Members raft.ConfigurationEntry
-	// Peers is nil unless the replica leads. Now is when it was read, by the clock of
-	// PeerStatus.Heard.
+	// Peers is nil unless the replica is the leader. Now is the time of the status, on the same
+	// clock as PeerStatus.Heard.
 	Peers []raft.PeerStatus
 	Now   raft.Monotonic
 }
 
-// Status gives the replica's state. It blocks for the owner's next turn.
+// Status returns the replica's state. It blocks until the group's owner loop has run.
 func (g *Group) Status(ctx context.Context) (Status, error) {
 	r, s := g.r, Status{}
 	var core raft.Status

@@ -9,15 +9,15 @@ import (
 // These methods are for a harness that runs nodes with Options.Manual on one goroutine. It calls
 // Node.Tick and turns Node.Loops. As it must not block, it starts work and polls the outcome.
 
-// Woken counts the loops that were woken since their last turn, those of links that are gone
-// included.
+// Woken returns the number of loops that were woken since their last turn, including those of
+// removed links.
 func (n *Node) Woken() int { return int(n.woken.Load()) }
 
 // Ready reports whether the loop was woken since its last turn.
 func (l *Loop) Ready() bool { return len(l.wake) > 0 }
 
-// Turn does what is there to do, up to a budget, and reports whether anything is left. It
-// is harmless when nothing is there.
+// Turn does a bounded amount of the loop's pending work, and reports whether any is left. It is
+// safe to call when there is no work.
 func (l *Loop) Turn() bool {
 	select {
 	case <-l.wake:
@@ -31,8 +31,8 @@ func (l *Loop) Turn() bool {
 	return more
 }
 
-// Met returns the directory of a node, and whether the node has answered a connection from this one
-// that is still up.
+// Met returns the UUID of a node's directory, and whether this node has an open connection that the
+// other has accepted.
 func (n *Node) Met(id NodeID) (UUID, bool) {
 	n.knownNodes.mu.Lock()
 	defer n.knownNodes.mu.Unlock()
@@ -40,7 +40,7 @@ func (n *Node) Met(id NodeID) (UUID, bool) {
 	return x.directory, ok && (x.answered || id == n.opts.ID)
 }
 
-// StartTransfer is Transfer without the wait; whether it comes about shows in the role.
+// StartTransfer is like Transfer, but does not wait. Watch the role to learn the outcome.
 func (g *Group) StartTransfer(to NodeID) error {
 	if err := g.usable(); err != nil {
 		return err
@@ -53,7 +53,7 @@ func (g *Group) StartTransfer(to NodeID) error {
 	return nil
 }
 
-// Poll gives the outcome, once, if it is known. It never blocks.
+// Poll returns the outcome, once, if it is known. It never blocks.
 func (p *PendingChange) Poll() (entry raft.ConfigurationEntry, known bool, err error) {
 	if p.forwarded != nil {
 		out, known, err := p.forwarded.Poll()
@@ -75,13 +75,13 @@ func (n *Node) JoinRound() {
 	}
 }
 
-// SubmitChangeAnywhere is SubmitChange on any member. It asks the leader that this replica knows
-// now, once.
+// SubmitChangeAnywhere is like SubmitChange, but works on any member. It tries only the currently
+// known leader, once.
 func (g *Group) SubmitChangeAnywhere(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
 	return g.submitChangeAnywhere(changeRequest{changes: changes, seen: cloneID(seen)}, 0)
 }
 
-// SubmitFormat is RaiseFormat without the wait.
+// SubmitFormat is like RaiseFormat, but does not wait.
 func (g *Group) SubmitFormat(to uint32) (*Pending, error) {
 	if err := g.usable(); err != nil {
 		return nil, err

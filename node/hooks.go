@@ -6,11 +6,11 @@ import "github.com/ledgerkv/ledgerkv/internal/watchdog"
 type SnapshotEvent uint8
 
 const (
-	// SnapshotMade: it is on this node's disk.
+	// SnapshotMade means that the snapshot is durable on this node.
 	SnapshotMade SnapshotEvent = iota
-	// SnapshotSent: a peer has all of it.
+	// SnapshotSent means that a peer has received the whole snapshot.
 	SnapshotSent
-	// SnapshotInstalled: it has replaced this node's log and the state of its machine.
+	// SnapshotInstalled means that the snapshot has replaced this replica's log and state.
 	SnapshotInstalled
 )
 

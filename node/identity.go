@@ -18,52 +18,53 @@ import (
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
-// UUID names a directory. A node that comes back with a new directory is another member, whatever
-// its id: it has lost its votes and entries.
+// UUID identifies a data directory. A node that returns with a new directory has lost its votes and
+// entries, so it is a different member even if it has the same ID.
 type UUID [16]byte
 
-// String gives the UUID in hexadecimal.
+// String returns the UUID in hexadecimal.
 func (u UUID) String() string { return hex.EncodeToString(u[:]) }
 
-// ClusterID is the identity of the cluster with a name: the first 16 bytes of its SHA-256.
+// ClusterID returns the ID of the cluster with the given name: the first 16 bytes of the name's
+// SHA-256.
 func ClusterID(name string) [16]byte {
 	sum := sha256.Sum256([]byte(name))
 	return [16]byte(sum[:16])
 }
 
-// Identity is what a node's directory says of itself: the content of the node file (docs/format.md,
-// "Node file").
+// Identity is the content of the node file in a data directory (docs/format.md, "Node file").
 type Identity struct {
 	// Cluster is the ClusterID of the cluster's name.
 	Cluster   [16]byte
 	Node      NodeID
 	Directory UUID
-	// Admitted: every other initial member has pinned this directory; without that it takes part in
-	// nothing.
+	// Admitted is set once every other initial member has pinned this directory. Until then, the
+	// node takes part in no group.
 	Admitted bool
-	// Joined: the directory was made to be added to a running cluster; it is not one of those with
-	// which the cluster began, whatever its name.
+	// Joined is set if the directory was created to join a running cluster. Such a node is never an
+	// initial member, whatever its ID.
 	Joined bool
-	// Journaled: the directory has a journal. Without it the other files may be incomplete.
+	// Journaled is set if the directory has a journal. The other files may be incomplete without
+	// that journal.
 	Journaled bool
 	// Pins is sorted by node.
 	Pins []Pin
-	// Groups are those of which the directory holds a replica, by id. Each was complete on the disk
-	// before it was listed, so one that is listed and not there was lost.
+	// Groups lists the groups that have a replica in the directory, sorted by ID. A replica is
+	// durable before it is listed, so a listed replica that is missing has been lost.
 	Groups []HeldGroup
 }
 
-// Pin is the directory that a peer uses, as this node saw it first.
+// Pin records a peer's directory UUID, as this node first saw it.
 type Pin struct {
 	Node      NodeID
 	Directory UUID
 }
 
-// HeldGroup is a group as it was made; none of it changes afterwards.
+// HeldGroup holds the settings that are fixed when a group is created.
 type HeldGroup struct {
 	ID   GroupID
 	Name string
-	// Machine: the group has a state machine; without one it is log-only.
+	// Machine is true if the group has a state machine, and false if it is log-only.
 	Machine bool
 	// SegmentSize is in bytes.
 	SegmentSize uint64
@@ -82,7 +83,7 @@ func (g HeldGroup) fingerprint() uint16 {
 	return uint16(sum ^ sum>>16)
 }
 
-// String says all of it.
+// String describes all fields.
 func (g HeldGroup) String() string {
 	kind := "log-only"
 	if g.Machine {
@@ -91,9 +92,8 @@ func (g HeldGroup) String() string {
 	return fmt.Sprintf("group %d %q, %s, segments of %d bytes", uint64(g.ID), g.Name, kind, g.SegmentSize)
 }
 
-// ReadIdentity reads the node file in dir without changing anything; a nil fsys is the operating
-// system's files. It fails with an error that wraps fs.ErrNotExist when there is none. It blocks on
-// the device; any goroutine.
+// ReadIdentity reads the node file in dir, and modifies nothing. A nil fsys selects the operating
+// system's file system. If the file does not exist, the error wraps fs.ErrNotExist.
 func ReadIdentity(fsys vfs.FS, dir string) (*Identity, error) {
 	fsys = cmp.Or(fsys, fs.OS)
 	name := nodeFile(dir)
@@ -173,8 +173,8 @@ func (id *Identity) withGroup(g HeldGroup) *Identity {
 	return &next
 }
 
-// GroupMismatchError says that a directory holds a group as something else than it is opened as.
-// Nothing was changed.
+// GroupMismatchError reports that a group was opened with settings that differ from those in the
+// directory. Nothing was changed.
 type GroupMismatchError struct {
 	// Path is the node file.
 	Path        string
@@ -187,10 +187,11 @@ func (e *GroupMismatchError) Error() string {
 		e.Path, e.Held, e.Asked)
 }
 
-// MembersMismatchError says that a group was made among other members than Options.Peers names, and
-// that none of its members were changed since. Nothing was changed.
+// MembersMismatchError reports that Options.Peers differs from the members that a group was created
+// with, and that its membership has not changed since. Nothing was changed.
 type MembersMismatchError struct {
-	// Made are the members among whom the group was made, Asked those of Options.Peers; both by id.
+	// Made are the group's original members, and Asked those of Options.Peers. Both are sorted by
+	// ID.
 	Made, Asked []NodeID
 }
 

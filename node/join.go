@@ -26,8 +26,8 @@ import (
 // The only state is in the groups' configurations, so a crash of any node just repeats a step. Once
 // the node votes in every group it writes the join file, and never asks again.
 
-// ErrJoinRefused says that a node can't join until settings are changed, or not at all. The error
-// that wraps it names the cause.
+// ErrJoinRefused means that the node cannot join, at least until its settings or the cluster's are
+// changed. The error that wraps it names the cause.
 var ErrJoinRefused = errors.New("node: the cluster refuses this node")
 
 const (
@@ -129,8 +129,8 @@ func (n *Node) checkFirstNode() error {
 	return nil
 }
 
-// StartJoin has a new node with Options.Seeds begin to join its cluster. Call it once all groups
-// are open. It does not block, and does nothing if the node has no need to join.
+// StartJoin makes a new node with Options.Seeds start joining its cluster. Call it once all groups
+// are open. It does not block, and does nothing if the node does not need to join.
 func (n *Node) StartJoin() {
 	n.groupsMu.Lock()
 	defer n.groupsMu.Unlock()
@@ -158,8 +158,8 @@ func (n *Node) StartJoin() {
 	})
 }
 
-// Joining returns what a node with Options.Seeds is waiting for, and nil once it has joined or if it
-// has no need to. It does not block.
+// Joining returns what a node with Options.Seeds is waiting for, and nil once it has joined or if
+// it does not need to. It does not block.
 func (n *Node) Joining() error {
 	status := n.join.status.Load()
 	if status == nil || errors.Is(*status, ErrJoinRefused) && n.votesEverywhere() { // an operator has added it

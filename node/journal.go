@@ -43,10 +43,10 @@ func asLedgerCorruption(err error) error {
 	return err
 }
 
-// View returns the files in a node's directory as they will be after the node's next start, with
-// the journal replayed, and changes nothing on disk. It is for tools that only read. A nil fsys is
-// the operating system's files. REQUIRES: the node does not run. Errors: those of ReadIdentity,
-// *ledger.CorruptionError where the journal is damaged or missing. It blocks on the device.
+// View returns a read-only view of a stopped node's directory, with the journal replayed as it will
+// be at the next start. It modifies nothing on disk. A nil fsys selects the operating system's file
+// system. It returns the errors of ReadIdentity, or a *ledger.CorruptionError if the journal is
+// damaged or missing.
 func View(fsys vfs.FS, dir string) (vfs.FS, error) {
 	fsys = cmp.Or(fsys, fs.OS)
 	id, err := ReadIdentity(fsys, dir)

@@ -149,9 +149,10 @@ func (r *replica) missesEntriesForSpace() bool {
 	return r.noSpace() && (r.space.refusesAppends.Load() || blocked)
 }
 
-// NoSpace reports whether this replica has had no space for writes for a while, or an engine of its
-// node waits for some. behind reports that it therefore can't store what its leader sends, so that
-// linearizable reads wait here, too. KeepingUp covers this and every other reason to be behind.
+// NoSpace reports whether this replica has lacked space for writes for a while, or an engine of its
+// node is waiting for space. behind reports that the replica therefore cannot store its leader's
+// entries, so that linearizable reads on it wait too. KeepingUp covers this and every other reason
+// to be behind.
 func (g *Group) NoSpace() (full, behind bool) { return g.r.noSpace(), g.r.missesEntriesForSpace() }
 
 // reportDisk tells the core whether others should rather lead: this replica's disk stalls or is

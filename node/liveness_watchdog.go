@@ -31,13 +31,13 @@ func (n *Node) waitsForSpace(t *watchdog.Task) bool {
 	return t.Timeout > promptStep && n.engines.waiting.Load()
 }
 
-// LoopState says whether a loop or hook of a node makes progress.
+// LoopState reports whether one of a node's loops or hooks is making progress.
 type LoopState struct {
-	// Name is that of the loop, such as owner-0, syncer or ticker, or "hook " and the name of the
-	// field of Hooks.
+	// Name is the loop's name, such as owner-0, syncer or ticker. For a hook it is "hook " followed
+	// by the field's name in Hooks.
 	Name string
-	// Stalled is for how long it has made no progress. It is 0 as long as that is no longer than its
-	// work may normally take.
+	// Stalled is how long the loop has made no progress. It is 0 until that exceeds the time that
+	// its work can normally take.
 	Stalled time.Duration
 }
 

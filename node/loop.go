@@ -8,8 +8,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/watchdog"
 )
 
-// Loop is one of a node's loops. In a running node each has a goroutine that calls its turn; a
-// one-goroutine harness (Options.Manual) calls the turns itself, in an order of its choice.
+// Loop is one of a node's event loops. In a running node, each has its own goroutine. With
+// Options.Manual, a test harness calls their turns instead, in any order.
 type Loop struct {
 	// task is what the watchdog sees of it in a running node.
 	task watchdog.Task
@@ -30,8 +30,8 @@ func (n *Node) newLoop(name string, timeout time.Duration, turn func() bool) *Lo
 	return l
 }
 
-// Name says which loop it is: owner-0, syncer, control-n2, bulk-n2, applier, provisioner, scrubber,
-// peers, images (the snapshots loop) or image-n2 (the snapshot link to n2).
+// Name returns the loop's name, such as: owner-0, syncer, control-n2, bulk-n2, applier,
+// provisioner, scrubber, peers, images (the snapshots loop) or image-n2 (the snapshot link to n2).
 func (l *Loop) Name() string { return l.task.Name }
 
 // notify wakes the loop. It never blocks and may be called from any goroutine.

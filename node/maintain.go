@@ -11,14 +11,17 @@ import (
 // The node's loops call it, so it has no goroutine and ends with the replica. Its methods must not
 // block.
 type Maintainer interface {
-	// Urgent says that Maintain is to be called at once. It is asked after each batch that was
-	// applied. Applier.
+	// Urgent reports whether Maintain should be called immediately. The applier loop calls it after
+	// each batch.
 	Urgent() bool
-	// Maintain gives the body of an entry that the machine needs, nil for none, and after how long to
-	// call again; 0: when further entries are committed. A new leader is called at once. clock is the
-	// node's. Only a leader that has applied all entries of earlier terms proposes; leads says whether
-	// this replica is one. An entry is dropped while the one before it is in flight, and its outcome
-	// is not reported, so Maintain has to return it again while it is still needed. Owner.
+	// Maintain returns the body of an entry to propose, or nil, and the delay until its next call.
+	// A delay of 0 means when more entries are committed. The owner loop calls it, and does so
+	// immediately on a new leader. clock is the node's clock.
+	//
+	// leads reports whether this replica is a leader that has applied all entries of earlier terms;
+	// only such a replica proposes the entry. An entry is dropped if the previous one is still in
+	// flight, and its outcome is not reported. Maintain must therefore keep returning it for as
+	// long as it is needed.
 	Maintain(clock Clock, leads bool) (entry []byte, wait time.Duration)
 }
 
@@ -41,8 +44,8 @@ type maintenance struct {
 	proposed *Pending
 }
 
-// Maintain gives this replica a Maintainer, unless it has one already, and returns the one that it
-// has from then on.
+// Maintain sets this replica's Maintainer, unless it already has one. It returns the Maintainer
+// that is in use.
 func (g *Group) Maintain(m Maintainer) Maintainer {
 	if g.r.maintainer.CompareAndSwap(nil, &m) {
 		g.r.maintainSoon()
@@ -50,8 +53,8 @@ func (g *Group) Maintain(m Maintainer) Maintainer {
 	return *g.r.maintainer.Load()
 }
 
-// MaintainNow has the owner call the replica's Maintainer soon. Call it when the Maintainer's
-// settings have changed.
+// MaintainNow schedules a call of the replica's Maintainer. Call it when the Maintainer's settings
+// have changed.
 func (g *Group) MaintainNow() { g.r.maintainSoon() }
 
 // maintainSoon has the owner call the Maintainer. Any goroutine.

@@ -9,8 +9,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Members returns a copy of this replica's current configuration, committed or not, with the entry
-// that carries it.
+// Members returns a copy of this replica's current configuration, committed or not, and the ID of
+// the entry that contains it.
 func (g *Group) Members() raft.ConfigurationEntry { return cloneEntry(*g.r.configuration.Load()) }
 
 func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
@@ -18,29 +18,29 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 	return e
 }
 
-// ChangeMembers makes all the changes in one step, and blocks until a configuration that has them
-// and isn't joint is committed, which it returns, or ctx is done. If the changes are made already,
-// it returns the active configuration. AddLearner with Promote is complete when the learner is
-// added; it gets its vote later, when it has caught up. It changes this group only; the function
-// ChangeMembers changes several.
+// ChangeMembers applies all the changes atomically. It blocks until the final, non-joint
+// configuration is committed or ctx is done, and returns that configuration. If the changes have
+// already been made, it returns the active configuration. AddLearner with Promote is complete when
+// the learner is added; it gets its vote later, when it has caught up. It changes this group only;
+// the function ChangeMembers changes several.
 //
 // It works on any member of the cluster, which forwards the changes to the leader. It waits while
 // there is no leader, while another change is under way, and until a node that is added answers at
 // its Address. An ID belongs to one directory forever, so a node that lost its directory comes back
 // under another ID (docs/adr/0005).
 //
-// seen, unless nil, is the entry of a configuration that Members or Status returned: nothing is
-// done unless that one is still active.
+// If seen is not nil, the changes are made only if the active configuration is still the one with
+// that entry ID, as returned by Members or Status.
 //
 // If the voters change, the leader first checks that a majority of the new voters answers and can
 // store entries. That takes one round trip. If there is no such majority within two
 // ElectionTimeouts, it fails with ErrNoMajority. Force in any of the changes skips the check.
 //
-// Errors: ErrUncertain: the outcome is unknown; the same request may be repeated on any node. After
-// any other error nothing was done: *raft.ChangeError, *raft.ConfigurationChangedError,
+// ErrUncertain means that the outcome is unknown; the same request may be repeated on any node.
+// After any other error nothing was done: *raft.ChangeError, *raft.ConfigurationChangedError,
 // raft.ErrNoVoterLeft, ErrNoMajority, ErrBusy, ErrClosed, *FailedError, ctx's error with what the
 // call was waiting for, or *NotLeaderError if this node was removed or the leader's release is too
-// old to take changes from other nodes.
+// old to accept forwarded changes.
 func (g *Group) ChangeMembers(ctx context.Context, changes []MemberChange, seen *raft.EntryID) (raft.ConfigurationEntry, error) {
 	return g.requestChange(ctx, changeRequest{changes: changes, seen: cloneID(seen)})
 }
@@ -53,7 +53,7 @@ func (g *Group) CheckMemberChanges(ctx context.Context, changes []MemberChange) 
 	return err
 }
 
-// PendingChange is a membership change that is under way. One goroutine waits for it.
+// PendingChange is a membership change in progress. Only one goroutine may wait for it.
 type PendingChange struct {
 	done chan changeOutcome
 	stop <-chan struct{}
@@ -96,7 +96,7 @@ func (r *replica) startChange(request *changeRequest) {
 	})
 }
 
-// Wait blocks until the outcome is known or ctx is done; then the error is ErrUncertain.
+// Wait blocks until the outcome is known. If ctx is done first, it returns ErrUncertain.
 func (p *PendingChange) Wait(ctx context.Context) (raft.ConfigurationEntry, error) {
 	if p.forwarded != nil {
 		out, err := p.forwarded.Wait(ctx)

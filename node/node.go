@@ -25,15 +25,15 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// HighestFormat is the highest entry format that this program knows. The log of each group says
-// which format is in force there (docs/format.md, "Format entries").
+// HighestFormat is the highest entry format that this version supports. Each group's log records
+// which format is active (docs/format.md, "Format entries").
 const HighestFormat = 5
 
 // ProtocolVersion is the lowest version of the peer protocol that this program speaks. Nodes can
 // only connect if they have one in common.
 const ProtocolVersion = transport.ProtocolVersion
 
-// Node is one process's part of a cluster: its loops and the groups they serve.
+// Node is one process's part of a cluster. It hosts groups and runs their loops.
 type Node struct {
 	opts Options
 	// boot is a random number that names this run of the process.
@@ -114,10 +114,12 @@ type groupTable struct {
 	owned [][]*replica
 }
 
-// Open opens a node: its directory, its loops, its port. Groups are opened on it by OpenGroup. A
-// node with a new directory takes part in nothing until every initial member has recognised it
-// (docs/format.md, "Node file"). It fails, and changes nothing, when the directory is in use,
-// belongs to another node or cluster, or is of a format that this program does not know.
+// Open opens a node's directory and peer port, and starts its loops. Use OpenGroup to open its
+// groups. A node with a new directory takes part in no group until every initial member has
+// accepted it (docs/format.md, "Node file").
+//
+// Open fails, and changes nothing, if the directory is in use, belongs to another node or cluster,
+// or has a format that this version does not support.
 func Open(opts Options) (*Node, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
@@ -309,8 +311,8 @@ const admissionTicks = 100
 // retryTicks is how often loops try again what found no space.
 const retryTicks = 16
 
-// Tick wakes every loop that has something to do by now. A running node does it itself; a harness
-// calls it on a node opened with Options.Manual.
+// Tick wakes every loop whose timer is due. A running node does this itself; call it only with
+// Options.Manual.
 func (n *Node) Tick() {
 	if !n.admitted.Load() {
 		if n.ticksBeforeAdmission.Add(1)%admissionTicks == 0 { // the disk may have been full at the last attempt
@@ -348,24 +350,24 @@ func (n *Node) admit() {
 	}
 }
 
-// Loops are the node's loops at the moment, for a harness that turns them itself: those of the
-// links come and go with the peers.
+// Loops returns the node's current loops, for use with Options.Manual. The loops of links are added
+// and removed as the peers change.
 func (n *Node) Loops() []*Loop {
 	return append(slices.Clone(n.loops), n.peers.table.Load().loops...)
 }
 
-// ID is the node's name, and Directory the UUID of its directory.
+// ID returns the node's ID, and Directory returns the UUID of its directory.
 func (n *Node) ID() NodeID      { return n.opts.ID }
 func (n *Node) Directory() UUID { return n.directory }
 
-// Format is the highest entry format that the node knows.
+// Format returns the highest entry format that the node supports.
 func (n *Node) Format() uint32 { return n.opts.Format }
 
-// Space gives the free bytes and all bytes of the device that holds the node's directory. It may
+// Space returns the free and total bytes of the device that holds the node's directory. It may
 // block on the device.
 func (n *Node) Space() (free, total uint64, err error) { return n.opts.FS.Space(n.opts.Dir) }
 
-// Addr is where peers reach this node; empty when it is alone.
+// Addr returns the node's peer address, or "" if it has no peer port.
 func (n *Node) Addr() string {
 	if n.transport == nil {
 		return ""
@@ -373,8 +375,8 @@ func (n *Node) Addr() string {
 	return n.transport.Addr()
 }
 
-// Admitted reports whether the node takes part. One with a new directory does once every initial
-// member has recognised it.
+// Admitted reports whether the node takes part in its groups. A node with a new directory does so
+// once every initial member has accepted it.
 func (n *Node) Admitted() bool { return n.admitted.Load() }
 
 func (n *Node) replica(id raft.GroupID) *replica { return n.groups.Load().byID[id] }
@@ -400,7 +402,7 @@ func (n *Node) addReplica(r *replica) {
 	n.peers.loop.notify()
 }
 
-// Group gives an open group by name, or nil.
+// Group returns the open group with the given name, or nil.
 func (n *Node) Group(name string) *Group {
 	for _, r := range n.replicas() {
 		if r.opts.Name == name {
@@ -410,7 +412,7 @@ func (n *Node) Group(name string) *Group {
 	return nil
 }
 
-// Groups gives the open groups, by id.
+// Groups returns the open groups, sorted by ID.
 func (n *Node) Groups() []*Group {
 	var all []*Group
 	for _, r := range n.replicas() {
@@ -419,7 +421,7 @@ func (n *Node) Groups() []*Group {
 	return all
 }
 
-// WaitAdmitted blocks until the node takes part, or ctx is done.
+// WaitAdmitted blocks until Admitted is true or ctx is done.
 func (n *Node) WaitAdmitted(ctx context.Context) error {
 	t := time.NewTicker(n.opts.TickInterval)
 	defer t.Stop()
@@ -435,11 +437,12 @@ func (n *Node) WaitAdmitted(ctx context.Context) error {
 	return nil
 }
 
-// Close stops the node: callers that wait get ErrClosed (or ErrUncertain, where an entry has an
-// index), what was appended is flushed, machines are made durable, and the directory is given back.
-// It waits for every goroutine. A further call waits for the first and returns the same; a hook
-// must not call it. An OpenGroup that is under way fails with ErrClosed soon. Every log line has
-// been written then, unless the handler of Options.Logger blocks.
+// Close stops the node and waits for all its goroutines. It flushes the logs and state machines,
+// and unlocks the directory. Waiting callers get ErrClosed, or ErrUncertain if their entry already
+// has an index. An OpenGroup in progress soon fails with ErrClosed. All log lines have been written
+// when Close returns, unless the handler of Options.Logger blocks.
+//
+// Further calls wait for the first and return the same result. Do not call Close from a hook.
 func (n *Node) Close() error {
 	defer n.flushLog()
 	n.closeBegun.Store(true)

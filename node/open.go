@@ -10,14 +10,15 @@ import (
 	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
-// OpenGroup opens this node's replica of a group, making it if it is not there yet. Every node of
-// the cluster opens the same groups with the same ids, names and segment sizes. These can't change
-// once a group is made; further groups may be added. It blocks while the log is recovered and the
-// machine is opened. Errors: *ledger.CorruptionError, also when this directory held a replica that
-// is gone; *GroupMismatchError, *MembersMismatchError, *ledger.IdentityError, *ledger.FormatError.
-// Nothing was changed then. ErrClosed, also when Close is called meanwhile. ledger.ErrNoSpace and
-// statemachine.ErrNoSpace: the disk is full, or something else is lacking for now, as the error
-// says. Nothing is lost, and OpenGroup may be called again.
+// OpenGroup opens this node's replica of a group, and creates it if necessary. It blocks while the
+// log is recovered and the state machine is opened. Every node must open the same groups with the
+// same IDs, names and segment sizes. These cannot change later, but you can add groups.
+//
+// These errors mean that nothing was changed: *GroupMismatchError, *MembersMismatchError,
+// *ledger.IdentityError, *ledger.FormatError and *ledger.CorruptionError. The last is also returned
+// if a replica is missing from the directory. OpenGroup returns ErrClosed if the node is closed
+// before or during the call. After ledger.ErrNoSpace or statemachine.ErrNoSpace, it can be called
+// again once the resource that the error names is available.
 func (n *Node) OpenGroup(opts GroupOptions) (*Group, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err

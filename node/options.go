@@ -18,7 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
-// The vocabulary of the core, so that users of node need not import raft.
+// Aliases of package raft's types, so that users of this package need not import it.
 type (
 	Index    = raft.Index
 	Term     = raft.Term
@@ -31,8 +31,8 @@ type (
 	// MemberChange is one requested change of a group's membership (Group.ChangeMembers);
 	// raft.ChangeKind lists the kinds.
 	MemberChange = raft.MemberChange
-	// Configuration is a group's membership, ConfigurationEntry with the entry that carries it, which
-	// EntryID names.
+	// Configuration is a group's membership. ConfigurationEntry adds the EntryID of the log entry
+	// that contains it.
 	Configuration      = raft.Configuration
 	ConfigurationEntry = raft.ConfigurationEntry
 	Member             = raft.Member
@@ -53,142 +53,148 @@ const (
 // Peer is an initial member of the cluster.
 type Peer struct {
 	ID NodeID
-	// Address is where its peers reach it, host:port.
+	// Address is the member's peer address, host:port.
 	Address string
 }
 
 // Options are a node's settings. Zero values mean the defaults.
 type Options struct {
-	// Dir is the node's directory; it is made if need be. Required.
+	// Dir is the node's data directory. It is created if necessary. Required.
 	Dir string
 	// ID names the node in its cluster, 1 to 64 bytes. Default "n1".
 	ID NodeID
 	// Cluster names the cluster; nodes of different clusters refuse each other. Default "ledgerkv".
 	Cluster string
-	// Peers are the initial members, this node among them. Empty: the node is alone and opens no port.
+	// Peers are the initial members, including this node. If it is empty, the node forms a cluster
+	// of one and opens no port.
 	Peers []Peer
-	// Join: this directory, if it is new, is for a node that will be added to a running cluster
-	// (Invite, ChangeMembers). It takes no part in any group until then. Peers need not name other
-	// nodes; addresses given there are tried, too, once the node is a member. On an existing directory
-	// it has no effect.
+	// Join marks a new directory as that of a node to be added to a running cluster; see Invite and
+	// ChangeMembers. The node takes part in no group until it is added. Peers need not list other
+	// nodes, but any addresses there are also tried once the node is a member. Join has no effect
+	// on an existing directory.
 	Join bool
-	// Seeds are the peer addresses of some members, at most 64. A new node that Peers does not name
-	// asks them to add it to every group and promote it; see Node.StartJoin. So does one with Join. A
-	// node that has joined once, or is an initial member, never asks.
+	// Seeds are the peer addresses of some members, at most 64. A new node that has Join set, or
+	// that Peers does not list, asks them to add it to every group and promote it; see
+	// Node.StartJoin. Initial members and nodes that have already joined ignore Seeds.
 	Seeds []string
-	// Replace names a lost member that leaves each group when this node, joining through Seeds, gets
-	// its vote there. Joining waits until no member has been in contact with it for ten
-	// ElectionTimeouts.
+	// Replace names a lost member that this node replaces when it joins through Seeds. That member
+	// leaves each group when this node becomes a voter there. Joining waits until no member has
+	// heard from it for ten ElectionTimeouts.
 	Replace NodeID
 	// AllowJoin lets any node that can reach the peer port, with a node's certificate if TLS is set,
 	// join through Seeds. Set it on every member. Without it, only nodes whose certificate permits it
 	// can join (secure.Authority.JoiningNode).
 	AllowJoin bool
-	// Listen is the address for peers, host:port. Default: this node's address in Peers. The node
-	// tells its peers the more widely reachable of the two. So a node behind a proxy or NAT listens on
-	// 0.0.0.0 or a loopback address, and Peers has its outer address.
+	// Listen is the address to listen on for peers, host:port. Default: this node's address in
+	// Peers. The node advertises whichever of the two is more widely reachable. Behind a proxy or
+	// NAT, listen on 0.0.0.0 or a loopback address, and put the external address in Peers.
 	Listen string
-	// Client is where clients reach this node, host:port, at most 255 bytes. The node only tells its
-	// peers (Node.ClientOf). May be empty.
+	// Client is the client address that the node advertises to its peers (Node.ClientOf):
+	// host:port, at most 255 bytes. The node does not listen on it. Optional.
 	Client string
-	// TLS secures the connections between nodes; nil: they are open to whoever reaches the port.
+	// TLS secures the connections between nodes. If it is nil, anyone who can reach the port can
+	// connect.
 	TLS *secure.Identity
-	// Transport connects the node to its peers. Default: TCP on Listen, or nothing when the node is
-	// alone.
+	// Transport connects the node to its peers. Default: TCP on Listen, or none if the node has no
+	// peer port.
 	Transport transport.Transport
 	// FS is the file system. Default: the operating system's.
 	FS vfs.FS
-	// Clock gives the time. Default: the system's, which on Linux, macOS and Windows goes on while the
-	// computer is suspended.
+	// Clock is the source of time. Default: the system's clock, which on Linux, macOS and Windows
+	// keeps advancing while the computer is suspended.
 	Clock Clock
-	// Seed feeds the random sources (election timeouts). Default: random.
+	// Seed seeds the randomization of election timeouts. Default: random.
 	Seed uint64
 	// Owners is the number of owner loops, 1 to 64. Default: the number of processors.
 	Owners int
 	// TickInterval is the resolution of all timing. Default 10 ms.
 	TickInterval time.Duration
-	// ElectionTimeout and HeartbeatInterval are the core's. Defaults 500 ms and 75 ms.
+	// ElectionTimeout and HeartbeatInterval are Raft's timers. Defaults 500 ms and 75 ms.
 	ElectionTimeout   time.Duration
 	HeartbeatInterval time.Duration
-	// CommitTimeout is how long a leader that has something to commit, and commits nothing, stays
-	// leader. Raise it where a majority needs longer to take and flush 1 MiB, over a slow line say. At
-	// least ElectionTimeout. Default 1 s, or twice the ElectionTimeout if that is more.
+	// CommitTimeout is how long a leader with uncommitted entries may go without a commit before it
+	// steps down. Raise it if a majority needs longer to receive and flush 1 MiB, for example over
+	// a slow link. It must be at least ElectionTimeout. Default 1 s, or twice the ElectionTimeout
+	// if that is more.
 	CommitTimeout time.Duration
-	// QuietAfter is how long a group has to be idle before it goes quiet: it sends no heartbeats until
-	// something happens, and the nodes watch each other instead. At least HeartbeatInterval, the same
-	// on every node. Default 10 s; negative: never.
+	// QuietAfter is how long a group must be idle before it stops sending heartbeats. The nodes
+	// then monitor each other instead. It must be at least HeartbeatInterval, and the same on every
+	// node. Default 10 s; a negative value disables it.
 	QuietAfter time.Duration
-	// ImageBytesPerSecond bounds what this node sends of snapshots, over all peers. Default 64 MiB/s.
+	// ImageBytesPerSecond limits the rate at which this node sends snapshots, over all peers.
+	// Default 64 MiB/s.
 	ImageBytesPerSecond int64
-	// ScrubBytesPerSecond is how fast the files on which a restart depends are read again to find
-	// damage, over all groups. Default 1 MiB/s; negative: never. Rounded up to a byte a tick.
+	// ScrubBytesPerSecond is the rate at which the files needed for a restart are checked for
+	// damage, over all groups. It is rounded up to one byte per tick. Default 1 MiB/s; a negative
+	// value disables scrubbing.
 	ScrubBytesPerSecond int64
-	// ScrubInterval is the least time from the beginning of one pass over a group to that of the next.
-	// Default 24 h; the first begins when the group is opened.
+	// ScrubInterval is the minimum time between the starts of two passes over a group. The first
+	// pass starts when the group is opened. Default 24 h.
 	ScrubInterval time.Duration
-	// Format is the highest entry format that this node claims to know. It tells its peers, and
-	// refuses a group's log in which a higher one is in force. Default HighestFormat. Only tests set
-	// it, to act as an older or newer program.
+	// Format is the highest entry format that this node supports. The node announces it to its
+	// peers, and refuses a log with a higher active format. Default HighestFormat. Set it only in
+	// tests, to simulate another version.
 	Format uint32
-	// Manual: no goroutine is started. A harness calls Loops' turns and Tick itself.
+	// Manual starts no goroutines. A test harness calls Tick and the turns of Loops itself.
 	Manual bool
-	// Logger receives what an operator should know. Default: slog.Default(). No loop waits for it:
-	// lines are queued, and a goroutine hands them to its handler, in order. While the handler blocks,
-	// lines past 4 MiB are dropped, errors last, and their number is logged. Open, OpenGroup and Close
-	// return when everything is written, or after two seconds; a process that ends without Close may
-	// lose the last lines. Under Manual the handler is called at once.
+	// Logger receives messages for operators. Default: slog.Default(). Lines are queued and passed
+	// to its handler in order, so a slow handler never blocks the node. Beyond 4 MiB of queued
+	// lines, lines are dropped, errors last, and their number is logged. Open, OpenGroup and Close
+	// wait up to two seconds for the queue to drain. A process that exits without Close may lose
+	// the last lines. With Manual, the handler is called synchronously.
 	Logger *slog.Logger
-	// Hooks observe.
+	// Hooks are callbacks for observing the node.
 	Hooks Hooks
 }
 
-// Hooks observe a node; they never decide. Each is called where the event happens, from a loop
-// unless it says otherwise, and must not block: one that does not return is named by
-// Node.LoopStates and in the log.
+// Hooks are optional callbacks for observing a node. Each runs on the goroutine where the event
+// happens, and must not block. A hook that does not return is reported by Node.LoopStates and in
+// the log.
 type Hooks struct {
-	// RoleChanged: a replica's role, term, leader or readiness changed. Owner or applier loop; when
-	// the replica has stopped, as for Failed.
+	// RoleChanged is called when a replica's role, term, leader or readiness changes. It runs on
+	// the owner or applier loop, or like Failed if the replica has stopped.
 	RoleChanged func(group GroupID, name string, s RoleState)
-	// Failed: a replica has stopped. Any loop, or the goroutine of the user whose read found the
-	// machine broken.
+	// Failed is called when a replica has stopped. It runs on any loop, or on the goroutine whose
+	// read found the state machine broken.
 	Failed func(group GroupID, name string, err error)
-	// Damaged: the scrubber or a read of the log has found damage in a file on which the replica
-	// depends; err names the file. Each pass of the scrubber reports it again. Scrubber loop.
+	// Damaged is called when the scrubber or a read of the log finds damage in one of the replica's
+	// files; err names the file. Each pass of the scrubber reports it again. It runs on the
+	// scrubber loop.
 	Damaged func(group GroupID, name string, err error)
-	// Flushed: n batches of a group were made durable by one flush that took d. Any goroutine, for
-	// several groups at a time.
+	// Flushed is called when a flush that took d has made n batches of a group durable. It may run
+	// concurrently for several groups.
 	Flushed func(group GroupID, n int, d time.Duration)
-	// Connected: a link of this node to a peer came up; there are several for each peer. Disconnected:
-	// one broke, in either direction. The transport's goroutines.
+	// Connected is called when one of this node's several links to a peer comes up. Disconnected is
+	// called when a link breaks, in either direction. They run on the transport's goroutines.
 	Connected    func(peer NodeID)
 	Disconnected func(peer NodeID, err error)
-	// Refused: this node and one that has called it, or was called, did not accept each other, for the
-	// reason given. peer is who the other side is or claims to be, maybe empty. It may come often, as
-	// refused nodes try again. The transport's goroutines.
+	// Refused is called when this node refuses a connection or is refused. peer is the ID that the
+	// other side claims, and may be empty. Refused nodes retry, so it can be called often. It runs
+	// on the transport's goroutines.
 	Refused func(peer NodeID, reason string)
-	// Dropped: n messages to or from a peer were dropped, because there was no connection, it broke,
-	// or a queue was full. Link loops, and the transport's goroutines.
+	// Dropped is called when n messages to or from a peer are dropped, because of a missing or
+	// broken connection or a full queue. It runs on the link loops and the transport's goroutines.
 	Dropped func(peer NodeID, n int)
-	// Image: a snapshot of the state at an index was made, sent or installed. In a log-only group only
-	// a base is sent and installed. Snapshots and owner loops.
+	// Image is called when the snapshot at an index has been created, sent or installed. A log-only
+	// group sends and installs only its log's base. It runs on the snapshots and owner loops.
 	Image func(group GroupID, event SnapshotEvent, index Index)
-	// Opening: OpenGroup has begun to open a group, or has made progress. The goroutine that opens the
-	// group.
+	// Opening is called when OpenGroup starts or makes progress. It runs on the goroutine that
+	// called OpenGroup.
 	Opening func(group GroupID, name string, o Opening)
 }
 
-// Opening is how far OpenGroup is with a group.
+// Opening is the progress of OpenGroup.
 type Opening struct {
-	// Step is what it does at the moment, as "reading the log"; empty at the beginning.
+	// Step describes the current step, such as "reading the log". It is empty at the start.
 	Step string
-	// Done and Total are bytes of this step, 0 where they are not known.
+	// Done and Total are the progress of this step in bytes, or 0 if unknown.
 	Done, Total uint64
 }
 
-// Clock is where a node takes the time from.
+// Clock is a node's source of time.
 type Clock interface {
-	// Monotonic never goes back. It goes on while the computer is suspended; otherwise a leader would
-	// trust an old lease after a suspend.
+	// Monotonic never decreases. It must keep advancing while the computer is suspended, or a
+	// leader would trust an expired lease after it resumes.
 	Monotonic() Monotonic
 	// Wall is the time of day in nanoseconds since the Unix epoch; it may jump.
 	Wall() int64
@@ -196,65 +202,69 @@ type Clock interface {
 
 // GroupOptions are a group's settings. Zero values mean the defaults.
 type GroupOptions struct {
-	// ID and Name name the group within the cluster; both are required and the same on every node.
-	// Nodes that have opened different groups under one ID ignore each other in it, and log that.
+	// ID and Name identify the group within the cluster. Both are required, and must be the same on
+	// every node. Nodes that use one ID for different groups log that, and ignore each other in
+	// that group.
 	ID   GroupID
 	Name string
-	// Factory opens the group's machine. nil: a log-only group.
+	// Factory opens the group's state machine. If it is nil, the group is log-only.
 	Factory statemachine.Factory
-	// SegmentSize is S in docs/format.md, in bytes: a power of two from 64 KiB on, the same on every
-	// node, fixed when the group is made. Default 64 MiB for a log-only group, 16 MiB for one with a
-	// machine.
+	// SegmentSize is the size of the log's segments in bytes: a power of two, at least 64 KiB. It
+	// must be the same on every node, and is fixed when the group is created. Default 64 MiB for a
+	// log-only group, and 16 MiB for one with a state machine.
 	SegmentSize uint64
-	// ImageEveryBytes: a snapshot is made when the log has grown by this much since the last one, and
-	// at least by the size of that one. So what is written for snapshots is about as much as the log,
-	// and at most twice as much while the state grows, however large it is. Default 256 MiB. Only with
-	// a machine.
+	// ImageEveryBytes triggers a snapshot when the log has grown by this many bytes, and by at
+	// least the size of the last snapshot. Snapshots therefore write about as much as the log does,
+	// and at most twice as much while the state grows. It applies only to groups with a state
+	// machine. Default 256 MiB.
 	ImageEveryBytes uint64
-	// ImageEveryEntries: a snapshot is also made when the log has grown by so many entries since the
-	// last one, whatever its size. Default: no such bound. Only with a machine.
+	// ImageEveryEntries also triggers a snapshot when the log has grown by this many entries,
+	// regardless of their size. It applies only to groups with a state machine. Default: off.
 	ImageEveryEntries uint64
 	// KeepImages is how many snapshots are kept on disk. Default 2.
 	KeepImages int
-	// KeepBytes is how much of the log is kept. With a machine it is counted back from the newest
-	// snapshot, so that a peer needs no snapshot after a short absence; default 64 MiB. In a log-only
-	// group it is counted back from the log's end; with KeepBytes 0 and KeepFor 0 everything is kept.
+	// KeepBytes is how much of the log to keep. With a state machine, it counts back from the
+	// latest snapshot, so that a peer needs no snapshot after a short outage; the default is 64
+	// MiB. In a log-only group it counts back from the end of the log, which keeps everything if
+	// both KeepBytes and KeepFor are 0.
 	KeepBytes uint64
-	// KeepFor: entries younger than this are kept. Age is measured by the monotonic clock, so time in
-	// which the node did not run does not count. Log-only. 0: age does not count.
+	// KeepFor keeps entries for at least this long, in a log-only group. Age is measured by the
+	// monotonic clock, so the node's downtime does not count. 0 disables it.
 	KeepFor time.Duration
-	// TrimHours are the hours of the day, in the node's local time, in which entries are removed that
-	// are older than KeepFor; TrimHours[4] is from 4:00 to 4:59. None: any hour. Log-only.
+	// TrimHours are the hours of the day, in the node's local time, in which a log-only group
+	// removes entries older than KeepFor. TrimHours[4] is 4:00 to 4:59. If none is set, any hour is
+	// allowed.
 	TrimHours [24]bool
-	// TrimAnyHourFrom and TrimAnyAgeFrom are shares of the disk, from 0 to 1. While the leader's disk
-	// is fuller than TrimAnyHourFrom, TrimHours do not count. While it is fuller than TrimAnyAgeFrom,
-	// the oldest segments go, whatever KeepBytes, KeepFor and TrimHours say, and whoever takes the
-	// space; the last segment stays. A follower whose disk is full removes what its leader has
-	// removed, and no more. 0: never. Log-only.
+	// TrimAnyHourFrom and TrimAnyAgeFrom are fractions of the disk's capacity, from 0 to 1, for
+	// log-only groups. 0 disables them. While the leader's disk usage exceeds TrimAnyHourFrom,
+	// TrimHours is ignored. While it exceeds TrimAnyAgeFrom, the oldest segments are removed
+	// regardless of KeepBytes, KeepFor, TrimHours and what filled the disk. The last segment is
+	// always kept. A follower with a full disk removes only what its leader has removed.
 	TrimAnyHourFrom, TrimAnyAgeFrom float64
-	// QueueBytes bounds the proposals that wait for the owner; past it they get ErrBusy. Default 16
-	// MiB.
+	// QueueBytes limits the size of the queued proposals. Beyond it, proposals fail with ErrBusy.
+	// Default 16 MiB.
 	QueueBytes int
-	// TailBytes is how much of the log that is durable already stays in memory for readers and
-	// followers. Default 4 MiB.
+	// TailBytes is how much of the durable log is cached in memory for readers and followers.
+	// Default 4 MiB.
 	TailBytes int
-	// AppendBytes is about how much of the log one message to a follower names, in bytes. Default 1
-	// MiB, which is the most.
+	// AppendBytes is the approximate size of the entries in one message to a follower. The default
+	// and maximum is 1 MiB.
 	AppendBytes uint64
-	// InflightBytes bounds what is on its way to one follower and not acknowledged. Default 16 MiB,
-	// which is the most.
+	// InflightBytes limits the unacknowledged data sent to one follower. The default and maximum is
+	// 16 MiB.
 	InflightBytes uint64
-	// UnappliedBytes bounds how far applying may fall behind committing; past it no proposal is taken.
-	// Default 64 MiB.
+	// UnappliedBytes limits the entries that are committed but not yet applied. Beyond it, no
+	// proposals are accepted. Default 64 MiB.
 	UnappliedBytes uint64
-	// UnsyncedBytes bounds what is appended and not yet flushed. Default 64 MiB.
+	// UnsyncedBytes limits the entries that are appended but not yet flushed. Default 64 MiB.
 	UnsyncedBytes uint64
-	// Lease, when not 0, makes followers promise with each heartbeat to vote for nobody else for this
-	// long, so that the leader can serve linearizable reads without a heartbeat round
-	// (Group.LeaseRead). It must be the same on every node. At most ElectionTimeout; nine tenths of it
-	// must be more than HeartbeatInterval, as clocks may drift. In exchange a restarted node votes for
-	// nobody for this long, and a broken connection to the leader no longer starts an election early.
-	// Default 0: off.
+	// Lease enables leader leases, with which the leader serves linearizable reads without a
+	// heartbeat round (Group.LeaseRead). With each heartbeat, followers promise not to vote for
+	// another node for this long. In exchange, a restarted node does not vote for this long, and a
+	// broken connection to the leader no longer triggers an early election.
+	//
+	// It must be the same on every node and at most ElectionTimeout. To allow for clock drift, 90%
+	// of it must exceed HeartbeatInterval. Default 0: off.
 	Lease time.Duration
 	// NewestFormat starts the group of a new cluster at the newest entry format that all initial
 	// members know, instead of format 1. A group that is added to an existing cluster starts at the
@@ -299,7 +309,7 @@ func (o *Options) setDefaults() {
 	}
 }
 
-// Validate reports every fault at once. Zero values are valid.
+// Validate reports all problems at once. Zero values are valid.
 func (o Options) Validate() error {
 	var faults []error
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("node: "+format, args...)) }
@@ -376,7 +386,7 @@ func (o *GroupOptions) setDefaults() {
 	o.UnsyncedBytes = cmp.Or(o.UnsyncedBytes, 64<<20)
 }
 
-// Validate reports every fault at once.
+// Validate reports all problems at once.
 func (o GroupOptions) Validate() error {
 	var faults []error
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("node: "+format, args...)) }

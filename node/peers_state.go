@@ -11,23 +11,23 @@ import (
 // PeerState is the state of this node's connection to another one.
 type PeerState struct {
 	ID NodeID
-	// Addresses are where it is looked for, the likeliest first.
+	// Addresses are the peer's known addresses, the most likely first.
 	Addresses []string
-	// Recognised: since this process was started it has taken a connection of ours, so it knows this
+	// Recognised is true if the peer has accepted a connection from this process, so it knows this
 	// node.
 	Recognised bool
-	// Connected: our connection to it is up. Heard: something has come from it within an
-	// ElectionTimeout.
+	// Connected is true if this node's connection to the peer is up. Heard is true if a message has
+	// arrived from it within an ElectionTimeout.
 	Connected, Heard bool
-	// Silent is for how long nothing has come from it; since this process was started, if nothing ever
-	// did.
+	// Silent is the time since the peer's last message, or since this process started if there was
+	// none.
 	Silent time.Duration
-	// Problem is why there is no connection: which of the two nodes refuses the other, or why each
-	// address failed. Empty while there is a connection, or before the first attempt has ended.
+	// Problem says why there is no connection: which node refuses the other, or why each address
+	// failed. It is empty while there is a connection, and until the first attempt has ended.
 	Problem string
 }
 
-// Peers gives the other nodes with which this one works, by id. It does not block; any goroutine.
+// Peers returns the state of the other nodes, sorted by ID. It does not block.
 func (n *Node) Peers() []PeerState {
 	var all []PeerState
 	for _, p := range n.peers.table.Load().order {

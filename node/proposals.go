@@ -14,18 +14,17 @@ import (
 type Proposed struct {
 	Index raft.Index
 	Term  raft.Term
-	// Position is where the entry's record begins in the log, and Length its bytes there, header and
-	// padding included.
+	// Position is the offset of the entry's record in the log. Length is the record's size,
+	// including its header and padding.
 	Position raft.Position
 	Length   uint32
-	// Ack says which disks had the entry when the outcome became known. It is the level that was asked
-	// for, or AckQuorum where that one was not reached.
+	// Ack is the acknowledgement level that was reached: the requested one, or else AckQuorum.
 	Ack Ack
-	// Result is the machine's.
+	// Result is what the state machine returned for the entry.
 	Result statemachine.Result
 }
 
-// Pending is a proposal or read that is under way. One goroutine waits for it.
+// Pending is a proposal or read in progress. Only one goroutine may wait for it.
 type Pending struct {
 	// kind is that of the proposed entry; 0 for a read and for WaitApplied.
 	kind raft.Kind
@@ -91,9 +90,9 @@ func failAll(proposals []*Pending, err error) {
 	}
 }
 
-// Wait blocks until the outcome is known or ctx is done. In the latter case a proposal's error is
-// ErrUncertain (with the context's): it can't be taken back, unless it has not left for the leader
-// yet. One that a quorum has, and that waits for all voters, ends with AckQuorum.
+// Wait blocks until the outcome is known or ctx is done. If ctx is done first, a proposal fails
+// with ErrUncertain, which wraps ctx's error, unless it has not been sent to the leader yet. A
+// committed proposal that is still waiting for all voters succeeds with AckQuorum.
 func (p *Pending) Wait(ctx context.Context) (Proposed, error) {
 	if !p.finished {
 		select {
@@ -132,8 +131,8 @@ func (p *Pending) waitOnce(ctx context.Context) (Proposed, error) {
 	return out, err
 }
 
-// GiveUp ends the wait of a caller who does not want the outcome any more. It reports whether
-// nothing was done, and nothing will be: always so of a read.
+// GiveUp abandons the proposal or read. It returns true if the request is known to have no effect,
+// now or later. That is always the case for a read.
 func (p *Pending) GiveUp() bool {
 	if p.call != nil {
 		return p.call.giveUp(p)
@@ -141,7 +140,7 @@ func (p *Pending) GiveUp() bool {
 	return p.kind == 0
 }
 
-// Poll gives the outcome if it is known. It never blocks.
+// Poll returns the outcome if it is known. It never blocks.
 func (p *Pending) Poll() (out Proposed, known bool, err error) {
 	if !p.finished {
 		select {

@@ -11,15 +11,17 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Read blocks until this replica, be it leader, follower or learner, has applied every entry that
-// was committed when Read was called, and returns an index at or above all of them. A view of the
-// machine opened afterwards is linearizable. It costs one round of heartbeats, shared by all reads
-// that arrive meanwhile; on another replica than the leader a message to the leader and back as
-// well. On a group's only voter it mostly needs no round.
+// Read makes the next read of this replica linearizable. It blocks until the replica has applied
+// every entry that was committed when Read was called, and returns an index at or above all of
+// them. It works on leaders, followers and learners.
 //
-// Errors: *NotLeaderError when no leader is known, it changed meanwhile, or this node can't store
-// or apply what was committed; ErrBusy, ErrNotAdmitted, ErrStateLost, ErrClosed, *FailedError, or
-// ctx's. Among many concurrent reads, one may notice the end of ctx up to 2 ms late.
+// It costs one heartbeat round, which concurrent reads share, plus a round trip to the leader on
+// other replicas. A group's only voter usually needs no round.
+//
+// It returns a *NotLeaderError if no leader is known, if the leader changed during the call, or if
+// this node cannot store or apply the committed entries. Other errors are ErrBusy, ErrNotAdmitted,
+// ErrStateLost, ErrClosed, *FailedError and ctx's error. With many concurrent reads, it may notice
+// that ctx is done up to 2 ms late.
 func (g *Group) Read(ctx context.Context) (Index, error) {
 	if index, ok := g.readAlone(); ok && ctx.Err() == nil {
 		return index, nil
@@ -45,8 +47,8 @@ func (g *Group) Barrier(ctx context.Context) (Index, error) {
 	}
 }
 
-// SubmitRead is Read without the wait: the outcome's Index is the read's. Among concurrent readers
-// it may let other goroutines run first.
+// SubmitRead is like Read, but does not wait. The outcome's Index is the read index. With
+// concurrent readers, it may yield to other goroutines first.
 func (g *Group) SubmitRead() (*Pending, error) {
 	if index, ok := g.readAlone(); ok {
 		return &Pending{finished: true, out: Proposed{Index: index}}, nil
@@ -88,11 +90,10 @@ func (g *Group) queueRead() (joined, error) {
 	return read, err
 }
 
-// LeaseRead gives, without asking anybody, an index at which a linearizable read may be served here
-// once it is applied (WaitApplied), for a read that had arrived when LeaseRead was called: this
-// replica leads, and a quorum has promised to vote for nobody else (GroupOptions.Lease). It is
-// false on any other replica, without a lease, and during a transfer: use Read then. It costs no
-// round trip to the owner, and does not block.
+// LeaseRead returns a read index without any communication, if this replica is the leader and holds
+// a lease (GroupOptions.Lease). Once that index is applied (WaitApplied), a read that arrived
+// before the call is linearizable. It returns false on other replicas, without a lease, and during
+// a leadership transfer; use Read then. It does not block.
 func (g *Group) LeaseRead() (Index, bool) {
 	r := g.r
 	until := raft.Monotonic(r.lease.until.Load())
@@ -104,10 +105,10 @@ func (g *Group) LeaseRead() (Index, bool) {
 	return index, true
 }
 
-// Fresh blocks until this replica has applied every entry that was committed d ago or earlier, and
-// returns an index at or above all of them: a view opened afterwards is at most d old. It costs
-// nothing while a lease holds or a read of this replica has begun its round within d, and otherwise
-// what Read costs. d is at least 0; errors as in Read.
+// Fresh blocks until this replica has applied every entry that was committed at least d ago, and
+// returns an index at or above all of them. A subsequent read is therefore at most d stale. Fresh
+// is free while a lease holds, or if a read on this replica started its round within d. Otherwise
+// it costs the same as Read. d must not be negative. The errors are those of Read.
 func (g *Group) Fresh(ctx context.Context, d time.Duration) (Index, error) {
 	index, ok := g.FreshIndex(d)
 	if !ok {
@@ -116,9 +117,9 @@ func (g *Group) Fresh(ctx context.Context, d time.Duration) (Index, error) {
 	return index, g.WaitApplied(ctx, index)
 }
 
-// FreshIndex gives what Fresh waits for, without asking anybody: an index at or above every entry
-// that was committed d ago or earlier, for a read that had arrived when FreshIndex was called. It
-// is false where that takes a round: use Read then. It does not block.
+// FreshIndex returns the index that Fresh would wait for, if it is known without any communication.
+// It is at or above every entry that was committed at least d before the call. If FreshIndex
+// returns false, use Read. It does not block.
 func (g *Group) FreshIndex(d time.Duration) (Index, bool) {
 	if index, ok := g.LeaseRead(); ok {
 		return index, true

@@ -11,18 +11,18 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// RoleState is what a replica is in its group. A message broker that keeps its log in a group takes
-// its own role from it: master where the replica leads, slave elsewhere.
+// RoleState is a replica's role in its group. A message broker can derive its own role from it: the
+// leader is the master, and the other replicas are slaves.
 type RoleState struct {
-	// Seq rises with every change.
+	// Seq increases with every change.
 	Seq    uint64
 	Role   raft.Role
 	Term   raft.Term
 	Leader raft.NodeID
-	// Ready: the replica leads and has applied every entry of earlier leaders. A broker serves from
-	// then on.
+	// Ready is true if the replica is the leader and has applied every entry of earlier leaders. A
+	// broker can start serving then.
 	Ready bool
-	// Err is why the replica has stopped, nil while it works.
+	// Err is why the replica has stopped, or nil.
 	Err error
 }
 
@@ -120,10 +120,9 @@ func (r *roles) await(ctx context.Context, stop <-chan struct{}, after uint64) (
 	}
 }
 
-// WaitReady blocks until this replica leads and is ready, and gives that state. A broker is the
-// master from then on, with Term as its epoch: no other master has the same, and later ones have
-// higher ones. Until then, and again once AwaitRole gives a state that is not Ready, it is a slave.
-// Errors: as those of AwaitRole.
+// WaitReady blocks until this replica is the leader and is ready, and returns that state. A broker
+// is then the master until AwaitRole returns a state that is not Ready. It can use Term as its
+// epoch, which is unique and increases with each new master. The errors are those of AwaitRole.
 func (g *Group) WaitReady(ctx context.Context) (RoleState, error) {
 	s := g.Role()
 	for !s.Ready {
@@ -135,11 +134,13 @@ func (g *Group) WaitReady(ctx context.Context) (RoleState, error) {
 	return s, nil
 }
 
-// AwaitLeader blocks until this replica knows a leader, which may be itself, and the role state's
-// Seq is above after. A caller that this leader then refuses passes the state's Seq to wait for
-// another one. A leader that stays is returned again after a HeartbeatInterval, as it may have
-// recovered. A node that joins a cluster waits here until it is added. Errors: ErrClosed,
-// *FailedError, or, once ctx is done, ErrNotAdmitted or *NotLeaderError together with ctx's.
+// AwaitLeader blocks until this replica knows a leader, possibly itself, and the role state's Seq
+// is greater than after. If that leader refuses a request, pass the state's Seq to wait for another
+// one. An unchanged leader is returned again after a HeartbeatInterval, because it may have
+// recovered. On a joining node, AwaitLeader waits until the node is added.
+//
+// It returns ErrClosed or a *FailedError. Once ctx is done, it returns ctx's error together with
+// ErrNotAdmitted or a *NotLeaderError.
 func (g *Group) AwaitLeader(ctx context.Context, after uint64) (RoleState, error) {
 	askAgain := time.After(g.r.node.opts.HeartbeatInterval)
 	for {

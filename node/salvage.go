@@ -17,15 +17,15 @@ import (
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
-// Salvaged is the state of a group as a directory holds it.
+// Salvaged is the state of a group that Salvage recovered from a directory.
 type Salvaged struct {
-	// Machine is the caller's to close.
+	// Machine holds the state. The caller must close it.
 	Machine statemachine.Machine
-	// Last is the last entry in the state.
+	// Last is the last entry that was applied to Machine.
 	Last EntryID
-	// Complete: Last is the last entry that the directory holds or is known to have held.
+	// Complete is true if Last is the last entry that the directory holds or is known to have held.
 	Complete bool
-	// Faults is everything that is damaged, also where it was not needed.
+	// Faults lists all damage that was found, even in files that were not needed.
 	Faults []error
 
 	// checksum is that of Last, to which the next entry is chained; format is in force after it.
@@ -33,14 +33,14 @@ type Salvaged struct {
 	format   uint32
 }
 
-// Salvage fills a machine from what is left in the directory of a group whose majority is lost (a
-// nil fsys is the operating system's files): from the newest snapshot that can be read, and from
-// all of the log that goes on from there. A restarted node applies only entries known to be
-// committed, which are few without the other nodes. Salvage applies all, so the last ones may never
-// have been committed. It stops at the first damaged entry after the snapshot. It changes nothing
-// in the directory. in is the result of ledger.Inspect for the same directory, and the factory's
-// machines should be in memory. It fails when there is nothing to begin with, and with ctx's error.
-// It blocks on the device.
+// Salvage recovers a group's state from one node's directory after the majority is lost. It loads
+// the latest readable snapshot into a state machine, and applies the log after it, up to the first
+// damaged entry. Unlike a restart, it applies entries that are not known to be committed, so the
+// last ones may never have been committed. It modifies nothing in the directory.
+//
+// in is the result of ledger.Inspect for the same directory. The factory should create in-memory
+// machines. A nil fsys selects the operating system's file system. Salvage fails if there is
+// neither a snapshot nor a log to start from, or if ctx is done.
 func Salvage(ctx context.Context, fsys vfs.FS, dir string, in *ledger.Inspection, factory statemachine.Factory) (*Salvaged, error) {
 	fsys = cmp.Or(fsys, fs.OS)
 	s := &Salvaged{}

@@ -9,21 +9,20 @@ import (
 type ChangeKind uint8
 
 const (
-	// AddLearner adds a member without a vote. With MemberChange.Promote it gets its vote once it has
-	// caught up.
+	// AddLearner adds a non-voting member. With MemberChange.Promote, it becomes a voter once it
+	// has caught up.
 	AddLearner ChangeKind = 1
-	// AddVoter adds a member with a vote, or gives one to a learner, without waiting until it has
-	// caught up. A group whose new voter has far to go may be unable to commit until then: prefer
-	// AddLearner with Promote.
+	// AddVoter adds a voter, or promotes a learner, without waiting until it has caught up. The
+	// group may be unable to commit until it has, so prefer AddLearner with Promote.
 	AddVoter ChangeKind = 2
 	// RemoveMember removes a voter or learner from the group.
 	RemoveMember ChangeKind = 3
-	// PromoteMember gives a learner its vote now, caught up or not. The member that it replaces leaves
-	// in the same step.
+	// PromoteMember makes a learner a voter immediately, even if it has not caught up. The member
+	// that it replaces is removed in the same step.
 	PromoteMember ChangeKind = 4
 	// DemoteMember makes a voter a learner.
 	DemoteMember ChangeKind = 5
-	// SetAddress changes where a member is reached.
+	// SetAddress changes a member's peer address.
 	SetAddress ChangeKind = 6
 	// SetPriority changes how much a member is preferred as leader.
 	SetPriority ChangeKind = 7
@@ -44,18 +43,18 @@ func (k ChangeKind) String() string {
 // changes nothing, so it may be repeated.
 type MemberChange struct {
 	Kind ChangeKind
-	// ID is the member in question.
+	// ID is the member to change.
 	ID NodeID
-	// Address is for AddLearner, AddVoter and SetAddress. An addition of a node that is a member
-	// already changes its address when this is not empty, and leaves its priority alone.
+	// Address applies to AddLearner, AddVoter and SetAddress. Adding an existing member changes its
+	// address, unless this is empty, and leaves its priority unchanged.
 	Address string
 	// Priority, at most MaxPriority, is for AddLearner, AddVoter and SetPriority.
 	Priority uint16
-	// Promote is for AddLearner: the leader gives the learner its vote by itself when it has caught
-	// up. A voter stays one.
+	// Promote applies to AddLearner. The leader makes the learner a voter once it has caught up. An
+	// existing voter stays a voter.
 	Promote bool
-	// Replaces is for AddLearner with Promote: the member that leaves when the new one gets its vote,
-	// in the same step; or None. Once it has its vote this is None again.
+	// Replaces applies to AddLearner with Promote. It names a member that is removed in the same
+	// step as the promotion, or is None.
 	Replaces NodeID
 	// Directory is for AddLearner, AddVoter and SetDirectory: see Member.Directory. It can't be
 	// changed once it is set.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// ErrMalformed: the bytes are not a valid encoding. Test with errors.Is.
+// ErrMalformed means that the bytes are not a valid encoding. Test with errors.Is.
 var ErrMalformed = errors.New("raft: malformed encoding")
 
 const (

@@ -52,9 +52,9 @@ func (c *Core) advanceCommit() {
 	}
 }
 
-// SyncedByVoters is the last entry that every voter has made durable, as far as this replica knows;
-// 0 unless it leads. In a joint configuration the voters of both halves count. It is worked out
-// with each call, so it costs nothing for those who don't ask.
+// SyncedByVoters returns the last index that every voter is known to have made durable, or 0 unless
+// this replica is the leader. In a joint configuration, the voters of both halves count. It is
+// computed on each call.
 func (c *Core) SyncedByVoters() Index {
 	if c.role != Leader {
 		return 0

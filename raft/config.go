@@ -59,10 +59,10 @@ type Config struct {
 	// contact and caught up for this long, and the leader has led for this long itself. The delay
 	// doubles each time leadership soon comes back. Default 5 s.
 	PreferenceDelay time.Duration
-	// LeaseDuration, when not 0, allows LeaseRead: followers promise with each heartbeat to vote for
-	// nobody else for this long. At most ElectionTimeout; LeaseDuration minus ClockDrift must be more
-	// than HeartbeatInterval. It must be the same on every node of the group. It may be lowered or
-	// turned off on a node only if the node is down for the old LeaseDuration meanwhile.
+	// LeaseDuration, when not 0, allows LeaseRead: followers promise with each heartbeat to vote
+	// for no other node for this long. At most ElectionTimeout; LeaseDuration minus ClockDrift must
+	// be more than HeartbeatInterval. It must be the same on every node of the group. It may be
+	// lowered or turned off on a node only if the node is down for the old LeaseDuration meanwhile.
 	LeaseDuration time.Duration
 	// ClockDrift is by how much the monotonic clocks of two nodes may come apart during one
 	// LeaseDuration. Default a tenth of it.
@@ -96,7 +96,7 @@ func orDefault[T comparable](v *T, def T) {
 	}
 }
 
-// Validate reports every fault at once. Zero values are no faults, but for ID.
+// Validate reports all problems at once. Zero values are valid, except for ID.
 func (c Config) Validate() error {
 	var errs []error
 	if err := c.ID.Validate(); err != nil {

@@ -57,7 +57,7 @@ type Configuration struct {
 	Members []Member
 }
 
-// Validate reports every reason why the configuration can't be put into force: members unsorted or
+// Validate reports every reason why the configuration cannot be activated: members unsorted or
 // repeated, a bad id or address or priority, no voter in a half, WasVoter outside a joint
 // configuration, a flag that doesn't fit the member's votes.
 func (c Configuration) Validate() error {
@@ -115,7 +115,7 @@ func (c Configuration) memberErrors() []error {
 	return errs
 }
 
-// Validate says whether the id is 1 to MaxNodeIDBytes bytes of UTF-8.
+// Validate reports whether the id is 1 to MaxNodeIDBytes bytes of UTF-8.
 func (id NodeID) Validate() error {
 	if len(id) < 1 || len(id) > MaxNodeIDBytes || !utf8.ValidString(string(id)) {
 		return fmt.Errorf("raft: node id %q has %d bytes; expected 1 to %d bytes of UTF-8", string(id), len(id), MaxNodeIDBytes)
@@ -168,7 +168,7 @@ func (c Configuration) list(want func(Member) bool) []NodeID {
 
 func (m Member) votes() bool { return m.Voter || m.WasVoter }
 
-// IsVoter says whether a node votes in either half.
+// IsVoter reports whether a node votes in either half.
 func (c Configuration) IsVoter(id NodeID) bool {
 	m, ok := c.Member(id)
 	return ok && m.votes()
@@ -184,7 +184,7 @@ func (c Configuration) Clone() Configuration {
 	return Configuration{Joint: c.Joint, Members: slices.Clone(c.Members)}
 }
 
-// String gives voters, then, in a joint configuration, the outgoing ones, then learners: "(n1 n2
+// String returns voters, then, in a joint configuration, the outgoing ones, then learners: "(n1 n2
 // n3)&&(n1 n2) learners=(n4)".
 func (c Configuration) String() string {
 	var b strings.Builder

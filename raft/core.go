@@ -120,9 +120,8 @@ type Core struct {
 	lastHandedOut Index
 }
 
-// New makes a core that continues from a durable state. It fails when cfg is invalid, or when the
-// state contradicts itself and so must not be used. The core goes on using what at.Configurations
-// refers to: nobody may change it.
+// New returns a core that continues from a durable state. It fails if cfg is invalid or the state
+// is inconsistent. The core retains at.Configurations, which must not be modified.
 func New(cfg Config, at Restart) (*Core, error) {
 	if err := errors.Join(cfg.Validate(), at.validate()); err != nil {
 		return nil, err
@@ -199,7 +198,7 @@ func (at *Restart) validateTables() (errs []error) {
 
 // Step takes a message from a peer. entries describes the entries (Prev, Last] of a MsgAppend and
 // is nil for any other message. The core copies entries, but not their bodies. A message that a
-// correct peer would not send is ignored and gives a *ProtocolError, or an error that wraps
+// correct peer would not send is ignored and returns a *ProtocolError, or an error that wraps
 // ErrMalformed for a configuration that can't be decoded; whatever the message, Step does not
 // panic. Step takes the time of the latest Tick for the present one.
 func (c *Core) Step(m Message, entries []Entry) error {

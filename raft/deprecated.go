@@ -1,6 +1,6 @@
 package raft
 
-// Names of the first release, which go on working.
+// Deprecated names.
 const (
 	// MsgImage is MsgSnapshot.
 	//

@@ -8,8 +8,8 @@ package raft
 // Output.Commit). It may be lost if the entry is truncated.
 //
 // seen, unless nil, makes the change conditional, as a compare-and-swap: it fails with a
-// *ConfigurationChangedError unless the configuration that was in force at the entry seen still is.
-// So a request that names the ConfigurationEntry.ID last seen can't take effect twice.
+// *ConfigurationChangedError unless the configuration that was active at the entry seen is still
+// active. So a request that names the ConfigurationEntry.ID last seen can't take effect twice.
 //
 // It fails, having done nothing, with a *NotLeaderError, ErrConfigurationPending, a
 // *ConfigurationChangedError, a *ChangeError, ErrNoVoterLeft, ErrUnchanged when the changes change
@@ -49,7 +49,7 @@ func (c *Core) nextConfiguration(changes []MemberChange, seen *EntryID) (Configu
 	return next, next.Validate() // with the leaving members it may be too large
 }
 
-// MayReconfigure returns nil if a configuration may be appended now. The one in force must be
+// MayReconfigure returns nil if a configuration may be appended now. The active one must be
 // committed and not joint, and an entry of the leader's own term must be committed (raft-dev, 10
 // July 2015). Otherwise it returns a *NotLeaderError or ErrConfigurationPending. A nil also means
 // that the members in Configuration are final: no other configuration is pending.

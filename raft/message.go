@@ -54,7 +54,7 @@ const (
 	LastMessageType = MsgRemoved
 )
 
-// String gives the type's name as scripts print it.
+// String returns the type's name as scripts print it.
 func (t MessageType) String() string {
 	names := [...]string{"", "PreVote", "PreVoteResp", "Vote", "VoteResp", "Append", "AppendResp", "Heartbeat", "HeartbeatResp",
 		"Snapshot", "Transfer", "ReadIndex", "ReadIndexResp", "Wake", "Removed"}
@@ -96,15 +96,15 @@ type Message struct {
 	// SentAt is the leader's clock when it sent the heartbeat, echoed by the answer. It means nothing
 	// to anyone else.
 	SentAt Monotonic
-	// Lease, in a MsgHeartbeat, asks the receiver to vote for nobody else for that long. In the answer
-	// it is the receiver's promise to do so.
+	// Lease, in a MsgHeartbeat, asks the receiver to vote for no other node for that long. In the
+	// answer it is the receiver's promise to do so.
 	Lease time.Duration
 	// Read identifies a follower's request for a round (MsgReadIndex, MsgReadIndexResp).
 	Read ReadID
 	// Quiet, in a MsgHeartbeat, says that no more will follow until something happens; in its answer,
 	// that none is expected.
 	Quiet bool
-	// Reject says no.
+	// Reject marks a negative response.
 	Reject bool
 	// Force, in MsgVote, says that the leader itself asked for this election (transfer). The receiver
 	// then votes despite its contact with the leader, and despite a promise (Lease) of that Round or

@@ -15,7 +15,7 @@ type Output struct {
 	// SendSynced may leave only after this output and all before it are durable: vote requests, every
 	// vote and append response.
 	SendSynced []Message
-	// Commit is the commit index. It never goes back.
+	// Commit is the commit index. It never decreases.
 	Commit Index
 	// Reads may be served once their index is applied. ReadsFailed will not be: leadership was lost.
 	Reads       []Read
@@ -34,9 +34,9 @@ type Output struct {
 	Quiet bool
 	// Removed: a committed configuration leaves this node out, and no leader has made contact since.
 	Removed bool
-	// Configuration is the one in force, with the entry that carries it, or, where that is not in the
-	// log any more, with an entry at or below the base. ConfigurationChanged says that it is not that
-	// of the previous output. It is read-only.
+	// Configuration is the active one, with the entry that carries it, or, where that is not in the
+	// log any more, with an entry at or below the base. ConfigurationChanged says that it is not
+	// that of the previous output. It is read-only.
 	Configuration        ConfigurationEntry
 	ConfigurationChanged bool
 }

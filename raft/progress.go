@@ -15,7 +15,7 @@ const (
 	Snapshot
 )
 
-// String gives the state's name in lower case.
+// String returns the state's name in lower case.
 func (s ProgressState) String() string {
 	switch s {
 	case Replicate:

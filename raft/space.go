@@ -24,9 +24,9 @@ func (c *Core) DiskFull(full bool) {
 	c.Wake() // the leader learns of it from an answer to a heartbeat, and a quiet one sends none
 }
 
-// LeaderBase is the last entry that a leader is known to have removed from its log; 0 when none is
-// known. Leaders tell it to replicas without space, as those can't append the trim entry that would
-// make some. It may be above this replica's commit index, and above its last entry.
+// LeaderBase returns the last entry that a leader is known to have removed from its log; 0 when
+// none is known. Leaders tell it to replicas without space, as those can't append the trim entry
+// that would make some. It may be above this replica's commit index, and above its last entry.
 func (c *Core) LeaderBase() Index { return c.leaderBase }
 
 // quorumHasSpace reports whether a quorum is in contact and has space for entries. Without one the

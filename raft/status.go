@@ -53,7 +53,8 @@ type PeerStatus struct {
 	Full bool
 }
 
-// Configuration is the one in force, with the entry that carries it. Nobody changes its members.
+// Configuration returns the active configuration and the entry that contains it. The caller must
+// not modify its members.
 func (c *Core) Configuration() ConfigurationEntry { return *c.inForce() }
 
 // Status describes the core.

@@ -39,7 +39,7 @@ func (c *Core) truncateSyncPoints(from Index) {
 	}
 }
 
-// Applied says that the state machine has applied entries up to i. It never goes back, and never
+// Applied says that the state machine has applied entries up to i. It never decreases, and never
 // passes the commit index; otherwise it panics.
 func (c *Core) Applied(i Index) {
 	c.assert(i >= c.applied, "law 6: applied never goes back")

@@ -27,14 +27,14 @@ const None NodeID = ""
 // GroupID names a group within its cluster; 0 is not a group.
 type GroupID uint64
 
-// Monotonic is a reading of a clock that never goes back, in nanoseconds from an arbitrary origin.
+// Monotonic is a reading of a clock that never decreases, in nanoseconds from an arbitrary origin.
 // It has nothing to do with the time of day and means nothing on another node or after a restart.
 type Monotonic int64
 
-// Add is the reading d later.
+// Add returns the reading d later.
 func (t Monotonic) Add(d time.Duration) Monotonic { return t + Monotonic(d) }
 
-// Sub is the time from u to t.
+// Sub returns the time from u to t.
 func (t Monotonic) Sub(u Monotonic) time.Duration { return time.Duration(t - u) }
 
 // EntryID names an entry. Two entries with the same id in one group are the same entry (log
@@ -44,7 +44,7 @@ type EntryID struct {
 	Term  Term
 }
 
-// String gives index(tTerm), as scripts and errors print it.
+// String returns index(tTerm), as scripts and errors print it.
 func (id EntryID) String() string { return fmt.Sprintf("%d(t%d)", id.Index, id.Term) }
 
 // Less orders ids as the election restriction does: by term, then by index (Raft thesis §3.6.1).
@@ -84,8 +84,8 @@ type Entry struct {
 	Body []byte
 }
 
-// RecordSize is the number of bytes a record with a body of bodyLen bytes takes in the log: header,
-// body and padding to 8.
+// RecordSize returns the number of bytes a record with a body of bodyLen bytes takes in the log:
+// header, body and padding to 8.
 func RecordSize(bodyLen int) uint32 { return uint32(RecordHeaderSize+bodyLen+7) &^ 7 }
 
 // HardState is what must be durable before a node votes or acknowledges (Raft thesis §3.8). The
@@ -113,11 +113,11 @@ type Base struct {
 	Position Position
 	// Checksum is that entry's header checksum, which the first record chains to.
 	Checksum uint32
-	// Format is the encoding in force after ID.
+	// Format is the active encoding after ID.
 	Format uint32
 	// LogTime is that entry's time, in nanoseconds since the Unix epoch by the leader's clock.
 	LogTime int64
-	// Configuration is the one in force after ID.
+	// Configuration is the active one after ID.
 	Configuration Configuration
 }
 
@@ -159,11 +159,11 @@ const (
 	Candidate
 	// Leader orders the entries of its term.
 	Leader
-	// Learner is a follower that has no vote in the configuration in force.
+	// Learner is a follower that has no vote in the active configuration.
 	Learner
 )
 
-// String gives the role's name in lower case.
+// String returns the role's name in lower case.
 func (r Role) String() string {
 	switch r {
 	case Follower:

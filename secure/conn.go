@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// Conn is a connection with TLS, or, where Options.AcceptPlain lets it be, without.
+// Conn is a TLS connection, or a plaintext one if Options.AcceptPlain allows that.
 type Conn struct {
 	raw *rawConn
 	// accept finds out whether an accepted connection has TLS, when it is first used; nil on one that
@@ -81,10 +81,10 @@ func (c *Conn) inner() (net.Conn, error) {
 	return c.raw, c.err
 }
 
-// HandshakeError says that the two sides of a connection did not accept each other.
+// HandshakeError reports that one side of a connection rejected the TLS handshake.
 type HandshakeError struct{ Err error }
 
-// Error gives the reason.
+// Error returns the reason.
 func (e *HandshakeError) Error() string {
 	if e.Plain() {
 		return "TLS: the other side speaks without it"
@@ -99,16 +99,16 @@ func (e *HandshakeError) Error() string {
 // remoteError is the net.OpError.Op with which package tls gives what the other side found wrong.
 const remoteError = "remote error"
 
-// Plain reports whether the other side speaks without TLS.
+// Plain reports whether the other side does not use TLS.
 func (e *HandshakeError) Plain() bool {
 	var noTLS tls.RecordHeaderError
 	return errors.As(e.Err, &noTLS)
 }
 
-// Unwrap gives the reason.
+// Unwrap returns the reason.
 func (e *HandshakeError) Unwrap() error { return e.Err }
 
-// Read implements net.Conn. It fails with a *HandshakeError when the sides don't accept each other.
+// Read implements net.Conn. It returns a *HandshakeError if the handshake is rejected.
 func (c *Conn) Read(b []byte) (int, error) {
 	inner, err := c.inner()
 	if err != nil {
@@ -148,7 +148,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return inner.Write(b)
 }
 
-// Close implements net.Conn. It ends a handshake that is under way.
+// Close implements net.Conn. It aborts a handshake in progress.
 func (c *Conn) Close() error {
 	c.raw.closing.Store(true)
 	if secured := c.secured.Load(); secured != nil {
@@ -175,11 +175,11 @@ func (c *Conn) SetReadDeadline(t time.Time) error { return c.raw.Conn.SetReadDea
 // SetWriteDeadline implements net.Conn.
 func (c *Conn) SetWriteDeadline(t time.Time) error { return c.raw.SetWriteDeadline(t) }
 
-// NetConn is the connection below.
+// NetConn returns the underlying connection.
 func (c *Conn) NetConn() net.Conn { return c.raw.Conn }
 
-// State tells what TLS knows of the connection and of the other side; nil without TLS. Something
-// must have been read.
+// State returns the TLS connection state, or nil for a plaintext connection. Call it only after the
+// first successful Read.
 func (c *Conn) State() *tls.ConnectionState {
 	if secured := c.secured.Load(); secured != nil {
 		state := secured.ConnectionState()
@@ -200,24 +200,26 @@ func (c *Conn) peer() *x509.Certificate {
 // plain reports whether the connection has no TLS.
 func (c *Conn) plain() bool { return c.secured.Load() == nil }
 
-// Port says what a listener is for.
+// Port selects how a listener authenticates its callers.
 type Port uint8
 
 const (
-	// ForPeers: callers show a node's certificate.
+	// ForPeers requires a node's certificate.
 	ForPeers Port = iota
-	// ForClients: callers show a certificate, unless Options.OpenToClients is set.
+	// ForClients requires a certificate, unless Options.OpenToClients is set.
 	ForClients
-	// ForAnybody: callers need none.
+	// ForAnybody requires no certificate.
 	ForAnybody
-	// ForHTTP2 is ForClients, where callers speak HTTP/2 or HTTP/1.
+	// ForHTTP2 is like ForClients, and negotiates HTTP/2 or HTTP/1.
 	ForHTTP2
-	// ForAnybodyKnown: callers need none, and may show one, as a client does.
+	// ForAnybodyKnown requires no certificate, but verifies a client certificate if one is
+	// presented.
 	ForAnybodyKnown
 )
 
-// Listener has the connections of a listener use TLS. refused, if not nil, is called for each whose
-// sides don't accept each other; it must not block. A nil Identity leaves them as they are.
+// Listener wraps a listener so that its connections use TLS. If refused is not nil, it is called
+// for each rejected handshake and must not block. A nil Identity leaves the connections
+// unencrypted.
 func (i *Identity) Listener(l net.Listener, p Port, refused func()) net.Listener {
 	if i == nil {
 		return l
@@ -278,7 +280,7 @@ func (i *Identity) accept(c *Conn, p Port) error {
 	return nil
 }
 
-// Dial connects to a node as a client does: the node's certificate has to be for the host of the
+// Dial connects to a node as a client. The node's certificate must be valid for the host in the
 // address.
 func (i *Identity) Dial(ctx context.Context, address string) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(address)
@@ -290,7 +292,8 @@ func (i *Identity) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return dial(ctx, address, c)
 }
 
-// ClientConfig is what a client of another protocol needs, as things are now.
+// ClientConfig returns a TLS configuration with the current certificates, for clients of other
+// protocols.
 func (i *Identity) ClientConfig() *tls.Config { return detach(i.current().config()) }
 
 // verifyNode refuses a certificate that is not good for a server, as a client's is not. For which
@@ -307,8 +310,8 @@ func (m *material) verifyNode(s tls.ConnectionState) error {
 	return err
 }
 
-// DialPeer connects to another node. Its certificate may be for any host, as the node is known by
-// its id: see CheckNode.
+// DialPeer connects to another node. It does not verify the host name, because nodes are identified
+// by their IDs; see CheckNode.
 func (i *Identity) DialPeer(ctx context.Context, address string) (net.Conn, error) {
 	m := i.current()
 	c := m.config()

@@ -17,8 +17,8 @@ func (m *material) findIssuer() {
 	}
 }
 
-// Expires is when others stop to accept the certificate: as it ends itself, or one between it and
-// its authority, or that of the authority. Zero without a certificate.
+// Expires returns the earliest expiry time of the certificate, its intermediates and its
+// certificate authority. It returns the zero time if there is no certificate.
 func (i *Identity) Expires() time.Time {
 	m := i.current()
 	if m.issuer != nil && m.issuer.NotAfter.Before(m.expires) {
@@ -27,9 +27,9 @@ func (i *Identity) Expires() time.Time {
 	return m.expires
 }
 
-// Ending says which certificates have to be replaced, as they end within a time: the own one, and
-// those of the authorities. Others that have ended already are left out, as nobody may need them
-// any more.
+// Ending describes the certificates that expire within the given time and must be replaced: this
+// identity's own and those of its authorities. Other certificates that have already expired are
+// omitted, because they may no longer be needed.
 func (i *Identity) Ending(within time.Duration) (warnings []string) {
 	m := i.current()
 	now := time.Now()

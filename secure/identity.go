@@ -12,32 +12,33 @@ import (
 	"time"
 )
 
-// Options name the files of an identity, in PEM, and say who is accepted.
+// Options name the PEM files of an identity, and select which callers it accepts.
 type Options struct {
-	// Cert is the certificate, followed by those between it and its authority; Key is its key. A
-	// client may leave out both where nodes ask for none.
+	// Cert holds the certificate, followed by its intermediates, and Key holds its private key. A
+	// client can omit both if the nodes do not require client certificates.
 	Cert, Key string
-	// CA has the authorities whose nodes and clients are accepted. A client may leave it out: then the
-	// system's authorities are.
+	// CA holds the certificate authorities that are trusted for nodes and clients. A client can
+	// omit it to use the system's authorities.
 	CA string
-	// Config takes the place of the three files, for certificates that come from elsewhere. A node
-	// needs RootCAs, and either Certificates or both GetCertificate and GetClientCertificate.
-	// ClientCAs are for clients alone; default RootCAs. The expiry is known of the first of
-	// Certificates only.
+	// Config replaces the three files, for certificates from another source. A node needs RootCAs,
+	// and either Certificates or both GetCertificate and GetClientCertificate. ClientCAs applies
+	// only to clients and defaults to RootCAs. Expiry is tracked only for the first of
+	// Certificates.
 	//
-	// Load copies it. Connections use TLS 1.3 without session tickets, and each port sets ClientAuth
-	// and NextProtos. InsecureSkipVerify and GetConfigForClient are refused. Callbacks that verify get
-	// no verified chains on connections to peers.
+	// Load copies it. Connections use TLS 1.3 without session tickets, and each port sets
+	// ClientAuth and NextProtos. InsecureSkipVerify and GetConfigForClient are refused. On
+	// connections to peers, verification callbacks receive no verified chains.
 	Config *tls.Config `json:"-"`
-	// AcceptPlain: connections without TLS are taken, too, and a peer that knows no TLS is connected
-	// to without it. It is for the change of a running cluster to TLS.
+	// AcceptPlain also accepts plaintext connections, and connects without TLS to peers that do not
+	// support it. Use it while you enable TLS on a running cluster.
 	AcceptPlain bool
-	// OpenToClients: clients need no certificate. One that they show is checked, and names them.
+	// OpenToClients makes client certificates optional. A certificate that is presented is still
+	// verified, and identifies the client.
 	OpenToClients bool
 }
 
-// Identity is who this process is, and whom it accepts. All methods may be called from any
-// goroutine.
+// Identity holds this process's certificate and the authorities that it trusts. It is safe for
+// concurrent use.
 type Identity struct {
 	opts Options
 
@@ -77,8 +78,8 @@ const lookInterval = time.Second
 // lookPatience is how long a connection waits for that.
 const lookPatience = 100 * time.Millisecond
 
-// Load reads the files. It fails when one is missing or damaged, when the key is another's, or when
-// the certificate has expired.
+// Load reads the files. It fails if one is missing or invalid, if the key does not match the
+// certificate, or if the certificate has expired.
 func Load(o Options) (*Identity, error) {
 	i := &Identity{opts: o, versions: o.versions(), lookedAt: time.Now()}
 	m, err := o.read()
@@ -207,8 +208,8 @@ func (i *Identity) look(done chan struct{}) {
 	}
 }
 
-// Failure is why the files can't be read again after a change; nil if they can. The identity goes
-// on with what they held before.
+// Failure returns the error from reloading the files after a change, or nil. After such an error,
+// the identity keeps using the previous certificates.
 func (i *Identity) Failure() error {
 	i.current()
 	i.mu.Lock()
@@ -216,15 +217,15 @@ func (i *Identity) Failure() error {
 	return i.failure
 }
 
-// TakesPlain reports whether ports take connections without TLS. Those without an Identity do, so
-// it may be nil.
+// TakesPlain reports whether ports accept plaintext connections. It returns true for a nil
+// Identity.
 func (i *Identity) TakesPlain() bool { return i == nil || i.opts.AcceptPlain }
 
 // OpenToClients reports whether Options.OpenToClients is set. The Identity may be nil.
 func (i *Identity) OpenToClients() bool { return i != nil && i.opts.OpenToClients }
 
-// Name is the common name of the certificate, by which others know this process; empty without one.
-// A nil Identity has none.
+// Name returns the common name of the certificate. It is empty if there is no certificate or the
+// Identity is nil.
 func (i *Identity) Name() string {
 	if i == nil {
 		return ""

@@ -15,17 +15,17 @@ import (
 	"time"
 )
 
-// Authority makes the certificates of a cluster, for those who have no authority of their own.
+// Authority is a minimal certificate authority for a cluster. Use it if you have no CA of your own.
 type Authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// Pair is a certificate and its key, in PEM.
+// Pair is a PEM-encoded certificate and its private key.
 type Pair struct{ Cert, Key []byte }
 
-// NewAuthority makes an authority for a cluster, and gives what OpenAuthority takes. Whoever has
-// its key can be any node and any client.
+// NewAuthority creates a certificate authority for a cluster, and returns the Pair to pass to
+// OpenAuthority. Keep its key secret: it allows impersonating any node or client.
 func NewAuthority(cluster string, validFor time.Duration) (*Authority, Pair, error) {
 	subject := pkix.Name{CommonName: "authority of " + cluster, Organization: []string{cluster}}
 	c := &x509.Certificate{Subject: subject, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign}
@@ -38,7 +38,7 @@ func NewAuthority(cluster string, validFor time.Duration) (*Authority, Pair, err
 	return a, p, err
 }
 
-// OpenAuthority takes an authority that NewAuthority has made.
+// OpenAuthority loads an authority that NewAuthority created.
 func OpenAuthority(p Pair) (*Authority, error) {
 	pair, err := tls.X509KeyPair(p.Cert, p.Key)
 	if err != nil {
@@ -51,13 +51,14 @@ func OpenAuthority(p Pair) (*Authority, error) {
 	return &Authority{cert: pair.Leaf, key: key}, nil
 }
 
-// Node makes the certificate of a node. hosts are the names and IP addresses by which clients reach
-// it.
+// Node issues a node certificate. hosts are the DNS names and IP addresses that clients use to
+// reach the node.
 func (a *Authority) Node(id string, hosts []string, validFor time.Duration) (Pair, error) {
 	return a.sign(a.nodeLeaf(id, hosts), validFor)
 }
 
-// JoiningNode is Node for a node that may join the cluster by itself, whatever the members' settings.
+// JoiningNode is like Node, but the certificate also allows the node to join the cluster by itself,
+// regardless of the members' settings.
 func (a *Authority) JoiningNode(id string, hosts []string, validFor time.Duration) (Pair, error) {
 	c := a.nodeLeaf(id, hosts)
 	c.Subject.OrganizationalUnit = []string{joinUnit}
@@ -77,7 +78,7 @@ func (a *Authority) nodeLeaf(id string, hosts []string) *x509.Certificate {
 	return c
 }
 
-// Client makes the certificate of a client.
+// Client issues a client certificate.
 func (a *Authority) Client(name string, validFor time.Duration) (Pair, error) {
 	return a.sign(a.leaf(name), validFor)
 }

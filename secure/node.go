@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// CheckFiles returns an error if a node can't use the identity: it needs a certificate, and the
-// authorities of its cluster. The system's would let in whoever has a certificate for a web site. A
-// nil Identity is fine.
+// CheckFiles returns an error if the identity is not usable for a node. A node needs a certificate
+// and its cluster's own authorities, because the system's authorities would admit anyone with a web
+// site certificate. A nil Identity is valid.
 func (i *Identity) CheckFiles() error {
 	if i != nil && i.opts.Config != nil {
 		return checkNodeConfig(i.current().given)
@@ -21,9 +21,10 @@ func (i *Identity) CheckFiles() error {
 	return nil
 }
 
-// CheckNode says whether the other side of a connection may be a node of a cluster. Its certificate
-// has to have the node's id as its common name, or as a DNS name or the first part of one
-// ("n1.ledgerkv.svc"). Where the certificate names organizations, the cluster has to be among them.
+// CheckNode verifies that the other side of a connection is the given node of a cluster. Its
+// certificate must have the node's ID as its common name, as a DNS name, or as the first label of
+// one ("n1.ledgerkv.svc"). If the certificate lists organizations, they must include the cluster's
+// name.
 func (i *Identity) CheckNode(conn net.Conn, node, cluster string) error {
 	c, ok := conn.(*Conn)
 	if !ok {
@@ -49,9 +50,9 @@ func (i *Identity) CheckNode(conn net.Conn, node, cluster string) error {
 // joinUnit is the organizational unit in the certificate of a node that may join by itself.
 const joinUnit = "ledgerkv-join"
 
-// MayJoin reports whether the other side of a connection has shown a certificate that permits it to
-// join a cluster by itself: one with the organizational unit "ledgerkv-join". Something must have
-// been read.
+// MayJoin reports whether the other side of a connection presented a certificate that allows it to
+// join a cluster by itself: one with the organizational unit "ledgerkv-join". Call it only after
+// the first successful Read.
 func MayJoin(conn net.Conn) bool {
 	c, ok := conn.(*Conn)
 	if !ok {
@@ -72,9 +73,9 @@ func nodeNames(c *x509.Certificate) []string {
 	return slices.Compact(names)
 }
 
-// NameOf gives the name in the certificate that the other side of a connection has shown, empty if
-// it has shown none, and whether that is a node's: one that is good for a server. Something must
-// have been read.
+// NameOf returns the name in the certificate that the other side of a connection presented, or ""
+// if there is none. It also reports whether that is a node's certificate, which is one that is
+// valid for a server. Call it only after the first successful Read.
 func NameOf(conn net.Conn) (name string, node bool) {
 	secured, ok := conn.(*Conn)
 	if !ok {

@@ -1,29 +1,30 @@
-// Package snapshot keeps snapshots of a machine's state on disk and moves them between nodes.
+// Package snapshot stores snapshots of a state machine on disk and transfers them between nodes.
+// Package node uses it; most programs do not need it directly.
 //
-// A snapshot is the state of a group's machine at one entry, cut into numbered chunks: an
-// engine-neutral stream (statemachine.Image). Meta says which snapshot it is; Meta.Digest says which
-// bytes. Replicas may write different bytes for the same entry, so files and transfers are keyed by
-// the digest. A transfer begun from one sender continues from another only if the digests are equal.
+// A snapshot is a group's state as of one entry, as a stream of numbered chunks
+// (statemachine.Image). [Meta] identifies a snapshot, and Meta.Digest its contents. Replicas may
+// write different bytes for the same entry, so files and transfers are keyed by the digest. A
+// transfer can resume from another sender only if the digests are equal.
 //
-// On disk (docs/format.md, "Image file"):
-//   - Store is a directory of snapshots of one group. It is opened with the group's Identity; View
-//     is for who only reads.
-//   - Writer makes a snapshot here; Receiver takes one in, chunk by chunk, and goes on where it was
+// On disk (docs/format.md, "Snapshot file"):
+//
+//   - [Store] is a directory with the snapshots of one group. [View] opens one read-only.
+//   - [Writer] creates a snapshot. [Receiver] stores one from a peer, chunk by chunk, and resumes
 //     after a restart.
-//   - Reader reads one, checking every byte, and keeps it from being removed.
+//   - [Reader] reads and verifies a snapshot, and prevents its removal meanwhile.
 //
-// Between nodes (docs/format.md, "Image transfer"):
-//   - Offers is the sending side of a node, for all its groups and peers: caps, bandwidth,
-//     time-outs.
-//   - Fetches is the receiving side. It pulls: the receiver asks for what it lacks.
+// Between nodes (docs/format.md, "Snapshot transfer"):
 //
-// Both sides are state machines that are fed frames and the time and hand out frames: they have no
-// goroutine, clock or socket, so that a simulator runs what a node runs. They do read and write
-// files, in the call that needs it.
+//   - [Offers] is a node's sending side, for all groups and peers. It enforces limits, bandwidth
+//     and timeouts.
+//   - [Fetches] is the receiving side, which requests the chunks that it lacks.
 //
-// A bad snapshot is never a reason to remove anything. It is named in Store.Problems, passed over
-// in favour of an older one, and fetched again by whoever needs it.
+// Both sides take frames and the current time as input, and return frames. They have no goroutine,
+// clock or socket, so the simulator runs the same code as a node. They do read and write files
+// synchronously.
 //
-// Threading: Store is safe for concurrent use; Writer, Reader, Receiver, Offers and Fetches belong
-// to one goroutine at a time each. Everything that takes or returns a []byte says who owns it.
+// A damaged snapshot never causes anything to be removed. Store.Problems reports it, an older
+// snapshot is used instead, and it is fetched again if needed.
+//
+// Store is safe for concurrent use. Writer, Reader, Receiver, Offers and Fetches are not.
 package snapshot

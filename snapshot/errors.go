@@ -9,31 +9,31 @@ import (
 )
 
 var (
-	// ErrNoSpace: the device is full, or something else is lacking for now, open files say. What was
-	// being written is given up (Writer) or kept for later (Receiver); nothing else is lost, and no
-	// snapshot is taken for bad. Test with errors.Is.
+	// ErrNoSpace means that the disk is full, or that another resource such as file descriptors is
+	// exhausted. A Writer abandons its snapshot, and a Receiver keeps its chunks for later. Nothing
+	// else is lost, and no snapshot is marked as damaged.
 	ErrNoSpace = fs.ErrNoSpace
-	// ErrNotFound: the store has no such snapshot, or only a bad one.
+	// ErrNotFound means that the store has no such snapshot, or only a damaged one.
 	ErrNotFound = errors.New("snapshot: not found")
-	// ErrIdentity: a snapshot belongs to another cluster, group or incarnation.
+	// ErrIdentity means that a snapshot belongs to another cluster, group or incarnation.
 	ErrIdentity = errors.New("snapshot: it belongs to another group")
-	// ErrOrder: a chunk was put out of turn.
+	// ErrOrder means that a chunk was put out of order.
 	ErrOrder = errors.New("snapshot: chunk out of order")
-	// ErrChecksum: a chunk's data does not fit its CRC. It was damaged on its way; ask for it again.
+	// ErrChecksum means that a chunk was damaged in transit. Request it again.
 	ErrChecksum = errors.New("snapshot: chunk damaged on its way")
-	// ErrBusy: the snapshot is being received already, or as many transfers are under way as are
-	// allowed.
+	// ErrBusy means that the snapshot is already being received, or that the limit on transfers has
+	// been reached.
 	ErrBusy = errors.New("snapshot: too many transfers under way, try again later")
-	// ErrClosed: the writer, reader or receiver was committed, closed or aborted before.
+	// ErrClosed means that the writer, reader or receiver was already committed, closed or aborted.
 	ErrClosed = os.ErrClosed
-	// ErrFrame: a frame of the transfer protocol can't be understood. The sender is faulty or hostile.
+	// ErrFrame means that a frame of the transfer protocol is malformed.
 	ErrFrame = errors.New("snapshot: malformed frame")
 )
 
-// CorruptionError says that a snapshot file is not what was written, and where.
+// CorruptionError reports damage in a snapshot file.
 type CorruptionError struct {
 	Path string
-	// Offset is where in the file the bad part begins, in bytes.
+	// Offset is the file offset at which the damage begins.
 	Offset int64
 	// Err says what was expected and what was found.
 	Err error
@@ -45,7 +45,7 @@ func (e *CorruptionError) Error() string {
 		e.Path, e.Offset, e.Err)
 }
 
-// Unwrap gives what is wrong.
+// Unwrap returns the cause.
 func (e *CorruptionError) Unwrap() error { return e.Err }
 
 func corrupt(path string, offset int64, format string, args ...any) error {

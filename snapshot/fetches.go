@@ -9,17 +9,17 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// FetchesOptions are the settings of taking snapshots in. Zero values mean the defaults.
+// FetchesOptions are the settings for receiving snapshots. Zero values mean the defaults.
 type FetchesOptions struct {
-	// Window is how many chunks are asked for ahead, at most 64. Default 8.
+	// Window is how many chunks are requested in advance, at most 64. Default 8.
 	Window int
-	// MaxTransfers bounds the snapshots that are taken in at once; further offers are answered "busy".
-	// Default 8.
+	// MaxTransfers limits the snapshots that are received concurrently. Further offers get the
+	// response "busy". Default 8.
 	MaxTransfers int
-	// RetryAfter: a sender that says nothing is asked again this often. Default 2 s.
+	// RetryAfter is how often a request to a silent sender is repeated. Default 2 s.
 	RetryAfter time.Duration
-	// QuietTimeout: after this time without a word a transfer is given up; what is here stays. Default
-	// 20 s.
+	// QuietTimeout is how long a sender may be silent before the transfer is abandoned. The
+	// received chunks are kept. Default 20 s.
 	QuietTimeout time.Duration
 }
 
@@ -32,15 +32,15 @@ func (o FetchesOptions) withDefaults() FetchesOptions {
 	return o
 }
 
-// Target is where the snapshots of a group go.
+// Target is the destination of a group's snapshots.
 type Target struct {
 	Identity Identity
-	// Store is nil for a group without a machine: it is reset to a base and takes no snapshot.
+	// Store is nil for a group without a state machine, which receives only a base.
 	Store *Store
 }
 
-// Arrival is a snapshot that is here in full, durable and in the group's Store, or a base: to be
-// handed to the group's core as a MsgImage.
+// Arrival is a snapshot that is complete and durable in the group's Store, or a base. The caller
+// passes it to the group's Raft core as a MsgSnapshot.
 type Arrival struct {
 	Group raft.GroupID
 	From  raft.NodeID
@@ -48,8 +48,8 @@ type Arrival struct {
 	Meta  Meta
 }
 
-// Failure is a transfer that came to nothing on this side. What was received stays, unless Err is a
-// *CorruptionError.
+// Failure is a transfer that failed on the receiving side. The received chunks are kept, unless Err
+// is a *CorruptionError.
 type Failure struct {
 	Group raft.GroupID
 	From  raft.NodeID
@@ -57,18 +57,18 @@ type Failure struct {
 	Err   error
 }
 
-// FetchesOutput is what a Turn wants done. The caller owns everything in it.
+// FetchesOutput is the work that a Turn returns to its caller, which owns all of it.
 type FetchesOutput struct {
-	// Frames are to be sent in this order.
+	// Frames must be sent in this order.
 	Frames  []Frame
 	Arrived []Arrival
 	Failed  []Failure
-	// Wake is when the next Turn is due even if nothing arrives; 0 when none is.
+	// Wake is when the next Turn is due even if nothing arrives, or 0 if none is.
 	Wake raft.Monotonic
 }
 
-// Fetches is the receiving side of snapshot transfers, for all groups of a node. It belongs to one
-// goroutine. Handle writes to the disk.
+// Fetches is the receiving side of snapshot transfers, for all groups of a node. It is not safe for
+// concurrent use.
 type Fetches struct {
 	opts   FetchesOptions
 	lookup func(raft.GroupID) (Target, bool)
@@ -92,8 +92,9 @@ type fetch struct {
 	heard, asked raft.Monotonic
 }
 
-// NewFetches makes the receiving side. lookup tells where the snapshots of a group go, and false
-// for a group that is not hosted; it is called from the goroutine that calls Handle.
+// NewFetches returns a node's receiving side. lookup returns the destination of a group's
+// snapshots, or false if the node does not host the group. It is called on the goroutine that calls
+// Handle.
 func NewFetches(opts FetchesOptions, lookup func(raft.GroupID) (Target, bool)) *Fetches {
 	return &Fetches{opts: opts.withDefaults(), lookup: lookup}
 }
@@ -111,10 +112,9 @@ func (f *Fetches) send(to raft.NodeID, m message) {
 	f.out.Frames = append(f.out.Frames, Frame{To: to, Head: appendFrame(nil, m)})
 }
 
-// Handle takes a frame from a peer: an offer, a chunk, a sent or an abort; body, which is not kept,
-// is a chunk's data. ErrFrame says that the peer does not speak the protocol. Frames of transfers
-// that are not under way are ignored. What follows from the frame comes with the next Turn. It
-// blocks on the disk.
+// Handle processes an offer, chunk, sent or abort frame from a peer. body is a chunk's data, and is
+// not retained. Frames of unknown transfers are ignored, and malformed ones return ErrFrame. The
+// next Turn returns any resulting work. Handle blocks on the disk.
 func (f *Fetches) Handle(now raft.Monotonic, from raft.NodeID, head, body []byte) error {
 	m, err := decodeFrame(head)
 	if err != nil {
@@ -327,7 +327,7 @@ func (f *Fetches) stop(i int, err error) {
 	f.drop(i)
 }
 
-// Stop gives up the transfer of a group, which is about to be closed; what is here stays.
+// Stop abandons the transfer of a group that is about to be closed. The received chunks are kept.
 func (f *Fetches) Stop(group raft.GroupID) {
 	if i, t := f.search(group); t != nil {
 		f.send(t.from, message{kind: frameDone, group: group, transfer: t.transfer, result: outcomeRefused, reason: "the group stops"})
@@ -335,8 +335,8 @@ func (f *Fetches) Stop(group raft.GroupID) {
 	}
 }
 
-// Unreachable gives up the transfers from a peer: the connection broke. What is here stays for the
-// next offer.
+// Unreachable abandons the transfers from a peer whose connection broke. The received chunks are
+// kept for the next offer.
 func (f *Fetches) Unreachable(peer raft.NodeID) {
 	for i := len(f.active) - 1; i >= 0; i-- {
 		if f.active[i].from == peer {
@@ -345,15 +345,16 @@ func (f *Fetches) Unreachable(peer raft.NodeID) {
 	}
 }
 
-// Close gives up everything and closes the files; what is here stays for the next start.
+// Close abandons all transfers and closes their files. The received chunks are kept for the next
+// start.
 func (f *Fetches) Close() {
 	for len(f.active) > 0 {
 		f.drop(len(f.active) - 1)
 	}
 }
 
-// Turn asks senders that say nothing and gives up those that go on so. It looks at a piece of what
-// earlier transfers have left, and blocks on the disk then.
+// Turn repeats the requests to silent senders, and abandons transfers that have timed out. It also
+// verifies a piece of any partial snapshot from an earlier transfer, which blocks on the disk.
 func (f *Fetches) Turn(now raft.Monotonic) FetchesOutput {
 	for i := len(f.active) - 1; i >= 0; i-- {
 		t := f.active[i]

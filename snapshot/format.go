@@ -37,7 +37,7 @@ type Chunk struct {
 	Data []byte
 }
 
-// NewChunk makes a chunk of data, which it keeps.
+// NewChunk returns a chunk that retains data.
 func NewChunk(number uint32, data []byte) Chunk {
 	return Chunk{Number: number, CRC: crcOf(data), Data: data}
 }

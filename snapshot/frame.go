@@ -7,8 +7,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Frame is a message of the transfer protocol (docs/format.md, "Image transfer"). The receiver of a
-// Frame owns its slices.
+// Frame is a message of the transfer protocol (docs/format.md, "Snapshot transfer"). The receiver
+// of a Frame owns its slices.
 type Frame struct {
 	To   raft.NodeID
 	Head []byte

@@ -11,8 +11,8 @@ import (
 
 // Limits of a snapshot, checked before anything is allocated.
 const (
-	// MaxChunkBytes bounds a chunk: statemachine.ImageChunkBytes plus the largest item of the largest
-	// segment in use.
+	// MaxChunkBytes limits a chunk. It allows for statemachine.ImageChunkBytes plus the largest
+	// possible item.
 	MaxChunkBytes = 64 << 20
 	// maxBaseBytes bounds an encoded base, which holds a configuration.
 	maxBaseBytes = 1 << 20
@@ -20,17 +20,17 @@ const (
 	maxChunks = 1 << 30
 )
 
-// Identity says whose state a snapshot holds. Snapshots of one identity with the same base hold the
-// same state, but not necessarily the same bytes.
+// Identity identifies the group whose state a snapshot holds. Snapshots with the same identity and
+// base hold the same state, but not necessarily the same bytes.
 type Identity struct {
 	// Cluster is the first 16 bytes of the SHA-256 of the cluster's name.
 	Cluster [16]byte
 	Group   raft.GroupID
-	// Incarnation tells a group from an earlier one of the same id.
+	// Incarnation distinguishes a group from an earlier one with the same ID.
 	Incarnation uint64
 }
 
-// String gives cluster/group/incarnation in hex.
+// String returns cluster/group/incarnation in hex.
 func (id Identity) String() string {
 	return fmt.Sprintf("%x/%x/%x", id.Cluster[:4], uint64(id.Group), id.Incarnation)
 }
@@ -39,20 +39,20 @@ func (id Identity) String() string {
 // base without a snapshot.
 type Digest [32]byte
 
-// String gives the first eight bytes in hex.
+// String returns the first eight bytes in hex.
 func (d Digest) String() string { return hex.EncodeToString(d[:8]) }
 
-// Meta describes a snapshot. It is a value: nothing in it is changed once it was handed out.
+// Meta describes a snapshot. It is immutable.
 type Meta struct {
 	Identity Identity
-	// Base is the base of a ledger that goes on after this snapshot: Base.ID is the last entry whose
-	// effect is in it.
+	// Base is the base of a log that continues after this snapshot. Base.ID is the last entry that
+	// the snapshot includes.
 	Base raft.Base
 	// Chunks is the number of chunks, numbered from 0.
 	Chunks uint32
-	// Bytes is the length of all chunks together, framing apart.
+	// Bytes is the total length of the chunks, excluding framing.
 	Bytes uint64
-	// Digest names the bytes.
+	// Digest identifies the contents.
 	Digest Digest
 }
 
@@ -62,10 +62,11 @@ func (m Meta) clone() Meta {
 	return m
 }
 
-// BaseOnly describes the reset of a replica without a machine: a base, and no snapshot.
+// BaseOnly returns a Meta with a base and no snapshot, which resets a replica without a state
+// machine.
 func BaseOnly(id Identity, base raft.Base) Meta { return Meta{Identity: id, Base: base} }
 
-// HasImage reports whether there are bytes to go with the base.
+// HasImage reports whether m describes a snapshot, rather than only a base.
 func (m Meta) HasImage() bool { return m.Digest != Digest{} }
 
 // String names the snapshot in errors and logs.

@@ -8,48 +8,49 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Why a transfer failed, beside errors of reading the snapshot. Tested with errors.Is on Sent.Err.
+// The reasons in Sent.Err why a transfer failed, other than errors from reading the snapshot.
 var (
-	// ErrQuiet: nothing was heard from the peer for OffersOptions.QuietTimeout.
+	// ErrQuiet means that the peer was silent for OffersOptions.QuietTimeout.
 	ErrQuiet = errors.New("snapshot: the peer has fallen silent")
-	// ErrRefused: the peer does not want the snapshot.
+	// ErrRefused means that the peer declined the snapshot.
 	ErrRefused = errors.New("snapshot: the peer refused it")
-	// ErrPeerFailed: the peer could not take the snapshot in, for want of space for instance.
+	// ErrPeerFailed means that the peer could not store the snapshot, for example because its disk
+	// is full.
 	ErrPeerFailed = errors.New("snapshot: the peer failed to take it in")
-	// ErrUnreachable: the connection to the peer broke.
+	// ErrUnreachable means that the connection to the peer broke.
 	ErrUnreachable = errors.New("snapshot: the peer is unreachable")
-	// ErrSuperseded: an offer of another term took this one's place.
+	// ErrSuperseded means that an offer from another term replaced this one.
 	ErrSuperseded = errors.New("snapshot: an offer of another term took this one's place")
 )
 
-// ChunkReader gives the chunks of a snapshot in any order. *Reader is one.
+// ChunkReader provides random access to the chunks of a snapshot. *Reader implements it.
 type ChunkReader interface {
-	// Chunk gives one chunk, whose data the caller owns.
+	// Chunk returns one chunk. The caller owns its data.
 	Chunk(number uint32) (Chunk, error)
-	// Close gives back what the reader holds.
+	// Close releases the reader's resources.
 	Close() error
 }
 
 // OffersOptions are the limits of sending snapshots from a node. Zero values mean the defaults.
 type OffersOptions struct {
-	// Boot is a number that no earlier run of this node used; transfers are numbered from it.
+	// Boot is the first transfer number. It must differ from those of earlier runs of this node.
 	Boot uint64
-	// BytesPerSecond bounds what is sent over all peers. 0 is no limit.
+	// BytesPerSecond limits the sending rate over all peers. 0 means no limit.
 	BytesPerSecond uint64
-	// MaxTransfers and MaxPerPeer bound the transfers under way; the others wait their turn. Defaults
+	// MaxTransfers and MaxPerPeer limit the concurrent transfers. Further ones are queued. Defaults
 	// 4 and 1.
 	MaxTransfers int
 	MaxPerPeer   int
-	// MaxTurnBytes is the amount of data after which a Turn ends, one chunk more or less. Default 1
-	// MiB.
+	// MaxTurnBytes is how much data one Turn returns, give or take a chunk. Default 1 MiB.
 	MaxTurnBytes int
-	// RetryAfter: an offer to a peer that says nothing is repeated this often. Default 2 s.
+	// RetryAfter is how often an offer to a silent peer is repeated. Default 2 s.
 	RetryAfter time.Duration
-	// QuietTimeout: a transfer to a peer that says nothing fails after this time. Default 20 s.
+	// QuietTimeout is how long a peer may be silent before the transfer fails. Default 20 s.
 	QuietTimeout time.Duration
-	// Busy says that frames for a peer have not left yet; nil where they leave at once. The peer gets
-	// no more chunks meanwhile, and its silence does not count: an offer that is repeated behind them
-	// would have it ask for all of them again. Turn is to be called when they have left.
+	// Busy reports whether frames for a peer are still queued. Leave it nil if frames are sent
+	// immediately. A busy peer gets no more chunks, and its silence does not count, because a
+	// repeated offer would make it request the queued chunks again. Call Turn once the frames have
+	// been sent.
 	Busy func(peer raft.NodeID) bool
 }
 
@@ -80,36 +81,36 @@ func orDuration(v *time.Duration, def time.Duration) {
 // Offer is a snapshot to be sent to a peer.
 type Offer struct {
 	Peer raft.NodeID
-	// Term is the leader's term, which the peer's core is told with the snapshot.
+	// Term is the leader's term, which is passed to the peer's Raft core with the snapshot.
 	Term raft.Term
 	Meta Meta
-	// Source gives the chunks; Offers closes it. It is nil for a base without a snapshot.
+	// Source provides the chunks; Offers closes it. It is nil for a base without a snapshot.
 	Source ChunkReader
 }
 
-// Sent is how an offer ended, for raft's Core.ImageSent.
+// Sent is the outcome of an offer, to be reported to raft.Core.SnapshotSent.
 type Sent struct {
 	Peer  raft.NodeID
 	Group raft.GroupID
 	ID    raft.EntryID
-	// Began is when the transfer did, after its wait for others; 0 if it never has.
+	// Began is when the transfer left the queue, or 0 if it never did.
 	Began raft.Monotonic
-	// Err is nil when the peer has the whole snapshot. A *CorruptionError says that this node's
-	// snapshot is bad.
+	// Err is nil if the peer has the whole snapshot. A *CorruptionError means that this node's
+	// snapshot is damaged.
 	Err error
 }
 
-// OffersOutput is what a Turn wants done. The caller owns everything in it.
+// OffersOutput is the work that a Turn returns to its caller, which owns all of it.
 type OffersOutput struct {
-	// Frames are to be sent in this order.
+	// Frames must be sent in this order.
 	Frames []Frame
 	Sent   []Sent
-	// Wake is when the next Turn is due even if nothing arrives; 0 when none is.
+	// Wake is when the next Turn is due even if nothing arrives, or 0 if none is.
 	Wake raft.Monotonic
 }
 
-// Offers is the sending side of snapshot transfers, for all groups and peers of a node. It belongs
-// to one goroutine. It reads snapshots, one chunk at a time, in Turn.
+// Offers is the sending side of snapshot transfers, for all groups and peers of a node. It is not
+// safe for concurrent use. It reads snapshots, one chunk at a time, in Turn.
 type Offers struct {
 	opts  OffersOptions
 	pace  pace
@@ -134,17 +135,18 @@ type sending struct {
 	heard, offered raft.Monotonic
 }
 
-// NewOffers makes the sending side.
+// NewOffers returns a node's sending side.
 func NewOffers(opts OffersOptions) *Offers {
 	opts = opts.withDefaults()
 	return &Offers{opts: opts, pace: pace{bytesPerSecond: opts.BytesPerSecond}, last: opts.Boot}
 }
 
-// Offer takes up an offer; the next Turn begins it when the limits allow. An offer to a peer and
-// group that has one in the same term ends with the one that is there, even if its snapshot is a
-// newer one: where snapshots are made faster than they are sent, none would ever arrive. One of
-// another term is superseded and fails. Each call gives one Sent in the end, but for Cancel and
-// Close.
+// Offer queues an offer, which Turn starts once the limits allow. Each call eventually produces one
+// Sent, unless Cancel or Close is called.
+//
+// If there is already an offer for the same peer, group and term, the new one shares its outcome,
+// even if its snapshot is newer. Otherwise no snapshot would ever arrive when they are created
+// faster than they are sent. An existing offer from another term fails with ErrSuperseded.
 func (o *Offers) Offer(offer Offer) {
 	for i, s := range o.queue {
 		if s.Peer != offer.Peer || s.group() != offer.Meta.Identity.Group {
@@ -198,7 +200,7 @@ func (o *Offers) send(s *sending, m message, body []byte) {
 	o.out.Frames = append(o.out.Frames, Frame{To: s.Peer, Head: appendFrame(nil, m), Body: body})
 }
 
-// Cancel gives up the offers of a group: this node no longer leads it. They give no result.
+// Cancel abandons the offers of a group that this node no longer leads. They produce no Sent.
 func (o *Offers) Cancel(group raft.GroupID, reason string) {
 	for i := len(o.queue) - 1; i >= 0; i-- {
 		if s := o.queue[i]; s.group() == group {
@@ -210,8 +212,8 @@ func (o *Offers) Cancel(group raft.GroupID, reason string) {
 	}
 }
 
-// Unreachable fails the offers to a peer: the connection broke. What the peer has stays there for
-// the next offer.
+// Unreachable fails the offers to a peer whose connection broke. The peer keeps its chunks for the
+// next offer.
 func (o *Offers) Unreachable(peer raft.NodeID) {
 	for i := len(o.queue) - 1; i >= 0; i-- {
 		if o.queue[i].Peer == peer {
@@ -220,16 +222,15 @@ func (o *Offers) Unreachable(peer raft.NodeID) {
 	}
 }
 
-// Close gives up everything and closes the snapshots.
+// Close abandons all offers and closes their snapshots.
 func (o *Offers) Close() {
 	for len(o.queue) > 0 {
 		o.remove(len(o.queue) - 1)
 	}
 }
 
-// Handle takes a frame from a peer: a fetch or a done. A frame of a transfer that is not under way
-// is answered or ignored; ErrFrame says that the peer does not speak the protocol. What follows
-// from the frame comes with the next Turn.
+// Handle processes a fetch or done frame from a peer. A frame of an unknown transfer is answered or
+// ignored, and a malformed one returns ErrFrame. The next Turn returns any resulting work.
 func (o *Offers) Handle(now raft.Monotonic, from raft.NodeID, head []byte) error {
 	m, err := decodeFrame(head)
 	if err != nil {
@@ -288,7 +289,8 @@ func (o *Offers) fetch(s *sending, m message) {
 	}
 }
 
-// Turn begins what may begin, sends what is due and gives up on who is silent.
+// Turn starts queued transfers, returns the frames that are due, and fails transfers that have
+// timed out.
 func (o *Offers) Turn(now raft.Monotonic) OffersOutput {
 	o.begin(now)
 	o.remind(now)

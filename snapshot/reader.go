@@ -9,8 +9,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 )
 
-// Reader reads a snapshot and keeps it from being removed until it is closed. It belongs to one
-// goroutine at a time. It satisfies statemachine.ChunkSource.
+// Reader reads a snapshot, and prevents its removal until it is closed. It implements
+// statemachine.ChunkSource. It is not safe for concurrent use.
 type Reader struct {
 	store  *Store
 	image  *image
@@ -24,7 +24,7 @@ type Reader struct {
 }
 
 // Open opens a snapshot for reading. It fails with ErrNotFound when the store has no such snapshot
-// or only a bad one. It blocks on the disk.
+// or only a damaged one. It blocks on the disk.
 func (s *Store) Open(m Meta) (*Reader, error) {
 	s.mu.Lock()
 	img := s.find(m)
@@ -62,9 +62,8 @@ func (r *Reader) open() (err error) {
 // Meta describes the snapshot.
 func (r *Reader) Meta() Meta { return r.layout.meta.clone() }
 
-// Chunk reads one chunk and checks it. The caller owns the data. After an error other than
-// ErrNoSpace and a number out of range the snapshot is out of use (Store.Problems). It blocks on
-// the disk.
+// Chunk reads and verifies one chunk. The caller owns the data. Any error other than ErrNoSpace or
+// an out-of-range number marks the snapshot as damaged; see Store.Problems. It blocks on the disk.
 func (r *Reader) Chunk(number uint32) (Chunk, error) {
 	c, _, err := r.read(number, nil)
 	return c, err
@@ -92,8 +91,8 @@ func (r *Reader) read(number uint32, buf []byte) (Chunk, []byte, error) {
 	return c, buf, nil
 }
 
-// Next gives the chunks in order, then io.EOF. The chunk is valid until the following call. Before
-// io.EOF the digest of the whole snapshot is checked. It blocks on the disk.
+// Next returns the chunks in order, and then io.EOF. A chunk is valid until the next call. Next
+// verifies the digest of the whole snapshot before it returns io.EOF. It blocks on the disk.
 func (r *Reader) Next() ([]byte, error) {
 	if !r.closed && r.next == r.layout.meta.Chunks {
 		if got := r.digest.digest(); got != r.layout.meta.Digest {
@@ -124,7 +123,7 @@ func (r *Reader) drain() error {
 	}
 }
 
-// Close releases the snapshot. Calling it again does nothing.
+// Close releases the snapshot. It is idempotent.
 func (r *Reader) Close() error {
 	if r.closed {
 		return nil

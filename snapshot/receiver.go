@@ -8,8 +8,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 )
 
-// Receiver takes in a snapshot from elsewhere, chunk by chunk, in a file that survives restarts. It
-// belongs to one goroutine at a time, and ends with Commit, Close (to go on later) or Abort.
+// Receiver stores a snapshot from a peer, chunk by chunk, in a file that survives restarts. Finish
+// with Commit or Abort, or call Close to resume later. It is not safe for concurrent use.
 type Receiver struct {
 	sink *sink
 	meta Meta
@@ -26,11 +26,10 @@ type leftover struct {
 	buf  []byte
 }
 
-// Receive begins to take in a snapshot, or goes on with it: what an earlier receiver of the same
-// snapshot had is read, checked and written again, because after a crash the page cache can show
-// what no disk has. It fails with ErrBusy while another receiver has the same snapshot, and with
-// ErrIdentity for another group's. It blocks on the disk, as long as it takes to read what is
-// there.
+// Receive starts or resumes receiving a snapshot. When it resumes, it verifies and rewrites the
+// existing chunks, because after a crash the page cache can hold data that is not on disk. It
+// returns ErrBusy if another receiver has the same snapshot, and ErrIdentity for another group's
+// snapshot. It blocks on the disk.
 func (s *Store) Receive(m Meta) (*Receiver, error) {
 	r, err := s.receive(m.clone())
 	for more := err == nil; more; {
@@ -220,12 +219,12 @@ func (r *Receiver) find(s *Store, f fs.File, name string) error {
 // Meta describes the snapshot.
 func (r *Receiver) Meta() Meta { return r.meta.clone() }
 
-// Have is the number of chunks that are here, and so the number of the next one wanted.
+// Have returns the number of chunks received, which is also the number of the next chunk.
 func (r *Receiver) Have() uint32 { return uint32(len(r.sink.table)) }
 
-// Put takes in the next chunk, whose data it does not keep. ErrOrder: another one is wanted.
-// ErrChecksum: it was damaged on its way. ErrNoSpace: it may be put again later, what is here
-// stays. After any other error Close, and Receive again. It blocks on the disk.
+// Put stores the next chunk, and does not retain its data. It returns ErrOrder for the wrong chunk
+// and ErrChecksum for a damaged one. After ErrNoSpace, the chunk can be put again later. After any
+// other error, call Close and then Receive again. It blocks on the disk.
 func (r *Receiver) Put(c Chunk) error {
 	switch {
 	case r.done:
@@ -241,11 +240,10 @@ func (r *Receiver) Put(c Chunk) error {
 	return r.sink.put(c)
 }
 
-// Commit checks that what is here is the snapshot that was announced, makes it durable and gives it
-// its name; when it returns nil, a power cut does not take it away. With chunks missing it fails
-// with ErrOrder and nothing has changed. Bytes that do not give the digest are removed, with a
-// *CorruptionError. After any other error what is here stays for another Receive, unless a flush
-// failed. It blocks on the disk.
+// Commit verifies the snapshot against its digest, makes it durable and adds it to the store. If
+// chunks are missing, it returns ErrOrder and changes nothing. If the digest does not match, it
+// removes the data and returns a *CorruptionError. After any other error, except a failed flush,
+// the data is kept for another Receive. It blocks on the disk.
 func (r *Receiver) Commit() error {
 	switch {
 	case r.done:
@@ -276,8 +274,8 @@ func (r *Receiver) dropUnbelievable(err error) error {
 
 func (r *Receiver) store() *Store { return r.sink.store }
 
-// Close stops receiving and keeps what is here for another Receive, in this process or a later one.
-// After Commit or Abort it does nothing.
+// Close stops receiving and keeps the chunks for another Receive, even after a restart. It does
+// nothing after Commit or Abort.
 func (r *Receiver) Close() error {
 	if r.done {
 		return nil
@@ -287,7 +285,7 @@ func (r *Receiver) Close() error {
 	return r.dropUnbelievable(r.sink.f.Close())
 }
 
-// Abort stops receiving and removes what is here. After Commit or Close it does nothing.
+// Abort stops receiving and removes the chunks. It does nothing after Commit or Close.
 func (r *Receiver) Abort() {
 	if r.done {
 		return

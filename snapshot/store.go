@@ -20,8 +20,7 @@ const (
 	tmpSuffix   = ".tmp"
 )
 
-// Store is a directory with the snapshots of one group. All methods are safe for concurrent use;
-// those that touch the disk say that they block.
+// Store is a directory with the snapshots of one group. It is safe for concurrent use.
 type Store struct {
 	fsys     fs.FS
 	dir      string
@@ -49,11 +48,11 @@ type image struct {
 	pins int
 }
 
-// Open opens a group's directory of snapshots, which it makes if need be. It removes what a crash
-// left half written, keeps what was half received, and checks header and trailer of each snapshot;
-// chunks are checked when they are read (Verify reads them all). Images that are not sound or not
-// this group's are named by Problems and left alone. It blocks on the disk and fails only when the
-// directory itself can't be used, or, with ErrNoSpace, when a snapshot can't be opened for now.
+// Open opens a group's snapshot directory, and creates it if necessary. It removes partially
+// written snapshots, keeps partially received ones, and checks the header and trailer of the
+// others. Chunks are checked when they are read, or by Verify. Snapshots that are damaged or belong
+// to another group are left in place and reported by Problems. Open fails only if the directory is
+// unusable, or with ErrNoSpace if a snapshot temporarily cannot be opened.
 func Open(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 	s := &Store{fsys: fsys, dir: dir, identity: id, receiving: map[string]bool{}}
 	if err := fsys.MkdirAll(dir); err != nil {
@@ -83,9 +82,9 @@ func Open(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 	return s, nil
 }
 
-// View opens a group's directory of snapshots, which need not exist, for who only reads: it sees
-// what Open would see, and changes nothing. Of the store's methods those that write must not be
-// called. It blocks on the disk.
+// View opens a group's snapshot directory read-only. The directory need not exist. The store holds
+// what Open would find, but nothing is modified, and its writing methods must not be called. View
+// blocks on the disk.
 func View(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 	s := &Store{fsys: fsys, dir: dir, identity: id}
 	names, err := fsys.List(dir)
@@ -102,10 +101,10 @@ func View(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 	return s, nil
 }
 
-// Identity is whose snapshots these are.
+// Identity returns the group that the snapshots belong to.
 func (s *Store) Identity() Identity { return s.identity }
 
-// Dir is where the snapshots are.
+// Dir returns the snapshot directory.
 func (s *Store) Dir() string { return s.dir }
 
 // scan takes in what is needed to know of the snapshot file of that name. It fails when that can't
@@ -168,7 +167,7 @@ func (s *Store) insert(img *image) {
 	s.images[at] = img
 }
 
-// Newest gives the good snapshot with the highest index. It does not block on the disk.
+// Newest returns the undamaged snapshot with the highest index. It does not read the disk.
 func (s *Store) Newest() (Meta, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -180,7 +179,7 @@ func (s *Store) Newest() (Meta, bool) {
 	return Meta{}, false
 }
 
-// List gives the good snapshots, oldest first. It does not block on the disk.
+// List returns the undamaged snapshots, oldest first. It does not read the disk.
 func (s *Store) List() []Meta {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,8 +192,8 @@ func (s *Store) List() []Meta {
 	return out
 }
 
-// End gives the highest index at which a snapshot ends, good or bad; 0 without snapshots. It does
-// not block on the disk.
+// End returns the highest index of any snapshot, damaged or not, or 0 if there is none. It does not
+// read the disk.
 func (s *Store) End() raft.Index {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -204,7 +203,7 @@ func (s *Store) End() raft.Index {
 	return s.images[len(s.images)-1].index
 }
 
-// Has reports whether the store holds this very snapshot and believes it good.
+// Has reports whether the store holds exactly this snapshot, with no known damage.
 func (s *Store) Has(m Meta) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -221,17 +220,16 @@ func (s *Store) find(m Meta) *image {
 	return nil
 }
 
-// Problems names what was found wrong with snapshots since the store was opened, in the order of
-// finding. Nothing is removed for being bad: a bad snapshot goes when newer good ones make it
-// superfluous (Retain).
+// Problems returns the damage that was found since the store was opened, in order of discovery. A
+// damaged snapshot is removed only once newer intact ones replace it; see Retain.
 func (s *Store) Problems() []error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return append([]error(nil), s.problems...)
 }
 
-// Damaged returns what is wrong with each bad snapshot that the store still holds, oldest first. It
-// does not block on the disk.
+// Damaged returns the problem of each damaged snapshot that the store still holds, oldest first. It
+// does not read the disk.
 func (s *Store) Damaged() (faults []error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -253,8 +251,8 @@ func (s *Store) condemn(img *image, why error) {
 	}
 }
 
-// Verify reads all of a snapshot and checks every byte of it. A bad one is taken out of use. It
-// blocks on the disk.
+// Verify reads and checks a whole snapshot, and marks it as damaged if the check fails. It blocks
+// on the disk.
 func (s *Store) Verify(m Meta) error {
 	r, err := s.Open(m)
 	if err != nil {
@@ -264,11 +262,12 @@ func (s *Store) Verify(m Meta) error {
 	return r.drain()
 }
 
-// Retain removes the snapshots that are older than the newest count good ones (at least 1) and that
-// no reader holds, good or bad, and what was received of snapshots no newer than the newest good
-// one. Images that end above an entry upTo, and those at or below it, are counted apart: where the
-// log ends at upTo, a snapshot from elsewhere that lies beyond it is no substitute for one from
-// which the log goes on. A snapshot that a reader holds goes with a later call. It blocks on the
+// Retain removes all snapshots that are older than the newest count intact ones; count is at least
+// 1. It also removes partially received snapshots that are no newer than the newest intact one. A
+// snapshot that is being read is left for a later call.
+//
+// Snapshots above entry upTo are counted separately from the others. If the log ends at upTo, a
+// later snapshot from a peer cannot replace one from which the log continues. Retain blocks on the
 // disk.
 func (s *Store) Retain(count int, upTo raft.Index) error {
 	s.names.Lock()

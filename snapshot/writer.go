@@ -7,15 +7,15 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Writer makes a snapshot. It belongs to one goroutine at a time, and ends with Commit or Abort.
+// Writer writes a snapshot. Finish with Commit or Abort. It is not safe for concurrent use.
 type Writer struct {
 	sink *sink
 	meta Meta
 	done bool
 }
 
-// Create begins a snapshot of the state at base.ID. It is written aside: nobody sees it before
-// Commit. It blocks on the disk.
+// Create starts a snapshot of the state at base.ID. The snapshot is not visible until Commit.
+// Create blocks on the disk.
 func (s *Store) Create(base raft.Base) (*Writer, error) {
 	m := Meta{Identity: s.identity, Base: base}.clone()
 	if err := m.check(); err != nil {
@@ -38,9 +38,8 @@ func (s *Store) Create(base raft.Base) (*Writer, error) {
 	return &Writer{sink: k, meta: m}, nil
 }
 
-// Chunk writes the next chunk, 1 byte to MaxChunkBytes long, which it does not keep. After an error
-// the snapshot can't be committed any more: call Abort. A full disk is ErrNoSpace. It blocks on the
-// disk.
+// Chunk writes the next chunk, which has 1 to MaxChunkBytes bytes and is not retained. It returns
+// ErrNoSpace if the disk is full. After any error, call Abort. It blocks on the disk.
 func (w *Writer) Chunk(data []byte) error {
 	if w.done {
 		return fmt.Errorf("snapshot: writing a chunk: %w", ErrClosed)
@@ -59,10 +58,9 @@ func (w *Writer) Chunk(data []byte) error {
 	return nil
 }
 
-// Commit makes the snapshot durable and gives it its name; when it returns nil, a power cut does
-// not take the snapshot away. Where the store has the same snapshot already, that one stays. After
-// an error the snapshot is not there, or, when the directory could not be synced, may be there
-// after the next Open. It blocks on the disk.
+// Commit makes the snapshot durable and adds it to the store, unless the store already has the same
+// one. After an error the snapshot is not in the store, although the next Open may find it if only
+// the directory sync failed. Commit blocks on the disk.
 func (w *Writer) Commit() (Meta, error) {
 	if w.done {
 		return Meta{}, fmt.Errorf("snapshot: committing: %w", ErrClosed)
@@ -76,8 +74,7 @@ func (w *Writer) Commit() (Meta, error) {
 	return m.clone(), nil
 }
 
-// Abort gives the snapshot up and removes what was written. After Commit it does nothing, so that
-// it can be deferred.
+// Abort discards the snapshot. It does nothing after Commit, so it can be deferred.
 func (w *Writer) Abort() {
 	if w.done {
 		return

@@ -1,27 +1,27 @@
 package statemachine
 
-// Attribute is a small fact that belongs to a state beside its items, such as a lease. Attributes
-// have no revisions: a view of the past doesn't show them. Keys and values are any bytes.
+// Attribute is a small piece of state that is stored next to the items, such as a lease. Attributes
+// are not versioned, so views do not show them. Keys and values are arbitrary bytes.
 type Attribute struct {
 	Key   []byte
 	Value []byte
 }
 
-// AttributeEngine is an Engine that keeps attributes. Its batches are AttributeBatches, and its
-// snapshots have the attributes.
+// AttributeEngine is an Engine that stores attributes. Its batches are AttributeBatches, and its
+// snapshots include the attributes.
 type AttributeEngine interface {
 	Engine
-	// Attributes calls fn for each attribute of the last committed batch, in ascending order of their
-	// keys, until it returns false. An attribute is valid during the call of fn only. The writing
-	// goroutine calls it while no batch is open.
+	// Attributes calls fn for each attribute as of the last committed batch, in ascending key
+	// order, until fn returns false. An attribute is valid only during that call. Call it on the
+	// writing goroutine, while no batch is open.
 	Attributes(fn func(Attribute) bool) error
 }
 
 // AttributeBatch is a Batch of an AttributeEngine.
 type AttributeBatch interface {
 	Batch
-	// SetAttribute sets an attribute, or removes it if the value is nil, when the batch commits. The
-	// engine may keep key and value: they must not be changed afterwards. The last call for a key
-	// counts.
+	// SetAttribute sets an attribute when the batch commits, or removes it if value is nil. The
+	// engine may retain key and value, so do not modify them afterwards. The last call for a key
+	// wins.
 	SetAttribute(key, value []byte) error
 }

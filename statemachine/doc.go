@@ -1,10 +1,7 @@
-// Package statemachine says what a replicated state machine is (Machine) and what it keeps its
-// state in (Engine).
+// Package statemachine defines the interfaces for replicated state machines and their storage.
 //
-// A Machine turns committed entries into state; the node runtime drives it from one applier
-// goroutine. An Engine is a versioned ordered map under a machine: statemachine/btree keeps it in
-// memory, statemachine/pebble on disk, and statemachine/smtest has a model of it and the
-// conformance kit that every engine runs.
-//
-// The package imports nothing of the project: indexes and revisions have types of their own here.
+// A [Machine] turns committed entries into state. The node calls it from a single goroutine. An
+// [Engine] is a versioned, ordered map in which a machine can keep its state: statemachine/btree
+// keeps it in memory, and statemachine/pebble on disk. Package statemachine/smtest has a reference
+// model and the conformance tests for engines.
 package statemachine

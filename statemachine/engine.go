@@ -2,20 +2,23 @@ package statemachine
 
 import "errors"
 
-// Revision numbers the states of an engine. The empty engine is at revision 0; each writing batch
-// step is one more.
+// Revision numbers the states of an engine. An empty engine is at revision 0, and each
+// Batch.Advance adds one.
 type Revision uint64
 
-// Latest asks for the newest revision.
+// Latest selects the latest revision.
 const Latest Revision = 0
 
-// ErrCompacted: the revision asked for is below the compacted one. ErrFutureRevision: it has not
-// been reached yet. ErrClosed: the engine, view or snapshot has been closed, or the batch
-// committed. ErrFailed: the engine met a fault that it can't go on from, such as an I/O error; it
-// has to be opened again, or made anew from a snapshot and the log. ErrIncomplete: the process
-// ended while the machine at this place was being filled from a snapshot, and there is no state;
-// the place has to be dropped, and is empty then. ErrNoSpace: the disk is full. Nothing is lost,
-// and what was called may be repeated.
+// The errors of engines and state machines:
+//
+//   - ErrCompacted: the requested revision has been compacted.
+//   - ErrFutureRevision: the requested revision has not been reached yet.
+//   - ErrClosed: the engine, view or snapshot is closed, or the batch is committed.
+//   - ErrFailed: the engine hit an unrecoverable fault, such as an I/O error. Reopen it, or rebuild
+//     it from a snapshot and the log.
+//   - ErrIncomplete: the process exited while this place was being restored from a snapshot, so it
+//     holds no state. Drop the place to make it empty.
+//   - ErrNoSpace: the disk is full. Nothing is lost, and the call can be repeated.
 var (
 	ErrCompacted      = errors.New("statemachine: the revision has been compacted")
 	ErrFutureRevision = errors.New("statemachine: the revision has not been reached yet")
@@ -25,93 +28,93 @@ var (
 	ErrNoSpace        = errors.New("statemachine: no space left on device")
 )
 
-// ErrDamaged comes together with ErrFailed when the cause is a damaged or missing file.
+// ErrDamaged accompanies ErrFailed if the cause is a damaged or missing file.
 var ErrDamaged = errors.New("statemachine: a file is damaged")
 
-// Item is a key's value at a revision. A key is any bytes, none included; the order of keys is that
-// of bytes.Compare. No difference is made between a nil value and an empty one.
+// Item is a key's value at a revision. A key is any byte string, including the empty one, and keys
+// are ordered by bytes.Compare. A nil value equals an empty one.
 type Item struct {
 	Key   []byte
 	Value []byte
-	// Create is the revision at which the key came into being, Mod that of its last change, and
+	// Create is the revision that created the key, and Mod the revision that last changed it.
 	// Version counts its changes since Create, starting at 1.
 	Create  Revision
 	Mod     Revision
 	Version uint64
-	// Lease is the lease the key is bound to, 0 for none.
+	// Lease is the lease that the key is attached to, or 0.
 	Lease uint64
 }
 
-// Event is one change: a put, or, with Deleted set, a delete, in which case Item holds only Key and
-// Mod.
+// Event is a put, or a delete if Deleted is set. For a delete, Item holds only Key and Mod.
 type Event struct {
 	Item Item
-	// Sub orders the changes of one revision, from 0. A delete of a key that is not there is no
+	// Sub orders the changes within one revision, starting at 0. Deleting a missing key is not a
 	// change.
 	Sub     uint32
 	Deleted bool
 }
 
-// Engine is a versioned ordered map from keys to values (bytes to bytes). One goroutine writes
-// (Begin … Commit, Compact, Restore); any number read through views.
+// Engine is a versioned, ordered map of byte strings. One goroutine writes, with Begin and Restore.
+// Any number of goroutines can read through views.
 type Engine interface {
-	// Begin starts a batch. One batch is open at a time.
+	// Begin starts a batch. Only one batch may be open at a time.
 	Begin() Batch
-	// View opens a view at a revision (Latest for the newest committed one). It fails with
-	// ErrCompacted or ErrFutureRevision. The revision, the applied index and the data of a view belong
-	// together. Safe from any goroutine.
+	// View opens a view at a revision, or at the last committed one for Latest. Its revision,
+	// applied index and data are consistent with each other. View fails with ErrCompacted or
+	// ErrFutureRevision. It is safe for concurrent use.
 	View(Revision) (View, error)
-	// Applied, Revision and Compacted are those of the last committed batch. Safe from any goroutine.
+	// Applied, Revision and Compacted return their values as of the last committed batch. They are
+	// safe for concurrent use.
 	Applied() Index
 	Revision() Revision
 	Compacted() Revision
-	// Durable is the applied index that survives a crash now. Safe from any goroutine.
+	// Durable returns the applied index that would survive a crash now. It is safe for concurrent
+	// use.
 	Durable() Index
-	// Flush makes the state durable up to at least Applied at the time of the call; an engine in
-	// memory does nothing.
+	// Flush makes the state durable up to at least the current Applied. It does nothing in an
+	// in-memory engine.
 	Flush() error
-	// Image gives a stable snapshot at the last committed batch: package snapshot says what is in it.
-	// It is called by the writing goroutine; the snapshot may be read from another while writing goes
-	// on.
+	// Image returns a consistent snapshot as of the last committed batch, in the encoding of
+	// package statemachine/image. Call it on the writing goroutine. Another goroutine can read the
+	// snapshot while writes continue.
 	Image() (Image, error)
-	// Restore fills an empty engine from a snapshot; one that is not empty refuses. It does not wait
-	// for space, as Commit may, but fails with ErrNoSpace. After an error the engine is useless.
+	// Restore loads a snapshot into an empty engine, and fails if the engine is not empty. Unlike
+	// Commit, it never waits for disk space, but fails with ErrNoSpace. After an error the engine
+	// is unusable.
 	Restore(ChunkSource) error
-	// Close gives back what the engine holds; views, snapshots and batches of it are useless
-	// afterwards. They may still be closed.
+	// Close releases the engine's resources. Its views, snapshots and batches become unusable, but
+	// may still be closed.
 	Close() error
 }
 
-// Batch is a set of writes that becomes visible and, when the engine next becomes durable, durable
-// as one, together with the applied index.
+// Batch is a set of writes that becomes visible atomically, and later durable atomically, together
+// with the applied index.
 type Batch interface {
-	// Advance starts the next revision and returns it. A batch may hold many revisions (one for each
-	// transaction of an apply batch). Put and Delete need one.
+	// Advance starts the next revision and returns it. Call it before Put and Delete. A batch can
+	// hold many revisions, typically one per transaction.
 	Advance() Revision
-	// Get sees the writes of this batch. The item is valid until the batch's next call and must not be
-	// changed.
+	// Get returns a key's item, including the writes of this batch. The item is valid until the
+	// batch's next call and must not be modified.
 	Get(key []byte) (Item, bool, error)
-	// Put sets a key at the current revision and returns the item as it now is. The engine copies key
-	// and value.
-	// REQUIRES: a key is put or deleted at most once in a revision; the machine above refuses what
-	// would do it twice.
+	// Put sets a key at the current revision and returns the new item. The engine copies key and
+	// value. The caller must put or delete a key at most once per revision.
 	Put(key, value []byte, lease uint64) (Item, error)
-	// Delete removes a key at the current revision and reports whether it was there.
+	// Delete removes a key at the current revision and reports whether it existed.
 	Delete(key []byte) (bool, error)
-	// Range calls fn for the live keys in [from, to) in ascending order, seeing the writes of this
-	// batch, until fn returns false. A nil to means no upper bound. fn must not write to the batch.
+	// Range calls fn for the live keys in [from, to) in ascending order, including the writes of
+	// this batch, until fn returns false. A nil to means no upper bound. fn must not write to the
+	// batch.
 	Range(from, to []byte, fn func(Item) bool) error
-	// Compact makes everything below revision rev unreadable when the batch commits: rev at least
-	// Compacted (ErrCompacted if not) and at most the batch's current revision (ErrFutureRevision if
-	// not). Space is given back by and by, not necessarily in this call, and nothing that can be read
-	// depends on how far that has got.
+	// Compact makes the revisions below rev unreadable when the batch commits. It returns
+	// ErrCompacted if rev is below Compacted, and ErrFutureRevision if rev is above the batch's
+	// current revision. Space is reclaimed gradually, which has no effect on reads.
 	Compact(rev Revision) error
-	// Commit makes the batch visible, with the applied index, which is at or above the engine's. After
-	// an error the engine must not be used any more.
+	// Commit makes the batch visible and records the applied index, which must not be below the
+	// engine's. After an error the engine must not be used.
 	Commit(applied Index) error
 }
 
-// RangeOptions say what View.Range visits.
+// RangeOptions select the keys that View.Range visits.
 type RangeOptions struct {
 	// From and To bound the keys: [From, To). A nil To means no upper bound.
 	From, To []byte
@@ -121,14 +124,14 @@ type RangeOptions struct {
 	KeysOnly bool
 }
 
-// View reads one revision. It stays readable until closed, even when its revision is compacted
-// meanwhile, and its events with it: what is compacted is for a view what was compacted when it was
-// opened. It may be used by one goroutine at a time. An open view keeps the engine from giving back
-// space.
+// View reads an engine at one revision. It and its events stay readable until it is closed, even if
+// the engine is compacted meanwhile. An open view prevents the engine from reclaiming space. It is
+// not safe for concurrent use.
 type View interface {
-	// Revision is the one that is read.
+	// Revision returns the view's revision.
 	Revision() Revision
-	// Applied is that of the last committed batch when the view was opened.
+	// Applied returns the applied index of the last batch that was committed when the view was
+	// opened.
 	Applied() Index
 	// Get returns the item of a key. The item is valid until the view is closed and must not be
 	// changed.
@@ -140,6 +143,6 @@ type View interface {
 	// view's revision, in order of revision and sub-revision, until it returns false. It fails with
 	// ErrCompacted. Events are valid during the call of fn only.
 	Events(from Revision, fn func(Event) bool) error
-	// Close ends the view. Closing it again does nothing.
+	// Close releases the view. It is idempotent.
 	Close() error
 }

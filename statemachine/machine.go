@@ -5,30 +5,30 @@ import "github.com/ledgerkv/ledgerkv/raft"
 // Index is the index of a log entry.
 type Index = raft.Index
 
-// Entry is a committed entry with a body for the machine.
+// Entry is a committed entry for the state machine to apply.
 type Entry struct {
 	Index Index
 	Term  uint64
-	// Time is when the leader appended the entry, in nanoseconds since the Unix epoch, never below its
-	// predecessor's. It is the only time a machine may use.
+	// Time is when the leader appended the entry, in nanoseconds since the Unix epoch. It never
+	// decreases from one entry to the next. It is the only time that a machine may use.
 	Time int64
-	// Format is the entry format in force at the entry; 0 stands for 1, the first one. What a later
-	// format has brought is refused below it, so that replicas of different versions agree.
+	// Format is the entry format that is active at this entry; 0 means 1. A machine must refuse the
+	// features of later formats, so that replicas of different versions agree.
 	Format uint32
-	// Body is valid during the call only and must not be changed.
+	// Body is valid only during the call and must not be modified.
 	Body []byte
-	// Unheard: no caller waits on this node for the entry's Result, as on followers and after a
-	// restart. Nobody reads Result.Data then, so leave it out where it takes memory: a batch may have
-	// thousands of entries.
+	// Unheard is true if no caller on this node waits for the entry's Result, as on followers and
+	// during a replay. Omit Result.Data then if it takes memory, because a batch can have thousands
+	// of entries.
 	Unheard bool
 }
 
-// Result is what applying an entry gave, for the caller who proposed it.
+// Result is the outcome of applying an entry. It is returned to the caller that proposed the entry.
 type Result struct {
-	// Value is a number whose meaning is the machine's (a revision, a count).
+	// Value is a number that the machine defines, such as a revision or a count.
 	Value uint64
-	// Data is anything more, owned by the caller who proposed; nil for the common case, so that it
-	// costs nothing.
+	// Data is any further result, and belongs to the caller that proposed the entry. Leave it nil
+	// in the common case, to avoid an allocation.
 	Data any
 }
 
@@ -36,46 +36,48 @@ type Result struct {
 // random source, map order or environment). All methods but Durable and Flush are called from one
 // goroutine at a time. Package kv/fsm implements it from three methods, for a state in memory.
 type Machine interface {
-	// Apply applies entries in order, in atomic steps of one or more, each of which advances the
-	// applied index, the last one to applied, which is at or above the last entry's index (entries
-	// without a body for the machine are left out; entries may be empty). results has the length of
-	// entries and is filled in. An error means that the machine's storage failed: the replica stops. A
-	// command that can't be understood or carried out is not an error but a result, the same on every
-	// replica.
+	// Apply applies entries in order and stores their outcomes in results, which has the same
+	// length. It works in atomic steps of one or more entries, each of which advances the applied
+	// index. The last step advances it to applied. That can exceed the last entry's index, and
+	// entries can be empty, because Raft's internal entries are omitted.
+	//
+	// An error means that the machine's storage has failed, and stops the replica. Report an
+	// invalid or impossible command as a result instead, identically on every replica.
 	Apply(entries []Entry, applied Index, results []Result) error
-	// Applied is the index up to which entries are in the state. A machine that keeps its state
-	// across restarts must store this index atomically with the state: the node continues after it. If
-	// it is 0 when the machine is opened, the node drops what is stored at the machine's place and
-	// rebuilds the state from a snapshot and the log.
+	// Applied returns the index of the last entry that the state includes. A machine that keeps its
+	// state across restarts must store this index atomically with the state, because the node
+	// resumes after it. If it is 0 when the machine is opened, the node drops the machine's place
+	// and rebuilds the state from a snapshot and the log.
 	Applied() Index
-	// Durable is the index that survives a crash now, at most Applied. It may be called from any
+	// Durable returns the applied index that would survive a crash now. It may be called from any
 	// goroutine.
 	Durable() Index
-	// Flush makes the state durable up to at least the index applied when it was called. It may be
-	// called from any goroutine, while Apply goes on, and blocks on the device; an error of a full
-	// device may be followed by another Flush. A machine in memory alone has nothing to flush and
-	// returns nil; its Durable stays 0, and snapshots carry it over a restart.
+	// Flush makes the state durable up to at least the index that was applied at the time of the
+	// call. It may be called from any goroutine, concurrently with Apply, and may be repeated after
+	// a full disk made it fail. An in-memory machine returns nil; its Durable stays 0, and it is
+	// restored from a snapshot after a restart.
 	Flush() error
-	// Image gives a stable snapshot of the state at Applied. Its Next may be called from another
-	// goroutine while Apply goes on.
+	// Image returns a consistent snapshot of the state at Applied. The snapshot's Next may be
+	// called from another goroutine, concurrently with Apply.
 	Image() (Image, error)
-	// Restore fills an empty machine from a snapshot's chunks and leaves it durable as far as a
-	// machine of its kind can be. It does not wait for space: a full disk is ErrNoSpace. After an
-	// error the machine is useless and its place must be dropped.
+	// Restore loads a snapshot's chunks into an empty machine, and makes the state durable if the
+	// machine is persistent. It returns ErrNoSpace instead of waiting for disk space. After an
+	// error the machine is unusable and its place must be dropped.
 	//
-	// The chunks need not hold the applied index. If Applied is below the snapshot's index afterwards,
-	// the node calls Apply with that index and no entries. If it is above, the node refuses the machine.
+	// The chunks need not hold the applied index. If Applied is below the snapshot's index
+	// afterwards, the node calls Apply with that index and no entries. If it is above, the node
+	// refuses the machine.
 	Restore(chunks ChunkSource) error
-	// Close gives back what the machine holds. It does not flush.
+	// Close releases the machine's resources. It does not flush.
 	Close() error
 }
 
-// ResultCodec is a Machine whose results can be sent to other nodes, so that every replica takes
-// writes for the leader. Its methods may be called from any goroutine.
+// ResultCodec is a Machine whose results can be sent to other nodes, so that followers can forward
+// writes to the leader. Its methods may be called from any goroutine.
 type ResultCodec interface {
-	// AppendResult appends a Result's Data to dst; nil is no bytes.
+	// AppendResult appends the encoding of a Result's Data to dst. Nil encodes to no bytes.
 	AppendResult(dst []byte, data any) []byte
-	// DecodeResult gives what AppendResult has written, in memory of its own.
+	// DecodeResult decodes what AppendResult wrote. The result must not refer to b.
 	DecodeResult(b []byte) (data any, err error)
 }
 
@@ -83,72 +85,72 @@ type ResultCodec interface {
 // chunks on every replica, an interrupted transfer resumes from any sender. Otherwise it starts over
 // when the sender changes.
 type Image interface {
-	// Applied is the index whose state this is.
+	// Applied returns the applied index of the snapshot's state.
 	Applied() Index
-	// Next gives the next chunk, or io.EOF. The chunk is valid until the following call. Chunks are
-	// about ImageChunkBytes long; the boundaries depend on the state alone.
+	// Next returns the next chunk, or io.EOF. The chunk is valid until the next call. Chunks are
+	// about ImageChunkBytes long, and their boundaries must depend only on the state.
 	Next() ([]byte, error)
-	// Close releases the state that was held for the image.
+	// Close releases the state that the snapshot holds.
 	Close() error
 }
 
-// ImageChunkBytes is the size at which a chunk of a snapshot is closed, in bytes. An item is not
-// split, so a chunk is at most this long plus one item.
+// ImageChunkBytes is the target size of a snapshot's chunks. Items are not split, so a chunk can
+// exceed it by one item.
 const ImageChunkBytes = 256 << 10
 
-// ChunkSource gives the chunks of a snapshot in order.
+// ChunkSource provides the chunks of a snapshot in order.
 type ChunkSource interface {
-	// Next gives the next chunk, or io.EOF after the last. The chunk is valid until the following
+	// Next returns the next chunk, or io.EOF after the last. The chunk is valid until the next
 	// call.
 	Next() ([]byte, error)
 }
 
-// Place is where a machine may keep its state. A new epoch is a new, empty place; the one that the
-// group file names is in force, others are rubbish.
+// Place is a location in which a machine may store its state. Each epoch is a new, empty place. The
+// epoch in the group file is the active one, and the others can be deleted.
 type Place struct {
 	Group uint64
 	Epoch uint64
-	// Dir is a directory of the group's own for this epoch; it need not exist. A machine whose engine
-	// is shared by many groups may use a namespace named by Group and Epoch instead.
+	// Dir is a directory reserved for this group and epoch. It may not exist yet. A machine whose
+	// engine is shared by many groups can instead use a namespace derived from Group and Epoch.
 	Dir string
 }
 
-// Factory opens machines. It is called by the node runtime at start and for each installed
-// snapshot, from any goroutine.
+// Factory opens state machines. The node calls it at startup and for each installed snapshot, from
+// any goroutine.
 type Factory interface {
-	// Open opens the machine at a place, empty if there is none. It fails with ErrIncomplete where
-	// Drop makes it empty and nothing is lost by that.
+	// Open opens the machine at a place, or an empty machine if the place holds none. It returns
+	// ErrIncomplete if the place holds only a partial state that can safely be dropped.
 	Open(Place) (Machine, error)
-	// Drop removes what is at a place. It is no error when there is nothing.
+	// Drop deletes the state at a place. It returns nil if there is none.
 	Drop(Place) error
-	// Epochs names the epochs of a group at which something is kept, so that leftovers of a crash can
-	// be dropped. dir is the directory that holds the group's Place.Dir directories.
+	// Epochs returns the epochs of a group that hold any state, so that leftovers from a crash can
+	// be dropped. dir is the parent of the group's Place.Dir directories.
 	Epochs(group uint64, dir string) ([]uint64, error)
 }
 
-// Stopper is a Factory whose machines may have to wait, for space on a full disk say. The node that
-// uses it calls Stop when it closes.
+// Stopper is a Factory whose machines can block, for example while waiting for disk space. The node
+// calls Stop when it closes.
 type Stopper interface {
-	// Stop ends such waits with ErrClosed, those to come included. What need not wait goes on as
-	// before. It doesn't block.
+	// Stop makes all current and future waits fail with ErrClosed. Calls that need not wait are
+	// unaffected. It does not block.
 	Stop()
 }
 
-// Scrubber is a Factory whose machines keep files that can be checked while they are in use. The
-// node reads them once in each of its scrubber's passes, and counts what is damaged.
+// Scrubber is a Factory whose machines have files that can be verified while in use. The node
+// checks them once in each pass of its scrubber, and counts the damage.
 type Scrubber interface {
-	// Scrub begins a pass over the files of all machines. Each call of next checks some more, and
-	// returns about how many bytes it read; 0 and nil at the end of the pass. An error reports damage,
-	// and the following call goes on after it. After an error that wraps ErrNoSpace the following call
-	// tries the same again. next blocks on the disk. A pass may be abandoned, so it must hold nothing
-	// between two calls.
+	// Scrub starts a pass over the files of all machines. Each call of next checks one more piece,
+	// and returns roughly how many bytes it read. It returns 0 and nil at the end of the pass. An
+	// error reports damage, and the next call continues after it. After an error that wraps
+	// ErrNoSpace, the next call retries the same piece. A pass may be abandoned, so it must hold no
+	// resources between calls.
 	Scrub() (next func() (n int, err error))
 }
 
-// Waiter is a Factory that can say that its machines wait for space. The node that uses it leaves
-// leadership to others then.
+// Waiter is a Factory that can report that its machines are waiting for disk space. The node then
+// leaves leadership to other nodes.
 type Waiter interface {
-	// Waits says what Apply waits for, or will when it is called next: space on a full disk, or
-	// something else that is lacking for now. It is nil when nothing is, and doesn't block.
+	// Waits returns the resource that Apply is waiting for or would wait for, such as disk space,
+	// or nil. It does not block.
 	Waits() error
 }

@@ -5,32 +5,33 @@ import "io"
 // FS is a file system. All methods may be called from any goroutine and may block on the device.
 // Names are slash-separated paths.
 type FS interface {
-	// Create makes a new, empty file for reading and writing. It fails with fs.ErrExist when the name is
-	// taken.
+	// Create creates a new, empty file for reading and writing. It fails with fs.ErrExist if the
+	// name exists.
 	Create(name string) (File, error)
 	// Open opens an existing file for reading and writing. It fails with fs.ErrNotExist.
 	Open(name string) (File, error)
 	// Remove removes a file or an empty directory.
 	Remove(name string) error
-	// RemoveAll removes a directory and what is in it. It is no error when there is none.
+	// RemoveAll removes a directory and its contents. It returns nil if the directory does not
+	// exist.
 	RemoveAll(name string) error
-	// Rename gives a file or directory another name in one step, replacing a file of that name.
+	// Rename atomically renames a file or directory, replacing any file with the new name.
 	Rename(from, to string) error
-	// MkdirAll makes a directory and its parents; an existing one is no error. Each level it makes is
-	// synced into its parent before it returns, and so is the deepest level that it finds, which a
-	// killed process may have left unsynced.
+	// MkdirAll creates a directory and its parents, and returns nil if it exists. Before it
+	// returns, it syncs each new directory into its parent. It also syncs the deepest existing one,
+	// which a killed process may have left unsynced.
 	MkdirAll(dir string) error
-	// List names the entries of a directory, sorted. It fails with fs.ErrNotExist.
+	// List returns the sorted names of a directory's entries. It fails with fs.ErrNotExist.
 	List(dir string) ([]string, error)
 	// Stat returns a file's size in bytes. It fails with fs.ErrNotExist.
 	Stat(name string) (size int64, err error)
 	// SyncDir makes creations, renames and removals in a directory durable.
 	SyncDir(dir string) error
-	// Space returns the bytes of the device that holds dir which are free to an unprivileged user, and
-	// those together with the ones in use. What is kept for others, as root's share, is in neither.
+	// Space returns the bytes available to an unprivileged user on the device that holds dir, and
+	// that amount plus the bytes in use. Reserved space, such as root's, counts in neither.
 	Space(dir string) (free, total uint64, err error)
-	// Lock takes an exclusive lock on a file, creating it if need be; it fails at once
-	// when it is held already, by another process or by this one. Closing the result releases it.
+	// Lock takes an exclusive lock on a file, creating the file if necessary. It fails immediately
+	// if this or another process holds the lock. Closing the result releases it.
 	Lock(name string) (io.Closer, error)
 }
 
@@ -40,17 +41,17 @@ type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
-	// WritevAt writes the buffers one after the other at off, as few system calls as possible. It does
-	// not keep them.
+	// WritevAt writes the buffers consecutively at off, with as few system calls as possible. It
+	// does not retain them.
 	WritevAt(bufs [][]byte, off int64) (n int, err error)
-	// Datasync makes the file's bytes and length durable. After an error nothing that was written
-	// since the last successful call may be believed, and calling it again proves nothing.
+	// Datasync makes the file's contents and length durable. After an error, nothing that was
+	// written since the last successful call can be trusted, even if a retry succeeds.
 	Datasync() error
-	// Zero makes [off, off+n) zeros that are really written, not merely reserved, growing the file if
-	// need be.
+	// Zero writes zeros to [off, off+n), growing the file if necessary. It must write them, not
+	// just reserve the space.
 	Zero(off, n int64) error
-	// DropCache tells the system that what has been flushed will not be read soon, so that its
-	// memory can serve others. It is only a hint.
+	// DropCache hints that the flushed data will not be read soon, so the system can reuse its
+	// memory.
 	DropCache()
 	// Truncate sets the length.
 	Truncate(size int64) error

@@ -11,10 +11,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Kind says what a record is about. The numbers are stored.
+// Kind is the type of a record. Its numeric values are persisted.
 type Kind uint8
 
-// The kinds.
+// The kinds of records.
 const (
 	KindUser  Kind = 1
 	KindRole  Kind = 2
@@ -34,17 +34,18 @@ func (k Kind) String() string {
 	return names[k]
 }
 
-// Change sets or removes a record. Make it with the functions below.
+// Change sets or removes a record. Create one with functions such as SetUser and RemoveUser.
 type Change struct {
 	Kind Kind
-	// Name is that of a user or role, the hash of a token, or the prefix of a quota.
+	// Name is the name of a user or role, the hash of a token, or the prefix of a quota.
 	Name string
-	// Record is the rest, as docs/format.md ("Access records") draws it; nil removes the record.
+	// Record is the encoded record (docs/format.md, "Access records"). Nil removes the record.
 	Record []byte
 }
 
-// Validate fails with *model.InvalidError for a role with a rule that does not mean what it seems
-// to: one for no key at all, or with keys for rights that have none. State.Apply checks the rest.
+// Validate returns a *model.InvalidError if a role has a misleading rule: one whose key range is
+// empty, or one that has a key range for rights that do not apply to keys. State.Apply performs the
+// remaining checks.
 func (c Change) Validate() error {
 	if c.Kind != KindRole || c.Record == nil {
 		return nil
@@ -64,7 +65,7 @@ func (c Change) Validate() error {
 	return nil
 }
 
-// Format returns the lowest entry format that has the change: 4 or 5.
+// Format returns the lowest entry format that supports the change: 4 or 5.
 func (c Change) Format() uint32 {
 	if c.Kind == KindUserQuota || c.salted() {
 		return 5
@@ -76,8 +77,9 @@ func (c Change) salted() bool {
 	return c.Kind == KindToken && len(c.Record) > 0 && c.Record[0] == saltedVersion
 }
 
-// String describes the change for logs, with as much of a damaged record as can be read. It reveals
-// nothing about a password that is set. For a RemoveToken it has TokenHash.ID, even of a password.
+// String describes the change for logs, including as much of a damaged record as can be decoded. It
+// reveals nothing about a password that is being set. For a RemoveToken it includes TokenHash.ID,
+// even if the token is a password.
 func (c Change) String() string {
 	name, content := c.Name, ""
 	switch c.Kind {
@@ -109,7 +111,7 @@ const (
 	saltedVersion = 2
 )
 
-// SetUser makes or replaces a user.
+// SetUser returns a change that creates or replaces a user.
 func SetUser(u User) Change {
 	b := binary.LittleEndian.AppendUint16([]byte{recordVersion, 0}, count(len(u.Roles)))
 	for _, role := range u.Roles {
@@ -118,7 +120,7 @@ func SetUser(u User) Change {
 	return Change{KindUser, u.Name, b}
 }
 
-// SetRole makes or replaces a role.
+// SetRole returns a change that creates or replaces a role.
 func SetRole(r Role) Change {
 	b := binary.LittleEndian.AppendUint16([]byte{recordVersion, 0}, count(len(r.Rules)))
 	for _, rule := range r.Rules {
@@ -128,7 +130,7 @@ func SetRole(r Role) Change {
 	return Change{KindRole, r.Name, b}
 }
 
-// SetToken makes or replaces a token.
+// SetToken returns a change that creates or replaces a token.
 func SetToken(t Token) Change {
 	b := binary.LittleEndian.AppendUint64([]byte{recordVersion, 0}, seconds(t.Created))
 	b = appendText(binary.LittleEndian.AppendUint64(b, seconds(t.Expires)), t.User)
@@ -139,33 +141,33 @@ func SetToken(t Token) Change {
 	return Change{KindToken, string(t.Hash[:]), b}
 }
 
-// SetQuota makes or replaces a quota.
+// SetQuota returns a change that creates or replaces a quota.
 func SetQuota(q Quota) Change {
 	b := binary.LittleEndian.AppendUint32([]byte{recordVersion, 0}, q.Rate)
 	b = binary.LittleEndian.AppendUint64(b, q.MaxBytes)
 	return Change{KindQuota, string(q.Prefix), binary.LittleEndian.AppendUint64(b, q.MaxKeys)}
 }
 
-// SetUserQuota makes or replaces the quota of a user.
+// SetUserQuota returns a change that creates or replaces a user's quota.
 func SetUserQuota(q UserQuota) Change {
 	b := binary.LittleEndian.AppendUint32([]byte{recordVersion, 0}, q.MaxLeases)
 	b = binary.LittleEndian.AppendUint32(b, q.MaxWatches)
 	return Change{KindUserQuota, q.User, binary.LittleEndian.AppendUint64(b, q.WriteRate)}
 }
 
-// RemoveUser removes a user with its tokens, its password and its quota.
+// RemoveUser returns a change that removes a user with its tokens, password and quota.
 func RemoveUser(name string) Change { return Change{Kind: KindUser, Name: name} }
 
-// RemoveRole removes a role.
+// RemoveRole returns a change that removes a role.
 func RemoveRole(name string) Change { return Change{Kind: KindRole, Name: name} }
 
-// RemoveToken removes a token.
+// RemoveToken returns a change that removes a token.
 func RemoveToken(hash TokenHash) Change { return Change{Kind: KindToken, Name: string(hash[:])} }
 
-// RemoveQuota removes a quota.
+// RemoveQuota returns a change that removes a quota.
 func RemoveQuota(prefix []byte) Change { return Change{Kind: KindQuota, Name: string(prefix)} }
 
-// RemoveUserQuota removes the quota of a user.
+// RemoveUserQuota returns a change that removes a user's quota.
 func RemoveUserQuota(user string) Change { return Change{Kind: KindUserQuota, Name: user} }
 
 // Records returns the changes that build the state from an empty one.

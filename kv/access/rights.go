@@ -7,20 +7,20 @@ import (
 	"strings"
 )
 
-// Right is a set of things that a rule allows.
+// Right is a bit set of the operations that a rule allows.
 type Right uint16
 
 // The rights.
 const (
-	// Read: read and watch keys, and read the entries of a log.
+	// Read allows reading and watching keys, and reading the entries of a log.
 	Read Right = 1 << iota
-	// Write: put and delete keys, and append to a log.
+	// Write allows putting and deleting keys, and appending to a log.
 	Write
-	// Lease: grant, renew and revoke leases, and see them.
+	// Lease allows granting, renewing, revoking and listing leases.
 	Lease
-	// Members: change who is in a group, and hand its leadership over.
+	// Members allows changing a group's members and transferring its leadership.
 	Members
-	// Admin: everything, users, formats, compactions and trims included.
+	// Admin allows everything, including managing users, raising formats, compacting and trimming.
 	Admin
 
 	allRights = Read | Write | Lease | Members | Admin
@@ -52,13 +52,13 @@ func ParseRight(text string) (Right, error) {
 	return all, nil
 }
 
-// Rule allows something in one group, or in all.
+// Rule grants rights in one group or in all groups.
 type Rule struct {
 	Rights Right
-	// Group is the name of a group; empty: all groups.
+	// Group is the name of a group. Empty means all groups.
 	Group string
-	// From and To bound the keys for Read and Write in key-value groups: those in [From, To), without
-	// an upper bound if To is empty. Other rights, and logs, have no keys.
+	// From and To restrict Read and Write in a store to the keys in [From, To). An empty To means
+	// no upper bound. They do not apply to other rights or to logs.
 	From, To []byte
 }
 
@@ -77,13 +77,13 @@ type Subject struct {
 	rules []Rule
 }
 
-// Has says whether a user has a right in a group that is about no keys.
+// Has reports whether the user has a right in a group. It is for rights that do not depend on keys.
 func (s *Subject) Has(right Right, group string) bool {
 	return slices.ContainsFunc(s.rules, func(r Rule) bool { return r.applies(right, group) })
 }
 
-// Allows says whether a user has a right on all keys in [from, to) of a group, without an upper
-// bound if to is nil. Rules may allow them together.
+// Allows reports whether the user has a right on all keys in [from, to) of a group. A nil to means
+// no upper bound. Several rules together can cover the range.
 func (s *Subject) Allows(right Right, group string, from, to []byte) bool {
 	for {
 		// Among the rules that allow from, the one that reaches furthest leads on.

@@ -12,16 +12,15 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// String writes a rule as people do, and as ParseRule reads it: the rights, the group, and the keys
-// in it.
+// String formats a rule in the syntax that ParseRule accepts: the rights, the group and the keys.
 //
 //	read kv:topics/orders          one key
 //	read,write kv:topics/*         the keys that begin with topics/
-//	read kv:[a,c)                  the keys from a up to c, without c; [a,) has no end
+//	read kv:[a,c)                  the keys from a up to but excluding c; [a,) has no end
 //	lease kv                       the whole group
 //	read *                         all groups
 //
-// Text that could be taken for something else is in quotes, as Go writes strings.
+// Ambiguous text is quoted like a Go string literal.
 func (r Rule) String() string {
 	group := "*"
 	if r.Group != "" {
@@ -62,7 +61,7 @@ func quoted(s string, ambiguous func(string) bool) string {
 	return s
 }
 
-// ParseRule reads what String writes. Without a group the rule is for all groups.
+// ParseRule parses the syntax of Rule.String. A rule without a group applies to all groups.
 func ParseRule(text string) (Rule, error) {
 	rule, err := parseRule(text)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 
 // The limits of a State.
 const (
-	// MaxRecords is how many users, roles, tokens and quotas there can be together.
+	// MaxRecords limits the total number of users, roles, tokens and quotas.
 	MaxRecords = 10_000
 	// MaxNameBytes limits the names of users, roles and groups.
 	MaxNameBytes = 128
@@ -28,7 +28,7 @@ const (
 	MaxChanges = 1000
 )
 
-// AdminRole is the role that has the right Admin in all groups. It is always there.
+// AdminRole is the built-in role that has the right Admin in all groups.
 const AdminRole = "admin"
 
 // User is a client identity. A client certificate with its name, a token or a password
@@ -39,13 +39,13 @@ type User struct {
 	Roles []string
 }
 
-// Role is a name for rules.
+// Role is a named set of rules.
 type Role struct {
 	Name  string
 	Rules []Rule
 }
 
-// TokenHash is the SHA-256 of a token: the state does not hold the token itself.
+// TokenHash is the SHA-256 of a token. The token itself is never stored.
 type TokenHash [sha256.Size]byte
 
 // HashToken returns a token's hash.
@@ -59,7 +59,8 @@ func (h TokenHash) ID() string { return fmt.Sprintf("%x", h[:4]) }
 type Token struct {
 	Hash TokenHash
 	User string
-	// Created and Expires are in whole seconds. A zero Expires is never.
+	// Created and Expires have a resolution of one second. A zero Expires means that the token
+	// never expires.
 	Created, Expires time.Time
 	// Salt is the random salt of a password. It needs entry format 5. If it is zero, a password is
 	// salted with the user's name.
@@ -118,7 +119,8 @@ type Use struct {
 	Bytes, Keys uint64
 }
 
-// State is who may do what at one index of the log. It is immutable. The zero value has no users.
+// State holds the users, roles, tokens and quotas as of one log index. It is immutable. The zero
+// value has no users.
 type State struct {
 	// Version counts the changes.
 	Version uint64
@@ -137,8 +139,8 @@ func (s *State) AuthEnabled() bool { return len(s.users) > 0 }
 // Deprecated: use AuthEnabled.
 func (s *State) Closed() bool { return s.AuthEnabled() }
 
-// User returns a user, nil if there is none of this name. It is for checking requests and makes no
-// copy: the result must not be modified.
+// User returns the user with this name, or nil. It is for checking requests and makes no copy: the
+// result must not be modified.
 func (s *State) User(name string) *Subject { return s.users[name] }
 
 // Token returns the record of a token.

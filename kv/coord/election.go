@@ -9,18 +9,18 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Election chooses one leader among those who campaign in an election of the same name on the same
-// store. When the leader resigns or its session ends, the next in line leads.
+// Election elects one leader among the candidates that campaign under the same name on the same
+// store. When the leader resigns or its session ends, the next candidate in line takes over.
 type Election struct{ queue queue }
 
 // NewElection returns the election of a name. Its keys are those of a Mutex of that name.
 func NewElection(s *Session, name string) *Election { return &Election{newQueue(s, name)} }
 
-// Leader is who leads.
+// Leader describes the current leader of an election.
 type Leader struct {
-	// Value is what the leader says of itself: its address, say.
+	// Value is the value that the leader has published, such as its address.
 	Value []byte
-	// Token is higher than that of every leader before; see Token.
+	// Token is higher than that of every earlier leader; see Token.
 	Token Token
 }
 
@@ -31,7 +31,8 @@ type Leadership struct {
 	place place
 }
 
-// Campaign gets in line with a value and blocks until it is elected. It fails as Mutex.Lock does.
+// Campaign becomes a candidate with the given value, and blocks until it is elected. The errors are
+// those of Mutex.Lock.
 func (e *Election) Campaign(ctx context.Context, value []byte) (*Leadership, error) {
 	p, err := e.queue.enter(ctx, value)
 	if err != nil {
@@ -40,14 +41,14 @@ func (e *Election) Campaign(ctx context.Context, value []byte) (*Leadership, err
 	return &Leadership{e.queue, p}, nil
 }
 
-// Token is the leader's fencing token.
+// Token returns the leader's fencing token.
 func (l *Leadership) Token() Token { return l.place.created }
 
-// Held is a comparison that holds as long as the leader leads; see Mutex.Held.
+// Held returns a comparison that holds as long as this leadership lasts; see Mutex.Held.
 func (l *Leadership) Held() model.Compare { return l.place.held() }
 
-// Proclaim changes what the leader says of itself. It fails with model.ErrSessionEnded if it does
-// not lead any more.
+// Proclaim changes the leader's value. It returns model.ErrSessionEnded if the leadership has
+// ended.
 func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
 	r, err := l.queue.session.Txn(ctx, model.If(l.Held()).Then(model.PutWith(l.place.key, value, model.PutOptions{Lease: l.queue.session.id})))
 	if err == nil && !r.Succeeded {
@@ -59,7 +60,7 @@ func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
 // Resign hands leadership over to the next in line.
 func (l *Leadership) Resign(ctx context.Context) error { return l.queue.leave(ctx, l.place) }
 
-// Leader gives the leader of this moment. ok is false while nobody leads.
+// Leader returns the current leader. ok is false if there is none.
 func (e *Election) Leader(ctx context.Context) (leader Leader, ok bool, err error) {
 	first, _, err := e.queue.prefix.First(ctx, e.queue.session.Store, model.Linearizable)
 	if err != nil || first.Key == nil {
@@ -68,9 +69,10 @@ func (e *Election) Leader(ctx context.Context) (leader Leader, ok bool, err erro
 	return Leader{Value: first.Value, Token: first.CreateRevision}, true, nil
 }
 
-// Observe gives the leader and then each change of it or of its value, until ctx is done. While
-// nobody leads it waits. Of changes that come at the same time it may give only the last. An error
-// is the last element; on an embedded store whose replica falls behind it is kv.ErrBehind.
+// Observe yields the current leader, and then each change of the leader or its value, until ctx is
+// done. It waits while there is no leader, and may skip all but the last of simultaneous changes.
+// An error is the last element. On an embedded store whose replica falls behind, it is
+// kv.ErrBehind.
 func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
 		var token Token

@@ -14,9 +14,9 @@ import (
 
 func isCompacted(err error) bool { return errors.Is(err, model.ErrCompacted) }
 
-// All gives the items that opts select, however many there are, at one revision: the newest when it
-// begins, or opts.Revision. It reads them page by page. An error is the last element; it is
-// model.ErrCompacted if the store's history doesn't reach back to the revision any more.
+// All yields all items that opts select, reading them page by page at one revision: opts.Revision,
+// or else the latest when it starts. An error is the last element. It is model.ErrCompacted if that
+// revision is compacted before the iteration ends.
 func All(ctx context.Context, store Store, opts model.RangeOptions) iter.Seq2[model.Item, error] {
 	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
 	return func(yield func(model.Item, error) bool) {
@@ -42,13 +42,12 @@ func All(ctx context.Context, store Store, opts model.RangeOptions) iter.Seq2[mo
 	}
 }
 
-// Floor gives the item with the greatest key that is key or lower. It fails with model.ErrNotFound.
+// Floor returns the item with the greatest key at or below key, or model.ErrNotFound.
 func Floor(ctx context.Context, store Store, key []byte) (model.Item, error) {
 	return first(store.Range(ctx, model.RangeOptions{To: append(bytes.Clone(key), 0), Reverse: true, Limit: 1}))
 }
 
-// Ceiling gives the item with the lowest key that is key or greater. It fails with
-// model.ErrNotFound.
+// Ceiling returns the item with the smallest key at or above key, or model.ErrNotFound.
 func Ceiling(ctx context.Context, store Store, key []byte) (model.Item, error) {
 	return first(store.Range(ctx, model.RangeOptions{From: key, Limit: 1}))
 }
@@ -63,13 +62,13 @@ func first(r model.RangeResult, err error) (model.Item, error) {
 	return r.Items[0], nil
 }
 
-// Update changes a key by a function of its item, which has version 0 if the key does not exist. It
-// calls change again when somebody else has written the key in between, so change must have no
-// other effect. An error of change ends it, and nothing is written. It gives the revision of the
-// write.
+// Update sets a key to the result of change, and returns the revision of the write. change receives
+// the current item, whose version is 0 if the key does not exist. It is called again if another
+// writer changes the key first, so it must have no side effects. If it returns an error, Update
+// returns that error and writes nothing.
 //
-// On a Session it happens once. Otherwise, after an error that says that the outcome is unknown, it
-// may have happened.
+// On a Session, the write is applied exactly once. On other stores, it may have been applied after
+// ErrUncertain.
 func Update(ctx context.Context, store Store, key []byte, change func(model.Item) ([]byte, error)) (model.Revision, error) {
 	read, err := store.Txn(ctx, model.Do(model.Get(key)))
 	if err != nil {
@@ -97,9 +96,9 @@ func Update(ctx context.Context, store Store, key []byte, change func(model.Item
 // numbers.
 const sequenceDigits = 20
 
-// PutNext puts a value under prefix and the next number, in 20 digits, and gives the key. Numbers
-// are never used again, even if their keys are deleted: the key that prefix is itself has the last
-// one.
+// PutNext stores a value under prefix followed by the next sequence number, as 20 digits, and
+// returns that key. The key prefix itself holds the last number, so numbers are not reused even if
+// their keys are deleted.
 func PutNext(ctx context.Context, store Store, prefix, value []byte, opts model.PutOptions) (key []byte, err error) {
 	read, err := store.Txn(ctx, model.Do(model.Get(prefix)))
 	if err != nil {

@@ -9,14 +9,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Token is a fencing token: the revision at which its holder got in line. Whoever holds a lock
-// later has a higher one. Give it to what the lock protects, which refuses what comes with a lower
-// token than it has seen.
+// Token is a fencing token: the revision at which its holder joined the queue. Each later holder of
+// a lock has a higher one. Pass it to the protected resource, which should reject tokens below the
+// highest it has seen.
 type Token = model.Revision
 
-// Mutex is a lock that one holder has at a time, among all who use a mutex of the same name on the
-// same store. It is given in the order in which it was asked for, and goes on to the next when the
-// holder's session ends. A Mutex can be locked once at a time.
+// Mutex is a distributed lock, shared by all mutexes with the same name on the same store. Waiters
+// acquire it in the order of their requests. It is released when the holder's session ends. A Mutex
+// is not reentrant.
 type Mutex struct {
 	queue queue
 
@@ -43,14 +43,15 @@ func (m *Mutex) set(p place) {
 	m.taken, m.held = p.key != nil, p
 }
 
-// ErrNotLocked: the mutex is not locked.
+// ErrNotLocked means that the mutex is not locked.
 var ErrNotLocked = errors.New("coord: the mutex is not locked")
 
-// NewMutex returns the mutex of a name. Each waiter has a key that consists of the name, a slash and
-// its session's id. Other keys with that prefix, such as those of a mutex "name/7", don't affect it.
+// NewMutex returns the mutex of a name. Each waiter has a key that consists of the name, a slash
+// and its session's ID. Other keys with that prefix, such as those of a mutex "name/7", don't
+// affect it.
 func NewMutex(s *Session, name string) *Mutex { return &Mutex{queue: newQueue(s, name)} }
 
-// Lock waits for the lock, and gives its token. It fails with ctx's error, with
+// Lock waits for the lock and returns its fencing token. It fails with ctx's error, with
 // model.ErrSessionEnded, or with the store's. On an embedded store that includes kv.ErrBehind when
 // the replica falls behind, because the waiter would not see the lock being released.
 func (m *Mutex) Lock(ctx context.Context) (Token, error) {
@@ -62,7 +63,7 @@ func (m *Mutex) Lock(ctx context.Context) (Token, error) {
 	return p.created, err
 }
 
-// TryLock is Lock without waiting: locked is false if another has the lock.
+// TryLock is like Lock, but does not wait. locked is false if the lock is already held.
 func (m *Mutex) TryLock(ctx context.Context) (token Token, locked bool, err error) {
 	if !m.take() {
 		return 0, false, nil
@@ -82,9 +83,9 @@ func (m *Mutex) TryLock(ctx context.Context) (token Token, locked bool, err erro
 	return 0, false, err
 }
 
-// Unlock gives the lock to the next. It fails with ErrNotLocked, or the store's error; then the
-// mutex may still be locked, and Unlock may be called again. When the session ends the lock goes on
-// anyway.
+// Unlock releases the lock. It returns ErrNotLocked if the mutex is not locked. After an error from
+// the store, the mutex may still be locked, and Unlock can be called again. The lock is also
+// released when the session ends.
 func (m *Mutex) Unlock(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -98,8 +99,8 @@ func (m *Mutex) Unlock(ctx context.Context) error {
 	return err
 }
 
-// Held is a comparison that holds while the mutex is locked with the token that Lock gave last. In
-// a transaction on the same store it makes sure that nothing is written without the lock.
+// Held returns a comparison that holds while the mutex is locked with the token of the last Lock.
+// Add it to a transaction on the same store, so that nothing is written without the lock.
 func (m *Mutex) Held() (model.Compare, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

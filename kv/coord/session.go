@@ -13,12 +13,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// DefaultTTL is the TTL of a session that is given none.
+// DefaultTTL is the default of SessionOptions.TTL.
 const DefaultTTL = 15 * time.Second
 
 // SessionOptions are the settings of a session. Zero values mean the defaults.
 type SessionOptions struct {
-	// TTL is for how long the session lives on when its owner is gone. Default DefaultTTL; at least
+	// TTL is how long the session survives without a renewal. Default DefaultTTL; at least
 	// model.MinLeaseTTL.
 	TTL time.Duration
 }
@@ -51,7 +51,8 @@ type Session struct {
 	taken   uint64
 }
 
-// ErrLost: the session could not be renewed in time. Its lease has expired or will at any moment.
+// ErrLost means that the session could not be renewed in time. Its lease has expired or is about
+// to.
 var ErrLost = errors.New("coord: the session could not be renewed within its TTL")
 
 // NewSession begins a session. Errors are those of Store.Grant.
@@ -75,16 +76,16 @@ func NewSession(ctx context.Context, store Store, opts SessionOptions) (*Session
 	return s, nil
 }
 
-// ID is the session's lease, for model.PutOptions.
+// ID returns the session's lease, for model.PutOptions.
 func (s *Session) ID() model.LeaseID { return s.id }
 
-// Done is closed when the session has ended, or may have because it could not be renewed. Whoever
-// holds a lock by it has to stop then.
+// Done returns a channel that is closed when the session has ended, or may have because it could
+// not be renewed. Stop all work under its locks then.
 func (s *Session) Done() <-chan struct{} { return s.done }
 
-// Err is why the session has ended: ErrLost, model.ErrLeaseNotFound, or a fault.Closed error after
-// Close. It is nil while the session is alive. It looks at the time, so that it is right at once
-// after the machine was suspended. A session that has ended once stays so.
+// Err returns nil while the session is alive. After that it always returns why the session ended:
+// ErrLost, model.ErrLeaseNotFound, or an error that matches ErrClosed of packages kv and client. It
+// checks the clock, so it is accurate immediately after the machine was suspended.
 func (s *Session) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

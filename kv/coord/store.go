@@ -19,15 +19,15 @@ type Store interface {
 	PutWith(ctx context.Context, key, value []byte, opts model.PutOptions) (model.Revision, error)
 	// Range reads keys.
 	Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error)
-	// Txn carries a transaction out.
+	// Txn executes a transaction.
 	Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error)
-	// Watch gives the changes of keys as they come.
+	// Watch yields the changes to keys.
 	Watch(ctx context.Context, opts model.WatchOptions) iter.Seq2[model.WatchBatch, error]
-	// Grant makes a lease, KeepAlive renews it, and Revoke ends it.
+	// Grant creates a lease.
 	Grant(ctx context.Context, ttl time.Duration) (model.LeaseID, error)
-	// KeepAlive: see Grant.
+	// KeepAlive renews a lease.
 	KeepAlive(ctx context.Context, id model.LeaseID) error
-	// Revoke: see Grant.
+	// Revoke ends a lease and deletes its keys.
 	Revoke(ctx context.Context, id model.LeaseID) error
 }
 

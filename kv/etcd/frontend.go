@@ -26,7 +26,7 @@ type PortOptions struct {
 	Advertise string
 	// Store names the store to serve. Default: the one with the lowest group ID.
 	Store string
-	// MaxConns is that of Options.
+	// MaxConns is as in Options.
 	MaxConns int
 }
 

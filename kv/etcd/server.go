@@ -29,34 +29,35 @@ import (
 
 // Options are the settings of a Server. Zero values mean the defaults.
 type Options struct {
-	// Store is the one that is served. Required.
+	// Store is the store to serve. Required.
 	Store *kv.Store
-	// Node and Cluster are the names of this node and of the cluster. Their hashes are the ids that
+	// Node and Cluster are the names of this node and of the cluster. Their hashes are the IDs that
 	// etcd's clients see. Defaults: those of the store's host, or else "n1" and "ledgerkv".
 	Node, Cluster string
-	// Address is where clients reach this server, host:port, as they are told. Default: that of the
-	// listener.
+	// Address is the address advertised to clients, host:port. Default: the listener's address.
 	Address string
-	// TLS secures the connections; nil: none.
+	// TLS secures the connections. If it is nil, they are not encrypted.
 	TLS *secure.Identity
-	// Server knows what users may do (package kv/access), and asks them for their certificate or
-	// token. Without one everybody may do everything, until the store has users: then nobody may.
+	// Server authenticates clients and checks their rights; see package kv/access. If it is nil,
+	// all requests are allowed while the store has no users, and all are denied once it has.
 	Server *server.Server
-	// Members gives the members of the cluster with their servers. Default: this one alone.
+	// Members returns the members of the cluster and their addresses. By default only this node is
+	// listed.
 	Members func(ctx context.Context) []Member
-	// MaxConns bounds the connections of each listener. Default: the port's share of the files that
-	// the process can spare, at most 16,384.
+	// MaxConns limits the connections of each listener. Default: the port's share of the process's
+	// spare file descriptors, at most 16,384.
 	MaxConns int
-	// Logger gets what happens. Default: slog.Default().
+	// Logger receives the server's log messages. Default: slog.Default().
 	Logger *slog.Logger
 }
 
-// Member is a node, as etcd's clients know it.
+// Member is a node as it is reported to etcd clients.
 type Member struct {
 	Name string
-	// Address is where its clients come, host:port; empty if it has no such port, or it is not known.
+	// Address is the address of its etcd port, host:port. It is empty if the node has none or it is
+	// unknown.
 	Address string
-	// Peer is its address for other nodes.
+	// Peer is its peer address.
 	Peer    string
 	Learner bool
 }
@@ -89,7 +90,7 @@ type Server struct {
 	address string // of the first listener
 }
 
-// New makes a server. It listens nowhere yet.
+// New returns a server that is not listening yet; see Serve.
 func New(opts Options) (*Server, error) {
 	if opts.Store == nil {
 		return nil, errors.New("etcd: Options.Store is required")
@@ -152,8 +153,8 @@ func (s *Server) useService() {
 		LeaderWait: time.Second, Monitor: m, Logger: s.opts.Logger})
 }
 
-// Serve takes connections from a listener, which it closes in the end. It blocks until Close, and
-// returns nil then, or why the listener failed.
+// Serve accepts connections on a listener, and closes the listener when it returns. It blocks until
+// Close and then returns nil, or returns the listener's error.
 func (s *Server) Serve(l net.Listener) error {
 	s.mu.Lock()
 	if s.address == "" {
@@ -172,8 +173,8 @@ func (s *Server) Serve(l net.Listener) error {
 	return err
 }
 
-// Close ends all connections and listeners. Requests under way get a second to finish: clients
-// don't repeat a write that was cut off, as it may be carried out yet.
+// Close closes all connections and listeners. Requests in progress get one second to finish,
+// because clients cannot safely retry an interrupted write.
 func (s *Server) Close() error {
 	s.stop()
 	s.health.Shutdown()

@@ -24,7 +24,7 @@ const (
 	TargetCount Target = 6
 )
 
-// String gives the target's name.
+// String returns the target's name.
 func (t Target) String() string {
 	switch t {
 	case TargetVersion:
@@ -57,7 +57,7 @@ const (
 	Greater Operator = 4
 )
 
-// String gives the operator's sign.
+// String returns the operator's symbol.
 func (o Operator) String() string {
 	switch o {
 	case Equal:
@@ -72,14 +72,16 @@ func (o Operator) String() string {
 	return fmt.Sprintf("operator(%d)", uint8(o))
 }
 
-// Compare is a condition on one key, or on all keys of an interval. Make it with Version,
-// CreateRevision, ModRevision, Value or KeyLease, and ForPrefix or ForRange; or with Count.
+// Compare is a condition on one key, or on all keys in a range. Create one with Version,
+// CreateRevision, ModRevision, Value or KeyLease, optionally followed by ForPrefix or ForRange, or
+// with Count.
 type Compare struct {
 	Target   Target
 	Operator Operator
 	Key      []byte
-	// Interval says that it is about the keys in [Key, To), without end if To is empty. It has to hold
-	// for each of them, or, if there is none, for a missing key. TargetCount counts them instead.
+	// Interval applies the comparison to the keys in [Key, To), without an upper bound if To is
+	// empty. It must hold for each of them. If there are none, it is evaluated as for a missing
+	// key. TargetCount counts the keys instead.
 	Interval bool
 	To       []byte
 	// Number is the operand of every target but TargetValue, where it is 0.
@@ -114,14 +116,14 @@ func KeyLease(key []byte) LeaseOf { return LeaseOf{key} }
 // count only once towards MaxTxnVisits.
 func Count(from, to []byte) CountOf { return CountOf{from, to} }
 
-// ForPrefix is the same comparison for all keys that begin with its key.
+// ForPrefix returns the same comparison for all keys that have its key as a prefix.
 func (c Compare) ForPrefix() Compare {
 	c.Interval, c.To = true, PrefixEnd(c.Key)
 	return c
 }
 
-// ForRange is the same comparison for the keys from its key up to to, exclusive; without end if to
-// is empty.
+// ForRange returns the same comparison for the keys from its key up to but excluding to. An empty
+// to means no upper bound.
 func (c Compare) ForRange(to []byte) Compare {
 	c.Interval, c.To = true, to
 	return c
@@ -255,7 +257,7 @@ func (c Compare) validateKeys() error {
 func (c Compare) Bounds() (from, to []byte) { return RangeOptions{From: c.Key, To: c.To}.Bounds() }
 
 // Holds reports whether the comparison holds for a key's item, which is ignored unless found is
-// set. For TargetCount that key is taken to be the only one. REQUIRES: c is valid.
+// set. For TargetCount that key is taken to be the only one. c must be valid.
 func (c Compare) Holds(item Item, found bool) bool {
 	if !found {
 		item = Item{}

@@ -42,7 +42,7 @@ type DB interface {
 	// CompareAndSwap sets key to value if its mod revision is expected, which is 0 for a missing key.
 	// Otherwise the result has the current item.
 	CompareAndSwap(ctx context.Context, key []byte, expected Revision, value []byte) (SwapResult, error)
-	// Txn executes a transaction atomically. The result says whether its comparisons held.
+	// Txn executes a transaction atomically. The result reports whether its comparisons held.
 	Txn(ctx context.Context, txn Txn) (TxnResult, error)
 
 	// Watch yields the changes of the keys that opts select, in order, until ctx ends. An error is the

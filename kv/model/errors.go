@@ -6,46 +6,48 @@ import (
 )
 
 var (
-	// ErrNotFound: the key does not exist at that revision.
+	// ErrNotFound means that the key does not exist at that revision.
 	ErrNotFound = errors.New("kv: the key does not exist")
-	// ErrCompacted: the revision is below the compacted one. See RevisionError.
+	// ErrCompacted means that the revision is no longer in the history. See RevisionError.
 	ErrCompacted = errors.New("the revision has been compacted")
-	// ErrFutureRevision: the store has not reached the revision yet. See RevisionError.
+	// ErrFutureRevision means that the store has not reached the revision yet. See RevisionError.
 	ErrFutureRevision = errors.New("the revision has not been reached yet")
-	// ErrTooLarge: a key, value, transaction or its result exceeds a limit. See InvalidError.
+	// ErrTooLarge means that a key, value, transaction or result exceeds a limit. See InvalidError.
 	ErrTooLarge = errors.New("over the limit")
-	// ErrDuplicateWrite: a branch of a transaction writes a key twice. See InvalidError.
+	// ErrDuplicateWrite means that a branch of a transaction writes a key twice. See InvalidError.
 	ErrDuplicateWrite = errors.New("written twice in one transaction")
-	// ErrUnsupported: the request uses a reserved feature of the format. See InvalidError.
+	// ErrUnsupported means that the request uses a feature that the node or the active entry format
+	// lacks. See InvalidError.
 	ErrUnsupported = errors.New("not supported in this format")
-	// ErrQuota: the store has a quota for such keys. See InvalidError.
+	// ErrQuota means that the write would exceed a quota. See InvalidError.
 	ErrQuota = errors.New("over the quota")
-	// ErrAccessChanged: the access state is not the one that the caller has seen. See InvalidError.
-	ErrAccessChanged = errors.New("the access state was changed")
-	// ErrBadCounter: the value of an Add's key is not an integer, or the sum overflows. See
+	// ErrAccessChanged means that the access state has changed since the caller read it. See
 	// InvalidError.
+	ErrAccessChanged = errors.New("the access state was changed")
+	// ErrBadCounter means that the value of an Add's key is not an integer, or that the sum
+	// overflows. See InvalidError.
 	ErrBadCounter = errors.New("the value is not a 64-bit integer, or the sum overflows")
-	// ErrMalformed: a log entry has no command that this format knows. See InvalidError.
+	// ErrMalformed means that a log entry is not a valid command in this format. See InvalidError.
 	ErrMalformed = errors.New("malformed")
 )
 
-// InvalidError refuses an invalid request: nothing was done, and a retry will fail, too. errors.Is
-// finds the named reasons in it.
+// InvalidError reports an invalid request. Nothing was done, and an unchanged retry will fail too.
+// It may wrap a sentinel error such as ErrTooLarge.
 type InvalidError struct {
 	// Field is the invalid part, for instance "key" or "then operation 3: key".
 	Field string
 	// Problem says what was expected and what was found.
 	Problem string
-	// Err is the named reason, or nil.
+	// Err is the sentinel error, or nil.
 	Err error
 }
 
-// Error gives the field and the problem.
+// Error returns the field and the problem.
 func (e *InvalidError) Error() string {
 	return fmt.Sprintf("kv: invalid request: %s: %s; nothing was done", e.Field, e.Problem)
 }
 
-// Unwrap gives the named reason.
+// Unwrap returns the sentinel error, or nil.
 func (e *InvalidError) Unwrap() error { return e.Err }
 
 // within prepends place to the field of an *InvalidError.
@@ -57,7 +59,7 @@ func within(place string, err error) error {
 	return &InvalidError{Field: place + ": " + invalid.Field, Problem: invalid.Problem, Err: invalid.Err}
 }
 
-// RevisionError says that a revision can't be read or compacted. errors.Is finds ErrCompacted or
+// RevisionError reports that a revision cannot be read or compacted. It wraps ErrCompacted or
 // ErrFutureRevision.
 type RevisionError struct {
 	// Asked is the revision in the request.
@@ -68,7 +70,7 @@ type RevisionError struct {
 	Err error
 }
 
-// Error gives both revisions.
+// Error returns a message with both revisions.
 func (e *RevisionError) Error() string {
 	if errors.Is(e.Err, ErrCompacted) {
 		return fmt.Sprintf("kv: revision %d: %v; the oldest one that can be read is %d", e.Asked, e.Err, e.Bound)
@@ -76,5 +78,5 @@ func (e *RevisionError) Error() string {
 	return fmt.Sprintf("kv: revision %d: %v; the newest one is %d", e.Asked, e.Err, e.Bound)
 }
 
-// Unwrap gives ErrCompacted or ErrFutureRevision.
+// Unwrap returns ErrCompacted or ErrFutureRevision.
 func (e *RevisionError) Unwrap() error { return e.Err }

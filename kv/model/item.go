@@ -2,8 +2,8 @@ package model
 
 import "github.com/ledgerkv/ledgerkv/statemachine"
 
-// Revision is a version of the store. The empty store has 0, and each transaction that changes
-// something, or single put or delete, adds 1.
+// Revision is a version of the store. An empty store is at revision 0. Each put, delete or
+// transaction that changes something adds 1.
 type Revision = statemachine.Revision
 
 // Latest, as a revision to read, is the newest one.

@@ -6,57 +6,56 @@ import (
 	"time"
 )
 
-// The bounds of a lease's TTL. A longer TTL is refused, a shorter one too.
+// The minimum and maximum TTL of a lease.
 const (
 	MinLeaseTTL = time.Second
 	MaxLeaseTTL = 9_000_000_000 * time.Second
 )
 
 const (
-	// MaxLeaseKeys is how many keys a lease can have: they are deleted in one step.
+	// MaxLeaseKeys limits the keys of a lease, because they are deleted at one revision.
 	MaxLeaseKeys = 1 << 17
 	// MaxRenewals is how many leases can be renewed in one call.
 	MaxRenewals = 1 << 14
-	// MaxSessionWrites is how many writes of a session can be under way at a time.
+	// MaxSessionWrites limits the concurrent writes of a session.
 	MaxSessionWrites = 1 << 10
-	// MaxSessionReadBytes bounds what the reads of a transaction in a session return, because its
-	// result is kept. It counts as MaxTxnReadBytes does.
+	// MaxSessionReadBytes limits what a transaction in a session can read, because the store keeps
+	// its result. It is counted like MaxTxnReadBytes.
 	MaxSessionReadBytes = 64 << 10
 )
 
 var (
-	// ErrLeaseNotFound: there is no such lease. It has expired, was revoked, or was never granted.
+	// ErrLeaseNotFound means that the lease has expired, was revoked, or was never granted.
 	ErrLeaseNotFound = errors.New("the lease does not exist")
-	// ErrLeaseExists: a lease with this id has been granted already.
+	// ErrLeaseExists means that a lease with this ID already exists.
 	ErrLeaseExists = errors.New("the lease exists already")
-	// ErrSessionEnded: the session's lease does not exist any more, so that a write in the session is
-	// refused.
+	// ErrSessionEnded means that a write was refused because its session's lease has ended.
 	ErrSessionEnded = errors.New("the session has ended")
 )
 
-// LeaseID names a lease; 0 is none.
+// LeaseID identifies a lease. 0 means no lease.
 type LeaseID uint64
 
 // LeaseStatus is a lease as a replica knows it.
 type LeaseStatus struct {
 	ID LeaseID
-	// TTL is what was granted, and Left what is left of it, to about half a second.
+	// TTL is the granted time to live. Left is the remaining time, accurate to about half a second.
 	TTL, Left time.Duration
-	// Keys are those bound to the lease, in order. A list of all leases leaves them out.
+	// Keys are the keys attached to the lease, in order. A list of all leases omits them.
 	Keys [][]byte
 	// Owner is the user who granted the lease. It is empty if an embedding program granted it, if
 	// there were no users, or below entry format 5. Only an embedded store reports it.
 	Owner string
 }
 
-// PutOptions say how a key is set.
+// PutOptions are the options of a put.
 type PutOptions struct {
-	// Lease is what the key is bound to: it is deleted when the lease expires or is revoked. 0 is
-	// none, and takes a key that was bound to one off it.
+	// Lease attaches the key to a lease, so that it is deleted when the lease expires or is
+	// revoked. 0 detaches the key from any lease it had.
 	Lease LeaseID
 }
 
-// ValidateTTL says whether a lease may have a TTL, with an *InvalidError.
+// ValidateTTL returns an *InvalidError if a lease's TTL is out of range.
 func ValidateTTL(ttl time.Duration) error {
 	if ttl < MinLeaseTTL || ttl > MaxLeaseTTL {
 		return &InvalidError{Field: "ttl", Problem: fmt.Sprintf("expected %v to %v, found %v", MinLeaseTTL, MaxLeaseTTL, ttl)}
@@ -64,12 +63,12 @@ func ValidateTTL(ttl time.Duration) error {
 	return nil
 }
 
-// NoLease is the refusal of a request that names a lease which does not exist.
+// NoLease returns the error for a request that names a missing lease.
 func NoLease(id LeaseID) *InvalidError {
 	return &InvalidError{Field: "lease", Problem: fmt.Sprintf("%d does not exist: it has expired, was revoked or was never granted", id), Err: ErrLeaseNotFound}
 }
 
-// ValidateLease says whether a lease can have an id, with an *InvalidError.
+// ValidateLease returns an *InvalidError if a lease ID is invalid.
 func ValidateLease(id LeaseID) error {
 	if id == 0 {
 		return &InvalidError{Field: "lease", Problem: "expected an id, found 0"}
@@ -77,7 +76,7 @@ func ValidateLease(id LeaseID) error {
 	return nil
 }
 
-// ValidateLeases says whether leases can be renewed in one call, with an *InvalidError.
+// ValidateLeases returns an *InvalidError if the leases cannot be renewed in one call.
 func ValidateLeases(ids []LeaseID) error {
 	if len(ids) == 0 || len(ids) > MaxRenewals {
 		return &InvalidError{Field: "leases", Problem: fmt.Sprintf("expected 1 to %d, found %d", MaxRenewals, len(ids))}

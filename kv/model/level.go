@@ -19,8 +19,8 @@ const (
 	LevelMaxStaleness    LevelKind = 5
 )
 
-// ReadLevel says how recent the state has to be that a read sees. Make it with Linearizable (the
-// zero value), Lease, Local, AtLeastIndex, AtLeastRevision or MaxStaleness. Levels are comparable.
+// ReadLevel selects how up to date a read must be. Use Linearizable (the zero value), Lease, Local,
+// AtLeastIndex, AtLeastRevision or MaxStaleness. Levels are comparable.
 type ReadLevel struct {
 	Kind LevelKind
 	// Bound is the index, the revision or the staleness in nanoseconds; otherwise 0.
@@ -29,40 +29,41 @@ type ReadLevel struct {
 
 // The levels without a bound. Don't assign to them.
 var (
-	// Linearizable: the read sees every write that completed before it began. It costs a round of
-	// messages to a quorum, shared by concurrent reads, and on a follower one more to the leader. It
-	// fails while there is no leader.
+	// Linearizable reads see every write that completed before they began. They cost a round trip
+	// to a quorum, which concurrent reads share, plus one to the leader on a follower. They need a
+	// leader.
 	Linearizable = ReadLevel{Kind: LevelLinearizable}
-	// Local: the read sees what the replica has applied, however old. It costs no message and works on
-	// a replica that is cut off. A replica that has lost its state in a crash fails with "not ready"
-	// until it has a leader again.
+	// Local reads see whatever the replica has applied, however old. They need no communication,
+	// and work on a partitioned replica. After a crash, they may fail with "not ready" until the
+	// replica has a leader again.
 	Local = ReadLevel{Kind: LevelLocal}
-	// Lease: as Linearizable, but the leader answers without a message while a quorum has promised to
-	// elect nobody else. This relies on monotonic clocks whose speeds differ by less than a tenth. It
-	// is Linearizable on followers, and in groups without leases (node.GroupOptions.Lease).
+	// Lease reads are like Linearizable ones, but the leader serves them without communication
+	// while it holds a leader lease. This requires monotonic clocks whose rates differ by less than
+	// 10%. On followers, and in groups without node.GroupOptions.Lease, they are Linearizable.
 	Lease = ReadLevel{Kind: LevelLease}
 )
 
-// AtLeastIndex: the read waits until the replica has applied index, such as the Applied of an
-// earlier result. It costs no message, but on a replica that is cut off it may wait forever.
+// AtLeastIndex returns a level that waits until the replica has applied index, such as the Applied
+// of an earlier result. It needs no communication, but may wait indefinitely on a partitioned
+// replica.
 func AtLeastIndex(index Index) ReadLevel {
 	return ReadLevel{Kind: LevelAtLeastIndex, Bound: uint64(index)}
 }
 
-// AtLeastRevision is AtLeastIndex for a revision: with that of one's write one reads it on any
-// replica.
+// AtLeastRevision is like AtLeastIndex for a revision. Pass the revision of your write to read it
+// on any replica.
 func AtLeastRevision(revision Revision) ReadLevel {
 	return ReadLevel{Kind: LevelAtLeastRevision, Bound: uint64(revision)}
 }
 
-// MaxStaleness: the read sees every write that completed at least d before it began. It costs no
-// message while the replica has confirmed its state within d, and is Linearizable otherwise.
-// REQUIRES: d >= 0.
+// MaxStaleness returns a level that sees every write that completed at least d before the read
+// began. It needs no communication if the replica has confirmed its state within d, and is
+// Linearizable otherwise. d must not be negative.
 func MaxStaleness(d time.Duration) ReadLevel {
 	return ReadLevel{Kind: LevelMaxStaleness, Bound: uint64(d)}
 }
 
-// String gives the level in words.
+// String describes the level.
 func (l ReadLevel) String() string {
 	switch l.Kind {
 	case LevelLinearizable:
@@ -81,7 +82,7 @@ func (l ReadLevel) String() string {
 	return fmt.Sprintf("level(%d)", uint8(l.Kind))
 }
 
-// Staleness is the d of MaxStaleness.
+// Staleness returns the d of MaxStaleness.
 func (l ReadLevel) Staleness() time.Duration { return time.Duration(l.Bound) }
 
 // OfReplica reports whether any replica can usually serve the read without asking the leader.

@@ -9,8 +9,8 @@ const (
 	MaxKeyBytes = 4 << 10
 	// MaxBoundBytes is the longest bound of a range: a key and one byte, to begin just after a key.
 	MaxBoundBytes = MaxKeyBytes + 1
-	// MaxOps is the largest number of comparisons, and of operations in a branch, of a transaction. An
-	// operation that is a transaction counts as all that it has.
+	// MaxOps is the largest number of comparisons, and of operations in a branch, of a transaction.
+	// The contents of nested transactions count too.
 	MaxOps = 1 << 14
 	// MaxTxnDepth is how deep transactions may be nested in another one.
 	MaxTxnDepth = 8
@@ -19,8 +19,8 @@ const (
 	// counts as its key, its value and ItemOverheadBytes. A single get always fits.
 	MaxTxnReadBytes = 4 << 20
 	// MaxTxnVisits limits the keys that a transaction visits without returning them; see Range and
-	// DeleteRange. The comparisons of intervals have the same limit for themselves. A transaction over
-	// it is refused, since it would block every replica.
+	// DeleteRange. The same limit applies separately to the comparisons of ranges. A transaction
+	// that exceeds it is refused, since it would block every replica.
 	MaxTxnVisits = 1 << 17
 	// MaxDeleteKeys is how many keys a delete range outside of a transaction removes at one revision.
 	// More are removed in further steps, so that no replica is blocked for long.

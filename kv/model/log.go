@@ -51,7 +51,7 @@ type Record struct {
 	Body []byte
 }
 
-// Appended says where an appended entry is.
+// Appended is the location of an appended entry.
 type Appended struct {
 	Index Index
 	Term  uint64
@@ -106,7 +106,7 @@ var (
 	ErrNoGroup = fault.Permanent("there is no such group")
 )
 
-// CompactedError says that a log entry was removed by a trim or by retention. errors.Is finds
+// CompactedError reports that a log entry was removed by a trim or by retention. It matches
 // ErrCompacted.
 type CompactedError struct {
 	// FirstIndex is the first entry that can be read, and FirstPosition is where it begins.

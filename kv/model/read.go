@@ -8,8 +8,8 @@ import (
 // GetOptions are the options of a get. The zero value reads the latest revision linearizably.
 type GetOptions struct {
 	Level ReadLevel
-	// Revision is the one to read at, Latest (0) for the newest. It fails with ErrCompacted or
-	// ErrFutureRevision.
+	// Revision is the revision to read, or Latest (0). The read fails with ErrCompacted or
+	// ErrFutureRevision if it is not available.
 	Revision Revision
 }
 
@@ -28,9 +28,9 @@ type GetResult struct {
 // RangeOptions select keys and how they are read. The zero value reads all keys of the latest
 // revision in ascending order, linearizably.
 type RangeOptions struct {
-	// Prefix selects the keys that begin with it. From and To have to be empty then.
+	// Prefix selects the keys that begin with it. If it is set, From and To must be empty.
 	Prefix []byte
-	// From and To select the keys in [From, To), without end if To is empty.
+	// From and To select the keys in [From, To), without an upper bound if To is empty.
 	From, To []byte
 	// Limit is the largest number of items, at most MaxLimit; 0 for no limit.
 	Limit int
@@ -60,8 +60,8 @@ func (o RangeOptions) Bounds() (from, to []byte) {
 	return o.From, o.To
 }
 
-// Validate fails with an *InvalidError if the options are invalid. From may be at or above To: the
-// interval is empty then.
+// Validate fails with an *InvalidError if the options are invalid. If From is at or above To, the
+// range is valid but empty.
 func (o RangeOptions) Validate() error {
 	if len(o.Prefix) > 0 && (len(o.From) > 0 || len(o.To) > 0) {
 		return &InvalidError{Field: "range", Problem: "expected a prefix or bounds, found both"}
@@ -112,8 +112,8 @@ type RangeResult struct {
 	Applied Index
 }
 
-// PrefixEnd returns the least key above all keys with prefix, or nil if there is none: prefix is
-// empty or all 0xff.
+// PrefixEnd returns the smallest key above all keys with prefix. It returns nil if there is none,
+// because prefix is empty or all 0xff.
 func PrefixEnd(prefix []byte) []byte {
 	for i := len(prefix) - 1; i >= 0; i-- {
 		if prefix[i] != 0xff {

@@ -13,22 +13,23 @@ type NodeStatus struct {
 	Admin   string        `json:"admin"`
 	Dir     string        `json:"dir"`
 	Groups  []GroupStatus `json:"groups"`
-	// Format is the highest entry format that the node knows.
+	// Format is the highest entry format that the node supports.
 	Format uint32 `json:"format,omitempty"`
-	// Unready says why the node is not ready, one reason a line, without those of its groups. Old
-	// nodes leave it empty.
+	// Unready lists why the node is not ready, one reason per line, excluding the reasons of its
+	// groups. Older nodes leave it empty.
 	Unready string `json:"unready,omitempty"`
-	// DiskFree and DiskTotal are the bytes of the device that holds the node's directory, Requests
-	// those that were answered on the client port since the start, but for a status, UptimeSeconds how
-	// long that is ago. Old nodes leave them 0.
+	// DiskFree and DiskTotal are the bytes of the device that holds the node's directory. Requests
+	// counts the requests on the client port since the node started, except status requests.
+	// UptimeSeconds is the time since it started. Older nodes leave them 0.
 	DiskFree      uint64 `json:"disk_free,omitempty"`
 	DiskTotal     uint64 `json:"disk_total,omitempty"`
 	Requests      uint64 `json:"requests,omitempty"`
 	UptimeSeconds uint64 `json:"uptime_seconds,omitempty"`
-	// Warning is what an operator should see to although the node is ready, one thing a line, without
-	// that of its groups.
+	// Warning lists problems that do not make the node unready, one per line, excluding those of
+	// its groups.
 	Warning string `json:"warning,omitempty"`
-	// Etcd is where etcd's clients reach the node; empty if it doesn't serve them, or is an old one.
+	// Etcd is the address of the node's etcd port. It is empty if there is none, and on older
+	// nodes.
 	Etcd string `json:"etcd,omitempty"`
 }
 
@@ -50,20 +51,20 @@ type GroupStatus struct {
 	Last     uint64 `json:"last"`
 	Position uint64 `json:"position"`
 	Checksum uint32 `json:"checksum"`
-	// Ready: the replica leads and has applied all entries of earlier leaders.
+	// Ready is true if the replica is the leader and has applied all entries of earlier leaders.
 	Ready    bool `json:"ready"`
 	DiskFull bool `json:"disk_full,omitempty"`
-	// Problem says why the replica has stopped or takes no part.
+	// Problem is why the replica has stopped or is not participating.
 	Problem string `json:"problem,omitempty"`
 	// Engine, Revision and Compacted are those of a key-value group.
 	Engine    string   `json:"engine,omitempty"`
 	Revision  uint64   `json:"revision,omitempty"`
 	Compacted uint64   `json:"compacted,omitempty"`
 	Members   []Member `json:"-"`
-	// Format is the entry format in force.
+	// Format is the active entry format.
 	Format uint32 `json:"format,omitempty"`
-	// Unready says why the replica is not ready, and Warning what an operator should see to although
-	// it is, as on /readyz. Old nodes leave them empty.
+	// Unready is why the replica is not ready, as on /readyz. Warning lists problems that do not
+	// make it unready. Older nodes leave both empty.
 	Unready string `json:"unready,omitempty"`
 	Warning string `json:"warning,omitempty"`
 	// LogBytes is how much log the replica holds. Old nodes leave it 0.
@@ -78,15 +79,15 @@ type Member struct {
 	Client   string
 	Voter    bool
 	Priority uint16
-	// WasVoter: it has a vote in the outgoing half of a joint configuration. Leaves: it is removed
-	// afterwards. Promote: the learner becomes a voter once it has caught up, and Replaces, if set, is
-	// then removed.
+	// WasVoter is true for a voter in the outgoing half of a joint configuration, and Leaves if the
+	// member is removed afterwards. Promote marks a learner that becomes a voter once it has caught
+	// up; Replaces, if set, is removed then.
 	WasVoter, Leaves, Promote bool
 	Replaces                  string
-	// Directory is the UUID of the node's directory, empty while no configuration has it.
+	// Directory is the UUID of the node's directory. It is empty until a configuration records it.
 	Directory []byte
-	// Known: Match, the member's last durable entry, and Heard, the time since its last message, are
-	// set. Leaders set them.
+	// Known is true if Match and Heard are set, which only a leader does. Match is the member's
+	// last durable entry, and Heard is the time since its last message.
 	Known bool
 	Match Index
 	Heard time.Duration

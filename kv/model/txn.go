@@ -25,7 +25,7 @@ const (
 	OpAdd OpKind = 7
 )
 
-// String gives the kind's name.
+// String returns the kind's name.
 func (k OpKind) String() string {
 	switch k {
 	case OpPut:
@@ -63,7 +63,7 @@ type Op struct {
 	Delta int64
 }
 
-// Put sets key to value. An empty value is a value.
+// Put sets key to value, which may be empty.
 func Put(key, value []byte) Op { return Op{Kind: OpPut, Key: key, Value: value} }
 
 // PutWith is Put with options.
@@ -71,11 +71,11 @@ func PutWith(key, value []byte, opts PutOptions) Op {
 	return Op{Kind: OpPut, Key: key, Value: value, Lease: opts.Lease}
 }
 
-// Delete removes key. Deleting a missing key is no error.
+// Delete removes key. Deleting a missing key is not an error.
 func Delete(key []byte) Op { return Op{Kind: OpDelete, Key: key} }
 
-// DeleteRange removes the keys in [from, to), without end if to is empty. It counts towards
-// MaxTxnVisits like a counting Range.
+// DeleteRange removes the keys in [from, to), without an upper bound if to is empty. It counts
+// towards MaxTxnVisits like a counting Range.
 func DeleteRange(from, to []byte) Op {
 	return Op{Kind: OpDeleteRange, Range: RangeOptions{From: from, To: to}}
 }
@@ -88,16 +88,16 @@ func DeletePrefix(prefix []byte) Op {
 // Get reads key.
 func Get(key []byte) Op { return Op{Kind: OpGet, Key: key} }
 
-// Range reads the keys that opts select, in the transaction's state: Revision, Level and MaxBytes
-// are refused.
+// Range reads the keys that opts select, including the transaction's earlier writes. Revision,
+// Level and MaxBytes must be zero.
 //
-// With CountOnly or Reverse it may have to visit the whole interval. It then counts towards
-// MaxTxnVisits with the number of keys in its interval before the transaction, and the number of
-// puts before it in its branch; with CountOnly at most Limit, if set.
+// With CountOnly or Reverse, it may have to scan the whole range. It then counts towards
+// MaxTxnVisits with the number of keys in the range before the transaction, plus the number of
+// earlier puts in its branch. With CountOnly and a Limit, it counts at most Limit.
 func Range(opts RangeOptions) Op { return Op{Kind: OpRange, Range: opts} }
 
-// Nested executes a transaction within another one. Its comparisons see the state before the
-// outermost one, as all do, and its operations what those before them did.
+// Nested executes a transaction within another one. Like all comparisons, its comparisons see the
+// state before the outermost transaction. Its operations see the effects of earlier operations.
 func Nested(t Txn) Op { return Op{Kind: OpTxn, Txn: &t} }
 
 // Validate fails with an *InvalidError if the operation is invalid in a transaction.

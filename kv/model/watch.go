@@ -6,21 +6,23 @@ import "fmt"
 // key, its value and ItemOverheadBytes.
 const MaxWatchPreviousBytes = 64 << 20
 
-// WatchOptions say which changes are watched, and from when on. The zero value is every key, from
-// the call on. A watch copies the slices, so the caller may reuse them when the call has returned.
+// WatchOptions select the keys to watch and the revision to start at. The zero value watches all
+// keys from the time of the call. A watch copies the slices, so the caller may reuse them once the
+// call has returned.
 type WatchOptions struct {
 	// Prefix, From and To select keys as in RangeOptions.
 	Prefix, From, To []byte
-	// Revision is the first one whose changes are wanted; nothing comes before it is reached. 0: those
-	// that were not there yet when the call began. One that has been compacted fails with
-	// ErrCompacted (*RevisionError), whose Bound is the oldest that a watch can begin with.
+	// Revision is the first revision to deliver, and may be in the future. 0 starts after the
+	// revision that is current at the time of the call. If it has been compacted, the watch fails
+	// with ErrCompacted (*RevisionError), whose Bound is the oldest revision that a watch can start
+	// at.
 	Revision Revision
 	// Previous adds to each event the item as it was before. If the previous items of one revision
 	// exceed MaxWatchPreviousBytes, the watch delivers all earlier revisions and then fails with
 	// ErrTooLarge (*InvalidError). Watch that revision without Previous to get past it.
 	Previous bool
-	// Progress: there are batches without events, too. The first comes when the watch has caught up,
-	// others from time to time where the store has changed elsewhere.
+	// Progress also delivers batches without events: one when the watch has caught up, and then
+	// periodically if other keys have changed.
 	Progress bool
 	// FailIfBehind ends a watch on an embedded store with kv.ErrBehind when its replica stops keeping
 	// up with the group. By default the watch waits until the replica catches up. A remote watch
@@ -32,14 +34,14 @@ type WatchOptions struct {
 	Initial bool
 }
 
-// Bounds gives the keys selected as an interval [from, to). A nil to means no upper bound.
+// Bounds returns the selected interval [from, to). A nil to means no upper bound.
 func (o WatchOptions) Bounds() (from, to []byte) { return o.keys().Bounds() }
 
 func (o WatchOptions) keys() RangeOptions {
 	return RangeOptions{Prefix: o.Prefix, From: o.From, To: o.To}
 }
 
-// Validate says whether the options can be carried out, with an *InvalidError.
+// Validate returns an *InvalidError if the options are invalid.
 func (o WatchOptions) Validate() error {
 	if o.Initial && o.Revision != Latest {
 		return &InvalidError{Field: "revision", Problem: fmt.Sprintf("expected 0 with Initial, found %d", o.Revision)}
@@ -49,12 +51,11 @@ func (o WatchOptions) Validate() error {
 
 // Event is a change of a key.
 type Event struct {
-	// Item is the key as it is after the change. Of a delete it has Key and ModRevision alone.
+	// Item is the key's item after the change. For a delete, only Key and ModRevision are set.
 	Item Item
-	// Deleted: the key was removed.
+	// Deleted is true if the key was deleted.
 	Deleted bool
-	// Previous is the item as it was before, if WatchOptions.Previous asks for it and the key was
-	// there.
+	// Previous is the item before the change, if WatchOptions.Previous is set and the key existed.
 	Previous *Item
 }
 
@@ -62,7 +63,7 @@ type Event struct {
 // revision is never split. A batch ends with the revision at which it reaches 1 MiB, previous items
 // included. The first batch of WatchOptions.Initial has no size limit.
 type WatchBatch struct {
-	// Revision: with this batch, every change up to it has been delivered.
+	// Revision is the revision up to which all changes have been delivered, including this batch.
 	Revision Revision
 	Events   []Event
 }

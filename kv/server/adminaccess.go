@@ -12,31 +12,31 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// Access says who gets pages of the admin port.
+// Access selects who may view a page of the admin port.
 type Access string
 
 const (
-	// AccessOpen: whoever reaches the port. The default.
+	// AccessOpen allows anyone who can reach the port. It is the default.
 	AccessOpen Access = "open"
-	// AccessIdentity: whom Options.Identify knows.
+	// AccessIdentity allows callers that Options.Identify authenticates.
 	AccessIdentity Access = "identity"
-	// AccessOff: nobody.
+	// AccessOff disables the pages.
 	AccessOff Access = "off"
 )
 
-// AdminAccess says who gets which pages of the admin port. Those for probes (/healthz, /livez and
-// /readyz) are always open, as a probe has no identity.
+// AdminAccess restricts the pages of the admin port. /healthz, /livez and /readyz are always open,
+// because probes do not authenticate.
 type AdminAccess struct {
-	// Profiles is for /debug/pprof/.
+	// Profiles applies to /debug/pprof/.
 	Profiles Access `json:"profiles,omitempty"`
-	// Metrics is for /metrics.
+	// Metrics applies to /metrics.
 	Metrics Access `json:"metrics,omitempty"`
-	// Status is for the page of the cluster, /cluster and /status.
+	// Status applies to the cluster page, /cluster and /status.
 	Status Access `json:"status,omitempty"`
 }
 
-// Validate reports every fault at once, by the keys of the configuration. canIdentify says whether
-// there is anything by which callers are known.
+// Validate reports all problems at once, using the key names of the configuration file. canIdentify
+// says whether callers have any way to authenticate.
 func (a AdminAccess) Validate(canIdentify bool) error {
 	var faults []error
 	for _, part := range []struct {
@@ -107,8 +107,8 @@ func (s *Server) identifyCaller(r *http.Request) (user string, err error) {
 	return s.svc.Identify(who)
 }
 
-// CertifiedUser is the common name of the client's certificate. It fails if there is none of the
-// cluster's authority.
+// CertifiedUser returns the common name of the client's certificate. It fails if the client
+// presented no certificate from the cluster's certificate authority.
 func CertifiedUser(r *http.Request) (user string, err error) {
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 		return "", errors.New("expected a client certificate of the cluster's authority, found none")

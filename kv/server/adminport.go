@@ -44,9 +44,10 @@ type adminTimes struct {
 
 var defaultAdminTimes = adminTimes{header: 5 * time.Second, body: 10 * time.Second, answer: time.Minute, idle: time.Minute}
 
-// ServeAdmin serves the pages of Admin on a listener, which it closes in the end. It limits the
-// connections, so that they can't use up the files that the node needs, and lets go of clients that
-// are slow or gone. It blocks until Close, and returns nil then, or why the listener failed.
+// ServeAdmin serves the pages of Admin on a listener, and closes the listener when it returns. It
+// limits the number of connections, so that they cannot exhaust the node's file descriptors, and
+// disconnects slow clients. It blocks until Close and then returns nil, or returns the listener's
+// error.
 func (s *Server) ServeAdmin(l net.Listener) error {
 	refused := func() { s.monitor.Refused(monitor.Admin) }
 	l = s.opts.TLS.Listener(l, s.opts.AdminAccess.port(), refused)

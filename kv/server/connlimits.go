@@ -53,8 +53,8 @@ func (s *Server) clientPort() rpc.ServerOptions {
 		Surplus: s.monitor.RefusedClient}
 }
 
-// EtcdLimits gives how many connections the port for etcd's clients may have beside the other
-// ports, 0 without Options.Etcd. refused counts a refusal of that port in the metrics.
+// EtcdLimits returns the connection limit of the etcd port, which is 0 unless Options.Etcd is set.
+// Call refused to count a refusal on that port in the metrics.
 func (s *Server) EtcdLimits() (conns int, refused func()) {
 	return s.limits.etcd, func() { s.monitor.Refused(monitor.Etcd) }
 }

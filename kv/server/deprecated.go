@@ -10,7 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
-// NodeStatus is what a node says of itself, as Status gives it.
+// NodeStatus is the status of a node, as returned by Status.
 //
 // Deprecated: use model.NodeStatus and Report.
 type NodeStatus struct {
@@ -48,7 +48,7 @@ type GroupStatus struct {
 	Compacted uint64 `json:"compacted,omitempty"`
 }
 
-// Status is Report in the released form.
+// Status returns the result of Report as a NodeStatus.
 //
 // Deprecated: use Report.
 func (s *Server) Status(ctx context.Context) NodeStatus {

@@ -27,7 +27,7 @@ type PortOptions struct {
 	// ClientListener and AdminListener are ports that are already bound, in place of the addresses.
 	// The host closes them.
 	ClientListener, AdminListener net.Listener
-	// Serving, if set, receives the server when all groups have been opened. See also Of.
+	// Serving, if set, is called with the server when all groups have been opened. See also Of.
 	Serving func(*Server)
 	// Users names the store that holds the users. Default: the store "kv", or else the first store.
 	Users string

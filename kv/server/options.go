@@ -16,89 +16,95 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// Member is a node of the cluster and its ports, host:port each.
+// Member is a node of the cluster and the addresses of its ports, each as host:port.
 type Member struct {
 	ID   node.NodeID
 	Peer string
-	// Client is what clients that asked the wrong node are told, unless that node has said itself
-	// where they reach it (node.Options.Client). Admin may be empty.
+	// Client is the address to which clients are redirected, unless the member has announced one
+	// itself (node.Options.Client). Admin may be empty.
 	Client string
 	Admin  string
 }
 
-// Group is a group that is served.
+// Group is a group that a Server serves.
 type Group struct {
 	ID   node.GroupID
 	Name string
-	// Group is the group on this node. It is nil when it could not be opened; Err says why then, and
-	// the others are served. Both are nil while it is being opened; see Options.Node.
+	// Group is this node's replica. It is nil if the group could not be opened; Err then holds the
+	// reason, and the other groups are still served. Both are nil while the group is being opened;
+	// see Options.Node.
 	Group *node.Group
 	Err   error
 	// Store is the group's store, nil for a log group.
 	Store *kv.Store
-	// Engine names what the store keeps its state in, for the status; empty for a log group.
+	// Engine is the name of the store's engine, as shown in the status. It is empty for a log
+	// group.
 	Engine string
 }
 
 // Options are the settings of a Server. Zero values mean the defaults.
 type Options struct {
-	// Node is the node whose groups are served. Required, unless the server is to be there while the
-	// node is being opened: then ID is, and SetNode and SetGroup say what has been opened. Until then
-	// the pages of Admin say how far that is, and clients are told to ask another node.
+	// Node is the node whose groups are served. To start the server before the node is open, set ID
+	// instead, and call SetNode and SetGroup later. Until then, the admin pages show the progress
+	// and clients are told to try another node.
 	Node *node.Node
-	// ID names the node. Default: as Node does.
+	// ID is the node's ID. Default: the ID of Node.
 	ID node.NodeID
-	// Groups are the groups that are served. Their names must be different.
+	// Groups are the groups to serve. Their names must be unique.
 	Groups []Group
-	// Cluster is the cluster's name; clients of another one are refused. Default "ledgerkv".
+	// Cluster is the cluster's name. Clients that expect another name are refused. Default
+	// "ledgerkv".
 	Cluster string
-	// Members are the nodes of the cluster, this one among them.
+	// Members are the nodes of the cluster, including this one.
 	Members []Member
-	// ClientOf gives the client port of a node of which only the peer port is known, since it has
-	// joined later and was not met; nil: it is not told to clients.
+	// ClientOf derives a node's client address from its peer address. It is used for nodes that
+	// joined later and have not connected to this one. If it is nil, clients are not told about
+	// such nodes.
 	ClientOf func(peer string) string
-	// TLS secures the ports; nil: they are open to whoever reaches them.
+	// TLS secures the ports. If it is nil, they accept unencrypted connections from anyone.
 	TLS *secure.Identity
-	// AdminAccess says who gets which pages of Admin. Default: they are open.
+	// AdminAccess restricts the pages of Admin. By default they are open.
 	AdminAccess AdminAccess
-	// Identify tells who makes a request to a page that AdminAccess keeps for known users; an error
-	// says why nobody is known. Many requests may call it at once. Default: the user whose token the
-	// request has ("Authorization: Bearer TOKEN"), and without one as CertifiedUser.
+	// Identify authenticates a request for a page that is restricted to AccessIdentity. It returns
+	// the user's name, or an error that says why authentication failed. It must be safe for
+	// concurrent use. By default, the user is the owner of the request's token ("Authorization:
+	// Bearer TOKEN"), or else the result of CertifiedUser.
 	Identify func(r *http.Request) (user string, err error)
-	// Users names the key-value group that has the users of all groups (package kv/access). Default:
-	// the first of Groups that has a Store, if they have one when the server is made.
+	// Users names the store that holds the users of all groups; see package kv/access. Default: the
+	// first of Groups that has a Store when the server is created.
 	Users string
-	// Etcd is where etcd's clients reach the node (package kv/etcd), for the status; empty: nowhere.
+	// Etcd is the address of the node's etcd port, as shown in the status. It is empty if there is
+	// none.
 	Etcd string
-	// Dir is the node's directory, Version that of the program. Both are told to who asks for the
-	// status. The server keeps a note there of whether the cluster has users, and finds requests of
-	// Recover.
+	// Dir is the node's directory and Version is the program's version. Both appear in the status.
+	// The server also records in Dir whether authentication is enabled, and looks there for the
+	// requests of Recover.
 	Dir     string
 	Version string
-	// LeaderWait is how long a request waits for a leader. Default 1 s: an election takes less on a
-	// quiet network, and a client that asked a node that is cut off does better to ask another one.
+	// LeaderWait is how long a request waits for a leader. Default 1 s, which normally covers an
+	// election. After that, the client of a partitioned node is better off trying another node.
 	LeaderWait time.Duration
 	// MemoryBudget is the memory for the requests and answers of all clients, in bytes. It is shared by
 	// the client, etcd and admin ports (docs/limits.md). Default 192 MiB; at least 64 MiB.
 	MemoryBudget int64
-	// QuietInterval is after how long a followed log that does not grow gets an empty part, so that
-	// the client sees that the node lives. Default 2 s; clients count on 5 s.
+	// QuietInterval is how often a client that follows an idle log gets a keep-alive message.
+	// Default 2 s; clients time out after 5 s.
 	QuietInterval time.Duration
-	// Tables gives what the program adds to the page of the cluster, each second while somebody looks.
-	// It returns soon after ctx is done. Default: nothing.
+	// Tables returns additional tables for the cluster page. It is called every second while the
+	// page is being viewed, and must return soon after ctx is done. Default: none.
 	Tables func(ctx context.Context) []overview.Table
 	// Metrics are those whose Hooks the node was opened with. They are ignored if the stores of Groups
 	// belong to a kv.Host, which has its own.
 	Metrics *Metrics
-	// Logger gets what happens to connections. Default: slog.Default(). Nothing waits for its
-	// handler; see node.Options.Logger.
+	// Logger receives connection events. Default: slog.Default(). A slow handler never blocks the
+	// server; see node.Options.Logger.
 	Logger *slog.Logger
 
 	// host is set for the server of a Frontend.
 	host *kv.Host
 }
 
-// Validate reports every fault at once.
+// Validate reports all problems at once.
 func (o Options) Validate() error {
 	var faults []error
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("server: "+format, args...)) }

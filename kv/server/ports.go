@@ -17,7 +17,7 @@ import (
 //
 //	kv.Open(kv.Options{Dir: "data", Serve: server.ClientPort(":7411")})
 //
-// A port in use, or an address that is not of this machine, is an error of kv.Open.
+// kv.Open fails if the port is in use or the address does not belong to this machine.
 func ClientPort(address string) func(node.Options) (kv.Port, error) {
 	return Ports(PortOptions{Client: address})
 }

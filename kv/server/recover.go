@@ -32,13 +32,13 @@ type recovery struct {
 // maxRecoverBytes is more than recoverFile has.
 const maxRecoverBytes = 4096
 
-// ErrNoNode: no node uses the directory at the moment.
+// ErrNoNode means that no node is running in the directory.
 var ErrNoNode = errors.New("server: no node runs in the directory")
 
-// Recover has the node that runs in a directory make a user with the role admin, or give a user
-// that role, and a token. It blocks until the node has done that or ctx is done; then it withdraws
-// the request. It fails with ErrNoNode if none runs. The process needs the right to write to the
-// directory, and none in the cluster.
+// Recover asks the node that runs in a directory to give a user the admin role and a new token. The
+// user is created if necessary. Recover blocks until the node has done so, or withdraws the request
+// when ctx is done. It returns ErrNoNode if no node is running. The caller needs write permission
+// for the directory, but no rights in the cluster.
 func Recover(ctx context.Context, dir, user string, token access.TokenHash) error {
 	if _, _, err := new(access.State).Apply([]access.Change{access.SetUser(access.User{Name: user, Roles: []string{access.AdminRole}})}); err != nil {
 		return err

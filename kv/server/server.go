@@ -21,7 +21,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// Server serves the client port of a node. All methods may be called from any goroutine.
+// Server serves the client port of a node. It is safe for concurrent use.
 type Server struct {
 	opts Options
 	// flushLog waits until what was logged is written, within a bound.
@@ -69,7 +69,7 @@ type served struct {
 	progress progress
 }
 
-// New makes a server. It listens nowhere yet.
+// New returns a server that is not listening yet; see Serve.
 func New(opts Options) (*Server, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
@@ -112,7 +112,7 @@ func New(opts Options) (*Server, error) {
 	return s, nil
 }
 
-// SetNode says that the node has been opened, which Options.Node did not give.
+// SetNode provides the node once it is open, if Options.Node was nil.
 func (s *Server) SetNode(n *node.Node) {
 	s.node.Store(n)
 	if s.ownsMonitor {
@@ -120,9 +120,9 @@ func (s *Server) SetNode(n *node.Node) {
 	}
 }
 
-// SetGroup says how the opening of a group ended that Options.Groups names without a Group and an
-// Err: g has one of them. The group is served at once, whether or not others are still being
-// opened. REQUIRES: SetNode.
+// SetGroup provides the result of opening a group that Options.Groups listed with neither Group nor
+// Err. g must have one of the two. The group is served immediately, even if others are still being
+// opened. Call SetNode first.
 func (s *Server) SetGroup(g Group) error {
 	place, named := s.groupIndex[g.Name]
 	switch {
@@ -166,8 +166,8 @@ func (s *Server) all() []*served {
 	return all
 }
 
-// Serve takes connections from a listener, which it closes in the end. It blocks until Shutdown or
-// Close, and returns nil then, or why the listener failed.
+// Serve accepts connections on a listener, and closes the listener when it returns. It blocks until
+// Shutdown or Close and then returns nil, or returns the listener's error.
 func (s *Server) Serve(l net.Listener) error {
 	if s.opts.TLS.OpenToClients() && !s.svc.HadUsers() && listen.Reachable(l) {
 		s.opts.Logger.Warn("other machines can reach this port, it needs no certificate (open_to_clients), and this node knows of no users: add some (docs/security.md)",
@@ -180,9 +180,9 @@ func (s *Server) Serve(l net.Listener) error {
 	return nil
 }
 
-// Shutdown takes no more requests, tells clients to go elsewhere and waits for the requests under
-// way, until ctx is done; then it closes at once and returns ctx's error. The pages of ServeAdmin
-// go on until Close. The node is to be closed after it.
+// Shutdown stops accepting requests, tells clients to use another node, and waits for the requests
+// in progress. If ctx is done first, it closes all connections and returns ctx's error. ServeAdmin
+// continues until Close. Close the node after Shutdown returns.
 func (s *Server) Shutdown(ctx context.Context) error {
 	if s.ownsMonitor {
 		s.monitor.Close()
@@ -192,7 +192,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// Close ends everything at once: requests under way are given up.
+// Close stops the server immediately and abandons the requests in progress.
 func (s *Server) Close() error {
 	if s.ownsMonitor {
 		s.monitor.Close()

@@ -14,16 +14,16 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// The roles in the status of a replica that takes no part.
+// The roles that the status reports for a replica that is not running.
 const (
-	// RoleStopped: it has stopped, or could not be opened.
+	// RoleStopped is a replica that has stopped or could not be opened.
 	RoleStopped = "stopped"
-	// RoleOpening: it is being opened.
+	// RoleOpening is a replica that is being opened.
 	RoleOpening = "opening"
 )
 
-// Report says how the node and its groups are. It waits for replicas that stand still, a second at
-// most.
+// Report returns the status of the node and its groups. It waits at most a second for stalled
+// replicas.
 func (s *Server) Report(ctx context.Context) model.NodeStatus {
 	self := s.opts.member(s.opts.ID)
 	out := model.NodeStatus{ID: string(self.ID), PID: int64(os.Getpid()), Version: s.opts.Version, Client: self.Client, Peer: self.Peer,
@@ -88,6 +88,6 @@ func (s *Server) groupStatus(r *monitor.Status) model.GroupStatus {
 	return out
 }
 
-// Look gives the state of the whole cluster, as the first page of the admin port shows it. Only the
-// first call in a while blocks, for less than half a second.
+// Look returns the state of the whole cluster, as shown on the cluster page. Only the first call
+// after an idle period blocks, for less than half a second.
 func (s *Server) Look(ctx context.Context) *overview.Cluster { return s.overview.Look(ctx) }

@@ -1,12 +1,12 @@
-// Package watch tells who watches a store of its changes.
+// Package watch delivers a state machine's changes to watchers. Most programs use it only through
+// kv.Store.Watch.
 //
-// A Hub belongs to a state machine, which publishes to it what it has changed. A Watcher is a
-// cursor: the first revision that it has not delivered. What is new it reads from a window of
-// recent changes that all watchers of the hub share, what is older from the machine's History. So a
-// slow reader costs its cursor, and one that nothing concerns costs no work at all: an index of
-// intervals finds those whom a change concerns, and each of them is told once.
+// A state machine publishes its changes to a [Hub]. A [Watcher] is a cursor at the first revision
+// that it has not delivered. It reads recent changes from a window that all watchers of the hub
+// share, and older ones from the machine's [History]. A slow watcher therefore holds no buffer of
+// its own. An interval index finds the watchers that a change affects and notifies each of them
+// once, so the other watchers cost nothing.
 //
-// The machine calls Changes and Publish on the goroutine that applies entries. Everything else may
-// be called from any goroutine, a Watcher's methods from one at a time. Package kv puts the two
-// together; see kv.Store.Watch.
+// The machine calls Changes and Publish on the goroutine that applies entries. Everything else is
+// safe for concurrent use, except that only one goroutine at a time may use a Watcher.
 package watch

@@ -9,21 +9,22 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// History is the past of the machine that publishes to a hub. Its methods may be called from any
-// goroutine.
+// History provides the past changes of the state machine that publishes to a hub. It must be safe
+// for concurrent use.
 type History interface {
-	// Revision is the newest one. It is there before it is published.
+	// Revision returns the latest revision. A revision is readable before it is published.
 	Revision() model.Revision
-	// Oldest is the first revision whose changes are there.
+	// Oldest returns the first revision whose changes are still available.
 	Oldest() model.Revision
-	// Since gives the changes of wanted keys of one or more whole revisions, from since on, which has
-	// been reached. It fails with *model.RevisionError where since has been compacted.
+	// Since returns the changes to the wanted keys in one or more whole revisions, starting at
+	// since, which the machine must have reached. It returns a *model.RevisionError if since has
+	// been compacted.
 	Since(since model.Revision, wanted func(key []byte) bool) (model.WatchBatch, error)
-	// Previous sets the previous items of events, and fails as Since does.
+	// Previous fills in the previous items of events. Its errors are those of Since.
 	Previous(events []model.Event) error
 }
 
-// Hub brings the changes of a machine to its watchers.
+// Hub delivers the changes of a state machine to its watchers.
 type Hub struct {
 	history History
 	// watched: there are watchers, and the machine collects what it changes.
@@ -40,14 +41,14 @@ type Hub struct {
 	window   window
 }
 
-// NewHub makes the hub of a machine.
+// NewHub returns the hub for a state machine.
 func NewHub(history History) *Hub { return &Hub{history: history, window: window{most: windowBytes}} }
 
-// Changes are those of a machine since its last commit.
+// Changes collects a state machine's changes since its last commit.
 type Changes struct{ events []model.Event }
 
-// Put notes that a key was set. value and the item's key have to stay unchanged until Publish
-// returns. Nobody collects in nil.
+// Put records that a key was set. value and the item's key must not be modified until Publish
+// returns. It does nothing if the receiver is nil.
 func (c *Changes) Put(key, value []byte, item statemachine.Item) {
 	if c != nil {
 		c.events = append(c.events, model.Event{Item: model.Item{Key: key, Value: value, CreateRevision: model.Revision(item.Create),
@@ -55,15 +56,15 @@ func (c *Changes) Put(key, value []byte, item statemachine.Item) {
 	}
 }
 
-// Delete notes that a key was removed; otherwise as Put.
+// Delete records that a key was deleted. The rules of Put apply.
 func (c *Changes) Delete(key []byte, revision statemachine.Revision) {
 	if c != nil {
 		c.events = append(c.events, model.Event{Item: model.Item{Key: key, ModRevision: model.Revision(revision)}, Deleted: true})
 	}
 }
 
-// Collect gives what the machine's next changes are to be noted in, nil while nobody watches.
-// Goroutine of the machine.
+// Collect returns the Changes in which to record the next changes, or nil if there are no watchers.
+// Call it on the state machine's goroutine.
 func (h *Hub) Collect() *Changes {
 	if !h.watched.Load() {
 		return nil
@@ -71,9 +72,9 @@ func (h *Hub) Collect() *Changes {
 	return &h.changes
 }
 
-// Publish brings what was noted since the last call to those whom it concerns, once it can be read
-// from the history up to revision. changes is what Collect gave before the first of them. Goroutine
-// of the machine.
+// Publish delivers the changes recorded since the last call to the affected watchers. Call it on
+// the state machine's goroutine, once the history is readable up to revision. changes is what
+// Collect returned before the first of them.
 func (h *Hub) Publish(changes *Changes, revision statemachine.Revision) {
 	if changes == nil && !h.watched.Load() {
 		return
@@ -140,8 +141,8 @@ func (s *subject) rouse(first, last model.Revision, told []*Watcher) []*Watcher 
 	return told
 }
 
-// Close tells all watchers that the machine will be closed: a snapshot replaces it, or its node is
-// closed. Calling it again does nothing.
+// Close notifies all watchers that the state machine is about to be closed, because a snapshot
+// replaces it or its node is closing. It is idempotent.
 func (h *Hub) Close() {
 	var told []*Watcher
 	h.mu.Lock()

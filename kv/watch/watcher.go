@@ -12,7 +12,7 @@ const (
 	batchBytes  = 1 << 20
 )
 
-// Watcher is a cursor into the changes of an interval. One goroutine at a time calls its methods.
+// Watcher is a cursor over the changes to a key range. It is not safe for concurrent use.
 type Watcher struct {
 	hub      *Hub
 	wake     func()
@@ -28,10 +28,11 @@ type Watcher struct {
 	place int
 }
 
-// Watch begins to watch at opts.Revision, which is not 0 here. wake is called once after each time
-// that Next had nothing, when there may be something: on the goroutine of the machine, so that it
-// must not block, and maybe once more after Close. It fails with *model.RevisionError where the
-// revision has been compacted. It keeps no slice of opts. REQUIRES: opts are valid.
+// Watch starts a watch at opts.Revision. opts must be valid, and its Revision must not be 0. Watch
+// retains no slice of opts. It returns a *model.RevisionError if the revision has been compacted.
+//
+// Each time Next has found nothing, wake is called once when there may be new changes. It runs on
+// the state machine's goroutine and must not block. It may be called once more after Close.
 func (h *Hub) Watch(opts model.WatchOptions, wake func()) (*Watcher, error) {
 	from, to := opts.Bounds()
 	w := &Watcher{hub: h, wake: wake, previous: opts.Previous, next: opts.Revision}
@@ -57,12 +58,13 @@ func (h *Hub) Watch(opts model.WatchOptions, wake func()) (*Watcher, error) {
 	return w, nil
 }
 
-// Next gives the next changes, and false when there are none for now: then the batch's revision is
-// the one up to which that is so. It does not wait for any, but reads the history where it has to.
-// It fails with statemachine.ErrClosed once the hub is closed, with *model.RevisionError where what
-// is next has been compacted, with model.ErrTooLarge if the next revision exceeds
-// model.MaxWatchPreviousBytes, or with the history's error. Keys and values are shared and must not
-// be modified.
+// Next returns the next changes. If there are none yet it returns false, with the revision up to
+// which that holds. It does not wait for changes, but may read the history. Keys and values are
+// shared and must not be modified.
+//
+// It returns statemachine.ErrClosed once the hub is closed, a *model.RevisionError if the next
+// revision has been compacted, model.ErrTooLarge if that revision exceeds
+// model.MaxWatchPreviousBytes, or the history's error.
 func (w *Watcher) Next() (batch model.WatchBatch, ok bool, err error) {
 	for {
 		at, err := w.look()
@@ -140,8 +142,8 @@ func (w *Watcher) advance(next model.Revision) {
 	w.next = next
 }
 
-// Cursor is the first revision of which something may not have been delivered: where to go on with
-// another machine of the same group.
+// Cursor returns the first revision that may not have been delivered. Use it to resume on another
+// state machine of the same group.
 func (w *Watcher) Cursor() model.Revision {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
@@ -151,7 +153,7 @@ func (w *Watcher) Cursor() model.Revision {
 	return w.next
 }
 
-// Close ends the watch. Calling it again does nothing.
+// Close ends the watch. It is idempotent.
 func (w *Watcher) Close() {
 	h, s := w.hub, w.subject
 	h.mu.Lock()

@@ -164,8 +164,8 @@ func (v *view) begin() (spot, error) {
 // holds tells whether the log still holds a message.
 func (v *view) holds(r *row) bool { return r.position > v.base.Position }
 
-// At gives the place of a message. Errors: ErrNotFound, also when it was trimmed; ErrRebuilding;
-// ErrClosed.
+// At returns the location of a message. It returns ErrNotFound if the message does not exist or was
+// trimmed, and can also fail with ErrRebuilding or ErrClosed.
 func (x *Index) At(q Queue, offset int64) (p Place, err error) {
 	err = x.withView(q, func(v *view) error {
 		s, err := v.atOffset(offset)
@@ -188,9 +188,9 @@ func (x *Index) At(q Queue, offset int64) (p Place, err error) {
 	return p, err
 }
 
-// From appends to places the messages of a queue from an offset on, in order, at most limit of
-// them. It begins with the next message where there is none at the offset. None are given at the
-// queue's end. Errors: ErrRebuilding, ErrClosed.
+// From appends to places the locations of up to limit messages of a queue, in order, starting with
+// the first at or above offset. At the end of the queue it appends none. It fails with
+// ErrRebuilding or ErrClosed.
 func (x *Index) From(q Queue, offset int64, limit int, places []Place) ([]Place, error) {
 	n := len(places)
 	err := x.withView(q, func(v *view) error {
@@ -220,15 +220,15 @@ func (x *Index) From(q Queue, offset int64, limit int, places []Place) ([]Place,
 	return places, err
 }
 
-// Body gives the body of the entry at a place that this index has given, from memory or with one read
-// of the disk. It must not be changed. Errors are those of ledger.Ledger.ReadAt: a
-// *ledger.CompactedError when it was trimmed meanwhile.
+// Body returns the body of the entry at a place from this index, with at most one disk read. The
+// caller must not modify it. The errors are those of ledger.Ledger.ReadAt, such as a
+// *ledger.CompactedError if the entry has been trimmed.
 func (x *Index) Body(p Place) ([]byte, error) {
 	return x.log.Ledger().ReadBody(p.Position, p.Length, p.checksum)
 }
 
-// Range gives the offset of a queue's first message, and the one above its last message. Both are 0
-// when the log holds no message of the queue. Errors: ErrRebuilding, ErrClosed.
+// Range returns the offset of a queue's first message, and the offset after its last. Both are 0 if
+// the log holds no message of the queue. It fails with ErrRebuilding or ErrClosed.
 func (x *Index) Range(q Queue) (first, next int64, err error) {
 	err = x.withView(q, func(v *view) error {
 		s, err := v.begin()
@@ -242,8 +242,8 @@ func (x *Index) Range(q Queue) (first, next int64, err error) {
 	return first, next, err
 }
 
-// Count gives how many messages of a queue the log holds from an offset on. That is fewer than the
-// offsets suggest where they have gaps. Errors: ErrRebuilding, ErrClosed.
+// Count returns the number of a queue's messages in the log, starting at an offset. Gaps in the
+// offsets are not counted. It fails with ErrRebuilding or ErrClosed.
 func (x *Index) Count(q Queue, offset int64) (n int64, err error) {
 	err = x.withView(q, func(v *view) error {
 		begin, err := v.begin()
@@ -266,9 +266,9 @@ func (v *view) countFrom(s spot) int64 {
 	return n
 }
 
-// OffsetAt gives the offset of a queue's first message that was appended at a time or later; the
-// one above the last message when there is none, and 0 when the log holds no message of the queue.
-// Errors: ErrRebuilding, ErrClosed.
+// OffsetAt returns the offset of a queue's first message that was appended at or after a time. If
+// there is none, it returns the offset after the last message, or 0 if the log holds no message of
+// the queue. It fails with ErrRebuilding or ErrClosed.
 func (x *Index) OffsetAt(q Queue, t time.Time) (offset int64, err error) {
 	since := nanoseconds(t)
 	err = x.withView(q, func(v *view) error {
@@ -307,8 +307,8 @@ func nanoseconds(t time.Time) int64 {
 	return t.UnixNano()
 }
 
-// Queues lists the queues of which the log holds messages, of one topic, or of all for "", by topic
-// and number. It may read the disk. Errors: ErrRebuilding, ErrClosed.
+// Queues returns the queues of a topic that have messages in the log, sorted by topic and number.
+// The topic "" selects all topics. It may read the disk, and fails with ErrRebuilding or ErrClosed.
 func (x *Index) Queues(topic string) ([]Queue, error) {
 	x.mu.RLock()
 	err := x.checkReady()

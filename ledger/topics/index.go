@@ -18,12 +18,12 @@ import (
 )
 
 var (
-	// ErrClosed: the index, or the log that it follows, is closed.
+	// ErrClosed means that the index or its log is closed.
 	ErrClosed = fault.New(fault.Closed, "topics: closed")
-	// ErrNotFound: the queue has no message at this offset.
+	// ErrNotFound means that the queue has no message at this offset.
 	ErrNotFound = errors.New("topics: the queue has no message at this offset")
-	// ErrRebuilding: a file of the index was damaged, and is being made again from the log. Try again
-	// soon, or after WaitIndexed.
+	// ErrRebuilding means that a damaged index file is being rebuilt from the log. Retry soon, or
+	// after WaitIndexed.
 	ErrRebuilding = errors.New("topics: a damaged file of the index is being made again from the log; try again soon")
 )
 
@@ -33,14 +33,14 @@ type Queue struct {
 	ID    int32
 }
 
-// Place says where a message is in the log.
+// Place is the location of a message in the log.
 type Place struct {
 	Queue  int32
 	Offset int64
-	// Position and Length are where the entry's body is, on every replica. Index.Body reads it.
+	// Position and Length locate the entry's body, on every replica. Index.Body reads it.
 	Position raft.Position
 	Length   int
-	// Time is when the leader appended the entry. It never goes back along the log.
+	// Time is when the leader appended the entry. It never decreases along the log.
 	Time time.Time
 
 	// checksum is that of the entry's header.
@@ -130,9 +130,8 @@ type Index struct {
 	closeErr error
 }
 
-// Open opens the index of a log. It reads the files that there are, and then follows the log.
-// Errors: what is wrong with the options, fs.ErrLocked when the directory is in use, or what the
-// file system says.
+// Open loads the index's existing files and starts following the log. It fails if the options are
+// invalid, with fs.ErrLocked if the directory is in use, or with the file system's error.
 func Open(o Options) (*Index, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -172,7 +171,8 @@ func (x *Index) open() (err error) {
 	return nil
 }
 
-// Close ends the index. What is in memory is written if that saves the next start much reading.
+// Close stops the index. It writes the in-memory part to a file if that saves significant work at
+// the next start.
 func (x *Index) Close() error {
 	x.closing.Do(func() {
 		x.cancel()
@@ -210,17 +210,17 @@ func (x *Index) release() error {
 type Status struct {
 	// Indexed is the last entry of the log that is indexed.
 	Indexed raft.Index
-	// Queues are those of which the index knows messages, InMemory the messages that are in no file
-	// yet, Files the files.
+	// Queues is the number of queues with indexed messages, InMemory the number of messages that
+	// are not in a file yet, and Files the number of files.
 	Queues, InMemory, Files int
-	// LeftOut counts the messages that Parse has given since Open and that can't be found, as their
-	// topic, queue or offset is not usable.
+	// LeftOut counts the messages since Open that were not indexed, because Parse returned an
+	// invalid topic, queue or offset.
 	LeftOut uint64
-	// Err is why the index does not go on for now, or goes on in memory alone; nil when all is well.
+	// Err is why indexing has paused or continues only in memory, or nil.
 	Err error
 }
 
-// Status gives the state of the index. It does not block.
+// Status returns the state of the index. It does not block.
 func (x *Index) Status() Status {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

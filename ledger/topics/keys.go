@@ -7,13 +7,12 @@ import (
 	"time"
 )
 
-// KeyQuery says which messages ByKey is to find.
+// KeyQuery selects the messages that ByKey returns.
 type KeyQuery struct {
 	Topic, Key string
-	// From and To bound the time at which the messages were appended: at From or later, before To.
-	// Zero times bound nothing.
+	// From and To restrict the append time to [From, To). A zero time means no bound.
 	From, To time.Time
-	// Limit is how many messages are given at most. Default 64.
+	// Limit is the maximum number of messages to return. Default 64.
 	Limit int
 }
 
@@ -29,9 +28,9 @@ type keySearch struct {
 	found      []Place
 }
 
-// ByKey gives the messages of a topic that have a key, the newest first. Errors: ErrRebuilding,
-// ErrClosed. It looks into each file that covers some of the time, so it takes longer than the
-// other calls.
+// ByKey returns the messages of a topic that have a key, newest first. It searches every file that
+// overlaps the time range, so it is slower than the other lookups. It fails with ErrRebuilding or
+// ErrClosed.
 func (x *Index) ByKey(k KeyQuery) ([]Place, error) {
 	s := keySearch{x: x, topic: k.Topic, hash: hashKey(k.Topic, k.Key), since: nanoseconds(k.From), end: nanoseconds(k.To), limit: k.Limit}
 	if k.To.IsZero() {

@@ -12,53 +12,54 @@ import (
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
-// Log is a replica of a log group. *node.Group is one.
+// Log is a replica of a log group. *node.Group implements it.
 type Log interface {
-	// Ledger is the log on this replica.
+	// Ledger returns this replica's log.
 	Ledger() *ledger.Ledger
-	// Applied is the last entry that this replica knows to be committed and has made durable.
+	// Applied returns the last index that is committed and durable on this replica.
 	Applied() raft.Index
-	// WaitApplied blocks until Applied has reached an index, or ctx is done. An error of kind
-	// fault.Closed means that this will not happen any more; after others the Index asks again.
+	// WaitApplied blocks until Applied has reached an index, or ctx is done. An error that matches
+	// ErrClosed stops the Index; after other errors it retries.
 	WaitApplied(ctx context.Context, index raft.Index) error
 }
 
-// Message is what Options.Parse says of an entry.
+// Message is the metadata that Options.Parse extracts from an entry.
 type Message struct {
 	// Topic has 1 to 255 bytes.
 	Topic []byte
-	// Queue is the number of the topic's queue, from 0 on.
+	// Queue is the number of the topic's queue, starting at 0.
 	Queue int32
-	// Offset is the message's number in its queue, from 0 on, above those of all earlier messages.
+	// Offset is the message's number in its queue, starting at 0. It must be greater than that of
+	// all earlier messages in the queue.
 	Offset int64
-	// Keys are what ByKey finds the message by. May be empty.
+	// Keys are the search keys for ByKey. Optional.
 	Keys [][]byte
 }
 
 // Options are the settings of an Index. Zero values mean the defaults.
 type Options struct {
-	// Dir is the directory of the index's files, used by this index alone; it is made if need be.
-	// Everything in it can be made again from the log. Required.
+	// Dir is a directory for the exclusive use of this index. It is created if necessary. Its
+	// contents can be rebuilt from the log. Required.
 	Dir string
-	// Log is what is indexed. Close the index before the node. Required.
+	// Log is the log to index. Close the index before the node. Required.
 	Log Log
-	// Parse says which message the body of a data entry holds, or false for none. It must depend on
-	// the body alone. m is empty but for the capacity of m.Keys; append to that. Slices may point into
-	// body, which is valid until Parse returns or longer. One call at a time. Required.
+	// Parse fills m from the body of a data entry, or returns false if the body is not a message.
+	// The result must depend only on the body. m is empty, except that m.Keys may have capacity to
+	// append to. Its slices may point into body. Parse is never called concurrently. Required.
 	Parse func(body []byte, m *Message) bool
-	// Version is that of Parse. Raise it when Parse gives something else for old messages: files of
-	// another version are made again.
+	// Version is the version of Parse. Increase it when Parse's result changes for existing
+	// messages; files of another version are rebuilt.
 	Version uint32
-	// FileBytes is how much of the log a file covers, in bytes. After a crash at most about so much is
-	// read again. Default 512 MiB, at least 64 KiB.
+	// FileBytes is how much of the log one index file covers, and roughly how much is reread after
+	// a crash. Default 512 MiB, at least 64 KiB.
 	FileBytes uint64
 	// FS is the file system. Default: the operating system's.
 	FS vfs.FS
-	// Logger gets what happens rarely: damage, a full disk, messages that are left out. Default:
-	// slog.Default(). No goroutine of the index waits for it.
+	// Logger receives rare events, such as damage, a full disk and skipped messages. Default:
+	// slog.Default(). A slow handler never blocks the index.
 	Logger *slog.Logger
-	// Manual: no goroutine is started. A harness calls Index.Turn, and the logger's handler is called
-	// at once.
+	// Manual starts no goroutines. A test harness calls Index.Turn, and the logger's handler is
+	// called synchronously.
 	Manual bool
 }
 
@@ -67,7 +68,7 @@ const (
 	minFileBytes     = 64 << 10
 )
 
-// Validate reports every fault of the options at once.
+// Validate reports all problems at once.
 func (o Options) Validate() error {
 	var errs []error
 	fault := func(format string, args ...any) { errs = append(errs, fmt.Errorf("topics: options: "+format, args...)) }

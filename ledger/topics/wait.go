@@ -15,9 +15,8 @@ type waiting struct {
 	calls int
 }
 
-// WaitMessage blocks until a queue has a message at an offset or above, or ctx is done. The queue
-// need not exist yet. So a broker holds a pull that has come to the end of its queue. Errors:
-// ErrClosed, or ctx's.
+// WaitMessage blocks until a queue has a message at or above an offset, or ctx is done. The queue
+// need not exist yet. A broker uses it for long polling. It fails with ErrClosed or ctx's error.
 func (x *Index) WaitMessage(ctx context.Context, q Queue, offset int64) error {
 	for {
 		x.mu.Lock()
@@ -47,10 +46,9 @@ func (x *Index) WaitMessage(ctx context.Context, q Queue, offset int64) error {
 	}
 }
 
-// WaitIndexed blocks until the index has come to entry i, or ctx is done: to Applied, when a
-// replica has become leader, before it gives out offsets; to the entry that was just appended, to
-// find it. Errors: ErrClosed, or ctx's with the reason why the index does not go on, if there is
-// one.
+// WaitIndexed blocks until entry i is indexed, or ctx is done. A new leader should wait for Applied
+// before it assigns offsets, and a writer can wait for its own entry before it looks it up. It
+// fails with ErrClosed, or with ctx's error and the reason why indexing has paused, if any.
 func (x *Index) WaitIndexed(ctx context.Context, i raft.Index) error {
 	for {
 		x.mu.Lock()

@@ -12,7 +12,7 @@ import (
 // the frames after it.
 const ProtocolVersion = 3
 
-// Range is the versions from Min to Max, both included.
+// Range is the versions from Min to Max, inclusive.
 type Range struct {
 	Min, Max uint32
 }
@@ -31,35 +31,35 @@ func (r Range) Overlaps(other Range) bool {
 
 // Hello is how a node introduces itself when a connection begins.
 type Hello struct {
-	// Protocol is the versions of the peer protocol that the node speaks. Zero, given to Start:
-	// ProtocolVersion.
+	// Protocol is the range of peer protocol versions that the node supports. Start replaces a zero
+	// value with ProtocolVersion.
 	Protocol Range
-	// Format is the formats of entries that the node can read.
+	// Format is the range of entry formats that the node can read.
 	Format Range
 	// Cluster and ClusterName are the same on every node of a cluster. The name, 1 to 255 bytes, is
-	// there for messages.
+	// used in error messages.
 	Cluster     [16]byte
 	ClusterName string
-	// Node is the node's id, and Directory the UUID of its directory. The same id with another UUID is
-	// another node of the same name, or the same node after its disk was wiped.
+	// Node is the node's ID, and Directory the UUID of its directory. A known ID with a different
+	// UUID is either another node or one whose disk was wiped.
 	Node      raft.NodeID
 	Directory [16]byte
 	// To is the node that is dialed, and Class the class of the connection.
 	To    raft.NodeID
 	Class Class
-	// Address is where the node is reached by its peers, as far as it knows; at most 255 bytes, may be
-	// empty.
+	// Address is the node's advertised peer address. It has at most 255 bytes, and may be empty.
 	Address string
-	// Client is where clients reach the node, as far as it knows; at most 255 bytes, may be empty.
+	// Client is the node's advertised client address. It has at most 255 bytes, and may be empty.
 	Client string
-	// Newcomer: the node has a new directory, and was started as an initial member of a new cluster.
+	// Newcomer is true if the node has a new directory and was started as an initial member of a
+	// new cluster.
 	Newcomer bool
 	// At is the address at which the node was dialed. Only the hello that Admit gets for a dialed node
 	// has it. It is not sent, and is empty on transports that have one address for each node.
 	At string
 }
 
-// ErrHello: a hello is not complete or not understood. Its message says what is wrong.
+// ErrHello means that a hello is incomplete or malformed.
 var ErrHello = errors.New("transport: bad hello")
 
 // helloNewcomer is the flag of Hello.Newcomer.

@@ -12,8 +12,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// ManualFaults are what a ManualNetwork does to frames that are due, each with a probability from 0
-// to 1.
+// ManualFaults are the probabilities, from 0 to 1, of the faults that a ManualNetwork injects when
+// it delivers a frame.
 type ManualFaults struct {
 	// Drop loses a frame without breaking its link.
 	Drop float64
@@ -21,7 +21,7 @@ type ManualFaults struct {
 	Duplicate float64
 }
 
-// Waiting says how many frames wait on a link.
+// Waiting is the number of undelivered frames on a link.
 type Waiting struct {
 	From, To raft.NodeID
 	Class    Class
@@ -34,13 +34,13 @@ const manualQueueBytes = 64 << 20
 // errStalled is why a link breaks when its peer reads nothing.
 var errStalled = errors.New("transport: the peer took nothing and too much is waiting for it")
 
-// ManualNetwork connects nodes on one goroutine: Send only puts frames on a link, and the caller
-// decides which link is next, by hand or by a seed. With the same seed and the same calls the same
-// happens. Frames of one link stay in order.
+// ManualNetwork connects nodes on a single goroutine, deterministically. Send only queues frames on
+// a link, and the caller selects the link to deliver from, explicitly or by a seed. The frames of
+// one link stay in order.
 //
-// It has no goroutine, lock or clock; it and its transports belong to one goroutine. Nothing is
-// dialed before Dial is called. A handler may call Send and Disconnect, and nothing else of the
-// network or its transports.
+// It has no goroutine, lock or clock, so neither it nor its transports are safe for concurrent use.
+// No link is up until Dial is called. Of the network's and transports' methods, a handler may call
+// only Send and Disconnect.
 type ManualNetwork struct {
 	random *rand.Rand
 	faults [Image + 1]ManualFaults
@@ -76,7 +76,7 @@ type inFlightFrame struct {
 	due time.Duration
 }
 
-// NewManualNetwork makes a network whose choices are drawn from seed.
+// NewManualNetwork returns a network whose random choices are determined by seed.
 func NewManualNetwork(seed uint64) *ManualNetwork {
 	return &ManualNetwork{
 		random: rand.New(rand.NewPCG(seed, 0)),
@@ -88,13 +88,13 @@ func NewManualNetwork(seed uint64) *ManualNetwork {
 	}
 }
 
-// Transport makes a transport for a node. The node is on the network from Start to Close; then its
-// id may be used again.
+// Transport returns a transport for a node. The node is on the network from Start to Close, after
+// which its ID can be reused.
 func (n *ManualNetwork) Transport(id raft.NodeID) Transport {
 	return &manualTransport{network: n, id: id, up: make(map[linkKey]*manualLink)}
 }
 
-// SetFaults says what happens to frames from now on.
+// SetFaults sets the faults for all later frames.
 func (n *ManualNetwork) SetFaults(f ManualFaults) {
 	for i := range n.faults {
 		n.faults[i] = f
@@ -104,17 +104,17 @@ func (n *ManualNetwork) SetFaults(f ManualFaults) {
 // SetClassFaults is SetFaults for the frames of one class.
 func (n *ManualNetwork) SetClassFaults(c Class, f ManualFaults) { n.faults[c] = f }
 
-// SetDelay says how long each frame that is sent from now on travels. Frames of one link stay in
-// order, so one may wait for the one before it. The caller moves the time by SetNow.
+// SetDelay sets the delay of each frame that is sent from now on. The frames of one link stay in
+// order, so a frame may wait for the previous one. Advance the time with SetNow.
 func (n *ManualNetwork) SetDelay(delay func(from, to raft.NodeID, c Class) time.Duration) {
 	n.delay = delay
 }
 
-// SetNow says what time it is. It never goes back.
+// SetNow sets the current time, which must not decrease.
 func (n *ManualNetwork) SetNow(now time.Duration) { n.now = now }
 
-// Cut loses every frame from one node to another, those on the way too, and lets neither dial the
-// other. Links stay up.
+// Cut drops all frames from one node to another, including those in flight, and prevents both from
+// dialing each other. Existing links stay up.
 func (n *ManualNetwork) Cut(from, to raft.NodeID) { n.cuts[direction{from, to}] = true }
 
 // Heal undoes Cut.
@@ -123,8 +123,8 @@ func (n *ManualNetwork) Heal(from, to raft.NodeID) {
 	n.nothingToDial = false
 }
 
-// Hold makes every frame from one node to another wait until Release, as a connection does whose
-// packets are lost and sent again; neither can dial the other meanwhile. Links stay up.
+// Hold delays all frames from one node to another until Release, like a connection that is
+// retransmitting. Neither node can dial the other meanwhile. Existing links stay up.
 func (n *ManualNetwork) Hold(from, to raft.NodeID) { n.hold(from, to, true) }
 
 // Release undoes Hold.
@@ -180,16 +180,16 @@ func (n *ManualNetwork) HealAll() {
 	n.markHeld()
 }
 
-// Break breaks the links between two nodes, in both directions: frames on the way are lost, and
-// both are told.
+// Break closes the links between two nodes in both directions. Frames in flight are lost, and both
+// nodes are notified.
 func (n *ManualNetwork) Break(a, b raft.NodeID) {
 	n.breakLinks(errors.New("transport: the link was broken"), func(l *manualLink) bool {
 		return l.from.id == a && l.to.id == b || l.from.id == b && l.to.id == a
 	})
 }
 
-// Reset breaks one link: the frames on the way on it are lost, and both ends are told. It reports
-// whether there was one.
+// Reset closes one link, and reports whether it existed. Frames in flight are lost, and both ends
+// are notified.
 func (n *ManualNetwork) Reset(from, to raft.NodeID, c Class) bool {
 	found := false
 	n.breakLinks(errors.New("transport: the connection was reset"), func(l *manualLink) bool {
@@ -225,8 +225,8 @@ func (n *ManualNetwork) breakLinks(err error, chosen func(*manualLink) bool) {
 	}
 }
 
-// Dial tries every link that is wanted and not up, in the order of ids and classes, and returns how
-// many came up.
+// Dial tries to connect every link that is down, in order of ID and class, and returns how many
+// came up.
 func (n *ManualNetwork) Dial() int {
 	if n.nothingToDial {
 		return 0
@@ -285,7 +285,7 @@ func (n *ManualNetwork) busy(i int) (l *manualLink, count int) {
 	return nil, count
 }
 
-// Pending is the number of frames that wait.
+// Pending returns the number of undelivered frames.
 func (n *ManualNetwork) Pending() int {
 	pending := 0
 	for _, l := range n.links {
@@ -294,8 +294,8 @@ func (n *ManualNetwork) Pending() int {
 	return pending
 }
 
-// Waiting gives the links on which frames wait that are not held, sorted by sender, receiver and
-// class.
+// Waiting returns the links that have undelivered frames and are not held, sorted by sender,
+// receiver and class.
 func (n *ManualNetwork) Waiting() []Waiting {
 	var waiting []Waiting
 	for _, l := range n.links {
@@ -306,8 +306,7 @@ func (n *ManualNetwork) Waiting() []Waiting {
 	return waiting
 }
 
-// Step delivers, or loses, the first frame of a link drawn from the seed. It returns false when no
-// frame waits.
+// Step delivers or drops the first frame of a random link. It returns false if no frame is waiting.
 func (n *ManualNetwork) Step() bool {
 	_, count := n.busy(-1)
 	if count == 0 {
@@ -318,7 +317,7 @@ func (n *ManualNetwork) Step() bool {
 	return true
 }
 
-// DeliverNext delivers, or loses, the first frame of the i-th link of Waiting.
+// DeliverNext delivers or drops the first frame of the i-th link of Waiting.
 func (n *ManualNetwork) DeliverNext(i int) error {
 	l, count := n.busy(i)
 	if l == nil {
@@ -328,8 +327,8 @@ func (n *ManualNetwork) DeliverNext(i int) error {
 	return nil
 }
 
-// Due counts the links whose first frame has arrived by now, and gives the earliest time at which
-// another's will; ok is false when there is none.
+// Due returns the number of links whose first frame is due, and the earliest time at which another
+// link's will be. ok is false if there is no such time.
 func (n *ManualNetwork) Due() (count int, next time.Duration, ok bool) {
 	left := n.linksWithFrames
 	for _, l := range n.links {
@@ -351,8 +350,8 @@ func (n *ManualNetwork) Due() (count int, next time.Duration, ok bool) {
 	return count, next, ok
 }
 
-// DeliverDue delivers, or loses, the first frame of the i-th link that Due counts, and says which
-// link that was and how many bytes the frame had.
+// DeliverDue delivers or drops the first frame of the i-th link that Due counts. It returns that
+// link and the frame's size.
 func (n *ManualNetwork) DeliverDue(i int) (w Waiting, bytes int) {
 	for _, l := range n.links {
 		if len(l.waiting) == 0 || l.held || l.waiting[0].due > n.now {
@@ -369,8 +368,8 @@ func (n *ManualNetwork) DeliverDue(i int) (w Waiting, bytes int) {
 	return w, bytes
 }
 
-// Flush delivers up to limit frames of each link of a node to its peers, whenever they were due:
-// frames that a node sent before it died still arrive.
+// Flush delivers up to limit frames on each of a node's outgoing links, whether or not they are
+// due. It models frames that a node sent just before it died.
 func (n *ManualNetwork) Flush(from raft.NodeID, limit func(to raft.NodeID, c Class, waiting int) int) {
 	for _, l := range slices.Clone(n.links) {
 		if l.from.id != from || l.held {

@@ -25,15 +25,14 @@ const (
 	messageFlags  = messageReject | messageForce | messageImage | messageQuiet | messageLease | messageRead
 )
 
-// ErrMessage: a frame of messages is not understood. Its message says what is wrong and where. The
-// connection has to be closed.
+// ErrMessage means that a frame of messages is malformed. The connection must be closed.
 var ErrMessage = errors.New("transport: bad message frame")
 
 // AppendMessage appends the encoding of a message of group g to a frame's head (docs/format.md,
-// "Messages") and returns the extended slice. fingerprint is a hash that tells the group from
-// another one with the same id. recordBytes is how many bytes of the frame's body are the records
-// that the message names; they follow those of the messages before it. From and To are not encoded:
-// the connection knows them.
+// "Messages"), and returns the extended slice. fingerprint is a hash that distinguishes the group
+// from another with the same ID. recordBytes is the size of the message's records in the frame's
+// body, where they follow those of earlier messages. From and To are not encoded, because the
+// connection implies them.
 func AppendMessage(dst []byte, g raft.GroupID, fingerprint uint16, m *raft.Message, recordBytes uint32) []byte {
 	var flags byte
 	for i, set := range [...]bool{m.Reject, m.Force, m.Image != nil, m.Quiet, m.Lease != 0, m.Read != raft.ReadID{}} {
@@ -78,7 +77,7 @@ func appendImage(dst []byte, b *raft.Base) []byte {
 	return dst
 }
 
-// MessageReader takes the messages out of a frame of KindMessages, in order:
+// MessageReader iterates over the messages in a frame of KindMessages, in order:
 //
 //	for r := NewMessageReader(from, to, head, body); r.Next(); {
 //		… r.Group(), r.Message(), r.Records() …
@@ -97,14 +96,13 @@ type MessageReader struct {
 	err         error
 }
 
-// NewMessageReader reads the messages of a frame that came from one node to another. It keeps head
-// and body.
+// NewMessageReader returns a reader for a frame that one node sent to another. It retains head and
+// body.
 func NewMessageReader(from, to raft.NodeID, head, body []byte) MessageReader {
 	return MessageReader{head: head, body: body, message: raft.Message{From: from, To: to}}
 }
 
-// Next goes to the next message. It returns false at the end and at the first fault; Err tells them
-// apart.
+// Next advances to the next message. It returns false at the end or after an error; see Err.
 func (r *MessageReader) Next() bool {
 	if r.err != nil {
 		return false
@@ -238,20 +236,22 @@ func decodeImage(b []byte) (*raft.SnapshotMeta, int, error) {
 	return &raft.SnapshotMeta{Base: base}, imageFixedBytes + int(length), nil
 }
 
-// Group is the group of the current message.
+// Group returns the group of the current message.
 func (r *MessageReader) Group() raft.GroupID { return r.group }
 
-// Mark is the fingerprint of the current message's group, as AppendMessage was given it.
+// Mark returns the group fingerprint that was passed to AppendMessage for the current message.
 func (r *MessageReader) Mark() uint16 { return r.fingerprint }
 
-// Message is the current message, valid until Next is called; its Image is the caller's to keep.
+// Message returns the current message, which is valid until the next call of Next. The caller may
+// keep its Image.
 func (r *MessageReader) Message() *raft.Message { return &r.message }
 
-// Records is the part of the body that the current message names, which may be empty. It is part of
-// the slice that NewMessageReader was given.
+// Records returns the current message's records, which may be empty. They are a subslice of the
+// body.
 func (r *MessageReader) Records() []byte { return r.records }
 
-// Err is ErrMessage, wrapped, when the frame is bad. The messages before the fault were right.
+// Err returns an error that wraps ErrMessage if the frame is malformed. The messages before the
+// error were valid.
 func (r *MessageReader) Err() error { return r.err }
 
 func (r *MessageReader) fail(format string, args ...any) bool {

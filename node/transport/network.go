@@ -13,8 +13,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Network connects the nodes of one process, for tests on goroutines. Its transports are those for
-// TCP, over pipes in memory. All methods may be called from any goroutine.
+// Network connects the nodes of one process, for tests. Its transports run the TCP code over
+// in-memory pipes. It is safe for concurrent use.
 type Network struct {
 	mu sync.Mutex
 	// guarded by mu:
@@ -24,13 +24,13 @@ type Network struct {
 	cuts   map[direction]bool
 }
 
-// NewNetwork makes a network without nodes.
+// NewNetwork returns an empty network.
 func NewNetwork() *Network {
 	return &Network{random: rand.New(rand.NewPCG(1, 0)), nodes: make(map[raft.NodeID]*memoryTransport), cuts: make(map[direction]bool)}
 }
 
-// Transport makes a transport for a node. The node is on the network from Start to Close; then its
-// id may be used again.
+// Transport returns a transport for a node. The node is on the network from Start to Close, after
+// which its ID can be reused.
 func (n *Network) Transport(id raft.NodeID) Transport {
 	m := &memoryTransport{network: n, id: id, dialed: make(chan net.Conn), closed: make(chan struct{})}
 	tcp, err := NewTCP(TCPOptions{
@@ -44,16 +44,16 @@ func (n *Network) Transport(id raft.NodeID) Transport {
 	return m
 }
 
-// SetLoss loses each frame with a probability from 0 to 1, drawn from seed, without breaking its
-// link.
+// SetLoss drops each frame with the given probability, from 0 to 1, without breaking its link. seed
+// determines which frames.
 func (n *Network) SetLoss(probability float64, seed uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.loss, n.random = probability, rand.New(rand.NewPCG(seed, 0))
 }
 
-// Cut drops every frame from one node to another, those on the way, too, and lets neither dial the
-// other. Links stay up; Break breaks them.
+// Cut drops all frames from one node to another, including those in flight, and prevents both from
+// dialing each other. Existing links stay up; see Break.
 func (n *Network) Cut(from, to raft.NodeID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -74,8 +74,8 @@ func (n *Network) HealAll() {
 	clear(n.cuts)
 }
 
-// Break breaks the links between two nodes, in both directions: frames on the way are lost, and
-// both are told. The links come up again unless there is a cut.
+// Break closes the links between two nodes in both directions. Frames in flight are lost, and both
+// nodes are notified. The links reconnect unless they are cut.
 func (n *Network) Break(a, b raft.NodeID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -13,12 +13,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// Querier is a Transport on which a node can ask another one that it knows only by its address. A
-// node needs that to join a cluster by itself. All transports of this package implement it.
+// Querier is a Transport that can query a node by its address alone, which a node needs to join a
+// cluster through seeds. All transports in this package implement it.
 type Querier interface {
-	// Query sends one query to the node at an address and returns its answer. Each has at most 1 MiB.
-	// The two nodes check each other's cluster and certificate, but neither admits the other as a
-	// peer. It blocks until ctx is done. REQUIRES: Start has returned.
+	// Query sends one query to the node at an address, and blocks until the response arrives or ctx
+	// is done. Both are limited to 1 MiB. The nodes verify each other's cluster and certificate,
+	// but do not become peers. Call it only after Start has returned.
 	Query(ctx context.Context, address string, query []byte) ([]byte, error)
 }
 

@@ -22,37 +22,38 @@ import (
 
 // TCPOptions are the settings of a TCP transport. Zero values mean the defaults.
 type TCPOptions struct {
-	// Address is where to listen, host:port. Port 0 takes a free one; Addr tells which.
+	// Address is the address to listen on, host:port. Port 0 selects a free port, which Addr
+	// returns.
 	Address string
-	// Listen and Dial make listeners and connections; the default is plain TCP. If the host of Address
-	// is a name that gives no address at which others reach this machine, the default listens on every
-	// interface; localhost is taken as it is. Dial must return when its context ends: Close waits for
-	// it.
+	// Listen and Dial create listeners and connections. The default is plain TCP. If the host in
+	// Address is a name, other than localhost, that resolves to no externally reachable address of
+	// this machine, the default listens on all interfaces. Dial must return when its context is
+	// done, because Close waits for it.
 	Listen func(address string) (net.Listener, error)
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
-	// TLS, when not nil, secures the connections of the default Listen and Dial, and says whose
-	// certificate is a node's.
+	// TLS, if not nil, secures the connections of the default Listen and Dial, and verifies the
+	// peers' certificates.
 	TLS *secure.Identity
 	// Limits bound a frame. They must be the same on all nodes.
 	//
 	// Deprecated: Leave it zero. The defaults fit every frame that a node sends.
 	Limits wire.Limits
-	// HandshakeTimeout bounds dialing a peer at all its addresses once, and each step of a handshake,
-	// the peer's disk included. Default 10 s.
+	// HandshakeTimeout limits one attempt to dial all of a peer's addresses, and each step of a
+	// handshake, including the peer's disk writes. Default 10 s.
 	HandshakeTimeout time.Duration
-	// Timeout is after how long a peer that reads nothing, or sends nothing, counts as gone. Writing a
-	// batch may take a second more for each MiB. Default 5 s.
+	// Timeout is how long a peer may go without reading or sending before its connection is closed.
+	// Writing a batch may take one more second per MiB. Default 5 s.
 	Timeout time.Duration
 	// PingInterval is the time between pings on a link. Default 1 s; at most half of Timeout.
 	PingInterval time.Duration
-	// RedialMin and RedialMax bound the time between attempts to reach a peer. Defaults 20 ms and 1 s.
-	// A peer that connects to us is dialed at once.
+	// RedialMin and RedialMax bound the time between attempts to dial a peer. Defaults 20 ms and 1
+	// s. A peer that connects to this node is dialed immediately.
 	RedialMin, RedialMax time.Duration
-	// MaxHandshakes bounds the accepted connections whose handshake is not complete; one host may have
-	// three quarters of them. Default 64. More are closed.
+	// MaxHandshakes limits the accepted connections that have not completed their handshake.
+	// Further ones are closed. One host can use three quarters of the limit. Default 64.
 	MaxHandshakes int
-	// Logger gets which peers can't be reached, and problems that concern no single peer. Default:
-	// nothing is logged.
+	// Logger receives messages about unreachable peers and about the listener. By default nothing
+	// is logged.
 	Logger *slog.Logger
 }
 
@@ -100,7 +101,7 @@ func (o TCPOptions) listen(address string) (net.Listener, error) {
 	return o.TLS.Listener(l, secure.ForPeers, nil), nil
 }
 
-// Validate reports every fault of the options at once.
+// Validate reports all problems at once.
 func (o TCPOptions) Validate() error {
 	var faults []error
 	if o.Address == "" {
@@ -128,9 +129,9 @@ type linkKey struct {
 	class Class
 }
 
-// TCP is the Transport over TCP. Its goroutines are: one that accepts, one for each connection that
-// came in, and for each peer and class one that dials and listens for the peer's answers, and one
-// that pings while the link is up.
+// TCP is the Transport over TCP. It runs one goroutine that accepts connections and one per
+// incoming connection. For each peer and class, one goroutine dials and reads the peer's responses,
+// and another sends pings while the link is up.
 type TCP struct {
 	// bodies are those that the handler has given back.
 	bodies   wire.Pool
@@ -165,8 +166,8 @@ type TCP struct {
 
 var _ Transport = (*TCP)(nil)
 
-// NewTCP opens the port, so that Addr is known, and a port in use is reported at once. Connections
-// are accepted after Start. Close closes the port.
+// NewTCP binds the port, so that Addr is known and a port conflict is reported immediately. It
+// accepts connections after Start. Close releases the port.
 func NewTCP(opts TCPOptions) (*TCP, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
@@ -196,7 +197,7 @@ func NewTCP(opts TCPOptions) (*TCP, error) {
 	return t, nil
 }
 
-// Addr is the address that the listener has.
+// Addr returns the listener's address.
 func (t *TCP) Addr() string { return t.listener.Addr().String() }
 
 // Start implements Transport.
@@ -280,7 +281,7 @@ func (t *TCP) Send(to raft.NodeID, c Class, frames []Frame) error {
 // Recycle implements Recycler.
 func (t *TCP) Recycle(body []byte) { t.bodies.Put(body) }
 
-// Close implements Transport. It may be called again.
+// Close implements Transport. It is idempotent.
 func (t *TCP) Close() error {
 	t.mu.Lock()
 	first := !t.closed.Swap(true)

@@ -7,7 +7,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Class is what a link is used for. Each has a connection of its own in each direction.
+// Class is the purpose of a link. Each class has its own connection in each direction.
 type Class uint8
 
 const (
@@ -23,7 +23,7 @@ const (
 // Classes are all classes.
 var Classes = [...]Class{Control, Bulk, Image}
 
-// String gives the class's name in lower case.
+// String returns the class's name in lower case.
 func (c Class) String() string {
 	switch c {
 	case Control:
@@ -38,101 +38,104 @@ func (c Class) String() string {
 
 func (c Class) valid() bool { return c >= Control && c <= Image }
 
-// Kinds of frames. Those from MaxKind+1 on are the transport's own.
+// Kinds of frames. Kinds above MaxKind are reserved for the transport.
 const (
-	// KindMessages: the head holds raft messages (AppendMessage), the body the records that they name,
-	// one after the other. Records check themselves, so this body has no checksum of its own.
+	// KindMessages carries Raft messages in its head (AppendMessage), and their records in its
+	// body. Records have their own checksums, so the body has none.
 	KindMessages uint8 = 1
 	// KindImage carries the snapshot protocol (package snapshot).
 	KindImage uint8 = 2
 	// KindBeat is a heartbeat of a node. It has neither head nor body.
 	KindBeat uint8 = 3
-	// KindCall is a write that a replica hands to its leader, or what became of one (package node).
-	// Nodes that know no entry format above 1 ignore it.
+	// KindCall is a write that a replica forwards to its leader, or the response to one. Nodes that
+	// support only entry format 1 ignore it.
 	KindCall uint8 = 4
-	// MaxKind is the highest kind that Send takes.
+	// MaxKind is the highest kind that Send accepts.
 	MaxKind uint8 = 239
 )
 
-// Frame is something to be sent.
+// Frame is a unit of data to send.
 type Frame struct {
 	// Kind is one of the kinds above, 1 to MaxKind.
 	Kind uint8
 	Head []byte
-	// Body is sent as its pieces one after the other.
+	// Body is sent as the concatenation of its slices.
 	Body [][]byte
 }
 
 var (
-	// ErrNotConnected: there is no link to that peer at the moment, or the peer is unknown. Nothing
-	// was sent.
+	// ErrNotConnected means that the peer is unknown or currently has no link. Nothing was sent.
 	ErrNotConnected = errors.New("transport: not connected to the peer; nothing was sent")
-	// ErrClosed: the transport was closed. Nothing was sent.
+	// ErrClosed means that the transport is closed. Nothing was sent.
 	ErrClosed = errors.New("transport: closed")
-	// ErrReplaced is why a connection ended when its peer opened another of the same class.
+	// ErrReplaced means that a connection ended because its peer opened another of the same class.
 	ErrReplaced = errors.New("transport: the peer opened a newer connection")
-	// ErrRemoved is why a link ended when SetPeers left its peer out.
+	// ErrRemoved means that a link ended because SetPeers no longer lists its peer.
 	ErrRemoved = errors.New("transport: the peer was removed")
 )
 
 // Handler receives a transport's frames and events. Its methods are called on the transport's
 // goroutines: in order for one connection, and concurrently for different ones. They may call Send
-// and Disconnect, and must not call Start or Close. None is called any more once Close has
-// returned.
+// and Disconnect, and must not call Start or Close. None is called after Close has returned.
 type Handler interface {
 	// Admit decides whether to accept a peer whose hello has passed the transport's own checks.
-	// dialed: this node opened the connection. It may block on the disk (within the handshake's
-	// timeout): nil means that the peer's directory UUID is durably pinned. The text of an error is
-	// sent to the peer as the reason of refusal. If dialed, Connected and Disconnected follow, or
-	// Close.
+	// dialed is true if this node opened the connection. Admit may block on the disk, within the
+	// handshake timeout, and must return nil only once the peer's directory UUID is durably pinned.
+	// An error's text is sent to the peer as the reason for the refusal. If dialed is true,
+	// Connected and Disconnected follow, unless the transport is closed first.
 	Admit(h Hello, dialed bool) error
-	// Receive takes a frame. head and body are the callee's. While it blocks, no other frame of this
-	// peer and class is delivered. If it blocks for longer than the timeout, the peer gives up the
+	// Receive handles a frame, and owns head and body. While it blocks, no other frame of this peer
+	// and class is delivered. If it blocks for longer than the timeout, the peer closes the
 	// connection.
 	Receive(from raft.NodeID, c Class, kind uint8, head, body []byte)
-	// Connected: a link from this node to the peer is up; the peer has admitted this node. Send works
-	// from now on.
+	// Connected is called when the peer has admitted a link from this node. Send works from then
+	// on.
 	Connected(peer raft.NodeID, c Class)
-	// Disconnected: a connection with the peer broke, and the frames on the way on it are lost.
-	// dialed: this node had opened it. It is called once for each connection, and before the first
-	// frame of the next one. If dialed, it is also called before the next Admit; otherwise the next
-	// Admit may come first.
+	// Disconnected is called when a connection with the peer has broken, which loses its frames in
+	// flight. dialed is true if this node had opened it. Disconnected is called once per
+	// connection, before the first frame of the next one. If dialed is true, it is also called
+	// before the next Admit; otherwise the next Admit may come first.
 	Disconnected(peer raft.NodeID, c Class, dialed bool, err error)
-	// Refused: a handshake failed; reason says who refused whom. peer is the id that was dialed, or
-	// that the other side claims to have, or None. It may be called often, as a refused peer tries
-	// again.
+	// Refused is called when a handshake fails; reason says which side refused and why. peer is the
+	// ID that was dialed, the ID that the other side claims, or None. Refused peers retry, so it
+	// can be called often.
 	Refused(peer raft.NodeID, reason string)
 }
 
-// Transport carries frames to peers and from them. All methods may be called from any goroutine.
+// Transport sends frames to peers and receives frames from them. It must be safe for concurrent
+// use.
 type Transport interface {
-	// Start begins to listen and to dial, as the node that hello describes; hello.To and hello.Class
-	// are ignored. It is called once. It fails when hello lacks something.
+	// Start starts listening and dialing as the node that hello describes. hello.To and hello.Class
+	// are ignored. Call it once. It fails if hello is incomplete.
 	Start(hello Hello, handler Handler) error
-	// SetPeers replaces the peers to dial and their addresses, the likeliest first; a failed attempt
-	// is followed by one at the next address. A wrong address only costs time, as the handshake checks
-	// who answers. Links to other nodes are closed. A link that is up stays up, even if its peer's
-	// addresses change. Connections from any node are accepted if Admit agrees. The map is not kept,
-	// but the slices are, and must not change. It does not block, and may be called before Start.
+	// SetPeers replaces the set of peers to dial. Each peer's addresses are tried in order. A wrong
+	// address only costs time, because the handshake verifies the peer's identity. Links to nodes
+	// that are not listed are closed. Other links stay up, even if their addresses change. Incoming
+	// connections from any node are accepted if Admit agrees.
+	//
+	// SetPeers retains the slices, which must not be modified, but not the map. It does not block,
+	// and may be called before Start.
 	SetPeers(peers map[raft.NodeID][]string)
-	// Send writes the frames to a peer, in order, as one batch. It blocks on the socket, with a
-	// deadline; nothing is kept once it has returned. It fails with ErrNotConnected at once when there
-	// is no link, with *wire.FrameError when a frame is over the limits, and with ErrClosed; then
-	// nothing was sent. After any other error the link is broken, and how much arrived is not known.
+	// Send writes the frames to a peer, in order, as one batch. It blocks on the socket until a
+	// deadline, and does not retain the frames. Nothing was sent if it returns ErrNotConnected,
+	// ErrClosed, or a *wire.FrameError for a frame that exceeds the limits. After any other error
+	// the link is broken, and any number of the frames may have arrived.
 	Send(to raft.NodeID, c Class, frames []Frame) error
-	// Disconnect closes the connection on which a peer sends frames of a class. It is for a peer whose
-	// frames can't be understood. Disconnected gets err, and the peer connects again. It does not
-	// block; Receive may call it.
+	// Disconnect closes the connection on which a peer sends frames of a class, for example after a
+	// malformed frame. Disconnected receives err, and the peer reconnects. Disconnect does not
+	// block, and Receive may call it.
 	Disconnect(peer raft.NodeID, c Class, err error)
-	// Addr is the address on which the transport listens. Unless it is a wildcard, peers can dial it.
+	// Addr returns the address on which the transport listens. Peers can dial it unless it is a
+	// wildcard.
 	Addr() string
-	// Close closes every connection and waits for every goroutine. The handler is not told.
+	// Close closes all connections and waits for all goroutines. It does not notify the handler.
 	Close() error
 }
 
-// Recycler is a Transport that can use the memory of received frames again.
+// Recycler is a Transport that can reuse the memory of received frames.
 type Recycler interface {
-	// Recycle takes the whole body of a KindMessages frame that Handler.Receive was given. Nobody may
-	// use it afterwards. Calling it is optional. Any goroutine; it does not block.
+	// Recycle takes back the whole body of a KindMessages frame that was passed to Handler.Receive.
+	// The body must not be used afterwards. Calling Recycle is optional. It is safe for concurrent
+	// use and does not block.
 	Recycle(body []byte)
 }

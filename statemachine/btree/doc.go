@@ -1,21 +1,22 @@
-// Package btree is the engine that keeps its state in memory: a statemachine.Engine for state that
-// comes back from a snapshot and the log after a restart. New makes an empty one.
+// Package btree is the in-memory statemachine.Engine. After a restart, its state is restored from a
+// snapshot and the log.
 //
-// A hash table leads from a key to its newest version, which holds key and value. A B-tree of the
-// keys serves for order alone: an overwrite or a point read never touches it. A queue of events, in
-// order of revision, links each version to the one that it replaced. A view is a revision: it looks
-// for the newest version at or below it, and nothing is copied for it.
+// A hash table maps each key to its latest version, which holds the key and the value. A B-tree of
+// the keys is used only for ordering, so overwrites and point reads never touch it. A queue of
+// events, in revision order, links each version to the one it replaced. A view is just a revision:
+// it reads the latest version at or below it, and copies nothing.
 //
-// One goroutine writes. A batch writes into the table at once, at revisions that no reader looks at
-// until Commit publishes them with one atomic store. Reading a key's newest version takes no lock.
-// Ranges take one for a slice of keys at a time; events and older versions take one for a moment.
+// One goroutine writes. A batch writes directly into the table, at revisions that are invisible
+// until Commit publishes them with one atomic store. Reading a key's latest version takes no lock.
+// Ranges take a lock for one slice of keys at a time, and reads of events and older versions take
+// it briefly. Reading a past revision takes time proportional to the number of the key's newer
+// versions.
 //
-// Compaction takes effect at once. Later commits free the memory, a bounded number of versions
-// each, but not while a view that was opened before is still open. A snapshot delays that only for
-// the first part of its keys; afterwards it keeps just its own versions. The memory goes to the
-// garbage collector, or to new versions (Engine.ReuseMemory). Reading a key at a past revision
-// takes time in proportion to the key's newer versions.
+// Compaction takes effect immediately. Later commits each free a bounded number of versions, once
+// all earlier views are closed. A snapshot delays that only while it reads its first keys, and
+// afterwards retains only the versions it needs. Freed memory goes to the garbage collector, or to
+// new versions; see [Engine.ReuseMemory].
 //
-// A key of 16 bytes with one version of 128 bytes takes about 330 bytes in all, and 290 once
-// compaction has passed it (BenchmarkMemory).
+// A 16-byte key with one 128-byte version uses about 330 bytes, or 290 once compaction has passed
+// it (BenchmarkMemory).
 package btree

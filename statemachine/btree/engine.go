@@ -7,8 +7,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Engine is a statemachine.Engine in memory. What the interface says of goroutines holds; nothing
-// blocks but for moments.
+// Engine is an in-memory statemachine.Engine, with the concurrency rules of that interface. Its
+// methods block only briefly.
 type Engine struct {
 	// state is the last committed one. The writing goroutine stores, any loads.
 	state  atomic.Pointer[state]
@@ -33,7 +33,7 @@ type Engine struct {
 	broken error
 }
 
-// New makes an empty engine.
+// New returns an empty engine.
 func New() *Engine {
 	first := &epoch{}
 	e := &Engine{table: newTable(), order: newOrder(), events: &events{}, attributes: newAttributes(), epochs: []*epoch{first}}
@@ -41,10 +41,10 @@ func New() *Engine {
 	return e
 }
 
-// ReuseMemory lets new versions, of any engine, take the memory of those that compaction frees in
-// this one. That spares most of the garbage. In exchange an item must not be used for longer than
-// statemachine.Engine allows, and the item that Put returns only until the batch's next call. Call
-// it from the writing goroutine.
+// ReuseMemory lets new versions, in any engine, reuse the memory that compaction frees in this one,
+// which avoids most garbage. In exchange, items must not be used for longer than
+// statemachine.Engine allows, and the item that Put returns is valid only until the batch's next
+// call. Call it from the writing goroutine.
 func (e *Engine) ReuseMemory() { e.reuse = true }
 
 // Begin starts a batch. It panics when one is open already.
@@ -100,13 +100,13 @@ func (e *Engine) GetIf(buf, key []byte, rev statemachine.Revision, found *Lookup
 	return nil
 }
 
-// Applied is the applied index of the last commit.
+// Applied returns the applied index of the last commit.
 func (e *Engine) Applied() statemachine.Index { return e.state.Load().applied }
 
-// Revision is the newest revision.
+// Revision returns the newest revision.
 func (e *Engine) Revision() statemachine.Revision { return e.state.Load().revision }
 
-// Compacted is the lowest revision that can be read.
+// Compacted returns the lowest revision that can be read.
 func (e *Engine) Compacted() statemachine.Revision { return e.state.Load().epoch.compacted }
 
 // Durable is 0: nothing in memory survives a crash.
@@ -115,8 +115,8 @@ func (e *Engine) Durable() statemachine.Index { return 0 }
 // Flush has nothing to do.
 func (e *Engine) Flush() error { return nil }
 
-// Close lets go of nothing by itself: the garbage collector does, when the last view is gone.
-// Closing again does nothing.
+// Close closes the engine. Its memory is garbage collected once the last view is gone. It is
+// idempotent.
 func (e *Engine) Close() error {
 	e.closed.Store(true)
 	return nil

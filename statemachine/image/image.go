@@ -12,7 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Sizes in bytes, and the tags that items begin with (docs/format.md, "Image").
+// Sizes in bytes, and the tags that items begin with (docs/format.md, "Snapshot encoding").
 const (
 	headerBytes  = 32
 	keyBytes     = 5
@@ -45,7 +45,7 @@ type Header struct {
 // cursor may give more than belongs into the snapshot, namely versions above the header's revision
 // and those that compaction has hidden but not yet removed; they are left out here.
 type Cursor interface {
-	// Next gives the next version, or io.EOF. Its slices are valid until the following call.
+	// Next returns the next version, or io.EOF. Its slices are valid until the following call.
 	Next() (statemachine.Event, error)
 	// Close releases what the cursor holds.
 	Close() error
@@ -54,12 +54,12 @@ type Cursor interface {
 // AttributeCursor is a Cursor over a state with attributes.
 type AttributeCursor interface {
 	Cursor
-	// NextAttribute gives the next attribute in ascending order of keys, or io.EOF. It is called after
-	// Next has given io.EOF. Its slices are valid until the following call.
+	// NextAttribute returns the next attribute in ascending order of keys, or io.EOF. It is called
+	// after Next has given io.EOF. Its slices are valid until the following call.
 	NextAttribute() (statemachine.Attribute, error)
 }
 
-// New makes a snapshot of the versions that a cursor gives. It closes the cursor with the image.
+// New returns a snapshot of the versions that a cursor gives. It closes the cursor with the image.
 // The cursor is called from Image.Next only, on the goroutine that calls it.
 func New(head Header, cursor Cursor) statemachine.Image {
 	return &encoder{

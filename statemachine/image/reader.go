@@ -11,11 +11,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// ErrFormat: the stream is not a snapshot, or one in an encoding that this release does not know.
+// ErrFormat means that the stream is not a snapshot, or one in an encoding that this release does
+// not know.
 var ErrFormat = errors.New("image: unknown encoding")
 
-// CorruptError: a snapshot is damaged. Another one must be fetched; whatever was restored from this
-// one must be dropped.
+// CorruptError reports that a snapshot is damaged. Another one must be fetched; whatever was
+// restored from this one must be dropped.
 type CorruptError struct {
 	// Chunk counts the chunks from 0; Offset is a byte offset in it.
 	Chunk, Offset int
@@ -28,7 +29,7 @@ func (e *CorruptError) Error() string {
 	return fmt.Sprintf("image: corrupt at chunk %d, offset %d: %v", e.Chunk, e.Offset, e.Err)
 }
 
-// Unwrap gives Err.
+// Unwrap returns Err.
 func (e *CorruptError) Unwrap() error { return e.Err }
 
 // Reader reads a snapshot from its chunks and trusts none of it: lengths, order, counts and the
@@ -74,7 +75,7 @@ func NewReader(src statemachine.ChunkSource) (*Reader, error) {
 	return r, nil
 }
 
-// Header gives what the snapshot says of the state as a whole.
+// Header returns what the snapshot says of the state as a whole.
 func (r *Reader) Header() Header { return r.head }
 
 // OnAttribute has Next call fn for each attribute, in ascending order of their keys. They come
@@ -82,9 +83,9 @@ func (r *Reader) Header() Header { return r.head }
 // only. An error of fn is returned by Next.
 func (r *Reader) OnAttribute(fn func(statemachine.Attribute) error) { r.attribute = fn }
 
-// Next gives the next version, in ascending order of key and then of revision, or io.EOF after the
-// last, once the whole was found right. Its slices are valid until the following call. Errors are
-// *CorruptError or the source's.
+// Next returns the next version, in ascending order of key and then of revision, or io.EOF after
+// the last, once the whole was found right. Its slices are valid until the following call. Errors
+// are *CorruptError or the source's.
 func (r *Reader) Next() (statemachine.Event, error) {
 	if r.err != nil {
 		return statemachine.Event{}, r.err

@@ -35,8 +35,8 @@ type memory struct {
 
 var _ statemachine.Batch = (*batch)(nil)
 
-// Begin starts a batch. It never fails; what is wrong shows in the batch's methods. It panics when
-// a batch is open.
+// Begin starts a batch. Any error is reported by the batch's methods. It panics if a batch is
+// already open.
 func (e *Engine) Begin() statemachine.Batch {
 	e.writer.Lock()
 	defer e.writer.Unlock()

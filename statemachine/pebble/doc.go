@@ -1,38 +1,36 @@
-// Package pebble keeps engines on disk, in one Pebble store that many groups share.
+// Package pebble is the on-disk statemachine.Engine. All groups of a node share one Pebble store.
 //
-// A Store is opened once in a process and a directory; Store.Engine gives a statemachine.Engine for
-// each group and epoch, which is a key prefix of the store (a namespace). The layout and why it is
-// what it is: docs/adr/0001-pebble-layout.md.
+// Open a [Store] once per directory. [Store.Engine] returns the engine for a group and epoch, which
+// occupies a key prefix of the store, called a namespace. docs/adr/0001-pebble-layout.md explains
+// the layout.
 //
 // # Durability
 //
-// There is no write-ahead log: the group's ledger is one. A commit goes to Pebble's memory table,
-// and to disk when that is full, when Engine.Flush asks for it, and when the store is closed.
-// Pebble flushes commits in their order and each one whole, so after a crash a namespace is as some
-// commit left it, the applied index included; Engine.Durable tells a lower bound of which. What is
-// behind it must be applied again from the ledger.
+// There is no write-ahead log, because the group's ledger serves as one. A commit goes to Pebble's
+// memtable, which is flushed when it is full, by Engine.Flush, and when the store is closed. Pebble
+// flushes whole commits in order. After a crash, a namespace therefore holds the state of some
+// commit, including its applied index; Engine.Durable is a lower bound for it. Later entries must
+// be replayed from the ledger.
 //
-// # Faults
+// # Failures
 //
-// A full disk (ErrNoSpace) ends nothing. Flushes and compactions fail and are tried again; Flush
-// returns the error; commits go on until about three memory tables wait for the disk, then Commit
-// blocks, and Restore fails; reads go on. All resumes when space returns. Close does not wait for
-// space: what was not flushed is lost and must be applied again.
+// A full disk (ErrNoSpace) is not fatal. Background flushes and compactions are retried, and Flush
+// returns the error. Commits continue until about three memtables are waiting for the disk; then
+// Commit blocks and Restore fails. Reads continue, and everything resumes once space is available.
+// Close does not wait for space, so unflushed commits are lost and must be replayed.
 //
-// Any other background failure, such as an I/O error or a damaged file, is final
-// (statemachine.ErrFailed, with CorruptionError for damage): from then on Commit and Flush fail,
-// and nothing more is written to or removed from the directory, as though the process had ended
-// there. The store must be closed. It may be opened again: what was durable before is either there
-// or reported as damaged. Pebble's own way, to exit the process, is not taken.
+// Any other background failure, such as an I/O error or a damaged file, is fatal for the store but
+// does not exit the process. It is reported as statemachine.ErrFailed, with a [CorruptionError] for
+// damage. Commit and Flush fail from then on, and the directory is no longer modified. Close the
+// store. If you reopen it, everything that was durable is either present or reported as damaged.
 //
-// # Threads
+// # Concurrency
 //
-// An engine's writer (Begin … Commit, Flush, Restore) is one goroutine; Flush may be called from
-// others as well. Views and snapshots may be opened on any goroutine and used by one at a time. A
-// store has two goroutines of its own, one that follows flushes and one that removes compacted
-// history (the sweeper); a third runs while its reserve files wait for space. Close stops them
-// and waits for them.
+// One goroutine writes to an engine, but any goroutine may call Flush. Views and snapshots may be
+// opened on any goroutine, and used by one at a time. A store runs one goroutine that tracks
+// flushes and one, the sweeper, that removes compacted history. A third runs while its reserve
+// files wait for space. Close stops them and waits for them.
 //
-// A view or snapshot holds compacted history back from the sweeper, and one that has read holds
-// files and memory tables. They must be closed; they end by themselves only with their engine.
+// Close every view and snapshot. An open one stops the sweeper from removing history, and may pin
+// files and memtables. Only closing its engine releases it automatically.
 package pebble

@@ -56,14 +56,13 @@ func (e *Engine) raiseDurable(to statemachine.Index) {
 	}
 }
 
-// Durable is the applied index that survives a crash now: what was flushed last, as far as that has
-// been noticed.
+// Durable returns the applied index that survives a crash now: what was flushed last, as far as
+// that has been noticed.
 func (e *Engine) Durable() statemachine.Index { return statemachine.Index(e.durable.Load()) }
 
-// Flush makes the state durable up to at least Applied at the time of the call, and Durable say so.
-// It blocks on the disk. ErrNoSpace: the disk is full; the engine goes on, and Flush may be called
-// again. statemachine.ErrFailed and statemachine.ErrClosed end the engine. It may be called from
-// any goroutine.
+// Flush makes the state durable up to at least the current Applied, and updates Durable. It blocks
+// on the disk, and may be called from any goroutine. After ErrNoSpace the engine remains usable,
+// and Flush can be retried. After statemachine.ErrFailed or statemachine.ErrClosed it is not.
 func (e *Engine) Flush() error {
 	if err := e.enter(); err != nil {
 		return err

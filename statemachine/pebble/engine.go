@@ -124,13 +124,13 @@ func (e *Engine) enter() error {
 	return nil
 }
 
-// Applied is the applied index of the last committed batch.
+// Applied returns the applied index of the last committed batch.
 func (e *Engine) Applied() statemachine.Index { return e.current().applied }
 
-// Revision is the revision of the last committed batch.
+// Revision returns the revision of the last committed batch.
 func (e *Engine) Revision() statemachine.Revision { return e.current().revision }
 
-// Compacted is the revision below which nothing can be read.
+// Compacted returns the revision below which nothing can be read.
 func (e *Engine) Compacted() statemachine.Revision { return e.current().compacted }
 
 func (e *Engine) current() state {
@@ -146,9 +146,8 @@ func (e *Engine) publish(s state) {
 	e.mu.Unlock()
 }
 
-// Close gives the namespace back. It does not flush. Views and snapshots that are open end with
-// statemachine.ErrClosed, an open batch is given up; calls that run are waited for. A second call
-// does nothing.
+// Close releases the namespace, without flushing. It waits for running calls and discards an open
+// batch. Open views and snapshots fail with statemachine.ErrClosed. It is idempotent.
 func (e *Engine) Close() error {
 	e.mu.Lock()
 	closed := e.closed

@@ -10,19 +10,20 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Errors by what the caller may do, besides those of package statemachine; test with errors.Is.
+// Errors in addition to those of package statemachine.
 var (
-	// ErrNoSpace: the disk is full, or something else is lacking for now, as the error says. Nothing
-	// is lost; the call may be repeated, and the store resumes by itself once that has passed.
+	// ErrNoSpace means that the disk is full or that another resource is exhausted. Nothing is
+	// lost. The call can be repeated, and the store resumes automatically once the resource is
+	// available.
 	ErrNoSpace = statemachine.ErrNoSpace
-	// ErrInUse: the namespace is open. Close its engine first.
+	// ErrInUse means that the namespace is open. Close its engine first.
 	ErrInUse = errors.New("statemachine/pebble: the namespace is in use")
-	// ErrNotEmpty: Restore needs an empty engine. Restore into a fresh epoch.
+	// ErrNotEmpty means that Restore needs an empty engine. Restore into a fresh epoch.
 	ErrNotEmpty = errors.New("statemachine/pebble: the namespace is not empty")
 )
 
-// CorruptionError: a file is damaged or a record in it does not decode. It comes wrapped with
-// statemachine.ErrFailed.
+// CorruptionError reports that a file is damaged or a record in it does not decode. It comes
+// wrapped with statemachine.ErrFailed.
 type CorruptionError struct {
 	// Path is the damaged file, or the store's directory when it is not known which file it is.
 	Path string
@@ -36,10 +37,10 @@ func (e *CorruptionError) Error() string {
 		`its logs and the leaders (docs/recovery.md, "Damaged files")`, e.Path, e.Err)
 }
 
-// Is makes it a statemachine.ErrDamaged.
+// Is reports whether target is statemachine.ErrDamaged.
 func (e *CorruptionError) Is(target error) bool { return target == statemachine.ErrDamaged }
 
-// Unwrap gives Err.
+// Unwrap returns Err.
 func (e *CorruptionError) Unwrap() error { return e.Err }
 
 // shortageError is ErrNoSpace with its cause, which may be another than a full disk.

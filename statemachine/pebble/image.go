@@ -20,7 +20,7 @@ const (
 	restoreBytes = 1 << 20
 )
 
-// Image gives a stable snapshot at the last committed batch. Its Next may be called on another
+// Image returns a stable snapshot at the last committed batch. Its Next may be called on another
 // goroutine while batches are committed. It holds back the removal of compacted history until it is
 // closed.
 func (e *Engine) Image() (statemachine.Image, error) {

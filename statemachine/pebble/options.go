@@ -15,13 +15,13 @@ import (
 
 // Options are a store's settings. Zero values mean the defaults.
 type Options struct {
-	// CacheBytes is the memory for what was read or written last: a third of it for blocks of tables,
-	// the rest for the newest revisions of keys, which writes need, at 32 bytes a key. It is taken as
-	// it is needed. Default 48 MiB; at least 1 MiB.
+	// CacheBytes is the size of the caches, which is allocated on demand. A third caches table
+	// blocks. The rest caches the latest revisions of keys for writes, at 32 bytes per key. Default
+	// 48 MiB; at least 1 MiB.
 	CacheBytes int64
-	// MemTableBytes is the memory that commits gather in before they are flushed. About four times as
-	// much is held, on top of CacheBytes: by commits while the disk is behind, and what they leave of
-	// it by blocks of tables. Default 8 MiB; 64 KiB to 1 GiB.
+	// MemTableBytes is the size of a memtable. The store uses about four times as much, in addition
+	// to CacheBytes: for commits while the disk is behind, and otherwise for table blocks. Default
+	// 8 MiB; 64 KiB to 1 GiB.
 	MemTableBytes int64
 	// Logger gets faults and, at debug level, what Pebble does. Default: nothing is logged. Pebble
 	// logs with locks held, so lines are queued for its handler.

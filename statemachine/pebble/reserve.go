@@ -27,9 +27,9 @@ const (
 	reserveInterval = time.Second
 )
 
-// MakeRoom gives up the reserve of the store in a directory where the disk is full. A node that
-// begins with it can write what it needs before its store is opened, which takes new space where a
-// file system copies on write. It does nothing where there is no store.
+// MakeRoom deletes the reserve file of the store in a directory if the disk is full. Call it first
+// at startup, because a node has to write before it opens the store, and that needs free space on
+// copy-on-write file systems. It does nothing if there is no store.
 func MakeRoom(dir string) {
 	if enough, _ := hasRoom(vfs.Default, dir); !enough {
 		_ = vfs.Default.Remove(vfs.Default.PathJoin(dir, reserveName)) // there may be none any more

@@ -43,11 +43,10 @@ type Store struct {
 // place names a namespace.
 type place struct{ group, epoch uint64 }
 
-// Open opens the store in a directory, which is made if there is none; no other store may have it
-// open. It reads what was durable when the store was last closed or the process ended. Damage that
-// shows is a *CorruptionError. On a disk that is too full to start on it fails with ErrNoSpace.
-// After a write that failed in any other way (statemachine.ErrFailed) the directory stays locked
-// until the process ends.
+// Open opens the store in a directory, and creates it if necessary. The directory must not be in
+// use by another store. Open returns a *CorruptionError for damage that it detects, and ErrNoSpace
+// if the disk is too full to start. After any other failed write (statemachine.ErrFailed), the
+// directory stays locked until the process exits.
 func Open(dir string, opts Options) (*Store, error) {
 	s, err := openStore(dir, opts)
 	if err == nil {
@@ -240,7 +239,7 @@ func (s *Store) erase(at place, ns namespace) (there bool, err error) {
 	return there, s.health.check(err)
 }
 
-// Epochs gives the epochs of a group at which something is kept, in ascending order.
+// Epochs returns the epochs of a group at which something is kept, in ascending order.
 func (s *Store) Epochs(group uint64) ([]uint64, error) {
 	if err := s.enter(); err != nil {
 		return nil, err
@@ -269,18 +268,18 @@ func (s *Store) Epochs(group uint64) ([]uint64, error) {
 	return epochs, nil
 }
 
-// Stop has every commit that would wait for the disk, as when that is full, return
-// statemachine.ErrClosed, from now on. The others go on.
+// Stop makes every current and future commit that would wait for the disk return
+// statemachine.ErrClosed. Other commits are unaffected.
 func (s *Store) Stop() {
 	s.stop.Do(func() { close(s.health.stopping) })
 }
 
-// Close flushes and closes the store and its engines. A Commit or Flush that waits for the disk
-// returns statemachine.ErrClosed, and so do views and snapshots; no batch may be in use otherwise.
+// Close flushes and closes the store and its engines. Views, snapshots, and any Commit or Flush
+// that is waiting for the disk return statemachine.ErrClosed. No other batch may be in use.
 //
-// It reports what kept the last commits from being flushed (ErrNoSpace, statemachine.ErrFailed);
-// the store is closed all the same, and what is behind each engine's Durable must be applied again.
-// A second call returns statemachine.ErrClosed.
+// If the last commits could not be flushed, Close returns the reason (ErrNoSpace or
+// statemachine.ErrFailed). The store is still closed, and the entries after each engine's Durable
+// must be replayed. A second call returns statemachine.ErrClosed.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	if s.closed {

@@ -1,8 +1,7 @@
 package pebble
 
-// Waits says why commits wait, or will with the next one, with ErrNoSpace: what was committed can't
-// be written, as the disk is full, say, or what a batch needs can't be read for now. It is nil when
-// they need not wait, and doesn't block.
+// Waits returns an error that wraps ErrNoSpace if commits are blocked or would block, for example
+// because the disk is full. Otherwise it returns nil. It does not block.
 func (s *Store) Waits() error {
 	h := s.health
 	behind := h.committed.Load()-h.flushed.Load() >= h.stopBytes || h.sublevels.Load() >= h.stopSublevels

@@ -1,12 +1,12 @@
-// Package smtest tests engines and machines, and stands in for an engine on disk.
+// Package smtest provides conformance tests for engines and state machines, and a reference engine.
 //
-// RunEngine is what every statemachine.Engine has to pass, and RunMachine what every
-// statemachine.Machine has to. Both are called from the tests of the implementation.
+// Call [RunEngine] from the tests of every statemachine.Engine, and [RunMachine] from those of
+// every statemachine.Machine.
 //
-// Model is the simplest engine that is right: the others are compared with it. It also behaves like
-// an engine on disk without a disk: on Crash it falls back to some committed batch that is not
-// older than what is durable, and what becomes durable is up to the test (Flush, Settle). Models
-// holds the models of a node, by place; the simulator uses it in place of a store on disk.
+// [Model] is the reference engine that others are compared with. It also simulates a disk: Crash
+// reverts it to a committed batch that is no older than the durable one, and the test decides what
+// becomes durable (Flush, Settle). [Models] holds the models of one node. The simulator uses it
+// instead of Pebble.
 //
-// Randomised tests log their seed; the environment variable LEDGERKV_SEED sets it.
+// Randomized tests log their seed. Set LEDGERKV_SEED to repeat a run.
 package smtest

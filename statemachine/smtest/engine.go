@@ -17,8 +17,8 @@ import (
 
 // Opener opens engines of one kind.
 type Opener interface {
-	// Open gives a new, empty engine. It is closed by the kit or not at all; tb's Cleanup may close
-	// what it stands on.
+	// Open returns a new, empty engine. It is closed by the kit or not at all; tb's Cleanup may
+	// close what it stands on.
 	Open(tb testing.TB) statemachine.Engine
 }
 
@@ -180,7 +180,7 @@ func eventText(ev statemachine.Event) string {
 	return fmt.Sprintf("%d.%d put %s", ev.Item.Mod, ev.Sub, itemText(ev.Item))
 }
 
-// Chunks reads a snapshot to its end, closes it, and gives copies of its chunks.
+// Chunks reads a snapshot to its end, closes it, and returns copies of its chunks.
 func Chunks(tb testing.TB, img statemachine.Image) [][]byte {
 	var chunks [][]byte
 	for {
@@ -195,7 +195,7 @@ func Chunks(tb testing.TB, img statemachine.Image) [][]byte {
 	return chunks
 }
 
-// Last reads a snapshot to its end, and gives its header and its last event.
+// Last reads a snapshot to its end, and returns its header and its last event.
 func Last(tb testing.TB, img statemachine.Image) (head image.Header, last statemachine.Event) {
 	r, err := image.NewReader(Source(Chunks(tb, img)))
 	require.NoError(tb, err)
@@ -210,7 +210,7 @@ func Last(tb testing.TB, img statemachine.Image) (head image.Header, last statem
 	}
 }
 
-// Source gives chunks one after the other. It hands out copies that it spoils with the following
+// Source returns chunks one after the other. It hands out copies that it spoils with the following
 // call, as a source may that uses its buffer again.
 func Source(chunks [][]byte) statemachine.ChunkSource { return &source{chunks: chunks} }
 

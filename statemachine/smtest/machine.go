@@ -13,23 +13,23 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// MachineKit says how machines of one kind are opened, and what they are fed with.
+// MachineKit describes how to open a kind of machine and generate its commands.
 type MachineKit struct {
-	// Open gives a new, empty machine.
+	// Open returns a new, empty machine.
 	Open func(tb testing.TB) statemachine.Machine
-	// Command gives the body of an entry, one that the machine understands; a few thousand of them
-	// should touch all it does.
+	// Command returns the body of a valid entry. A few thousand of them should exercise all of the
+	// machine's behavior.
 	Command func(rng *rand.Rand) []byte
-	// Format is the entry format in force at the entries; see statemachine.Entry.
+	// Format is the active entry format at the entries; see statemachine.Entry.
 	Format uint32
-	// Crash, for a machine that keeps its state over a restart, ends a machine as a power cut does and
-	// opens what it left. Nil for a machine in memory.
+	// Crash simulates a power failure of a persistent machine, and reopens it. It is nil for an
+	// in-memory machine.
 	Crash func(tb testing.TB, m statemachine.Machine, rng *rand.Rand) statemachine.Machine
 }
 
-// RunMachine runs the conformance kit of machines: that a machine's state is a function of the
-// entries alone, that snapshots carry it whole, and that a crash takes back whole batches. It takes
-// a second or so.
+// RunMachine runs the conformance tests for machines. They check that the state depends only on the
+// entries, that snapshots preserve it, and that a crash loses only whole batches. They take about a
+// second.
 func RunMachine(t *testing.T, kit MachineKit) {
 	for _, test := range machineTests {
 		t.Run(test.name, func(t *testing.T) { test.run(t, kit) })

@@ -46,7 +46,7 @@ type boundary struct {
 	attributes *attributeList
 }
 
-// NewModel makes an empty model.
+// NewModel returns an empty model.
 func NewModel() *Model {
 	return &Model{content: &content{
 		versions:   map[string][]statemachine.Event{},
@@ -94,7 +94,7 @@ func (m *Model) newest() boundary {
 	return c.newest()
 }
 
-// Durable is the applied index below which Crash does not fall back.
+// Durable returns the applied index below which Crash does not fall back.
 func (m *Model) Durable() statemachine.Index {
 	c, err := m.rlock()
 	defer c.mu.RUnlock()
@@ -124,7 +124,7 @@ func (m *Model) Settle(rng *rand.Rand) {
 	}
 }
 
-// Crash gives the model as a power cut leaves it: at any batch that is not older than the durable
+// Crash returns the model as a power cut leaves it: at any batch that is not older than the durable
 // one. The old handle and its views, batches and snapshots are dead.
 func (m *Model) Crash(rng *rand.Rand) *Model {
 	c, _ := m.lock()
@@ -132,7 +132,7 @@ func (m *Model) Crash(rng *rand.Rand) *Model {
 	return c.fallBack(rng.IntN(len(c.boundaries)))
 }
 
-// Reopen gives the model as a clean end of the process leaves it: with all that is committed,
+// Reopen returns the model as a clean end of the process leaves it: with all that is committed,
 // durable.
 func (m *Model) Reopen() *Model {
 	c, _ := m.lock()
@@ -240,7 +240,8 @@ func (c *content) add(ev statemachine.Event) {
 	c.versions[key] = append(c.versions[key], ev)
 }
 
-// Image gives a snapshot of all versions, as they are now; image.New leaves out what is compacted.
+// Image returns a snapshot of all versions, as they are now; image.New leaves out what is
+// compacted.
 func (m *Model) Image() (statemachine.Image, error) {
 	c, err := m.rlock()
 	defer c.mu.RUnlock()

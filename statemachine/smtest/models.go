@@ -53,7 +53,7 @@ func (s *Models) Drop(p statemachine.Place) {
 	}
 }
 
-// Epochs gives the epochs of a group at which there is a model, ascending.
+// Epochs returns the epochs of a group at which there is a model, ascending.
 func (s *Models) Epochs(group uint64) []uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -22,19 +22,21 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// DialOptions say how an etcd is reached.
+// DialOptions configure the connection to an etcd cluster.
 type DialOptions struct {
-	// Endpoints are host:port of its members, at least one. If one fails the next is asked.
+	// Endpoints are the addresses of its members, host:port. At least one is required. If one
+	// fails, the next is tried.
 	Endpoints []string
-	// TLS secures the connections; nil: nothing does.
+	// TLS secures the connections. If it is nil, they are not encrypted.
 	TLS *tls.Config
-	// User and Password are those of a user who may read all keys; empty for none.
+	// User and Password are the credentials of a user who can read all keys. Leave them empty if
+	// authentication is disabled.
 	User, Password string
-	// Timeout bounds a request, and for how long it is repeated. Default 10 s.
+	// Timeout limits each request, and how long it is retried. Default 10 s.
 	Timeout time.Duration
 }
 
-// Etcd is a running etcd. It is only read from. Its methods may be called from any goroutine.
+// Etcd is a read-only connection to a running etcd cluster. It is safe for concurrent use.
 type Etcd struct {
 	opts  DialOptions
 	conns []*grpc.ClientConn // one for each endpoint
@@ -49,7 +51,7 @@ const (
 	pingInterval = 10 * time.Second // gRPC's least
 )
 
-// Dial gives an etcd, which is connected to when it is first asked. Close it when done.
+// Dial returns an Etcd that connects on first use. The caller must close it.
 func Dial(opts DialOptions) (*Etcd, error) {
 	if len(opts.Endpoints) == 0 {
 		return nil, errors.New("expected an endpoint of the etcd, found none")

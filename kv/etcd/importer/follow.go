@@ -12,16 +12,16 @@ import (
 // maxBacklog is how many revisions wait in memory. Further ones wait in the etcd's history.
 const maxBacklog = 1 << 18
 
-// Follow is FromEtcd, and then carries over each revision as one of the store's; a delete of more
-// than model.MaxOps keys, or 2 MiB of them, takes several. It waits for an etcd that is out of
-// reach.
+// Follow calls FromEtcd, and then copies each new etcd revision as one revision of the store. A
+// delete of more than model.MaxOps keys, or 2 MiB of keys, takes several. If etcd is unreachable,
+// Follow waits for it.
 //
-// It runs until ctx ends, and gives ctx's error and the last revision that the store has: 0 if the
-// copy is not complete. Further errors: model.ErrCompacted if the etcd no longer has the changes,
-// model.ErrLeaseNotFound if the store could not be reached for a lease's TTL.
+// It runs until ctx is done, and returns ctx's error and the last etcd revision that was copied, or
+// 0 if the initial copy is incomplete. It returns model.ErrCompacted if etcd no longer has the
+// changes, and model.ErrLeaseNotFound if the store was unreachable for longer than a lease's TTL.
 //
-// End it before clients move to the store. Their leases expire in the etcd once they have left, and
-// Follow would carry over the deletes.
+// Stop it before clients move to the store. Otherwise their leases expire in etcd, and Follow
+// copies the resulting deletes.
 func Follow(ctx context.Context, from *Etcd, to Store, opts Options) (revision int64, err error) {
 	f := &follower{from: from, backlog: make(chan []*mvccpb.Event, maxBacklog)}
 	err = withWriter(ctx, to, opts, func(ctx context.Context, w *writer) error {

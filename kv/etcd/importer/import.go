@@ -10,41 +10,42 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Store is where an import goes: a *kv.Store or a *client.Client.
+// Store is the destination of an import: a *kv.Store or a *client.Client.
 type Store interface {
 	coord.Store
-	// GrantID makes a lease with an id of the caller's choice.
+	// GrantID creates a lease with the given ID.
 	GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error
-	// KeepAliveAll renews leases, and gives those that do not exist.
+	// KeepAliveAll renews leases, and returns those that do not exist.
 	KeepAliveAll(ctx context.Context, ids ...model.LeaseID) (missing []model.LeaseID, err error)
-	// LeaseStatus gives a lease with its keys.
+	// LeaseStatus returns a lease and its keys.
 	LeaseStatus(ctx context.Context, id model.LeaseID) (model.LeaseStatus, error)
 }
 
-// Options are the settings of an import. Hooks may be nil. They are called one at a time, and the
-// import waits for them.
+// Options are the settings of an import. The callbacks are optional. They are called one at a time,
+// and block the import.
 type Options struct {
-	// Overwrite: the store need not be empty. All its keys are deleted first.
+	// Overwrite allows a store that is not empty, and deletes all its keys first.
 	Overwrite bool
-	// Progress is told after each write which part of the copy is done, up to 1.
+	// Progress is called after each write with the completed fraction of the copy, up to 1.
 	Progress func(done float64)
-	// Reached is told by Follow up to which revision of the etcd the store has everything: after the
-	// copy, and then every second if that has changed.
+	// Reached is called by Follow with the last etcd revision that has been copied: after the
+	// initial copy, and then every second if it has changed.
 	Reached func(revision int64)
-	// Waiting is told by Follow why the etcd does not answer, once in each DialOptions.Timeout.
+	// Waiting is called by Follow with the reason why etcd is not responding, once per
+	// DialOptions.Timeout.
 	Waiting func(err error)
 }
 
 var (
-	// ErrNotEmpty: the store holds keys, and Options.Overwrite is not set.
+	// ErrNotEmpty means that the store holds keys and Options.Overwrite is not set.
 	ErrNotEmpty = errors.New("the store is not empty")
-	// ErrSameStore: what was given as the etcd is the store's own port for etcd's clients.
+	// ErrSameStore means that the source address is the store's own etcd port.
 	ErrSameStore = errors.New("the etcd is the store itself")
 )
 
-// FromSnapshot copies a file of "etcdctl snapshot save" into a store, and gives its revision. With
-// ErrNotSnapshot, ErrDamaged and ErrNotEmpty no key was written, and none is if the file has
-// something over the limits of package model (model.ErrTooLarge).
+// FromSnapshot copies a file from "etcdctl snapshot save" into a store, and returns the snapshot's
+// revision. No key was written if it returns ErrNotSnapshot, ErrDamaged or ErrNotEmpty, or
+// model.ErrTooLarge for data that exceeds the limits of package model.
 func FromSnapshot(ctx context.Context, path string, to Store, opts Options) (revision int64, err error) {
 	c, err := readSnapshot(ctx, path)
 	if err != nil {
@@ -53,9 +54,9 @@ func FromSnapshot(ctx context.Context, path string, to Store, opts Options) (rev
 	return c.revision, withWriter(ctx, to, opts, func(ctx context.Context, w *writer) error { return w.copy(ctx, c) })
 }
 
-// FromEtcd copies the newest revision of a running etcd into a store, and gives that revision. With
-// ErrSameStore and ErrNotEmpty no key was written, and none is if the etcd has something over the
-// limits of package model (model.ErrTooLarge).
+// FromEtcd copies the latest revision of a running etcd into a store, and returns that revision. No
+// key was written if it returns ErrSameStore or ErrNotEmpty, or model.ErrTooLarge for data that
+// exceeds the limits of package model.
 func FromEtcd(ctx context.Context, from *Etcd, to Store, opts Options) (revision int64, err error) {
 	err = withWriter(ctx, to, opts, func(ctx context.Context, w *writer) error {
 		c, err := readOther(ctx, from, w)

@@ -19,7 +19,7 @@ import (
 // pageKeys is how many keys are read at once. With values of 1.5 MiB they still fit one message.
 const pageKeys = 1000
 
-// Revision gives the etcd's newest revision.
+// Revision returns etcd's latest revision.
 func (e *Etcd) Revision(ctx context.Context) (int64, error) {
 	var r pb.RangeResponse
 	err := e.call(ctx, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: []byte{0}, CountOnly: true}, &r)

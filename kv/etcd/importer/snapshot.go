@@ -21,9 +21,9 @@ import (
 )
 
 var (
-	// ErrNotSnapshot: the file is something else than a snapshot of etcd's.
+	// ErrNotSnapshot means that the file is not an etcd snapshot.
 	ErrNotSnapshot = errors.New("not a snapshot of an etcd")
-	// ErrDamaged: the file is a database of etcd's, but not a whole and intact snapshot.
+	// ErrDamaged means that the file is an etcd database, but not a complete and intact snapshot.
 	ErrDamaged = errors.New("the snapshot is damaged")
 )
 

@@ -9,7 +9,7 @@ import (
 // Cluster is the state of a cluster as one node sees it.
 type Cluster struct {
 	Cluster string `json:"cluster"`
-	// Node is the node that says so, and Time when it last asked the others.
+	// Node is the reporting node, and Time is when it last polled the others.
 	Node string    `json:"node"`
 	Time time.Time `json:"time"`
 	// Problems are sorted by severity.
@@ -21,7 +21,7 @@ type Cluster struct {
 	EntriesPerSecond  float64 `json:"entries_per_second"`
 	BytesPerSecond    float64 `json:"bytes_per_second"`
 	RequestsPerSecond float64 `json:"requests_per_second"`
-	// Tables are what the program adds that runs the node.
+	// Tables are the additional tables of the program that runs the node.
 	Tables []Table `json:"tables,omitempty"`
 
 	entries, bytes, requests series
@@ -31,13 +31,14 @@ type Cluster struct {
 
 // The states of a node.
 const (
-	// StateReady: it serves all its groups.
+	// StateReady is a node that serves all its groups.
 	StateReady = "ready"
-	// StateUnready: it answers, and something is missing; Cluster.Problems says what.
+	// StateUnready is a node that responds but is not ready; Cluster.Problems has the reasons.
 	StateUnready = "unready"
-	// StateAway: nothing comes from it.
+	// StateAway is a node that is unreachable.
 	StateAway = "away"
-	// StateUnknown: it was not asked yet, or it takes part but can't be asked; Node.Error says why.
+	// StateUnknown is a node that has not been polled yet, or that participates but cannot be
+	// polled; see Node.Error.
 	StateUnknown = "unknown"
 )
 
@@ -45,17 +46,17 @@ const (
 type Node struct {
 	ID    string `json:"id"`
 	State string `json:"state"`
-	// AwaySince is when the node was last heard, if it is away.
+	// AwaySince is when an unreachable node was last heard from.
 	AwaySince time.Time `json:"away_since,omitzero"`
 	// Error is why it could not be asked.
 	Error string `json:"error,omitempty"`
 	// Leads is how many groups it leads.
 	Leads int `json:"leads"`
-	// Behind is by how many entries it is behind the leader in the group where that is most.
+	// Behind is the largest number of entries by which it lags the leader in any group.
 	Behind            uint64  `json:"behind"`
 	RequestsPerSecond float64 `json:"requests_per_second"`
-	// Answered is when the node gave Status, its last one. Without any answer yet Status has what the
-	// other nodes know.
+	// Answered is when the node last reported its Status. Until it has, Status holds what the other
+	// nodes know.
 	Answered time.Time        `json:"answered,omitzero"`
 	Status   model.NodeStatus `json:"status"`
 
@@ -87,7 +88,7 @@ type Group struct {
 // Replica is a group on a node.
 type Replica struct {
 	Node string `json:"node"`
-	// Role is the last one known. Up: the node answers.
+	// Role is the last known role. Up is true if the node responds.
 	Role string `json:"role"`
 	Up   bool   `json:"up"`
 	// Behind is how many entries of the leader's log are not durable there.
@@ -96,11 +97,12 @@ type Replica struct {
 	late bool
 }
 
-// Problem is something that an operator should see to.
+// Problem is something that needs an operator's attention.
 type Problem struct {
 	// Severity is "problem" or "warning".
 	Severity string `json:"severity"`
-	// Nodes and Groups have it; no groups: it concerns the nodes as a whole.
+	// Nodes and Groups are the affected ones. If Groups is empty, the problem concerns the nodes as
+	// a whole.
 	Nodes  []string `json:"nodes"`
 	Groups []string `json:"groups"`
 	// Text says what is wrong and what to do.
@@ -119,6 +121,6 @@ type Table struct {
 	Columns []string `json:"columns"`
 	// Rows have a cell for each column: a string, or a whole number, which the page aligns.
 	Rows [][]any `json:"rows"`
-	// Empty is what the page says where there are no rows.
+	// Empty is the text to show if there are no rows.
 	Empty string `json:"-"`
 }

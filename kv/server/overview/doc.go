@@ -1,10 +1,9 @@
-// Package overview shows a whole cluster as one of its nodes sees it: as a page for people and as
-// JSON for programs.
+// Package overview shows a whole cluster from one node's point of view, as a web page and as JSON.
 //
-// A Watcher asks all nodes for their status, each second, over the client protocol. It does so only
-// while somebody looks, once for all who look, and keeps two minutes of rates. What it shows is
-// made from the last answers: nobody waits for a node that doesn't answer.
+// A [Watcher] polls the status of all nodes every second, over the client protocol. It polls only
+// while the page is being viewed, shares the results between viewers, and keeps two minutes of
+// rates. Requests are served from the latest results, so an unresponsive node delays none of them.
 //
-// Package server makes a Watcher for each Server, and serves it on the admin port. Cluster is what
-// programs in Go may read the JSON into.
+// Package server creates a Watcher for each Server, and serves it on the admin port. Go programs
+// can decode the JSON into [Cluster].
 package overview

@@ -24,28 +24,30 @@ type Member struct {
 	ID string
 	// The addresses are empty if they are not known.
 	Client, Peer, Admin string
-	// Linked: the watching node works with this one. Then Connected says whether the connection is up,
-	// Silent for how long nothing has come from it, and Problem why there is no connection.
+	// Linked is true if the watching node has this one as a peer. Connected then reports whether
+	// the connection is up, Silent is the time since its last message, and Problem is why there is
+	// no connection.
 	Linked, Connected bool
 	Silent            time.Duration
 	Problem           string
 }
 
-// Options are the settings of a Watcher. All but Tables are required.
+// Options are the settings of a Watcher. All except Tables are required.
 type Options struct {
 	// Cluster is the cluster's name, Node the watching node's.
 	Cluster, Node string
-	// Members gives the nodes of the cluster. It does not block.
+	// Members returns the nodes of the cluster. It does not block.
 	Members func() []Member
-	// Status gives the status of the watching node. It returns soon after ctx is done, as Tables does.
+	// Status returns the status of the watching node. It returns soon after ctx is done, as Tables
+	// does.
 	Status func(ctx context.Context) model.NodeStatus
-	// Tables gives what the program adds that runs the node. May be nil.
+	// Tables returns the additional tables of the program that runs the node. It may be nil.
 	Tables func(ctx context.Context) []Table
 	// TLS secures the connections to the other nodes; nil: none.
 	TLS *secure.Identity
 }
 
-// Watcher watches a cluster while somebody looks. All methods may be called from any goroutine.
+// Watcher polls a cluster while its page is being viewed. It is safe for concurrent use.
 type Watcher struct {
 	opts Options
 	ctx  context.Context
@@ -61,14 +63,14 @@ type Watcher struct {
 	history
 }
 
-// New makes a Watcher. It asks nobody before somebody looks.
+// New returns a Watcher, which starts polling on first use.
 func New(opts Options) *Watcher {
 	w := &Watcher{opts: opts, first: make(chan struct{}), history: newHistory()}
 	w.ctx, w.stop = context.WithCancel(context.Background())
 	return w
 }
 
-// Close ends the watching and waits for that. Who looks afterwards sees what was last known.
+// Close stops polling and waits for it to end. Later calls return the last known state.
 func (w *Watcher) Close() {
 	w.mu.Lock()
 	w.closed = true
@@ -77,8 +79,8 @@ func (w *Watcher) Close() {
 	w.loop.Wait()
 }
 
-// Look gives the cluster's state. Only the first call in a while blocks, for less than half a
-// second.
+// Look returns the cluster's state. Only the first call after an idle period blocks, for less than
+// half a second.
 func (w *Watcher) Look(ctx context.Context) *Cluster {
 	w.mu.Lock()
 	w.lookedAt = time.Now()

@@ -13,8 +13,8 @@ import (
 
 // Fabric is what an implementation gives the kit: transports that can reach each other.
 type Fabric struct {
-	// New makes a transport, not started, for a node. It is called again for a node whose transport
-	// was closed, and then the node is reached at the same address.
+	// New returns a transport, not started, for a node. It is called again for a node whose
+	// transport was closed, and then the node is reached at the same address.
 	New func(t testing.TB, id raft.NodeID) transport.Transport
 	// Address is where a node is reached, whether it runs or not.
 	Address func(id raft.NodeID) string
@@ -71,7 +71,7 @@ type Bench struct {
 	board  *Board
 }
 
-// NewBench makes a bench without nodes.
+// NewBench returns a bench without nodes.
 func NewBench(t testing.TB, fabric Fabric) *Bench {
 	return &Bench{TB: t, Fabric: fabric, board: NewBoard()}
 }
@@ -83,7 +83,7 @@ type Node struct {
 	ID raft.NodeID
 }
 
-// Hello is what a node of the bench says of itself.
+// Hello returns what a node of the bench says of itself.
 func (b *Bench) Hello(id raft.NodeID) transport.Hello {
 	name := "kit"
 	sum := sha256.Sum256([]byte(name))
@@ -174,7 +174,7 @@ func (b *Bench) Await(what string, cond func() bool) {
 	}
 }
 
-// AwaitFrames waits until n has received count frames from a peer in a class, and gives them.
+// AwaitFrames waits until n has received count frames from a peer in a class, and returns them.
 func (b *Bench) AwaitFrames(n *Node, from raft.NodeID, c transport.Class, count int) []Received {
 	b.Helper()
 	b.Await("frames", func() bool { return len(n.Frames(from, c)) >= count })

@@ -13,10 +13,10 @@ type Board struct {
 	changed chan struct{} // guarded by mu
 }
 
-// NewBoard makes a board.
+// NewBoard returns a board.
 func NewBoard() *Board { return &Board{changed: make(chan struct{})} }
 
-// Changed gives a channel that is closed with the next record.
+// Changed returns a channel that is closed with the next record.
 func (b *Board) Changed() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -67,7 +67,7 @@ type Recorder struct {
 
 var _ transport.Handler = (*Recorder)(nil)
 
-// NewRecorder makes a recorder that admits everybody and wakes those who wait at board.
+// NewRecorder returns a recorder that admits everybody and wakes those who wait at board.
 func NewRecorder(board *Board) *Recorder {
 	return &Recorder{
 		board:        board,
@@ -143,14 +143,14 @@ func (r *Recorder) Refused(peer raft.NodeID, reason string) {
 	r.refused[peer] = append(r.refused[peer], reason)
 }
 
-// Admissions gives the calls of Admit so far.
+// Admissions returns the calls of Admit so far.
 func (r *Recorder) Admissions() []Admission {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return append([]Admission(nil), r.admissions...)
 }
 
-// Frames gives the frames received so far from a peer in a class, in order.
+// Frames returns the frames received so far from a peer in a class, in order.
 func (r *Recorder) Frames(from raft.NodeID, c transport.Class) []Received {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -163,28 +163,28 @@ func (r *Recorder) Frames(from raft.NodeID, c transport.Class) []Received {
 	return frames
 }
 
-// Count gives the number of frames received so far.
+// Count returns the number of frames received so far.
 func (r *Recorder) Count() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.received)
 }
 
-// Connections gives how often a link came up.
+// Connections returns how often a link came up.
 func (r *Recorder) Connections(peer raft.NodeID, c transport.Class) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.connected[Link{peer, c}]
 }
 
-// Breaks gives why connections with a peer in a class broke, in order.
+// Breaks returns why connections with a peer in a class broke, in order.
 func (r *Recorder) Breaks(peer raft.NodeID, c transport.Class) []error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return append([]error(nil), r.disconnected[Link{peer, c}]...)
 }
 
-// Refusals gives the reasons of the refusals that were told of a peer, in order.
+// Refusals returns the reasons of the refusals that were told of a peer, in order.
 func (r *Recorder) Refusals(peer raft.NodeID) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
