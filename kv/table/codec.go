@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"reflect"
 
 	"github.com/vmihailenco/msgpack/v5"
 
@@ -21,11 +22,23 @@ type Codec interface {
 // JSON is a Codec that uses package encoding/json.
 type JSON struct{}
 
-// Marshal calls json.Marshal.
-func (JSON) Marshal(value any) ([]byte, error) { return json.Marshal(value) }
+// Marshal calls json.Marshal with a pointer to the value.
+func (JSON) Marshal(value any) ([]byte, error) { return json.Marshal(addressable(value)) }
 
 // Unmarshal calls json.Unmarshal.
 func (JSON) Unmarshal(data []byte, pointer any) error { return json.Unmarshal(data, pointer) }
+
+// addressable returns a pointer to a copy of value. Without one, encoders can't call marshaling
+// methods with a pointer receiver, such as those of big.Int, although decoders call their inverses.
+func addressable(value any) any {
+	v := reflect.ValueOf(value)
+	if !v.IsValid() || v.Kind() == reflect.Pointer {
+		return value
+	}
+	pointer := reflect.New(v.Type())
+	pointer.Elem().Set(v)
+	return pointer.Interface()
+}
 
 // msgpackCodec is the default. It encodes a struct as a map from field names to values.
 type msgpackCodec struct{}
@@ -36,7 +49,7 @@ func (msgpackCodec) Marshal(value any) ([]byte, error) {
 	defer msgpack.PutEncoder(encoder)
 	encoder.Reset(&out)
 	encoder.UseCompactInts(true)
-	if err := encoder.Encode(value); err != nil {
+	if err := encoder.Encode(addressable(value)); err != nil {
 		return nil, err
 	}
 	// Don't store what Unmarshal would refuse.

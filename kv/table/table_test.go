@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"math/big"
+	"net/url"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -122,6 +124,35 @@ func TestTableFormat(t *testing.T) {
 
 		putRaw(t, store, "users/catalog", `{"format":2}`)
 		require.ErrorContains(t, users.On(store).Put(ctx, "bob", user{}), "expected format 1, found 2")
+	})
+}
+
+func roundTrip[V any](t *testing.T, db kv.DB, codec table.Codec, value V) {
+	t.Helper()
+	values := table.NewWith[int, V]("values", table.Options{Codec: codec}).On(db)
+	require.NoError(t, values.Put(t.Context(), 1, value))
+	got, err := values.Get(t.Context(), 1)
+	require.NoError(t, err)
+	require.Equal(t, value, got)
+}
+
+func TestValuesAreReadBackAsTheyWerePut(t *testing.T) {
+	// Both fields have marshaling methods with pointer receivers.
+	type invoice struct {
+		Amount big.Int
+		Link   url.URL
+	}
+	onStore(t, func(t *testing.T, _ context.Context, store *kv.Store) {
+		for _, codec := range []table.Codec{nil, table.JSON{}} {
+			roundTrip(t, store, codec, invoice{*big.NewInt(42), url.URL{Path: "/42"}})
+			roundTrip(t, store, codec, *big.NewInt(42))
+			roundTrip(t, store, codec, &user{City: "Oslo"})
+			roundTrip(t, store, codec, []byte("raw"))
+			roundTrip(t, store, codec, time.Time{})
+			roundTrip[*user](t, store, codec, nil)
+			roundTrip[[]string](t, store, codec, nil)
+			roundTrip[any](t, store, codec, nil)
+		}
 	})
 }
 
