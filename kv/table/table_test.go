@@ -302,6 +302,22 @@ func TestLeasesDoNotPileUp(t *testing.T) {
 	})
 }
 
+func TestARowThatIsPutWithItsOwnLeaseRemains(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		users := newUsers().On(store)
+		require.NoError(t, users.PutWith(ctx, "ann", user{}, table.PutOptions{TTL: time.Hour}))
+		item, err := store.Get(ctx, []byte("users/row/ann"))
+		require.NoError(t, err)
+		require.NoError(t, users.PutWith(ctx, "ann", user{City: "Rome"}, table.PutOptions{Lease: item.Lease}))
+		got, err := users.Get(ctx, "ann")
+		require.NoError(t, err)
+		require.Equal(t, "Rome", got.City)
+
+		require.NoError(t, users.Delete(ctx, "ann"))
+		require.ErrorIs(t, store.KeepAlive(ctx, item.Lease), kv.ErrLeaseNotFound)
+	})
+}
+
 func TestRowsThatLostTheirLeaseInARestoreCanBeWritten(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		users := newUsers()

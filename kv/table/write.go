@@ -78,7 +78,7 @@ func (t *Table[K, V]) delete(tx *txn.Tx, key K) error {
 		change.remove(tx)
 	}
 	tx.Delete(storeKey)
-	return t.space.releaseLease(tx, c, rowKey)
+	return t.space.releaseLease(tx, c, rowKey, 0)
 }
 
 // maintainedIndexes returns the catalog and the indexes that a put has to update. It records
@@ -238,13 +238,13 @@ func (s *keyspace) leaseFor(tx *txn.Tx, c catalog, rowKey []byte, opts PutOption
 		return row.Lease, err
 	}
 	if opts.TTL == 0 {
-		return opts.Lease, s.releaseLease(tx, c, rowKey)
+		return opts.Lease, s.releaseLease(tx, c, rowKey, opts.Lease)
 	}
 	lease, err := tx.Grant(opts.TTL)
 	if err != nil {
 		return 0, err
 	}
-	if err := s.releaseLease(tx, c, rowKey); err != nil {
+	if err := s.releaseLease(tx, c, rowKey, lease); err != nil {
 		return 0, err
 	}
 	if !c.TTL {
@@ -255,14 +255,17 @@ func (s *keyspace) leaseFor(tx *txn.Tx, c catalog, rowKey []byte, opts PutOption
 	return lease, nil
 }
 
-// releaseLease revokes the lease of a row's TTL after the commit. A marker key identifies such
-// leases, because one from PutOptions.Lease belongs to the caller.
-func (s *keyspace) releaseLease(tx *txn.Tx, c catalog, rowKey []byte) error {
+// releaseLease revokes the lease of a row's TTL after the commit, unless it is also the row's next
+// lease. A marker key identifies such leases, because one from PutOptions.Lease belongs to the caller.
+func (s *keyspace) releaseLease(tx *txn.Tx, c catalog, rowKey []byte, next model.LeaseID) error {
 	if !c.TTL {
 		return nil
 	}
 	key := join(s.ttls, rowKey)
 	marker, found, err := inTx{tx}.get(key)
+	if next != 0 && marker.Lease == next {
+		return nil
+	}
 	if found {
 		tx.Delete(key)
 	}
