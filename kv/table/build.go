@@ -60,6 +60,9 @@ func (x *Secondary[I, K, V]) BuildWith(ctx context.Context, db model.DB, opts Bu
 			result, err = b.batch(tx, size)
 			return err
 		})
+		if errors.Is(err, model.ErrCompacted) { // Update does not retry for scan, which reads outside it.
+			continue
+		}
 		if errors.Is(err, model.ErrTooLarge) && size > 1 {
 			size /= 2
 			continue
@@ -212,7 +215,7 @@ func (b *builder[K, V]) indexRow(tx *txn.Tx, rowKey []byte) error {
 // from one process, once every writer has the new index function. If it is interrupted after the
 // drop, Build continues the work.
 func (x *Secondary[I, K, V]) Rebuild(ctx context.Context, db model.DB) error {
-	if err := x.table.DropIndex(ctx, db, x.index.name); err != nil {
+	if err := x.table.DropIndex(ctx, db, x.index.name); err != nil && !errors.Is(err, model.ErrNotFound) {
 		return err
 	}
 	return x.Build(ctx, db)

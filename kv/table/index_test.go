@@ -244,3 +244,39 @@ func TestChangedIndexIsDetectedAndRebuilt(t *testing.T) {
 		require.ErrorContains(t, byCity.Verify(ctx, store), "expected 1 entries, found 2")
 	})
 }
+
+// compacting compacts the store before the first read of a range at a fixed revision.
+type compacting struct {
+	*kv.Store
+	done bool
+}
+
+func (db *compacting) Range(ctx context.Context, opts kv.RangeOptions) (kv.RangeResult, error) {
+	if opts.Revision != 0 && !db.done {
+		db.done = true
+		revision, err := db.Put(ctx, []byte("other"), nil)
+		if err := errors.Join(err, db.Compact(ctx, revision)); err != nil {
+			return kv.RangeResult{}, err
+		}
+	}
+	return db.Store.Range(ctx, opts)
+}
+
+func TestBuildContinuesAfterACompaction(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		fill(t, store, 3)
+		byCity, db := table.Index(newUsers(), "city", city), &compacting{Store: store}
+		require.NoError(t, byCity.Build(ctx, db))
+		require.True(t, db.done)
+		require.NoError(t, byCity.Verify(ctx, store))
+	})
+}
+
+func TestRebuildBuildsAnIndexThatTheStoreHasNeverHad(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		fill(t, store, 3)
+		byCity := table.Index(newUsers(), "city", city)
+		require.NoError(t, byCity.Rebuild(ctx, store))
+		require.NoError(t, byCity.Verify(ctx, store))
+	})
+}
