@@ -51,6 +51,13 @@ func schedule(ctx context.Context, db kv.DB) error {
 		}
 		err = kv.Update(ctx, db, func(tx *kv.Tx) error {
 			tx.Require(coord.Fence(ctx))
+			job, err := jobs.Get(tx, job.ID) // It may have changed since the query.
+			if errors.Is(err, kv.ErrNotFound) {
+				return nil
+			}
+			if err != nil || job.State != "queued" {
+				return err
+			}
 			job.State = "running"
 			jobs.Put(tx, job.ID, job)
 			return nil
