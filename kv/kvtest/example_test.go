@@ -38,6 +38,21 @@ func ExampleNewWith() {
 	// Output: 1 <nil>
 }
 
+func ExampleCluster_Log() {
+	t := &exampleT{} // In a test, this is its *testing.T.
+	defer t.end()
+	ctx := context.Background()
+
+	events := kvtest.New(t, 1).Log(0)
+	at, err := events.Append(ctx, []byte("created"))
+	if err != nil {
+		t.Fatalf("%v", err)
+	}
+	record, err := events.Get(ctx, at.Index)
+	fmt.Println(string(record.Body), err)
+	// Output: created <nil>
+}
+
 // exampleT stands in for the *testing.T that an example lacks.
 type exampleT struct {
 	testing.TB

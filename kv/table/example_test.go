@@ -96,6 +96,58 @@ func ExampleNewWith() {
 	// Output: {"jobs":5} <nil>
 }
 
+func ExampleJSON() {
+	data, err := table.JSON{}.Marshal(Job{ID: "j1", Cost: 3})
+	fmt.Println(string(data), err)
+	var job Job
+	check(table.JSON{}.Unmarshal(data, &job))
+	fmt.Println(job.ID, job.Cost)
+	// Output:
+	// {"ID":"j1","Owner":"","State":"","Cost":3} <nil>
+	// j1 3
+}
+
+// A loop can continue after a row that cannot be decoded.
+func ExampleDecodeError() {
+	ctx, store, closeStore := openStore()
+	defer closeStore()
+	check(credit.On(store).Put(ctx, "bob", 5))
+	_, err := store.Put(ctx, []byte("credit/row/ann"), []byte("ten"))
+	check(err)
+
+	for row, err := range credit.Query().Rows(ctx, store) {
+		if bad, ok := errors.AsType[*table.DecodeError](err); ok {
+			fmt.Println("skipping", bad.Key, "because of", bad.Unwrap())
+			continue
+		}
+		check(err)
+		fmt.Println(row.Key, row.Value)
+	}
+	_, err = credit.On(store).Get(ctx, "ann")
+	fmt.Println(err)
+	// Output:
+	// skipping ann because of invalid msgpack: 2 bytes follow the first value
+	// bob 5
+	// table: cannot decode "credit/row/ann": invalid msgpack: 2 bytes follow the first value
+}
+
+func ExampleDuplicateError() {
+	ctx, store, closeStore := openStore()
+	defer closeStore()
+	emails := table.New[string, string]("emails")
+	table.UniqueIndex(emails, "address", func(address string) string { return address })
+	check(emails.On(store).Put(ctx, "ann", "ann@example.com"))
+
+	err := emails.On(store).Put(ctx, "bob", "ann@example.com")
+	fmt.Println(errors.Is(err, table.ErrDuplicate))
+	if duplicate, ok := errors.AsType[*table.DuplicateError](err); ok {
+		fmt.Println(duplicate.Value, "belongs to", duplicate.Other)
+	}
+	// Output:
+	// true
+	// ann@example.com belongs to ann
+}
+
 func ExampleQuery() {
 	ctx, store, closeStore := openStore()
 	defer closeStore()
