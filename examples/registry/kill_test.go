@@ -42,10 +42,14 @@ type process struct {
 	cmd                           *exec.Cmd
 }
 
-// freeAddress returns a port below those of outgoing connections, which could take it during a restart.
+// lastPort is below the ports of outgoing connections, which could take one during a restart.
+var lastPort = 12000 + rand.IntN(18000)
+
+// freeAddress returns an address that is free and was not returned before.
 func freeAddress() string {
 	for {
-		address := fmt.Sprint("127.0.0.1:", 12000+rand.IntN(18000))
+		lastPort++
+		address := fmt.Sprint("127.0.0.1:", lastPort)
 		if l, err := net.Listen("tcp", address); err == nil && l.Close() == nil {
 			return address
 		}
@@ -123,7 +127,8 @@ func submitJobs(replicas []*process) (stop func() []string) {
 	accepted := make([][]string, 4)
 	for c := range accepted {
 		clients.Go(func() {
-			for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+			deadline := time.Now().Add(time.Minute)
+			for ; time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
 				id := fmt.Sprint(c, "-", len(accepted[c]))
 				status, _ := replicas[rand.IntN(len(replicas))].request("PUT", "/jobs/"+id, `{"Owner":"ann","Cost":1}`)
 				if status == http.StatusOK || status == http.StatusConflict {
