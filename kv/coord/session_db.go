@@ -152,7 +152,9 @@ func (s *Session) KeepAlive(ctx context.Context, id model.LeaseID) error {
 // for every lease but its own; use Close for that one. It fails with model.ErrLeaseNotFound.
 func (s *Session) Revoke(ctx context.Context, id model.LeaseID) error {
 	if id != s.id {
-		_, err := write(ctx, s, func(ctx context.Context) (struct{}, error) { return struct{}{}, s.Store.Revoke(ctx, id) })
+		_, err := write(ctx, s, func(ctx context.Context) (struct{}, error) {
+			return struct{}{}, s.Store.Revoke(ctx, id)
+		})
 		if !errors.Is(err, model.ErrSessionEnded) || errors.Is(err, errUncertain) {
 			return err
 		}
