@@ -6,10 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
@@ -168,7 +172,7 @@ func backUp(ctx context.Context, store *kv.Store, dir string) {
 	fmt.Println(credit.On(empty).Get(ctx, "ann"))
 }
 
-// This example needs other hosts, so it is only compiled. The tests of examples/registry join nodes.
+// This example needs other hosts, so it is only compiled.
 func Example_join() {
 	ctx := context.Background()
 	store, err := kv.Open(kv.Options{
@@ -200,4 +204,35 @@ func TestAJobSurvivesACrash(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
+}
+
+// The guide opens a single node without a port, and later grows it.
+func TestANodeThatBeganAloneGrows(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	open := func(opts kv.Options) *kv.Store {
+		store, err := kv.Open(opts)
+		require.NoError(t, err)
+		t.Cleanup(func() { store.Close() })
+		return store
+	}
+	dir := t.TempDir()
+	alone := open(kv.Options{Dir: dir})
+	require.NoError(t, credit.On(alone).Put(ctx, "ann", 10))
+	require.NoError(t, alone.Close())
+
+	address := freeAddress(t)
+	open(kv.Options{Dir: dir, Node: "n1", Listen: address, AllowJoin: true})
+	second := open(kv.Options{Dir: t.TempDir(), Node: "n2", Listen: freeAddress(t), Seeds: []string{address}})
+	require.NoError(t, second.Host().WaitJoined(ctx))
+	left, err := credit.On(second).Get(ctx, "ann")
+	require.NoError(t, err)
+	require.Equal(t, 10, left)
+}
+
+func freeAddress(t *testing.T) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	return l.Addr().String()
 }
