@@ -48,6 +48,8 @@ func (a *actor) anyDB() model.DB {
 type slowDB struct {
 	model.DB
 	actor *actor
+	// lag delays each batch of a watch but the first, so that pages and polls overtake the watch.
+	lag time.Duration
 }
 
 func (s slowDB) Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error) {
@@ -60,11 +62,13 @@ func (s slowDB) Range(ctx context.Context, opts model.RangeOptions) (model.Range
 
 func (s slowDB) Watch(ctx context.Context, opts model.WatchOptions) iter.Seq2[model.WatchBatch, error] {
 	return func(yield func(model.WatchBatch, error) bool) {
+		var delay time.Duration
 		for batch, err := range s.DB.Watch(ctx, opts) {
 			if errors.Is(err, model.ErrCompacted) {
 				s.actor.reached.add("mirror compacted")
 			}
-			if !yield(batch, err) {
+			time.Sleep(delay)
+			if delay = s.lag; !yield(batch, err) {
 				return
 			}
 		}
@@ -84,7 +88,8 @@ func (a *actor) mirror() {
 	ctx, cancel := context.WithTimeout(a.ctx, between(a.random, time.Second, 12*time.Second))
 	defer cancel()
 	prefix := pick(a.random, "", "data/", "data/a/")
-	m := mirror.New(ctx, slowDB{a.anyDB(), a}, mirror.Options{Prefix: []byte(prefix), StaleAfter: staleAfter})
+	db := slowDB{a.anyDB(), a, pick(a.random, 0, 150*time.Millisecond)}
+	m := mirror.New(ctx, db, mirror.Options{Prefix: []byte(prefix), StaleAfter: staleAfter})
 	defer m.Close()
 	seen := &snapshots{}
 	a.atEnd(func() { seen.check(a, prefix) })
