@@ -36,7 +36,8 @@ func Pause(ctx context.Context, attempt int) error {
 }
 
 // Resolve sends a write of a session by calling do, and repeats that until the outcome is known. It
-// fails with ErrUncertain if ctx or the session ends first, or if the store is closed.
+// fails with ErrUncertain if ctx or the session ends first, or if the store is closed, has failed or
+// refuses the retry.
 func Resolve[T any](ctx context.Context, w session.Write, do func(context.Context) (T, error)) (result T, err error) {
 	marked := session.With(ctx, w)
 	var uncertain error // of an earlier attempt, which may have been executed
@@ -51,7 +52,7 @@ func Resolve[T any](ctx context.Context, w session.Write, do func(context.Contex
 			return result, err
 		case refusesEveryAttempt(err):
 			return result, err
-		case isInvalid(err), errors.Is(err, model.ErrSessionEnded), errors.Is(err, ErrClosed):
+		case isInvalid(err), errors.Is(err, model.ErrSessionEnded), fault.IsPermanent(err):
 			return result, fmt.Errorf("%w: %w", uncertain, fault.Reason(err))
 		}
 		if Pause(ctx, attempt) != nil {
@@ -62,11 +63,18 @@ func Resolve[T any](ctx context.Context, w session.Write, do func(context.Contex
 
 // refusesEveryAttempt reports whether err shows that no attempt of a session's write takes effect.
 // The store checks leases, quotas and counters after it has looked for an earlier attempt, and
-// remembers the refusal. Size limits are the same on all nodes. Other refusals, such as that of an
+// remembers the refusal. Its size limits are the same on all nodes. Other refusals, such as that of an
 // entry format, come before the write is proposed, and say nothing about other attempts.
 func refusesEveryAttempt(err error) bool {
 	return errors.Is(err, model.ErrLeaseNotFound) || errors.Is(err, model.ErrQuota) ||
-		errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrBadCounter)
+		errors.Is(err, model.ErrTooLarge) && !exceedsNodeLimit(err) || errors.Is(err, model.ErrBadCounter)
+}
+
+// exceedsNodeLimit reports whether an ErrTooLarge is about a request or an answer as a whole. Those
+// limits depend on a node's memory budget, and the size of an answer on the current values.
+func exceedsNodeLimit(err error) bool {
+	invalid, ok := errors.AsType[*model.InvalidError](err)
+	return ok && (invalid.Field == "request" || invalid.Field == "answer")
 }
 
 func isInvalid(err error) bool {

@@ -20,9 +20,9 @@ import (
 // then wait for their turn. So only plain writes, such as Put and Txn, can make it conflict forever.
 //
 // The writes are applied exactly once: a commit whose answer is lost is repeated in a session until
-// its outcome is known. The error is ErrUncertain (of package kv or client) only if ctx ends or db is
-// closed before that, or if the session expires because db can't reach the cluster. After any other
-// error nothing was written. A remote user needs the right to use leases.
+// its outcome is known. The error is ErrUncertain (of package kv or client) only if, before that, ctx
+// ends, db is closed, fails or refuses the retry, or the session expires because db can't reach the
+// cluster. After any other error nothing was written. A remote user needs the right to use leases.
 func Update(ctx context.Context, db model.DB, fn func(*Tx) error) error {
 	return run(&Tx{ctx: ctx, db: db}, fn)
 }
