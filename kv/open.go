@@ -104,7 +104,8 @@ func AttachWith(group *node.Group, opts AttachOptions) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{replica: groupReplica{kvmachine.Group{Group: group}, opts.LeaderOnly}, group: group, maintainer: maintainer}
+	replica := groupReplica{kvmachine.Group{Group: group}, opts.LeaderOnly}
+	s := &Store{replica: replica, group: group, maintainer: maintainer}
 	s.implicit = once.NewImplicit(s)
 	return s, nil
 }

@@ -196,6 +196,9 @@ func (s *Store) propose(ctx context.Context, entry []byte) (result statemachine.
 		defer func() { stamped.recycle(err) }()
 		stamped.bytes = kvmachine.StampInto(stamped.bytes, entry, w)
 		entry = stamped.bytes
+		if err := s.fits("request", len(entry)); err != nil {
+			return statemachine.Result{}, err
+		}
 	}
 	result, err = s.replica.propose(ctx, entry)
 	if err != nil {

@@ -64,8 +64,8 @@ func (s *Store) txn(ctx context.Context, txn Txn) (TxnResult, error) {
 		return *carriedOut, nil
 	}
 	if w := session.Of(ctx); w.ID != 0 {
-		return TxnResult{}, &InvalidError{Field: "session", Err: model.ErrMalformed,
-			Problem: fmt.Sprintf("expected a sequence for each write, found %d used for another one before", w.Sequence)}
+		return TxnResult{}, &InvalidError{Field: "session", Err: model.ErrMalformed, Problem: fmt.Sprintf(
+			"expected a sequence for each write, found %d used for another one before", w.Sequence)}
 	}
 	// Only the leader's program can have sent this, on another node.
 	return TxnResult{}, fmt.Errorf(
@@ -90,7 +90,7 @@ func (s *Store) hasReservations(ctx context.Context, raise bool) bool {
 func (s *Store) proposeTxn(ctx context.Context, txn *Txn) (statemachine.Result, error) {
 	b := bodies.Get().(*body)
 	b.bytes = kvmachine.AppendTxn(b.bytes[:0], *txn)
-	if txn.Reservation.ID != 0 && len(b.bytes) > s.replica.MaxBody() { // It may fit without.
+	if txn.Reservation.ID != 0 && len(b.bytes)+kvmachine.MaxStampBytes > s.replica.MaxBody() { // It may fit without.
 		txn.Reservation = model.Reservation{}
 		b.bytes = kvmachine.AppendTxn(b.bytes[:0], *txn)
 	}

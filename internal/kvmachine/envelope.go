@@ -56,6 +56,9 @@ func AllowedBy(body []byte, version uint64) []byte {
 	return append(b, body[at:]...)
 }
 
+// MaxStampBytes is the most that Stamp adds to an entry. The envelope has one byte for that length.
+const MaxStampBytes = 255
+
 // Stamp returns a copy of an entry, which has neither, with the session of a write and what
 // allowed it.
 func Stamp(body []byte, w session.Write) []byte { return StampInto(nil, body, w) }
