@@ -334,18 +334,19 @@ func TestAFullDiskIsNoFaultOfTheMachine(t *testing.T) {
 		c.grow(0, 60) // Snapshot now has to wait for the disk
 		time.Sleep(time.Second)
 		before := c.Host(0).Group("tally").SnapshotBytes()
-		var snapshots atomic.Int32
+		var started atomic.Bool
+		full := make(chan struct{})
 		c.on(0, "Snapshot", func() error {
-			if snapshots.Add(1) == 1 {
-				c.FillDisk(0)
-			}
+			started.Store(true)
+			<-full
 			return nil
 		})
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		defer cancel()
-		for snapshots.Load() == 0 && ctx.Err() == nil {
-			_, _ = c.replica(0).Propose(ctx, make([]byte, 10<<10)) // the last one may find the disk full
+		for !started.Load() {
+			c.propose(0, strings.Repeat("x", 10<<10))
+			synctest.Wait()
 		}
+		c.FillDisk(0)
+		close(full)
 		time.Sleep(3 * time.Second)
 		require.Equal(t, before, c.Host(0).Group("tally").SnapshotBytes(), "the snapshot was abandoned")
 		c.FreeDisk(0)
