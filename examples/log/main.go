@@ -1,10 +1,12 @@
-// Command log runs three nodes with a replicated log in one process. It appends messages on one
-// node and consumes them on another, trims what was consumed, and does it again without the leader.
+// Command log is the storage of a small broker: a replicated commit log with topics on it, on
+// package node alone. It runs three brokers in one process, sends messages to the master, reads
+// them in place on every broker, hands the mastership over, and stops the master.
 //
 //	go run ./examples/log ./data
 //
-// A real program opens one node in each process, with the same Peers everywhere. The consumer's
-// offset is in the store beside the log, so a second run continues where the first one ended.
+// A real broker runs one Broker (broker.go) in each process, with the same Peers everywhere. Beside
+// the standard library it links the rooms of a log alone: node, ledger, snapshot, raft. The
+// directory is kept: run it again and the messages are still there.
 package main
 
 import (
@@ -17,21 +19,14 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
-	"strconv"
+	"sync"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// logName is the one log that carries all messages. A large broker runs about one for each disk.
-const logName = "commitlog"
-
-// offsetKey holds the index at which the consumer continues.
-var offsetKey = []byte("offset")
-
 func main() {
-	basePort := flag.Int("base-port", 7600, "the nodes listen on this port of the loopback interface and the next two")
+	basePort := flag.Int("base-port", 7600, "the brokers listen on this port of the loopback interface and the two after it")
 	flag.Usage = func() {
 		fmt.Fprintln(os.Stderr, "usage: log [--base-port N] DIR")
 		flag.PrintDefaults()
@@ -41,76 +36,197 @@ func main() {
 		flag.Usage()
 		os.Exit(2)
 	}
-	var peers []kv.Peer
-	for i, id := range []kv.NodeID{"n1", "n2", "n3"} {
-		peers = append(peers, kv.Peer{ID: id, Address: fmt.Sprint("127.0.0.1:", *basePort+i)})
-	}
-	quiet := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	var nodes []*kv.Store
-	for _, p := range peers {
-		store, err := kv.Open(kv.Options{
-			Dir: filepath.Join(flag.Arg(0), string(p.ID)), Node: p.ID, Cluster: "log-example", Peers: peers,
-			Groups: []kv.GroupOptions{kv.LogGroup(2, logName)}, Logger: quiet,
-		})
-		if err != nil {
-			log.Fatal(err)
-		}
-		defer store.Close()
-		nodes = append(nodes, store)
-	}
-	if err := run(nodes, os.Stdout); err != nil {
+	if err := run(context.Background(), localCluster(flag.Arg(0), *basePort), os.Stdout); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(nodes []*kv.Store, out io.Writer) error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+// localCluster is three nodes on this machine.
+func localCluster(dir string, basePort int) []node.Options {
+	var peers []node.Peer
+	for i := range 3 {
+		peers = append(peers, node.Peer{ID: node.NodeID(fmt.Sprintf("n%d", i+1)), Address: fmt.Sprintf("127.0.0.1:%d", basePort+i)})
+	}
+	quiet := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	var all []node.Options
+	for _, p := range peers {
+		all = append(all, node.Options{Dir: filepath.Join(dir, string(p.ID)), ID: p.ID, Cluster: "log-example", Peers: peers, Logger: quiet})
+	}
+	return all
+}
+
+// cluster is the brokers that run, and what they say of their roles.
+type cluster struct {
+	mu      sync.Mutex
+	brokers map[node.NodeID]*Broker
+	master  node.NodeID
+	changed chan struct{} // closed when master changes
+	out     io.Writer
+}
+
+func run(ctx context.Context, nodes []node.Options, out io.Writer) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if err := exchange(ctx, nodes[0], nodes[1], out, "created", "paid", "shipped"); err != nil {
-		return err
-	}
-	leader := max(0, slices.IndexFunc(nodes, func(s *kv.Store) bool { return s.Host().Group(logName).Role().Ready }))
-	if err := nodes[leader].Host().Close(); err != nil {
-		return err
-	}
-	fmt.Fprintln(out, "stopped the leader")
-	return exchange(ctx, nodes[(leader+1)%3], nodes[(leader+2)%3], out, "delivered")
-}
-
-// exchange appends messages on one node, leader or not, and consumes them on another.
-func exchange(ctx context.Context, producer, consumer *kv.Store, out io.Writer, messages ...string) error {
-	var last kv.Appended
-	for _, m := range messages {
-		var err error
-		if last, err = producer.CommitLog(logName).Append(ctx, []byte(m)); err != nil {
-			return err
-		}
-	}
-	return consume(ctx, consumer, last.Index, func(r kv.Record) { fmt.Fprintf(out, "consumed %s\n", r.Body) })
-}
-
-// consume handles the messages from the saved offset up to last, and trims them. After a crash it
-// may handle a message again, as the offset is saved afterwards.
-func consume(ctx context.Context, store *kv.Store, last kv.Index, handle func(kv.Record)) error {
-	offset := 1
-	item, err := store.Get(ctx, offsetKey)
-	if err == nil {
-		offset, err = strconv.Atoi(string(item.Value))
-	}
-	if err != nil && !errors.Is(err, kv.ErrNotFound) {
-		return err
-	}
-	messages := store.CommitLog(logName)
-	for record, err := range messages.Records(ctx, kv.FollowOptions{From: kv.Index(offset)}) {
+	c := &cluster{brokers: map[node.NodeID]*Broker{}, changed: make(chan struct{}), out: out}
+	defer func() { err = errors.Join(err, c.close()) }()
+	for _, o := range nodes {
+		b, err := OpenBroker(o, func(r Role) { c.follow(o.ID, r) })
 		if err != nil {
 			return err
 		}
-		if handle(record); record.Index >= last {
+		c.brokers[o.ID] = b
+	}
+	last, err := c.produce(ctx, "orders", "created", "paid", "shipped")
+	if err != nil {
+		return err
+	}
+	if err := c.readEverywhere(ctx, "orders", last); err != nil {
+		return err
+	}
+	// Mastership can be handed over …
+	master, err := c.handOver(ctx)
+	if err != nil {
+		return err
+	}
+	// … and it moves by itself when the master is gone.
+	if err := c.stop(master); err != nil {
+		return err
+	}
+	if last, err = c.produce(ctx, "orders", "delivered"); err != nil {
+		return err
+	}
+	return c.readEverywhere(ctx, "orders", last)
+}
+
+// produce sends messages to the master, whoever that is.
+func (c *cluster) produce(ctx context.Context, topic string, messages ...string) (last Place, err error) {
+	for _, m := range messages {
+		for {
+			master, err := c.awaitMaster(ctx, "")
+			if err != nil {
+				return last, err
+			}
+			last, err = c.brokers[master].Produce(ctx, topic, []byte(m))
+			var elsewhere *node.NotLeaderError
+			if errors.As(err, &elsewhere) { // nothing was done: the role is about to change
+				continue
+			}
+			if err != nil {
+				return last, err
+			}
+			c.print("%s wrote %q: entry %d, payload at %d", master, m, last.Index, last.Position)
 			break
 		}
 	}
-	if _, err := store.Put(ctx, offsetKey, strconv.AppendUint(nil, uint64(last+1), 10)); err != nil {
-		return err
+	return last, nil
+}
+
+// readEverywhere reads a topic on every broker, in place.
+func (c *cluster) readEverywhere(ctx context.Context, topic string, upTo Place) error {
+	for id, b := range c.brokers {
+		places, err := b.Topic(ctx, topic, upTo.Index)
+		if err != nil {
+			return fmt.Errorf("%s: %w", id, err)
+		}
+		line := ""
+		for _, p := range places {
+			payload, err := b.Fetch(p)
+			if err != nil {
+				return fmt.Errorf("%s: %w", id, err)
+			}
+			line += " " + string(payload)
+		}
+		c.print("%s has%s", id, line)
 	}
-	return messages.Trim(ctx, last+1)
+	return nil
+}
+
+func (c *cluster) print(format string, args ...any) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	fmt.Fprintf(c.out, format+"\n", args...)
+}
+
+// follow takes a broker's role.
+func (c *cluster) follow(id node.NodeID, r Role) {
+	if r.Master {
+		c.print("%s is master of term %d", id, r.Term)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case r.Master:
+		c.master = id
+	case c.master == id:
+		c.master = ""
+	default:
+		return
+	}
+	close(c.changed)
+	c.changed = make(chan struct{})
+}
+
+// awaitMaster waits for a master other than the one named.
+func (c *cluster) awaitMaster(ctx context.Context, other node.NodeID) (node.NodeID, error) {
+	for {
+		c.mu.Lock()
+		master, changed := c.master, c.changed
+		c.mu.Unlock()
+		if master != "" && master != other {
+			return master, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return "", fmt.Errorf("no master: %w", ctx.Err())
+		}
+	}
+}
+
+// handOver makes another broker the master and gives its name.
+func (c *cluster) handOver(ctx context.Context) (node.NodeID, error) {
+	for {
+		from, err := c.awaitMaster(ctx, "")
+		if err != nil {
+			return "", err
+		}
+		to := c.anyBut(from)
+		err = c.brokers[from].Transfer(ctx, to)
+		var elsewhere *node.NotLeaderError
+		switch {
+		case err == nil:
+			return c.awaitMaster(ctx, from)
+		case errors.Is(err, node.ErrNotTransferred), errors.As(err, &elsewhere): // the other one was too slow: try again
+		default:
+			return "", err
+		}
+	}
+}
+
+// anyBut gives another broker than the one named.
+func (c *cluster) anyBut(id node.NodeID) node.NodeID {
+	for other := range c.brokers {
+		if other != id {
+			return other
+		}
+	}
+	return id
+}
+
+// stop ends a broker.
+func (c *cluster) stop(id node.NodeID) error {
+	c.print("%s is stopped", id)
+	b := c.brokers[id]
+	delete(c.brokers, id)
+	err := b.Close()
+	c.follow(id, Role{}) // it says nothing more itself
+	return err
+}
+
+func (c *cluster) close() error {
+	var errs []error
+	for id := range c.brokers {
+		errs = append(errs, c.brokers[id].Close())
+	}
+	return errors.Join(errs...)
 }
