@@ -82,12 +82,12 @@ func (s *Store) Log(name string) *node.Group {
 
 // AttachOptions configure a store on an existing node. Zero values mean the defaults.
 type AttachOptions struct {
-	// KeepHistory and HistoryBytes are those of Options. They apply to all stores of the group on this
-	// node: the last that were given count. If none were, the defaults apply from when this node leads
-	// until Store.KeepHistory is called.
+	// KeepHistory and HistoryBytes are as in Options. They apply to all Stores of the group on this
+	// node, and the last values given win. If none were given, the defaults apply from the time
+	// this node leads until Store.KeepHistory is called.
 	KeepHistory  time.Duration
 	HistoryBytes uint64
-	// LeaderOnly is that of Options, for this store alone.
+	// LeaderOnly is as in Options, and applies only to this Store.
 	LeaderOnly bool
 }
 
@@ -113,14 +113,14 @@ func AttachWith(group *node.Group, opts AttachOptions) (*Store, error) {
 // Group returns the store's group, for its roles and its log.
 func (s *Store) Group() *node.Group { return s.group }
 
-// Status is the state of a store's replica: of its group, with the newest applied revision and the
+// Status is the state of a store's replica: its group's status, the latest applied revision and the
 // oldest readable one.
 type Status struct {
 	node.Status
 	Revision, Compacted Revision
 }
 
-// Status returns the state of this replica, leader or not. Errors: ErrClosed, ctx's error.
+// Status returns the state of this replica, leader or not. It fails with ErrClosed or ctx's error.
 func (s *Store) Status(ctx context.Context) (Status, error) {
 	group, err := s.group.Status(ctx)
 	if err != nil {
@@ -130,5 +130,6 @@ func (s *Store) Status(ctx context.Context) (Status, error) {
 	return Status{Status: group, Revision: m.Revision(), Compacted: m.Compacted()}, nil
 }
 
-// Transfer makes another node the leader and blocks until it is; errors as node.Group.Transfer.
+// Transfer makes another node the leader, and blocks until it is. The errors are those of
+// node.Group.Transfer.
 func (s *Store) Transfer(ctx context.Context, to NodeID) error { return s.group.Transfer(ctx, to) }

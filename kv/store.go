@@ -19,13 +19,13 @@ import (
 )
 
 // Store is a node's replica of a key-value group. Its methods are safe for concurrent use and block
-// until the result is there or ctx is done.
+// until they have a result or ctx is done.
 //
 // Keys have 1 to model.MaxKeyBytes bytes. Don't modify slices passed in until the call returns;
-// slices in results are the caller's.
+// slices in results belong to the caller.
 //
 // Every replica accepts writes, and forwards them to the leader. When a write returns, every read
-// on the same node sees it. Every replica serves reads, at the level asked for (ReadLevel). Calls
+// on the same node sees it. Every replica serves reads, at the requested level (ReadLevel). Calls
 // that need a leader wait while there is none. Errors of all methods:
 //
 //   - ErrUncertain: a write may have happened or may still happen. Test for it first, as it can
@@ -35,7 +35,7 @@ import (
 //   - ErrNotReady: a read that needs no leader found that the replica has not recovered its state
 //     since a crash. Read on another node, or when there is a leader.
 //   - *NotLeaderError (ErrNotLeader): nothing was done. Only with Options.LeaderOnly, while the
-//     leader runs an older program, or with ctx's error.
+//     leader runs an older version, or with ctx's error.
 //   - ctx's error: a read, or a write before it was proposed, was abandoned. Nothing was done.
 //
 // Without a majority a write blocks until ctx is done: give it a deadline.
@@ -102,7 +102,7 @@ var bodies = sync.Pool{New: func() any { return new(body) }}
 // maxPooledBody is the largest buffer that is pooled, in bytes.
 const maxPooledBody = 4 << 10
 
-// Delete removes key. Deleting a missing key is no error; the result says so.
+// Delete removes key. Deleting a missing key is not an error; the result's Deleted is then 0.
 func (s *Store) Delete(ctx context.Context, key []byte) (DeleteResult, error) {
 	if err := model.ValidateKey(key); err != nil {
 		s.count(rpc.VerbDelete, &err)
@@ -111,10 +111,10 @@ func (s *Store) Delete(ctx context.Context, key []byte) (DeleteResult, error) {
 	return s.delete(ctx, model.Delete(key))
 }
 
-// DeleteRange removes the keys in [from, to), without end if to is empty. Up to model.MaxDeleteKeys
-// keys are deleted at one revision. More take several steps in ascending order, each at its own
-// revision, the last of which is returned. Other clients can read and write in between, and on
-// ErrUncertain the first keys may be gone.
+// DeleteRange removes the keys in [from, to), without an upper bound if to is empty. Up to
+// model.MaxDeleteKeys keys are deleted at one revision. More take several steps in ascending order,
+// each at its own revision, the last of which is returned. Other clients can read and write in
+// between, and on ErrUncertain the first keys may be gone.
 func (s *Store) DeleteRange(ctx context.Context, from, to []byte) (DeleteResult, error) {
 	return s.delete(ctx, model.DeleteRange(from, to))
 }
@@ -161,8 +161,8 @@ func (s *Store) delete(ctx context.Context, op model.Op) (_ DeleteResult, err er
 	}
 }
 
-// CompareAndSwap sets key to value if its mod revision is expected, 0 for a missing key. Otherwise
-// the result has the current item.
+// CompareAndSwap sets key to value if its mod revision equals expected. Pass 0 to require that the
+// key does not exist. If the comparison fails, the result has the current item.
 func (s *Store) CompareAndSwap(ctx context.Context, key []byte, expected Revision, value []byte) (SwapResult, error) {
 	txn := model.If(model.ModRevision(key).Equals(expected)).Then(model.Put(key, value)).Else(model.Get(key))
 	r, err := s.txn(ctx, txn)
@@ -225,16 +225,16 @@ func (s *Store) Get(ctx context.Context, key []byte) (Item, error) {
 	return result.Item, err
 }
 
-// GetWith reads key as opts say and returns the revision and index it was read at, too. It fails
-// with ErrNotFound, with the revision and index set, ErrCompacted or ErrFutureRevision
+// GetWith is Get at a revision or a read level. The result includes the revision and index of the
+// read, even with ErrNotFound. It also fails with ErrCompacted or ErrFutureRevision
 // (*RevisionError).
 func (s *Store) GetWith(ctx context.Context, key []byte, opts GetOptions) (GetResult, error) {
 	return s.GetInto(ctx, nil, key, opts)
 }
 
-// GetInto is GetWith with the caller's memory for the item. If buf has the capacity for key and
-// value, they are copied to its start, and the item is valid until buf is used again. Otherwise
-// they get new memory and buf is not touched.
+// GetInto is like GetWith, but avoids an allocation. If buf has enough capacity for the key and
+// value, they are copied to its start, and the item is valid until buf is reused. Otherwise new
+// memory is allocated, and buf is not modified.
 func (s *Store) GetInto(ctx context.Context, buf, key []byte, opts GetOptions) (result GetResult, err error) {
 	defer s.count(rpc.VerbGet, &err)
 	if err := errors.Join(model.ValidateKey(key), opts.Validate()); err != nil {
