@@ -46,7 +46,7 @@ type Machine struct {
 	// access says who may do what. Written by the applier.
 	access       atomic.Pointer[access.State]
 	quotas       *quotaTable
-	reservations reservationQueue
+	reservations *reservationQueue // a pointer, because the released kv.Machine is comparable
 	// oldest is the lowest revision that can be read, where that is above what the engine says.
 	oldest atomic.Uint64
 
@@ -69,7 +69,10 @@ type DeletedPart struct {
 
 // NewMachine returns a machine on engine, which it owns and closes.
 func NewMachine(engine statemachine.Engine) *Machine {
-	m := &Machine{engine: engine, changing: make(chan struct{}, 1), leases: newLeaseTable(), quotas: new(quotaTable)}
+	m := &Machine{
+		engine: engine, changing: make(chan struct{}, 1),
+		leases: newLeaseTable(), quotas: new(quotaTable), reservations: new(reservationQueue),
+	}
 	m.access.Store(new(access.State))
 	if memory, ok := engine.(*btree.Engine); ok {
 		memory.ReuseMemory() // a machine copies the items that it keeps
@@ -110,7 +113,7 @@ func (m *Machine) load() error {
 		return cmp.Or(err, unknown)
 	}
 	m.leases.replace(leases)
-	m.reservations = reservations
+	*m.reservations = reservations
 	return m.loadAccess(version, records, uses)
 }
 
@@ -138,7 +141,7 @@ const maxBatchBytes = 4 << 20
 
 func (m *Machine) apply(entries []statemachine.Entry, applied statemachine.Index, results []statemachine.Result) error {
 	s := applier{
-		batch: m.engine.Begin(), leases: m.leases, access: &m.access, quotas: m.quotas, reservations: &m.reservations,
+		batch: m.engine.Begin(), leases: m.leases, access: &m.access, quotas: m.quotas, reservations: m.reservations,
 		revision: m.engine.Revision(), compacted: statemachine.Revision(m.Compacted()), changes: m.watchers.Collect(),
 	}
 	s.prefetcher, _ = m.engine.(prefetcher)
