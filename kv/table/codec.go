@@ -2,9 +2,11 @@ package table
 
 import (
 	"bytes"
+	"encoding"
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 
 	"github.com/vmihailenco/msgpack/v5"
 
@@ -38,6 +40,26 @@ func addressable(value any) any {
 	pointer := reflect.New(v.Type())
 	pointer.Elem().Set(v)
 	return pointer.Interface()
+}
+
+// checkStorable fails if one of the built-in codecs would drop all of a struct's fields, which it
+// does without an error if they are unexported.
+func checkStorable[V any](codec Codec) error {
+	t := reflect.TypeFor[V]()
+	for t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if _, isJSON := codec.(JSON); codec != nil && !isJSON || t.Kind() != reflect.Struct || t.NumField() == 0 {
+		return nil
+	}
+	switch reflect.New(t).Interface().(type) {
+	case encoding.BinaryMarshaler, encoding.TextMarshaler, json.Marshaler, msgpack.Marshaler, msgpack.CustomEncoder:
+		return nil
+	}
+	if slices.ContainsFunc(reflect.VisibleFields(t), reflect.StructField.IsExported) {
+		return nil
+	}
+	return fmt.Errorf("expected exported fields or a marshaling method in %v; only those are stored", t)
 }
 
 // msgpackCodec is the default. It encodes a struct as a map from field names to values.

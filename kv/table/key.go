@@ -121,6 +121,9 @@ func (c keyCodec[T]) encodeLeading(prefix string, values []any) (out []byte, cou
 			return nil, 0, fmt.Errorf("expected a value for field %d, found nil", count+1)
 		}
 		v := reflect.ValueOf(value)
+		if len(c.fields) > 1 && v.Type() == reflect.TypeFor[T]() { // Its zero fields would have to match, too.
+			return nil, 0, fmt.Errorf("expected the leading fields as separate arguments, found a whole %v", v.Type())
+		}
 		fields, err := fieldsOf(v.Type(), nil)
 		if err != nil {
 			return nil, 0, err

@@ -150,13 +150,14 @@ func TestInvalidDeclarationsPanic(t *testing.T) {
 	numbers := New[int, string]("numbers")
 	Index(numbers, "taken", same)
 	for want, declare := range map[string]func(){
-		`found "a/b"`:          func() { New[string, int]("a/b") },
-		`found ""`:             func() { New[string, int]("") },
-		`found "x y"`:          func() { Index(numbers, "x y", same) },
-		"found float64":        func() { New[struct{ F float64 }, int]("t") },
-		"found *int":           func() { Index(numbers, "p", func(string) *int { return nil }) },
-		"only exported fields": func() { New[struct{ n int }, int]("t") },
-		"declared twice":       func() { Index(numbers, "taken", same) },
+		`found "a/b"`:           func() { New[string, int]("a/b") },
+		`found ""`:              func() { New[string, int]("") },
+		`found "x y"`:           func() { Index(numbers, "x y", same) },
+		"found float64":         func() { New[struct{ F float64 }, int]("t") },
+		"found *int":            func() { Index(numbers, "p", func(string) *int { return nil }) },
+		"only exported fields":  func() { New[struct{ n int }, int]("t") },
+		"only those are stored": func() { New[string, *struct{ n int }]("t") },
+		"declared twice":        func() { Index(numbers, "taken", same) },
 	} {
 		func() {
 			defer func() { require.Contains(t, recover(), want) }()

@@ -99,6 +99,7 @@ func TestInvalidQueries(t *testing.T) {
 	for want, q := range map[string]table.Query[cell, cell, cell]{
 		"expected string for field 1, found int": q.Prefix(1),
 		"at most 3 fields":                       q.Prefix("a", 1, "b", "c"),
+		"as separate arguments":                  q.Prefix(cell{}),
 		"found nil":                              q.Prefix(nil),
 		"as the last argument":                   q.StartsWith("a", 1),
 		"one that Page returned":                 q.After("not a cursor"),

@@ -52,14 +52,14 @@ type Row[K, V any] struct {
 }
 
 // New declares a table. It does not access a store. The name has 1 to 128 ASCII letters, digits,
-// '_', '-' or '.'. New panics if the name is invalid or K is not a key type (see the package's
-// documentation).
+// '_', '-' or '.'. New panics if the name is invalid, if K is not a key type (see the package's
+// documentation), or if V is a struct that has fields but would be stored empty.
 func New[K, V any](name string) *Table[K, V] { return NewWith[K, V](name, Options{}) }
 
 // NewWith is New with options.
 func NewWith[K, V any](name string, opts Options) *Table[K, V] {
 	keys, err := newKeyCodec[K](true)
-	if err := errors.Join(checkName(name), err); err != nil {
+	if err := errors.Join(checkName(name), err, checkStorable[V](opts.Codec)); err != nil {
 		panic(fmt.Sprintf("table %q: %v", name, err))
 	}
 	if opts.Codec == nil {
