@@ -98,7 +98,7 @@ func (o *HostOptions) validateGroups(p *problems) {
 	if len(o.Groups) == 0 {
 		p.addf("HostOptions.Groups is empty, expected at least one group")
 	}
-	ids, names := map[node.GroupID]bool{}, map[string]bool{}
+	ids, names := map[node.GroupID]string{}, map[string]bool{}
 	for _, g := range o.Groups {
 		if g.Store && g.Factory != nil {
 			p.addf("store %q has a Factory, expected none: Engine selects it", g.Name)
@@ -111,10 +111,13 @@ func (o *HostOptions) validateGroups(p *problems) {
 		if err := g.GroupOptions.Validate(); err != nil {
 			p.addf("group %q: %w", g.Name, err)
 		}
-		if ids[g.ID] || names[g.Name] {
-			p.addf("expected a different id and name for each group, found id %d, name %q twice", g.ID, g.Name)
+		if other, taken := ids[g.ID]; taken {
+			p.addf("expected a different id for each group, found %d twice: for %q and %q", g.ID, other, g.Name)
 		}
-		ids[g.ID], names[g.Name] = true, true
+		if names[g.Name] {
+			p.addf("expected a different name for each group, found %q twice", g.Name)
+		}
+		ids[g.ID], names[g.Name] = g.Name, true
 	}
 }
 

@@ -183,7 +183,8 @@ type GroupMismatchError struct {
 
 // Error says what the directory holds, what was asked for and what to do.
 func (e *GroupMismatchError) Error() string {
-	return fmt.Sprintf("node: %s: this directory holds %v; the configuration says %v. Id, name, kind and segment size are fixed when a group is made: mend the configuration",
+	return fmt.Sprintf("node: %s: this directory holds %v; the configuration says %v. "+
+		"A group's id, name, kind and segment size never change: fix the configuration",
 		e.Path, e.Held, e.Asked)
 }
 

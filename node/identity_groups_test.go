@@ -105,7 +105,7 @@ func TestGroupStaysWhatItIs(t *testing.T) {
 		require.ErrorAs(t, errs[0], &mismatch, what)
 		require.Equal(t, g.Name, mismatch.Asked.Name, what)
 		require.NotEqual(t, mismatch.Held, mismatch.Asked, what)
-		require.ErrorContains(t, errs[0], "mend the configuration", what)
+		require.ErrorContains(t, errs[0], "fix the configuration", what)
 		require.Zero(t, ops, "%s: names were synced, the journal was begun anew, and nothing else was written", what)
 	}
 	opensAll(t, d, heldGroups()[1])

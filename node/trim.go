@@ -34,7 +34,7 @@ func (g *Group) Trim(ctx context.Context, first Index) error {
 			return err
 		}
 		if first > last+1 {
-			return fmt.Errorf("%w: index %d, the last one is %d", ErrNotCommitted, first-1, last)
+			return fmt.Errorf("%w: can't trim below index %d, the log ends at %d", ErrNotCommitted, first, last)
 		}
 	}
 	for role := (RoleState{}); ; {

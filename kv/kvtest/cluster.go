@@ -32,8 +32,8 @@ type Options struct {
 	Latency time.Duration
 	// Configure, if set, is called each time that node i starts, and may change its options: groups,
 	// timeouts, hooks and the logger, for example. By default the log is discarded, Groups[0] is the
-	// store "kv" and Groups[1] the log "log". Their SegmentSize is 1 MiB, which also limits the size
-	// of a write. Node.FS, Node.Transport and Node.Clock may be wrapped, but not replaced.
+	// store "kv" (ID 1) and Groups[1] the log "log" (ID 2). Their SegmentSize is 1 MiB, which also limits
+	// the size of a write. Node.FS, Node.Transport and Node.Clock may be wrapped, but not replaced.
 	Configure func(i int, opts *kv.HostOptions)
 }
 

@@ -3,6 +3,7 @@ package table
 import (
 	"errors"
 	"fmt"
+	"reflect"
 )
 
 // Test for these errors with errors.Is. A write that fails with one of them has changed nothing.
@@ -29,8 +30,16 @@ type DuplicateError struct {
 }
 
 func (e *DuplicateError) Error() string {
-	return fmt.Sprintf("table %s: index %s: %v: rows %#v and %#v both have %#v",
-		e.Table, e.Index, ErrDuplicate, e.Key, e.Other, e.Value)
+	return fmt.Sprintf("table %s: index %s: %v: rows %s and %s both have %s",
+		e.Table, e.Index, ErrDuplicate, printable(e.Key), printable(e.Other), printable(e.Value))
+}
+
+// printable formats a key or an index value. All but numbers are quoted, as they may hold any text.
+func printable(v any) string {
+	if r := reflect.ValueOf(v); r.CanInt() || r.CanUint() {
+		return fmt.Sprintf("%d", v)
+	}
+	return fmt.Sprintf("%.200q", fmt.Sprint(v))
 }
 
 func (e *DuplicateError) Unwrap() error { return ErrDuplicate }

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -66,7 +67,7 @@ func (tx *Tx) checkRequired() error {
 	case err != nil || result.Succeeded:
 		return err
 	case result.Results[0].Txn.Succeeded:
-		return ErrConditionFailed
+		return fmt.Errorf("%w (the first is on %.200q)", ErrConditionFailed, tx.required[0].Key)
 	}
 	return errConflict
 }
