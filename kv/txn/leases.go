@@ -76,10 +76,16 @@ func (tx *Tx) keepTakenGrants() {
 	tx.grants = slices.DeleteFunc(tx.grants, func(g grant) bool { return g.taken })
 }
 
-// revokeLeases revokes the leases in grants, even if the context has ended. It gives up at the first
-// failure and leaves the rest to expire.
+// revokeLeases revokes the leases in grants. It gives up at the first failure, or revokeTimeout after
+// the context has ended, and leaves the rest to expire.
 func (tx *Tx) revokeLeases() {
+	var deadline time.Time
 	for _, g := range tx.grants {
+		if now := time.Now(); deadline.IsZero() && tx.ctx.Err() != nil {
+			deadline = now.Add(revokeTimeout)
+		} else if !deadline.IsZero() && now.After(deadline) {
+			return
+		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(tx.ctx), revokeTimeout)
 		err := tx.db.Revoke(ctx, g.id)
 		cancel()
