@@ -83,7 +83,8 @@ func (s *sessionState) keep(batch statemachine.Batch, id model.LeaseID, lowest, 
 	if r.key == nil {
 		r.key = resultKey(id, place)
 	}
-	value := binary.LittleEndian.AppendUint64(make([]byte, 0, resultHeaderSize), sequence)
+	// The results of a session are often alike, so the last one's size avoids growing the buffer.
+	value := binary.LittleEndian.AppendUint64(make([]byte, 0, max(resultHeaderSize, len(r.value))), sequence)
 	value = binary.LittleEndian.AppendUint64(value, lowest)
 	value = binary.LittleEndian.AppendUint64(value, uint64(revision))
 	r.sequence, r.value = sequence, appendResult(value, withoutWords(data))
