@@ -227,7 +227,7 @@ func TestHostOptionsReportEveryProblem(t *testing.T) {
 	})
 	for _, problem := range []string{
 		"Dir is required", "the node has no name", "n1 and n2 have the same address", `n3 has the address "localhost"`,
-		`group "events" is not a store`, `found id 1, name "kv" twice`, "are for groups without a machine",
+		`group "events" is not a store`, `found 1 twice: for "events" and "kv"`, "are for groups without a machine",
 		"no Start function", `the client port has the address ""`, `two ports are named "admin"`,
 		"the peer port (127.0.0.1:1) and the admin port (:1)", "both an address and a listener",
 	} {

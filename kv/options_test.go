@@ -91,7 +91,8 @@ func TestOptionsAreGivenInOnePlace(t *testing.T) {
 	for _, fault := range []string{
 		"Options.NodeOptions.ID is set, expected its zero value: set Options.Node", "Options.NodeOptions.Manual", "expected at most a third of ElectionTimeout", "Options.TLS: secure: a node needs",
 		`Options.GroupOptions.Name is set, expected its zero value: it is always "kv"`, "Options.GroupOptions.Lease is set", `group "kv": node: GroupOptions.SegmentSize is 5`,
-		`found id 1, name "offsets"`, `found id 3, name "offsets"`, `group "without an id": node: GroupOptions.ID is 0`, `log "offsets" has a Factory`,
+		`found 1 twice: for "kv" and "offsets"`, `found "offsets" twice`,
+		`group "without an id": node: GroupOptions.ID is 0`, `log "offsets" has a Factory`,
 	} {
 		require.ErrorContains(t, err, fault)
 	}
