@@ -73,24 +73,39 @@ var nextBase atomic.Int64
 // runs, so that tests of other processes don't take the same.
 const basePorts = 39
 
-// freeBase gives a base port whose ports nobody uses, nor those that defaults derive from them. It
-// is below what Linux gives to connections.
+// freeBase returns a base port whose ports are free, below the range that Linux uses for connections.
 func freeBase(t *testing.T) int {
 	t.Helper()
 	for range 400 {
-		base := 11_000 + os.Getpid()%50*200 + int(nextBase.Add(1)-1)*40%10_000
-		claim, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", base+basePorts))
-		if err != nil {
-			continue
-		}
-		if portsFree(base, basePorts) && portsFree(base+10_000, 3) && portsFree(base+20_000, 3) {
-			t.Cleanup(func() { claim.Close() })
+		if base := 11_000 + os.Getpid()%50*200 + int(nextBase.Add(1)-1)*40%10_000; claimPorts(t, base) {
 			return base
 		}
-		claim.Close()
 	}
 	require.Fail(t, "no free ports")
 	return 0
+}
+
+// freeDLedgerBase is freeBase for peers in DLedger's form, whose client and admin ports are 10,000
+// and 20,000 higher. All stay below the range from which the system picks the ports of connections.
+func freeDLedgerBase(t *testing.T) int {
+	t.Helper()
+	for base := 4_000; base < 10_000; base += 40 {
+		if claimPorts(t, base) && claimPorts(t, base+10_000) && claimPorts(t, base+20_000) {
+			return base
+		}
+	}
+	require.Fail(t, "no free ports")
+	return 0
+}
+
+// claimPorts keeps other tests from taking the ports at base, and reports whether they are free.
+func claimPorts(t *testing.T, base int) bool {
+	claim, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", base+basePorts))
+	if err != nil {
+		return false
+	}
+	t.Cleanup(func() { claim.Close() })
+	return portsFree(base, basePorts)
 }
 
 func portsFree(base, count int) bool {

@@ -149,7 +149,7 @@ func TestNoGroupIsLeftOut(t *testing.T) {
 // told to end.
 func TestPeersInDLedgersForm(t *testing.T) {
 	t.Parallel()
-	base, dir := freeBase(t), t.TempDir()
+	base, dir := freeDLedgerBase(t), t.TempDir()
 	peers := fmt.Sprintf("n0-127.0.0.1:%d;n1-127.0.0.1:%d;n2-127.0.0.1:%d", base, base+1, base+2)
 	nodes := map[string]*proc{}
 	var endpoints []string
