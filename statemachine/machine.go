@@ -81,6 +81,18 @@ type ResultCodec interface {
 	DecodeResult(b []byte) (data any, err error)
 }
 
+// Retainer is a Machine whose state refers to log entries, which its users read in place. The node
+// keeps those entries, whatever the snapshots and the retention options allow. A replica that
+// catches up by snapshot fetches them before it serves anything. That requires entry format 6, so a
+// machine must retain only entries whose Format is at least 6.
+type Retainer interface {
+	// FirstRetained returns the lowest index that the state at Applied refers to, or 0 if there is
+	// none. Like the state, it must be a function of the entries alone. An applied entry that was
+	// released must never be retained again. The node calls it after each Apply and Restore, on the
+	// same goroutine, so it must be fast.
+	FirstRetained() Index
+}
+
 // Image is a stable, engine-neutral stream of a machine's state. If the same state yields the same
 // chunks on every replica, an interrupted transfer resumes from any sender. Otherwise it starts over
 // when the sender changes.
