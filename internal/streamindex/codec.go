@@ -1,0 +1,149 @@
+package streamindex
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// ErrDamaged means that an index cannot be decoded, or that the log does not hold what it describes.
+var ErrDamaged = errors.New("damaged stream index")
+
+const (
+	// MaxRowBytes is the most that a row adds to a block. A typical row takes 17 bytes.
+	MaxRowBytes = 4*binary.MaxVarintLen64 + binary.MaxVarintLen32 + 8
+	// MaxTreeBytes is the most that AppendTree appends, and the most that a block has besides its rows.
+	MaxTreeBytes = 1 + maxLinks*maxLinkBytes + maxMarkBytes
+
+	maxLinks     = 64
+	maxMarkBytes = 3 * binary.MaxVarintLen64
+	maxLinkBytes = 1 + binary.MaxVarintLen64 + binary.MaxVarintLen32 + 8 + maxMarkBytes
+	minRowBytes  = 5 + 8
+)
+
+// AppendTree appends the encoding of t to dst.
+func AppendTree(dst []byte, t Tree) []byte {
+	dst = append(dst, uint8(len(t.Links)))
+	for _, l := range t.Links {
+		dst = appendMark(appendExtent(append(dst, l.Level), l.Extent, 0), l.End)
+	}
+	return appendMark(dst, t.End)
+}
+
+// AppendRows appends the encoding of consecutive rows to dst. It extends to the end of its buffer.
+func AppendRows(dst []byte, rows []Row) []byte {
+	var previous Row
+	for _, r := range rows {
+		dst = appendExtent(dst, r.Extent, previous.end())
+		dst = binary.AppendUvarint(dst, uint64(r.Entry-previous.Entry))
+		dst = binary.AppendUvarint(dst, r.Revision-previous.Revision)
+		dst = binary.AppendUvarint(dst, uint64(r.Time-previous.Time))
+		previous = r
+	}
+	return dst
+}
+
+// AppendBlock appends the block that indexes rows, which begin at t.End, to dst. The result depends
+// only on t and rows, so a replica can verify a proposed block by encoding its own.
+func (t Tree) AppendBlock(dst []byte, rows []Row) []byte {
+	_, absorbed := t.split()
+	return AppendRows(AppendTree(dst, Tree{Links: absorbed, End: t.End}), rows)
+}
+
+func appendExtent(dst []byte, e Extent, from raft.Position) []byte {
+	dst = binary.AppendUvarint(dst, uint64(e.Position-from))
+	dst = binary.AppendUvarint(dst, uint64(e.Length))
+	return binary.LittleEndian.AppendUint64(dst, e.Checksum)
+}
+
+func appendMark(dst []byte, m Mark) []byte {
+	dst = binary.AppendUvarint(dst, m.Offset)
+	dst = binary.AppendUvarint(dst, m.Bytes)
+	return binary.AppendUvarint(dst, uint64(m.Time))
+}
+
+// DecodeTree decodes the tree at the start of b, and returns the bytes after it. It fails with
+// ErrDamaged.
+func DecodeTree(b []byte) (t Tree, rest []byte, err error) {
+	d := decoder{b: b}
+	if n := d.number(maxLinks); n > 0 {
+		t.Links = make([]Link, n)
+	}
+	level := uint64(maxLinks)
+	for i := range t.Links {
+		if level == 0 {
+			d.fail("expected no link after one of level 0")
+		}
+		level = d.number(level - 1)
+		t.Links[i] = Link{Level: uint8(level), Extent: d.extent(0), End: d.mark()}
+	}
+	t.End = d.mark()
+	if d.err != nil {
+		return Tree{}, nil, d.err
+	}
+	return t, d.b, nil
+}
+
+// DecodeRows decodes all of b, which AppendRows has encoded. It fails with ErrDamaged.
+func DecodeRows(b []byte) ([]Row, error) {
+	d, rows := decoder{b: b}, make([]Row, 0, len(b)/minRowBytes)
+	for r := (Row{}); len(d.b) > 0; rows = append(rows, r) {
+		if d.row(&r); d.err != nil {
+			return nil, d.err
+		}
+	}
+	return rows, nil
+}
+
+// decoder consumes b. After an error, its methods return zeros.
+type decoder struct {
+	b   []byte
+	err error
+}
+
+func (d *decoder) fail(format string, args ...any) {
+	if d.err == nil {
+		d.b, d.err = nil, damaged(format, args...)
+	}
+}
+
+func damaged(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
+}
+
+func (d *decoder) number(limit uint64) uint64 {
+	v, n := binary.Uvarint(d.b)
+	if n <= 0 || v > limit {
+		d.fail("expected a number up to %d, found % x", limit, d.b[:min(len(d.b), binary.MaxVarintLen64)])
+		return 0
+	}
+	d.b = d.b[n:]
+	return v
+}
+
+func (d *decoder) uint64() uint64 { return d.number(math.MaxUint64) }
+
+func (d *decoder) extent(from raft.Position) Extent {
+	e := Extent{Position: from + raft.Position(d.uint64()), Length: uint32(d.number(math.MaxInt32))}
+	if len(d.b) < 8 {
+		d.fail("expected a checksum, found %d bytes", len(d.b))
+		return Extent{}
+	}
+	e.Checksum, d.b = binary.LittleEndian.Uint64(d.b), d.b[8:]
+	return e
+}
+
+func (d *decoder) mark() Mark {
+	return Mark{Offset: d.uint64(), Bytes: d.uint64(), Time: int64(d.uint64())}
+}
+
+// row replaces r with the row after it.
+func (d *decoder) row(r *Row) {
+	r.Extent = d.extent(r.end())
+	r.Entry += raft.Index(d.uint64())
+	r.Revision += d.uint64()
+	r.Time += int64(d.uint64())
+}
