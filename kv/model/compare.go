@@ -22,6 +22,10 @@ const (
 	TargetLease Target = 5
 	// TargetCount is the number of keys in the comparison's interval.
 	TargetCount Target = 6
+	// TargetNextOffset is StreamInfo.Next of the stream that the key names, 0 for a missing stream.
+	TargetNextOffset Target = 7
+	// TargetGeneration is StreamInfo.Generation of the stream that the key names, 0 for a missing stream.
+	TargetGeneration Target = 8
 )
 
 // String returns the target's name.
@@ -39,6 +43,10 @@ func (t Target) String() string {
 		return "lease"
 	case TargetCount:
 		return "count"
+	case TargetNextOffset:
+		return "offset"
+	case TargetGeneration:
+		return "generation"
 	}
 	return fmt.Sprintf("target(%d)", uint8(t))
 }
@@ -74,7 +82,7 @@ func (o Operator) String() string {
 
 // Compare is a condition on one key, or on all keys in a range. Create one with Version,
 // CreateRevision, ModRevision, Value or KeyLease, optionally followed by ForPrefix or ForRange, or
-// with Count.
+// with Count. NextOffset and StreamGeneration create conditions on a stream, whose name is in Key.
 type Compare struct {
 	Target   Target
 	Operator Operator
@@ -226,9 +234,9 @@ func (c Compare) Validate() error {
 	if err := c.validateKeys(); err != nil {
 		return err
 	}
-	if c.Target < TargetVersion || c.Target > TargetCount {
+	if c.Target < TargetVersion || c.Target > TargetGeneration {
 		return &InvalidError{Field: "target",
-			Problem: fmt.Sprintf("expected version, create, mod, value, lease or count, found %v", c.Target)}
+			Problem: fmt.Sprintf("expected version, create, mod, value, lease, count, offset or generation, found %v", c.Target)}
 	}
 	if c.Operator < Equal || c.Operator > Greater {
 		return &InvalidError{Field: "operator", Problem: fmt.Sprintf("expected =, !=, < or >, found %v", c.Operator)}
@@ -240,6 +248,12 @@ func (c Compare) Validate() error {
 }
 
 func (c Compare) validateKeys() error {
+	if c.Target.OnStreams() {
+		if c.Interval || len(c.To) > 0 {
+			return &InvalidError{Field: "to", Problem: "expected one stream, found an interval"}
+		}
+		return ValidateStream(string(c.Key))
+	}
 	if c.Interval {
 		if err := checkBound("from", c.Key); err != nil {
 			return err
@@ -257,7 +271,8 @@ func (c Compare) validateKeys() error {
 func (c Compare) Bounds() (from, to []byte) { return RangeOptions{From: c.Key, To: c.To}.Bounds() }
 
 // Holds reports whether the comparison holds for a key's item, which is ignored unless found is
-// set. For TargetCount that key is taken to be the only one. c must be valid.
+// set. For TargetCount that key is taken to be the only one. c must be valid, and not be a
+// comparison of a stream.
 func (c Compare) Holds(item Item, found bool) bool {
 	if !found {
 		item = Item{}

@@ -3,7 +3,7 @@ package model
 import "github.com/ledgerkv/ledgerkv/statemachine"
 
 // Revision is a version of the store. An empty store is at revision 0. Each put, delete or
-// transaction that changes something adds 1.
+// transaction that changes a key or a stream adds 1.
 type Revision = statemachine.Revision
 
 // Latest, as a revision to read, is the newest one.

@@ -19,7 +19,7 @@ type write struct {
 func checkWrites(name string, ops []Op) error {
 	count := 0
 	for i := range ops {
-		if ops[i].writes() {
+		if ops[i].writes() && !ops[i].Kind.OnStreams() {
 			count++
 		}
 	}

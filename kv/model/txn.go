@@ -23,6 +23,14 @@ const (
 	OpTxn OpKind = 6
 	// OpAdd adds to a counter.
 	OpAdd OpKind = 7
+	// OpAppend appends a message to a stream.
+	OpAppend OpKind = 16
+	// OpSetRetention sets the retention of a stream.
+	OpSetRetention OpKind = 17
+	// OpSetDefaultRetention sets the retention of new streams.
+	OpSetDefaultRetention OpKind = 18
+	// OpDeleteStream removes a stream.
+	OpDeleteStream OpKind = 19
 )
 
 // String returns the kind's name.
@@ -42,17 +50,25 @@ func (k OpKind) String() string {
 		return "txn"
 	case OpAdd:
 		return "add"
+	case OpAppend:
+		return "append"
+	case OpSetRetention:
+		return "set retention"
+	case OpSetDefaultRetention:
+		return "set default retention"
+	case OpDeleteStream:
+		return "delete stream"
 	}
 	return fmt.Sprintf("op(%d)", uint8(k))
 }
 
 // Op is one operation of a transaction. Make it with Put, Delete, DeleteRange, DeletePrefix, Get,
-// Range, Add or Nested.
+// Range, Add, Nested, Append, AppendMessage, SetRetention, SetDefaultRetention or DeleteStream.
 type Op struct {
 	Kind OpKind
-	// Key is the key of OpPut, OpDelete, OpGet and OpAdd.
+	// Key is the key of OpPut, OpDelete, OpGet and OpAdd, or the message key of OpAppend.
 	Key []byte
-	// Value and Lease are those of OpPut.
+	// Value and Lease are those of OpPut. Value is also the body of OpAppend.
 	Value []byte
 	Lease LeaseID
 	// Range is the interval of OpDeleteRange, or the options of OpRange.
@@ -61,6 +77,12 @@ type Op struct {
 	Txn *Txn
 	// Delta is that of OpAdd.
 	Delta int64
+	// Stream is the stream of OpAppend, OpSetRetention and OpDeleteStream.
+	Stream string
+	// Headers are those of OpAppend.
+	Headers []Header
+	// Retention is that of OpSetRetention and OpSetDefaultRetention.
+	Retention Retention
 }
 
 // Put sets key to value, which may be empty.
@@ -108,6 +130,8 @@ func (o Op) validate(depth int) error {
 	switch o.Kind {
 	case OpPut, OpDelete, OpGet, OpAdd:
 		return ValidateKey(o.Key)
+	case OpAppend, OpSetRetention, OpSetDefaultRetention, OpDeleteStream:
+		return o.validateOnStreams()
 	case OpDeleteRange:
 		if o.Range.Limit != 0 || o.Range.Reverse || o.Range.KeysOnly || o.Range.CountOnly {
 			return &InvalidError{Field: "range", Problem: "expected an interval alone to delete, found a limit, an order or a choice of what to return"}
@@ -129,7 +153,7 @@ func (o Op) validate(depth int) error {
 		return o.Txn.validate(depth + 1)
 	}
 	return &InvalidError{Field: "operation",
-		Problem: fmt.Sprintf("expected put, delete, delete range, get, range, add or txn, found %v", o.Kind)}
+		Problem: fmt.Sprintf("expected put, delete, delete range, get, range, add, txn or one on streams, found %v", o.Kind)}
 }
 
 // Txn is a transaction: if all comparisons hold, the success branch is executed, otherwise the
@@ -261,7 +285,8 @@ type OpResult struct {
 	// Found and Item are the result of OpGet.
 	Found bool
 	Item  Item
-	// Deleted is the number of keys that OpDelete or OpDeleteRange removed.
+	// Deleted is the number of keys that OpDelete or OpDeleteRange removed, or of streams that
+	// OpDeleteStream removed.
 	Deleted uint64
 	// Range is the result of OpRange, otherwise nil.
 	Range *RangeResult
@@ -269,6 +294,8 @@ type OpResult struct {
 	Txn *TxnResult
 	// Sum is the counter's value after OpAdd.
 	Sum int64
+	// Offset is the offset of the message that OpAppend appended.
+	Offset uint64
 }
 
 // TxnResult is the result of a transaction.

@@ -1,0 +1,212 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Limits of streams. They are part of the format. The size of an entry limits a message's body, and
+// MaxOps the appends of a transaction.
+const (
+	// MaxStreams is how many streams a store can have.
+	MaxStreams = 1 << 20
+	// MaxStreamNameBytes is the longest name of a stream.
+	MaxStreamNameBytes = 255
+	// MaxHeaders limits the number of a message's headers, and MaxHeaderBytes the total size of their
+	// names and values.
+	MaxHeaders     = 255
+	MaxHeaderBytes = 32 << 10
+)
+
+var (
+	// ErrNoStream means that the store has no stream of that name.
+	ErrNoStream = errors.New("the stream does not exist")
+	// ErrStreamDeleted means that the generation of a stream that was being read has been deleted. If
+	// there is a stream of that name, it is a new one whose offsets began at 0 again.
+	ErrStreamDeleted = errors.New("the stream was deleted")
+)
+
+// Message is a message of a stream. The store sets Stream, Offset, Revision and Time; an append
+// ignores them.
+type Message struct {
+	Stream string
+	// Offset is the message's place in its stream. Offsets start at 0 and have no gaps.
+	Offset uint64
+	// Revision is that of the transaction that appended the message.
+	Revision Revision
+	// Time is when the leader appended the transaction, by its clock. It never decreases in a stream.
+	Time time.Time
+	// Key is optional, and has at most MaxKeyBytes bytes. The store does not interpret it.
+	Key     []byte
+	Headers []Header
+	Body    []byte
+}
+
+// Header is a header of a message. Headers keep their order, and names may repeat. A name must not be
+// empty. Both strings may hold any bytes.
+type Header struct{ Name, Value string }
+
+// Size returns how many bytes the message counts for in retention, quotas and pages: its key,
+// headers and body, plus ItemOverheadBytes.
+func (m Message) Size() int {
+	return ItemOverheadBytes + len(m.Key) + headerBytes(m.Headers) + len(m.Body)
+}
+
+func headerBytes(headers []Header) (n int) {
+	for _, h := range headers {
+		n += len(h.Name) + len(h.Value)
+	}
+	return n
+}
+
+// Retention says when the oldest messages of a stream are removed: once either limit allows it. The
+// zero value keeps all messages. Messages are removed in groups, so a stream holds somewhat more than
+// its limit, and never less.
+type Retention struct {
+	// KeepFor is how long a message is kept; 0 means no limit. Only time in which the store has a
+	// leader counts, and the time of day is not used.
+	KeepFor time.Duration
+	// KeepBytes is how much of the newest messages is kept, by Message.Size; 0 means no limit.
+	KeepBytes uint64
+}
+
+// StreamInfo describes a stream.
+type StreamInfo struct {
+	Name string
+	// Generation tells a stream from deleted ones of the same name. It is never 0, and a stream that
+	// is created later has a higher one.
+	Generation uint64
+	// The stream holds the messages with offsets in [First, Next).
+	First, Next uint64
+	// Bytes is the total Message.Size of these messages.
+	Bytes     uint64
+	Retention Retention
+}
+
+// OffsetError reports that retention has removed the message at an offset. It matches ErrCompacted.
+type OffsetError struct {
+	Stream string
+	// Asked is the offset in the request, and First the lowest one that can be read.
+	Asked, First uint64
+}
+
+// Error returns a message with both offsets.
+func (e *OffsetError) Error() string {
+	return fmt.Sprintf("kv: stream %q: offset %d was removed by retention; the first offset is %d",
+		e.Stream, e.Asked, e.First)
+}
+
+// Is matches ErrCompacted.
+func (e *OffsetError) Is(target error) bool { return target == ErrCompacted }
+
+// Append appends a message to a stream, and creates the stream if it does not exist. A branch may
+// append to a stream many times. OpResult.Offset has the message's offset.
+func Append(stream string, body []byte) Op { return Op{Kind: OpAppend, Stream: stream, Value: body} }
+
+// AppendMessage is Append for the key, headers and body of m.
+func AppendMessage(stream string, m Message) Op {
+	return Op{Kind: OpAppend, Stream: stream, Key: m.Key, Headers: m.Headers, Value: m.Body}
+}
+
+// SetRetention sets the retention of a stream, and creates the stream if it does not exist.
+func SetRetention(stream string, r Retention) Op {
+	return Op{Kind: OpSetRetention, Stream: stream, Retention: r}
+}
+
+// SetDefaultRetention sets the retention that streams get when an append creates them. Existing
+// streams keep theirs. Initially the default keeps all messages.
+func SetDefaultRetention(r Retention) Op { return Op{Kind: OpSetDefaultRetention, Retention: r} }
+
+// DeleteStream removes a stream with its messages and its retention. Deleting a missing stream is not
+// an error; OpResult.Deleted is then 0 instead of 1. A later append creates a new generation of the
+// stream, which starts at offset 0.
+func DeleteStream(stream string) Op { return Op{Kind: OpDeleteStream, Stream: stream} }
+
+// OnStreams reports whether operations of this kind change streams instead of keys.
+func (k OpKind) OnStreams() bool { return k >= OpAppend && k <= OpDeleteStream }
+
+// OnStreams reports whether the target is a property of a stream instead of a key.
+func (t Target) OnStreams() bool { return t == TargetNextOffset || t == TargetGeneration }
+
+// NextOffset begins a comparison of the offset that a stream's next message will get, 0 for a missing
+// stream.
+func NextOffset(stream string) StreamOf { return StreamOf{TargetNextOffset, stream} }
+
+// StreamGeneration begins a comparison of StreamInfo.Generation, 0 for a missing stream.
+func StreamGeneration(stream string) StreamOf { return StreamOf{TargetGeneration, stream} }
+
+// StreamOf is the left side of a comparison that NextOffset or StreamGeneration begins.
+type StreamOf struct {
+	target Target
+	stream string
+}
+
+// Equals holds when the number is n.
+func (v StreamOf) Equals(n uint64) Compare { return v.compare(Equal, n) }
+
+// NotEquals holds when the number is not n.
+func (v StreamOf) NotEquals(n uint64) Compare { return v.compare(NotEqual, n) }
+
+// Less holds when the number is less than n.
+func (v StreamOf) Less(n uint64) Compare { return v.compare(Less, n) }
+
+// Greater holds when the number is greater than n.
+func (v StreamOf) Greater(n uint64) Compare { return v.compare(Greater, n) }
+
+func (v StreamOf) compare(op Operator, n uint64) Compare {
+	return Compare{Target: v.target, Operator: op, Key: []byte(v.stream), Number: n}
+}
+
+// ValidateStream fails with an *InvalidError unless name is 1 to MaxStreamNameBytes bytes of UTF-8
+// without control characters.
+func ValidateStream(name string) error {
+	switch {
+	case name == "":
+		return &InvalidError{Field: "stream",
+			Problem: fmt.Sprintf("expected a name of 1 to %d bytes, found none", MaxStreamNameBytes)}
+	case len(name) > MaxStreamNameBytes:
+		return tooLarge("stream", "bytes", MaxStreamNameBytes, len(name))
+	case !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
+		return &InvalidError{Field: "stream",
+			Problem: fmt.Sprintf("expected a name in UTF-8 without control characters, found %q", name)}
+	}
+	return nil
+}
+
+func tooLarge(field, unit string, most, found int) error {
+	return &InvalidError{Field: field, Err: ErrTooLarge,
+		Problem: fmt.Sprintf("expected at most %d %s, found %d", most, unit, found)}
+}
+
+// validateOnStreams is Validate for an operation on streams.
+func (o *Op) validateOnStreams() error {
+	if o.Kind == OpSetDefaultRetention && o.Stream != "" {
+		return &InvalidError{Field: "stream", Problem: fmt.Sprintf("expected none, found %.255q", o.Stream)}
+	}
+	if o.Kind != OpSetDefaultRetention {
+		if err := ValidateStream(o.Stream); err != nil {
+			return err
+		}
+	}
+	switch size := headerBytes(o.Headers); {
+	case o.Retention.KeepFor < 0:
+		return &InvalidError{Field: "retention",
+			Problem: fmt.Sprintf("expected a duration of at least 0, found %v", o.Retention.KeepFor)}
+	case len(o.Key) > MaxKeyBytes:
+		return tooLarge("message key", "bytes", MaxKeyBytes, len(o.Key))
+	case len(o.Headers) > MaxHeaders:
+		return tooLarge("headers", "headers", MaxHeaders, len(o.Headers))
+	case size > MaxHeaderBytes:
+		return tooLarge("headers", "bytes", MaxHeaderBytes, size)
+	}
+	for i, h := range o.Headers {
+		if h.Name == "" {
+			return &InvalidError{Field: fmt.Sprintf("header %d", i+1), Problem: "expected a name, found none"}
+		}
+	}
+	return nil
+}
