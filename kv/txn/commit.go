@@ -11,7 +11,7 @@ import (
 // commit sends the writes, on the condition that nothing that was read has changed. It returns the
 // revision at which the transaction took effect, or errConflict.
 func (tx *Tx) commit() (model.Revision, error) {
-	ops := tx.buffer.ops()
+	ops := append(tx.buffer.ops(), tx.appends...)
 	if len(ops) > model.MaxOps {
 		return 0, tooLarge("writes", model.MaxOps)
 	}

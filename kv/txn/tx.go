@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -45,6 +46,8 @@ type Tx struct {
 	pinned   bool
 
 	buffer buffer
+	// appends are the messages to append, in order.
+	appends []model.Op
 	// spans are the ranges that were read.
 	spans []*span
 	// checks counts the comparisons that the commit needs, at most, and visits the keys in spans.
@@ -95,7 +98,8 @@ func (tx *Tx) writable(invalid error) bool {
 		tx.err = ErrReadOnly
 	case invalid != nil:
 		tx.err = invalid
-	case len(tx.buffer.entries)+len(tx.buffer.cleared) > 2*model.MaxOps: // The commit checks the exact number.
+	case len(tx.buffer.entries)+len(tx.buffer.cleared)+len(tx.appends) > 2*model.MaxOps:
+		// The commit checks the exact number.
 		tx.err = tooLarge("writes", model.MaxOps)
 	}
 	return tx.err == nil
@@ -165,6 +169,20 @@ func (tx *Tx) sum(key []byte, delta int64, item model.Item, found bool) (model.I
 		return model.Item{}, tx.err
 	}
 	return model.Item{Key: bytes.Clone(key), Value: strconv.AppendInt(nil, sum, 10), Lease: item.Lease}, nil
+}
+
+// Append appends a message to a stream when the transaction commits, and creates the stream if it does
+// not exist. Messages keep the order of the calls. An append reads nothing, so it causes no conflict.
+// To append at a known offset, Require a condition on model.NextOffset.
+func (tx *Tx) Append(stream string, body []byte) { tx.AppendMessage(stream, model.Message{Body: body}) }
+
+// AppendMessage is Append for the key, headers and body of m.
+func (tx *Tx) AppendMessage(stream string, m model.Message) {
+	op := model.AppendMessage(stream, m)
+	if tx.writable(op.Validate()) {
+		op.Key, op.Headers, op.Value = bytes.Clone(op.Key), slices.Clone(op.Headers), bytes.Clone(op.Value)
+		tx.appends = append(tx.appends, op)
+	}
 }
 
 // Require makes the commit depend on conditions, such as coord.Leadership.Held. They are checked
