@@ -103,3 +103,45 @@ func Count(from, to []byte) model.CountOf { return model.Count(from, to) }
 
 // Add is the operation that adds delta to the decimal integer at key; see model.Add.
 func Add(key []byte, delta int64) Op { return model.Add(key, delta) }
+
+// Aliases of the types of streams in package kv/model, which documents them.
+type (
+	Stream            = model.Stream
+	Message           = model.Message
+	Header            = model.Header
+	Retention         = model.Retention
+	StreamInfo        = model.StreamInfo
+	StreamReadOptions = model.StreamReadOptions
+	StreamPage        = model.StreamPage
+	StreamListOptions = model.StreamListOptions
+	StreamList        = model.StreamList
+	OffsetError       = model.OffsetError
+)
+
+// Errors of streams; see package kv/model.
+var (
+	ErrNoStream      = model.ErrNoStream
+	ErrStreamDeleted = model.ErrStreamDeleted
+)
+
+// Append is the operation that appends a message to a stream; see model.Append.
+func Append(stream string, body []byte) Op { return model.Append(stream, body) }
+
+// AppendMessage is Append for the key, headers and body of m.
+func AppendMessage(stream string, m Message) Op { return model.AppendMessage(stream, m) }
+
+// SetRetention is the operation that sets a stream's retention; see model.SetRetention.
+func SetRetention(stream string, r Retention) Op { return model.SetRetention(stream, r) }
+
+// SetDefaultRetention is the operation that sets the retention of streams that are created later.
+func SetDefaultRetention(r Retention) Op { return model.SetDefaultRetention(r) }
+
+// DeleteStream is the operation that removes a stream; see model.DeleteStream.
+func DeleteStream(stream string) Op { return model.DeleteStream(stream) }
+
+// NextOffset begins a comparison of the offset that a stream's next message will get, 0 for a missing
+// stream.
+func NextOffset(stream string) model.StreamOf { return model.NextOffset(stream) }
+
+// StreamGeneration begins a comparison of StreamInfo.Generation, 0 for a missing stream.
+func StreamGeneration(stream string) model.StreamOf { return model.StreamGeneration(stream) }

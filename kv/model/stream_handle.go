@@ -1,0 +1,124 @@
+package model
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"math"
+	"time"
+)
+
+// Stream is a named stream of a DB. It holds no state or resources, and the stream need not exist.
+// Its methods are safe for concurrent use, and report the errors of the DB.
+type Stream struct {
+	db   streamDB
+	name string
+}
+
+// NewStream returns a stream whose methods call db.Txn and db.ReadStream. Use DB.Stream instead,
+// unless you implement or wrap a DB.
+func NewStream(db streamDB, name string) *Stream { return &Stream{db: db, name: name} }
+
+// Name returns the stream's name.
+func (s *Stream) Name() string { return s.name }
+
+// Append appends a message and returns its offset. It creates the stream if necessary. After
+// ErrUncertain the message may have been appended; to append exactly once, use the stream of a session
+// or append in an Update.
+func (s *Stream) Append(ctx context.Context, body []byte) (offset uint64, err error) {
+	return s.AppendMessage(ctx, Message{Body: body})
+}
+
+// AppendMessage is Append for the key, headers and body of m.
+func (s *Stream) AppendMessage(ctx context.Context, m Message) (offset uint64, err error) {
+	result, err := s.db.Txn(ctx, Do(AppendMessage(s.name, m)))
+	if err != nil {
+		return 0, err
+	}
+	return result.Results[0].Offset, nil
+}
+
+// SetRetention sets the stream's retention. It creates the stream if necessary.
+func (s *Stream) SetRetention(ctx context.Context, r Retention) error {
+	_, err := s.db.Txn(ctx, Do(SetRetention(s.name, r)))
+	return err
+}
+
+// Delete removes the stream with its messages and its retention. Deleting a missing stream is not an
+// error.
+func (s *Stream) Delete(ctx context.Context) error {
+	_, err := s.db.Txn(ctx, Do(DeleteStream(s.name)))
+	return err
+}
+
+// Info describes the stream, linearizably. It fails with ErrNoStream.
+func (s *Stream) Info(ctx context.Context) (StreamInfo, error) {
+	page, err := s.Read(ctx, StreamReadOptions{Offset: math.MaxUint64})
+	return page.Info, err
+}
+
+// Read returns a page of messages; see DB.ReadStream.
+func (s *Stream) Read(ctx context.Context, opts StreamReadOptions) (StreamPage, error) {
+	return s.db.ReadStream(ctx, s.name, opts)
+}
+
+// OffsetAt returns the offset of the first retained message whose time is t or later. If there is
+// none, it returns the stream's next offset. It fails with ErrNoStream.
+func (s *Stream) OffsetAt(ctx context.Context, t time.Time) (uint64, error) {
+	page, err := s.Read(ctx, StreamReadOptions{Time: t, SkipRemoved: true, Limit: 1})
+	return page.Next - uint64(len(page.Messages)), err
+}
+
+// followWait is the default wait of a follower's reads.
+const followWait = 30 * time.Second
+
+// Follow yields the messages from offset on, in order and without gaps or duplicates, and then waits
+// for new ones. If the stream does not exist, it waits for that too. Each loop over the result begins
+// at offset. A slow loop delays neither appends nor retention.
+//
+// An error is the last element: ctx's, an *OffsetError if retention has removed the next message,
+// ErrStreamDeleted, or another error of DB.ReadStream.
+func (s *Stream) Follow(ctx context.Context, offset uint64) iter.Seq2[Message, error] {
+	return s.FollowWith(ctx, StreamReadOptions{Offset: offset})
+}
+
+// FollowWith is Follow with options. Offset, SkipRemoved, Time and Level say where it begins. Limit,
+// MaxBytes and Wait apply to each page that it reads. To resume after a restart, pass the Generation
+// with the Offset, so that a stream that was deleted and created again is detected.
+func (s *Stream) FollowWith(ctx context.Context, opts StreamReadOptions) iter.Seq2[Message, error] {
+	opts.Wait = cmp.Or(opts.Wait, followWait)
+	return func(yield func(Message, error) bool) {
+		if err := s.follow(ctx, opts, yield); err != nil {
+			yield(Message{}, err)
+		}
+	}
+}
+
+// follow yields messages until there is an error or yield returns false.
+func (s *Stream) follow(ctx context.Context, opts StreamReadOptions, yield func(Message, error) bool) error {
+	for linearizable := opts.Level == Linearizable; ; {
+		page, err := s.Read(ctx, opts)
+		if err != nil {
+			return err
+		}
+		for _, m := range page.Messages {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if !yield(m, nil) {
+				return nil
+			}
+		}
+		opts.Generation, opts.Level = page.Info.Generation, AtLeastIndex(page.Applied)
+		if len(page.Messages) > 0 {
+			opts.Offset, opts.SkipRemoved, opts.Time = page.Next, false, time.Time{}
+		} else if linearizable {
+			opts.Level = Linearizable // The replica may be silent because it is cut off.
+		}
+	}
+}
+
+type streamDB interface {
+	Txn(ctx context.Context, txn Txn) (TxnResult, error)
+	ReadStream(ctx context.Context, name string, opts StreamReadOptions) (StreamPage, error)
+}

@@ -1,0 +1,100 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Limits of the pages of DB.ReadStream and DB.Streams. Larger values in the options are reduced to
+// the maximum.
+const (
+	DefaultPageBytes = 1 << 20
+	MaxPageBytes     = 4 << 20
+	MaxPageMessages  = 1 << 14
+	MaxPageStreams   = 1000
+)
+
+// StreamReadOptions select the messages that DB.ReadStream returns. The zero value reads one page from
+// offset 0, linearizably, and does not wait.
+type StreamReadOptions struct {
+	// Offset is that of the first message to read. It may be beyond the end of the stream.
+	Offset uint64
+	// SkipRemoved starts at the stream's first offset if Offset is below it, instead of failing.
+	SkipRemoved bool
+	// Time, unless it is zero, skips the messages before that time. It implies SkipRemoved.
+	Time time.Time
+	// Generation, unless it is 0, makes the read fail with ErrStreamDeleted if the stream is missing or
+	// has another generation. A replica that is behind may not have the generation yet, so use a Level
+	// that is at least as new as the read that returned it.
+	Generation uint64
+	// Limit is the most messages to return; 0 means MaxPageMessages.
+	Limit int
+	// MaxBytes limits the page's size, counted about like Message.Size; 0 means DefaultPageBytes. The
+	// first message is returned whatever its size.
+	MaxBytes int
+	// Wait is how long to wait for a message if there is none yet, or for a missing stream. The page
+	// is empty if none arrives.
+	Wait time.Duration
+	// Level says how new the state must be when the read begins.
+	Level ReadLevel
+}
+
+// Validate fails with an *InvalidError for each invalid field.
+func (o StreamReadOptions) Validate() error {
+	return errors.Join(notNegative("limit", o.Limit), notNegative("max bytes", o.MaxBytes),
+		notNegative("wait", o.Wait), o.Level.Validate())
+}
+
+func notNegative[T int | time.Duration](field string, value T) error {
+	if value >= 0 {
+		return nil
+	}
+	return &InvalidError{Field: field, Problem: fmt.Sprintf("expected at least 0, found %v", value)}
+}
+
+// StreamPage is the result of DB.ReadStream.
+type StreamPage struct {
+	// Messages have consecutive offsets. Their keys and bodies may share an allocation, so copy those
+	// that you keep for long.
+	Messages []Message
+	// Next is the offset at which to continue reading.
+	Next uint64
+	// Info describes the stream at the moment of the read. Its Generation is 0 if a read with Wait has
+	// found no stream.
+	Info StreamInfo
+	// Applied is the replica's applied index. A read at AtLeastIndex(Applied) sees no older state.
+	Applied Index
+}
+
+// StreamListOptions select the streams that DB.Streams returns. The zero value selects the first page
+// of all streams, linearizably.
+type StreamListOptions struct {
+	// Prefix selects the streams whose names begin with it.
+	Prefix string
+	// After skips the names up to and including it. Pass the last name of the previous page.
+	After string
+	// Limit is the most streams to return; 0 means MaxPageStreams.
+	Limit int
+	Level ReadLevel
+}
+
+// Validate fails with an *InvalidError for each invalid field.
+func (o StreamListOptions) Validate() error {
+	var prefix, after error
+	if len(o.Prefix) > MaxStreamNameBytes {
+		prefix = tooLarge("prefix", "bytes", MaxStreamNameBytes, len(o.Prefix))
+	}
+	if len(o.After) > MaxStreamNameBytes {
+		after = tooLarge("after", "bytes", MaxStreamNameBytes, len(o.After))
+	}
+	return errors.Join(prefix, after, notNegative("limit", o.Limit), o.Level.Validate())
+}
+
+// StreamList is the result of DB.Streams.
+type StreamList struct {
+	// Streams are sorted by name.
+	Streams []StreamInfo
+	// More is set if the limit has left out further streams.
+	More bool
+}
