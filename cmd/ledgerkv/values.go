@@ -31,8 +31,17 @@ func (f valueFormat) decode(value []byte) []byte {
 	if !f.msgpack {
 		return nil
 	}
-	decoded, _ := msgpackscan.JSON(value)
+	decoded, _ := msgpackJSON(value)
 	return decoded
+}
+
+// msgpackJSON converts a MessagePack value. It refuses a single printable character, which is also
+// the encoding of a small integer: a counter of 5 must not be printed as 53.
+func msgpackJSON(value []byte) ([]byte, error) {
+	if len(value) == 1 && value[0] >= ' ' && value[0] <= '~' {
+		return nil, fmt.Errorf("it is either the text %q or the MessagePack number %d", value, value[0])
+	}
+	return msgpackscan.JSON(value)
 }
 
 // onLine returns a value for a line of a listing.
@@ -64,7 +73,7 @@ func (f valueFormat) printGet(w io.Writer, out format, r client.GetResult) error
 	var decoded []byte
 	if f.msgpack {
 		var err error
-		if decoded, err = msgpackscan.JSON(r.Item.Value); err != nil {
+		if decoded, err = msgpackJSON(r.Item.Value); err != nil {
 			return fmt.Errorf("%s: cannot print the value as JSON: %w; omit --msgpack", text.OnLine(r.Item.Key), err)
 		}
 	}

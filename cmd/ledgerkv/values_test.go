@@ -31,4 +31,9 @@ func TestMsgpackValuesArePrintedAsJSON(t *testing.T) {
 	start(t, "watch", "--from", "1", "--msgpack", "--endpoints", s.endpoints).line(t, "1\tput\tjobs/row/j1\t"+decoded)
 	watch := start(t, "watch", "--from", "1", "--msgpack", "-o", "json", "--endpoints", s.endpoints)
 	watch.line(t, `{"revision":1,"event":"put",`+item)
+
+	s.good("put", "counter", "5")
+	require.Equal(t, "counter\t5\n", s.good("range", "counter", "--msgpack"))
+	require.Contains(t, s.good("range", "counter", "--msgpack", "-o", "json"), `"value":"5"`)
+	require.Contains(t, s.run("get", "counter", "--msgpack").err, `either the text "5" or the MessagePack number 53`)
 }
