@@ -30,7 +30,18 @@ type (
 	WatchBatch   = model.WatchBatch
 	Event        = model.Event
 
+	Stream            = model.Stream
+	Message           = model.Message
+	Header            = model.Header
+	Retention         = model.Retention
+	StreamInfo        = model.StreamInfo
+	StreamReadOptions = model.StreamReadOptions
+	StreamPage        = model.StreamPage
+	StreamListOptions = model.StreamListOptions
+	StreamList        = model.StreamList
+
 	InvalidError  = model.InvalidError
+	OffsetError   = model.OffsetError
 	RevisionError = model.RevisionError
 )
 
@@ -104,3 +115,24 @@ func Count(from, to []byte) model.CountOf { return model.Count(from, to) }
 
 // Add is the operation that adds delta to the decimal integer at key; see model.Add.
 func Add(key []byte, delta int64) Op { return model.Add(key, delta) }
+
+// Append is the operation that appends a message to a stream; see model.Append.
+func Append(stream string, body []byte) Op { return model.Append(stream, body) }
+
+// AppendMessage is Append for the key, headers and body of m.
+func AppendMessage(stream string, m Message) Op { return model.AppendMessage(stream, m) }
+
+// SetRetention is the operation that sets a stream's retention, and creates the stream if necessary.
+func SetRetention(stream string, r Retention) Op { return model.SetRetention(stream, r) }
+
+// SetDefaultRetention is the operation that sets the retention of streams that are created later.
+func SetDefaultRetention(r Retention) Op { return model.SetDefaultRetention(r) }
+
+// DeleteStream is the operation that removes a stream with its messages.
+func DeleteStream(stream string) Op { return model.DeleteStream(stream) }
+
+// NextOffset begins a comparison of the offset of a stream's next message, 0 for a missing stream.
+func NextOffset(stream string) model.StreamOf { return model.NextOffset(stream) }
+
+// StreamGeneration begins a comparison of StreamInfo.Generation, 0 for a missing stream.
+func StreamGeneration(stream string) model.StreamOf { return model.StreamGeneration(stream) }

@@ -23,6 +23,8 @@ var (
 	ErrQuota          = model.ErrQuota
 	ErrAccessChanged  = model.ErrAccessChanged
 	ErrBadCounter     = model.ErrBadCounter
+	ErrNoStream       = model.ErrNoStream
+	ErrStreamDeleted  = model.ErrStreamDeleted
 )
 
 // The client's errors; see docs/errors.md. Check for ErrUncertain first, because it can wrap one of
@@ -90,6 +92,15 @@ func (e *lackError) Error() string {
 // Unwrap gives the class and the answer.
 func (e *lackError) Unwrap() []error { return []error{ErrDiskFull, e.answer} }
 
+// streamError is ErrNoStream or ErrStreamDeleted in the node's words, which name the stream.
+type streamError struct{ answer *rpc.Error }
+
+// Error returns the node's message.
+func (e *streamError) Error() string { return e.answer.Message }
+
+// Unwrap returns the sentinel error.
+func (e *streamError) Unwrap() error { return e.answer.Code.Cause() }
+
 // reason gives a node's answer as the error that callers know. REQUIRES: the answer is final.
 func reason(e *rpc.Error) error {
 	switch e.Code {
@@ -99,6 +110,10 @@ func reason(e *rpc.Error) error {
 		return &CompactedError{FirstIndex: Index(e.First), FirstPosition: e.Position}
 	case rpc.CodeRevisionCompacted, rpc.CodeFutureRevision:
 		return &RevisionError{Asked: Revision(e.Asked), Bound: Revision(e.Bound), Err: e.Code.Cause()}
+	case rpc.CodeOffsetRemoved:
+		return &OffsetError{Stream: e.Field, Asked: e.Asked, First: e.Bound}
+	case rpc.CodeNoStream, rpc.CodeStreamDeleted:
+		return &streamError{e}
 	case rpc.CodeNotFound:
 		switch e.Field {
 		case rpc.FieldGroup:

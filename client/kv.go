@@ -96,7 +96,7 @@ func (c *Client) Range(ctx context.Context, opts RangeOptions) (RangeResult, err
 
 // Txn executes a transaction atomically. Whether its comparisons held is in the result, not an
 // error. A read-only transaction is a read at txn.Level. It fails with ErrUnsupported if the node
-// is too old for a comparison or an operation, such as Count or Add.
+// is too old for a comparison or an operation, such as Count, Add or Append.
 func (c *Client) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 	if err := txn.Validate(); err != nil {
 		return TxnResult{}, err

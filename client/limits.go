@@ -25,7 +25,7 @@ func checkSize(field string, most, bytes int) error {
 	return &InvalidError{Field: field, Err: ErrTooLarge, Problem: fmt.Sprintf("expected at most %d bytes, found %d", most, bytes)}
 }
 
-// sizeOf is the size of a transaction's keys and values.
+// sizeOf is the size of a transaction's keys, values and messages.
 func sizeOf(t Txn) int {
 	bytes := 0
 	for i := range t.Compares {
@@ -33,7 +33,10 @@ func sizeOf(t Txn) int {
 	}
 	for _, ops := range [2][]Op{t.Success, t.Failure} {
 		for i := range ops {
-			bytes += len(ops[i].Key) + len(ops[i].Value)
+			bytes += len(ops[i].Key) + len(ops[i].Value) + len(ops[i].Stream)
+			for _, h := range ops[i].Headers {
+				bytes += len(h.Name) + len(h.Value)
+			}
 			if ops[i].Txn != nil {
 				bytes += sizeOf(*ops[i].Txn)
 			}

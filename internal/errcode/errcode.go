@@ -35,6 +35,7 @@ var classes = func() []class {
 		{is(raft.ErrConfigurationPending), rpc.CodeConfigurationPending, ""},
 		{as[*node.NotLeaderError], rpc.CodeNotLeader, ""},
 		{as[*node.FailedError], rpc.CodeUnavailable, ""},
+		{as[*model.OffsetError], rpc.CodeOffsetRemoved, ""},
 		{as[*model.CompactedError], rpc.CodeCompacted, ""},
 		{as[*ledger.CompactedError], rpc.CodeCompacted, ""},
 		{as[*ledger.CorruptionError], rpc.CodeCorrupt, ""},
@@ -112,6 +113,9 @@ func Wire(err error) *rpc.Error {
 	}
 	if e, ok := errors.AsType[*model.RevisionError](err); ok {
 		out.Asked, out.Bound = uint64(e.Asked), uint64(e.Bound)
+	}
+	if e, ok := errors.AsType[*model.OffsetError](err); ok {
+		out.Field, out.Asked, out.Bound = e.Stream, e.Asked, e.First
 	}
 	if e, ok := errors.AsType[*model.InvalidError](err); ok {
 		out.Field, out.Problem = e.Field, e.Problem

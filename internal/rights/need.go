@@ -17,10 +17,12 @@ type Need struct {
 	Right access.Right
 	// Lease is a lease that the request uses, or 0. Check ignores it; see Lease.
 	Lease model.LeaseID
-	// Bytes is the size of the key and value of a put.
+	// Bytes is the size of the key and value of a put, or of the stream name and message of an append.
 	Bytes int
 
 	scope scope
+	// stream: from and to are names of streams, which have the rights of the keys of the same name.
+	stream bool
 	// from is the key, or the start of the range [from, to). A nil to means no upper bound.
 	from, to []byte
 }
@@ -43,6 +45,17 @@ func OnRange(right access.Right, from, to []byte) Need {
 		return Need{Right: right}
 	}
 	return Need{Right: right, scope: keyRange, from: from, to: to}
+}
+
+// OnStream is the need of a right on a stream.
+func OnStream(right access.Right, name string) Need {
+	return Need{Right: right, scope: oneKey, stream: true, from: []byte(name)}
+}
+
+// OnStreams is the need of a right on all streams whose names begin with prefix.
+func OnStreams(right access.Right, prefix string) Need {
+	from := []byte(prefix)
+	return Need{Right: right, scope: keyRange, stream: true, from: from, to: model.PrefixEnd(from)}
 }
 
 // ToPut is the need of a put, which attaches the key to a lease unless that is 0.
@@ -92,6 +105,10 @@ var actions = map[access.Right]string{
 func (n *Need) describe(group string) string {
 	text := actions[n.Right]
 	switch {
+	case n.stream && n.scope == oneKey:
+		text += fmt.Sprintf(" the stream %.256q", n.from)
+	case n.stream:
+		text += fmt.Sprintf(" all streams with the prefix %.256q", n.from)
 	case n.scope == oneKey:
 		text += fmt.Sprintf(" %.256q", n.from)
 	case n.scope == keyRange && n.to == nil:

@@ -24,6 +24,8 @@ const (
 	OpDeleteRange
 	OpSwap
 	OpTxn
+	OpReadStream
+	OpListStreams
 	OpGrant
 	OpRenew
 	OpRevoke
@@ -87,6 +89,8 @@ var operations = [Ops]struct {
 	OpDeleteRange:   {rpc.VerbDelete, access.Write, storeWrite},
 	OpSwap:          {rpc.VerbSwap, access.Write, storeWrite},
 	OpTxn:           {rpc.VerbTxn, 0, storeWrite},
+	OpReadStream:    {rpc.VerbReadStream, access.Read, onStore},
+	OpListStreams:   {rpc.VerbStreams, access.Read, onStore},
 	OpGrant:         {rpc.VerbGrant, access.Lease, storeWrite},
 	OpRenew:         {rpc.VerbRenew, access.Lease, storeWrite},
 	OpRevoke:        {rpc.VerbRevoke, access.Lease, storeWrite},

@@ -162,8 +162,8 @@ func (s *Service) OpenWatch(who rpc.Credentials) (release func(), err error) {
 	return s.watches.add(user.Name, uint64(user.Quota.MaxWatches), "watches")
 }
 
-// OpenStream is OpenWatch for a stream or a wait for a lock, which takes memory even if it has no
-// watch. Only users with a quota of watches are limited.
+// OpenStream is OpenWatch for a stream or a wait for a lock or a message, which takes memory even if
+// it has no watch. Only users with a quota of watches are limited.
 func (s *Service) OpenStream(who rpc.Credentials) (release func(), err error) {
 	user := s.userOf(who)
 	if user == nil {
@@ -173,7 +173,7 @@ func (s *Service) OpenStream(who rpc.Credentials) (release func(), err error) {
 	if q := user.Quota; q.MaxWatches > 0 {
 		most = uint64(q.MaxWatches) + uint64(q.MaxLeases) + spareStreams
 	}
-	return s.streams.add(user.Name, most, "streams and waits for locks")
+	return s.streams.add(user.Name, most, "streams and waits for locks or messages")
 }
 
 // userOf returns nil if authentication is not enabled, or if the caller is not a user.

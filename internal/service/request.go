@@ -42,6 +42,8 @@ type Request struct {
 	From, To []byte
 	// Txn is a transaction, or another operation that the port runs as one. It replaces the above.
 	Txn Txn
+	// Stream is the stream to read, or the prefix of those to list.
+	Stream string
 	// Lease is the lease that is attached, revoked or inspected, and Leases are those to renew.
 	Lease  model.LeaseID
 	Leases []model.LeaseID
@@ -62,6 +64,8 @@ type Request struct {
 
 	// Change describes what an audited operation changed. The call sets it.
 	Change string
+	// Waited is set by a call that has waited for messages. Its duration is not a latency.
+	Waited bool
 
 	needs []rights.Need
 	// charged: the quotas have counted the request.
@@ -102,6 +106,10 @@ func (r *Request) Needs() []rights.Need {
 		r.needs = append(r.needs, rights.OnKey(access.Read, r.Key), rights.ToPut(r.Key, r.Value, 0))
 	case op == OpRange, op == OpWatch, op == OpDeleteRange:
 		r.needs = append(r.needs, rights.OnRange(right, r.From, r.To))
+	case op == OpReadStream:
+		r.needs = append(r.needs, rights.OnStream(right, r.Stream))
+	case op == OpListStreams:
+		r.needs = append(r.needs, rights.OnStreams(right, r.Stream))
 	case (op == OpLogGet || op == OpLogFollow) && !r.Log: // The log of a store has all its keys and secrets.
 		r.needs = append(r.needs, rights.Need{Right: access.Admin})
 	default:
@@ -125,6 +133,8 @@ func (t *StoreTxn) AppendNeeds(needs []rights.Need) []rights.Need {
 		if c := &t.Compares[i]; c.Interval {
 			from, to := c.Bounds()
 			needs = append(needs, rights.OnRange(access.Read, from, to))
+		} else if c.Target.OnStreams() {
+			needs = append(needs, rights.OnStream(access.Read, string(c.Key)))
 		} else {
 			needs = append(needs, rights.OnKey(access.Read, c.Key))
 		}
@@ -147,6 +157,15 @@ func (t *StoreTxn) AppendNeeds(needs []rights.Need) []rights.Need {
 				needs = append(needs, rights.OnRange(access.Write, from, to))
 			case model.OpTxn:
 				needs = (*StoreTxn)(op.Txn).AppendNeeds(needs)
+			case model.OpAppend:
+				need := rights.OnStream(access.Write, op.Stream)
+				message := model.Message{Key: op.Key, Headers: op.Headers, Body: op.Value}
+				need.Bytes = len(op.Stream) + message.Size() - model.ItemOverheadBytes
+				needs = append(needs, need)
+			case model.OpSetRetention, model.OpDeleteStream:
+				needs = append(needs, rights.OnStream(access.Write, op.Stream))
+			default: // OpSetDefaultRetention, which affects all users
+				needs = append(needs, rights.Need{Right: access.Admin})
 			}
 		}
 	}

@@ -198,7 +198,7 @@ func (s *Service) record(r *Request, start time.Time, err error) {
 	if r.Port != monitor.Client { // That port counts answers as they leave, including its own refusals.
 		m.Request(r.Port, label, code)
 	}
-	if !r.Op.has(streams) {
+	if !r.Op.has(streams) && !r.Waited {
 		m.Latency(r.Port, label, time.Since(start))
 	}
 	switch {

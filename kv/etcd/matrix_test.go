@@ -137,6 +137,26 @@ func keyRows() []row {
 	}
 }
 
+// streamRows are about the stream a/stream, which must exist.
+func streamRows() []row {
+	const name = "a/stream"
+	return []row{
+		{service.OpTxn, writers, []request{nativeTxn(model.DeleteStream(name)),
+			nativeTxn(model.SetRetention(name, model.Retention{})),
+			native("kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.Do(model.Append(name, nil))})}},
+		{service.OpTxn, []string{"root", "writer"}, []request{ // A message's key grants nothing.
+			nativeTxn(model.AppendMessage("c/stream", model.Message{Key: key}))}},
+		{service.OpTxn, admins, []request{nativeTxn(model.SetDefaultRetention(model.Retention{}))}},
+		{service.OpTxn, readers, []request{
+			native("kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.If(model.NextOffset(name).Equals(0))}),
+			native("kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.If(model.StreamGeneration(name).Equals(0))})}},
+		{service.OpReadStream, readers, []request{native("kv", rpc.VerbReadStream, &rpc.ReadStreamArgs{Stream: name})}},
+		{service.OpListStreams, readers, []request{
+			native("kv", rpc.VerbStreams, &rpc.StreamsArgs{StreamListOptions: model.StreamListOptions{Prefix: "a/"}})}},
+		{service.OpListStreams, []string{"root", "writer"}, []request{native("kv", rpc.VerbStreams, &rpc.StreamsArgs{})}},
+	}
+}
+
 // leaseRows are about a lease of alice's with a key, and a new lease. own is a key that the caller
 // may write, if it may write any.
 func leaseRows(lease, unused uint64, own []byte) []row {
@@ -244,7 +264,7 @@ func requireVerdict(t *testing.T, caller string, row row, r request, err error) 
 func TestTheMatrixHasEveryOperationAndVerb(t *testing.T) {
 	var ops []service.Op
 	var verbs []rpc.Verb
-	for _, row := range slices.Concat(keyRows(), leaseRows(0, 0, nil), otherRows(0)) {
+	for _, row := range slices.Concat(keyRows(), streamRows(), leaseRows(0, 0, nil), otherRows(0)) {
 		ops = append(ops, row.op)
 		for _, r := range row.requests {
 			verbs = append(verbs, r.verb)

@@ -310,6 +310,24 @@ func (c *codec) duration(v *time.Duration) {
 	}
 }
 
+// time is sent in nanoseconds since the Unix epoch, and as nil if it is zero. A time that does not
+// fit becomes the nearest one that does.
+func (c *codec) time(v *time.Time) {
+	switch {
+	case c.out != nil && v.IsZero():
+		c.null()
+	case c.out != nil:
+		nanos := int64(v.Sub(time.Unix(0, 0)))
+		c.int64(&nanos)
+	case c.next():
+		nanos, negative := c.integer()
+		if !negative {
+			nanos = min(nanos, math.MaxInt64)
+		}
+		*v = time.Unix(0, int64(nanos))
+	}
+}
+
 // maxGrowth is how many times as much memory as bytes the elements of a list may take: all of their
 // fields travel, a text that is empty, of 16 bytes in memory, as one. Elements that are left out
 // would take hundreds.

@@ -24,13 +24,20 @@ func types() []Message {
 		&LogFollowArgs{}, &LogPart{}, &TransferArgs{}, &member{}, &MembersArgs{}, &MembersResult{}, &MemberChange{}, &ChangeArgs{}, &FormatArgs{}, &FormatResult{}, &NodeStatus{}, &groupStatus{}, &HashArgs{}, &HashResult{},
 		&GrantArgs{}, &LeaseID{}, &RenewArgs{}, &RenewResult{}, &RevokeArgs{}, &LeasesArgs{}, &LeasesResult{}, &Lease{}, &LeaseKey{}, &sessionWrite{},
 		&WatchArgs{}, &WatchPart{}, &Event{}, &AppendBatchArgs{}, &EntryBody{}, &AppendBatchResult{}, &EntryPlace{},
-		&AccessArgs{}, &AccessResult{}, &AccessRecord{}, &QuotaUse{}, &ChangeAccessArgs{}, &ChangeAccessResult{}}
+		&AccessArgs{}, &AccessResult{}, &AccessRecord{}, &QuotaUse{}, &ChangeAccessArgs{}, &ChangeAccessResult{},
+		&ReadStreamArgs{}, &StreamPage{}, &StreamsArgs{}, &StreamList{}, &header{}}
 }
 
 // fill fills a value with what comes to mind, so many pointers deep.
 func fill(v reflect.Value, random *rand.Rand, deep int) {
 	switch v.Kind() {
 	case reflect.Struct:
+		if at, ok := v.Addr().Interface().(*time.Time); ok {
+			if random.IntN(4) > 0 {
+				*at = time.Unix(0, int64(random.Uint64()))
+			}
+			return
+		}
 		for i := range v.NumField() {
 			fill(v.Field(i), random, deep)
 		}
@@ -69,8 +76,17 @@ func possible(v reflect.Value) {
 	if found := v.FieldByName("Found"); found.IsValid() {
 		found.SetBool(true)
 	}
-	if v.FieldByName("Txn").IsValid() && v.FieldByName("Lease").IsValid() {
-		v.FieldByName("Kind").SetUint(uint64(model.OpRange))
+	if v.CanConvert(reflect.TypeFor[op]()) {
+		if o := v.Addr().Convert(reflect.TypeFor[*op]()).Interface().(*op); o.Kind%2 == 0 {
+			o.Kind, o.Stream, o.Headers, o.Retention = model.OpRange, "", nil, model.Retention{}
+		} else {
+			o.Kind, o.Range = model.OpAppend, model.RangeOptions{}
+		}
+	}
+	if page, ok := v.Addr().Interface().(*StreamPage); ok {
+		for i := range page.Messages {
+			page.Messages[i].Stream = page.Info.Name
+		}
 	}
 	if r := v.FieldByName("Reservation"); r.IsValid() { // It travels only in TxnArgs.
 		r.SetZero()
@@ -113,7 +129,8 @@ func byReflection(t *testing.T, m Message) []byte {
 // asDeclared says whether a message has all fields of its struct, and no more.
 func asDeclared(m Message) bool {
 	switch m.(type) {
-	case *GetArgs, *GetResult, *DeleteArgs, *RangeArgs, *RangeResult, *rangeOptions, *compare, *op, *txn, *TxnArgs, *opResult, *TxnResult, *SwapResult:
+	case *GetArgs, *GetResult, *DeleteArgs, *RangeArgs, *RangeResult, *rangeOptions, *compare, *op, *txn, *TxnArgs, *opResult, *TxnResult, *SwapResult,
+		*ReadStreamArgs, *StreamPage, *StreamsArgs, *StreamList:
 		return false
 	}
 	return true

@@ -68,6 +68,13 @@ const (
 	CodeAccessChanged Code = 24
 	// CodeBadCounter: an add found a value that is not an integer, or its sum overflows.
 	CodeBadCounter Code = 25
+	// CodeOffsetRemoved: retention has removed the offset asked for (Error.Asked) from a stream
+	// (Error.Field), which now begins at Error.Bound.
+	CodeOffsetRemoved Code = 26
+	// CodeNoStream: the store has no stream of that name.
+	CodeNoStream Code = 27
+	// CodeStreamDeleted: the generation of the stream that was asked for has been deleted.
+	CodeStreamDeleted Code = 28
 )
 
 // The Field of an Error that tells apart the causes of CodeNotFound and CodeBadRequest.
@@ -126,6 +133,9 @@ var codes = [...]struct {
 	CodeQuota:                {"over quota", model.ErrQuota, grpcResourceExhausted, etcdNoSpace},
 	CodeAccessChanged:        {"access changed", model.ErrAccessChanged, grpcInvalidArgument, ""},
 	CodeBadCounter:           {"bad counter", model.ErrBadCounter, grpcFailedPrecondition, ""},
+	CodeOffsetRemoved:        {"offset removed", nil, grpcOutOfRange, ""},
+	CodeNoStream:             {"no stream", model.ErrNoStream, grpcNotFound, ""},
+	CodeStreamDeleted:        {"stream deleted", model.ErrStreamDeleted, grpcNotFound, ""},
 }
 
 const (

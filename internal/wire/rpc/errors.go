@@ -18,7 +18,7 @@ type Error struct {
 	// First and Position: CodeCompacted.
 	First    uint64
 	Position uint64
-	// Asked and Bound: CodeRevisionCompacted, CodeFutureRevision.
+	// Asked and Bound: CodeRevisionCompacted, CodeFutureRevision, CodeOffsetRemoved.
 	Asked uint64
 	Bound uint64
 	// Field and Problem: CodeBadRequest, CodeTooLarge, CodeNotFound, CodeDuplicateWrite,

@@ -144,6 +144,9 @@ func (o *op) fields(c *codec) {
 	c.messageIf(o.Kind == model.OpDeleteRange || o.Kind == model.OpRange, (*rangeOptions)(&o.Range))
 	optionalAs(c, &o.Txn, txnMessage)
 	c.int64(&o.Delta)
+	if o.Kind.OnStreams() {
+		c.message((*streamOp)(o))
+	}
 }
 
 func (t *txn) fields(c *codec) {
@@ -176,6 +179,7 @@ func (o *opResult) fields(c *codec) {
 	optionalAs(c, &o.Range, rangeResultMessage)
 	optionalAs(c, &o.Txn, txnResultMessage)
 	c.int64(&o.Sum)
+	number(c, &o.Offset)
 }
 
 func (t *TxnResult) fields(c *codec) {

@@ -41,11 +41,15 @@ const (
 	VerbCheckChange Verb = 25
 	// VerbTrim: TrimArgs → Empty.
 	VerbTrim Verb = 26
+	// VerbReadStream: ReadStreamArgs → StreamPage.
+	VerbReadStream Verb = 27
+	// VerbStreams: StreamsArgs → StreamList.
+	VerbStreams Verb = 28
 )
 
 var verbNames = [...]string{"", "put", "get", "delete", "range", "txn", "compact", "swap", "append", "log get", "log follow", "status",
 	"transfer", "members", "hash", "change members", "raise format", "watch", "grant", "renew", "revoke", "leases", "append batch", "access", "change access",
-	"check members", "trim"}
+	"check members", "trim", "read stream", "streams"}
 
 // Verbs is one more than the highest verb, Codes one more than the highest code: the sizes of
 // tables by verb and by code.

@@ -1,0 +1,112 @@
+package rpc
+
+import (
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// MaxStreamWait is the longest that a node lets one VerbReadStream wait. A client that wants to wait
+// longer asks again, so that its rights and the node's health are checked again.
+const MaxStreamWait = 2 * time.Second
+
+// ReadStreamArgs reads a page of a store's stream. AnyReplica is as in GetArgs.
+type ReadStreamArgs struct {
+	Stream string
+	model.StreamReadOptions
+	AnyReplica bool
+}
+
+// StreamsArgs lists a store's streams. AnyReplica is as in GetArgs.
+type StreamsArgs struct {
+	model.StreamListOptions
+	AnyReplica bool
+}
+
+// The types of package kv/model for streams, as messages.
+type (
+	// StreamPage answers ReadStreamArgs. The name of the stream is sent once, in Info.
+	StreamPage model.StreamPage
+	// StreamList answers StreamsArgs.
+	StreamList model.StreamList
+
+	streamInfo    model.StreamInfo
+	streamMessage model.Message
+	header        model.Header
+	// streamOp is the part of an operation that only those on streams have. As an array of its own it
+	// puts the headers at a depth where shape.count counts them for the memory budget.
+	streamOp model.Op
+)
+
+func (a *ReadStreamArgs) fields(c *codec) {
+	c.string(&a.Stream)
+	number(c, &a.Offset)
+	c.bool(&a.SkipRemoved)
+	c.time(&a.Time)
+	number(c, &a.Generation)
+	c.int(&a.Limit)
+	c.int(&a.MaxBytes)
+	c.duration(&a.Wait)
+	readLevel(c, &a.Level)
+	c.bool(&a.AnyReplica)
+}
+
+func (p *StreamPage) fields(c *codec) {
+	listAs(c, &p.Messages, func(m *model.Message) Message { return (*streamMessage)(m) })
+	number(c, &p.Next)
+	c.message((*streamInfo)(&p.Info))
+	number(c, &p.Applied)
+	for i := 0; c.out == nil && i < len(p.Messages); i++ {
+		p.Messages[i].Stream = p.Info.Name
+	}
+}
+
+func (m *streamMessage) fields(c *codec) {
+	number(c, &m.Offset)
+	number(c, &m.Revision)
+	c.time(&m.Time)
+	c.bytes(&m.Key)
+	listAs(c, &m.Headers, headerMessage)
+	c.bytes(&m.Body)
+}
+
+func (h *header) fields(c *codec) {
+	c.string(&h.Name)
+	c.string(&h.Value)
+}
+
+func (a *StreamsArgs) fields(c *codec) {
+	c.string(&a.Prefix)
+	c.string(&a.After)
+	c.int(&a.Limit)
+	readLevel(c, &a.Level)
+	c.bool(&a.AnyReplica)
+}
+
+func (l *StreamList) fields(c *codec) {
+	listAs(c, &l.Streams, func(i *model.StreamInfo) Message { return (*streamInfo)(i) })
+	c.bool(&l.More)
+}
+
+func (i *streamInfo) fields(c *codec) {
+	c.string(&i.Name)
+	number(c, &i.Generation)
+	number(c, &i.First)
+	number(c, &i.Next)
+	number(c, &i.Bytes)
+	retention(c, &i.Retention)
+}
+
+func (o *streamOp) fields(c *codec) {
+	c.string(&o.Stream)
+	listAs(c, &o.Headers, headerMessage)
+	retention(c, &o.Retention)
+}
+
+// retention sends KeepFor in nanoseconds: rounded to 0, it would mean no limit.
+func retention(c *codec, r *model.Retention) {
+	c.int64((*int64)(&r.KeepFor))
+	number(c, &r.KeepBytes)
+}
+
+func headerMessage(h *model.Header) Message { return (*header)(h) }
