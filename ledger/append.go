@@ -178,6 +178,16 @@ func (l *Ledger) Room(largest uint32) uint64 {
 	return room(tip, o.limit, largest, l.segmentSize)
 }
 
+// ReservedRoom is Room for data entries that lead to a trim. They may also use half of the space
+// that a full ledger reserves for entries without data. Only the owner may call it.
+func (l *Ledger) ReservedRoom(largest uint32) uint64 {
+	if free := l.Room(largest); l.owner.limit == 0 {
+		return free
+	}
+	l.owner.limit += spareBytes / 2
+	return room(l.Tip(), l.owner.limit, largest, l.segmentSize)
+}
+
 func room(tip Tip, limit uint64, largest uint32, segmentSize uint64) uint64 {
 	end := uint64(tip.End)
 	if limit < end+spareBytes {

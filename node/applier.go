@@ -189,6 +189,7 @@ func (s *applyState) applyBatch(limit raft.Index) (raft.Index, error) {
 	if err := s.machine.Apply(s.entries, statemachine.Index(end.ID.Index), s.results); err != nil {
 		return 0, fmt.Errorf("node: applying entries %d to %d: %w", s.records[0].ID.Index, end.ID.Index, err)
 	}
+	s.progress.noteFloor(s.machine, end.ID.Index)
 	s.progress.applied.raise(uint64(end.ID.Index))
 	s.progress.appliedEnd.raise(uint64(end.Position) + uint64(len(end.Raw)))
 	s.completeBatch(end.ID.Index)

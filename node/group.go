@@ -64,7 +64,7 @@ func (g *Group) usable() error {
 // wraps ErrStateLost. Check it before you read Machine directly. It does not block.
 func (g *Group) Serving() error {
 	if l := g.r.snapshots.lostState.Load(); l != nil {
-		return fmt.Errorf("%w: %w", ErrStateLost, l.cause)
+		return l.err
 	}
 	return nil
 }
@@ -274,9 +274,12 @@ type Status struct {
 	DiskFull bool
 	// Format is the active entry format as of the last committed entry.
 	Format uint32
-	// StateLost, if not nil, is why the state machine has no state until a snapshot arrives; see
-	// ErrStateLost.
+	// StateLost, if not nil, is why the state machine has no state until a snapshot, or the log that
+	// it retains, has arrived; see ErrStateLost.
 	StateLost error
+	// RetainedFrom is the result of Group.RetainedFrom. FetchingTo, if not 0, is the entry up to which
+	// the replica has to fetch the retained log before it serves; Last shows its progress.
+	RetainedFrom, FetchingTo Index
 	// Damaged is the number of damaged locations that the scrubber and other reads have found in
 	// the replica's files. Damage in a shared file counts for every replica that uses it.
 	Damaged int
@@ -302,6 +305,10 @@ func (g *Group) Status(ctx context.Context) (Status, error) {
 	s.Commit, s.Applied, s.Synced = g.Committed(), g.Applied(), Index(r.progress.synced.Load())
 	s.DiskFull, s.Damaged = r.space.full.Load() || r.noSpace() || r.ledger.Shortage() != nil, r.damagedPlaces()
 	s.StateLost, s.Format = g.Serving(), g.Format()
+	s.RetainedFrom = g.RetainedFrom()
+	if l := r.snapshots.lostState.Load(); l != nil && l.fetching {
+		s.FetchingTo = l.minIndex
+	}
 	tip := r.ledger.Tip()
 	s.First, s.Last, s.Position, s.Checksum = g.First(), tip.ID.Index, tip.End, tip.Checksum
 	if f := r.failure.Load(); f != nil {

@@ -188,6 +188,9 @@ func (mc *memberChanges) begin(request *changeRequest) error {
 	case err != nil:
 		return err
 	case checking:
+		if mc.r.mayRetain() {
+			mc.core.RequireWholeLog()
+		}
 		mc.pending = append(mc.pending, changeWait{changeRequest: request})
 		mc.dialNewVoters(named)
 	default:

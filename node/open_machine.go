@@ -17,7 +17,9 @@ import (
 // snapshot.
 func (ms *machineSet) load(dir string) error {
 	base := ms.ledger.Base()
+	ms.r.progress.removed.raise(uint64(base.ID.Index))
 	if ms.factory == nil {
+		ms.r.progress.noteFloor(nil, base.ID.Index)
 		ms.r.progress.applied.raise(uint64(base.ID.Index))
 		ms.r.progress.appliedEnd.raise(uint64(base.Position))
 		return nil
@@ -46,8 +48,12 @@ func (ms *machineSet) load(dir string) error {
 		}
 	}
 	if applied == 0 && base.ID.Index > 0 {
-		ms.snapshots.current.Store(&currentMachine{machine})
+		ms.snapshots.current.Store(&currentMachine{machine, place})
 		ms.add(machine)
+		if upTo := ms.snapshots.snapshotAfter(last); upTo != 0 {
+			ms.markFetching(upTo, stored)
+			return nil
+		}
 		ms.markStateLost(fmt.Errorf("no snapshot at or above %s, where the log begins, can be read, "+
 			"and the machine has applied nothing", base.ID), stored)
 		return nil
@@ -61,9 +67,10 @@ func (ms *machineSet) load(dir string) error {
 	if err = errors.Join(err, unreadErr); err != nil {
 		return errors.Join(err, machine.Close())
 	}
+	ms.r.progress.noteFloor(machine, applied)
 	ms.r.progress.applied.raise(uint64(applied))
 	ms.r.progress.appliedEnd.raise(uint64(at.Position))
-	ms.snapshots.current.Store(&currentMachine{machine})
+	ms.snapshots.current.Store(&currentMachine{machine, place})
 	ms.r.apply.machine, ms.r.apply.reader = machine, ms.ledger.Reader(applied+1)
 	ms.add(machine)
 	for _, meta := range fitting {

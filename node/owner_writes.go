@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -99,13 +100,17 @@ func (w *logWriter) behind() bool {
 
 // hasSpaceFor reports whether records fit on the device. On a full device only prepared space is
 // left. Some of it is reserved for entries without data: a leader can't begin its term without one,
-// and a trim frees space.
+// and a trim frees space. Data that releases retained entries may use a part of that reserve.
 func (w *logWriter) hasSpaceFor(records []ledger.Record, bytes int) bool {
 	largest, data := 0, false
 	for i := range records {
 		largest, data = max(largest, len(records[i].Raw)), data || records[i].Kind == raft.KindData
 	}
-	return !data || w.ledger.Room(uint32(largest)) >= uint64(bytes)
+	if !data || w.ledger.Room(uint32(largest)) >= uint64(bytes) {
+		return true
+	}
+	ordinary := func(r ledger.Record) bool { return r.Kind == raft.KindData && !w.r.releases(r.Body) }
+	return !slices.ContainsFunc(records, ordinary) && w.ledger.ReservedRoom(uint32(largest)) >= uint64(bytes)
 }
 
 // submit gives the syncer one batch with everything that this turn has appended, and the

@@ -260,8 +260,10 @@ func (l *link) reportUnreadable(r *replica, damage *ledger.CorruptionError, last
 			d.unreadable = last
 			d.r.log.Error("the disk has lost an entry that a peer needs; another node is asked to lead, or the peer gets a snapshot", "peer", l.peer, "err", damage)
 		}
-		hasSnapshot := d.r.opts.Factory != nil && d.r.snapshots.newest().index >= last
-		if d.r.opts.Factory != nil && !hasSnapshot {
+		// No snapshot can replace an entry that the machine retains, or one after it.
+		replaceable := d.r.opts.Factory != nil && d.r.logStart(last) == last
+		hasSnapshot := replaceable && d.r.snapshots.newest().index >= last
+		if replaceable && !hasSnapshot {
 			d.r.snapshots.wanted.Store(true)
 			d.r.node.applier.work.add(d.r)
 		}

@@ -69,7 +69,7 @@ func (pr *proposer) take() (more bool) {
 		return !pr.queue.empty()
 	}
 	pr.r.space.full.Store(true) // the ticker has the provisioner try again
-	failAll(pr.queue.take(math.MaxUint64, math.MaxUint32), pr.r.noSpaceError())
+	pr.refuse(pr.queue.take(math.MaxUint64, math.MaxUint32), pr.r.noSpaceError())
 	return false
 }
 
@@ -97,7 +97,8 @@ func (pr *proposer) propose(batch []*Pending) {
 	}
 	if err := propose(pr.entries); err != nil {
 		if errors.Is(err, raft.ErrNoSpace) {
-			err = errOthersFull
+			pr.refuse(batch, errOthersFull)
+			return
 		}
 		failAll(batch, err)
 		return

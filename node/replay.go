@@ -60,6 +60,8 @@ func (p *replay) limit(index raft.Index) {
 // WaitReplayed returns nil once this replica's machine is at least as new as it was before the node
 // was last stopped. Call it, and Serving, before reading Machine without a preceding Read. It
 // returns at once in a new group, in a group without a machine, and after it has succeeded once.
+// The exception is a statemachine.Retainer that is so far behind that entries which it retains have
+// been removed: WaitReplayed also waits until it has released them.
 //
 // It blocks while the log is being replayed. After a crash the replay needs a leader. If there is
 // none, or the replay stalls for two election timeouts, it returns ErrNotReady.
@@ -76,8 +78,12 @@ func (g *Group) WaitReplayed(ctx context.Context) error {
 	return nil
 }
 
-// done reports whether the machine has reached the target. Any goroutine.
-func (p *replay) done() bool { return p.progress.applied.load() >= p.target.Load() }
+// done reports whether the machine has reached the target, and refers to no entry that has been
+// removed. Any goroutine.
+func (p *replay) done() bool {
+	removed := p.progress.removed.load() // first: the floor is raised before it
+	return p.progress.applied.load() >= p.target.Load() && p.progress.floor.load() > removed
+}
 
 // mayReplay reports whether the replay can finish without waiting for other nodes to return.
 func (g *Group) mayReplay() bool {

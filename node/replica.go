@@ -67,6 +67,12 @@ type progress struct {
 	commit, applyLimit watermark
 	// applied is the last applied entry, and appliedEnd where it ends in the log. Applier to anyone.
 	applied, appliedEnd watermark
+	// floor is the lowest entry that the machine may refer to (retention_floor.go). It is raised
+	// before applied. Applier to anyone.
+	floor watermark
+	// removed is the log's base, for readers that must not take the ledger's lock. It may lag. Owner
+	// and applier to anyone.
+	removed watermark
 	// trimmedTo is the highest first index of a committed Group.Trim in the log. Owner to anyone.
 	trimmedTo watermark
 	// throttled: the owner waits for the applier or the syncer, and wants to be woken by their progress.

@@ -51,6 +51,10 @@ type retention struct {
 	proposed raft.Index
 	// forced is the highest keepFrom that a nearly full disk has called for; see keepForPeers.
 	forced raft.Index
+	// released is the highest keepFrom that a leader's base allows, whatever the floor is here.
+	released raft.Index
+	// delayed: a committed trim waits for the floor to rise.
+	delayed bool
 	// running: the syncer has a trim to do, and has not answered yet.
 	running bool
 	// retry: the last attempt found no space for the new base.
@@ -62,7 +66,7 @@ type retention struct {
 // that found no space tries again. With a state machine little changes between two snapshots, but
 // what the leader could not propose when the last one was made must not wait for the next.
 func (rt *retention) due() raft.Monotonic {
-	if rt.driver.leads() && !rt.r.status.quiet.Load() || rt.retry || rt.mayTrimToLeaderBase() {
+	if rt.driver.leads() && !rt.r.status.quiet.Load() || rt.retry || rt.delayed || rt.mayTrimToLeaderBase() {
 		return rt.r.node.ticksAfter(rt.checkedAt, retentionTicks)
 	}
 	return raft.Forever
@@ -114,6 +118,7 @@ func (rt *retention) trimToLeaderBase() {
 	// A trim keeps the last segment that begins below its limit, here the one behind the base.
 	keep := min(rt.core.LeaderBase()+2, raft.Index(rt.progress.commit.load())+1)
 	rt.target = max(rt.target, keep)
+	rt.released = max(rt.released, keep)
 	rt.trimHead()
 }
 
@@ -135,13 +140,16 @@ func (rt *retention) freeLog() {
 }
 
 // trimHead has the syncer remove what committed trims allow. A state machine's replica keeps what
-// follows its newest snapshot. A leader also keeps what follows the snapshots that it sends: an
-// earlier leader's trim doesn't know of them.
+// follows its newest snapshot, and what the machine retains. A leader also keeps what follows the
+// snapshots that it sends: an earlier leader's trim doesn't know of them.
 func (rt *retention) trimHead() {
 	keep := rt.target
-	if rt.opts.Factory != nil {
+	if l := rt.snapshots.lostState.Load(); l != nil {
+		keep = min(keep, l.minIndex+1)
+	} else if rt.opts.Factory != nil {
 		keep = min(keep, rt.snapshots.newest().index+1)
 	}
+	keep, rt.delayed = rt.keepRetained(keep)
 	keep = rt.keepForPeers(keep)
 	if rt.running || rt.r.failed() || keep <= rt.ledger.Base().ID.Index+1 {
 		return
@@ -156,6 +164,7 @@ func (rt *retention) trimHead() {
 			rt.running, rt.retry = false, err != nil
 			if moved && !rt.r.failed() {
 				rt.core.Compacted(base)
+				rt.progress.removed.raise(uint64(base.ID.Index))
 				rt.trimHead() // more may have been committed meanwhile
 			}
 		})
@@ -187,6 +196,7 @@ func (rt *retention) proposeTrim(disk diskUse) {
 	keep := rt.limit(disk)
 	keep = rt.keepForPeers(keep)
 	keep = min(keep, raft.Index(rt.progress.commit.load()))
+	keep = min(keep, raft.Index(rt.progress.floor.load()))
 	if keep <= rt.proposed || keep <= rt.ledger.Base().ID.Index+1 {
 		return
 	}
@@ -240,7 +250,7 @@ func (rt *retention) apply() {
 	rt.requestDiskUse()
 	if rt.mayTrimToLeaderBase() {
 		rt.trimToLeaderBase()
-	} else if rt.retry {
+	} else if rt.retry || rt.delayed {
 		rt.trimHead()
 	}
 }

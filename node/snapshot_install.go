@@ -26,10 +26,13 @@ import (
 // already, and the applier has to switch to it.
 type installedMachine struct {
 	base    raft.Base
-	machine statemachine.Machine // nil in a log-only group
-	old     statemachine.Place
-	// sameLog: only a lost state was restored; the log and the machine's place are unchanged.
+	machine statemachine.Machine // nil in a log-only group, and with fetchTo
+	// place is the one that the group file names from now on.
+	place statemachine.Place
+	// sameLog: only a lost state was restored; the log and the group file are unchanged.
 	sameLog bool
+	// fetchTo, if not 0, is the end of a stored snapshot that the new log has to reach first.
+	fetchTo raft.Index
 }
 
 // machineSet opens, fills and closes a replica's state machines: the one in force and, during an
@@ -86,8 +89,8 @@ type installation struct {
 	// step continues, and reports whether there is more to do. stop cancels.
 	step func() (struct{}, bool)
 	stop func()
-	// refill: the state machine in force is being filled, as it has lost its state.
-	refill bool
+	// refill is set if only a lost state is being restored.
+	refill *lostMachine
 	// The outcome.
 	reset *ledger.Reset
 	next  *installedMachine
@@ -99,6 +102,11 @@ const fillBytes = 1 << 20
 
 // errClosing: the node is being closed.
 var errClosing = errors.New("node: the snapshot is given up, as the node closes")
+
+var (
+	errNoSnapshotAt = fmt.Errorf("%w: none ends at entry", snapshot.ErrNotFound)
+	errRestoring    = errors.New("the machine is being restored from another snapshot; the leader will offer this one again")
+)
 
 // pacedReader gives a snapshot's chunks, and lets the loop go on with something else after each
 // fillBytes.
@@ -146,7 +154,7 @@ func (m *snapshots) continueInstallations() {
 // installationPrepared hands a prepared installation to the syncer, or reports its failure later.
 func (m *snapshots) installationPrepared(f *installation) {
 	r := f.replica
-	if f.refill {
+	if f.refill != nil {
 		m.lostStateRestored(f)
 		return
 	}
@@ -163,14 +171,20 @@ func (m *snapshots) installationPrepared(f *installation) {
 // prepare makes the new state machine and the new ledger, both durable, beside those in force. It
 // pauses so that others can go on. Snapshots loop.
 func (m *snapshots) prepare(r *replica, base raft.Base, pause func(struct{}) bool) (*ledger.Reset, *installedMachine, error) {
-	next := &installedMachine{base: base, old: r.machines.place(r.ledger.EngineEpoch())}
+	if n := m.lostMachineOf(r); n != nil && n.filling && base.Format >= retainFormat {
+		return nil, nil, errRestoring
+	}
+	next := &installedMachine{base: base, place: r.machines.place(r.ledger.EngineEpoch())}
 	if r.opts.Factory != nil {
-		machine, err := r.machines.openFrom(base, r.machines.place(next.old.Epoch+1), pause)
-		if err != nil {
+		next.place = r.machines.place(next.place.Epoch + 1)
+		machine, err := r.machines.openFrom(base, next.place, pause)
+		if errors.Is(err, errNoSnapshotAt) { // the place is empty now
+			next.fetchTo = r.snapshots.snapshotAfter(base.ID.Index)
+		}
+		if err != nil && next.fetchTo == 0 {
 			return nil, nil, err
 		}
 		next.machine = machine
-		r.machines.add(machine)
 	}
 	reset, err := r.ledger.PrepareReset(base)
 	if err != nil && next.machine != nil {
@@ -197,18 +211,15 @@ func (ms *machineSet) openFrom(
 		if err := ms.restore(machine, meta, pause); err != nil {
 			return nil, errors.Join(err, machine.Close(), ms.factory.Drop(place))
 		}
+		ms.add(machine)
 		return machine, nil
 	}
-	return nil, fmt.Errorf("%w: snapshot %s", snapshot.ErrNotFound, base.ID)
+	return nil, fmt.Errorf("%w %s", errNoSnapshotAt, base.ID)
 }
 
 // commitInstallation puts the new log and state in force. Syncer.
 func (r *replica) commitInstallation(reset *ledger.Reset, next *installedMachine) error {
-	epoch := next.old.Epoch
-	if next.machine != nil {
-		epoch++
-	}
-	if err := r.ledger.CommitReset(reset, epoch); err != nil {
+	if err := r.ledger.CommitReset(reset, next.place.Epoch); err != nil {
 		return err
 	}
 	r.snapshots.installed.Store(next)
@@ -227,24 +238,42 @@ func (s *applyState) switchMachine() {
 		return
 	}
 	if next.machine != nil {
-		old := s.snapshots.current.Load().machine
-		if s.reader != nil {
-			_ = s.reader.Close() // gives files back that are no longer part of the log
-		}
-		s.machine, s.reader = next.machine, s.ledger.Reader(next.base.ID.Index+1)
-		s.snapshots.current.Store(&currentMachine{next.machine})
-		s.snapshots.note(next.base)
-		s.r.node.snapshots.runOnLoop(func() { s.r.node.snapshots.closeReplaced(s.r, old, next.old) })
+		s.useMachine(next)
 	}
-	s.stateRecovered(next.base)
+	if next.fetchTo != 0 {
+		s.startFetching(next)
+	} else {
+		s.stateRecovered(next.base)
+	}
+	s.progress.removed.raise(uint64(next.base.ID.Index))
 	s.r.replay.limit(next.base.ID.Index) // the old log lacked this entry, so nothing after it was applied
 	s.snapshots.installing.Store(false)  // after lostState was cleared: see restoreLostState
 	for _, w := range s.waiting.takeUpTo(next.base.ID.Index, nil) {
 		w.pending.complete(Proposed{}, uncertain(errReplaced))
 	}
 	s.completeReplaced(next.base.ID.Term)
-	s.r.readWaiting.completeUpTo(next.base.ID.Index)
+	s.r.readWaiting.completeUpTo(raft.Index(s.progress.applied.load()))
 	s.r.runOnOwner(func(d *driver) { d.installed(next.base) })
+}
+
+// useMachine makes a machine that was filled from a snapshot the current one.
+func (s *applyState) useMachine(next *installedMachine) {
+	s.closeReader()
+	s.machine, s.reader = next.machine, s.ledger.Reader(next.base.ID.Index+1)
+	s.progress.noteFloor(next.machine, next.base.ID.Index)
+	old := s.snapshots.current.Swap(&currentMachine{next.machine, next.place})
+	s.snapshots.note(next.base)
+	if m := s.r.node.snapshots; old.place != next.place {
+		m.runOnLoop(func() { m.closeReplaced(s.r, old.machine, old.place) })
+	}
+}
+
+// closeReader releases the files of a log that has been replaced.
+func (s *applyState) closeReader() {
+	if s.reader != nil {
+		_ = s.reader.Close()
+		s.reader = nil
+	}
 }
 
 // closeReplaced closes a state machine that is no longer in force, and aborts the snapshot that is
@@ -268,6 +297,10 @@ func (d *driver) installed(base raft.Base) {
 	// The old log may have been longer, with uncommitted entries.
 	d.retention.ages.truncate(d.ledger.Tip())
 	d.core.Installed(base, true)
+	if d.r.snapshots.lostState.Load() != nil { // the snapshot is restored once the log has reached it
+		d.reportDisk()
+		return
+	}
 	d.r.node.reportSnapshot(d.r.opts.ID, SnapshotInstalled, base.ID.Index)
 	d.r.log.Info("installed a snapshot", "at", base.ID)
 }

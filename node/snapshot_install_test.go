@@ -124,7 +124,7 @@ func TestTheLogIsReplacedWhileTheApplierIsBehind(t *testing.T) {
 	h.snapshots.loop.Turn()
 	reset, next, err := h.snapshots.prepare(h.r, base, func(struct{}) bool { return true })
 	require.NoError(t, err)
-	require.NoError(t, h.r.ledger.CommitReset(reset, next.old.Epoch+1))
+	require.NoError(t, h.r.ledger.CommitReset(reset, next.place.Epoch))
 	h.applier.loop.Turn()
 	require.NoError(t, h.r.roles.load().Err)
 	_, known, _ := p.Poll()

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"log/slog"
@@ -33,8 +34,8 @@ type snapshotState struct {
 	// store holds this replica's snapshots; nil in a log-only group.
 	store *snapshot.Store
 	// current is the state machine in force, nil in a log-only group. While lostState is set it is an
-	// empty one that serves nobody. The applier replaces it, and the snapshots loop one whose state is
-	// lost; any goroutine reads it.
+	// empty or outdated one that serves nobody. The applier replaces it, and the snapshots loop one
+	// whose state is lost; any goroutine reads it.
 	current atomic.Pointer[currentMachine]
 	// inProgress: a snapshot is being written. wanted: one is needed though none is due.
 	inProgress, wanted atomic.Bool
@@ -50,14 +51,18 @@ type snapshotState struct {
 	// to it.
 	installed atomic.Pointer[installedMachine]
 	// lostState is set while the state machine's state is lost, and nil otherwise. It is set when the
-	// replica is opened; the applier clears it.
+	// replica is opened or begins to fetch the retained log; the applier clears it.
 	lostState atomic.Pointer[lostState]
 	// last is where the newest snapshot ends, for triggers and retention; nil when there is none. Any
 	// goroutine.
 	last atomic.Pointer[snapshotEnd]
 }
 
-type currentMachine struct{ machine statemachine.Machine }
+// currentMachine is a state machine and the place in which it stores its state.
+type currentMachine struct {
+	machine statemachine.Machine
+	place   statemachine.Place
+}
 
 // snapshots is the loop that makes, sends, fetches and installs snapshots, a step at a time.
 type snapshots struct {
@@ -289,7 +294,8 @@ func (m *snapshots) arrived(a snapshot.Arrival) {
 	if r.snapshots.store != nil && m.restoreLostState(r, a.Meta) {
 		return
 	}
-	in := inbound{message: raft.Message{Type: raft.MsgSnapshot, From: a.From, To: m.node.opts.ID, Term: a.Term, Image: &raft.SnapshotMeta{Base: a.Meta.Base}}}
+	image := &raft.SnapshotMeta{Base: *cmp.Or(a.LogBase, &a.Meta.Base)}
+	in := inbound{message: raft.Message{Type: raft.MsgSnapshot, From: a.From, To: m.node.opts.ID, Term: a.Term, Image: image}}
 	if r.inbox.push(in) {
 		r.owner.work.add(r)
 	}

@@ -23,16 +23,19 @@ import (
 type lostState struct {
 	// minIndex is where the needed snapshot has to end, at least.
 	minIndex raft.Index
-	// cause is what was found.
-	cause error
+	// fetching: that snapshot is stored, and the log has yet to reach it (snapshot_fetch.go).
+	fetching bool
+	// err is what callers get. It wraps ErrStateLost.
+	err error
 }
 
 // lostMachine is a replica whose state machine has to be filled again. Snapshots loop.
 type lostMachine struct {
 	replica *replica
-	// filling: a snapshot is being read into the machine. partlyFilled: the machine may hold some
-	// state, so it has to be emptied first.
-	filling, partlyFilled bool
+	state   *lostState
+	// filling: a snapshot is being read into the machine, or it waits for the applier. partlyFilled:
+	// the machine may hold some state, so it has to be emptied first. failed: an attempt has failed.
+	filling, partlyFilled, failed bool
 	// askAgainAt is when the leader is asked again.
 	askAgainAt raft.Monotonic
 }
@@ -41,23 +44,44 @@ type lostMachine struct {
 // not empty. REQUIRES: the replica is being opened.
 func (ms *machineSet) markStateLost(why error, stored bool) {
 	ms.log.Error("the state of the machine is lost, the log is not; the replica serves nothing until the leader has sent a snapshot", "err", why)
-	ms.snapshots.lostState.Store(&lostState{minIndex: ms.ledger.Base().ID.Index, cause: why})
+	ms.awaitState(&lostState{minIndex: ms.ledger.Base().ID.Index, err: fmt.Errorf("%w: %w", ErrStateLost, why)}, stored)
+}
+
+// awaitState stops the replica from serving, and has the snapshots loop restore its machine.
+func (ms *machineSet) awaitState(l *lostState, stored bool) {
+	ms.snapshots.lostState.Store(l)
 	ms.r.node.snapshots.runOnLoop(func() {
 		ms.r.node.snapshots.lostMachines = append(ms.r.node.snapshots.lostMachines,
-			&lostMachine{replica: ms.r, partlyFilled: stored})
+			&lostMachine{replica: ms.r, state: l, partlyFilled: stored})
 	})
 }
 
-// requestLostStates asks the leaders for the snapshots that are needed. Snapshots loop.
+// lostMachineOf returns the machine that a replica is waiting for, or nil. Snapshots loop.
+func (m *snapshots) lostMachineOf(r *replica) *lostMachine {
+	l := r.snapshots.lostState.Load()
+	if i := slices.IndexFunc(m.lostMachines, func(n *lostMachine) bool { return n.state == l }); i >= 0 {
+		return m.lostMachines[i]
+	}
+	return nil
+}
+
+// requestLostStates restores machines from stored snapshots, or asks the leaders for some. Snapshots
+// loop.
 func (m *snapshots) requestLostStates(now raft.Monotonic) {
 	m.lostMachines = slices.DeleteFunc(m.lostMachines, func(n *lostMachine) bool {
 		r := n.replica
 		l := r.snapshots.lostState.Load()
-		if l == nil || r.failed() {
+		if l != n.state || r.failed() {
 			return true
 		}
+		if l.fetching { // callers from before would wait for the whole log
+			endWaits(r.readWaiting.take(func(readWait) bool { return true }), l.err)
+		}
+		if n.filling || now < n.askAgainAt || r.snapshots.installing.Load() || m.restoreStored(n) {
+			return false
+		}
 		leader := r.roles.load().Leader
-		if n.filling || now < n.askAgainAt || r.snapshots.installing.Load() || leader == raft.None || leader == m.node.opts.ID {
+		if leader == raft.None || leader == m.node.opts.ID {
 			return false
 		}
 		n.askAgainAt = now.Add(failurePause)
@@ -96,14 +120,13 @@ func (m *snapshots) handleStateRequest(from raft.NodeID, group raft.GroupID, min
 // snapshot that isn't used is requested again, for instance one that ends in a part of the log that
 // is not durable yet: after a power cut the state would be ahead of the log.
 func (m *snapshots) restoreLostState(r *replica, meta snapshot.Meta) bool {
-	i := slices.IndexFunc(m.lostMachines, func(n *lostMachine) bool { return n.replica == r })
-	// installing is read first: an installation that ends in between has cleared lostState before.
-	installing, l := r.snapshots.installing.Load(), r.snapshots.lostState.Load()
-	if i < 0 || l == nil {
+	// installing is read first: an installation that ends in between has changed lostState before.
+	installing, n := r.snapshots.installing.Load(), m.lostMachineOf(r)
+	if n == nil {
 		return false
 	}
-	n, at := m.lostMachines[i], meta.Base.ID.Index
-	if n.filling || at < l.minIndex {
+	at := meta.Base.ID.Index
+	if n.filling || at < n.state.minIndex && at <= r.ledger.Last().Index {
 		return true
 	}
 	covered, err := r.machines.covers(meta.Base)
@@ -113,7 +136,9 @@ func (m *snapshots) restoreLostState(r *replica, meta snapshot.Meta) bool {
 	if err != nil || installing || uint64(at) > r.progress.synced.Load() {
 		return true
 	}
-	if n.partlyFilled {
+	place := r.machines.place(r.ledger.EngineEpoch())
+	inPlace := r.snapshots.current.Load().place == place // otherwise the machine is from before the log was reset
+	if inPlace && n.partlyFilled {
 		err := r.machines.emptyMachine()
 		if errors.Is(err, statemachine.ErrNoSpace) {
 			r.log.Error("the machine could not be filled from the snapshot; another is asked for", "image", meta.Base.ID, "err", err)
@@ -125,11 +150,15 @@ func (m *snapshots) restoreLostState(r *replica, meta snapshot.Meta) bool {
 		}
 	}
 	n.filling, n.partlyFilled = true, false
-	f := &installation{replica: r, base: meta.Base, refill: true}
+	f := &installation{replica: r, base: meta.Base, refill: n}
+	f.next = &installedMachine{base: meta.Base, place: place, sameLog: true}
 	f.step, f.stop = iter.Pull(func(pause func(struct{}) bool) {
-		machine := r.snapshots.current.Load().machine
-		f.next, f.err = &installedMachine{base: meta.Base, machine: machine, sameLog: true},
-			r.machines.restore(machine, meta, pause)
+		if !inPlace {
+			f.next.machine, f.err = r.machines.openFrom(meta.Base, place, pause)
+			return
+		}
+		f.next.machine = r.snapshots.current.Load().machine
+		f.err = r.machines.restore(f.next.machine, meta, pause)
 	})
 	m.installations = append(m.installations, f)
 	return true
@@ -148,17 +177,14 @@ func (ms *machineSet) covers(b raft.Base) (bool, error) {
 // lostStateRestored hands the machine to the applier. After a failure the machine is emptied before
 // the next attempt, and not at once, as an installation may be about to replace it.
 func (m *snapshots) lostStateRestored(f *installation) {
-	r := f.replica
-	for _, n := range m.lostMachines {
-		if n.replica == r {
-			n.filling, n.partlyFilled, n.askAgainAt = false, f.err != nil, m.node.opts.Clock.Monotonic().Add(failurePause)
-		}
-	}
+	r, n := f.replica, f.refill
 	// A snapshot has taken the place of log and machine meanwhile.
-	if r.snapshots.lostState.Load() == nil {
+	if r.snapshots.lostState.Load() != n.state {
 		return
 	}
 	if f.err != nil {
+		n.filling, n.partlyFilled, n.failed = false, true, true
+		n.askAgainAt = m.node.opts.Clock.Monotonic().Add(failurePause)
 		r.log.Error("the machine could not be filled from the snapshot; another is asked for",
 			"image", f.base.ID, "err", f.err)
 	} else if r.snapshots.installed.CompareAndSwap(nil, f.next) {
@@ -179,7 +205,7 @@ func (ms *machineSet) emptyMachine() error {
 		return fmt.Errorf("opening the machine: %w", err)
 	}
 	ms.add(machine)
-	ms.snapshots.current.Store(&currentMachine{machine})
+	ms.snapshots.current.Store(&currentMachine{machine, place})
 	return nil
 }
 
@@ -188,8 +214,7 @@ func (s *applyState) takeRestoredMachine(next *installedMachine) {
 	if s.snapshots.lostState.Load() == nil {
 		return // another snapshot came first
 	}
-	s.machine, s.reader = next.machine, s.ledger.Reader(next.base.ID.Index+1)
-	s.snapshots.note(next.base)
+	s.useMachine(next)
 	s.stateRecovered(next.base)
 	s.r.log.Info("the machine has its state again", "at", next.base.ID)
 	s.r.runOnOwner(func(d *driver) { d.r.node.reportSnapshot(d.r.opts.ID, SnapshotInstalled, next.base.ID.Index) })

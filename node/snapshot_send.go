@@ -13,6 +13,7 @@ import (
 type sentSnapshot struct {
 	peer  raft.NodeID
 	group raft.GroupID
+	// index is the entry after which the peer needs the log.
 	index raft.Index
 	// until is for how long the log above the snapshot is kept for the peer after it has arrived; 0
 	// while it is on its way.
@@ -42,6 +43,10 @@ func (m *snapshots) offer(r *replica, to raft.NodeID, term raft.Term) {
 			return
 		}
 		o, err := r.snapshots.newOffer(to, term)
+		var start raft.Index
+		if err == nil {
+			start, err = r.addLogBase(&o)
+		}
 		if err != nil {
 			if !errors.Is(err, errNoSnapshot) {
 				r.log.Warn("no snapshot to send", "peer", to, "err", err)
@@ -51,7 +56,7 @@ func (m *snapshots) offer(r *replica, to raft.NodeID, term raft.Term) {
 			m.reportLater(r, true, func(d *driver) { d.core.SnapshotSent(to, raft.EntryID{}, false) })
 			return
 		}
-		m.sentSnapshots = append(m.sentSnapshots, sentSnapshot{peer: to, group: r.opts.ID, index: o.Meta.Base.ID.Index})
+		m.sentSnapshots = append(m.sentSnapshots, sentSnapshot{peer: to, group: r.opts.ID, index: start})
 		m.keepLogForPeers(r)
 		m.offers.Offer(o)
 	})
@@ -112,12 +117,14 @@ func (m *snapshots) sent(s snapshot.Sent) {
 		m.reportLater(r, true, func(d *driver) { d.core.SnapshotSent(s.Peer, s.ID, false) })
 		return
 	}
+	base := s.ID
 	if i >= 0 {
+		base.Index = min(base.Index, m.sentSnapshots[i].index)
 		now := m.node.opts.Clock.Monotonic()
 		m.sentSnapshots[i].until = now.Add(max(catchUpTime, catchUpFactor*now.Sub(s.Began)))
 	}
 	m.node.reportSnapshot(s.Group, SnapshotSent, s.ID.Index)
-	r.runOnOwner(func(d *driver) { d.core.SnapshotSent(s.Peer, s.ID, true) })
+	r.runOnOwner(func(d *driver) { d.core.SnapshotSent(s.Peer, base, true) })
 }
 
 // releaseKeptLog ends the time for which the log is kept for peers that install a snapshot.

@@ -94,7 +94,7 @@ func (o *owner) checkIdleLogs() {
 // durable mark current, and its state machine needs nothing.
 func (d *driver) mayIdle() bool {
 	return d.r.failed() || d.r.status.quiet.Load() && d.writer.markCurrent && len(d.writer.unsynced) == 0 &&
-		!d.retention.retry && !d.r.voterAcks.any.Load() && d.maintenance.due() == raft.Forever
+		!d.retention.retry && !d.retention.delayed && !d.r.voterAcks.any.Load() && d.maintenance.due() == raft.Forever
 }
 
 // activate adds a replica to those with timers. Owner.

@@ -178,6 +178,8 @@ func (h *handNode) appended(term raft.Term, prev, commit raft.Index, kinds ...ra
 			body = make([]byte, 4000)
 		case raft.KindTrim:
 			body = raft.AppendTrim(nil, 1<<40)
+		case raft.KindFormat:
+			body = binary.LittleEndian.AppendUint32(nil, HighestFormat)
 		case raft.KindConfig:
 			body = raft.AppendConfiguration(nil, h.opts.members())
 		}

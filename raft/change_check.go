@@ -24,6 +24,8 @@ type changeCheck struct {
 	round    uint64
 	commit   Index
 	deadline Monotonic
+	// wholeLog: only voters that have the log up to commit count; see RequireWholeLog.
+	wholeLog bool
 	// match is each peer's match when the check began.
 	match map[NodeID]Index
 	// newcomers are the voters of next that are not members yet. They get heartbeats, and no entries.
@@ -36,10 +38,11 @@ type changeCheck struct {
 type voterHealth uint8
 
 const (
-	voterSilent  voterHealth = iota // it has not answered
-	voterStuck                      // it lacks committed entries and stores none
-	voterFull                       // it has the log, but no space for more data
-	voterHealthy                    // it can store entries
+	voterSilent   voterHealth = iota // it has not answered
+	voterStuck                       // it lacks committed entries and stores none
+	voterFetching                    // it stores entries, but lacks some that the state machine retains
+	voterFull                        // it has the log, but no space for more data
+	voterHealthy                     // it can store entries
 )
 
 // CheckChange begins to find out whether the configuration that ChangeMembers would append has a
@@ -75,6 +78,27 @@ func (c *Core) CheckChange(changes []MemberChange, seen *EntryID) (begun bool, e
 	return true, nil
 }
 
+// RequireWholeLog makes the check under way stricter, for a group whose state machine retains
+// entries. Fetching them can take hours, so a voter counts only if it has all that was committed
+// when the check began. A learner without that is not promoted: the check fails with a
+// *ChangeError. It does nothing unless CheckChange has begun a check.
+func (c *Core) RequireWholeLog() {
+	if c.check != nil {
+		c.check.wholeLog = true
+	}
+}
+
+// promotedTooEarly returns a learner that the check under way would promote without the whole log,
+// or nil.
+func (c *Core) promotedTooEarly() *peer {
+	for _, p := range c.peers {
+		if m, _ := c.check.next.Member(p.ID); c.check.wholeLog && m.Voter && !p.Voter && p.match < c.check.commit {
+			return p
+		}
+	}
+	return nil
+}
+
 // ChangeChecked reports whether the check that CheckChange began is over; call it after each Step
 // and Tick until then. The check passes as soon as a majority has answered, and the caller should
 // call ChangeMembers at once. After two ElectionTimeouts it fails with an error that wraps
@@ -90,9 +114,13 @@ func (c *Core) ChangeChecked() (done bool, err error) {
 		return true, &NotLeaderError{Leader: c.leader}
 	case k == nil:
 		return true, ErrConfigurationPending
-	case c.hasMajority(k.next, voterHealthy):
+	case c.hasMajority(k.next, voterHealthy) && c.promotedTooEarly() == nil:
 	case c.now < max(k.deadline, c.graceUntil):
 		return false, nil
+	case c.promotedTooEarly() != nil:
+		err = &ChangeError{Change: MemberChange{Kind: PromoteMember, ID: c.promotedTooEarly().ID},
+			Reason: "it has not fetched the retained log yet; wait until it has caught up, " +
+				"or override the check with --force (MemberChange.Force)"}
 	case c.hasMajority(c.inForce().Configuration, voterHealthy) || !c.hasMajority(k.next, voterFull):
 		err = c.noMajorityError()
 	}
@@ -128,6 +156,8 @@ func (c *Core) healthOf(id NodeID) voterHealth {
 		return voterSilent
 	case !k.stores(p):
 		return voterStuck
+	case k.wholeLog && p.match < k.commit:
+		return voterFetching
 	case p.noSpace:
 		return voterFull
 	}
@@ -170,7 +200,10 @@ func (c *Core) handleNewcomerResponse(m *Message) {
 
 // noMajorityError names the voters that have failed the check under way.
 func (c *Core) noMajorityError() error {
-	labels := [...]string{voterSilent: "no answer from ", voterStuck: "no entries are stored by ", voterFull: "no disk space on "}
+	labels := [...]string{
+		voterSilent: "no answer from ", voterStuck: "no entries are stored by ",
+		voterFetching: "the retained log has not been fetched by ", voterFull: "no disk space on ",
+	}
 	var failed [len(labels)][]string
 	var voters, findings []string
 	for _, m := range c.check.next.Members {

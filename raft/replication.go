@@ -9,7 +9,13 @@ import "slices"
 // leadership is being transferred; with ErrNoSpace when the batch has data and no quorum has space
 // for it; or with ErrBusy when the uncommitted entries would take more than MaxUncommittedBytes by
 // estimate. When nothing is uncommitted, a batch is never too large.
-func (c *Core) Propose(batch []Entry) error {
+func (c *Core) Propose(batch []Entry) error { return c.propose(batch, false) }
+
+// ProposeReserved is Propose for entries that free space, and that replicas with a full disk store
+// in their reserve. It never fails with ErrNoSpace.
+func (c *Core) ProposeReserved(batch []Entry) error { return c.propose(batch, true) }
+
+func (c *Core) propose(batch []Entry, reserved bool) error {
 	if err := c.mayPropose(); err != nil {
 		return err
 	}
@@ -22,7 +28,8 @@ func (c *Core) Propose(batch []Entry) error {
 		bytes += uint64(e.Size)
 	}
 	// This replica counts as having space: its caller proposes only what its own disk can take.
-	if !c.quorumHasSpace(true, 0) && slices.ContainsFunc(batch, func(e Entry) bool { return e.Kind == KindData }) {
+	isData := func(e Entry) bool { return e.Kind == KindData }
+	if !reserved && !c.quorumHasSpace(true, 0) && slices.ContainsFunc(batch, isData) {
 		return ErrNoSpace
 	}
 	if before := c.uncommitted(); before > 0 && before+bytes > c.cfg.MaxUncommittedBytes {

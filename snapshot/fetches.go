@@ -46,6 +46,8 @@ type Arrival struct {
 	From  raft.NodeID
 	Term  raft.Term
 	Meta  Meta
+	// LogBase is that of the Offer. If it is not nil, the MsgSnapshot names it instead of Meta.Base.
+	LogBase *raft.Base
 }
 
 // Failure is a transfer that failed on the receiving side. The received chunks are kept, unless Err
@@ -82,6 +84,7 @@ type fetch struct {
 	transfer uint64
 	term     raft.Term
 	meta     Meta
+	logBase  *raft.Base
 	recv     *Receiver
 	// until is the chunk before which the sender was told to stop.
 	until uint32
@@ -173,7 +176,7 @@ func (f *Fetches) offered(now raft.Monotonic, from raft.NodeID, m message) {
 		if t.from != from {
 			f.supersede(t)
 		}
-		t.from, t.transfer, t.term, t.heard = from, m.transfer, m.term, now
+		t.from, t.transfer, t.term, t.logBase, t.heard = from, m.transfer, m.term, m.logBase, now
 		f.rewind(now, t)
 		return
 	}
@@ -184,7 +187,7 @@ func (f *Fetches) offered(now raft.Monotonic, from raft.NodeID, m message) {
 		f.active = append(f.active[:i:i], f.active[i+1:]...)
 	}
 	if !m.meta.HasImage() || target.Store.Has(m.meta) {
-		f.arrived(from, m.transfer, m.term, m.meta)
+		f.arrived(m.transfer, Arrival{From: from, Term: m.term, Meta: m.meta, LogBase: m.logBase})
 		return
 	}
 	if len(f.active) >= f.opts.MaxTransfers {
@@ -200,14 +203,15 @@ func (f *Fetches) supersede(t *fetch) {
 		reason: ErrSuperseded.Error()})
 }
 
-func (f *Fetches) arrived(from raft.NodeID, transfer uint64, term raft.Term, meta Meta) {
-	f.out.Arrived = append(f.out.Arrived, Arrival{Group: meta.Identity.Group, From: from, Term: term, Meta: meta})
-	f.send(from, message{kind: frameDone, group: meta.Identity.Group, transfer: transfer, result: outcomeArrived})
+func (f *Fetches) arrived(transfer uint64, a Arrival) {
+	a.Group = a.Meta.Identity.Group
+	f.out.Arrived = append(f.out.Arrived, a)
+	f.send(a.From, message{kind: frameDone, group: a.Group, transfer: transfer, result: outcomeArrived})
 }
 
 // start opens the file and asks for what it lacks.
 func (f *Fetches) start(now raft.Monotonic, from raft.NodeID, m message, store *Store) {
-	t := &fetch{from: from, transfer: m.transfer, term: m.term, meta: m.meta, heard: now}
+	t := &fetch{from: from, transfer: m.transfer, term: m.term, meta: m.meta, logBase: m.logBase, heard: now}
 	var err error
 	if t.recv, err = store.receive(m.meta); err != nil {
 		f.refuse(t, err)
@@ -297,7 +301,7 @@ func (f *Fetches) complete(i int, t *fetch) {
 		f.drop(i)
 		return
 	}
-	f.arrived(t.from, t.transfer, t.term, t.meta)
+	f.arrived(t.transfer, Arrival{From: t.from, Term: t.term, Meta: t.meta, LogBase: t.logBase})
 	f.drop(i)
 }
 

@@ -26,6 +26,8 @@ const (
 	frameDone  frameType = 5
 	frameAbort frameType = 6
 	frameAsk   frameType = 7
+	// frameOfferWithLog is on the wire only. It decodes to a frameOffer with a logBase.
+	frameOfferWithLog frameType = 8
 )
 
 const (
@@ -58,26 +60,35 @@ type message struct {
 	group    raft.GroupID
 	transfer uint64
 
-	term   raft.Term  // offer
-	meta   Meta       // offer
-	from   uint32     // fetch: all chunks below are there
-	until  uint32     // fetch: send the chunks below
-	rewind bool       // fetch: send again from there
-	poll   bool       // fetch: say what was sent
-	number uint32     // chunk: its number; sent: all below were sent
-	crc    uint32     // chunk
-	result outcome    // done
-	reason string     // done, abort
-	least  raft.Index // ask: where the snapshot ends, at least
+	term    raft.Term  // offer
+	meta    Meta       // offer
+	logBase *raft.Base // offer: where the log begins, if before the snapshot's end
+	from    uint32     // fetch: all chunks below are there
+	until   uint32     // fetch: send the chunks below
+	rewind  bool       // fetch: send again from there
+	poll    bool       // fetch: say what was sent
+	number  uint32     // chunk: its number; sent: all below were sent
+	crc     uint32     // chunk
+	result  outcome    // done
+	reason  string     // done, abort
+	least   raft.Index // ask: where the snapshot ends, at least
 }
 
 func appendFrame(dst []byte, m message) []byte {
 	le := binary.LittleEndian
-	dst = append(dst, frameVersion, byte(m.kind))
+	kind := m.kind
+	if m.logBase != nil {
+		kind = frameOfferWithLog
+	}
+	dst = append(dst, frameVersion, byte(kind))
 	dst = le.AppendUint64(dst, uint64(m.group))
 	dst = le.AppendUint64(dst, m.transfer)
 	switch m.kind {
 	case frameOffer:
+		if m.logBase != nil {
+			base := appendBase(nil, *m.logBase)
+			dst = append(le.AppendUint32(dst, uint32(len(base))), base...)
+		}
 		dst = le.AppendUint64(dst, uint64(m.term))
 		dst = appendIdentity(dst, m.meta.Identity)
 		dst = le.AppendUint32(dst, m.meta.Chunks)
@@ -121,6 +132,9 @@ func decodeFrame(head []byte) (message, error) {
 	switch m.kind {
 	case frameOffer:
 		return m, m.decodeOffer(rest)
+	case frameOfferWithLog:
+		m.kind = frameOffer
+		return m, m.decodeOfferWithLog(rest)
 	case frameFetch:
 		return m, m.decodeFetch(rest)
 	case frameChunk:
@@ -177,6 +191,25 @@ func (m *message) decodeOffer(rest []byte) error {
 	if err != nil {
 		return fmt.Errorf("%w: an offer: %w", ErrFrame, err)
 	}
+	return nil
+}
+
+func (m *message) decodeOfferWithLog(rest []byte) error {
+	if len(rest) < 4 || uint64(binary.LittleEndian.Uint32(rest)) > uint64(min(len(rest)-4, maxBaseBytes)) {
+		return fmt.Errorf("%w: the log's base does not fit an offer of %d bytes", ErrFrame, len(rest))
+	}
+	end := 4 + int(binary.LittleEndian.Uint32(rest))
+	base, err := decodeBase(rest[4:end])
+	if err != nil {
+		return fmt.Errorf("%w: an offer: %w", ErrFrame, err)
+	}
+	if err := m.decodeOffer(rest[end:]); err != nil {
+		return err
+	}
+	if !m.meta.HasImage() || base.ID.Index >= m.meta.Base.ID.Index {
+		return fmt.Errorf("%w: expected a snapshot that ends after the log's base %v, found %v", ErrFrame, base.ID, m.meta)
+	}
+	m.logBase = &base
 	return nil
 }
 

@@ -84,6 +84,10 @@ type Offer struct {
 	// Term is the leader's term, which is passed to the peer's Raft core with the snapshot.
 	Term raft.Term
 	Meta Meta
+	// LogBase, if not nil, is where the peer's log has to begin, because the snapshot refers to the
+	// entries after it. It must be before the snapshot's end, and must not be modified. Only peers
+	// that know entry format 6 accept it.
+	LogBase *raft.Base
 	// Source provides the chunks; Offers closes it. It is nil for a base without a snapshot.
 	Source ChunkReader
 }
@@ -339,7 +343,7 @@ func (o *Offers) begin(now raft.Monotonic) {
 
 func (o *Offers) offer(now raft.Monotonic, s *sending) {
 	s.offered = now
-	o.send(s, message{kind: frameOffer, term: s.Term, meta: s.Meta}, nil)
+	o.send(s, message{kind: frameOffer, term: s.Term, meta: s.Meta, logBase: s.LogBase}, nil)
 }
 
 // deadline is when something must be done about a silent peer.

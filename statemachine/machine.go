@@ -93,6 +93,15 @@ type Retainer interface {
 	FirstRetained() Index
 }
 
+// Releaser is a Retainer that can tell which commands release entries. When retained entries have
+// filled the disk, the node refuses all other commands. It still accepts these, up to 4 KiB in all,
+// so that the space can be freed.
+type Releaser interface {
+	// Releases reports whether a command does nothing but release entries, or prepare that. The
+	// result must depend on the body alone. It may be called from any goroutine, even after Close.
+	Releases(body []byte) bool
+}
+
 // Image is a stable, engine-neutral stream of a machine's state. If the same state yields the same
 // chunks on every replica, an interrupted transfer resumes from any sender. Otherwise it starts over
 // when the sender changes.

@@ -1,0 +1,83 @@
+package node
+
+import (
+	"math"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// A state machine may refer to entries of the log (statemachine.Retainer). The lowest of them is the
+// floor. It is a function of the applied entries, and never falls.
+//
+//   - A leader proposes no trim above its floor, and starts no peer's log above it
+//     (snapshot_fetch.go). So committed entries have released whatever any replica removes.
+//   - A follower delays a trim until its own floor allows it. Only a follower with a full disk goes
+//     further, to its leader's base: it can't store the entry that would raise its floor.
+//   - A state may therefore refer to entries that are gone: on such a follower, or when it was
+//     restored from a snapshot. Local reads then wait until it is new enough (replay.done).
+//   - On a full disk, entries that release others may use a part of the log's reserve.
+
+// retainFormat is the first entry format in which a state machine may retain entries.
+const retainFormat = 6
+
+// noteFloor publishes the floor of a machine that has applied an index. The caller has the machine
+// to itself.
+func (p *progress) noteFloor(machine statemachine.Machine, applied raft.Index) {
+	floor := raft.Index(math.MaxUint64)
+	if m, ok := machine.(statemachine.Retainer); ok {
+		if floor = m.FirstRetained(); floor == 0 {
+			floor = applied + 1
+		}
+	}
+	p.floor.raise(uint64(floor))
+}
+
+// RetainedFrom returns the lowest index that the state machine keeps in the log
+// (statemachine.Retainer), or 0 if it keeps none or is not Serving. It does not block.
+func (g *Group) RetainedFrom() Index {
+	applied := g.Applied() // first: the floor is published before it
+	if floor := Index(g.r.progress.floor.load()); floor <= applied && g.Serving() == nil {
+		return floor
+	}
+	return 0
+}
+
+// mayRetain reports whether the group's state may refer to entries that a new replica has to fetch.
+// Any goroutine.
+func (r *replica) mayRetain() bool {
+	applied := r.progress.applied.load()
+	return r.ledger.Format() >= retainFormat && r.progress.floor.load() <= applied
+}
+
+// keepRetained lowers the first entry to keep to the floor, and reports whether the floor has to
+// rise for the trim to be complete.
+func (rt *retention) keepRetained(keep raft.Index) (lowered raft.Index, delayed bool) {
+	lowered = min(keep, max(raft.Index(rt.progress.floor.load()), rt.released))
+	return lowered, lowered < keep
+}
+
+// releases reports whether a data entry is one that lets the machine release retained entries. Any
+// goroutine.
+func (r *replica) releases(body []byte) bool {
+	m, ok := (&Group{r}).Machine().(statemachine.Releaser)
+	return ok && r.ledger.Format() >= retainFormat && m.Releases(body)
+}
+
+// refuse fails proposals for lack of space. Those that release retained entries are proposed
+// anyway, while the log's reserve lasts. REQUIRES: the core has no output.
+func (pr *proposer) refuse(batch []*Pending, reason error) {
+	for _, p := range batch {
+		size, _ := p.size()
+		if p.kind != raft.KindData || !pr.r.releases(p.body) || pr.ledger.ReservedRoom(size) < uint64(size) {
+			p.complete(Proposed{}, reason)
+			continue
+		}
+		pr.entries = p.appendEntries(pr.entries[:0])
+		if err := pr.core.ProposeReserved(pr.entries); err != nil {
+			p.complete(Proposed{}, err)
+		} else if !pr.driver.takeOutput(nil, []*Pending{p}) {
+			p.complete(Proposed{}, pr.r.failure.Load())
+		}
+	}
+}

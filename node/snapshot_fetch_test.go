@@ -1,0 +1,205 @@
+package node
+
+import (
+	"io"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
+)
+
+// receiveSnapshot stores what another replica would offer, and announces its arrival.
+func (h *handNode) receiveSnapshot(from *handNode) (snapshot.Offer, error) {
+	o, err := from.r.snapshots.newOffer("n1", 1)
+	require.NoError(h.t, err)
+	_, err = from.r.addLogBase(&o)
+	require.NoError(h.t, err)
+	defer o.Source.Close()
+	w, err := h.r.snapshots.store.Create(o.Meta.Base)
+	if err != nil {
+		return o, err
+	}
+	defer w.Abort()
+	for chunk, end := o.Source.(*snapshot.Reader).Next(); end != io.EOF; chunk, end = o.Source.(*snapshot.Reader).Next() {
+		if err := w.Chunk(chunk); err != nil {
+			return o, err
+		}
+	}
+	if _, err := w.Commit(); err != nil {
+		return o, err
+	}
+	h.snapshots.runOnLoop(func() {
+		h.snapshots.arrived(snapshot.Arrival{Group: 1, From: "n3", Term: 1, Meta: o.Meta, LogBase: o.LogBase})
+	})
+	h.settle()
+	return o, nil
+}
+
+// receiveLog has the entries of another replica appended, up to last and all committed.
+func (h *handNode) receiveLog(from *handNode, last Index) {
+	m := raft.Message{Type: raft.MsgAppend, From: "n3", Term: 1, Prev: h.r.ledger.Last(), Commit: last}
+	m.Last = m.Prev
+	var records []ledger.Record
+	for m.Last.Index < last {
+		record, err := from.r.ledger.Record(m.Last.Index + 1)
+		require.NoError(h.t, err)
+		records, m.Last = append(records, record), record.ID
+	}
+	h.say(m, records...)
+	h.settle()
+	h.tick()
+	h.settle()
+}
+
+// requireSameState checks that a replica serves the state and the retained log of another.
+func (h *handNode) requireSameState(other *handNode) {
+	h.t.Helper()
+	g, want := &Group{h.r}, &Group{other.r}
+	require.NoError(h.t, g.Serving())
+	require.True(h.t, h.replayed())
+	require.Equal(h.t, want.Machine().(*keeper).n, g.Machine().(*keeper).n)
+	require.Equal(h.t, want.RetainedFrom(), g.RetainedFrom())
+	require.Equal(h.t, other.r.ledger.Tip(), h.r.ledger.Tip())
+	if from := g.RetainedFrom(); from != 0 {
+		_, err := g.Record(from)
+		require.NoError(h.t, err)
+	}
+}
+
+func TestAReplicaServesOnlyOnceItHasFetchedTheRetainedLog(t *testing.T) {
+	source := newRetainingFollower(t, RetainingStore(40), 110)
+	h := newRetainingFollower(t, RetainingStore(40), 5)
+	g := &Group{h.r}
+	waiting := h.newPending(0, nil, 0)
+	require.True(t, h.r.readWaiting.wait(readWait{index: 30, caller: waiting}, &h.r.progress.applied))
+	o, err := h.receiveSnapshot(source)
+	require.NoError(t, err)
+	require.EqualValues(t, 39, h.r.ledger.Last().Index)
+	_, _, err = waiting.Poll()
+	require.ErrorIs(t, err, ErrStateLost)
+	require.True(t, h.r.driver.core.Status().Stalled, "it leaves leadership to others")
+
+	h.receiveLog(source, o.Meta.Base.ID.Index-1)
+	require.ErrorIs(t, g.Serving(), ErrStateLost)
+	require.ErrorContains(t, g.KeepingUp(), "fetched the retained log")
+	old := g.Machine().(*keeper)
+	require.EqualValues(t, 5, old.n, "a reader that raced with the reset finds the old state, not an empty one")
+	require.False(t, old.closed)
+
+	h.receiveLog(source, 111)
+	h.requireSameState(source)
+	require.True(t, old.closed)
+	require.False(t, h.r.driver.core.Status().Stalled)
+}
+
+// Once the log is reset, the replica needs nothing but entries from whoever leads.
+func TestFetchingSurvivesAPowerCutAtEveryStep(t *testing.T) {
+	t.Parallel()
+	opts := RetainingStore(40)
+	source := newRetainingFollower(t, opts, 65)
+	for at := 1; ; at++ {
+		h := newRetainingFollower(t, opts, 2)
+		h.disk.CrashAt(h.disk.Ops() + at)
+		if _, err := h.receiveSnapshot(source); err == nil && !h.disk.Crashed() {
+			h.receiveLog(source, 50)
+			h.receiveLog(source, 66)
+		}
+		if !h.disk.Crashed() {
+			h.requireSameState(source)
+			return
+		}
+		h.disk = h.disk.Crash(disk.Cut{})
+		h.Close()
+		h.open(3, opts, false)
+		h.settle()
+		if last := h.r.ledger.Last().Index; last < 39 {
+			_, err := h.receiveSnapshot(source)
+			require.NoError(t, err, "operation %d", at)
+		} else if last < 60 {
+			require.ErrorContains(t, (&Group{h.r}).Serving(), "fetched the retained log", "operation %d", at)
+		}
+		h.receiveLog(source, 66)
+		h.requireSameState(source)
+		h.Close()
+	}
+}
+
+// The next leader has an older snapshot than the one that is stored, and has trimmed past the
+// replica.
+func TestFetchingStartsAgainWhenTheLeaderHasTrimmedPastIt(t *testing.T) {
+	first := newRetainingFollower(t, RetainingStore(10), 110)
+	second := newRetainingFollower(t, RetainingStore(50), 70)
+	h := newHandNode(t, 3, RetainingStore(50))
+	_, err := h.receiveSnapshot(first)
+	require.NoError(t, err)
+	h.receiveLog(first, 20)
+	_, err = h.receiveSnapshot(second)
+	require.NoError(t, err)
+	require.EqualValues(t, 49, h.r.ledger.BaseID().Index)
+	h.receiveLog(first, 111)
+	require.NoError(t, (&Group{h.r}).Serving())
+	require.EqualValues(t, 110, h.r.apply.machine.(*keeper).n)
+	require.Len(t, h.r.machines.open, 1)
+}
+
+// The leader's floor has risen since its snapshot, so the snapshot refers to entries that the
+// replica never gets.
+func TestLocalReadsWaitForAStateThatHasReleasedWhatIsMissing(t *testing.T) {
+	source := newRetainingFollower(t, RetainingStore(50), 70)
+	h := newHandNode(t, 3, RetainingStore(10))
+	_, err := h.receiveSnapshot(source)
+	require.NoError(t, err)
+	h.receiveLog(source, 70)
+	require.NoError(t, (&Group{h.r}).Serving())
+	require.False(t, h.replayed())
+	h.r.apply.machine.(*keeper).from = 50
+	h.receiveLog(source, 71)
+	h.requireSameState(source)
+}
+
+func TestADamagedSnapshotIsReplacedWithoutFetchingTheLogAgain(t *testing.T) {
+	source := newRetainingFollower(t, RetainingStore(40), 70)
+	h := newHandNode(t, 3, RetainingStore(40))
+	_, err := h.receiveSnapshot(source)
+	require.NoError(t, err)
+	h.rot()
+	h.receiveLog(source, 71)
+	require.ErrorIs(t, (&Group{h.r}).Serving(), ErrStateLost)
+	epoch := h.r.ledger.EngineEpoch()
+	_, err = h.receiveSnapshot(source)
+	require.NoError(t, err)
+	h.requireSameState(source)
+	require.Equal(t, epoch, h.r.ledger.EngineEpoch())
+}
+
+func TestAFetchingReplicaWithAFullDiskTrimsToItsLeadersBase(t *testing.T) {
+	source := newRetainingFollower(t, RetainingStore(10), 300)
+	h := newHandNode(t, 3, RetainingStore(10))
+	_, err := h.receiveSnapshot(source)
+	require.NoError(t, err)
+	h.receiveLog(source, 80)
+	h.followUntilFull(80)
+	h.hearBase(3*time.Second, 70)
+	require.ErrorIs(t, (&Group{h.r}).Serving(), ErrStateLost)
+	require.Greater(t, h.r.ledger.BaseID().Index, Index(50))
+}
+
+// Released versions don't know the offer that names a base.
+func TestBelowTheFormatOfRetentionASnapshotComesAlone(t *testing.T) {
+	source := newHandNode(t, 3, RetainingStore(10))
+	m, records := source.appended(1, 0, 1, raft.KindEmpty)
+	source.say(m, records...)
+	source.settle()
+	source.follow(30, 31)
+	h := newHandNode(t, 3, RetainingStore(1000))
+	o, err := h.receiveSnapshot(source)
+	require.NoError(t, err)
+	require.Nil(t, o.LogBase)
+	require.NoError(t, (&Group{h.r}).Serving())
+	require.Equal(t, o.Meta.Base.ID, h.r.ledger.BaseID())
+}
