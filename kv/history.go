@@ -96,6 +96,7 @@ func maintainerOf(group *node.Group, keep time.Duration, bytes uint64) (*maintai
 	if k != first {
 		k.open(keep, bytes)
 	}
+	group.MaintainAlso(kvmachine.NewIndexer(group))
 	return k, nil
 }
 

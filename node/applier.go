@@ -147,9 +147,7 @@ func (s *applyState) advance() (more bool) {
 		s.r.notifyRoleChange(role)
 	}
 	s.maybeSnapshot()
-	if m := s.r.maintainer.Load(); m != nil && (*m).Urgent() {
-		s.r.maintainSoon()
-	}
+	s.r.maintainIfUrgent()
 	if s.progress.throttled.Load() {
 		s.r.owner.work.add(s.r)
 	}
@@ -175,7 +173,7 @@ func (s *applyState) applyBatch(limit raft.Index) (raft.Index, error) {
 		switch rec := &s.records[i]; rec.Kind {
 		case raft.KindData:
 			s.entries = append(s.entries, statemachine.Entry{Index: statemachine.Index(rec.ID.Index), Term: uint64(rec.ID.Term), Time: rec.Time, Format: format, Body: rec.Body,
-				Unheard: firstWaiter == 0 || rec.ID.Index < firstWaiter})
+				Position: rec.Position + raft.RecordHeaderSize, Unheard: firstWaiter == 0 || rec.ID.Index < firstWaiter})
 		case raft.KindFormat:
 			format = binary.LittleEndian.Uint32(rec.Body)
 		}

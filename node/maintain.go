@@ -1,6 +1,7 @@
 package node
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -30,10 +31,35 @@ type Maintainer interface {
 // log. If the process paused after the reading, they would end too early by as long.
 const maintenanceDelay = 2 * time.Millisecond
 
-// maintenance is the state of a replica's Maintainer. Owner.
+// maxMaintainers counts that of Maintain and that of MaintainAlso.
+const maxMaintainers = 2
+
+// maintenances has the state of each of a replica's Maintainers. Owner.
+type maintenances [maxMaintainers]maintenance
+
+func (all *maintenances) init(r *replica, driver coreDriver) {
+	for i := range all {
+		all[i] = maintenance{r: r, driver: driver, maintainer: &r.maintainers[i]}
+	}
+}
+
+// runDue calls the Maintainers that are due.
+func (all *maintenances) runDue(now raft.Monotonic) {
+	for i := range all {
+		if now >= all[i].due() {
+			all[i].run()
+		}
+	}
+}
+
+// due is when the next Maintainer is to be called.
+func (all *maintenances) due() raft.Monotonic { return min(all[0].due(), all[1].due()) }
+
+// maintenance is the state of one Maintainer. Owner.
 type maintenance struct {
-	r      *replica
-	driver coreDriver
+	r          *replica
+	driver     coreDriver
+	maintainer *atomic.Pointer[Maintainer]
 
 	// at is when Maintain was called last, wait what it gave, and applied how far the machine was by
 	// then.
@@ -46,23 +72,46 @@ type maintenance struct {
 
 // Maintain sets this replica's Maintainer, unless it already has one. It returns the Maintainer
 // that is in use.
-func (g *Group) Maintain(m Maintainer) Maintainer {
-	if g.r.maintainer.CompareAndSwap(nil, &m) {
-		g.r.maintainSoon()
+func (g *Group) Maintain(m Maintainer) Maintainer { return g.r.setMaintainer(0, m) }
+
+// MaintainAlso is Maintain for a second Maintainer. Each has its own schedule and its own entry in
+// flight, so a busy one does not starve the other.
+func (g *Group) MaintainAlso(m Maintainer) Maintainer { return g.r.setMaintainer(1, m) }
+
+func (r *replica) setMaintainer(i int, m Maintainer) Maintainer {
+	if r.maintainers[i].CompareAndSwap(nil, &m) {
+		r.runMaintainerSoon(i)
 	}
-	return *g.r.maintainer.Load()
+	return *r.maintainers[i].Load()
 }
 
-// MaintainNow schedules a call of the replica's Maintainer. Call it when the Maintainer's settings
-// have changed.
+// MaintainNow schedules a call of the replica's Maintainers. Call it when their settings have changed.
 func (g *Group) MaintainNow() { g.r.maintainSoon() }
 
-// maintainSoon has the owner call the Maintainer. Any goroutine.
-func (r *replica) maintainSoon() { r.runOnOwner(func(d *driver) { d.maintenance.run() }) }
+// maintainSoon has the owner call the Maintainers. Any goroutine.
+func (r *replica) maintainSoon() {
+	r.runOnOwner(func(d *driver) {
+		for i := range d.maintenance {
+			d.maintenance[i].run()
+		}
+	})
+}
+
+// runMaintainerSoon is maintainSoon for one Maintainer.
+func (r *replica) runMaintainerSoon(i int) { r.runOnOwner(func(d *driver) { d.maintenance[i].run() }) }
+
+// maintainIfUrgent has the owner call the Maintainers that ask for it. Applier.
+func (r *replica) maintainIfUrgent() {
+	for i := range r.maintainers {
+		if m := r.maintainers[i].Load(); m != nil && (*m).Urgent() {
+			r.runMaintainerSoon(i)
+		}
+	}
+}
 
 // run asks the Maintainer for an entry and queues it behind the callers' proposals.
 func (s *maintenance) run() {
-	m := s.r.maintainer.Load()
+	m := s.maintainer.Load()
 	if m == nil || s.r.failed() {
 		return
 	}
@@ -95,7 +144,7 @@ func (s *maintenance) run() {
 // due is when the Maintainer is to be called again.
 func (s *maintenance) due() raft.Monotonic {
 	switch {
-	case s.r.maintainer.Load() == nil:
+	case s.maintainer.Load() == nil:
 		return raft.Forever
 	case s.wait > 0:
 		return s.at.Add(s.wait)

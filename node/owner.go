@@ -72,7 +72,7 @@ type driver struct {
 	members     memberChanges
 	trust       memberTrust
 	format      formatState
-	maintenance maintenance
+	maintenance maintenances
 
 	leading bool
 	// active: the replica is on its owner's list of replicas with timers. tickedAt is when the core was
@@ -105,7 +105,7 @@ func newDriver(r *replica, core *raft.Core, ages *ageTracker) *driver {
 	d.format = formatState{r: r, driver: d, core: core, ledger: l, proposer: &d.proposer,
 		starting: r.opts.NewestFormat && !n.joined && l.Last().Index == 0, logged: l.Format()}
 	d.trust = memberTrust{node: n, log: r.log, configuration: &r.configuration, status: &r.status}
-	d.maintenance = maintenance{r: r, driver: d}
+	d.maintenance.init(r, d)
 	return d
 }
 

@@ -23,10 +23,10 @@ type replica struct {
 
 	// State that the loops share. failure is why the replica has stopped, nil while it works.
 	failure         atomic.Pointer[FailedError]
-	configuration   atomic.Pointer[raft.ConfigurationEntry] // the one in force; nobody changes it
-	maintainer      atomic.Pointer[Maintainer]              // set once
-	mismatchedPeers sync.Map                                // those with another fingerprint
-	listed          [stages]atomic.Bool                     // the worklists that the replica is on
+	configuration   atomic.Pointer[raft.ConfigurationEntry]    // the one in force; nobody changes it
+	maintainers     [maxMaintainers]atomic.Pointer[Maintainer] // each set once
+	mismatchedPeers sync.Map                                   // those with another fingerprint
+	listed          [stages]atomic.Bool                        // the worklists that the replica is on
 	roles           *roles
 	progress        progress
 	status          status

@@ -43,9 +43,7 @@ func (d *driver) runTimers(now raft.Monotonic) {
 		d.retention.checkedAt = now
 		d.retention.apply()
 	}
-	if now >= d.maintenance.due() {
-		d.maintenance.run()
-	}
+	d.maintenance.runDue(now)
 }
 
 // nextTimer is when runTimers has something to do again.

@@ -17,6 +17,8 @@ type Entry struct {
 	Format uint32
 	// Body is valid only during the call and must not be modified.
 	Body []byte
+	// Position is where Body begins in the log, in bytes. It is the same on every replica.
+	Position raft.Position
 	// Unheard is true if no caller on this node waits for the entry's Result, as on followers and
 	// during a replay. Omit Result.Data then if it takes memory, because a batch can have thousands
 	// of entries.

@@ -14,6 +14,8 @@ import (
 type state interface {
 	get(key []byte) (statemachine.Item, bool, error)
 	scan(from, to []byte, fn func(statemachine.Item) bool) error
+	// streamNumber returns the property of a stream that c compares.
+	streamNumber(c *model.Compare) uint64
 }
 
 // branch is what a transaction executes. As all comparisons see the state before it, those of
@@ -107,6 +109,12 @@ func holds(s state, compares []model.Compare, visits *int) (bool, error) {
 		if intervals = intervals || c.Interval; c.Interval {
 			continue
 		}
+		if c.Target.OnStreams() {
+			if !countHolds(c, s.streamNumber(c)) {
+				return false, nil
+			}
+			continue
+		}
 		if read == nil || !bytes.Equal(c.Key, read.Key) {
 			var err error
 			if item, found, err = s.get(c.Key); err != nil {
@@ -171,7 +179,8 @@ func holdsForInterval(s state, each, count *model.Compare, visits *int) (held bo
 	return held && (count == nil || countHolds(count, keys)), err
 }
 
-// countHolds reports whether a count comparison holds for a number of keys.
+// countHolds reports whether a count comparison holds for a number of keys, or a comparison of a
+// stream for its number.
 func countHolds(c *model.Compare, keys uint64) bool {
 	switch c.Operator {
 	case model.Equal:

@@ -26,6 +26,11 @@ type command struct {
 	owner session.Owner
 	// access are the changes of the access state, number the version that it has to have, 0 for any.
 	access []access.Change
+	// index is set for an index entry.
+	index indexCommand
+	// appends and stream are those of the cursor that read the command.
+	appends bool
+	stream  string
 	// session is the one that the write is in.
 	session session.Write
 }
@@ -40,7 +45,7 @@ func (c *command) decode(body []byte, format uint32) (err error) {
 		return malformed("command", "expected one, found none")
 	}
 	c.kind, c.op, c.revision = rest[0], model.Op{}, 0
-	r := cursor{rest: rest}
+	r := cursor{rest: rest, stream: c.stream}
 	switch c.kind {
 	case commandPut, commandDelete, commandDeleteRange:
 		r.op(&c.op, 0)
@@ -63,10 +68,15 @@ func (c *command) decode(body []byte, format uint32) (err error) {
 			return unsupported("command", "expected a kind that entry format %d knows, found %d", max(format, 1), c.kind)
 		}
 		r.accessCommand(c)
+	case commandIndex:
+		if format < FormatStreams {
+			return unsupported("command", "expected a kind that entry format %d knows, found %d", max(format, 1), c.kind)
+		}
+		c.index = r.indexCommand()
 	default:
 		return unsupported("command", "expected a kind that this format knows, found %d", c.kind)
 	}
-	if r.err != nil {
+	if c.appends, c.stream = r.appends, r.stream; r.err != nil {
 		return r.err
 	}
 	if len(r.rest) != 0 {
@@ -80,7 +90,7 @@ func (c *command) decode(body []byte, format uint32) (err error) {
 
 func (c *command) validate() error {
 	switch c.kind {
-	case commandGrant, commandRenew, commandRevoke, commandClock, commandAccess:
+	case commandGrant, commandRenew, commandRevoke, commandClock, commandAccess, commandIndex:
 		return nil
 	case commandCompact:
 		return ValidateCompact(c.revision)
@@ -102,6 +112,10 @@ func ValidateCompact(revision model.Revision) error {
 type cursor struct {
 	rest []byte
 	err  error
+	// appends reports that an append was read, in any branch.
+	appends bool
+	// stream is the last name of a stream. Reusing it saves an allocation.
+	stream string
 }
 
 // take returns the next n bytes, or nil after an error.
@@ -237,6 +251,8 @@ func (r *cursor) op(op *model.Op, depth int) {
 	case model.OpTxn:
 		op.Txn = &model.Txn{}
 		r.txn(op.Txn, depth+1)
+	case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream:
+		r.streamOp(op)
 	default:
 		r.fail("operation", "expected a kind that this format knows, found %d", r.rest[0])
 	}

@@ -6,6 +6,10 @@ import "github.com/ledgerkv/ledgerkv/kv/model"
 // still be in the group, and all replicas have to refuse the same entries.
 func (c *command) refuseNewer(format uint32) error {
 	switch {
+	case format >= FormatStreams:
+		return nil
+	case c.kind == commandTxn && TxnFormat(&c.txn) == FormatStreams:
+		return unsupported("transaction", "expected no stream below entry format %d", FormatStreams)
 	case format >= FormatCounts:
 		return nil
 	case c.kind == commandTxn && TxnFormat(&c.txn) == FormatCounts:
@@ -39,24 +43,28 @@ func refuseLease(op *model.Op) error {
 // TxnFormat returns the entry format that a transaction needs. It ignores the leases of puts: a
 // format without leases has none that they could name.
 func TxnFormat(t *model.Txn) uint32 {
-	if t.Reservation.ID != 0 {
-		return FormatCounts
-	}
 	format := uint32(1)
+	if t.Reservation.ID != 0 {
+		format = FormatCounts
+	}
 	for i := range t.Compares {
 		switch c := &t.Compares[i]; {
+		case c.Target.OnStreams():
+			return FormatStreams
 		case c.Target == model.TargetCount:
-			return FormatCounts
+			format = FormatCounts
 		case c.Interval || c.Target == model.TargetLease:
-			format = FormatNested
+			format = max(format, FormatNested)
 		}
 	}
 	for _, ops := range [...][]model.Op{t.Success, t.Failure} {
 		for i := range ops {
-			switch ops[i].Kind {
-			case model.OpAdd:
-				return FormatCounts
-			case model.OpTxn:
+			switch kind := ops[i].Kind; {
+			case kind.OnStreams():
+				return FormatStreams
+			case kind == model.OpAdd:
+				format = max(format, FormatCounts)
+			case kind == model.OpTxn:
 				format = max(format, FormatNested, TxnFormat(ops[i].Txn))
 			}
 		}

@@ -22,6 +22,7 @@ const (
 	commandClock       = 13
 	commandAccess      = 14
 	commandOwnedGrant  = 15
+	commandIndex       = 20
 
 	putHeaderSize         = 16     // kind, 0, key length 2, value length 4, lease 8
 	keyHeaderSize         = 8      // kind, 0, key length 2, 0 (4); delete and get
@@ -143,6 +144,8 @@ func opSize(op *model.Op) int {
 		return addHeaderSize + len(op.Key)
 	case model.OpTxn:
 		return txnSize(op.Txn)
+	case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream:
+		return streamOpHeaderSize + len(op.Stream) + argumentSize(op)
 	}
 	from, to := op.Range.Bounds()
 	if op.Kind == model.OpDeleteRange {
@@ -170,6 +173,8 @@ func appendOp(dst []byte, op *model.Op) []byte {
 		return append(dst, op.Key...)
 	case model.OpTxn:
 		return appendTxn(dst, uint8(op.Kind), op.Txn)
+	case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream:
+		return appendStreamOp(dst, op)
 	}
 	return appendInterval(dst, op)
 }

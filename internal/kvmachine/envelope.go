@@ -31,6 +31,8 @@ const (
 	FormatOwners = 5
 	// FormatCounts is the one that has count comparisons, adds and reservations.
 	FormatCounts = 5
+	// FormatStreams is the one that has streams.
+	FormatStreams = 6
 )
 
 // appendEnvelope starts an entry whose command, appended by the caller, has commandSize bytes.

@@ -23,11 +23,12 @@ import (
 //
 //	put, compact          Data: nil
 //	grant, revoke, clock  Data: nil
+//	index                 Data: nil
 //	access                Data: AccessVersion
 //	renewal               Data: MissingLeases, nil if all exist
 //	delete                Data: nil if there was nothing, else Deleted, or DeletedPart if more keys are left
 //	transaction           Data: *model.TxnResult, or ErrUncertain if there was no memory for it
-//	refused               Data: *model.InvalidError or *model.RevisionError
+//	refused               Data: *model.InvalidError or *model.RevisionError, or ErrBusy for an append
 //
 // A transaction for which nobody waits (Entry.Unheard) has no Data.
 type Machine struct {
@@ -47,6 +48,7 @@ type Machine struct {
 	access       atomic.Pointer[access.State]
 	quotas       *quotaTable
 	reservations *reservationQueue // a pointer, because the released kv.Machine is comparable
+	streams      *streamTable
 	// oldest is the lowest revision that can be read, where that is above what the engine says.
 	oldest atomic.Uint64
 
@@ -71,25 +73,30 @@ type DeletedPart struct {
 func NewMachine(engine statemachine.Engine) *Machine {
 	m := &Machine{
 		engine: engine, changing: make(chan struct{}, 1),
-		leases: newLeaseTable(), quotas: new(quotaTable), reservations: new(reservationQueue),
+		leases: newLeaseTable(), quotas: new(quotaTable), reservations: new(reservationQueue), streams: newStreamTable(),
 	}
 	m.access.Store(new(access.State))
 	if memory, ok := engine.(*btree.Engine); ok {
 		memory.ReuseMemory() // a machine copies the items that it keeps
 	}
 	m.watchers = watch.NewHub(past{m})
-	m.failed = m.load()
+	if m.failed = m.load(); m.failed != nil {
+		m.streams.committed.stop(m.failed)
+	}
 	return m
 }
 
-// load reads the leases, sessions, reservations, access records and quotas from the engine's attributes.
+// load reads the leases, sessions, reservations, access records, quotas and streams from the
+// engine's attributes.
 func (m *Machine) load() error {
 	engine, ok := m.engine.(statemachine.AttributeEngine)
 	if !ok {
+		m.streams.publish(m.engine.Revision(), m.engine.Applied())
 		return nil
 	}
 	leases := newLeaseTable()
 	var reservations reservationQueue
+	streams := streamLoader{table: m.streams}
 	var unknown error
 	var version uint64
 	var records []access.Change
@@ -104,7 +111,7 @@ func (m *Machine) load() error {
 			records = append(records, access.Change{Kind: access.Kind(a.Key[1]), Name: string(a.Key[2:]), Record: bytes.Clone(a.Value)})
 		case len(a.Key) > 0 && a.Key[0] == useAttribute && len(a.Value) == 16:
 			uses = append(uses, statemachine.Attribute{Key: bytes.Clone(a.Key), Value: bytes.Clone(a.Value)})
-		case !leases.load(a) && !reservations.load(a):
+		case !leases.load(a) && !reservations.load(a) && !streams.load(a):
 			unknown = fmt.Errorf("kv: attribute %x = %x of the engine is not one that this program knows", a.Key, a.Value)
 		}
 		return unknown == nil
@@ -112,6 +119,10 @@ func (m *Machine) load() error {
 	if err != nil || unknown != nil {
 		return cmp.Or(err, unknown)
 	}
+	if err := streams.finish(); err != nil {
+		return err
+	}
+	m.streams.publish(m.engine.Revision(), m.engine.Applied())
 	m.leases.replace(leases)
 	*m.reservations = reservations
 	return m.loadAccess(version, records, uses)
@@ -131,6 +142,7 @@ func (m *Machine) Apply(entries []statemachine.Entry, applied statemachine.Index
 	}
 	if err := m.apply(entries, applied, results); err != nil {
 		m.failed = fmt.Errorf("kv: applying up to entry %d: %w", applied, err)
+		m.streams.committed.stop(m.failed)
 	}
 	return m.failed
 }
@@ -143,6 +155,7 @@ func (m *Machine) apply(entries []statemachine.Entry, applied statemachine.Index
 	s := applier{
 		batch: m.engine.Begin(), leases: m.leases, access: &m.access, quotas: m.quotas, reservations: m.reservations,
 		revision: m.engine.Revision(), compacted: statemachine.Revision(m.Compacted()), changes: m.watchers.Collect(),
+		streams: m.streams,
 	}
 	s.prefetcher, _ = m.engine.(prefetcher)
 	for i := range entries {
@@ -164,13 +177,14 @@ func (m *Machine) apply(entries []statemachine.Entry, applied statemachine.Index
 
 // commit commits the batch.
 func (m *Machine) commit(s *applier, applied statemachine.Index) error {
-	if err := cmp.Or(m.leases.save(s.batch), m.quotas.save(s.batch)); err != nil {
+	if err := cmp.Or(m.leases.save(s.batch), m.quotas.save(s.batch), m.streams.save(s.batch)); err != nil {
 		return err
 	}
 	if err := s.batch.Commit(applied); err != nil {
 		return err
 	}
 	m.oldest.Store(uint64(s.compacted))
+	m.streams.publish(s.revision, applied)
 	m.written.Add(s.written)
 	s.written = 0
 	m.watchers.Publish(s.changes, s.revision)
@@ -224,6 +238,7 @@ func (m *Machine) Restore(chunks statemachine.ChunkSource) error {
 // Close closes the engine. Running steps of reads are not disturbed; later reads fail.
 func (m *Machine) Close() error {
 	m.watchers.Close()
+	m.streams.committed.stop(statemachine.ErrClosed)
 	m.open.Lock()
 	defer m.open.Unlock()
 	if m.closed {

@@ -15,8 +15,8 @@ import (
 )
 
 // MetadataHash returns a SHA-256 of what this replica holds besides keys: leases, sessions,
-// reservations, users, roles, tokens and quotas. These have no revisions, so the hash is of the
-// present state, at the returned applied index. Replicas at the same index must return the same
+// reservations, users, roles, tokens, quotas and streams. These have no history, so the hash is of
+// the present state, at the returned applied index. Replicas at the same index must return the same
 // hash. For keys see View.Hash.
 //
 // It waits for the batch that is being applied. Errors: ErrClosed, ctx's error.
@@ -38,6 +38,7 @@ type metadata struct {
 	access       *access.State
 	uses         []access.Use
 	reservations []reservation
+	streams      streamsCopy
 }
 
 // leaseCopy has only the number of a lease's keys: View.Hash covers the lease of each key.
@@ -68,10 +69,10 @@ func (m *Machine) metadata(ctx context.Context) (*metadata, error) {
 	if m.failed != nil {
 		return nil, m.failed
 	}
-	if !budget.From(ctx).Charge(len(m.leases.byID), 0) {
+	if !budget.From(ctx).Charge(len(m.leases.byID)+len(m.streams.byName), 0) {
 		return nil, nil
 	}
-	state := &metadata{clock: m.leases.clock, access: m.Access(), uses: m.QuotaUse()}
+	state := &metadata{clock: m.leases.clock, access: m.Access(), uses: m.QuotaUse(), streams: m.streams.copy()}
 	state.reservations = slices.Clone(m.reservations.list)
 	state.leases = make([]leaseCopy, 0, len(m.leases.byID))
 	for _, l := range m.leases.byID {
@@ -117,6 +118,7 @@ func (s *metadata) hash() []byte {
 		writeNumbers(sum, r.place, uint64(len(r.value)))
 		sum.Write(r.value)
 	}
+	s.streams.hash(sum)
 	return sum.Sum(nil)
 }
 

@@ -38,7 +38,9 @@ func (s *applier) prefetchOps(ops []model.Op) {
 	}
 	s.upcoming = s.upcoming[:0]
 	for i := range ops[:min(len(ops), prefetchEntries)] {
-		s.upcoming = append(s.upcoming, ops[i].Key)
+		if !ops[i].Kind.OnStreams() {
+			s.upcoming = append(s.upcoming, ops[i].Key)
+		}
 	}
 	s.prefetcher.Prefetch(s.upcoming)
 }

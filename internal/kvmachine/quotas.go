@@ -52,7 +52,7 @@ func (t *quotaTable) limits(key []byte) bool {
 }
 
 // follow takes quotas that were changed. What is below a new prefix is counted once.
-func (t *quotaTable) follow(batch statemachine.Batch, quotas []access.Quota) error {
+func (t *quotaTable) follow(batch statemachine.Batch, streams *streamTable, quotas []access.Quota) error {
 	var next []quotaUse
 	for _, q := range quotas {
 		if q.MaxBytes == 0 && q.MaxKeys == 0 {
@@ -69,6 +69,12 @@ func (t *quotaTable) follow(batch statemachine.Batch, quotas []access.Quota) err
 			})
 			if err != nil {
 				return err
+			}
+			for name, v := range streams.byName { // The order does not affect the sums.
+				if covers(q.Prefix, name) {
+					use.Keys++
+					use.Bytes += uint64(len(name)) + v.info().Bytes
+				}
 			}
 		}
 		next = append(next, use)
@@ -113,6 +119,23 @@ func (t *quotaTable) account(key []byte, before, now int) {
 		if now >= 0 {
 			u.Keys++
 			u.Bytes += uint64(len(key) + now)
+		}
+	}
+}
+
+// covers reports whether a quota's prefix applies to a stream. A stream counts as a key of its name,
+// whose value has the size of the retained messages.
+func covers(prefix []byte, stream string) bool {
+	return len(stream) >= len(prefix) && stream[:len(prefix)] == string(prefix)
+}
+
+// accountStream adds to the use of the quotas that cover a stream.
+func (t *quotaTable) accountStream(name string, keys, bytes int64) {
+	for i := range t.uses {
+		if u := &t.uses[i]; covers(u.Prefix, name) {
+			t.mu.Lock()
+			u.Keys, u.Bytes, u.changed = u.Keys+uint64(keys), u.Bytes+uint64(bytes), true
+			t.mu.Unlock()
 		}
 	}
 }
@@ -178,14 +201,27 @@ func (s *applier) size(key []byte) (int, error) {
 	return len(item.Value), nil
 }
 
-// refuseQuota gives the reason to refuse puts because of a quota. What the same transaction deletes
-// is not set off against them. Puts that take no more than what they replace are never refused.
+// refuseQuota returns the reason to refuse puts and appends because of a quota. What the same
+// transaction deletes is not set off against them. Puts that take no more than what they replace are
+// never refused.
 func (s *applier) refuseQuota(ops ...model.Op) (refusal, err error) {
+	if len(s.quotas.uses) == 0 {
+		return nil, nil
+	}
+	created := s.streams.created(ops)
 	for i := range s.quotas.uses {
 		u := &s.quotas.uses[i]
 		bytesMore, keysMore := 0, 0
+		for _, name := range created {
+			if covers(u.Prefix, name) {
+				keysMore, bytesMore = keysMore+1, bytesMore+len(name)
+			}
+		}
 		for j := range ops {
 			op := &ops[j]
+			if op.Kind == model.OpAppend && covers(u.Prefix, op.Stream) {
+				bytesMore += argumentSize(op) + messageOverhead
+			}
 			if op.Kind != model.OpPut || !bytes.HasPrefix(op.Key, u.Prefix) {
 				continue
 			}

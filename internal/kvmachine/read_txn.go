@@ -16,14 +16,11 @@ import (
 // with *model.InvalidError if its gets return more than model.MaxTxnReadBytes, and otherwise as
 // Range does. Safe from any goroutine.
 func (m *Machine) ReadTxn(ctx context.Context, t model.Txn) (result model.TxnResult, err error) {
-	view, err := m.view(model.Latest)
-	if err != nil {
+	r := &txnReader{machine: m, hold: budget.From(ctx), rangeBytes: model.MaxTxnReadBytes, getBytes: model.MaxTxnReadBytes}
+	if err := r.openView(&t); err != nil {
 		return model.TxnResult{}, err
 	}
-	m.open.RUnlock()
-	defer func() { err = errors.Join(err, view.Close()) }()
-	r := &txnReader{machine: m, view: view, hold: budget.From(ctx),
-		rangeBytes: model.MaxTxnReadBytes, getBytes: model.MaxTxnReadBytes}
+	defer func() { err = errors.Join(err, r.view.Close()) }()
 	var taken branch
 	err = m.readStep(r.hold, func() (err error) {
 		taken, err = chooseBranch(r, &t, false)
@@ -45,8 +42,8 @@ func (m *Machine) ReadTxn(ctx context.Context, t model.Txn) (result model.TxnRes
 	if err != nil {
 		return model.TxnResult{}, err
 	}
-	result = *taken.result(&t, results, model.Revision(view.Revision()))
-	result.Applied = model.Index(view.Applied())
+	result = *taken.result(&t, results, model.Revision(r.view.Revision()))
+	result.Applied = r.applied
 	return result, nil
 }
 
@@ -54,6 +51,9 @@ func (m *Machine) ReadTxn(ctx context.Context, t model.Txn) (result model.TxnRes
 type txnReader struct {
 	machine *Machine
 	view    statemachine.View
+	applied model.Index
+	// streams are those that the transaction compares.
+	streams map[string]model.StreamInfo
 	hold    *budget.Hold
 	// rangeBytes and getBytes are how much ranges and gets may still return.
 	rangeBytes, getBytes int

@@ -21,6 +21,7 @@ const (
 	resultNotReturned = 6
 	resultMissing     = 7
 	resultAccess      = 8
+	resultBacklog     = 9
 
 	txnResultHeaderSize   = 16 // succeeded, 0, reservations ahead 2, number of operations 4, revision 8
 	rangeResultHeaderSize = 12 // more, 0 (3), count 4, number of items 4
@@ -75,6 +76,9 @@ func appendResult(dst []byte, data any) []byte {
 		if data == errNotReturned {
 			return begin(resultNotReturned)
 		}
+		if data == errBacklog {
+			return begin(resultBacklog)
+		}
 	}
 	panic(fmt.Sprintf("kv: an entry gave a %T, which has no encoding: %v", data, data))
 }
@@ -102,7 +106,9 @@ func appendTxnResult(dst []byte, t *model.TxnResult) []byte {
 		r := &t.Results[i]
 		dst = append(dst, uint8(r.Kind), flag(r.Found), 0, 0)
 		switch r.Kind {
-		case model.OpDelete, model.OpDeleteRange:
+		case model.OpAppend:
+			dst = binary.LittleEndian.AppendUint64(dst, r.Offset)
+		case model.OpDelete, model.OpDeleteRange, model.OpDeleteStream:
 			dst = binary.LittleEndian.AppendUint64(dst, r.Deleted)
 		case model.OpAdd:
 			dst = binary.LittleEndian.AppendUint64(dst, uint64(r.Sum))
@@ -186,8 +192,10 @@ func (r *cursor) result(kind uint8) any {
 		return r.missingLeases()
 	case resultAccess:
 		return AccessVersion(r.number())
+	case resultBacklog:
+		return errBacklog
 	}
-	r.fail("kind", "expected 1 to %d, found %d", resultAccess, kind)
+	r.fail("kind", "expected 1 to %d, found %d", resultBacklog, kind)
 	return nil
 }
 
@@ -268,8 +276,10 @@ func (r *cursor) opResult(result *model.OpResult, revision model.Revision, depth
 		r.fail("found", "expected 0 with %v, found 1", result.Kind)
 	}
 	switch result.Kind {
-	case model.OpPut:
-	case model.OpDelete, model.OpDeleteRange:
+	case model.OpPut, model.OpSetRetention, model.OpSetDefaultRetention:
+	case model.OpAppend:
+		result.Offset = r.number()
+	case model.OpDelete, model.OpDeleteRange, model.OpDeleteStream:
 		result.Deleted = r.number()
 	case model.OpAdd:
 		result.Sum = int64(r.number())

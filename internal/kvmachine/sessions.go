@@ -139,6 +139,9 @@ func (s *applier) once() (revision statemachine.Revision, data any, err error) {
 	if kept := session.find(w.Sequence); kept != nil {
 		return kept.answer()
 	}
+	if s.backlogged() {
+		return s.revision, errBacklog, nil
+	}
 	data, err = s.execute()
 	if err != nil || l.ended { // one that has ended itself keeps nothing
 		return s.revision, data, err

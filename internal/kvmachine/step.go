@@ -30,6 +30,9 @@ type applier struct {
 	access       *atomic.Pointer[access.State]
 	quotas       *quotaTable
 	reservations *reservationQueue
+	streams      *streamTable
+	// entry is the one that is being applied.
+	entry *statemachine.Entry
 	// revision and compacted are those of the store after the last applied entry.
 	revision  statemachine.Revision
 	compacted statemachine.Revision
@@ -56,6 +59,7 @@ type applier struct {
 func (s *applier) apply(e *statemachine.Entry, result *statemachine.Result) (err error) {
 	*result = statemachine.Result{}
 	s.advanced, s.noWaiter, s.format = false, e.Unheard || s.returned > maxResultBytes, e.Format
+	s.entry = e
 	c := &s.command
 	revision, data := s.revision, any(nil)
 	if refusal := c.decode(e.Body, e.Format); refusal != nil {
@@ -66,6 +70,8 @@ func (s *applier) apply(e *statemachine.Entry, result *statemachine.Result) (err
 		data = leaseChanged()
 	} else if c.session.ID != 0 {
 		revision, data, err = s.once()
+	} else if s.backlogged() {
+		data = errBacklog
 	} else {
 		data, err = s.execute()
 		revision = s.revision
@@ -96,6 +102,8 @@ func (s *applier) execute() (data any, err error) {
 			return refusal, err
 		}
 		return nil, s.put(&c.op)
+	case commandIndex:
+		return s.index(&c.index)
 	case commandAccess:
 		return s.changeAccess(c)
 	case commandGrant, commandRenew, commandRevoke, commandClock:

@@ -41,6 +41,9 @@ func (s *applier) executeBranch(t *model.Txn, taken *branch) (data any, err erro
 	if refusal := s.refuseLeases(ops...); refusal != nil {
 		return refusal, nil
 	}
+	if refusal := s.refuseStreams(ops); refusal != nil {
+		return refusal, nil
+	}
 	ops, refusal, err := s.resolveAdds(ops)
 	if refusal != nil || err != nil {
 		return refusal, err
@@ -85,6 +88,8 @@ func (s *applier) writes(ops []model.Op) (err error) {
 			err = s.put(op)
 		case model.OpDelete, model.OpDeleteRange:
 			_, _, err = s.delete(op, math.MaxUint64)
+		case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream:
+			err = s.streamOp(op, &model.OpResult{})
 		}
 	}
 	return err
@@ -104,6 +109,8 @@ func (s *applier) executeOp(op *model.Op, result *model.OpResult, rangeBytes *in
 	case model.OpDelete, model.OpDeleteRange:
 		result.Deleted, _, err = s.delete(op, math.MaxUint64)
 		return err
+	case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream:
+		return s.streamOp(op, result)
 	case model.OpGet:
 		item, found, err := s.batch.Get(op.Key)
 		if found && err == nil {

@@ -59,7 +59,7 @@ func TestCompareRefusesWhatItCannotDo(t *testing.T) {
 		"no key":          model.Version(nil).Equals(1),
 		"long key":        model.Version(make([]byte, model.MaxKeyBytes+1)).Equals(1),
 		"no target":       {Operator: model.Equal, Key: key},
-		"unknown target":  {Target: 7, Operator: model.Equal, Key: key},
+		"unknown target":  {Target: 9, Operator: model.Equal, Key: key},
 		"no operator":     {Target: model.TargetMod, Key: key},
 		"fifth operator":  {Target: model.TargetMod, Operator: 5, Key: key},
 		"number of value": {Target: model.TargetValue, Operator: model.Equal, Key: key, Number: 1},

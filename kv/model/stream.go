@@ -51,9 +51,9 @@ type Message struct {
 type Header struct{ Name, Value string }
 
 // Size returns how many bytes the message counts for in retention, quotas and pages: its key,
-// headers and body, plus ItemOverheadBytes.
+// headers and body, plus ItemOverheadBytes, plus 4 for each header.
 func (m Message) Size() int {
-	return ItemOverheadBytes + len(m.Key) + headerBytes(m.Headers) + len(m.Body)
+	return ItemOverheadBytes + len(m.Key) + 4*len(m.Headers) + headerBytes(m.Headers) + len(m.Body)
 }
 
 func headerBytes(headers []Header) (n int) {
