@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// DB is a key-value store. *kv.Store (embedded), *client.Client (remote) and *coord.Session implement
+// DB is a key-value store with streams. *kv.Store (embedded), *client.Client (remote) and *coord.Session implement
 // it, so code that takes a DB works with all three. All methods are safe for concurrent use, and
 // block until they have a result or ctx ends.
 //
@@ -48,6 +48,15 @@ type DB interface {
 	// Watch yields the changes of the keys that opts select, in order, until ctx ends. An error is the
 	// last element.
 	Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBatch, error]
+
+	// Stream returns the named stream, which need not exist. It does not block. A wrapper whose Txn and
+	// ReadStream should see the stream's calls overrides this method with NewStream.
+	Stream(name string) *Stream
+	// ReadStream returns a page of a stream's messages. It fails with ErrNoStream unless opts.Wait is
+	// set, with ErrStreamDeleted, and with ErrCompacted (*OffsetError) below the stream's first offset.
+	ReadStream(ctx context.Context, name string, opts StreamReadOptions) (StreamPage, error)
+	// Streams returns a page of the store's streams, sorted by name.
+	Streams(ctx context.Context, opts StreamListOptions) (StreamList, error)
 
 	// Grant creates a lease that expires ttl after its last renewal. The minimum is MinLeaseTTL.
 	Grant(ctx context.Context, ttl time.Duration) (LeaseID, error)

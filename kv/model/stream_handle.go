@@ -11,13 +11,13 @@ import (
 // Stream is a named stream of a DB. It holds no state or resources, and the stream need not exist.
 // Its methods are safe for concurrent use, and report the errors of the DB.
 type Stream struct {
-	db   streamDB
+	db   DB
 	name string
 }
 
 // NewStream returns a stream whose methods call db.Txn and db.ReadStream. Use DB.Stream instead,
 // unless you implement or wrap a DB.
-func NewStream(db streamDB, name string) *Stream { return &Stream{db: db, name: name} }
+func NewStream(db DB, name string) *Stream { return &Stream{db: db, name: name} }
 
 // Name returns the stream's name.
 func (s *Stream) Name() string { return s.name }
@@ -116,9 +116,4 @@ func (s *Stream) follow(ctx context.Context, opts StreamReadOptions, yield func(
 			opts.Level = Linearizable // The replica may be silent because it is cut off.
 		}
 	}
-}
-
-type streamDB interface {
-	Txn(ctx context.Context, txn Txn) (TxnResult, error)
-	ReadStream(ctx context.Context, name string, opts StreamReadOptions) (StreamPage, error)
 }

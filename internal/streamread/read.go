@@ -1,0 +1,147 @@
+// Package streamread reads a page of a stream from a replica: it takes the stream's index from the
+// state machine, and the messages from the log. It has no goroutine and never waits for the group, so
+// the simulator calls it too.
+package streamread
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/budget"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/streamindex"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+const (
+	// maxPageHeaders ends a page, because a decoded header takes more memory than its size says.
+	maxPageHeaders = 1 << 16
+	headerBytes    = 32
+)
+
+// Page reads a page from the replica's current state, and ignores opts.Level and opts.Wait. A missing
+// stream has an empty page with generation 0. The page is charged to hold, which may be nil; if that
+// fails, the result is empty, as budget.Read expects.
+//
+// It fails with *model.OffsetError, model.ErrStreamDeleted, node.ErrStateLost while the replica lacks
+// the log, *ledger.CorruptionError, streamindex.ErrDamaged, or because the replica has stopped.
+func Page(
+	r kvmachine.Replica, log streamindex.Log, hold *budget.Hold, name string, opts model.StreamReadOptions,
+) (model.StreamPage, error) {
+	var missing error
+	var missed model.StreamInfo
+	for {
+		if err := r.Serving(); err != nil {
+			return model.StreamPage{}, err
+		}
+		view, err := kvmachine.Read(r, func(m *kvmachine.Machine) (kvmachine.StreamView, error) {
+			return kvmachine.Stream(m, name)
+		})
+		if err != nil {
+			return model.StreamPage{}, err
+		}
+		if missing != nil && view.Info.Generation == missed.Generation && view.Info.First == missed.First {
+			// A snapshot has replaced the log, and is about to replace the machine. The cause is not
+			// wrapped, because it would read as a compaction.
+			return model.StreamPage{}, fmt.Errorf("%w: stream %q: %v", node.ErrStateLost, name, missing)
+		}
+		page, err := read(&view, log, hold, name, opts)
+		if _, trimmed := errors.AsType[*ledger.CompactedError](err); !trimmed && !errors.Is(err, ledger.ErrMismatch) {
+			return page, err
+		}
+		missing, missed = err, view.Info // Retention or a deletion may have overtaken the read.
+	}
+}
+
+// read reads a page of one view.
+func read(
+	view *kvmachine.StreamView, log streamindex.Log, hold *budget.Hold, name string, opts model.StreamReadOptions,
+) (model.StreamPage, error) {
+	info := view.Info
+	info.Name = name
+	if opts.Generation != 0 && opts.Generation != info.Generation {
+		return model.StreamPage{}, fmt.Errorf("kv: stream %q, generation %d: %w",
+			name, opts.Generation, model.ErrStreamDeleted)
+	}
+	if opts.Offset < info.First && !opts.SkipRemoved && opts.Time.IsZero() {
+		return model.StreamPage{}, &model.OffsetError{Stream: name, Asked: opts.Offset, First: info.First}
+	}
+	page := model.StreamPage{Next: max(opts.Offset, info.Next), Info: info, Applied: view.Applied}
+	target := streamindex.Target{Offset: max(opts.Offset, info.First), Time: nanoseconds(opts.Time)}
+	if target.Offset >= info.Next {
+		return page, nil
+	}
+	err := hold.FromDisk(func() error {
+		first, rows, bytes, err := locate(view.Index, log, target, opts)
+		if err != nil || len(rows) == 0 || !hold.Charge(len(rows), bytes) {
+			return err
+		}
+		page.Messages, err = load(log, hold, name, first, rows)
+		page.Next = first + uint64(len(page.Messages))
+		return err
+	})
+	if err != nil {
+		return model.StreamPage{}, fmt.Errorf("kv: reading stream %q from offset %d: %w", name, target.Offset, err)
+	}
+	return page, nil
+}
+
+// nanoseconds converts t to a streamindex.Target's time. Time.UnixNano is undefined for distant times.
+func nanoseconds(t time.Time) int64 {
+	switch {
+	case t.Unix() < 0:
+		return 0
+	case t.After(time.Unix(0, math.MaxInt64)):
+		return math.MaxInt64
+	}
+	return t.UnixNano()
+}
+
+// locate returns the rows of a page, the offset of the first, and the size of their messages.
+func locate(
+	index streamindex.Stream, log streamindex.Log, target streamindex.Target, opts model.StreamReadOptions,
+) (first uint64, rows []streamindex.Row, bytes int, err error) {
+	limit := min(cmp.Or(opts.Limit, model.MaxPageMessages), model.MaxPageMessages)
+	room := min(cmp.Or(opts.MaxBytes, model.DefaultPageBytes), model.MaxPageBytes)
+	err = index.Walk(log, target, func(f streamindex.Found) bool {
+		size := int(f.Length) + model.ItemOverheadBytes
+		if len(rows) == 0 {
+			first = f.Before.Offset
+			rows = make([]streamindex.Row, 0, min(uint64(min(limit, room/size+1)), index.Next()-first))
+		} else if size > room {
+			return false
+		}
+		rows, bytes, room = append(rows, f.Row), bytes+int(f.Length), room-size
+		return len(rows) < limit
+	})
+	return first, rows, bytes, err
+}
+
+// load reads and decodes the messages of rows, which begin at the offset first.
+func load(
+	log streamindex.Log, hold *budget.Hold, name string, first uint64, rows []streamindex.Row,
+) ([]model.Message, error) {
+	encoded, err := streamindex.Messages(log, rows)
+	if err != nil {
+		return nil, err
+	}
+	messages, headers := make([]model.Message, 0, len(rows)), 0
+	for i := 0; i < len(rows) && headers < maxPageHeaders; i++ {
+		m, err := kvmachine.DecodeMessage(encoded[i])
+		if err != nil { // The cause is not wrapped, because it would blame the request.
+			return nil, fmt.Errorf("%w: the message at offset %d: %v", streamindex.ErrDamaged, first+uint64(i), err)
+		}
+		m.Stream, m.Offset = name, first+uint64(i)
+		m.Revision, m.Time = model.Revision(rows[i].Revision), time.Unix(0, rows[i].Time)
+		messages, headers = append(messages, m), headers+len(m.Headers)
+	}
+	if !hold.Charge(0, headers*headerBytes) {
+		return nil, nil
+	}
+	return messages, nil
+}

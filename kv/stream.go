@@ -1,0 +1,83 @@
+package kv
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/budget"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/streamread"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// Stream returns the named stream, which need not exist. It does not block. See docs/streams.md.
+func (s *Store) Stream(name string) *Stream { return model.NewStream(s, name) }
+
+// ReadStream returns a page of a stream's messages, which it reads from this replica's log. It fails
+// with ErrNoStream unless opts.Wait is set, with ErrStreamDeleted, and with ErrCompacted
+// (*OffsetError) if retention has removed the message at opts.Offset. While this replica is still
+// fetching the retained log from a peer, it fails with ErrStateLost; read on another node.
+func (s *Store) ReadStream(ctx context.Context, name string, opts StreamReadOptions) (_ StreamPage, err error) {
+	defer s.count(rpc.VerbReadStream, &err)
+	if err := errors.Join(model.ValidateStream(name), opts.Validate()); err != nil {
+		return StreamPage{}, err
+	}
+	if err := s.reach(ctx, opts.Level); err != nil {
+		return StreamPage{}, err
+	}
+	for began := time.Now(); ; {
+		page, err := budget.Read(ctx, func(hold *budget.Hold) (StreamPage, error) {
+			return streamread.Page(s.replica, s.group.Ledger(), hold, name, opts)
+		})
+		if err != nil {
+			return StreamPage{}, err
+		}
+		if page.Info.Generation == 0 && opts.Wait == 0 {
+			return StreamPage{}, fmt.Errorf("kv: stream %q: %w", name, ErrNoStream)
+		}
+		left := opts.Wait - time.Since(began)
+		if len(page.Messages) > 0 || left <= 0 {
+			return page, nil
+		}
+		if err := s.awaitStream(ctx, page.Info, min(left, progressInterval)); err != nil {
+			return StreamPage{}, err
+		}
+		opts.Generation = page.Info.Generation
+	}
+}
+
+// awaitStream blocks until a stream differs from seen, or for the timeout.
+func (s *Store) awaitStream(ctx context.Context, seen StreamInfo, timeout time.Duration) error {
+	wait, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	_, err := kvmachine.Read(s.replica, func(m *kvmachine.Machine) (struct{}, error) {
+		return struct{}{}, kvmachine.AwaitStream(wait, m, seen)
+	})
+	if wait.Err() != nil { // A replica that has stopped wakes no reader.
+		return s.reach(ctx, AtLeastIndex(1))
+	}
+	return err
+}
+
+// Streams returns a page of the store's streams, sorted by name.
+func (s *Store) Streams(ctx context.Context, opts StreamListOptions) (_ StreamList, err error) {
+	defer s.count(rpc.VerbStreams, &err)
+	if err := opts.Validate(); err != nil {
+		return StreamList{}, err
+	}
+	if err := s.reach(ctx, opts.Level); err != nil {
+		return StreamList{}, err
+	}
+	limit := min(cmp.Or(opts.Limit, model.MaxPageStreams), model.MaxPageStreams)
+	return read(ctx, s.replica, func(m *kvmachine.Machine, hold *budget.Hold) (list StreamList, err error) {
+		list.Streams, list.More, err = kvmachine.Streams(m, opts.Prefix, opts.After, limit)
+		for _, info := range list.Streams {
+			hold.Charge(1, len(info.Name)) // If this fails, read drops the list and calls again.
+		}
+		return list, err
+	})
+}
