@@ -23,6 +23,16 @@ func FuzzApply(f *testing.F) {
 		f.Add(g.command(3).body)
 		f.Add(kvmachine.InSession(kvmachine.AppendTxn(nil, g.reserving(3)), 7, 1, 1))
 	}
+	message := model.Message{Key: b("k"), Headers: []model.Header{{Name: "h", Value: "v"}}, Body: b("body")}
+	streams := kvmachine.AppendTxn(nil, model.If(model.NextOffset("s").Equals(0)).
+		Then(model.AppendMessage("s", message), model.SetRetention("s", model.Retention{KeepBytes: 1})).
+		Then(model.DeleteStream("s"), model.SetDefaultRetention(model.Retention{KeepFor: time.Hour})))
+	for at := range streams { // Each byte of the encoding is wrong once.
+		wrong := bytes.Clone(streams)
+		wrong[at] ^= 0x81
+		f.Add(wrong)
+	}
+	f.Add(streams)
 	f.Fuzz(fuzz.Deep(func(t *testing.T, body []byte) {
 		before := bytes.Clone(body)
 		last := model.Do(model.Put(b("a"), b("3"))) // It yields if the entry has reserved its key.
@@ -34,6 +44,9 @@ func FuzzApply(f *testing.F) {
 			entries = append(entries, statemachine.Entry{Index: statemachine.Index(i + 1), Format: node.HighestFormat, Body: body})
 		}
 		entries[3].Format = uint32(min(1+len(body)%(2*node.HighestFormat), node.HighestFormat))
+		if len(body) == len(streams) {
+			entries[3].Format = kvmachine.FormatStreams
+		}
 		together, apart := kvmachine.NewMachine(btree.New()), kvmachine.NewMachine(smtest.NewModel())
 		results := make([]statemachine.Result, len(entries))
 		if err := together.Apply(entries, 5, results); err != nil {

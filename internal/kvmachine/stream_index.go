@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	indexHeaderSize = 24 // kind, 0 (3), number of rows 4, first row 8, reading 8; then the blocks
+	indexHeaderSize = 24 // kind, releases, 0 (2), number of rows 4, first row 8, reading 8; then the blocks
 	blockHeaderSize = 12 // generation 8, length 4
 	// maxIndexRows is the most rows that one entry indexes.
 	maxIndexRows = 1 << 14
@@ -26,10 +26,12 @@ type indexCommand struct {
 	// blocks has a block for each stream with such rows, in the order of their first rows. It extends
 	// to the end of the entry.
 	blocks []byte
+	// releases marks an entry without rows that trims all expired streams. A full disk accepts it.
+	releases bool
 }
 
 func appendIndex(dst []byte, c indexCommand) []byte {
-	dst = append(appendEnvelope(dst, indexHeaderSize+len(c.blocks)), commandIndex, 0, 0, 0)
+	dst = append(appendEnvelope(dst, indexHeaderSize+len(c.blocks)), commandIndex, flag(c.releases), 0, 0)
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(c.rows))
 	dst = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, c.first), c.reading)
 	return append(dst, c.blocks...)
@@ -40,12 +42,13 @@ func (r *cursor) indexCommand() indexCommand {
 	if h == nil {
 		return indexCommand{}
 	}
-	r.zero("index", h[1:4])
+	r.zero("index", h[2:4])
 	rows, reading := binary.LittleEndian.Uint32(h[4:]), binary.LittleEndian.Uint64(h[16:])
 	if rows > maxIndexRows || reading >= 1<<62 {
 		r.fail("index", "expected at most %d rows and a reading below 2^62, found %d and %d", maxIndexRows, rows, reading)
 	}
-	return indexCommand{binary.LittleEndian.Uint64(h[8:]), int(rows), reading, r.take("blocks", len(r.rest))}
+	return indexCommand{first: binary.LittleEndian.Uint64(h[8:]), rows: int(rows), reading: reading,
+		releases: r.flag("index", h[1]), blocks: r.take("blocks", len(r.rest))}
 }
 
 // blockPlan lists the streams of some journal rows, in the order of their first rows.
@@ -113,7 +116,7 @@ func (s *applier) index(c *indexCommand) (refusal, err error) {
 		}
 		s.retain(v)
 	}
-	s.expireStreams()
+	s.expireStreams(c.releases)
 	return nil, t.journal.drop(s.batch, c.rows)
 }
 

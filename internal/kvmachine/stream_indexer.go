@@ -64,8 +64,8 @@ type Indexer struct {
 
 // indexTrigger is the part of the state that determines when the next index entry is due.
 type indexTrigger struct {
-	first, clock, expiry    uint64
-	retained, pending, full bool
+	first, clock, expiry, floorExpiry uint64
+	retained, pending, full           bool
 }
 
 // NewIndexer returns the Indexer of a key-value group.
@@ -93,8 +93,8 @@ func (t *streamTable) trigger() indexTrigger {
 	c := &t.committed
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return indexTrigger{first: c.first, clock: c.clock, expiry: c.expiry, retained: c.totals.Messages > 0,
-		pending: len(c.rows) > 0, full: len(c.rows) >= t.tuning.IndexRows}
+	return indexTrigger{first: c.first, clock: c.clock, expiry: c.expiry, floorExpiry: c.floorExpiry,
+		retained: c.totals.Messages > 0, pending: len(c.rows) > 0, full: len(c.rows) >= t.tuning.IndexRows}
 }
 
 // due returns the reading from which the next entry is due. ok is false if none is needed.
@@ -120,6 +120,14 @@ type indexSchedule struct {
 	// offered is the last command. It is reused until its rows are indexed: the node drops an entry
 	// while another is in flight, and one that took too long to make.
 	offered indexCommand
+	// While stalled, entries have been offered since the reading stalledAt, and the state's clock is
+	// still at stalledClock.
+	stalled                 bool
+	stalledAt, stalledClock uint64
+	// releases counts the releasing entries that were applied since the last ordinary one. releasing
+	// reports that the last offer was one.
+	releases  int
+	releasing bool
 }
 
 // entry returns an entry that is due, and after how long to call again; 0 if none is needed.
@@ -133,19 +141,36 @@ func (s *indexSchedule) entry(
 	if s.offered.first != trigger.first {
 		s.offered = indexCommand{}
 	}
+	if s.stalled && s.stalledClock != trigger.clock {
+		if s.stalled, s.releases = false, s.releases+1; !s.releasing {
+			s.releases = 0
+		}
+	}
 	reading := func() uint64 { return s.base + uint64((now()-s.since)/time.Millisecond) }
 	due, needed := trigger.due(t.tuning.IndexDelay)
 	if !needed {
 		return nil, 0
 	}
-	if at := reading(); at < due {
+	at := reading()
+	if at < due {
 		return nil, milliseconds(due - at)
+	}
+	if !s.stalled {
+		s.stalled, s.stalledAt, s.stalledClock = true, at, trigger.clock
+	}
+	stall := milliseconds(at - s.stalledAt)
+	wait = max(indexRetry, min(stall/4, t.tuning.IndexDelay))
+	// The disks may be full. The log's reserve has room for only a few releasing entries, and some must
+	// remain for the operator, so each one waits twice as long as the last.
+	s.releasing = trigger.floorExpiry != 0 && trigger.floorExpiry <= at && stall>>s.releases >= t.tuning.IndexDelay
+	if s.releasing {
+		return appendIndex(nil, indexCommand{reading: at, releases: true}), wait
 	}
 	if s.offered.rows == 0 {
 		s.offered = t.committed.indexCommand(min(t.tuning.IndexBytes, maxBody))
 	}
 	s.offered.reading = reading() // after the rows were chosen, so that none of them is newer
-	return appendIndex(nil, s.offered), indexRetry
+	return appendIndex(nil, s.offered), wait
 }
 
 // indexCommand returns the command that indexes as many pending rows as fit into an entry of maxBytes,

@@ -24,10 +24,11 @@ type committedStreams struct {
 	applied   statemachine.Index
 	byName    *btree.BTreeG[namedStream]
 	totals    StreamSummary
-	// first and rows are those of the journal. expiry is the lowest rank of byExpiry.
-	first         uint64
-	rows          []journalRow
-	clock, expiry uint64
+	// first and rows are those of the journal. expiry is the lowest rank of byExpiry, and floorExpiry
+	// that of the stream which retains the oldest entry.
+	first                      uint64
+	rows                       []journalRow
+	clock, expiry, floorExpiry uint64
 	// waiters has the callers that wait for a stream, by its name, and for an index entry under "".
 	waiters map[string]*streamWaiters
 	// stopped is why the machine publishes nothing more.
@@ -94,6 +95,10 @@ func (t *streamTable) publish(revision statemachine.Revision, applied statemachi
 	}
 	c.revision, c.applied, c.first, c.rows, c.clock = revision, applied, t.journal.first, t.journal.rows, t.clock
 	c.expiry, _ = t.byExpiry.first()
+	c.floorExpiry = 0
+	if _, oldest := t.byEntry.first(); oldest != nil {
+		c.floorExpiry = oldest.expiry
+	}
 	c.totals = StreamSummary{Streams: uint64(len(t.byName)), Messages: t.messages, Bytes: t.bytes,
 		Pending: uint64(len(c.rows)), FirstRetained: t.firstRetained(), Default: t.retention}
 	c.mu.Unlock()

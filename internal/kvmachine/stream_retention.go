@@ -9,6 +9,7 @@ import (
 	"github.com/google/btree"
 
 	"github.com/ledgerkv/ledgerkv/internal/streamindex"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -124,15 +125,29 @@ func share(part, whole uint64) uint64 {
 	return quotient
 }
 
-// expireStreams trims the streams whose first segment has expired, earliest first.
-func (s *applier) expireStreams() {
-	for range maxExpiries {
+// expireStreams trims the streams whose first segment has expired, earliest first: all of them,
+// or up to maxExpiries.
+func (s *applier) expireStreams(all bool) {
+	for n := 0; all || n < maxExpiries; n++ {
 		at, v := s.streams.byExpiry.first()
 		if v == nil || at > s.streams.clock {
 			return
 		}
 		s.retain(v)
 	}
+}
+
+// Releases implements statemachine.Releaser. It accepts transactions that only delete streams or set
+// their retention, and the index entry that the leader proposes when the others are not getting through.
+func (m *Machine) Releases(body []byte) bool {
+	const reserve = 4 << 10
+	var c command
+	if len(body) > reserve || c.decode(body, FormatStreams) != nil {
+		return false
+	}
+	other := func(op model.Op) bool { return op.Kind != model.OpDeleteStream && op.Kind != model.OpSetRetention }
+	return c.index.releases ||
+		len(c.txn.Success) > 0 && !slices.ContainsFunc(c.txn.Success, other) && !slices.ContainsFunc(c.txn.Failure, other)
 }
 
 // rank updates a stream's places in byEntry and byExpiry.
