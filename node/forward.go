@@ -31,8 +31,10 @@ const (
 	batchProtocol = ProtocolVersion + 1
 	// changeProtocol is the first one in which a call can carry a membership change or a trim.
 	changeProtocol = batchProtocol + 1
+	// copyProtocol is the first one in which a call can copy a range of the log.
+	copyProtocol = changeProtocol + 1
 	// highestProtocol is the newest version of the peer protocol that this program speaks.
-	highestProtocol = changeProtocol
+	highestProtocol = copyProtocol
 )
 
 // errCallLost is why nobody knows what became of a call.
@@ -112,7 +114,7 @@ type calls struct {
 	open       map[uint64]*call
 }
 
-// call is a write that was forwarded to the leader.
+// call is a write that was forwarded to the leader, or a request for a copy of the log.
 type call struct {
 	replica *replica
 	to      raft.NodeID
@@ -159,6 +161,8 @@ func (s *calls) send(r *replica, leader raft.NodeID, p *Pending) error {
 		kind = callChange
 	case p.kind == raft.KindTrim:
 		kind = callTrim
+	case p.kind == 0:
+		kind = callCopy
 	case p.batch != nil:
 		kind, body = callBatch, p.batch.appendBodies(nil)
 	}
@@ -262,6 +266,10 @@ func (s *calls) handleAnswer(from raft.NodeID, h *callHead, body []byte) {
 	c := s.find(h.number)
 	if h.boot != s.r.node.boot || c == nil || c.to != from || !s.take(c) {
 		return // it was given up, or is a call of an earlier process
+	}
+	if c.pending.kind == 0 {
+		c.pending.complete(decodeCopyAnswer(h.kind, body))
+		return
 	}
 	if h.kind == callChanged {
 		c.pending.complete(decodeChangeAnswer(body))

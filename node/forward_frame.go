@@ -24,6 +24,9 @@ const (
 	callChange    = 11 // body: a changeCall
 	callChanged   = 12 // body: a changeAnswer
 	callTrim      = 13 // body: the first index to keep, in 8 bytes
+	callCopy      = 14 // body: a range of the log; see copyRequestSize
+	callCopied    = 15 // body: records
+	callTrimmed   = 16 // body: the first index and position of the log, in 8 bytes each
 
 	callHeadSize = 32 // kind, ack, fingerprint 2, length 4, group 8, boot 8, number 8
 	callDoneSize = 32 // index 8, term 8, position 8, value 8

@@ -35,7 +35,7 @@ func (v receiver) call(from raft.NodeID, head, body []byte) error {
 	}
 	r := v.node.replica(h.group)
 	isRequest := h.kind == callPropose || h.kind == callFormat || h.kind == callBatch || h.kind == callChange ||
-		h.kind == callTrim
+		h.kind == callTrim || h.kind == callCopy
 	switch {
 	case r == nil && isRequest:
 		v.node.answerCall(from, callHead{kind: callNotLeader, group: h.group, boot: h.boot, number: h.number}, nil)
@@ -56,6 +56,8 @@ func (c *remoteCaller) serve(h *callHead, body []byte) (malformed error) {
 		return c.changeMembers(h, body)
 	case h.kind == callTrim:
 		return c.trim(h, body)
+	case h.kind == callCopy:
+		return c.copyLog(h, body)
 	case h.kind == callFormat && len(body) != 4:
 		return fmt.Errorf("a call: expected a format of 4 bytes, found %d", len(body))
 	case h.kind == callBatch:

@@ -26,7 +26,7 @@ type Proposed struct {
 
 // Pending is a proposal or read in progress. Only one goroutine may wait for it.
 type Pending struct {
-	// kind is that of the proposed entry; 0 for a read and for WaitApplied.
+	// kind is that of the proposed entry; 0 for a read, WaitApplied and CopyLog.
 	kind raft.Kind
 	ack  Ack
 	body []byte

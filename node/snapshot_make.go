@@ -77,6 +77,8 @@ type snapshots struct {
 	// events is bounded by what can be in progress: a few for each group and peer, and the frames of
 	// the fetch windows.
 	events mailbox[func()]
+	// queuedCopies counts the events that read the log for a peer (copy.go). Any goroutine.
+	queuedCopies atomic.Int32
 
 	// Snapshots loop only from here on.
 	inProgress []*snapshotInProgress

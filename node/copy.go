@@ -1,0 +1,188 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// A range of the log is copied from a peer by a call (forward.go). Any replica answers, from its
+// committed entries, and the core takes no part. The caller verifies the bytes against its own
+// checksum chain.
+
+const (
+	// maxCopyBytes bounds the records in one answer, unless it has a single one.
+	maxCopyBytes = 1 << 20
+	// maxQueuedCopies bounds the calls that wait for a node to read its logs.
+	maxQueuedCopies = 16
+	// copyRequestSize is that of the entry before the range (index 8, term 8) and a limit in bytes (4).
+	copyRequestSize = 20
+	// copyTimeout is how long ReadAt waits for one peer.
+	copyTimeout = 5 * time.Second
+)
+
+// CopyLog returns the committed entries that follow after in a peer's replica, and the tip from which
+// the next call continues. It returns about maxBytes of records, at most 1 MiB, but at least one
+// record. It returns none if the peer knows of no later committed entry. The records are verified
+// with ledger.VerifyCopy, and belong to the caller. CopyLog blocks until the peer has answered or
+// ctx is done, and changes neither replica.
+//
+// It returns a *ledger.CompactedError if the peer has trimmed the entries, ledger.ErrMismatch if its
+// records do not continue after, ErrBusy, ErrClosed, a *FailedError, or ctx's error. Any other error
+// says why this peer can't provide the range; another one may.
+func (g *Group) CopyLog(ctx context.Context, peer NodeID, after ledger.Tip, maxBytes int) ([]ledger.Record, ledger.Tip, error) {
+	raw, err := g.requestCopy(ctx, peer, after.ID, min(max(maxBytes, 0), maxCopyBytes))
+	if err != nil {
+		return nil, after, fmt.Errorf("node: copying the log after %v from %s: %w", after.ID, peer, err)
+	}
+	return ledger.VerifyCopy(after, raw, g.r.opts.SegmentSize)
+}
+
+var errCopyUnreachable = errors.New("the peer is not connected, or its release can't copy logs")
+
+func (g *Group) requestCopy(ctx context.Context, peer NodeID, after EntryID, maxBytes int) ([]byte, error) {
+	if err := errors.Join(ctx.Err(), g.usable()); err != nil {
+		return nil, err
+	}
+	if g.r.node.announcedProtocol(peer) < copyProtocol {
+		return nil, errCopyUnreachable
+	}
+	le := binary.LittleEndian
+	body := le.AppendUint64(le.AppendUint64(nil, uint64(after.Index)), uint64(after.Term))
+	p, err := g.forward(g.r.node.newPending(0, le.AppendUint32(body, uint32(maxBytes)), 0), peer)
+	var out Proposed
+	if err == nil {
+		out, err = p.waitOnce(ctx)
+	}
+	// The errors of a call are those of a write to the leader.
+	if errors.Is(err, ErrUncertain) || errors.Is(err, ErrNotLeader) {
+		if err = errors.Join(ctx.Err(), g.usable()); err == nil {
+			err = errCopyUnreachable
+		}
+	}
+	raw, _ := out.Result.Data.([]byte)
+	return raw, err
+}
+
+// decodeCopyAnswer returns the records of an answer as the result's data.
+func decodeCopyAnswer(kind uint8, body []byte) (out Proposed, err error) {
+	switch le := binary.LittleEndian; {
+	case kind == callCopied:
+		out.Result.Data = body
+	case kind == callTrimmed && len(body) == 16:
+		err = &ledger.CompactedError{FirstIndex: Index(le.Uint64(body)), FirstPosition: Position(le.Uint64(body[8:]))}
+	case kind == callBusy:
+		err = ErrBusy
+	case kind == callNotLeader:
+		err = errors.New("the peer does not host the group")
+	default:
+		err = fmt.Errorf("the peer answered: %s", body)
+	}
+	return out, err
+}
+
+// copyLog has the snapshots loop read a range for another node. It fails if the call is malformed.
+// Receiver.
+func (c *remoteCaller) copyLog(h *callHead, body []byte) (malformed error) {
+	if len(body) != copyRequestSize {
+		return fmt.Errorf("a call: expected a range of %d bytes, found %d", copyRequestSize, len(body))
+	}
+	le, r, m := binary.LittleEndian, c.replica, c.replica.node.snapshots
+	after := EntryID{Index: Index(le.Uint64(body)), Term: raft.Term(le.Uint64(body[8:]))}
+	maxBytes := int(min(le.Uint32(body[16:]), maxCopyBytes))
+	answer := func(kind uint8, body []byte) {
+		r.node.answerCall(c.node, callHead{kind: kind, group: r.opts.ID, boot: c.boot, number: c.number}, body)
+	}
+	if !r.isSameGroup(c.node, h.fingerprint) {
+		answer(callNotLeader, nil)
+		return nil
+	}
+	if m.queuedCopies.Add(1) > maxQueuedCopies {
+		m.queuedCopies.Add(-1)
+		answer(callBusy, nil)
+		return nil
+	}
+	m.runOnLoop(func() {
+		defer m.queuedCopies.Add(-1)
+		raw, err := r.committedRecords(after, maxBytes)
+		if trimmed := (*ledger.CompactedError)(nil); errors.As(err, &trimmed) {
+			answer(callTrimmed, le.AppendUint64(le.AppendUint64(nil, uint64(trimmed.FirstIndex)), uint64(trimmed.FirstPosition)))
+		} else if err != nil {
+			answer(callUncertain, []byte(err.Error()))
+		} else {
+			answer(callCopied, raw)
+		}
+	})
+	return nil
+}
+
+// committedRecords returns the encoded records after an entry, as far as they are committed.
+func (r *replica) committedRecords(after EntryID, maxBytes int) ([]byte, error) {
+	last := EntryID{Index: max(Index(r.progress.commit.load()), r.ledger.BaseID().Index)}
+	if last.Index <= after.Index {
+		return nil, nil
+	}
+	var err error
+	if last.Term, err = r.ledger.TermAt(last.Index); err != nil {
+		return nil, err
+	}
+	var loan ledger.Loan
+	defer loan.Return()
+	runs, _, _, err := r.ledger.BorrowRecords(&loan, after, last, maxBytes, nil)
+	return bytes.Join(runs, nil), err
+}
+
+// ReadAt is ledger.Ledger.ReadAt for committed entries. If this replica's copy is damaged, it reads
+// the bytes from the other members, one after the other, for up to 5 s each or until ctx is done. If
+// none has them, it returns the *ledger.CorruptionError, joined with their errors. The damage is
+// reported as usual, and is not repaired.
+func (g *Group) ReadAt(ctx context.Context, pos Position, length int) ([]byte, error) {
+	b, err := g.r.ledger.ReadAt(pos, length)
+	if !errors.As(err, new(*ledger.CorruptionError)) {
+		return b, err
+	}
+	for _, m := range g.r.configuration.Load().Configuration.Members {
+		if m.ID == g.r.node.opts.ID {
+			continue
+		}
+		b, copyErr := g.copyBytes(ctx, m.ID, pos, length)
+		if copyErr == nil || ctx.Err() != nil {
+			return b, copyErr
+		}
+		err = errors.Join(err, errors.New(copyErr.Error())) // a peer's trim is not this replica's
+	}
+	return nil, err
+}
+
+// copyBytes reads a part of one or more contiguous records from a peer.
+func (g *Group) copyBytes(ctx context.Context, peer NodeID, pos Position, length int) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
+	defer cancel()
+	tip, err := g.r.ledger.TipBefore(pos)
+	out, end := make([]byte, 0, length), pos+Position(length)
+	for err == nil && len(out) < length {
+		var records []ledger.Record
+		records, tip, err = g.CopyLog(ctx, peer, tip, int(end-min(tip.End, end)))
+		if err == nil && len(records) == 0 {
+			err = fmt.Errorf("node: %s has no committed entry after %v", peer, tip.ID)
+		}
+		for _, r := range records {
+			if at := pos + Position(len(out)); r.Position <= at && at < min(r.End(), end) {
+				out = append(out, r.Raw[at-r.Position:min(r.End(), end)-r.Position]...)
+			}
+		}
+		if err == nil && tip.End >= end && len(out) < length {
+			err = fmt.Errorf("%w: positions %d to %d are not within contiguous records", ledger.ErrMismatch, pos, end)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
