@@ -25,6 +25,7 @@ type testCluster struct {
 	nodes   map[raft.NodeID]*node.Node
 	peers   []node.Peer
 	groups  []node.GroupOptions
+	clock   node.Clock // nil for the system's
 }
 
 func newTestCluster(t *testing.T, size int, groups ...node.GroupOptions) *testCluster {
@@ -46,7 +47,7 @@ func logGroup() node.GroupOptions { return node.GroupOptions{ID: 2, Name: "log",
 
 func (c *testCluster) options(id raft.NodeID) node.Options {
 	return node.Options{Dir: "data", ID: id, Peers: c.peers, Transport: c.network.Transport(id), FS: c.disks[id],
-		Logger: slog.New(slog.NewTextHandler(io.Discard, nil))}
+		Clock: c.clock, Logger: slog.New(slog.NewTextHandler(io.Discard, nil))}
 }
 
 func (c *testCluster) start(id raft.NodeID) *node.Node {

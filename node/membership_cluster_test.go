@@ -27,6 +27,7 @@ func ledByFirst(t *testing.T, size int) (*testCluster, *node.Group) {
 func (c *testCluster) join(id raft.NodeID) *node.Node {
 	opts := c.options(id)
 	opts.Join, opts.Peers, opts.FS = true, []node.Peer{{ID: id, Address: "memory:" + string(id)}}, disk.New(9)
+	c.disks[id] = opts.FS.(*disk.Disk)
 	return c.startWith(opts)
 }
 

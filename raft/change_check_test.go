@@ -133,6 +133,24 @@ func TestChangeCheckCountsAVoterThatIsCatchingUp(t *testing.T) {
 	require.NoError(t, l.result())
 }
 
+func TestChangeCheckCountsOnlyFullCopiesOfARetainedLog(t *testing.T) {
+	l := newCheckedLeader(t, map[raft.NodeID]bool{"n2": false, "n3": false})
+	require.NoError(t, l.Propose([]raft.Entry{{Kind: raft.KindData, Size: 64}}))
+	l.step()
+	l.stores("n2", 2)
+	l.begin(removal("n2"))
+	l.RequireWholeLog()
+	l.stores("n3", 1)
+	err := l.result()
+	require.ErrorIs(t, err, raft.ErrNoMajority)
+	require.ErrorContains(t, err, "the retained log has not been fetched by n3")
+
+	l.begin(removal("n2"))
+	l.RequireWholeLog()
+	l.stores("n3", 2)
+	require.NoError(t, l.result())
+}
+
 func TestChangeCheckEndsWithItsConfiguration(t *testing.T) {
 	l := newCheckedLeader(t, nil)
 	l.begin(removal("n2"))

@@ -23,6 +23,8 @@ func sampleMeta() Meta {
 
 // samples has a frame of every type.
 func samples() []message {
+	logBase := sampleMeta().Base
+	logBase.ID.Index = 4
 	return []message{
 		{kind: frameOffer, group: 7, transfer: 5, term: 4, meta: sampleMeta()},
 		{kind: frameOffer, group: 7, transfer: 5, term: 4, meta: BaseOnly(sampleMeta().Identity, sampleMeta().Base)},
@@ -34,6 +36,7 @@ func samples() []message {
 		{kind: frameDone, group: 7, transfer: 5},
 		{kind: frameAbort, group: 7, transfer: 5, reason: "gone"},
 		{kind: frameAsk, group: 7, least: 1 << 40},
+		{kind: frameOffer, group: 7, transfer: 5, term: 4, meta: sampleMeta(), logBase: &logBase},
 	}
 }
 
@@ -86,6 +89,8 @@ func TestFramesThatNobodySends(t *testing.T) {
 		"too many chunks":    change(0, func(b []byte) { b[offer+3] = 0xff }),
 		"too many bytes":     change(0, func(b []byte) { b[offer+11] = 0xff }),
 		"chunks of no image": change(1, func(b []byte) { b[offer] = 1 }),
+		"a long log base":    change(10, func(b []byte) { b[frameFixedBytes+3] = 0xff }),
+		"a late log base":    change(10, func(b []byte) { b[frameFixedBytes+4] = 12 }),
 		"a backward fetch":   change(2, func(b []byte) { b[frameFixedBytes] = 11 }),
 		"unknown flags":      change(2, func(b []byte) { b[len(b)-1] = 4 }),
 		"an unknown outcome": change(6, func(b []byte) { b[frameFixedBytes] = 4 }),

@@ -1,0 +1,109 @@
+package node_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// retainingCluster has three members, which retain the log from entry 60 on and have trimmed most
+// of the rest. Its leader is n1.
+func retainingCluster(t *testing.T) (*testCluster, *node.Group) {
+	c := newTestCluster(t, 3, node.RetainingStore(60))
+	c.clock = bubbleClock{}
+	c.startAll()
+	require.NoError(t, c.leader("kv").Transfer(testContext(t), "n1"))
+	for range 150 {
+		c.propose("kv", strings.Repeat("x", 4000))
+	}
+	time.Sleep(time.Second)
+	g := c.nodes["n1"].Group("kv")
+	require.Greater(t, g.First(), raft.Index(30))
+	return c, g
+}
+
+func TestTheRetainedLogOutlivesEveryOriginalMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, g := retainingCluster(t)
+		want, err := g.Record(60)
+		require.NoError(t, err)
+		for i, id := range []raft.NodeID{"n4", "n5", "n6"} {
+			old, added := c.peers[i].ID, c.join(id).Group("kv")
+			change := node.MemberChange{Kind: raft.AddLearner, ID: id, Address: "memory:" + string(id), Promote: true, Replaces: old}
+			_, err := c.leader("kv").ChangeMembers(testContext(t), []node.MemberChange{change}, nil)
+			require.NoError(t, err)
+			time.Sleep(10 * time.Second)
+			require.False(t, slices.Contains(added.Members().Configuration.Voters(), old))
+			c.stop(old)
+		}
+		c.propose("kv", "after")
+		c.caughtUp("kv")
+		for _, n := range c.nodes {
+			require.EqualValues(t, 60, n.Group("kv").RetainedFrom())
+			require.EqualValues(t, 60, n.Group("kv").First(), "nothing else was fetched")
+			got, err := n.Group("kv").Record(60)
+			require.NoError(t, err)
+			require.Equal(t, want.Raw, got.Raw)
+		}
+	})
+}
+
+func TestALearnerWithoutTheRetainedLogIsNotPromoted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, g := retainingCluster(t)
+		ctx, learner := testContext(t), c.join("n4").Group("kv")
+		time.Sleep(time.Second)
+		disk := c.disks["n4"]
+		disk.SetCapacity(disk.Used() + 200<<10)
+		add := node.MemberChange{Kind: raft.AddLearner, ID: "n4", Address: "memory:n4", Promote: true, Replaces: "n3"}
+		_, err := g.ChangeMembers(ctx, []node.MemberChange{add}, nil)
+		require.NoError(t, err)
+		time.Sleep(10 * time.Second)
+
+		status, err := learner.Status(ctx)
+		require.NoError(t, err)
+		require.Greater(t, status.FetchingTo, status.Synced)
+		require.ErrorIs(t, status.StateLost, node.ErrStateLost)
+		_, err = learner.Read(ctx)
+		require.ErrorIs(t, err, node.ErrStateLost)
+		requireRefused(t, g, "has not fetched the retained log", node.MemberChange{Kind: raft.PromoteMember, ID: "n4"})
+
+		require.NoError(t, g.Transfer(ctx, "n2"))
+		disk.SetCapacity(0)
+		time.Sleep(20 * time.Second)
+		require.Equal(t, []raft.NodeID{"n1", "n2", "n4"}, learner.Members().Configuration.Voters())
+		require.EqualValues(t, 60, learner.RetainedFrom())
+	})
+}
+
+func TestAFullMajorityAcceptsTheEntryThatReleasesTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, g := retainingCluster(t)
+		for _, d := range c.disks {
+			d.SetCapacity(d.Used())
+		}
+		for _, size := range []int{4000, 1} {
+			var err error
+			for err == nil {
+				time.Sleep(2 * time.Second)
+				_, err = c.leader("kv").Propose(testContext(t), make([]byte, size))
+			}
+			require.ErrorIs(t, err, node.ErrDiskFull)
+		}
+		require.LessOrEqual(t, g.First(), raft.Index(60))
+		_, err := c.leader("kv").Propose(testContext(t), []byte("release"))
+		require.NoError(t, err)
+		time.Sleep(10 * time.Second)
+		c.propose("kv", strings.Repeat("x", 4000))
+		for _, n := range c.nodes {
+			require.Greater(t, n.Group("kv").First(), raft.Index(100))
+		}
+	})
+}
