@@ -58,7 +58,7 @@ func (s *Store) awaitStream(ctx context.Context, seen StreamInfo, timeout time.D
 		return struct{}{}, kvmachine.AwaitStream(wait, m, seen)
 	})
 	if wait.Err() != nil { // A replica that has stopped wakes no reader.
-		return s.reach(ctx, AtLeastIndex(1))
+		return cmp.Or(ctx.Err(), s.reach(ctx, AtLeastIndex(1)))
 	}
 	return err
 }
