@@ -1,0 +1,107 @@
+package stream
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// Message is a message of a stream; see model.Message.
+type Message = model.Message
+
+// maxBatchTime is how long ConsumeWith adds messages to a transaction. It keeps a slow handler from
+// delaying the commit of the messages that it has already handled.
+const maxBatchTime = 100 * time.Millisecond
+
+// Consume calls handle for each message of a stream, in order, as the consumer with that name. The
+// handler's writes and appends commit together with the consumer's offset, exactly once. The consumer
+// is created if necessary, and the stream need not exist yet. A name has 1 to 128 ASCII letters,
+// digits, '_', '-' or '.'.
+//
+// Consecutive messages share a transaction. If it does not commit, handle is called for them again,
+// so like the function of txn.Update it should have no effects outside tx. It owns the slices of msg.
+//
+// If handle returns an error, panics or fails the transaction, the messages before that one are
+// committed. The consumer records the error, and retries the message after a pause that grows from
+// 100 ms to 5 s. It also stops at a [GapError]. [Options] has the alternatives.
+//
+// Among all callers with the same stream and name, one is active at a time. The context of tx ends
+// when this one no longer is, and from the start of its successor it can commit nothing.
+//
+// Consume blocks until ctx ends or an error is permanent: invalid arguments, a store that is closed
+// or has failed, a session that has ended, or missing rights. It logs other errors and retries.
+func Consume(ctx context.Context, db model.DB, stream, name string, handle func(tx *txn.Tx, msg Message) error) error {
+	return ConsumeWith(ctx, db, stream, name, Options{}, handle)
+}
+
+// ConsumeWith is Consume with options.
+func ConsumeWith(
+	ctx context.Context, db model.DB, stream, name string, opts Options, handle func(tx *txn.Tx, msg Message) error,
+) error {
+	each := func(tx *txn.Tx, batch []Message) (handled int, err error) {
+		began := time.Now()
+		for _, msg := range batch {
+			if err = handle(tx, msg); err != nil || tx.Err() != nil || tx.Context().Err() != nil {
+				return 0, cmp.Or(err, tx.Context().Err())
+			}
+			if handled++; time.Since(began) >= maxBatchTime {
+				break
+			}
+		}
+		return handled, nil
+	}
+	if handle == nil {
+		each = nil
+	}
+	return consume(ctx, db, consumerID{stream, name}, opts, each)
+}
+
+// ConsumeBatches is ConsumeWith for a handler that takes all messages of a transaction at once. A
+// batch is never empty. If it fails or exceeds a limit of transactions, it is split until the parts
+// commit or a single message fails.
+func ConsumeBatches(
+	ctx context.Context, db model.DB, stream, name string, opts Options, handle func(tx *txn.Tx, batch []Message) error,
+) error {
+	all := func(tx *txn.Tx, batch []Message) (int, error) { return len(batch), handle(tx, batch) }
+	if handle == nil {
+		all = nil
+	}
+	return consume(ctx, db, consumerID{stream, name}, opts, all)
+}
+
+// handler handles the first messages of a batch, at least one, and returns how many.
+type handler func(tx *txn.Tx, batch []Message) (handled int, err error)
+
+// consume campaigns for the consumer, and runs an instance whenever it wins.
+func consume(ctx context.Context, db model.DB, id consumerID, opts Options, handle handler) error {
+	err := errors.Join(id.validate(), opts.validate())
+	if handle == nil {
+		err = errors.Join(err, invalid("handle", "expected a function, found nil"))
+	}
+	opts = opts.withDefaults()
+	log := opts.Logger.With("stream", id.stream, "consumer", id.name)
+	if err != nil {
+		log.Error("the consumer did not start", "err", err) // A go statement discards the result.
+		return err
+	}
+	campaign, stop := context.WithCancel(ctx)
+	defer stop()
+	var permanent error
+	election := coord.LeaderOptions{TTL: opts.TTL, Value: []byte(opts.Instance), Logger: opts.Logger}
+	err = coord.WhileLeaderWith(campaign, db, id.election(), election, func(ctx context.Context, _ coord.Token) {
+		active := &instance{id: id, db: db, opts: opts, log: log, handle: handle, batchSize: opts.MaxBatch}
+		if permanent = active.run(ctx); permanent != nil {
+			log.Error("the consumer has stopped", "err", permanent)
+			stop()
+		}
+	})
+	if permanent != nil {
+		return permanent
+	}
+	return err
+}

@@ -1,0 +1,179 @@
+package stream
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
+	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+var (
+	// ErrNoConsumer means that the stream has no consumer of that name.
+	ErrNoConsumer = errors.New("the consumer does not exist")
+	// ErrConsumerRunning means that a consumer can't be deleted, because an instance would create it
+	// again and repeat its messages. The instance of a crashed process counts until its TTL has passed.
+	ErrConsumerRunning = errors.New("the consumer is running; stop its instances first")
+)
+
+// ConsumerInfo describes a consumer.
+type ConsumerInfo struct {
+	Stream, Name string
+	// Offset is that of the next message to handle.
+	Offset uint64
+	// Lag is the number of messages from Offset on. If the stream was deleted and created again, it
+	// counts all messages of the new one.
+	Lag uint64
+	// Skipped counts the messages that Options.OnFailure and Options.OnGap have moved past.
+	Skipped uint64
+	// Instances is the number of running instances, and Active the Options.Instance of the active one.
+	Instances int
+	Active    string
+	// Error says why the consumer is not advancing, in at most 1 KiB. It is empty if there is no
+	// problem. An instance that can't write to the store can't report one, so watch Lag too.
+	Error string
+	// Failures counts the failed attempts at the message at Offset.
+	Failures int
+	// FailingSince is the time of the first error at Offset, by the instance's clock, or zero.
+	FailingSince time.Time
+}
+
+// Consumers yields the consumers of a stream, or of all streams if stream is empty. Those of one
+// stream are consecutive. It includes the consumers of deleted streams. An error is the last element.
+func Consumers(ctx context.Context, db model.DB, stream string) iter.Seq2[ConsumerInfo, error] {
+	return func(yield func(ConsumerInfo, error) bool) {
+		prefix := keyPrefix
+		if stream != "" {
+			if err := model.ValidateStream(stream); err != nil {
+				yield(ConsumerInfo{}, err)
+				return
+			}
+			prefix = streamPrefix(stream)
+		}
+		var info model.StreamInfo // It is newer than the keys, which are read at one revision.
+		var running instances
+		for item, err := range coord.All(ctx, db, model.RangeOptions{Prefix: []byte(prefix)}) {
+			if err != nil {
+				yield(ConsumerInfo{}, err)
+				return
+			}
+			id, ok := parseKey(item.Key)
+			if !ok {
+				continue
+			}
+			// The keys of a consumer's instances sort before its record.
+			if running.add(id, item); !bytes.Equal(item.Key, id.recordKey()) {
+				continue
+			}
+			if info.Name != id.stream {
+				if info, err = streamInfo(ctx, db, id.stream); err != nil {
+					yield(ConsumerInfo{}, err)
+					return
+				}
+			}
+			if !yield(describe(item, running, info), nil) {
+				return
+			}
+		}
+	}
+}
+
+// instances are the candidates in the election of one consumer.
+type instances struct {
+	of    consumerID
+	count int
+	first model.Item
+}
+
+// add takes note of a key of a consumer, and forgets any other consumer.
+func (s *instances) add(id consumerID, item model.Item) {
+	if s.of != id {
+		*s = instances{of: id}
+	}
+	if lockqueue.Named(id.election()).Has(&item) {
+		if s.count++; s.count == 1 || item.CreateRevision < s.first.CreateRevision {
+			s.first = item
+		}
+	}
+}
+
+// describe returns the ConsumerInfo for the item of a record.
+func describe(item model.Item, running instances, info model.StreamInfo) ConsumerInfo {
+	r, err := decodeRecord(item)
+	c := ConsumerInfo{
+		Stream: running.of.stream, Name: running.of.name, Instances: running.count, Active: string(running.first.Value),
+		Offset: r.Offset, Lag: info.Next - min(r.Offset, info.Next), Skipped: r.Skipped,
+		Error: r.Error, Failures: r.Failures, FailingSince: r.FailingSince,
+	}
+	if err != nil {
+		c.Error = errorText(err)
+	} else if gap := findGap(r.position, info); gap != nil { // No instance may be running to report it.
+		if c.Error = errorText(gap); gap.Deleted {
+			c.Lag = info.Next
+		}
+	}
+	return c
+}
+
+// ResetConsumer makes offset the next message of a consumer, which it creates if necessary, and clears
+// its error. The offset must be from StreamInfo.First to StreamInfo.Next of the stream as it is now,
+// or 0 if there is no such stream. A lower offset than the consumer's repeats messages, and a higher
+// one skips them.
+//
+// The consumer may be running. It commits nothing from its old offset after the reset, and continues
+// from the new one within about five seconds.
+func ResetConsumer(ctx context.Context, db model.DB, stream, name string, offset uint64) error {
+	id := consumerID{stream, name}
+	if err := id.validate(); err != nil {
+		return err
+	}
+	info, err := streamInfo(ctx, db, stream)
+	switch {
+	case err != nil:
+		return err
+	case offset < info.First:
+		return &model.OffsetError{Stream: stream, Asked: offset, First: info.First}
+	case offset > info.Next:
+		return invalid("offset", "expected at most %d, the next offset of stream %q, found %d", info.Next, stream, offset)
+	}
+	return txn.Update(ctx, db, func(tx *txn.Tx) error {
+		r, _ := id.get(tx) // A missing or invalid record is replaced. Other errors fail tx.
+		r.moveTo(position{info.Generation, offset})
+		id.put(tx, r)
+		return nil
+	})
+}
+
+// DeleteConsumer removes a consumer from the store. It fails with ErrNoConsumer or ErrConsumerRunning.
+// Deleting a stream does not delete its consumers.
+func DeleteConsumer(ctx context.Context, db model.DB, stream, name string) error {
+	id := consumerID{stream, name}
+	if err := id.validate(); err != nil {
+		return err
+	}
+	return txn.Update(ctx, db, func(tx *txn.Tx) error {
+		var running instances
+		found := false
+		for item, err := range tx.Range(model.RangeOptions{Prefix: []byte(id.prefix())}) {
+			if err != nil {
+				return err
+			}
+			running.add(id, item)
+			found = true
+		}
+		switch {
+		case !found:
+			return fmt.Errorf("stream %q, consumer %q: %w", stream, name, ErrNoConsumer)
+		case running.count > 0:
+			return fmt.Errorf("stream %q, consumer %q: %w", stream, name, ErrConsumerRunning)
+		}
+		tx.DeletePrefix([]byte(id.prefix()))
+		return nil
+	})
+}

@@ -1,0 +1,19 @@
+// Package stream processes the messages of a stream exactly once, on an embedded or a remote store.
+//
+//	err := stream.Consume(ctx, db, "orders", "billing", func(tx *kv.Tx, msg stream.Message) error {
+//		tx.Add([]byte("billed"), 1)
+//		tx.Append("invoices", msg.Body)
+//		return nil
+//	})
+//
+// A consumer is a name and an offset in the store. The handler's writes, its appends and the new
+// offset commit in one transaction. The handler may be called again for a message whose transaction
+// did not commit, so effects outside tx happen at least once.
+//
+// Run the same consumer in several processes: one instance is active, and another takes over when
+// it fails. A consumer never passes a message without handling it, unless [Options.OnFailure] or
+// [Options.OnGap] decides so. [Consumers] shows each consumer's lag and error.
+//
+// To append to a stream or to read it without a consumer, use DB.Stream and Tx.Append.
+// docs/streams.md is the guide.
+package stream

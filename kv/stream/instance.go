@@ -1,0 +1,205 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// The pause after a failure doubles from firstPause to maxPause.
+const (
+	firstPause = 100 * time.Millisecond
+	maxPause   = 5 * time.Second
+)
+
+// errMoved means that the stored position is not the instance's: the consumer was reset, or a commit
+// with an unknown outcome has taken effect.
+var errMoved = errors.New("stream: the consumer's offset has changed")
+
+// instance is a consumer while it is active. One goroutine owns it.
+//
+// Exactly-once processing rests on one rule, not on the election: a transaction reads the stored
+// position, checks that it is that of its first message, and writes the next one. The election only
+// keeps instances from competing.
+type instance struct {
+	id     consumerID
+	db     model.DB
+	opts   Options
+	log    *slog.Logger
+	handle handler
+
+	// record is the stored one, as last read or written.
+	record record
+	// starting is set from the creation of a consumer at the first message until its first read.
+	starting bool
+	// batchSize is halved when a batch fails, and grows while batches commit.
+	batchSize int
+	// pause is the last pause, or 0 if the consumer has made progress since.
+	pause time.Duration
+}
+
+// run consumes until ctx ends, and then returns nil, or until an error is permanent.
+func (in *instance) run(ctx context.Context) error {
+	for {
+		err := in.load(ctx)
+		if err == nil {
+			err = in.follow(ctx)
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err == errMoved {
+			continue
+		}
+		in.recordError(ctx, err)
+		if in.permanent(err) {
+			return err
+		}
+		in.pause = min(max(2*in.pause, firstPause), maxPause)
+		in.log.Warn("the consumer will retry", "offset", in.record.Offset, "in", in.pause, "err", err)
+		select {
+		case <-time.After(in.pause):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (in *instance) permanent(err error) bool {
+	if session, ok := in.db.(*coord.Session); ok && session.Err() != nil {
+		return true
+	}
+	_, fromHandler := errors.AsType[*handlerError](err)
+	return !fromHandler && fault.IsPermanent(err)
+}
+
+// load reads the consumer's record, which it creates if necessary.
+func (in *instance) load(ctx context.Context) error {
+	return txn.Update(ctx, in.db, func(tx *txn.Tx) error {
+		r, err := in.id.get(tx)
+		missing := errors.Is(err, model.ErrNotFound)
+		if missing {
+			info, err := streamInfo(ctx, in.db, in.id.stream)
+			if err != nil {
+				return err
+			}
+			if r.position = (position{info.Generation, info.First}); in.opts.StartAtEnd {
+				r.Offset = info.Next
+			}
+			in.store(tx, r)
+		} else if err != nil {
+			return err
+		}
+		tx.OnCommit(func(model.Revision) {
+			in.setRecord(r)
+			in.starting = in.starting || missing && r.Generation != 0 && !in.opts.StartAtEnd
+		})
+		return nil
+	})
+}
+
+func (in *instance) setRecord(r record) {
+	if r.position != in.record.position {
+		in.starting, in.pause = false, 0
+	}
+	in.record = r
+}
+
+// store writes the record, on the condition that the instance is still the active one.
+func (in *instance) store(tx *txn.Tx, r record) {
+	tx.Require(coord.Fence(tx.Context()))
+	in.id.put(tx, r)
+}
+
+// update runs change in a transaction on db, and stores the record if that has changed it. It fails
+// with errMoved unless the consumer is where the instance has last seen it.
+func (in *instance) update(ctx context.Context, db model.DB, change func(*txn.Tx, *record) error) error {
+	return txn.Update(ctx, db, func(tx *txn.Tx) error {
+		stored, err := in.id.get(tx)
+		if errors.Is(err, model.ErrNotFound) || err == nil && stored.position != in.record.position {
+			return errMoved
+		} else if err != nil {
+			return err
+		}
+		r := stored
+		if err := change(tx, &r); err != nil {
+			return err
+		}
+		if r != stored {
+			in.store(tx, r)
+		}
+		tx.OnCommit(func(model.Revision) { in.setRecord(r) })
+		return nil
+	})
+}
+
+// follow handles the messages from the consumer's position on. It always returns an error.
+func (in *instance) follow(ctx context.Context) error {
+	for page, err := range readAhead(ctx, in.db, in.id.stream, in.record.position, max(in.opts.MaxBatch, defaultBatch)) {
+		if gap, ok := errors.AsType[*GapError](err); ok {
+			return in.passGap(ctx, gap)
+		}
+		in.starting = false
+		switch {
+		case err != nil:
+		case len(page.messages) == 0:
+			// This notices a reset, clears an error that is over, and binds the consumer to a new stream.
+			err = in.update(ctx, in.db, func(_ *txn.Tx, r *record) error {
+				r.moveTo(position{page.generation, r.Offset})
+				return nil
+			})
+			if err == nil {
+				in.pause = 0
+			}
+		default:
+			err = in.handlePage(ctx, page)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// passGap moves the consumer past a gap and returns errMoved, if the options allow that.
+func (in *instance) passGap(ctx context.Context, gap *GapError) error {
+	// A consumer that was to start at the first message loses nothing if retention was faster.
+	starting := in.starting && !gap.Deleted
+	if in.opts.OnGap == nil && !starting {
+		return gap
+	}
+	err := in.transact(ctx, func(tx *txn.Tx, r *record) error {
+		if r.moveTo(gap.end); starting {
+			return nil
+		}
+		r.Skipped += gap.To - gap.From
+		return in.opts.OnGap(tx, gap)
+	})
+	if err != nil {
+		return err
+	}
+	if in.starting = starting; !starting {
+		in.log.Warn("the consumer has moved past a gap", "err", gap)
+	}
+	return errMoved
+}
+
+// recordError shows an error in the consumer's record, if the store can be written.
+func (in *instance) recordError(ctx context.Context, cause error) {
+	_, fromHandler := errors.AsType[*handlerError](cause)
+	_ = in.update(ctx, in.db, func(_ *txn.Tx, r *record) error { // The caller logs cause in any case.
+		if r.Error = errorText(cause); r.FailingSince.IsZero() {
+			r.FailingSince = time.Now().UTC()
+		}
+		if fromHandler {
+			r.Failures++
+		}
+		return nil
+	})
+}

@@ -1,0 +1,107 @@
+package stream
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+const (
+	defaultBatch    = 1024
+	defaultAttempts = 10
+	// maxInstanceBytes limits Options.Instance.
+	maxInstanceBytes = 256
+)
+
+// Options configure an instance of a consumer. Zero values mean the defaults.
+type Options struct {
+	// MaxBatch is the most messages that one transaction handles. Default 1,024; at most
+	// model.MaxOps. A batch never waits for more messages, and has at most 2 MiB unless it is one message.
+	MaxBatch int
+	// StartAtEnd makes a new consumer start after the stream's last message. By default it starts at
+	// the first retained one. It has no effect on a consumer that exists; see ResetConsumer.
+	StartAtEnd bool
+
+	// OnFailure disposes of a message that has failed MaxAttempts times, with the last error as cause.
+	// It runs in a transaction without the handler's writes. If it returns nil, the consumer moves
+	// past the message in that transaction. See Skip and DeadLetter. By default the consumer retries
+	// the message forever.
+	OnFailure func(tx *txn.Tx, msg Message, cause error) error
+	// MaxAttempts is how often a message fails by itself before OnFailure is called. Failures of the
+	// store don't count. Default 10, which takes about 20 seconds. It requires OnFailure.
+	MaxAttempts int
+	// OnGap is called if the consumer's next message no longer exists. If it returns nil, the consumer
+	// moves past the gap in the same transaction. By default the consumer waits for ResetConsumer.
+	OnGap func(tx *txn.Tx, gap *GapError) error
+
+	// TTL is how long the active instance continues without reaching the store. After it crashes,
+	// another one starts within about two TTLs. Default 5 s; from 1 s to 24 h.
+	TTL time.Duration
+	// Instance identifies this instance in ConsumerInfo.Active, in at most 256 bytes. Default: the
+	// host name and the process ID.
+	Instance string
+	// Logger receives failures and skipped messages. Default: slog.Default().
+	Logger *slog.Logger
+}
+
+// validate reports every problem except with the TTL, which package coord checks.
+func (o Options) validate() error {
+	var problems []error
+	if o.MaxBatch < 0 || o.MaxBatch > model.MaxOps {
+		problems = append(problems, invalid("MaxBatch", "expected 0 to %d, found %d", model.MaxOps, o.MaxBatch))
+	}
+	if o.MaxAttempts < 0 {
+		problems = append(problems, invalid("MaxAttempts", "expected 0 or more, found %d", o.MaxAttempts))
+	} else if o.MaxAttempts > 0 && o.OnFailure == nil {
+		problems = append(problems, invalid("OnFailure", "expected a function, since MaxAttempts is set, found nil"))
+	}
+	if n := len(o.Instance); n > maxInstanceBytes {
+		problems = append(problems, invalid("Instance", "expected at most %d bytes, found %d", maxInstanceBytes, n))
+	}
+	return errors.Join(problems...)
+}
+
+func (o Options) withDefaults() Options {
+	o.MaxBatch = cmp.Or(o.MaxBatch, defaultBatch)
+	o.MaxAttempts = cmp.Or(o.MaxAttempts, defaultAttempts)
+	o.Logger = cmp.Or(o.Logger, slog.Default())
+	if o.Instance == "" {
+		host, _ := os.Hostname() // The process ID alone will do.
+		o.Instance = fmt.Sprint(host, ":", os.Getpid())
+	}
+	return o
+}
+
+func invalid(field, format string, args ...any) error {
+	return &model.InvalidError{Field: field, Problem: fmt.Sprintf(format, args...)}
+}
+
+// Skip is an Options.OnFailure that drops the message. The consumer logs that, and counts it in
+// ConsumerInfo.Skipped.
+func Skip(*txn.Tx, Message, error) error { return nil }
+
+// DeadLetter returns an Options.OnFailure that appends the message to the named stream. It adds the
+// headers "dead-letter-stream", "dead-letter-offset" (decimal) and "dead-letter-error". If the message
+// then exceeds a limit, the consumer stays at it and reports that.
+func DeadLetter(stream string) func(tx *txn.Tx, msg Message, cause error) error {
+	return func(tx *txn.Tx, msg Message, cause error) error {
+		if msg.Stream == stream {
+			return fmt.Errorf("stream: the dead letters of %q must go to another stream", stream)
+		}
+		msg.Headers = slices.Concat(msg.Headers, []model.Header{
+			{Name: "dead-letter-stream", Value: msg.Stream},
+			{Name: "dead-letter-offset", Value: strconv.FormatUint(msg.Offset, 10)},
+			{Name: "dead-letter-error", Value: errorText(cause)},
+		})
+		tx.AppendMessage(stream, msg)
+		return nil
+	}
+}

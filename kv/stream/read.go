@@ -1,0 +1,129 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+const (
+	// pageBytes is half of a log entry, so that a batch still commits if the handler appends as much
+	// as it has read.
+	pageBytes = 2 << 20
+	// idleWait is how long a read waits for a message, and so how soon an idle consumer notices a reset.
+	idleWait = time.Second
+)
+
+// GapError reports that the next message of a consumer no longer exists. It matches
+// model.ErrStreamDeleted if Deleted is set, and model.ErrCompacted otherwise.
+type GapError struct {
+	Stream string
+	// Retention has removed the messages in [From, To) before the consumer handled them.
+	From, To uint64
+	// Deleted means that the stream was deleted while the consumer was at offset From. To equals From,
+	// because the number of lost messages is unknown. The gap ends where a new stream of that name begins.
+	Deleted bool
+
+	// end is the position after the gap.
+	end position
+}
+
+// Error says which messages are gone and what to do.
+func (e *GapError) Error() string {
+	if e.Deleted {
+		return fmt.Sprintf("stream: %q was deleted while the consumer was at offset %d; reset the consumer to continue",
+			e.Stream, e.From)
+	}
+	return fmt.Sprintf("stream: retention has removed the unhandled offsets %d to %d of %q; "+
+		"reset the consumer to offset %d or later to continue", e.From, e.To-1, e.Stream, e.To)
+}
+
+// Unwrap returns model.ErrStreamDeleted or model.ErrCompacted.
+func (e *GapError) Unwrap() error {
+	if e.Deleted {
+		return model.ErrStreamDeleted
+	}
+	return model.ErrCompacted
+}
+
+// page is consecutive messages of one generation of a stream. It is empty after a wait of idleWait.
+type page struct {
+	generation uint64
+	messages   []Message
+}
+
+// readAhead yields the pages of a stream from a position on, and reads the next one while the caller
+// handles the last. It ends with an error, or when ctx ends.
+func readAhead(ctx context.Context, db model.DB, stream string, from position, limit int) iter.Seq2[page, error] {
+	return func(yield func(page, error) bool) {
+		var reader sync.WaitGroup
+		defer reader.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		pages := make(chan page)
+		var failure error // Written before pages is closed.
+		reader.Go(func() {
+			defer close(pages)
+			for at := from; ; {
+				var p page
+				if p, failure = readPage(ctx, db, stream, at, limit); failure != nil {
+					return
+				}
+				at = position{p.generation, at.Offset + uint64(len(p.messages))}
+				select {
+				case pages <- p:
+				case <-ctx.Done():
+					return
+				}
+			}
+		})
+		for p := range pages {
+			if !yield(p, nil) {
+				return
+			}
+		}
+		if failure != nil {
+			yield(page{}, failure)
+		}
+	}
+}
+
+// readPage reads the messages at a position. It fails with a *GapError if they are gone.
+func readPage(ctx context.Context, db model.DB, stream string, at position, limit int) (page, error) {
+	p, err := db.ReadStream(ctx, stream, model.StreamReadOptions{
+		Offset: at.Offset, Generation: at.Generation, Limit: limit, MaxBytes: pageBytes, Wait: idleWait,
+	})
+	if !errors.Is(err, model.ErrCompacted) && !errors.Is(err, model.ErrStreamDeleted) {
+		return page{p.Info.Generation, p.Messages}, err
+	}
+	info, infoErr := streamInfo(ctx, db, stream)
+	if gap := findGap(at, info); infoErr == nil && gap != nil {
+		return page{}, gap
+	}
+	return page{}, errors.Join(err, infoErr)
+}
+
+// findGap returns the gap at a position, or nil.
+func findGap(at position, info model.StreamInfo) *GapError {
+	switch {
+	case at.Generation != 0 && at.Generation != info.Generation:
+		return &GapError{Stream: info.Name, From: at.Offset, To: at.Offset, Deleted: true}
+	case at.Offset < info.First:
+		return &GapError{Stream: info.Name, From: at.Offset, To: info.First, end: position{info.Generation, info.First}}
+	}
+	return nil
+}
+
+// streamInfo describes a stream. A missing one is empty and has generation 0.
+func streamInfo(ctx context.Context, db model.DB, stream string) (model.StreamInfo, error) {
+	info, err := db.Stream(stream).Info(ctx)
+	if errors.Is(err, model.ErrNoStream) {
+		return model.StreamInfo{Name: stream}, nil
+	}
+	return info, err
+}

@@ -1,0 +1,113 @@
+package stream
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// The keys of a consumer are keyPrefix, the escaped name of the stream, "@", the consumer's name, "/",
+// and then recordName or the keys of the election electionName.
+const (
+	keyPrefix    = "@consumers/"
+	recordName   = "offset"
+	electionName = "instances"
+
+	maxNameBytes  = 128
+	maxErrorBytes = 1 << 10
+)
+
+// Slashes stay as they are, so that one access rule covers the consumers of all streams with a prefix.
+var (
+	escape   = strings.NewReplacer("%", "%25", "@", "%40")
+	unescape = strings.NewReplacer("%25", "%", "%40", "@")
+)
+
+// consumerID identifies a consumer.
+type consumerID struct{ stream, name string }
+
+func (id consumerID) validate() error {
+	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-."
+	err := model.ValidateStream(id.stream)
+	if id.name == "" || len(id.name) > maxNameBytes || strings.Trim(id.name, allowed) != "" {
+		return errors.Join(err, invalid("consumer",
+			"expected a name of 1 to %d letters, digits, '_', '-' or '.', found %.200q", maxNameBytes, id.name))
+	}
+	return err
+}
+
+// streamPrefix returns the prefix of the keys of all consumers of a stream.
+func streamPrefix(stream string) string { return keyPrefix + escape.Replace(stream) + "@" }
+
+func (id consumerID) prefix() string    { return streamPrefix(id.stream) + id.name + "/" }
+func (id consumerID) recordKey() []byte { return []byte(id.prefix() + recordName) }
+func (id consumerID) election() string  { return id.prefix() + electionName }
+
+// parseKey returns the consumer that a key with keyPrefix belongs to, if any.
+func parseKey(key []byte) (id consumerID, ok bool) {
+	stream, rest, _ := strings.Cut(string(key[len(keyPrefix):]), "@")
+	name, _, ok := strings.Cut(rest, "/")
+	id = consumerID{unescape.Replace(stream), name}
+	return id, ok && id.validate() == nil
+}
+
+// position is the next message of a consumer. Generation is 0 until the stream exists.
+type position struct {
+	Generation uint64 `json:"generation"`
+	Offset     uint64 `json:"offset"`
+}
+
+// record is what the store keeps about a consumer; see ConsumerInfo.
+type record struct {
+	position
+	Skipped      uint64    `json:"skipped,omitzero"`
+	Error        string    `json:"error,omitzero"`
+	Failures     int       `json:"failures,omitzero"`
+	FailingSince time.Time `json:"failing_since,omitzero"`
+}
+
+// moveTo sets the position, and forgets the failures at the previous one.
+func (r *record) moveTo(p position) { *r = record{position: p, Skipped: r.Skipped} }
+
+// errorText returns the text of err as a record keeps it.
+func errorText(err error) string {
+	text := err.Error()
+	if text == "" {
+		return fmt.Sprintf("%T", err)
+	}
+	return strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "?")
+}
+
+// errBadRecord is permanent, because any guess at the offset would skip or repeat messages.
+var errBadRecord = fault.Permanent("stream: invalid consumer record; reset or delete the consumer")
+
+func decodeRecord(item model.Item) (record, error) {
+	var r record
+	var required struct{ Offset *uint64 }
+	if json.Unmarshal(item.Value, &r) != nil || json.Unmarshal(item.Value, &required) != nil || required.Offset == nil {
+		return record{}, fmt.Errorf("%w: expected JSON with an offset in key %q, found %.40q",
+			errBadRecord, item.Key, item.Value)
+	}
+	return r, nil
+}
+
+// get reads the consumer's record. It fails with model.ErrNotFound.
+func (id consumerID) get(tx *txn.Tx) (record, error) {
+	item, err := tx.Get(id.recordKey())
+	if err != nil {
+		return record{}, err
+	}
+	return decodeRecord(item)
+}
+
+func (id consumerID) put(tx *txn.Tx, r record) {
+	value, err := json.Marshal(r)
+	tx.Fail(err)
+	tx.Put(id.recordKey(), value)
+}
