@@ -25,7 +25,7 @@ type sessionState struct {
 type keptResult struct {
 	sequence uint64 // 0: the place has no attribute
 	// key and value are the attribute of the place: sequence (8), lowest sequence not acknowledged
-	// (8), revision (8), and the result as appendResult gives it.
+	// (8), revision (8), the subject if any, and the result as appendResult gives it.
 	key, value []byte
 }
 
@@ -33,7 +33,8 @@ const resultHeaderSize = 24
 
 // answer gives the revision and the result again.
 func (r *keptResult) answer() (revision statemachine.Revision, data any, err error) {
-	data, err = decodeResult(r.value[resultHeaderSize:])
+	_, result := r.split()
+	data, err = decodeResult(result)
 	if refusal, refused := data.(*model.InvalidError); refused {
 		refusal.Field, refusal.Problem = "write of a session", fmt.Sprintf("an earlier attempt was refused: %v", refusal.Err)
 	}
@@ -60,7 +61,10 @@ func (s *sessionState) find(sequence uint64) *keptResult {
 const largeResult = 512
 
 // keep adds the result of a write to the state. Those below lowest are acknowledged.
-func (s *sessionState) keep(batch statemachine.Batch, id model.LeaseID, lowest, sequence uint64, revision statemachine.Revision, data any) error {
+func (s *sessionState) keep(
+	batch statemachine.Batch, id model.LeaseID, lowest, sequence uint64, revision statemachine.Revision,
+	subject []byte, data any,
+) error {
 	s.acknowledged = lowest
 	place := len(s.results)
 	for i := range s.results {
@@ -87,7 +91,7 @@ func (s *sessionState) keep(batch statemachine.Batch, id model.LeaseID, lowest, 
 	value := binary.LittleEndian.AppendUint64(make([]byte, 0, max(resultHeaderSize, len(r.value))), sequence)
 	value = binary.LittleEndian.AppendUint64(value, lowest)
 	value = binary.LittleEndian.AppendUint64(value, uint64(revision))
-	r.sequence, r.value = sequence, appendResult(value, withoutWords(data))
+	r.sequence, r.value = sequence, appendResult(append(value, subject...), withoutWords(data))
 	return setAttribute(batch, r.key, r.value)
 }
 
@@ -136,7 +140,12 @@ func (s *applier) once() (revision statemachine.Revision, data any, err error) {
 	if w.Sequence < lowest || w.Sequence-lowest >= model.MaxSessionWrites {
 		return s.revision, malformed("session", "expected a sequence of %d to %d, found %d", lowest, lowest+model.MaxSessionWrites-1, w.Sequence), nil
 	}
+	subject := c.appendSubject(make([]byte, 0, subjectSize))
 	if kept := session.find(w.Sequence); kept != nil {
+		if earlier, _ := kept.split(); !bytes.Equal(earlier, subject) {
+			return s.revision, malformed("session",
+				"expected a sequence for each write, found %d used for another one before", w.Sequence), nil
+		}
 		return kept.answer()
 	}
 	if s.backlogged() {
@@ -146,5 +155,5 @@ func (s *applier) once() (revision statemachine.Revision, data any, err error) {
 	if err != nil || l.ended { // one that has ended itself keeps nothing
 		return s.revision, data, err
 	}
-	return s.revision, data, session.keep(s.batch, l.id, lowest, w.Sequence, s.revision, data)
+	return s.revision, data, session.keep(s.batch, l.id, lowest, w.Sequence, s.revision, subject, data)
 }

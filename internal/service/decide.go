@@ -151,7 +151,8 @@ func (r *Request) After(now *access.State, err error) Next {
 }
 
 // CheckReplay fails if the result of a session's write has keys that the user may not read. A
-// session without an owner may return what it kept of another user's write.
+// session without an owner may return what it kept of another user's write. Sums and offsets name no
+// key; the state machine returns them only to a write with the same counters and streams.
 func (r *Request) CheckReplay(results ...model.OpResult) error {
 	if r.user == nil || r.Session.ID == 0 {
 		return nil
