@@ -18,6 +18,7 @@ import (
 // mean all groups, an empty --cluster any cluster.
 var mayBeEmpty = map[string][]string{
 	"put": {"VALUE"}, "cas": {"VALUE"}, "log append": {"DATA"},
+	"stream append": {"BODY"}, "stream list": {"PREFIX"},
 	"del":    {"KEY"}, // which says itself what it would remove
 	"range":  {"PREFIX", "from", "to"},
 	"status": {"group"}, "member list": {"group"}, "format": {"group"},
@@ -90,6 +91,7 @@ type inputLimit struct {
 
 var (
 	valueLimit = inputLimit{"value", model.MaxValueBytes}
+	bodyLimit  = inputLimit{"body", model.MaxValueBytes}
 	entryLimit = inputLimit{"entry", client.MaxRequestBytes}
 )
 

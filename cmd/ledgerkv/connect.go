@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -163,6 +164,9 @@ func (c *connection) explain(err error) error {
 	case errors.Is(err, client.ErrUncertain): // first: it wraps its reason, which must not decide the status
 		return cli.Exit(cli.ExitFailed, fault.Reason(err))
 	case errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrNoEntry), errors.Is(err, client.ErrLeaseNotFound), errors.As(err, &compacted):
+		return cli.Exit(cli.ExitNotFound, err)
+	case errors.Is(err, client.ErrNoStream), errors.Is(err, client.ErrStreamDeleted),
+		errors.As(err, new(*client.OffsetError)), errors.Is(err, stream.ErrNoConsumer):
 		return cli.Exit(cli.ExitNotFound, err)
 	case errors.Is(err, client.ErrDenied):
 		return c.explainDenied(err)

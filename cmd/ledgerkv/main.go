@@ -33,9 +33,11 @@ server and its client. To get started, run "ledgerkv dev".`,
 a field whose name ends in _base64. A value of - is read from standard input. Put -- before an
 argument that starts with a dash.
 
-Exit status: 0 success, 1 failure, 2 usage error, 3 key or index not found, 4 comparison failed.`,
+Exit status: 0 success, 1 failure, 2 usage error, 3 not found, 4 comparison failed.`,
 		Choices: map[string][]string{"engine": {"pebble", "btree"}, "log-level": {"debug", "info", "warn", "error"}, "o": {"text", "json"}, "ack": {"leader", "quorum", "all"}},
 		Verbs: append([]cli.Verb{devVerb(), serverVerb(), putVerb(), getVerb(), delVerb(), rangeVerb(), watchVerb(), txnVerb(), casVerb(), leaseGrantVerb(), leaseKeepaliveVerb(), leaseRevokeVerb(), leaseListVerb(), lockVerb(), backupVerb(), restoreVerb(), importEtcdVerb(),
+			streamAppendVerb(), streamTailVerb(), streamListVerb(), streamInfoVerb(), streamRetentionVerb(),
+			streamDeleteVerb(), streamConsumersVerb(), streamSeekVerb(), streamForgetVerb(),
 			logAppendVerb(), logGetVerb(), logTailVerb(), benchVerb(), statusVerb(), compareVerb(), transferVerb(),
 			memberListVerb(), memberAddVerb(), memberReplaceVerb(), memberRemoveVerb(), memberPromoteVerb(), memberDemoteVerb(), memberAddressVerb(), priorityVerb(), formatVerb(), formatRaiseVerb(),
 			ledgerDumpVerb(), ledgerVerifyVerb(), ledgerDigestVerb(), ledgerBackupVerb(), certCAVerb(), certNodeVerb(), certClientVerb(),

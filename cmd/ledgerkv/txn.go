@@ -29,8 +29,10 @@ Each line is one condition or operation. "else" takes the same operations as "th
   if version|create|mod|value|lease KEY =|!=|<|> OPERAND
   if version|create|mod|value|lease --prefix PREFIX =|!=|<|> OPERAND
   if count --prefix PREFIX =|!=|<|> NUMBER
+  if offset|generation STREAM =|!=|<|> NUMBER
   then put KEY VALUE
   then add KEY NUMBER
+  then append STREAM BODY
   then get KEY
   then del KEY
   then del --prefix PREFIX
@@ -42,6 +44,9 @@ Conditions see the state before the transaction. For a missing key, version, cre
 are 0. With --prefix, the condition must be true for every key with that prefix; "count" compares
 the number of such keys. "add" adds to a decimal integer, 0 for a missing key, and prints the sum.
 A branch may write each key only once.
+
+"append" appends a message to a stream and prints its offset. "offset" compares the offset that the
+stream's next message will get; it and "generation" are 0 for a missing stream.
 
 A # starts a comment. Use double quotes for words that contain spaces or start with a quote or #.
 Go's escapes work inside them, as in "a\"b\"\n\xff".
@@ -113,6 +118,7 @@ type opJSON struct {
 	Item    *backup.Item  `json:"item,omitempty"`
 	Deleted *uint64       `json:"deleted,omitempty"`
 	Sum     *int64        `json:"sum,omitempty"`
+	Offset  *uint64       `json:"offset,omitempty"`
 	Items   []backup.Item `json:"items,omitempty"`
 	More    bool          `json:"more,omitempty"`
 	Txn     *txnJSON      `json:"txn,omitempty"`
@@ -153,6 +159,8 @@ func newOpJSON(r *client.OpResult) opJSON {
 		out.Deleted = &r.Deleted
 	case model.OpAdd:
 		out.Sum = &r.Sum
+	case model.OpAppend:
+		out.Offset = &r.Offset
 	case model.OpRange:
 		out.More = r.Range.More
 		for _, item := range r.Range.Items {
@@ -202,6 +210,8 @@ func printOp(w io.Writer, r *client.OpResult) error {
 		_, err = fmt.Fprintf(w, "del\t%d\n", r.Deleted)
 	case model.OpAdd:
 		_, err = fmt.Fprintf(w, "add\t%d\n", r.Sum)
+	case model.OpAppend:
+		_, err = fmt.Fprintf(w, "append\t%d\n", r.Offset)
 	case model.OpRange:
 		for _, item := range r.Range.Items {
 			if _, err = fmt.Fprintf(w, "range\t%s\t%s\n", text.OnLine(item.Key), text.OnLine(item.Value)); err != nil {

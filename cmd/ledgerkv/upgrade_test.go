@@ -3,9 +3,11 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -42,6 +44,7 @@ func runReleased(t *testing.T, args ...string) string {
 
 // TestRollingUpgrade replaces the nodes of a released commit one at a time under load. In each mix
 // of versions every node leads once. No call fails, nothing is lost, and the replicas stay equal.
+// What needs the new version is refused until the last node has it, and then works under the same load.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	m, nodes := newMembersOf(t, *released)
@@ -57,6 +60,12 @@ func TestRollingUpgrade(t *testing.T) {
 		checkCoordination = coordinate(t, c)
 	}
 	checkWrites := keepWriting(t, c)
+	if version.Format > 1 {
+		checkInitialWatch(t, c)
+	}
+	if *released != "" {
+		checkReleasedNodesRefuse(t, c)
+	}
 	for i := 1; i <= 3; i++ {
 		nodes[i].signal(t, syscall.SIGTERM)
 		require.Zero(t, nodes[i].end(t))
@@ -71,11 +80,105 @@ func TestRollingUpgrade(t *testing.T) {
 			value := fmt.Sprint(i, leader)
 			runReleased(t, "put", "--endpoints", m.endpoints, "--timeout", patience.String(), "old-client", value)
 			require.Equal(t, value, m.good("get", "old-client"))
+			if *released != "" && i < 3 {
+				m.checkNoStreamsYet(c, leader <= i)
+			}
 		}
 		m.sameState(c, 1, 2, 3)
 		checkCoordination()
 	}
+	m.checkFirstStream(c)
+	m.sameState(c, 1, 2, 3)
+	checkCoordination()
 	checkWrites()
+}
+
+// checkInitialWatch begins a watch with the current keys, which asks nothing new of a node.
+func checkInitialWatch(t *testing.T, c *client.Client) {
+	ctx, key := patient(t), []byte("initial")
+	revision, err := c.Put(ctx, key, nil)
+	require.NoError(t, err)
+	batches := 0
+	for batch, err := range c.Watch(ctx, client.WatchOptions{Prefix: key, Initial: true}) {
+		require.NoError(t, err)
+		require.Len(t, batch.Events, 1)
+		require.Equal(t, revision, batch.Events[0].Item.ModRevision)
+		if batches++; batches == 2 {
+			break
+		}
+		revision, err = c.Put(ctx, key, nil)
+		require.NoError(t, err)
+	}
+}
+
+// newerTxns are transactions that no released version knows. Each would write the key "refused".
+func newerTxns() []client.Txn {
+	put := client.Put([]byte("refused"), nil)
+	return []client.Txn{
+		client.Do(put, client.Append("events", nil)),
+		client.If(client.NextOffset("events").Equals(0)).Then(put),
+		client.If(client.Count([]byte("a"), []byte("b")).Equals(0)).Then(put),
+		client.Do(put, client.Add([]byte("counter"), 1)),
+	}
+}
+
+// checkReleasedNodesRefuse sends newer requests to a cluster without an upgraded node.
+func checkReleasedNodesRefuse(t *testing.T, c *client.Client) {
+	ctx := patient(t)
+	_, read := c.Stream("events").Info(ctx)
+	_, list := c.Streams(ctx, client.StreamListOptions{})
+	refusals := []error{read, list, c.Log("log").Trim(ctx, 1)}
+	for _, txn := range newerTxns() {
+		_, err := c.Txn(ctx, txn)
+		refusals = append(refusals, err)
+	}
+	for i, err := range refusals {
+		require.ErrorIs(t, err, client.ErrUnsupported, "request %d", i)
+		require.ErrorContains(t, err, "upgrade", "request %d", i)
+	}
+}
+
+// checkNoStreamsYet checks the refusals of a cluster in which n3, at least, is not upgraded.
+func (m *members) checkNoStreamsYet(c *client.Client, leaderUpgraded bool) {
+	ctx := patient(m.t)
+	for i, txn := range newerTxns() {
+		_, err := c.Txn(ctx, txn)
+		require.ErrorContains(m.t, err, "upgrade", "transaction %d", i)
+		require.NotErrorIs(m.t, err, client.ErrUncertain)
+		if leaderUpgraded {
+			require.ErrorContains(m.t, err, "n3")
+		}
+	}
+	_, err := c.Get(ctx, []byte("refused"))
+	require.ErrorIs(m.t, err, client.ErrNotFound)
+	_, err = c.Stream("events").Info(ctx)
+	if leaderUpgraded || !errors.Is(err, client.ErrUnsupported) {
+		require.ErrorIs(m.t, err, client.ErrNoStream)
+	}
+}
+
+// checkFirstStream appends with a write to a key, and reads the message on every node. The released
+// client goes on reading and writing keys.
+func (m *members) checkFirstStream(c *client.Client) {
+	t, ctx := m.t, patient(m.t)
+	require.NoError(t, client.Update(ctx, c, func(tx *client.Tx) error {
+		tx.Put([]byte("order"), []byte("placed"))
+		tx.Append("events", []byte("order placed"))
+		return nil
+	}))
+	for i := 1; i <= 3; i++ {
+		near, err := client.Open(client.Options{Endpoints: []string{m.port(i, 1)}, ReadFrom: client.Any})
+		require.NoError(t, err)
+		defer near.Close()
+		page, err := near.ReadStream(ctx, "events", client.StreamReadOptions{})
+		require.NoError(t, err)
+		require.Len(t, page.Messages, 1)
+		require.Equal(t, "order placed", string(page.Messages[0].Body))
+	}
+	require.Equal(t, "placed", runReleased(t, "get", "--endpoints", m.endpoints, "order"))
+	script := filepath.Join(m.dir, "old.txn")
+	require.NoError(t, os.WriteFile(script, []byte("then put order paid\nthen get order\n"), 0o600))
+	require.Contains(t, runReleased(t, "txn", "--endpoints", m.endpoints, script), "get\torder\tpaid\n")
 }
 
 // keepWriting puts keys and appends to the log until the returned function is called, which then

@@ -138,7 +138,7 @@ func TestTxnVerb(t *testing.T) {
 	require.Contains(t, s.runIn("then add n one", "txn").err, `line 1: expected a 64-bit integer to add, found "one"`)
 	r = s.runIn("then put a b\nthen putt a b", "txn")
 	require.Equal(t, cli.ExitFailed, r.status)
-	require.Equal(t, "ledgerkv txn: standard input: line 2: expected put, get, del, range, add or txn behind then, found \"putt\"; did you mean \"put\"?\n", r.err)
+	require.Equal(t, "ledgerkv txn: standard input: line 2: expected put, get, del, range, add, append or txn behind then, found \"putt\"; did you mean \"put\"?\n", r.err)
 	require.Contains(t, s.run("txn", filepath.Join(t.TempDir(), "none")).err, "no such file")
 	require.NoError(t, os.WriteFile(file, []byte("frob"), 0o644))
 	require.Contains(t, s.run("txn", file).err, file+": line 1: ")

@@ -6,6 +6,7 @@
 //	if value a = "x"
 //	if version lock = 0
 //	then put a "1"
+//	then append events "a is 1"
 //	then del b
 //	then del --prefix tmp/
 //	else del --all

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -155,7 +156,8 @@ func suggestion(word string, candidates ...string) string {
 
 var (
 	targets = map[string]model.Target{"version": model.TargetVersion, "create": model.TargetCreate, "mod": model.TargetMod, "value": model.TargetValue,
-		"lease": model.TargetLease, "count": model.TargetCount}
+		"lease": model.TargetLease, "count": model.TargetCount,
+		"offset": model.TargetNextOffset, "generation": model.TargetGeneration}
 	signs = map[string]model.Operator{"=": model.Equal, "!=": model.NotEqual, "<": model.Less, ">": model.Greater}
 )
 
@@ -167,12 +169,14 @@ func condition(w []word) (model.Compare, error) {
 	}
 	if len(w) != 4 {
 		return model.Compare{}, fmt.Errorf(
-			"expected if version|create|mod|value|lease|count KEY =|!=|<|> OPERAND, found %d words behind if", len(w))
+			"expected if version|create|mod|value|lease|count|offset|generation KEY =|!=|<|> OPERAND, "+
+				"found %d words behind if", len(w))
 	}
 	target, ok := targets[w[0].text]
 	if !ok {
-		return model.Compare{}, fmt.Errorf("expected version, create, mod, value, lease or count behind if, found %q%s",
-			w[0].text, suggestion(w[0].text, "version", "create", "mod", "value", "lease", "count"))
+		return model.Compare{}, fmt.Errorf(
+			"expected version, create, mod, value, lease, count, offset or generation behind if, found %q%s",
+			w[0].text, suggestion(w[0].text, slices.Sorted(maps.Keys(targets))...))
 	}
 	sign, ok := signs[w[2].text]
 	if !ok {
@@ -205,6 +209,8 @@ func operation(branch string, w []word) (model.Op, error) {
 			return model.Op{}, fmt.Errorf("expected a 64-bit integer to add, found %q", w[1].text)
 		}
 		return model.Add([]byte(w[0].text), delta), nil
+	case verb == "append" && len(w) == 2:
+		return model.Append(w[0].text, []byte(w[1].text)), nil
 	case verb == "get" && len(w) == 1:
 		return model.Get([]byte(w[0].text)), nil
 	case verb == "del" && len(w) == 1 && w[0].isOption("--all"):
@@ -218,12 +224,17 @@ func operation(branch string, w []word) (model.Op, error) {
 		return model.Delete([]byte(w[0].text)), nil
 	case verb == "range" && len(w) == 1:
 		return model.Range(model.RangeOptions{Prefix: []byte(w[0].text)}), nil
-	case verb == "put" || verb == "get" || verb == "del" || verb == "range" || verb == "add":
-		return model.Op{}, fmt.Errorf("expected %s behind %s, found %s", map[string]string{"put": "KEY VALUE", "get": "KEY", "del": "KEY or --prefix PREFIX",
-			"range": "PREFIX", "add": "KEY NUMBER"}[verb], verb, describe(w))
+	case operands[verb] != "":
+		return model.Op{}, fmt.Errorf("expected %s behind %s, found %s", operands[verb], verb, describe(w))
 	}
-	return model.Op{}, fmt.Errorf("expected put, get, del, range, add or txn behind %s, found %q%s",
-		branch, verb, suggestion(verb, "put", "get", "del", "range", "add", "txn"))
+	return model.Op{}, fmt.Errorf("expected put, get, del, range, add, append or txn behind %s, found %q%s",
+		branch, verb, suggestion(verb, "put", "get", "del", "range", "add", "append", "txn"))
+}
+
+// operands says what follows each operation.
+var operands = map[string]string{
+	"put": "KEY VALUE", "get": "KEY", "del": "KEY or --prefix PREFIX", "range": "PREFIX", "add": "KEY NUMBER",
+	"append": "STREAM BODY",
 }
 
 func describe(w []word) string {

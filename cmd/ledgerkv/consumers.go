@@ -1,0 +1,119 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"text/tabwriter"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/text"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
+)
+
+// consumerJSON is a stream.ConsumerInfo as it is printed.
+type consumerJSON struct {
+	Stream       string    `json:"stream"`
+	Name         string    `json:"name"`
+	Offset       uint64    `json:"offset"`
+	Lag          uint64    `json:"lag"`
+	Skipped      uint64    `json:"skipped"`
+	Instances    int       `json:"instances"`
+	Active       string    `json:"active,omitempty"`
+	Error        string    `json:"error,omitempty"`
+	Failures     int       `json:"failures,omitempty"`
+	FailingSince time.Time `json:"failing_since,omitzero"`
+}
+
+func streamConsumersVerb() cli.Verb {
+	return cli.Verb{
+		Name: "stream consumers", Args: "[NAME]", Max: 1,
+		Short: "list consumers and their lag",
+		Long: `Prints the consumers of the stream NAME, or of all streams. OFFSET is that of the next message to
+handle, and LAG the number of messages from there on. ERROR says why a consumer is not advancing.`,
+		Examples: [][2]string{
+			{"@ stream consumers orders", "print the consumers of a stream"},
+			{"@ stream consumers -o json", "print all consumers as JSON"},
+		},
+		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out format) error {
+			all := []consumerJSON{}
+			for x, err := range stream.Consumers(ctx, c, optionalArgument(call)) {
+				if err != nil {
+					return err
+				}
+				all = append(all, consumerJSON{x.Stream, x.Name, x.Offset, x.Lag, x.Skipped, x.Instances, x.Active,
+					x.Error, x.Failures, x.FailingSince.UTC()})
+			}
+			if out == asJSON {
+				return writeJSON(call.Out, map[string]any{"consumers": all})
+			}
+			return printConsumers(call.Out, all)
+		}),
+	}
+}
+
+func printConsumers(w io.Writer, all []consumerJSON) error {
+	cell := func(s string) string {
+		if s == "" {
+			return "-"
+		}
+		return text.OnLine([]byte(s))
+	}
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "STREAM\tCONSUMER\tOFFSET\tLAG\tSKIPPED\tINSTANCES\tACTIVE\tERROR")
+	for _, c := range all {
+		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\n",
+			cell(c.Stream), cell(c.Name), c.Offset, c.Lag, c.Skipped, c.Instances, cell(c.Active), cell(c.Error))
+	}
+	return t.Flush()
+}
+
+func streamSeekVerb() cli.Verb {
+	return cli.Verb{
+		Name: "stream seek", Args: "NAME CONSUMER OFFSET", Min: 3, Max: 3,
+		Short: "set the offset of a consumer",
+		Long: `Makes OFFSET the next message that CONSUMER handles in the stream NAME, and clears the consumer's
+error. A lower offset repeats messages, and a higher one skips them. The consumer may be running. It
+is created if it does not exist.`,
+		Examples: [][2]string{{"@ stream seek orders billing 42", "skip a message at offset 41 that keeps failing"}},
+		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out format) error {
+			offset, err := strconv.ParseUint(call.Args[2], 10, 64)
+			if err != nil {
+				return cli.Misuse("expected an offset of 0 or more, found %q", call.Args[2])
+			}
+			switch err = stream.ResetConsumer(ctx, c, call.Args[0], call.Args[1], offset); {
+			case err != nil:
+				return err
+			case out == asJSON:
+				return writeJSON(call.Out, map[string]any{"offset": offset})
+			}
+			_, err = fmt.Fprintf(call.Out, "offset %d\n", offset)
+			return err
+		}),
+	}
+}
+
+func streamForgetVerb() cli.Verb {
+	return cli.Verb{
+		Name: "stream forget", Args: "NAME CONSUMER", Min: 2, Max: 2,
+		Short: "delete a consumer",
+		Long: `Deletes CONSUMER of the stream NAME with its offset. Stop its instances first. If one is started
+again, it handles the stream like a new consumer.`,
+		Examples: [][2]string{{"@ stream forget orders billing", "delete a consumer"}},
+		Exits:    map[int]string{cli.ExitNotFound: "the consumer does not exist"},
+		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out format) error {
+			err := stream.DeleteConsumer(ctx, c, call.Args[0], call.Args[1])
+			switch {
+			case err != nil:
+				return err
+			case out == asJSON:
+				return writeJSON(call.Out, map[string]any{"deleted": 1})
+			}
+			_, err = fmt.Fprintln(call.Out, "deleted 1")
+			return err
+		}),
+	}
+}

@@ -1,0 +1,243 @@
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/text"
+)
+
+// retentionJSON is a client.Retention as it is printed. 0 means no limit.
+type retentionJSON struct {
+	KeepSeconds float64 `json:"keep_for_seconds"`
+	KeepBytes   uint64  `json:"keep_bytes"`
+}
+
+func newRetentionJSON(r client.Retention) retentionJSON {
+	return retentionJSON{r.KeepFor.Seconds(), r.KeepBytes}
+}
+
+// describeRetention returns a retention as text.
+func describeRetention(r client.Retention) string {
+	var limits []string
+	if r.KeepFor > 0 {
+		limits = append(limits, r.KeepFor.String())
+	}
+	if r.KeepBytes > 0 {
+		limits = append(limits, (*byteSize)(&r.KeepBytes).String())
+	}
+	if len(limits) == 0 {
+		return "unlimited"
+	}
+	return strings.Join(limits, " or ")
+}
+
+// streamJSON is a client.StreamInfo as it is printed.
+type streamJSON struct {
+	Name       string        `json:"name"`
+	Generation uint64        `json:"generation"`
+	First      uint64        `json:"first"`
+	Next       uint64        `json:"next"`
+	Messages   uint64        `json:"messages"`
+	Bytes      uint64        `json:"bytes"`
+	Retention  retentionJSON `json:"retention"`
+}
+
+func newStreamJSON(s client.StreamInfo) streamJSON {
+	return streamJSON{s.Name, s.Generation, s.First, s.Next, s.Next - s.First, s.Bytes, newRetentionJSON(s.Retention)}
+}
+
+func printStreams(w io.Writer, streams ...client.StreamInfo) error {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "STREAM\tFIRST\tNEXT\tMESSAGES\tSIZE\tRETENTION")
+	for _, s := range streams {
+		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%s\t%s\n", text.OnLine([]byte(s.Name)), s.First, s.Next, s.Next-s.First,
+			(*byteSize)(&s.Bytes), describeRetention(s.Retention))
+	}
+	return t.Flush()
+}
+
+// storeCommand defines a command on a store that has no flags but -o and those of the connection.
+func storeCommand(
+	run func(context.Context, *cli.Call, *client.Client, format) error,
+) func(*flag.FlagSet) func(context.Context, *cli.Call) error {
+	return func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+		var conn connection
+		var out format
+		conn.define(flags, "kv")
+		out.define(flags)
+		return func(ctx context.Context, call *cli.Call) error {
+			return conn.with(ctx, func(ctx context.Context, c *client.Client) error { return run(ctx, call, c, out) })
+		}
+	}
+}
+
+// optionalArgument returns the only argument, or "" if there is none.
+func optionalArgument(call *cli.Call) string {
+	if len(call.Args) == 0 {
+		return ""
+	}
+	return call.Args[0]
+}
+
+func streamListVerb() cli.Verb {
+	return cli.Verb{
+		Name: "stream list", Args: "[PREFIX]", Max: 1,
+		Short: "list streams",
+		Long: `Prints the streams whose names begin with PREFIX, or all streams. A stream holds the offsets from
+FIRST up to, but not including, NEXT. A user needs the right to read the whole PREFIX.`,
+		Examples: [][2]string{
+			{"@ stream list", "print all streams"},
+			{"@ stream list orders/ -o json", "print those with a prefix as JSON"},
+		},
+		Define: storeCommand(listStreams),
+	}
+}
+
+func listStreams(ctx context.Context, call *cli.Call, c *client.Client, out format) error {
+	var all []client.StreamInfo
+	for opts := (client.StreamListOptions{Prefix: optionalArgument(call)}); ; opts.After = all[len(all)-1].Name {
+		list, err := c.Streams(ctx, opts)
+		if err != nil {
+			return err
+		}
+		if all = append(all, list.Streams...); !list.More || len(list.Streams) == 0 {
+			break
+		}
+	}
+	if out == asText {
+		return printStreams(call.Out, all...)
+	}
+	streams := make([]streamJSON, len(all))
+	for i, s := range all {
+		streams[i] = newStreamJSON(s)
+	}
+	return writeJSON(call.Out, map[string]any{"streams": streams})
+}
+
+func streamInfoVerb() cli.Verb {
+	return cli.Verb{
+		Name: "stream info", Args: "NAME", Min: 1, Max: 1,
+		Short: "describe a stream",
+		Long: `Prints the offsets, size and retention of the stream NAME. With -o json it also prints the
+generation, which changes when the stream is deleted and created again.`,
+		Examples: [][2]string{{"@ stream info orders", "describe a stream"}},
+		Exits:    map[int]string{cli.ExitNotFound: "the stream does not exist"},
+		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out format) error {
+			info, err := c.Stream(call.Args[0]).Info(ctx)
+			switch {
+			case err != nil:
+				return err
+			case out == asJSON:
+				return writeJSON(call.Out, newStreamJSON(info))
+			}
+			return printStreams(call.Out, info)
+		}),
+	}
+}
+
+func streamDeleteVerb() cli.Verb {
+	return cli.Verb{
+		Name: "stream delete", Args: "NAME", Min: 1, Max: 1,
+		Short: "delete a stream",
+		Long: `Deletes the stream NAME with all its messages and its retention. This cannot be undone. Its consumers
+remain. A later append creates a new stream that starts at offset 0. Deleting a missing stream is
+not an error.`,
+		Examples: [][2]string{{"@ stream delete orders", "delete a stream"}},
+		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out format) error {
+			r, err := c.Txn(ctx, client.Do(client.DeleteStream(call.Args[0])))
+			switch {
+			case err != nil:
+				return err
+			case out == asJSON:
+				return writeJSON(call.Out, map[string]any{"deleted": r.Results[0].Deleted, "revision": r.Revision})
+			}
+			_, err = fmt.Fprintf(call.Out, "deleted %d, revision %d\n", r.Results[0].Deleted, r.Revision)
+			return err
+		}),
+	}
+}
+
+// streamRetention is the command "stream retention".
+type streamRetention struct {
+	conn                 connection
+	out                  format
+	keepFor              lifetime
+	keepBytes            byteSize
+	ofDefault, unlimited bool
+}
+
+func streamRetentionVerb() cli.Verb {
+	return cli.Verb{
+		Name: "stream retention", Args: "[NAME]", Max: 1,
+		Short: "show or set how long a stream keeps messages",
+		Long: `Prints the retention of the stream NAME. With --keep-for, --keep-bytes or --unlimited, it first
+replaces both limits, and creates the stream if necessary. The oldest messages are removed once
+either limit allows it.
+
+With --default instead of NAME, it shows or sets the retention of streams that are created later.
+Existing streams keep theirs. Initially the default is unlimited.`,
+		Examples: [][2]string{
+			{"@ stream retention orders --keep-for 7d --keep-bytes 10GiB", "keep a week, or less if that exceeds 10 GiB"},
+			{"@ stream retention --default --keep-for 30d", "set the retention of new streams"},
+			{"@ stream retention orders", "print the retention"},
+		},
+		Exits: map[int]string{cli.ExitNotFound: "the stream does not exist"},
+		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+			var s streamRetention
+			s.conn.define(flags, "kv")
+			s.out.define(flags)
+			flags.Var(&s.keepFor, "keep-for", "keep messages for this `duration`, such as 12h or 7d")
+			flags.Var(&s.keepBytes, "keep-bytes", "keep this `size` of the newest messages, such as 10GiB")
+			flags.BoolVar(&s.unlimited, "unlimited", false, "keep all messages")
+			flags.BoolVar(&s.ofDefault, "default", false, "show or set the retention of new streams")
+			return s.run
+		},
+	}
+}
+
+func (s *streamRetention) run(ctx context.Context, call *cli.Call) error {
+	name, limited := optionalArgument(call), call.AnyGiven("keep-for", "keep-bytes")
+	switch {
+	case s.ofDefault == (name != ""):
+		return cli.Misuse("expected either NAME or --default")
+	case limited && s.unlimited:
+		return cli.Misuse("expected --unlimited or a limit, found both")
+	}
+	r := client.Retention{KeepFor: time.Duration(s.keepFor), KeepBytes: uint64(s.keepBytes)}
+	return s.conn.with(ctx, func(ctx context.Context, c *client.Client) (err error) {
+		switch {
+		case !limited && !s.unlimited:
+			r, err = retentionOf(ctx, c, name)
+		case s.ofDefault:
+			_, err = c.Txn(ctx, client.Do(client.SetDefaultRetention(r)))
+		default:
+			err = c.Stream(name).SetRetention(ctx, r)
+		}
+		switch {
+		case err != nil:
+			return err
+		case s.out == asJSON:
+			return writeJSON(call.Out, newRetentionJSON(r))
+		}
+		_, err = fmt.Fprintln(call.Out, describeRetention(r))
+		return err
+	})
+}
+
+// retentionOf returns the retention of a stream, or the default if name is empty.
+func retentionOf(ctx context.Context, c *client.Client, name string) (client.Retention, error) {
+	if name == "" {
+		list, err := c.Streams(ctx, client.StreamListOptions{Limit: 1})
+		return list.DefaultRetention, err
+	}
+	info, err := c.Stream(name).Info(ctx)
+	return info.Retention, err
+}

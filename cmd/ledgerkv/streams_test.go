@@ -1,0 +1,142 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
+)
+
+func TestStreamVerbs(t *testing.T) {
+	t.Parallel()
+	s := oneNode(t)
+	c, err := client.Open(client.Options{Endpoints: strings.Split(s.endpoints, ",")})
+	require.NoError(t, err)
+	defer c.Close()
+	s.checkAppendAndTail()
+	s.checkStreamTxn()
+	s.checkRetention()
+	s.checkConsumers(c)
+	s.checkLongList(c)
+
+	follower := start(t, "stream", "tail", "later", "--endpoints", s.endpoints)
+	s.good("stream", "append", "later", "first")
+	follower.line(t, "0\tfirst")
+	require.Contains(t, s.good("stream", "delete", "later"), "deleted 1, ")
+	require.Equal(t, cli.ExitNotFound, follower.end(t))
+	require.Contains(t, s.good("stream", "delete", "later"), "deleted 0, ")
+
+	for _, args := range [][]string{{"info", "later"}, {"tail", "later", "--follow=false"}, {"retention", "later"}} {
+		r := s.run(append([]string{"stream"}, args...)...)
+		require.Equal(t, cli.ExitNotFound, r.status, args)
+		require.Contains(t, r.err, `stream "later": the stream does not exist`)
+	}
+	for _, args := range [][]string{
+		{"append", "", "x"}, {"append", "s", "x", "--header", "no-value"}, {"delete", ""},
+		{"tail", "s", "--from", "1", "--since", "1h"}, {"tail", "s", "--since", "yesterday"},
+		{"retention"}, {"retention", "s", "--default"}, {"retention", "s", "--unlimited", "--keep-for", "1h"},
+		{"seek", "s", "c", "end"},
+	} {
+		require.Equal(t, cli.ExitMisuse, s.run(append([]string{"stream"}, args...)...).status, args)
+	}
+}
+
+func (s session) checkAppendAndTail() {
+	t := s.t
+	tail := func(more ...string) string {
+		return s.good(append([]string{"stream", "tail", "s", "--follow=false"}, more...)...)
+	}
+	require.Equal(t, "offset 0, revision 1\noffset 1, revision 1\n", s.good("stream", "append", "s", "plain", ""))
+	r := s.runIn("\x1b[2J\n\xff", "stream", "append", "s", "-", "--key", "k", "--header", "a=1,2", "--header", "a=\xff",
+		"-o", "json")
+	require.Equal(t, `{"offset":2,"revision":2}`+"\n", r.out)
+	require.Equal(t, "0\tplain\n1\t\"\"\n2\t\"\\x1b[2J\\n\\xff\"\n", tail())
+
+	printed := tail("--from", "2", "-o", "json")
+	require.Contains(t, printed, `"key":"k","headers":[{"name":"a","value":"1,2"},{"name":"a","value_base64":"/w=="}],`+
+		`"body_base64":"G1sySgr/"}`)
+	var message messageJSON
+	require.NoError(t, json.Unmarshal([]byte(printed), &message))
+	require.Contains(t, tail("--since", message.Time.Format(time.RFC3339Nano), "-o", "json"), printed)
+	require.Empty(t, tail("--since", "9999-01-01T00:00:00Z"))
+	require.Empty(t, tail("--from", "3"))
+
+	s.good(append([]string{"stream", "append", "s"}, strings.Split("abcdefghi", "")...)...)
+	require.True(t, strings.HasPrefix(tail(), "2\t"), "the last ten")
+	require.Equal(t, "0\tplain\n", tail("--all", "--count", "1"))
+	require.Equal(t, "0\tplain\n", s.good("stream", "tail", "s", "--from", "0", "--count", "1"))
+}
+
+func (s session) checkStreamTxn() {
+	const script = "if offset s = 12\nthen put k v\nthen append s \"one more\"\n"
+	require.Equal(s.t, "then, revision 4\nput\nappend\t12\n", s.runIn(script, "txn").out)
+	require.Equal(s.t, cli.ExitUnequal, s.runIn(script, "txn").status)
+	require.Equal(s.t, "12\tone more\n", s.good("stream", "tail", "s", "--from", "12", "--follow=false"))
+	require.Contains(s.t, s.runIn("then append other x", "txn", "-o", "json").out, `"offset": 0`)
+}
+
+func (s session) checkRetention() {
+	t := s.t
+	require.Equal(t, "unlimited\n", s.good("stream", "retention", "--default"))
+	s.good("stream", "retention", "--default", "--keep-for", "2d")
+	require.Equal(t, "48h0m0s\n", s.good("stream", "retention", "--default"))
+	s.good("stream", "append", "short", "x")
+	require.JSONEq(t, `{"keep_for_seconds":172800,"keep_bytes":0}`, s.good("stream", "retention", "short", "-o", "json"))
+	require.Equal(t, "1h0m0s or 1 KiB\n", s.good("stream", "retention", "short", "--keep-for", "1h", "--keep-bytes", "1KiB"))
+
+	eventually(t, "retention removes the first message", func() bool {
+		s.good("stream", "append", "short", strings.Repeat("x", 2000))
+		var info streamJSON
+		require.NoError(t, json.Unmarshal([]byte(s.good("stream", "info", "short", "-o", "json")), &info))
+		return info.First > 0
+	})
+	r := s.run("stream", "tail", "short", "--from", "0")
+	require.Equal(t, cli.ExitNotFound, r.status)
+	require.Contains(t, r.err, "offset 0 was removed by retention; the first offset is")
+	require.Equal(t, "unlimited\n", s.good("stream", "retention", "short", "--unlimited"))
+}
+
+func (s session) checkConsumers(c *client.Client) {
+	t := s.t
+	require.Equal(t, "offset 3\n", s.good("stream", "seek", "s", "billing", "3"))
+	require.Regexp(t, `\ns +billing +3 +10 +0 +0 +- +-\n`, s.good("stream", "consumers"))
+
+	ctx, stop := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() {
+		ended <- stream.Consume(ctx, c, "s", "billing", func(*client.Tx, client.Message) error {
+			return errors.New("bad\x1b[2J\nline")
+		})
+	}()
+	eventually(t, "the error is listed, quoted", func() bool {
+		return strings.Contains(s.good("stream", "consumers", "s"), `bad\x1b[2J\nline`)
+	})
+	require.Contains(t, s.run("stream", "forget", "s", "billing").err, "the consumer is running")
+	stop()
+	require.ErrorIs(t, <-ended, context.Canceled)
+	eventually(t, "the consumer is deleted", func() bool { return s.run("stream", "forget", "s", "billing").status == 0 })
+	require.Equal(t, cli.ExitNotFound, s.run("stream", "forget", "s", "billing").status)
+	require.JSONEq(t, `{"consumers":[]}`, s.good("stream", "consumers", "-o", "json"))
+}
+
+// checkLongList lists more streams than fit into a page.
+func (s session) checkLongList(c *client.Client) {
+	var ops []client.Op
+	for i := range 1001 {
+		ops = append(ops, client.Append(fmt.Sprintf("many/%04d\u202e", i), nil))
+	}
+	_, err := c.Txn(s.t.Context(), client.Do(ops...))
+	require.NoError(s.t, err)
+	listed := s.good("stream", "list", "many/")
+	require.Equal(s.t, 1+1001, strings.Count(listed, "\n"))
+	require.Regexp(s.t, `\n"many/1000\\u202e" +0 +1 +1 +\d+ B +48h0m0s\n$`, listed)
+}

@@ -1,0 +1,201 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/text"
+)
+
+// messageJSON is a message as -o json prints it. With --msgpack, Decoded replaces the body.
+type messageJSON struct {
+	Offset     uint64          `json:"offset"`
+	Revision   client.Revision `json:"revision"`
+	Time       time.Time       `json:"time"`
+	Key        *string         `json:"key,omitempty"`
+	KeyBase64  *string         `json:"key_base64,omitempty"`
+	Headers    []headerJSON    `json:"headers,omitempty"`
+	Body       *string         `json:"body,omitempty"`
+	BodyBase64 *string         `json:"body_base64,omitempty"`
+	Decoded    json.RawMessage `json:"body_json,omitempty"`
+}
+
+type headerJSON struct {
+	Name        *string `json:"name,omitempty"`
+	NameBase64  *string `json:"name_base64,omitempty"`
+	Value       *string `json:"value,omitempty"`
+	ValueBase64 *string `json:"value_base64,omitempty"`
+}
+
+func newMessageJSON(m *client.Message, values valueFormat) messageJSON {
+	out := messageJSON{Offset: m.Offset, Revision: m.Revision, Time: m.Time.UTC(), Decoded: values.decode(m.Body)}
+	if len(m.Key) > 0 {
+		out.Key, out.KeyBase64 = text.OrBase64(m.Key)
+	}
+	for _, h := range m.Headers {
+		var header headerJSON
+		header.Name, header.NameBase64 = text.OrBase64([]byte(h.Name))
+		header.Value, header.ValueBase64 = text.OrBase64([]byte(h.Value))
+		out.Headers = append(out.Headers, header)
+	}
+	if out.Decoded == nil {
+		out.Body, out.BodyBase64 = text.OrBase64(m.Body)
+	}
+	return out
+}
+
+// sinceFlag is the value of the flag --since.
+type sinceFlag struct{ at time.Time }
+
+// String returns the time, or nothing if it is not set.
+func (s *sinceFlag) String() string {
+	if s.at.IsZero() {
+		return ""
+	}
+	return s.at.Format(time.RFC3339Nano)
+}
+
+// Set takes a time or an age.
+func (s *sinceFlag) Set(value string) (err error) {
+	var age lifetime
+	if age.Set(value) == nil {
+		s.at = time.Now().Add(-time.Duration(age))
+	} else if s.at, err = time.Parse(time.RFC3339, value); err != nil {
+		return errors.New("expected an age such as 10m or 2d, or a time such as 2026-01-31T12:00:00Z")
+	}
+	return nil
+}
+
+// streamTail is the command "stream tail".
+type streamTail struct {
+	conn        connection
+	out         format
+	values      valueFormat
+	from, count uint64
+	since       sinceFlag
+	follow, all bool
+}
+
+func streamTailVerb() cli.Verb {
+	return cli.Verb{
+		Name: "stream tail", Args: "NAME", Min: 1, Max: 1,
+		Short: "print and follow a stream",
+		Long: `Prints the messages of the stream NAME and waits for new ones until interrupted. It starts at --from
+or --since, at the first retained message with --all, or else with the last ten messages. If the
+stream does not exist yet, the command waits for it.
+
+Each line has the offset, a tab and the body, which is quoted as a Go string if it is unprintable.
+With -o json each line is a JSON object that also has the revision, time, key and headers. If a node
+fails, the command continues on another. --timeout applies only to the first connection.
+
+With --follow=false, it prints every message that was acknowledged before it started, or fails.
+--timeout then applies to each request.`,
+		Examples: [][2]string{
+			{"@ stream tail orders", "print the last messages and wait for more"},
+			{"@ stream tail orders --all --follow=false", "print the whole stream and exit"},
+			{"@ stream tail orders --since 1h --count 100 -o json", "print the first 100 messages of the last hour"},
+		},
+		Exits: map[int]string{cli.ExitNotFound: "retention has removed the next message, the stream was deleted, " +
+			"or it does not exist and --follow=false is set"},
+		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+			var t streamTail
+			t.conn.define(flags, "kv")
+			t.out.define(flags)
+			t.values.define(flags)
+			flags.Uint64Var(&t.from, "from", 0, "start at this `offset`")
+			flags.Var(&t.since, "since", "start at this `time`: an age such as 10m, or a time in RFC 3339")
+			flags.Uint64Var(&t.count, "count", 0, "stop after this `number` of messages (default no limit)")
+			flags.BoolVar(&t.follow, "follow", true, "wait for new messages; --follow=false stops at the current end")
+			flags.BoolVar(&t.all, "all", false, "start at the first retained message, unless --from or --since is set")
+			return t.run
+		},
+	}
+}
+
+func (t *streamTail) run(ctx context.Context, call *cli.Call) error {
+	if call.AnyGiven("from") && call.AnyGiven("since") {
+		return cli.Misuse("expected --from or --since, found both")
+	}
+	c, limited, cancel, err := t.conn.open(ctx)
+	if err != nil {
+		return err
+	}
+	defer cancel()
+	defer c.Close()
+	stream := c.Stream(call.Args[0])
+	info, err := stream.Info(limited)
+	if err == nil || t.follow && errors.Is(err, client.ErrNoStream) {
+		opts, end := t.bounds(call, info)
+		err = t.print(ctx, call.Out, stream, opts, end)
+	}
+	if t.follow && ended(ctx) {
+		return nil
+	}
+	return t.conn.explain(err)
+}
+
+// tailWait is how long one read of a followed stream waits.
+const tailWait = 30 * time.Second
+
+// bounds returns the options of the first read, and the offset before which to stop.
+func (t *streamTail) bounds(call *cli.Call, info client.StreamInfo) (opts client.StreamReadOptions, end uint64) {
+	opts = client.StreamReadOptions{Offset: t.from, Time: t.since.at, Generation: info.Generation}
+	if !call.AnyGiven("from", "since") {
+		if opts.SkipRemoved = true; !t.all {
+			opts.Offset = info.Next - min(info.Next, tailBefore)
+		}
+	}
+	if !t.follow {
+		return opts, info.Next
+	}
+	opts.Wait = tailWait
+	return opts, math.MaxUint64
+}
+
+// print prints the messages before end. While it follows, it outlasts an outage of any length.
+func (t *streamTail) print(
+	ctx context.Context, out io.Writer, stream *client.Stream, opts client.StreamReadOptions, end uint64,
+) error {
+	w := bufio.NewWriter(out)
+	for left := cmp.Or(t.count, math.MaxUint64); left > 0 && opts.Offset < end; {
+		opts.Limit = int(min(left, math.MaxInt32))
+		page, err := stream.Read(ctx, opts)
+		if t.follow && errors.Is(err, client.ErrUnavailable) {
+			continue
+		}
+		if err != nil || !t.follow && len(page.Messages) == 0 {
+			return err
+		}
+		for i := range page.Messages {
+			if m := &page.Messages[i]; m.Offset < end && err == nil {
+				err = t.line(w, m)
+			}
+		}
+		if err := cmp.Or(err, w.Flush()); err != nil {
+			return err
+		}
+		if opts.Generation = page.Info.Generation; len(page.Messages) > 0 {
+			opts.Offset, opts.SkipRemoved, opts.Time = page.Next, false, time.Time{}
+			left -= uint64(len(page.Messages))
+		}
+	}
+	return nil
+}
+
+func (t *streamTail) line(w io.Writer, m *client.Message) error {
+	if t.out == asJSON {
+		return writeJSONLine(w, newMessageJSON(m, t.values))
+	}
+	_, err := fmt.Fprintf(w, "%d\t%s\n", m.Offset, t.values.onLine(m.Body))
+	return err
+}
