@@ -75,6 +75,7 @@ func (s *Store) Streams(ctx context.Context, opts StreamListOptions) (_ StreamLi
 	limit := min(cmp.Or(opts.Limit, model.MaxPageStreams), model.MaxPageStreams)
 	return read(ctx, s.replica, func(m *kvmachine.Machine, hold *budget.Hold) (list StreamList, err error) {
 		list.Streams, list.More, err = kvmachine.Streams(m, opts.Prefix, opts.After, limit)
+		list.DefaultRetention = kvmachine.StreamTotals(m).Default
 		for _, info := range list.Streams {
 			hold.Charge(1, len(info.Name)) // If this fails, read drops the list and calls again.
 		}

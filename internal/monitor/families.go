@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -54,6 +55,16 @@ var families = []family{
 	ofReplicas("replica_damaged_pieces",
 		"Damaged places in the replica's files, as found by the scrubber or any other read.",
 		func(s *Status) int { return s.Damaged }),
+
+	ofStreams("streams", "Streams in the store.", func(s kvmachine.StreamSummary) uint64 { return s.Streams }),
+	ofStreams("stream_messages", "Messages that the store's streams retain.",
+		func(s kvmachine.StreamSummary) uint64 { return s.Messages }),
+	ofStreams("stream_bytes", "Size of the messages that the store's streams retain.",
+		func(s kvmachine.StreamSummary) uint64 { return s.Bytes }),
+	ofStreams("stream_unindexed_messages", "Messages that are not in an index entry yet; appends wait if there are too many.",
+		func(s kvmachine.StreamSummary) uint64 { return s.Pending }),
+	ofStreams("stream_first_index", "Lowest log index that a stream needs, and so keeps from being trimmed; 0 for none.",
+		func(s kvmachine.StreamSummary) uint64 { return uint64(s.FirstRetained) }),
 
 	ofFollowers("peer_match_index", "On a leader: highest index known to be durable on the peer.",
 		func(p *raft.PeerStatus) float64 { return float64(p.Match) }),
@@ -105,8 +116,21 @@ var families = []family{
 	metric("port_errors_total", "port code", "Requests that failed or were refused, by port and result.", portErrors),
 	metric("requests_total", "verb code",
 		"Requests answered on the client port, by operation and result.", clientRequests),
-	metric("request_seconds", "verb", "Latency of requests on the client port, excluding streams.", clientSeconds),
+	metric("request_seconds", "verb",
+		"Latency of requests on the client port, excluding watches, followed logs and waits for messages.", clientSeconds),
 	metric("etcd_request_seconds", "verb", "Latency of requests on the etcd port, excluding streams.", etcdSeconds),
+}
+
+// ofStreams returns a family with a series for each store. The names of streams are not labels, because
+// a store can have a million.
+func ofStreams(name, help string, value func(kvmachine.StreamSummary) uint64) family {
+	return metric(name, "group", help, func(at *scrape) {
+		for _, s := range at.statuses {
+			if g := s.Group.Group; g != nil && kvmachine.Runs(g) {
+				at.add(float64(value(kvmachine.StreamTotals(kvmachine.Of(g)))), s.Group.Name)
+			}
+		}
+	})
 }
 
 func (m *Monitor) budgetStats() (stats budget.Stats) {

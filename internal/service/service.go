@@ -143,6 +143,9 @@ func (s *Service) attempt(ctx context.Context, r *Request, g Group, call func(co
 	if err := cmp.Or(r.Invalid, r.checkGroup(g)); err != nil {
 		return err
 	}
+	if err := r.checkRetention(g); err != nil {
+		return err
+	}
 	if err := s.checkLeases(ctx, r, g); err != nil {
 		return err
 	}

@@ -252,6 +252,23 @@ func TestEveryPortHasTheSameVerdict(t *testing.T) {
 	}
 }
 
+// Streams have the rights of the keys of the same name. They are apart from the other rows because
+// they raise the format.
+func TestRightsOnStreams(t *testing.T) {
+	t.Parallel()
+	p := openPorts(t, node.HighestFormat, io.Discard)
+	_, err := p.store.Stream("a/stream").Append(t.Context(), nil)
+	require.NoError(t, err)
+	for name := range callers {
+		c := p.as(name)
+		for _, row := range streamRows() {
+			for _, r := range row.requests {
+				requireVerdict(t, name, row, r, r.send(c))
+			}
+		}
+	}
+}
+
 func requireVerdict(t *testing.T, caller string, row row, r request, err error) {
 	t.Helper()
 	allowed := slices.Contains(row.allowed, caller)

@@ -97,4 +97,6 @@ type StreamList struct {
 	Streams []StreamInfo
 	// More is set if the limit has left out further streams.
 	More bool
+	// DefaultRetention is the retention that new streams get; see SetDefaultRetention.
+	DefaultRetention Retention
 }

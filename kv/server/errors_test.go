@@ -49,6 +49,7 @@ func TestErrorsTravel(t *testing.T) {
 			{&ledger.CompactedError{FirstIndex: 7, FirstPosition: 9}, rpc.Error{Code: rpc.CodeCompacted, First: 7, Position: 9}},
 			{&kv.RevisionError{Asked: 1, Bound: 2, Err: kv.ErrCompacted}, rpc.Error{Code: rpc.CodeRevisionCompacted, Asked: 1, Bound: 2}},
 			{&kv.RevisionError{Asked: 3, Bound: 2, Err: kv.ErrFutureRevision}, rpc.Error{Code: rpc.CodeFutureRevision, Asked: 3, Bound: 2}},
+			{&kv.OffsetError{Stream: "s", Asked: 1, First: 2}, rpc.Error{Code: rpc.CodeOffsetRemoved, Field: "s", Asked: 1, Bound: 2}},
 			{&kv.InvalidError{Field: "f", Problem: "p"}, rpc.Error{Code: rpc.CodeBadRequest, Field: "f", Problem: "p"}},
 			{&kv.InvalidError{Field: "f", Problem: "p", Err: kv.ErrTooLarge}, rpc.Error{Code: rpc.CodeTooLarge, Field: "f", Problem: "p"}},
 			{&kv.InvalidError{Field: "f", Problem: "p", Err: kv.ErrDuplicateWrite}, rpc.Error{Code: rpc.CodeDuplicateWrite, Field: "f", Problem: "p"}},

@@ -86,6 +86,8 @@ var verbs = [rpc.Verbs]struct {
 	rpc.VerbChangeAccess: {service.OpChangeAccess, empty[rpc.ChangeAccessArgs]},
 	rpc.VerbCheckChange:  {service.OpCheckMembers, empty[rpc.ChangeArgs]},
 	rpc.VerbTrim:         {service.OpTrim, empty[rpc.TrimArgs]},
+	rpc.VerbReadStream:   {service.OpReadStream, empty[rpc.ReadStreamArgs]},
+	rpc.VerbStreams:      {service.OpListStreams, empty[rpc.StreamsArgs]},
 }
 
 func empty[T any]() rpc.Message { return any(new(T)).(rpc.Message) }
@@ -131,6 +133,12 @@ func describe(r *service.Request, args rpc.Message) error {
 			r.Level, r.AnyReplica = &a.Txn.Level, a.AnyReplica
 		}
 		return a.Txn.Validate()
+	case *rpc.ReadStreamArgs:
+		r.Stream, r.Level, r.AnyReplica = a.Stream, &a.Level, a.AnyReplica
+		return cmp.Or(model.ValidateStream(a.Stream), a.Validate())
+	case *rpc.StreamsArgs:
+		r.Stream, r.Level, r.AnyReplica = a.Prefix, &a.Level, a.AnyReplica
+		return a.Validate()
 	case *rpc.AppendArgs:
 		r.Entries, r.EntryBytes = 1, len(a.Body)
 	case *rpc.AppendBatchArgs:
@@ -173,6 +181,10 @@ func (h handler) call(
 		return txn(ctx, r, g.Store, a.Txn)
 	case *rpc.WatchArgs:
 		return nil, h.watch(ctx, r, call, a)
+	case *rpc.ReadStreamArgs:
+		return h.readStream(ctx, r, g, a)
+	case *rpc.StreamsArgs:
+		return listStreams(ctx, g.Store, a)
 	case *rpc.CompactArgs:
 		return &rpc.Empty{}, g.Store.Compact(ctx, kv.Revision(a.Revision))
 	case *rpc.HashArgs:

@@ -314,6 +314,40 @@ func TestASessionShowsNoKeysOfOthers(t *testing.T) {
 	})
 }
 
+// A session that the embedding program has granted has no owner, so any user can repeat its numbers.
+func TestASessionShowsNoSumsOrOffsetsOfOthers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		require.NoError(t, c.Store(0).GrantID(c.context(), 7, time.Hour))
+		root, alice := c.addUsers(c.nodes[0], "read,write kv:a*")
+		sequence := uint64(0)
+		for _, op := range []func(name string) model.Op{
+			func(name string) model.Op { return model.Add([]byte(name), 1) },
+			func(name string) model.Op { return model.Append(name, nil) },
+			func(name string) model.Op { return model.Nested(model.Do(model.DeleteStream(name))) },
+		} {
+			write := func(n *testNode, name string) (result rpc.TxnResult, err error) {
+				ctx := session.With(c.context(), session.Write{ID: 7, Sequence: sequence, Acknowledged: 1})
+				err = n.conn.Call(ctx, "kv", rpc.VerbTxn, doing(op(name)), &result)
+				return result, err
+			}
+			sequence++
+			_, err := write(root, "secret")
+			require.NoError(t, err)
+			_, err = write(alice, "a")
+			require.ErrorContains(t, err, "used for another one before")
+
+			sequence++
+			first, err := write(alice, "a")
+			require.NoError(t, err)
+			repeated, err := write(alice, "a")
+			require.NoError(t, err)
+			require.Equal(t, first, repeated)
+		}
+	})
+}
+
 // leaveStore removes a follower from the store, and waits until it has noticed. It keeps its log.
 func (c *testCluster) leaveStore(leads, n *testNode) {
 	c.t.Helper()

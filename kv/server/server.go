@@ -45,6 +45,9 @@ type Server struct {
 	ctx   context.Context
 	stop  context.CancelFunc
 	loops sync.WaitGroup
+	// accepting ends when Shutdown begins, and with it the waits for messages.
+	accepting     context.Context
+	stopAccepting context.CancelFunc
 	// diskFree and diskTotal are the bytes of the node's device, as watchDisk has last seen them.
 	diskFree, diskTotal atomic.Uint64
 	// svc is the path of all requests. serviceHolder lets package kv/etcd reach it.
@@ -81,6 +84,7 @@ func New(opts Options) (*Server, error) {
 	s := &Server{opts: opts, flushLog: flushLog, groups: make([]atomic.Pointer[served], len(opts.Groups)), groupIndex: map[string]int{},
 		profiles: make(chan struct{}, maxProfiles), adminTimes: defaultAdminTimes}
 	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.accepting, s.stopAccepting = context.WithCancel(s.ctx)
 	s.watches.translate = s.translate
 	if s.opts.Identify == nil {
 		s.opts.Identify = s.identifyCaller
@@ -187,6 +191,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	if s.ownsMonitor {
 		s.monitor.Close()
 	}
+	s.stopAccepting()
 	err := s.rpc.Shutdown(ctx)
 	s.end()
 	return err

@@ -86,6 +86,7 @@ func (a *StreamsArgs) fields(c *codec) {
 func (l *StreamList) fields(c *codec) {
 	listAs(c, &l.Streams, func(i *model.StreamInfo) Message { return (*streamInfo)(i) })
 	c.bool(&l.More)
+	retention(c, &l.DefaultRetention)
 }
 
 func (i *streamInfo) fields(c *codec) {

@@ -1,0 +1,198 @@
+package server_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+func doing(ops ...model.Op) *rpc.TxnArgs { return &rpc.TxnArgs{Txn: model.Do(ops...)} }
+
+// awaitingAt is a read of the stream a/s that would wait for an hour.
+func awaitingAt(offset uint64) *rpc.ReadStreamArgs {
+	return &rpc.ReadStreamArgs{Stream: "a/s", StreamReadOptions: model.StreamReadOptions{Offset: offset, Wait: time.Hour}}
+}
+
+// beginRead sends a read, and returns once the node waits or has answered.
+func (c *testCluster) beginRead(n *testNode, args *rpc.ReadStreamArgs) <-chan error {
+	ctx, ended := c.context(), make(chan error, 1)
+	go func() { ended <- n.conn.Call(ctx, "kv", rpc.VerbReadStream, args, &rpc.StreamPage{}) }()
+	time.Sleep(rpc.MaxStreamWait / 10)
+	synctest.Wait()
+	return ended
+}
+
+func TestRemoteReadsOfAStreamEqualEmbeddedOnes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		ctx, remote := c.context(), c.Client()
+		_, follows := c.leader("kv")
+		message := model.Message{Key: b("k"), Headers: []model.Header{{Name: "h", Value: "\xff"}}, Body: b("body")}
+		for want := range uint64(2) {
+			var result rpc.TxnResult
+			require.NoError(t, follows.conn.Await(ctx, rpc.Timeouts{}, true, "kv", rpc.VerbTxn,
+				doing(model.AppendMessage("s", message)), &result), "a follower forwards it")
+			require.Equal(t, want, result.Results[0].Offset)
+		}
+		want, err := c.Store(0).ReadStream(ctx, "s", model.StreamReadOptions{})
+		require.NoError(t, err)
+		require.Len(t, want.Messages, 2)
+		got, err := remote.ReadStream(ctx, "s", model.StreamReadOptions{})
+		require.NoError(t, err)
+		require.Equal(t, want.Messages, got.Messages)
+		require.Equal(t, want.Info, got.Info)
+
+		_, err = remote.Stream("missing").Info(ctx)
+		require.ErrorIs(t, err, client.ErrNoStream)
+		_, err = remote.ReadStream(ctx, "s", model.StreamReadOptions{Generation: want.Info.Generation + 1})
+		require.ErrorIs(t, err, client.ErrStreamDeleted)
+		require.Equal(t, rpc.CodeBadRequest, refused(c, follows, "log", rpc.VerbStreams, &rpc.StreamsArgs{}).Code)
+		require.Equal(t, rpc.CodeBadRequest, refused(c, follows, "kv", rpc.VerbReadStream, &rpc.ReadStreamArgs{}).Code)
+
+		_, _, metrics := fetch(t, c.nodes[0], "/metrics")
+		require.Contains(t, metrics, `ledgerkv_streams{group="kv"} 1`+"\n")
+		require.Contains(t, metrics, `ledgerkv_stream_messages{group="kv"} 2`+"\n")
+		require.Contains(t, metrics, fmt.Sprintf(`ledgerkv_stream_bytes{group="kv"} %d`+"\n", want.Info.Bytes))
+		require.NotContains(t, metrics, `ledgerkv_streams{group="log"}`)
+	})
+}
+
+// The wait of a read is longer than any timeout of its client, and survives the loss of its node.
+func TestAWaitingReaderMovesToAnotherNode(t *testing.T) {
+	t.Parallel()
+	for name, fault := range map[string]func(*testCluster){
+		"crash":     func(c *testCluster) { c.Crash(0) },
+		"partition": func(c *testCluster) { c.Cut(0, 1); c.Cut(0, 2); c.Cut(1, 0); c.Cut(2, 0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 3)
+				ctx := c.context()
+				remote := c.ClientWith(client.Options{AttemptTimeout: time.Second, RetryTimeout: 8 * time.Second})
+				var page model.StreamPage
+				ended := make(chan error, 1)
+				go func() {
+					var err error
+					page, err = remote.ReadStream(ctx, "s", model.StreamReadOptions{Wait: time.Hour})
+					ended <- err
+				}()
+				time.Sleep(9 * time.Second)
+				_, err := c.Store(0).Txn(ctx, model.Do(model.SetRetention("s", model.Retention{})))
+				require.NoError(t, err)
+				fault(c)
+				require.Eventually(t, func() bool {
+					leader := c.Store(1).Group().Role().Leader
+					return leader != "" && leader != c.ID(0)
+				}, patience, 100*time.Millisecond)
+				_, err = c.Store(1).Stream("s").Append(ctx, b("after"))
+				require.NoError(t, err)
+				require.NoError(t, <-ended)
+				require.Equal(t, b("after"), page.Messages[0].Body)
+			})
+		})
+	}
+}
+
+func TestAWaitForMessagesIsBounded(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		n := c.nodes[0]
+		began := time.Now()
+		require.Empty(t, call[rpc.StreamPage](c, n, "kv", rpc.VerbReadStream, awaitingAt(0)).Messages)
+		require.InDelta(t, rpc.MaxStreamWait, time.Since(began), float64(rpc.MaxStreamWait/4))
+
+		began = time.Now()
+		page, err := c.Client().ReadStream(c.context(), "a/s", model.StreamReadOptions{Wait: 5 * time.Second})
+		require.NoError(t, err)
+		require.Empty(t, page.Messages)
+		require.InDelta(t, 5*time.Second, time.Since(began), float64(rpc.MaxStreamWait/4))
+
+		ended := c.beginRead(n, awaitingAt(0))
+		_, _, metrics := fetch(t, n, "/metrics")
+		require.Contains(t, metrics, `ledgerkv_request_seconds_count{verb="read stream"} 0`+"\n", "a wait is no latency")
+		require.Contains(t, metrics, `ledgerkv_memory_budget_used_bytes{pool="requests"} 0`+"\n")
+		require.NotContains(t, metrics, `ledgerkv_memory_budget_used_bytes{pool="streams"} 0`+"\n")
+		stopped := make(chan error, 1)
+		go func() { stopped <- n.server.Shutdown(context.Background()) }()
+		require.ErrorContains(t, <-ended, "closed", "a node that stops sends its readers elsewhere")
+		require.NoError(t, <-stopped)
+	})
+}
+
+func TestAWaitingReaderLosesItsRight(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		root, alice := c.addUsers(c.nodes[0], "read kv:a/*")
+		ended := c.beginRead(alice, awaitingAt(0))
+		call[rpc.ChangeAccessResult](c, root, "kv", rpc.VerbChangeAccess, toAccess(access.SetUser(access.User{Name: "alice"})))
+		call[rpc.TxnResult](c, root, "kv", rpc.VerbTxn, doing(model.Append("a/s", b("secret"))))
+		require.ErrorContains(t, <-ended, `the user alice may not read the stream "a/s"`)
+	})
+}
+
+func TestQuotasCoverStreams(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		root, alice := c.addUsers(c.nodes[0], "read,write kv:a/*")
+		call[rpc.ChangeAccessResult](c, root, "kv", rpc.VerbChangeAccess, toAccess(
+			access.SetUserQuota(access.UserQuota{User: "alice", MaxWatches: 1, WriteRate: 1000}),
+			access.SetQuota(access.Quota{Prefix: b("a/slow"), Rate: 1})))
+
+		large := model.Message{Headers: []model.Header{{Name: "h", Value: string(make([]byte, 10_000))}}}
+		call[rpc.TxnResult](c, alice, "kv", rpc.VerbTxn, doing(model.AppendMessage("a/s", large)))
+		require.Equal(t, rpc.CodeBusy, refused(c, alice, "kv", rpc.VerbTxn, doing(model.Append("a/s", nil))).Code)
+
+		slow := &rpc.ReadStreamArgs{Stream: "a/slow"}
+		require.Equal(t, rpc.CodeNoStream, refused(c, alice, "kv", rpc.VerbReadStream, slow).Code)
+		require.Equal(t, rpc.CodeBusy, refused(c, alice, "kv", rpc.VerbReadStream, slow).Code)
+
+		const most = 1 + 64
+		ctx, ended := c.context(), make(chan error, most)
+		for range most {
+			go func() { ended <- alice.conn.Call(ctx, "kv", rpc.VerbReadStream, awaitingAt(1), &rpc.StreamPage{}) }()
+		}
+		time.Sleep(rpc.MaxStreamWait / 10)
+		require.Equal(t, rpc.CodeQuota, refused(c, alice, "kv", rpc.VerbReadStream, awaitingAt(1)).Code)
+		require.Len(t, call[rpc.StreamPage](c, alice, "kv", rpc.VerbReadStream, awaitingAt(0)).Messages, 1)
+		call[rpc.TxnResult](c, root, "kv", rpc.VerbTxn, doing(model.Append("a/s", nil)))
+		for range most {
+			require.NoError(t, <-ended)
+		}
+		require.Empty(t, call[rpc.StreamPage](c, alice, "kv", rpc.VerbReadStream, awaitingAt(2)).Messages)
+	})
+}
+
+func TestATenantStaysWithinTheDefaultRetention(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		root, alice := c.addUsers(c.nodes[0], "read,write kv:a/*")
+		set := func(keepFor time.Duration, keepBytes uint64) *rpc.TxnArgs {
+			return doing(model.Nested(model.Do(model.SetRetention("a/s", model.Retention{KeepFor: keepFor, KeepBytes: keepBytes}))))
+		}
+		call[rpc.TxnResult](c, alice, "kv", rpc.VerbTxn, set(0, 0))
+		most := model.Retention{KeepFor: time.Hour, KeepBytes: 100}
+		call[rpc.TxnResult](c, root, "kv", rpc.VerbTxn, doing(model.SetDefaultRetention(most)))
+		listing := &rpc.StreamsArgs{StreamListOptions: model.StreamListOptions{Prefix: "a/"}}
+		require.Equal(t, most, call[rpc.StreamList](c, alice, "kv", rpc.VerbStreams, listing).DefaultRetention)
+		for _, args := range []*rpc.TxnArgs{set(0, 100), set(time.Hour, 0), set(2*time.Hour, 100), set(time.Hour, 101)} {
+			c.denied(alice, "kv", rpc.VerbTxn, args, "beyond the store's default retention")
+			call[rpc.TxnResult](c, root, "kv", rpc.VerbTxn, args)
+		}
+		call[rpc.TxnResult](c, alice, "kv", rpc.VerbTxn, set(time.Hour, 100))
+	})
+}
