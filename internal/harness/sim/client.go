@@ -351,6 +351,9 @@ func (c *client) refused() {
 func (c *client) fail() {
 	c.world.history.Fail(c.op.id, int64(c.world.Now()))
 	c.refused()
+	if c.op.stream != nil {
+		c.world.notExecuted(c.op.stream)
+	}
 	c.tell(nil, "failed")
 	c.rest()
 }

@@ -37,7 +37,7 @@ func digest(r *statemachine.Result) uint64 {
 
 func digestOp(h uint64, r *model.OpResult) uint64 {
 	h = mix(h, uint64(r.Kind)<<1|bit(r.Found))
-	h = digestItem(mix(mix(h, r.Deleted), uint64(r.Sum)), &r.Item)
+	h = digestItem(mix(mix(mix(h, r.Deleted), uint64(r.Sum)), r.Offset), &r.Item)
 	if r.Txn != nil {
 		h = mix(h, digest(&statemachine.Result{Data: r.Txn}))
 	}

@@ -26,10 +26,13 @@
 //  4. In some plans the other nodes return with full disks, too. The groups have to serve writes
 //     until the full nodes have fallen behind, and after that (full_minority.go).
 //  5. All disks get space, all nodes that have lost no data run, and step 3 is required of all.
+//     In some plans with streams, the store's remaining original members are then replaced.
 //  6. Leadership has to move to the preferred voters. After that leaders and terms may not
 //     change.
 //  7. The logs and states of the nodes are compared, and package check checks what the clients
 //     saw, in every plan.
+//  8. In some plans with streams, all messages expire or are deleted, and the logs have to be
+//     trimmed.
 //
 // # Time
 //
@@ -69,6 +72,7 @@
 //   - a user may do something by rights that are older than what it reads or changes, or is denied
 //     something by old ones (admission.go), or a quota is exceeded, or counts wrong (quotas.go);
 //   - the lease clock counts time in which nothing could commit (leases_clock.go);
+//   - a replica's streams differ from a model, or it loses a retained message (streams_checks.go);
 //   - a topic index does not find exactly what is committed (topics.go);
 //   - production code panics.
 //

@@ -10,7 +10,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
-	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
 
 // A lease that expires deletes keys at a revision that no client is told of. The history needs that
@@ -36,6 +35,9 @@ func (w *World) recordEndedLeases(e *statemachine.Entry, revision uint64) {
 	if !w.Plan.Leases {
 		return
 	}
+	if w.expiries.machine == nil {
+		w.expiries.machine = w.newMachine()
+	}
 	ended, deleted, err := w.expiries.apply(*e, model.Revision(revision))
 	if err != nil {
 		w.violate(fmt.Errorf("law 4: applying entry %d in a batch of its own: %w", e.Index, err))
@@ -53,9 +55,6 @@ func (w *World) recordEndedLeases(e *statemachine.Entry, revision uint64) {
 // apply applies the next entry, which must return revision. It returns the leases that have ended
 // and the number of keys that were deleted with them.
 func (x *expiries) apply(e statemachine.Entry, revision model.Revision) ([]model.LeaseID, uint64, error) {
-	if x.machine == nil {
-		x.machine = kvmachine.NewMachine(btree.New())
-	}
 	e.Unheard = false
 	before, results := x.machine.Revision(), make([]statemachine.Result, 1)
 	if err := x.machine.Apply([]statemachine.Entry{e}, e.Index, results); err != nil {

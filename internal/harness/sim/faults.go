@@ -60,6 +60,10 @@ func (w *World) strike(i int) {
 		if !w.overwrite(i, c, r) {
 			return
 		}
+	} else if f.Kind == AppendBurst {
+		if c.host = w.appendBurst(4 + r.IntN(16)); c.host == nil {
+			return
+		}
 	} else if f.Kind == Lull {
 		w.lull = max(w.lull, w.Now()+f.For)
 	} else if c.host = w.victim(f.Kind, r); c.host == nil {

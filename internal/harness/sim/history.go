@@ -23,11 +23,12 @@ func (p *Plan) drawHistory(r *rand.Rand) {
 	}
 }
 
-// boundHistory has a node's store forget as the plan says, and count its leases' time.
+// boundHistory has a node's store forget as the plan says, count its leases' time and maintain its
+// streams.
 func (l *host) boundHistory() {
 	keep := l.world.Plan.History
 	if keep == 0 {
-		if !l.world.Plan.Leases {
+		if !l.world.Plan.Leases && l.world.streams == nil {
 			return
 		}
 		keep = -1

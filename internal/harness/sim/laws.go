@@ -79,6 +79,7 @@ func (k *laws) look(l *host) {
 		if base := g.Ledger().BaseID().Index; base != seen.base {
 			if at == kvAt {
 				k.keepsWhatFollows(l)
+				k.world.keepsMessages(l, base)
 			}
 			if seen.base = base; seen.commit > 0 {
 				k.world.delicate(l) // it was trimmed
@@ -388,6 +389,7 @@ func (k *laws) applies(l *host, entries []statemachine.Entry, results []statemac
 			*known = got
 			k.world.rules(l, e, got.body, &results[i])
 			k.world.recordEndedLeases(e, got.value)
+			k.world.appliesFirst(e, known)
 			continue
 		}
 		if known.data == 0 || got.data == 0 {

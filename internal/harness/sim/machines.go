@@ -36,6 +36,13 @@ func (m modelMachines) Epochs(group uint64, _ string) ([]uint64, error) {
 	return m.models.Epochs(group), nil
 }
 
+// newMachine returns a machine outside the cluster that decides as the replicas do.
+func (w *World) newMachine() *kvmachine.Machine {
+	m := kvmachine.NewMachine(btree.New())
+	kvmachine.TuneStreams(m, w.Plan.Streams.Tuning)
+	return m
+}
+
 // MemoryMachines gives the store over B-trees to the KV group of a Scenario, and nothing to the
 // log.
 func MemoryMachines(_ int, group raft.GroupID) (statemachine.Factory, func(*rand.Rand)) {

@@ -244,6 +244,9 @@ func (w *World) committedConfiguration(l *host, at int, before, now *raft.Config
 		after, stays := now.Configuration.Member(m.ID)
 		if m.Promote && !m.Voter && after.Voter {
 			w.promoted(m, now)
+			if at == kvAt {
+				w.promotedWithMessages(m.ID)
+			}
 		}
 		if stays && !after.Leaves {
 			if leads := l.groups[at].Role().Role == raft.Leader && l.id == m.ID; leads && m.Voter && !after.Voter {

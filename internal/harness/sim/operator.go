@@ -40,6 +40,9 @@ const (
 // wishFor has the operator wish for what a fault of the plan says, in one group or in both. It
 // reports whether there was anything to wish for.
 func (w *World) wishFor(i int, f *Fault, r *rand.Rand) bool {
+	if w.Plan.Streams.Turnover {
+		return w.replaceNext(i)
+	}
 	first, both := r.IntN(groupCount), r.IntN(2) == 0
 	newcomer := w.newcomer(r)
 	began := false

@@ -73,6 +73,8 @@ type Plan struct {
 	// Oversized: clients now and then send a transaction that reads more than one may, and is
 	// refused.
 	Oversized bool
+	// Streams says how the clients use streams, if they do.
+	Streams StreamPlan
 	// Inflight is how much may be on its way to a follower, in bytes; 0 for the default, which is more
 	// than a run writes.
 	Inflight uint64
@@ -174,6 +176,7 @@ const (
 	Overwrite                     // a leader's uncommitted entries are replaced by another leader's, and it leads again
 	FillLeader                    // the disk of a leader is full for a while, and those of a quorum are not
 	NoFiles                       // a node can open no more files for a while
+	AppendBurst                   // the store's leader is asked for many appends to streams at once
 	faultKinds
 )
 
@@ -186,7 +189,8 @@ var faultNames = [...]string{"power cut", "power cut at I/O", "power cut of all"
 	"lost write", "wipe", "loop starved", "appends held", "burst of writes", "leader stranded", "client cut off", "client's answers held",
 	"node added", "node removed", "node demoted", "node promoted", "node replaced", "several changes",
 	"leader usurped", "node frozen", "preference", "lull", "name lost", "older disk",
-	"format raised", "older program", "leader deposed", "machine suspended", "leader overwritten", "leader's disk full", "no more files"}
+	"format raised", "older program", "leader deposed", "machine suspended", "leader overwritten", "leader's disk full", "no more files",
+	"burst of appends"}
 
 // String is the kind in words.
 func (k FaultKind) String() string {
@@ -289,6 +293,7 @@ func Draw(seed uint64) Plan {
 	p.drawUsers(rand.New(rand.NewPCG(seed, 0x05e45)))
 	p.drawCounts(rand.New(rand.NewPCG(seed, 0xc047)))
 	p.drawOwners(rand.New(rand.NewPCG(seed, 0x03e45)))
+	p.drawStreams(rand.New(rand.NewPCG(seed, 0x57ea3)))
 	if p.Rough {
 		p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool { return f.Kind.ofData() || f.Kind.ofMembers() })
 	}
@@ -470,6 +475,9 @@ func (p Plan) String() string {
 		p.Think.Round(time.Millisecond), p.Tick, p.Length.Round(time.Millisecond))
 	fmt.Fprintf(&b, "weather: %+v, clocks %v ppm, leases of %v, a history of %v, a log of %v, trimmed at %d, disks of %d bytes, the first of %d\n", p.Weather, p.Skew, p.Lease.Round(time.Millisecond), p.History.Round(time.Millisecond),
 		p.KeepFor.Round(time.Millisecond), p.TrimHour, p.Disk, p.diskOf(0))
+	if p.Streams.Count > 0 {
+		fmt.Fprintf(&b, "streams: %+v\n", p.Streams)
+	}
 	for i, f := range p.Faults {
 		fmt.Fprintf(&b, "  fault %2d at %8.3fs: %s", i, f.At.Seconds(), f.Kind)
 		if f.For > 0 {

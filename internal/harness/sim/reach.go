@@ -110,6 +110,17 @@ const (
 	quotaReached
 	watchDenied
 	leaseQuotaReached
+	streamIndexed
+	appendRepeated
+	appendRefused
+	appendPushedBack
+	streamRecreated
+	removedBySize
+	removedByAge
+	trimmedBelowMessages
+	installedWithRetainedLog
+	membersReplacedWithMessages
+	streamsDrained
 	situations
 )
 
@@ -141,7 +152,12 @@ var situationNames = [situations]string{"leader elected", "leader stalled on its
 	"append acknowledged by the leader alone", "append acknowledged by all voters", "append for all voters acknowledged by a quorum", "entry lost that the leader had acknowledged", "batch appended",
 	"topic index opened again", "log trimmed for want of space", "log trimmed by a follower without space",
 	"rights changed", "request denied", "newest rights asked for", "write refused by changed rights", "read decided again by changed rights", "write refused by a quota", "watch ended with its right",
-	"lease refused by a quota"}
+	"lease refused by a quota",
+	"runs with an index entry of streams", "runs with an append repeated in a session", "runs with a refused append",
+	"runs with an append pushed back", "runs with a stream created again", "runs with messages removed by size",
+	"runs with messages removed by age", "runs with a trim below retained messages",
+	"runs with a snapshot installed with retained log", "runs with messages and every original member replaced",
+	"runs with a trim after all messages were removed"}
 
 // Reached counts the situations that runs have been in, and the faults that struck.
 type Reached struct {
@@ -150,6 +166,9 @@ type Reached struct {
 }
 
 func (r *Reached) add(s situation) { r.count[s]++ }
+
+// once counts a situation once in a run, so that merged counts are numbers of runs.
+func (r *Reached) once(s situation) { r.count[s] = 1 }
 
 // Merge adds what another run has reached.
 func (r *Reached) Merge(other *Reached) {

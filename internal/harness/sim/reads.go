@@ -262,6 +262,9 @@ func (o *operation) outcome(l *host, w *wait) (reply, bool) {
 				}
 				return reply{err: refusal}, true
 			}
+			if busy, ok := out.Result.Data.(error); ok && errors.Is(busy, node.ErrBusy) {
+				return reply{err: busy}, true
+			}
 			if out.Ack == node.AckLeader {
 				return reply{}, true // it may be lost yet
 			}

@@ -78,6 +78,9 @@ func (p Plan) Validate() error {
 		return fmt.Errorf("sim: expected times above 0, found a length of %v, ticks of %v, a pause of %v, and the weather %+v", p.Length, p.Tick, p.Think, p.Weather)
 	case p.Clients < 1 || p.Keys < 1:
 		return fmt.Errorf("sim: expected at least one client and one key, found %d and %d", p.Clients, p.Keys)
+	case p.Streams.Count < 0 || p.Streams.Turnover && p.Spares < p.Nodes:
+		return fmt.Errorf("sim: expected 0 or more streams, and a spare for each node in a turnover, found %+v and %d",
+			p.Streams, p.Spares)
 	case p.Lease < 0 || p.Lease > electionTimeout || p.Lease > 0 && p.Lease < 100*time.Millisecond:
 		return fmt.Errorf("sim: expected no leases, or some of 100 ms to %v, found %v", electionTimeout, p.Lease)
 	}

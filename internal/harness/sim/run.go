@@ -89,6 +89,9 @@ func (w *World) play() error {
 	if err := w.recoverInSteps(); err != nil {
 		return err
 	}
+	if err := w.finishTurnover(); err != nil {
+		return err
+	}
 	if err := w.passOnLease(w.healthy()); err != nil {
 		return err
 	}
@@ -99,7 +102,10 @@ func (w *World) play() error {
 	if err := w.run("convergence before the comparison", convergeWithin, func() bool { return w.converged(w.healthy()) }); err != nil { // a leader may have trimmed something
 		return err
 	}
-	return w.compareAll()
+	if err := w.compareAll(); err != nil {
+		return err
+	}
+	return w.drainStreams()
 }
 
 // recoverInSteps ends the faults, and requires progress of a quorum, then of a quorum beside full
@@ -297,6 +303,9 @@ func (w *World) compareAll() error {
 		}
 	}
 	if err := w.compareStates(w.members(kvAt)); err != nil {
+		return err
+	}
+	if err := w.compareStreams(w.members(kvAt)); err != nil {
 		return err
 	}
 	if err := w.compareWatchers(w.members(kvAt)); err != nil {

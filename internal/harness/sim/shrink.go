@@ -105,11 +105,14 @@ func (s *shrinker) simplify() (progress bool) {
 		func(p *Plan) { p.KeepFor = 0 },
 		func(p *Plan) { p.TrimHour = 0 },
 		func(p *Plan) { p.Oversized = false },
+		func(p *Plan) { p.Streams.Deletes = false },
+		func(p *Plan) { p.Streams.Drain = false },
 	} {
 		p := s.best
 		change(&p)
 		same := p.Clients == s.best.Clients && p.Nodes == s.best.Nodes && slices.Equal(p.Skew, s.best.Skew) && p.Model == s.best.Model && p.Large == s.best.Large && p.Lease == s.best.Lease &&
-			p.History == s.best.History && p.KeepFor == s.best.KeepFor && p.TrimHour == s.best.TrimHour && p.Oversized == s.best.Oversized
+			p.History == s.best.History && p.KeepFor == s.best.KeepFor && p.TrimHour == s.best.TrimHour && p.Oversized == s.best.Oversized &&
+			p.Streams == s.best.Streams
 		if !same {
 			progress = s.try(p) || progress
 		}

@@ -101,6 +101,7 @@ func (w *World) imageMoved(l *host, at int, event node.SnapshotEvent, index node
 	case at == kvAt:
 		w.laws.kept(l, at)
 		w.laws.installs(l)
+		w.installedWithMessages(l, index)
 		w.delicate(l)
 		w.reach.add(imageInstalled)
 	default:
@@ -251,6 +252,7 @@ func (f recordedFactory) Open(p statemachine.Place) (statemachine.Machine, error
 	if err != nil {
 		return nil, err
 	}
+	kvmachine.TuneStreams(m.(*kvmachine.Machine), f.all.world.Plan.Streams.Tuning)
 	return &recordedMachine{Machine: m.(*kvmachine.Machine), host: f.all.world.hosts[f.server], leaseClock: &f.all.leaseClock}, nil
 }
 
@@ -284,6 +286,7 @@ func (m *recordedMachine) Apply(entries []statemachine.Entry, applied statemachi
 		m.host.world.keepsLeases(m)
 		m.leaseClock.applied(m.host.world, entries)
 		m.host.world.keepsQuotas(m)
+		m.host.world.keepsStreams(m)
 	}
 	return err
 }

@@ -42,6 +42,8 @@ type operation struct {
 	entry raft.Index
 	// refused is told of a refusal, if anybody wants to know.
 	refused func(err error)
+	// stream is what the model of streams knows of the operation, if that changes streams.
+	stream *streamWrite
 	// read is what a read does once the node may serve it.
 	read func(l *host) reply
 }
@@ -50,19 +52,10 @@ type operation struct {
 func (c *client) invent() operation {
 	n := c.random.IntN(100)
 	op := operation{}
-	if c.world.Plan.Leases && n < storeShare {
-		op = c.drawWithLeases()
+	if c.world.streams != nil && c.random.IntN(5) < 3 {
+		op = c.onStreams()
 	} else {
-		op = c.draw(n)
-	}
-	if c.world.Plan.Counts && c.random.IntN(6) == 0 {
-		op = c.counting()
-	}
-	if c.world.Plan.Oversized && c.random.IntN(20) == 0 {
-		op = c.oversized()
-	}
-	if c.world.Plan.Users {
-		op = c.asUser(op)
+		op = c.drawWithoutStreams(n)
 	}
 	op.rules.Group = groupName(op.group)
 	if c.world.Plan.Acks && op.group == logAt && op.body != nil {
@@ -77,6 +70,24 @@ func (c *client) invent() operation {
 		op.rules.Writes = true
 		op.anywhere = c.nearby && c.random.IntN(2) == 0
 		op.rules.Anywhere, op.rules.Nearby = op.anywhere, op.anywhere
+	}
+	return op
+}
+
+func (c *client) drawWithoutStreams(n int) (op operation) {
+	if c.world.Plan.Leases && n < storeShare {
+		op = c.drawWithLeases()
+	} else {
+		op = c.draw(n)
+	}
+	if c.world.Plan.Counts && c.random.IntN(6) == 0 {
+		op = c.counting()
+	}
+	if c.world.Plan.Oversized && c.random.IntN(20) == 0 {
+		op = c.oversized()
+	}
+	if c.world.Plan.Users {
+		op = c.asUser(op)
 	}
 	return op
 }

@@ -35,6 +35,8 @@ type World struct {
 	// expiries records the ends of leases in the history. told is what sessions were told.
 	expiries expiries
 	told     []sessionWrite
+	// streams is nil in a plan without streams.
+	streams *streamModel
 	// rulings say who may do what in a plan with users, from each change on; the first has no users.
 	// authors are those of the store's entries, by the checksum of the body.
 	rulings []*ruling
@@ -105,6 +107,9 @@ func NewWorld(p Plan, record bool, logger *slog.Logger) *World {
 	for at := range w.laws.indexOf {
 		w.laws.indexOf[at] = map[uint64]raft.Index{}
 	}
+	if p.Streams.Count > 0 {
+		w.streams = newStreamModel(w)
+	}
 	machines := &recordedMachines{world: w}
 	w.Cluster = NewCluster(Options{
 		Seed: p.Seed, Nodes: p.Nodes, Groups: worldGroups(p), Machines: machines.of, Logger: logger, TickInterval: p.Tick, QuietAfter: p.Quiet,
@@ -156,7 +161,7 @@ func worldGroups(p Plan) []node.GroupOptions {
 	}
 	return []node.GroupOptions{
 		{ID: 1, Name: kvGroup, SegmentSize: worldSegment, ImageEveryEntries: 40, KeepBytes: 8 << 10, TailBytes: p.Tail, AppendBytes: p.Append, InflightBytes: p.Inflight,
-			Lease: p.Lease},
+			Lease: p.Lease, NewestFormat: p.Streams.Count > 0 && !p.Streams.RaiseLate},
 		{ID: 2, Name: logGroup, SegmentSize: worldSegment, KeepBytes: 16 << 10, KeepFor: p.KeepFor, TrimHours: hours, TrimAnyAgeFrom: full, TailBytes: p.Tail, AppendBytes: p.Append,
 			InflightBytes: p.Inflight, Lease: p.Lease},
 	}

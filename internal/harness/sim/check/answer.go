@@ -35,7 +35,9 @@ func told(op *Op) (rev uint64, write, ok bool) {
 // txnWrote says whether a transaction changed something, as its answer has it.
 func txnWrote(t model.Txn, r *TxnDone) bool {
 	wrote := false
-	eachOp(&t, &r.TxnResult, func(op *model.Op) { wrote = wrote || op.Kind == model.OpPut || op.Kind == model.OpAdd })
+	eachOp(&t, &r.TxnResult, func(op *model.Op) {
+		wrote = wrote || op.Kind == model.OpPut || op.Kind == model.OpAdd || op.Kind.OnStreams()
+	})
 	eachResult(&r.TxnResult, func(r *model.OpResult) { wrote = wrote || r.Deleted > 0 })
 	return wrote
 }

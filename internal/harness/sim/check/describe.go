@@ -50,6 +50,9 @@ func describeOp(op *model.Op) string {
 	case model.OpTxn:
 		return "(" + describeTxn(op.Txn) + ")"
 	}
+	if op.Kind.OnStreams() {
+		return fmt.Sprintf("%v %q", op.Kind, op.Stream)
+	}
 	return fmt.Sprintf("%v %s", op.Kind, describeBounds(&op.Range))
 }
 

@@ -47,6 +47,11 @@ func (s *script) lose(r check.Request) check.OpID {
 
 func put(key, value string) check.Put { return check.Put{Key: []byte(key), Value: []byte(value)} }
 
+func (s *script) appendToStream(rev model.Revision) check.OpID {
+	done := model.TxnResult{Succeeded: true, Revision: rev, Results: []model.OpResult{{Kind: model.OpAppend}}}
+	return s.do(1, check.Txn{Txn: model.Do(model.Append("s", nil))}, check.TxnDone{TxnResult: done})
+}
+
 func get(key string) check.Get { return check.Get{Key: []byte(key)} }
 
 func local(key string) check.Get {
@@ -298,6 +303,14 @@ var storeRules = []ruleCase{
 		s.do(1, at("a", 1), compacted(1, 2))
 		s.do(1, at("a", 2), got("a", "2", 1, 2, 2, 2))
 		return nil
+	}},
+	{"an append to a stream takes a revision", "", func(s *script) []check.OpID {
+		s.appendToStream(1)
+		s.put("a", "1", 2)
+		return nil
+	}},
+	{"an append to a stream shares a revision", check.RuleRevision, func(s *script) []check.OpID {
+		return []check.OpID{s.put("a", "1", 1), s.appendToStream(1)}
 	}},
 	{"the past has changed", check.RuleState, func(s *script) []check.OpID {
 		w := s.put("a", "1", 1)

@@ -3,6 +3,7 @@ package check
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -120,7 +121,9 @@ func (s *state) run(op *Op, rev uint64) (wrote, ok bool) {
 	case EndLeases:
 		ok = s.endLeases(r, op.Result)
 	}
-	return len(s.trail) > before, ok
+	_, isTxn := op.Request.(Txn)
+	onStreams := func(c carriedOut) bool { return c.op.Kind.OnStreams() }
+	return len(s.trail) > before || isTxn && slices.ContainsFunc(s.taken, onStreams), ok
 }
 
 func (s *state) sameCount(op *model.Op, expected, found uint64) bool {

@@ -41,6 +41,7 @@ type options struct {
 	logs      bool
 	tries     int
 	reach     bool
+	streams   bool
 	stopAfter int
 	rate      float64
 	profile   string
@@ -61,6 +62,7 @@ func run(args []string, out, errs io.Writer) int {
 	flags.BoolVar(&o.logs, "logs", false, "with -seed or -plan: show what the nodes log")
 	flags.IntVar(&o.tries, "shrink", 200, "how many runs to spend on making a failing plan smaller")
 	flags.BoolVar(&o.reach, "reached", false, "print how often each situation came about")
+	flags.BoolVar(&o.streams, "streams", false, "with -seed, -seeds or -for: run only plans with streams")
 	flags.IntVar(&o.stopAfter, "failures", 1, "stop after so many failing seeds")
 	flags.Float64Var(&o.rate, "rate", 0, "with -seed, -seeds or -for: about how many operations the clients begin in a second of virtual time; 0: what the seed says")
 	flags.StringVar(&o.profile, "profile", "", "with -seeds or -for: write a CPU profile to this file")
