@@ -24,6 +24,14 @@ func newRetentionJSON(r client.Retention) retentionJSON {
 	return retentionJSON{r.KeepFor.Seconds(), r.KeepBytes}
 }
 
+// describeSize returns a number of bytes with its unit.
+func describeSize(bytes uint64) string {
+	if bytes < 1<<10 {
+		return fmt.Sprintf("%d B", bytes)
+	}
+	return (*byteSize)(&bytes).String()
+}
+
 // describeRetention returns a retention as text.
 func describeRetention(r client.Retention) string {
 	var limits []string
@@ -31,7 +39,7 @@ func describeRetention(r client.Retention) string {
 		limits = append(limits, r.KeepFor.String())
 	}
 	if r.KeepBytes > 0 {
-		limits = append(limits, (*byteSize)(&r.KeepBytes).String())
+		limits = append(limits, describeSize(r.KeepBytes))
 	}
 	if len(limits) == 0 {
 		return "unlimited"
@@ -59,7 +67,7 @@ func printStreams(w io.Writer, streams ...client.StreamInfo) error {
 	fmt.Fprintln(t, "STREAM\tFIRST\tNEXT\tMESSAGES\tSIZE\tRETENTION")
 	for _, s := range streams {
 		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%s\t%s\n", text.OnLine([]byte(s.Name)), s.First, s.Next, s.Next-s.First,
-			(*byteSize)(&s.Bytes), describeRetention(s.Retention))
+			describeSize(s.Bytes), describeRetention(s.Retention))
 	}
 	return t.Flush()
 }

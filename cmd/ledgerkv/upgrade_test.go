@@ -143,10 +143,11 @@ func (m *members) checkNoStreamsYet(c *client.Client, leaderUpgraded bool) {
 	ctx := patient(m.t)
 	for i, txn := range newerTxns() {
 		_, err := c.Txn(ctx, txn)
-		require.ErrorContains(m.t, err, "upgrade", "transaction %d", i)
 		require.NotErrorIs(m.t, err, client.ErrUncertain)
 		if leaderUpgraded {
-			require.ErrorContains(m.t, err, "n3")
+			require.ErrorContains(m.t, err, "n3, which knows them up to", "transaction %d", i)
+		} else {
+			require.ErrorIs(m.t, err, client.ErrUnsupported, "transaction %d", i)
 		}
 	}
 	_, err := c.Get(ctx, []byte("refused"))
