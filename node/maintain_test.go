@@ -61,3 +61,21 @@ func TestANewLeaderMaintainsAtOnce(t *testing.T) {
 	h.lead()
 	require.True(t, m.leads)
 }
+
+// TestEachMaintainerHasItsOwnEntryInFlight: one entry is not dropped because of the other's.
+func TestEachMaintainerHasItsOwnEntryInFlight(t *testing.T) {
+	h := newHandNode(t, 3, handLog())
+	h.lead()
+	last := h.r.ledger.Last().Index
+	g, first, second := &Group{h.r}, &pausingMaintainer{h: h}, &pausingMaintainer{h: h}
+	g.Maintain(first)
+	g.MaintainAlso(second)
+	require.Same(t, second, g.MaintainAlso(first))
+	h.settle()
+	require.Equal(t, last+2, h.r.ledger.Last().Index)
+	first.calls, second.calls = 0, 0
+	g.MaintainNow()
+	h.settle()
+	require.Equal(t, []int{1, 1}, []int{first.calls, second.calls})
+	require.Equal(t, last+2, h.r.ledger.Last().Index, "neither entry is committed yet")
+}

@@ -5,3 +5,8 @@ var (
 	AppendResult = appendResult
 	DecodeResult = decodeResult
 )
+
+// IndexEntry returns the entry that indexes the oldest pending rows of m.
+func IndexEntry(m *Machine) []byte {
+	return appendIndex(nil, m.streams.committed.indexCommand(defaultTuning.IndexBytes))
+}

@@ -55,7 +55,8 @@ func (v *stream) appendRecord(dst []byte) []byte {
 	var last segment
 	for _, s := range v.segments {
 		for _, n := range [...]uint64{
-			s.offset - last.offset, s.before - last.before, uint64(s.entry - last.entry), s.oldest - last.newest, s.newest - s.oldest,
+			s.offset - last.offset, s.before - last.before, uint64(s.entry - last.entry),
+			s.oldest - last.newest, s.newest - s.oldest,
 		} {
 			dst = binary.AppendUvarint(dst, n)
 		}
@@ -82,7 +83,8 @@ func parseStream(name string, record []byte) *stream {
 			}
 			rest = rest[n:]
 		}
-		s = segment{s.offset + d[0], s.before + d[1], s.entry + statemachine.Index(d[2]), s.newest + d[3], s.newest + d[3] + d[4]}
+		oldest := s.newest + d[3]
+		s = segment{s.offset + d[0], s.before + d[1], s.entry + statemachine.Index(d[2]), oldest, oldest + d[4]}
 		if s.offset >= tree.End.Offset || s.before >= v.appended {
 			return nil
 		}

@@ -101,7 +101,8 @@ func TestMessagesExpireOnAFullDisk(t *testing.T) {
 	l.run(2 * time.Second)
 	require.Zero(t, StreamTotals(l.Machine).Pending)
 
-	require.True(t, l.Releases(InSession(entryOf(model.DeleteStream("s"), model.SetRetention("t", model.Retention{})), 7, 1, 1)))
+	releasing := entryOf(model.DeleteStream("s"), model.SetRetention("t", model.Retention{}))
+	require.True(t, l.Releases(InSession(releasing, 7, 1, 1)))
 	for _, body := range [][]byte{nil, entryOf(), entryOf(model.DeleteStream("s"), appendTo("s", "")), AppendClock(nil, 1),
 		AppendTxn(nil, model.Do(model.DeleteStream("s")).Else(model.Put([]byte("k"), nil)))} {
 		require.False(t, l.Releases(body))

@@ -51,7 +51,7 @@ func (j *journal) add(batch statemachine.Batch, v *stream, row *streamindex.Row)
 	if j.page == nil {
 		j.page = binary.LittleEndian.AppendUint64(make([]byte, 0, fullPageSize), (j.first+uint64(len(j.rows)))/pageRows)
 	}
-	j.rows, j.unsaved = append(j.rows, journalRow{v, row.Entry}), true
+	j.rows, j.unsaved = appendDoubling(j.rows, journalRow{v, row.Entry}), true
 	if j.page = appendJournalRow(j.page, v.generation, row); len(j.page) < fullPageSize {
 		return nil
 	}
@@ -61,7 +61,9 @@ func (j *journal) add(batch statemachine.Batch, v *stream, row *streamindex.Row)
 }
 
 func appendJournalRow(dst []byte, generation uint64, r *streamindex.Row) []byte {
-	for _, n := range [...]uint64{generation, uint64(r.Position), r.Checksum, uint64(r.Entry), r.Revision, uint64(r.Time)} {
+	for _, n := range [...]uint64{
+		generation, uint64(r.Position), r.Checksum, uint64(r.Entry), r.Revision, uint64(r.Time),
+	} {
 		dst = binary.LittleEndian.AppendUint64(dst, n)
 	}
 	return binary.LittleEndian.AppendUint32(dst, r.Length)

@@ -33,13 +33,15 @@ type segment struct {
 	oldest, newest uint64
 }
 
-// addSegments adds rows, which begin at the end of the stream's tree, to its segments.
+// addSegments adds rows, which begin at the end of the stream's tree, to its segments. It divides
+// them even without a limit of bytes, which may be set later.
 func (v *stream) addSegments(rows []streamindex.Row, clock uint64) {
 	offset, before := v.index.End.Offset, sizeBefore(v.index.End)
-	full := uint64(math.MaxUint64)
+	size := v.info().Bytes
 	if v.retention.KeepBytes > 0 {
-		full = v.retention.KeepBytes / maxSegments
+		size = min(size, v.retention.KeepBytes)
 	}
+	full := size / maxSegments
 	for i := range rows {
 		if i == 0 || before-v.segments[len(v.segments)-1].before >= full {
 			v.segments = append(v.segments, segment{offset, before, rows[i].Entry, clock, clock})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -247,6 +248,15 @@ func TestRetentionKeepsItsLimitAndLittleMore(t *testing.T) {
 	l.index(clock + keepMillis + 2)
 	require.Equal(t, StreamSummary{Streams: 1}, StreamTotals(l.Machine), "no entry is retained")
 	require.EqualValues(t, 1500, l.ops(appendTo("age", ""))[0].Offset)
+}
+
+func TestALimitAppliesToMessagesThatWereIndexedTogetherBeforeIt(t *testing.T) {
+	t.Parallel()
+	l := newLogged(t)
+	l.ops(slices.Repeat([]model.Op{appendTo("s", "")}, 1000)...)
+	l.index(1)
+	l.ops(model.SetRetention("s", model.Retention{KeepBytes: 1}))
+	require.Greater(t, l.info("s").First, uint64(750))
 }
 
 func TestQuotasCountStreams(t *testing.T) {

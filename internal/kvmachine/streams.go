@@ -208,10 +208,19 @@ func (s *applier) appendMessage(v *stream, op *model.Op) error {
 // addRow adds a pending row to a stream, and returns the size of its message.
 func (t *streamTable) addRow(v *stream, row streamindex.Row) (size uint64) {
 	size = uint64(row.Length) + messageOverhead
-	v.index.Pending, v.appended = append(v.index.Pending, row), v.appended+size
+	v.index.Pending, v.appended = appendDoubling(v.index.Pending, row), v.appended+size
 	t.messages, t.bytes = t.messages+1, t.bytes+size
 	t.touch(v, false)
 	return size
+}
+
+// appendDoubling is append for lists that keep growing from empty to thousands of elements. append
+// itself grows those by only a quarter at a time.
+func appendDoubling[T any](list []T, element T) []T {
+	if len(list) == cap(list) {
+		list = append(make([]T, 0, max(2*len(list), 1)), list...)
+	}
+	return append(list, element)
 }
 
 // deleteStream leaves the stream's rows in the journal, where the next index entry skips them.
