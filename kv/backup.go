@@ -15,6 +15,8 @@ var ErrNotEmpty = backup.ErrNotEmpty
 // that of "ledgerkv backup". Restore and "ledgerkv restore" read it, and detect truncation. After
 // an error, w holds an incomplete backup.
 //
+// The backup does not include streams: neither their messages nor their retention.
+//
 // The backup includes users, roles, quotas and the hashes of tokens. It does not include leases, or
 // record which keys had one. Backup fails with ErrCompacted if it takes longer than the store keeps
 // its history (Options.KeepHistory, HistoryBytes).

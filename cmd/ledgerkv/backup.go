@@ -15,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/paging"
 	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 func backupVerb() cli.Verb {
@@ -23,7 +24,7 @@ func backupVerb() cli.Verb {
 		Short: "back up a store to a file",
 		Long: `Writes all keys and values of a running store, as of one revision, to FILE or standard output. The
 format is that of "range -o json", and "restore" reads it. An administrator's backup also includes
-the users, roles, quotas and token hashes.
+the users, roles, quotas and token hashes. Streams are not included; a note says so if there are any.
 
 The data goes to a temporary file ending in .tmp, which is renamed to FILE once it is complete and
 flushed. --timeout applies to each MiB. The backup must finish before its revision is compacted (see
@@ -58,11 +59,17 @@ keep_history and keep_history_bytes).`,
 				if err != nil {
 					return conn.explain(err)
 				}
+				// A node that is too old has no streams, and a user who may not list them is not backing them up.
+				if list, _ := c.Streams(limited, model.StreamListOptions{Limit: 1, Level: level}); len(list.Streams) > 0 {
+					fmt.Fprintln(call.Err, streamsNote)
+				}
 				return conn.explain(backupTo(ctx, c, level, state, call.Args, call.Out))
 			}
 		},
 	}
 }
+
+const streamsNote = "the store has streams; the backup has neither their messages nor their retention"
 
 // accessForBackup gives the users, roles, tokens and quotas, or nil, and says why, if they can't be
 // had.

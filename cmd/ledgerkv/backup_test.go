@@ -73,6 +73,10 @@ func TestBackupAndRestore(t *testing.T) {
 		require.Equal(t, cli.ExitFailed, r.status, backup)
 		require.Contains(t, r.err, want)
 	}
+
+	require.Empty(t, s.run("backup").err)
+	require.Zero(t, s.runIn("then append events lost\n", "txn").status)
+	require.Equal(t, streamsNote+"\n", s.run("backup").err)
 }
 
 // TestRestoreInAnyEncoding: a backup that an editor or a shell has saved again comes back byte for

@@ -84,6 +84,9 @@ func backupFromDisk(ctx context.Context, call *cli.Call, p place, in *ledger.Ins
 	}
 	fmt.Fprintf(call.Err, "%s: everything up to entry %d of term %d; the last entries may never have been committed\n", p.named(in), s.Last.Index, s.Last.Term)
 	machine := s.Machine.(*kvmachine.Machine)
+	if kvmachine.StreamTotals(machine).Streams > 0 {
+		fmt.Fprintln(call.Err, streamsNote)
+	}
 	if err := backupTo(ctx, machine, client.Local, machine.Access(), call.Args[1:], call.Out); err != nil {
 		return err
 	}

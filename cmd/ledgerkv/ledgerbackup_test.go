@@ -46,6 +46,8 @@ func storeOnDisk(t *testing.T, engine kv.EngineKind, imageEveryEntries uint64) (
 		i := 200
 		eventually(t, "the log is trimmed", func() bool { put(i); i++; return group.Ledger().Base().ID.Index > 0 })
 	}
+	_, err = store.Stream("events").Append(t.Context(), []byte("not in the backup"))
+	require.NoError(t, err)
 	var out bytes.Buffer
 	require.NoError(t, store.Backup(t.Context(), &out))
 	require.NoError(t, n.Close())
@@ -67,6 +69,7 @@ func TestLedgerBackup(t *testing.T) {
 				require.Equal(t, content, r.out)
 				require.Contains(t, r.err, "n1 kv: everything up to entry ")
 				require.Contains(t, r.err, "may never have been committed")
+				require.Contains(t, r.err, streamsNote)
 			})
 		}
 	}
