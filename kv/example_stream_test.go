@@ -1,0 +1,104 @@
+package kv_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+)
+
+func ExampleStore_Stream() {
+	store, done := exampleStore()
+	defer done()
+	ctx := context.Background()
+
+	events := store.Stream("events")
+	for _, body := range []string{"created", "paid", "shipped"} {
+		if _, err := events.Append(ctx, []byte(body)); err != nil {
+			log.Fatal(err)
+		}
+	}
+	for msg, err := range events.Follow(ctx, 1) {
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(msg.Offset, string(msg.Body))
+		if msg.Offset == 2 {
+			break // Follow would wait for the next message.
+		}
+	}
+	// Output:
+	// 1 paid
+	// 2 shipped
+}
+
+func ExampleStore_ReadStream() {
+	store, done := exampleStore()
+	defer done()
+	ctx := context.Background()
+
+	sent := kv.Message{Key: []byte("order-7"), Headers: []kv.Header{{Name: "type", Value: "paid"}}, Body: []byte("{}")}
+	if _, err := store.Stream("events").AppendMessage(ctx, sent); err != nil {
+		log.Fatal(err)
+	}
+	page, err := store.ReadStream(ctx, "events", kv.StreamReadOptions{Time: time.Now().Add(-time.Hour), Limit: 100})
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, msg := range page.Messages {
+		fmt.Printf("%d %s %v %s\n", msg.Offset, msg.Key, msg.Headers, msg.Body)
+	}
+	fmt.Println("continue at", page.Next)
+	// Output:
+	// 0 order-7 [{type paid}] {}
+	// continue at 1
+}
+
+func ExampleStore_Streams() {
+	store, done := exampleStore()
+	defer done()
+	ctx := context.Background()
+
+	for _, name := range []string{"shop/orders", "shop/invoices", "audit"} {
+		if err := store.Stream(name).SetRetention(ctx, kv.Retention{KeepFor: 24 * time.Hour}); err != nil {
+			log.Fatal(err)
+		}
+	}
+	for opts := (kv.StreamListOptions{Prefix: "shop/"}); ; {
+		list, err := store.Streams(ctx, opts)
+		if err != nil {
+			log.Fatal(err)
+		}
+		for _, info := range list.Streams {
+			fmt.Println(info.Name, info.Retention.KeepFor)
+			opts.After = info.Name
+		}
+		if !list.More {
+			break
+		}
+	}
+	// Output:
+	// shop/invoices 24h0m0s
+	// shop/orders 24h0m0s
+}
+
+func ExampleAppend() {
+	store, done := exampleStore()
+	defer done()
+
+	// The key and the message are written together, and only if the stream is still empty.
+	first := kv.If(kv.NextOffset("account-7").Equals(0)).
+		Then(kv.Put([]byte("balance/7"), []byte("0")), kv.Append("account-7", []byte("opened")))
+	for range 2 {
+		result, err := store.Txn(context.Background(), first)
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(result.Succeeded)
+	}
+	// Output:
+	// true
+	// false
+}
