@@ -21,7 +21,6 @@ const (
 	maxLinks     = 64
 	maxMarkBytes = 3 * binary.MaxVarintLen64
 	maxLinkBytes = 1 + binary.MaxVarintLen64 + binary.MaxVarintLen32 + 8 + maxMarkBytes
-	minRowBytes  = 5 + 8
 )
 
 // AppendTree appends the encoding of t to dst.
@@ -85,17 +84,6 @@ func DecodeTree(b []byte) (t Tree, rest []byte, err error) {
 		return Tree{}, nil, d.err
 	}
 	return t, d.b, nil
-}
-
-// DecodeRows decodes all of b, which AppendRows has encoded. It fails with ErrDamaged.
-func DecodeRows(b []byte) ([]Row, error) {
-	d, rows := decoder{b: b}, make([]Row, 0, len(b)/minRowBytes)
-	for r := (Row{}); len(d.b) > 0; rows = append(rows, r) {
-		if d.row(&r); d.err != nil {
-			return nil, d.err
-		}
-	}
-	return rows, nil
 }
 
 // decoder consumes b. After an error, its methods return zeros.

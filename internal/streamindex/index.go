@@ -85,17 +85,6 @@ func (t Tree) Add(block Extent, rows []Row) Tree {
 	return Tree{Links: slices.Concat(remain, []Link{{Extent: block, Level: uint8(len(absorbed)), End: end}}), End: end}
 }
 
-// Prune returns the tree without the roots whose messages are all below the offset first.
-func (t Tree) Prune(first uint64) Tree {
-	for len(t.Links) > 0 && t.Links[0].End.Offset <= first {
-		t.Links = t.Links[1:]
-	}
-	if len(t.Links) == 0 {
-		t.Links = nil
-	}
-	return t
-}
-
 // Stream is the whole index of a stream.
 type Stream struct {
 	Tree
@@ -105,13 +94,3 @@ type Stream struct {
 
 // Next returns the offset of the next message to be appended.
 func (s Stream) Next() uint64 { return s.End.Offset + uint64(len(s.Pending)) }
-
-// Trim returns the index without the roots and pending rows that are below the offset first.
-func (s Stream) Trim(first uint64) Stream {
-	s.Tree = s.Prune(first)
-	if first > s.End.Offset {
-		n := min(first, s.Next()) - s.End.Offset
-		s.End, s.Pending = s.End.After(s.Pending[:n]...), s.Pending[n:]
-	}
-	return s
-}

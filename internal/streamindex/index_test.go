@@ -58,6 +58,24 @@ func (l *memoryLog) index(n int) {
 	l.stream = Stream{Tree: s.Add(l.write(s.AppendBlock(nil, s.Pending[:n])), s.Pending[:n]), Pending: s.Pending[n:]}
 }
 
+// find returns the first message at or after target, or the zero value.
+func (l *memoryLog) find(target Target) (found Found, err error) {
+	err = l.stream.Walk(l, target, func(f Found) bool {
+		found = f
+		return false
+	})
+	return found, err
+}
+
+// decodeRows is the inverse of AppendRows.
+func decodeRows(b []byte) (rows []Row, err error) {
+	d := decoder{b: b}
+	for r := (Row{}); len(d.b) > 0; rows = append(rows, r) {
+		d.row(&r)
+	}
+	return rows, d.err
+}
+
 func TestSearchesAgreeWithAScanWhileTheLogIsTrimmed(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	l, first, blocks := &memoryLog{}, uint64(0), uint(0)
@@ -71,7 +89,7 @@ func TestSearchesAgreeWithAScanWhileTheLogIsTrimmed(t *testing.T) {
 			if first += random.Uint64N(l.end.Offset-first) / 2; step == 99 {
 				first = l.end.Offset - 1
 			}
-			l.stream, l.base = l.stream.Trim(first), l.all[first].Position
+			l.base = l.all[first].Position
 		}
 		require.LessOrEqual(t, len(l.stream.Links), bits.Len(blocks))
 		require.Equal(t, l.end.Offset, l.stream.Next())
@@ -79,21 +97,19 @@ func TestSearchesAgreeWithAScanWhileTheLogIsTrimmed(t *testing.T) {
 		for _, target := range []Target{
 			{Offset: first + random.Uint64N(l.end.Offset-first+2)},
 			{Offset: first, Time: random.Int64N(l.end.Time + 2)},
-			{Offset: first, Bytes: random.Uint64N(l.end.Bytes + 2)},
 		} {
-			want := Found{Before: l.end}
+			var want Found
 			i := slices.IndexFunc(l.all, func(f Found) bool {
-				return f.Before.Offset >= target.Offset && f.Time >= target.Time && f.Before.Bytes >= target.Bytes
+				return f.Before.Offset >= target.Offset && f.Time >= target.Time
 			})
 			if i >= 0 {
 				want = l.all[i]
 			}
 			l.peeks = 0
-			found, ok, err := l.stream.Find(l, target)
+			found, err := l.find(target)
 			require.NoError(t, err)
-			require.Equal(t, i >= 0, ok)
 			require.Equal(t, want, found, "%+v", target)
-			require.LessOrEqual(t, l.peeks, 2*bits.Len(blocks))
+			require.LessOrEqual(t, l.peeks, bits.Len(blocks))
 		}
 	}
 	var walked []Found
@@ -112,12 +128,12 @@ func TestASearchReportsATrimmedOrDamagedBlock(t *testing.T) {
 		l.index(1)
 	}
 	l.bytes[l.all[1].end()] ^= 1
-	_, _, err := l.stream.Find(l, Target{Offset: 1})
+	_, err := l.find(Target{Offset: 1})
 	require.ErrorIs(t, err, ErrDamaged)
 	l.base = l.all[2].Position
-	_, _, err = l.stream.Find(l, Target{Offset: 1})
+	_, err = l.find(Target{Offset: 1})
 	require.ErrorIs(t, err, errTrimmed)
-	found, _, err := l.stream.Find(l, Target{Offset: 2})
+	found, err := l.find(Target{Offset: 2})
 	require.NoError(t, err)
 	require.Equal(t, l.all[2], found)
 }
@@ -134,7 +150,7 @@ func FuzzDecode(f *testing.F) {
 		tree, rest, err := DecodeTree(b)
 		var rows []Row
 		if err == nil {
-			rows, err = DecodeRows(rest)
+			rows, err = decodeRows(rest)
 		}
 		if err != nil {
 			require.ErrorIs(t, err, ErrDamaged)
@@ -144,7 +160,7 @@ func FuzzDecode(f *testing.F) {
 		require.LessOrEqual(t, len(encoded), MaxTreeBytes+len(rows)*MaxRowBytes)
 		sameTree, rest, err := DecodeTree(encoded)
 		require.NoError(t, err)
-		sameRows, err := DecodeRows(rest)
+		sameRows, err := decodeRows(rest)
 		require.NoError(t, err)
 		require.Equal(t, tree, sameTree)
 		require.Equal(t, rows, sameRows)

@@ -28,41 +28,23 @@ func load(log Log, dst []byte, e Extent) error {
 	return nil
 }
 
-// Target selects the first message that meets all three bounds. Offset must be at least the stream's
+// Target selects the first message that meets both bounds. Offset must be at least the stream's
 // first retained offset, because the blocks of older messages may have been trimmed.
 type Target struct {
 	// Offset is the lowest offset.
 	Offset uint64
-	// Time is the earliest time, or 0 for any. Retention by age passes the current time less the age.
+	// Time is the earliest time, or 0 for any.
 	Time int64
-	// Bytes is the lowest Mark.Bytes before the message. Retention by size passes the Bytes at the
-	// stream's end less the size to keep.
-	Bytes uint64
 }
 
-// after reports whether the target is certainly after m.
-func (t Target) after(m Mark) bool {
-	return m.Offset <= t.Offset || m.Bytes < t.Bytes || t.Time != 0 && m.Time < t.Time
-}
+// after reports whether the target is after m.
+func (t Target) after(m Mark) bool { return m.Offset <= t.Offset || t.Time != 0 && m.Time < t.Time }
 
 // Found is a row with its place in the stream.
 type Found struct {
 	Row
 	// Before is the mark before the message. Its Offset is the message's.
 	Before Mark
-}
-
-// Find returns the first message at or after the target. If there is none, ok is false and
-// found.Before is the end of the stream. The errors are those of Walk.
-func (s Stream) Find(log Log, target Target) (found Found, ok bool, err error) {
-	err = s.Walk(log, target, func(f Found) bool {
-		found, ok = f, true
-		return false
-	})
-	if !ok && err == nil {
-		found.Before = s.End.After(s.Pending...)
-	}
-	return found, ok, err
 }
 
 // Walk calls visit for each message from the target on, in order, until it returns false. It reads
@@ -133,5 +115,5 @@ func (w *walker) block(l Link) (more bool, err error) {
 func (w *walker) row(at *Mark, r *Row) (more bool) {
 	before := *at
 	*at = before.After(*r)
-	return w.target.after(*at) || before.Bytes < w.target.Bytes || w.visit(Found{Row: *r, Before: before})
+	return w.target.after(*at) || w.visit(Found{Row: *r, Before: before})
 }

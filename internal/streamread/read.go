@@ -133,8 +133,8 @@ func load(
 	messages, headers := make([]model.Message, 0, len(rows)), 0
 	for i := 0; i < len(rows) && headers < maxPageHeaders; i++ {
 		m, err := kvmachine.DecodeMessage(encoded[i])
-		if err != nil { // The cause is not wrapped, because it would blame the request.
-			return nil, fmt.Errorf("%w: the message at offset %d: %v", streamindex.ErrDamaged, first+uint64(i), err)
+		if err != nil {
+			return nil, fmt.Errorf("%w: offset %d: %w", streamindex.ErrDamaged, first+uint64(i), err)
 		}
 		m.Stream, m.Offset = name, first+uint64(i)
 		m.Revision, m.Time = model.Revision(rows[i].Revision), time.Unix(0, rows[i].Time)
