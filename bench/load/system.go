@@ -215,6 +215,8 @@ type Op struct {
 	Value []byte
 	Index uint64
 	Limit int
+	// Stream is the name of a stream.
+	Stream string
 	// Lease is what the keys of a Put or Txn are bound to, 0 for nothing.
 	Lease Lease
 	// Buffer is the caller's memory for what it reads. A system may use it, and replace it by more.

@@ -221,6 +221,8 @@ func (c *cluster) Do(ctx context.Context, op *load.Op) (load.Done, error) {
 		return c.sessions.do(ctx, s, op)
 	}
 	switch op.Kind {
+	case load.StreamAppend, load.PutAppend, load.StreamRead:
+		return c.doStream(ctx, op)
 	case load.RowPut, load.RowGet, load.RowGetRaw, load.RowGetDecode:
 		s, err := c.calls.store(ctx, op.Worker)
 		if err != nil {

@@ -41,7 +41,7 @@ func (s *System) Info() load.Info {
 			fmt.Sprintf("reads by lease, in the workload that has them: a lease of %v", lease),
 			"image and catch-up: segments of 1 MiB, an image every 4 MiB of log, 1 MiB of log kept"},
 		Shapes: []load.Shape{load.ThreeNodes, load.ThreeNodesRemote, load.ThreeNodesRemoteTLS, load.ThreeProcesses, load.ThreeProcessesRemote, load.ThreeProcessesRemoteTLS, load.OneNode, load.OneNodeRemote},
-		Kinds:  slices.Concat(benchclient.Kinds, rowKinds, coordinating), Groups: true, Operable: true,
+		Kinds:  slices.Concat(benchclient.Kinds, rowKinds, streamKinds, coordinating), Groups: true, Operable: true,
 	}
 }
 

@@ -141,7 +141,7 @@ func (f Figure) text(v float64) string {
 		return seconds(v)
 	case CPUShare:
 		return threeDigits(v*100) + " %"
-	case WritePerOp, DeviceWritePerOp, Peak, WatchMemory, MirrorMemory:
+	case WritePerOp, DeviceWritePerOp, Peak, WatchMemory, MirrorMemory, Resident, SnapshotSize:
 		return bytesOf(v)
 	case Duration, WatchLag, Slowest:
 		return seconds(v / 1e3)
@@ -206,6 +206,10 @@ func (f Figure) title() string {
 		return "watchers behind"
 	case MirrorMemory:
 		return "memory/key"
+	case Resident:
+		return "resident memory"
+	case SnapshotSize:
+		return "snapshot"
 	case WatchMemory:
 		return "memory/watcher"
 	}

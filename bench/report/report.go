@@ -34,6 +34,8 @@ type Report struct {
 	// Limits has the machine's limits, once for each round.
 	Limits  [][]limits.Limit `json:"limits"`
 	Results []*Result        `json:"results"`
+	// Targets are ratios between results. Those whose results were measured are shown.
+	Targets []Target `json:"targets,omitempty"`
 	// Audits are counts of flushes by the system calls that were traced.
 	Audits []Audit `json:"audits,omitempty"`
 	// Problems are what could not be measured, and why.
@@ -101,6 +103,8 @@ const (
 	WatchLag         Figure = "watch-lag-ms"    // milliseconds from the end of the load until the last change has come to all who watch
 	WatchMemory      Figure = "watch-bytes"     // bytes that the nodes hold for a watcher
 	MirrorMemory     Figure = "mirror-bytes"    // bytes that a mirror holds per key
+	Resident         Figure = "resident-bytes"  // resident memory after a garbage collection
+	SnapshotSize     Figure = "snapshot-bytes"  // bytes of the latest snapshot
 	Fewest           Figure = "fewest"          // operations of the caller that completed the fewest, warm-up included
 	Slowest          Figure = "slowest-ms"      // milliseconds that the slowest operation took
 )

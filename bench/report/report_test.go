@@ -243,3 +243,21 @@ func TestTerminalShowsResultsWithoutATerminal(t *testing.T) {
 	term.End()
 	require.Contains(t, out.String(), "note\n")
 }
+
+func TestTargetsCompareResultsRoundByRound(t *testing.T) {
+	of, against := report.Subject{System: "a", Workload: "x"}, report.Subject{System: "b", Workload: "y"}
+	r := &report.Report{Targets: []report.Target{
+		{Title: "fast", Of: of, Against: against, Figure: report.Rate, AtLeast: 0.8},
+		{Title: "small", Of: of, Against: against, Figure: report.Peak, AtMost: 3},
+		{Title: "not measured", Of: of, Figure: report.Rate, AtLeast: 1},
+	}}
+	for round, rates := range [][2]float64{{50, 100}, {700, 1000}, {180, 200}} {
+		r.Add("a", "x", load.OneNode, report.Point{}, sample(round, rates[0], 1))
+		r.Add("b", "y", load.OneNode, report.Point{}, sample(round, rates[1], 1))
+	}
+	var text bytes.Buffer
+	require.NoError(t, report.Table(&text, r))
+	require.Regexp(t, `fast .* 0.70× +0.50× to 0.90× +at least 0.80× +MISSED\n`, text.String())
+	require.Regexp(t, `small .* at most 3.00× +met\n`, text.String())
+	require.NotContains(t, text.String(), "not measured")
+}

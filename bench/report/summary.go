@@ -164,23 +164,11 @@ func (r *Report) Ratio(of *Result, first string, f Figure) (float64, bool) {
 	if ours == nil || ours == of {
 		return 0, false
 	}
-	var ratios []float64
-	for i := range ours.Runs {
-		for j := range of.Runs {
-			if ours.Runs[i].Round != of.Runs[j].Round {
-				continue
-			}
-			a, ok1 := figure(&ours.Runs[i], f)
-			b, ok2 := figure(&of.Runs[j], f)
-			if lessIsBetter(f) {
-				a, b = b, a
-			}
-			if ok1 && ok2 && a > 0 && b > 0 {
-				ratios = append(ratios, a/b)
-			}
-		}
+	if lessIsBetter(f) {
+		ours, of = of, ours
 	}
-	return SpreadOf(ratios).Median, len(ratios) > 0
+	s := SpreadOf(ratios(ours, of, f))
+	return s.Median, s.Runs > 0
 }
 
 func lessIsBetter(f Figure) bool { return f != Rate && f != ByteRate }

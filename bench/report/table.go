@@ -14,7 +14,7 @@ import (
 // time or idle.
 var (
 	loadColumns    = []Figure{Rate, ByteRate, P50, P99, CPUPerOp, WritePerOp, DeviceWritePerOp, FlushPerOp, FlushRate, DeviceRate, AllocPerOp, Peak, WatchLag, WatchMemory, Fewest, Slowest}
-	episodeColumns = []Figure{Duration, "max_ms", MirrorMemory}
+	episodeColumns = []Figure{Duration, "max_ms", MirrorMemory, Resident, SnapshotSize}
 	idleColumns    = []Figure{CPUShare, FlushRate, WritePerOp, Peak}
 )
 
@@ -204,6 +204,9 @@ func Table(out io.Writer, r *Report) error {
 			}
 			say("\t%s\n", x.notes())
 		}
+	}
+	if lines := r.targetLines(); len(lines) > 0 {
+		say("\ntarget\tshape\tresult\tagainst\tratio\trounds\tgoal\t\n%s\n", strings.Join(lines, "\n"))
 	}
 	for i := range r.Audits {
 		if i == 0 {

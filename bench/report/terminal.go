@@ -130,7 +130,7 @@ func (t *Terminal) Found(r *Result) {
 		name := map[Figure]string{P50: "p50 ", P99: "p99 ", CPUPerOp: "CPU ", CPUShare: "CPU "}[f]
 		parts = append(parts, name+f.text(s.Median))
 	}
-	if m.Bytes > 0 && r.Workload == "log-sequential" {
+	if m.Bytes > 0 && (r.Workload == "log-sequential" || strings.HasPrefix(r.Workload, "stream-")) {
 		parts = append(parts, ByteRate.text(one.Spread(ByteRate).Median))
 	}
 	if m.Failed > 0 {

@@ -207,7 +207,7 @@ func (c *cell) loops(ctx context.Context, cluster load.Cluster, points []report.
 // traffic makes what the workload's callers share.
 func (c *cell) traffic(groups int) *traffic {
 	t := &traffic{mix: c.work.mix, keys: scaled(c.work.keys, c.Scale), groups: groups, popular: c.work.popular, inserts: c.work.inserts, scanLimit: c.work.scanLimit, pageKeys: c.work.pageKeys,
-		valueBytes: c.work.valueBytes, seed: c.Seed}
+		streams: c.work.streams, valueBytes: c.work.valueBytes, seed: c.Seed}
 	if t.popular != evenly {
 		t.zipf = load.NewZipf(t.keys)
 	}

@@ -55,6 +55,7 @@ type traffic struct {
 	mix     mix
 	keys    uint64
 	groups  int // at least 1
+	streams int
 	popular popularity
 	zipf    *load.Zipf
 	// inserts: puts are of new keys, as in YCSB D and E; inserted counts them.
@@ -112,6 +113,12 @@ func (s *source) Next(op *load.Op, before load.Done) {
 		s.cursor = (s.cursor + uint64(before.Items)) % s.traffic.keys
 		op.Index = s.cursor
 		op.Limit = int(min(logReadBytes, (s.traffic.keys-s.cursor)*uint64(s.valueBytes))) // to the end: there a reader would wait for more
+	case load.StreamAppend:
+		op.Stream, op.Value = streamNames[0], s.values.Next()
+	case load.PutAppend:
+		op.Stream, op.Key, op.Value, op.Limit = streamNames[0], s.pick(op), s.values.Next(), smallValue
+	case load.StreamRead:
+		s.nextStreamRead(op, before)
 	case load.LogGet:
 		op.Index = s.rng.Uint64N(s.traffic.keys)
 	default:

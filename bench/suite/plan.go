@@ -34,7 +34,18 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 			}
 		}
 	}
+	if s.Streams {
+		return targeted(out, s.targets(systems))
+	}
 	return out
+}
+
+// targets are those of the first system.
+func (s *Settings) targets(systems []load.System) []report.Target {
+	if len(systems) == 0 {
+		return nil
+	}
+	return streamTargets(systems[0].Info().Name, s.Scale)
 }
 
 // measured are the systems to be measured: those that are named, or all, without variants in a
@@ -54,6 +65,10 @@ func (s *Settings) chosen() []workload {
 		switch {
 		case len(s.Workloads) > 0:
 			return !slices.Contains(s.Workloads, w.Name)
+		case s.Streams:
+			return !slices.ContainsFunc(streamTargets("", s.Scale), func(t report.Target) bool {
+				return t.Of.Workload == w.Name || t.Against.Workload == w.Name
+			})
 		case s.Running && w.setup.Log: // what is appended to somebody's log stays there
 			return true
 		case s.Quick:
@@ -79,7 +94,7 @@ func (s *Settings) shapesOf(w *workload) []load.Shape {
 		})
 	} else if s.Quick && w.Name == "put" { // where there is no other, the remote client shows in one workload
 		shapes = []load.Shape{load.ThreeNodes, load.ThreeNodesRemote}
-	} else if s.Quick {
+	} else if s.Quick || s.Streams {
 		shapes = shapes[:1]
 	}
 	return shapes

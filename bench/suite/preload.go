@@ -33,7 +33,7 @@ func (c *cell) preload(ctx context.Context, cluster load.Cluster, t *traffic, p 
 		return err
 	}
 	f := filler{cluster: cluster, log: c.work.setup.Log, keys: t.keys, groups: t.groups, valueBytes: t.valueBytes, seed: c.Seed}
-	f.batch, f.kind = 1, c.work.preloadKind
+	f.batch, f.kind, f.streams = 1, c.work.preloadKind, t.streams
 	if info := c.system.Info(); t.keys >= manyToFill && !f.log && f.kind == "" && info.Can(c.Shape, load.Txn) {
 		f.batch = fillBatch
 	}
@@ -47,6 +47,7 @@ type filler struct {
 	kind          load.Kind // of a single write, by default load.Put
 	first, keys   uint64    // numbers [first, first+keys)
 	groups, batch int
+	streams       int
 	valueBytes    int
 	lease         load.Lease // of all keys
 	seed          uint64
@@ -110,6 +111,8 @@ func (f *filler) prepare(op *load.Op, number, n uint64) {
 	switch {
 	case f.log:
 		op.Kind = load.Append
+	case f.kind == load.StreamAppend:
+		op.Kind, op.Stream, op.Limit = f.kind, streamNames[number%uint64(f.streams)], int(n)
 	case f.batch == 1:
 		op.Kind, op.Key = cmp.Or(f.kind, load.Put), load.AppendKey(op.Key[:0], number)
 	default:

@@ -82,6 +82,7 @@ func (x *session) begin() *report.Report {
 	for _, s := range x.systems {
 		r.Systems = append(r.Systems, s.Info())
 	}
+	r.Targets = x.targets(x.systems)
 	for _, w := range x.chosen() {
 		r.Workloads = append(r.Workloads, w.Workload)
 	}

@@ -33,6 +33,8 @@ type Settings struct {
 	Profiles string
 	// Quick chooses a part of everything that takes less than five minutes, Full everything.
 	Quick, Full bool
+	// Streams chooses what the targets of streams compare, by default in the first shape of each.
+	Streams bool
 	// Budget ends the run when it has lasted so long; 0: never.
 	Budget time.Duration
 	// Audit counts flushes by tracing system calls, too, in runs of their own at the end.
@@ -121,6 +123,7 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 		return nil
 	})
 	flags.BoolVar(&s.Full, "full", false, "include long workloads, such as a store of ten million keys")
+	flags.BoolVar(&s.Streams, "streams", false, "measure only what the targets of streams compare")
 	flags.BoolVar(&s.Audit, "audit", false, "also count each system's flushes with strace, in extra runs at the end")
 	flags.IntVar(&s.Repeats, "repeats", s.Repeats, "`number` of repetitions per round for events such as a failover")
 	flags.StringVar(&s.Dir, "dir", "", "`directory` on the device to be measured (default: the system's for temporary files)")

@@ -355,3 +355,22 @@ func TestTheDirectoryForDataIsMade(t *testing.T) {
 	require.Equal(t, parent, filepath.Dir(dir))
 	require.DirExists(t, dir)
 }
+
+func TestStreamsMeasuresWhatItsTargetsCompare(t *testing.T) {
+	t.Parallel()
+	s := Settings{Streams: true, Window: time.Second, Scale: 0.1}
+	planned, wanted := map[report.Subject]bool{}, map[report.Subject]bool{}
+	for _, c := range s.plan(systems(), 1) {
+		for _, p := range c.Points {
+			subject := report.Subject{System: c.System, Workload: c.Workload, Point: p}
+			require.NotContains(t, planned, subject)
+			planned[subject] = true
+		}
+	}
+	for _, target := range s.targets(systems()) {
+		if target.Against.System != "nats" {
+			wanted[target.Of], wanted[target.Against] = true, true
+		}
+	}
+	require.Equal(t, wanted, planned)
+}

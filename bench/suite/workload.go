@@ -24,6 +24,8 @@ type workload struct {
 	preload bool
 	// preloadKind is the operation that writes a key beforehand, by default load.Put.
 	preloadKind load.Kind
+	// streams is how many streams the messages alternate between.
+	streams int
 	// valueBytes is the size of values and entries.
 	valueBytes int
 	// setup has what the cluster is to be started as, beside its shape.
@@ -117,6 +119,7 @@ func workloads() []workload {
 	all = append(all, reads()...)
 	all = append(all, tables()...)
 	all = append(all, logs()...)
+	all = append(all, streams()...)
 	all = append(all, coordination()...)
 	all = append(all, mirrorLoad())
 	all = append(all, stores()...)
