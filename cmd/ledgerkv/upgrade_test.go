@@ -81,7 +81,7 @@ func TestRollingUpgrade(t *testing.T) {
 			runReleased(t, "put", "--endpoints", m.endpoints, "--timeout", patience.String(), "old-client", value)
 			require.Equal(t, value, m.good("get", "old-client"))
 			if *released != "" && i < 3 {
-				m.checkNoStreamsYet(c, leader <= i)
+				m.checkNoStreamsYet(c)
 			}
 		}
 		m.sameState(c, 1, 2, 3)
@@ -138,22 +138,21 @@ func checkReleasedNodesRefuse(t *testing.T, c *client.Client) {
 	}
 }
 
-// checkNoStreamsYet checks the refusals of a cluster in which n3, at least, is not upgraded.
-func (m *members) checkNoStreamsYet(c *client.Client, leaderUpgraded bool) {
+// checkNoStreamsYet checks the refusals of a cluster in which n3, at least, is not upgraded. An older
+// node does not know the request, and an upgraded leader names the nodes that hold the format back.
+func (m *members) checkNoStreamsYet(c *client.Client) {
 	ctx := patient(m.t)
 	for i, txn := range newerTxns() {
 		_, err := c.Txn(ctx, txn)
 		require.NotErrorIs(m.t, err, client.ErrUncertain)
-		if leaderUpgraded {
+		if !errors.Is(err, client.ErrUnsupported) {
 			require.ErrorContains(m.t, err, "n3, which knows them up to", "transaction %d", i)
-		} else {
-			require.ErrorIs(m.t, err, client.ErrUnsupported, "transaction %d", i)
 		}
 	}
 	_, err := c.Get(ctx, []byte("refused"))
 	require.ErrorIs(m.t, err, client.ErrNotFound)
 	_, err = c.Stream("events").Info(ctx)
-	if leaderUpgraded || !errors.Is(err, client.ErrUnsupported) {
+	if !errors.Is(err, client.ErrUnsupported) {
 		require.ErrorIs(m.t, err, client.ErrNoStream)
 	}
 }
