@@ -193,7 +193,7 @@ either limit allows it.
 With --default instead of NAME, it shows or sets the retention of streams that are created later.
 Existing streams keep theirs. Initially the default is unlimited.`,
 		Examples: [][2]string{
-			{"@ stream retention orders --keep-for 7d --keep-bytes 10GiB", "keep a week, or less if that exceeds 10 GiB"},
+			{"@ stream retention orders --keep-for 7d --keep-bytes 10GiB", "keep a week, but only about 10 GiB"},
 			{"@ stream retention --default --keep-for 30d", "set the retention of new streams"},
 			{"@ stream retention orders", "print the retention"},
 		},

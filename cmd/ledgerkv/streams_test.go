@@ -91,7 +91,8 @@ func (s session) checkRetention() {
 	require.Equal(t, "48h0m0s\n", s.good("stream", "retention", "--default"))
 	s.good("stream", "append", "short", "x")
 	require.JSONEq(t, `{"keep_for_seconds":172800,"keep_bytes":0}`, s.good("stream", "retention", "short", "-o", "json"))
-	require.Equal(t, "1h0m0s or 1 KiB\n", s.good("stream", "retention", "short", "--keep-for", "1h", "--keep-bytes", "1KiB"))
+	require.Equal(t, "1h0m0s or 1 KiB\n",
+		s.good("stream", "retention", "short", "--keep-for", "1h", "--keep-bytes", "1KiB"))
 
 	eventually(t, "retention removes the first message", func() bool {
 		s.good("stream", "append", "short", strings.Repeat("x", 2000))
@@ -123,7 +124,9 @@ func (s session) checkConsumers(c *client.Client) {
 	require.Contains(t, s.run("stream", "forget", "s", "billing").err, "the consumer is running")
 	stop()
 	require.ErrorIs(t, <-ended, context.Canceled)
-	eventually(t, "the consumer is deleted", func() bool { return s.run("stream", "forget", "s", "billing").status == 0 })
+	eventually(t, "the consumer is deleted", func() bool {
+		return s.run("stream", "forget", "s", "billing").status == 0
+	})
 	require.Equal(t, cli.ExitNotFound, s.run("stream", "forget", "s", "billing").status)
 	require.JSONEq(t, `{"consumers":[]}`, s.good("stream", "consumers", "-o", "json"))
 }

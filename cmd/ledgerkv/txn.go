@@ -16,11 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-func txnVerb() cli.Verb {
-	return cli.Verb{
-		Name: "txn", Args: "[FILE]", Max: 1,
-		Short: "run a transaction",
-		Long: `Reads a transaction from FILE or standard input and runs it atomically. If every "if" line is true,
+const txnHelp = `Reads a transaction from FILE or standard input and runs it atomically. If every "if" line is true,
 it runs the "then" lines; otherwise it runs the "else" lines. It prints which branch ran, followed
 by the result of each operation.
 
@@ -51,7 +47,13 @@ stream's next message will get; it and "generation" are 0 for a missing stream.
 A # starts a comment. Use double quotes for words that contain spaces or start with a quote or #.
 Go's escapes work inside them, as in "a\"b\"\n\xff".
 
-The read-level flags, such as --local, apply to transactions that only read.`,
+The read-level flags, such as --local, apply to transactions that only read.`
+
+func txnVerb() cli.Verb {
+	return cli.Verb{
+		Name: "txn", Args: "[FILE]", Max: 1,
+		Short: "run a transaction",
+		Long:  txnHelp,
 		Examples: [][2]string{
 			{"printf 'if version lock = 0\\nthen put lock alice\\nelse get lock\\n' | @ txn",
 				"create a key, or print its current value"},

@@ -199,6 +199,28 @@ func Example_log() {
 	// <nil>
 }
 
+func Example_stream() {
+	c, stop := connect()
+	defer stop()
+	ctx := context.Background()
+
+	_, err := c.Txn(ctx, client.If(client.NextOffset("orders").Equals(0)).Then(
+		client.Put([]byte("orders/1"), []byte("placed")),
+		client.Append("orders", []byte("order 1 placed")),
+	))
+	if err != nil {
+		log.Fatal(err)
+	}
+	for msg, err := range c.Stream("orders").Follow(ctx, 0) {
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(msg.Offset, string(msg.Body))
+		break // otherwise the loop waits for the next message
+	}
+	// Output: 0 order 1 placed
+}
+
 func Example_errors() {
 	c, stop := connect()
 	defer stop()

@@ -61,7 +61,8 @@ var families = []family{
 		func(s kvmachine.StreamSummary) uint64 { return s.Messages }),
 	ofStreams("stream_bytes", "Size of the messages that the store's streams retain.",
 		func(s kvmachine.StreamSummary) uint64 { return s.Bytes }),
-	ofStreams("stream_unindexed_messages", "Messages that are not in an index entry yet; appends wait if there are too many.",
+	ofStreams("stream_unindexed_messages",
+		"Messages that are not in an index entry yet; appends wait if there are too many.",
 		func(s kvmachine.StreamSummary) uint64 { return s.Pending }),
 	ofStreams("stream_first_index", "Lowest log index that a stream needs, and so keeps from being trimmed; 0 for none.",
 		func(s kvmachine.StreamSummary) uint64 { return uint64(s.FirstRetained) }),
@@ -117,7 +118,8 @@ var families = []family{
 	metric("requests_total", "verb code",
 		"Requests answered on the client port, by operation and result.", clientRequests),
 	metric("request_seconds", "verb",
-		"Latency of requests on the client port, excluding watches, followed logs and waits for messages.", clientSeconds),
+		"Latency of requests on the client port, excluding watches, followed logs and waits for messages.",
+		clientSeconds),
 	metric("etcd_request_seconds", "verb", "Latency of requests on the etcd port, excluding streams.", etcdSeconds),
 }
 

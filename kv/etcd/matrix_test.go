@@ -153,7 +153,8 @@ func streamRows() []row {
 		{service.OpReadStream, readers, []request{native("kv", rpc.VerbReadStream, &rpc.ReadStreamArgs{Stream: name})}},
 		{service.OpListStreams, readers, []request{
 			native("kv", rpc.VerbStreams, &rpc.StreamsArgs{StreamListOptions: model.StreamListOptions{Prefix: "a/"}})}},
-		{service.OpListStreams, []string{"root", "writer"}, []request{native("kv", rpc.VerbStreams, &rpc.StreamsArgs{})}},
+		{service.OpListStreams, []string{"root", "writer"}, []request{
+			native("kv", rpc.VerbStreams, &rpc.StreamsArgs{})}},
 	}
 }
 

@@ -26,17 +26,7 @@ func TestStreamsDoNotDisturbThePort(t *testing.T) {
 		require.NoError(t, err)
 		return int64(result.Revision) + 1 // in etcd's numbering
 	}
-	watch := func(from int64) pb.Watch_WatchClient {
-		w, err := pb.NewWatchClient(c.grpc).Watch(ctx)
-		require.NoError(t, err)
-		create := &pb.WatchCreateRequest{Key: everything, RangeEnd: everything, StartRevision: from}
-		require.NoError(t, w.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}))
-		created, err := w.Recv()
-		require.NoError(t, err)
-		require.True(t, created.Created)
-		return w
-	}
-	live := watch(0)
+	live := watchAllKeys(ctx, c, 0)
 	message := model.Message{Key: []byte("message key"), Body: []byte("body")}
 	first := commit(model.AppendMessage("same", message))
 	both := commit(model.Put([]byte("same"), []byte("value")), model.AppendMessage("same", message))
@@ -54,7 +44,7 @@ func TestStreamsDoNotDisturbThePort(t *testing.T) {
 	require.EqualValues(t, 1, deleted.Deleted)
 	require.Equal(t, last+1, deleted.Header.Revision)
 
-	for _, w := range []pb.Watch_WatchClient{live, watch(first)} {
+	for _, w := range []pb.Watch_WatchClient{live, watchAllKeys(ctx, c, first)} {
 		var revisions []int64
 		for len(revisions) < 2 {
 			response, err := w.Recv()
@@ -84,4 +74,16 @@ func TestStreamsDoNotDisturbThePort(t *testing.T) {
 	page, err := p.store.ReadStream(ctx, "same", model.StreamReadOptions{})
 	require.NoError(t, err)
 	require.Len(t, page.Messages, 3, "deleting and compacting keys leaves the stream alone")
+}
+
+// watchAllKeys opens a watch from a revision on, and waits until it is created.
+func watchAllKeys(ctx context.Context, c *connections, from int64) pb.Watch_WatchClient {
+	w, err := pb.NewWatchClient(c.grpc).Watch(ctx)
+	require.NoError(c.t, err)
+	create := &pb.WatchCreateRequest{Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: from}
+	require.NoError(c.t, w.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}))
+	created, err := w.Recv()
+	require.NoError(c.t, err)
+	require.True(c.t, created.Created)
+	return w
 }

@@ -19,7 +19,8 @@ func doing(ops ...model.Op) *rpc.TxnArgs { return &rpc.TxnArgs{Txn: model.Do(ops
 
 // awaitingAt is a read of the stream a/s that would wait for an hour.
 func awaitingAt(offset uint64) *rpc.ReadStreamArgs {
-	return &rpc.ReadStreamArgs{Stream: "a/s", StreamReadOptions: model.StreamReadOptions{Offset: offset, Wait: time.Hour}}
+	opts := model.StreamReadOptions{Offset: offset, Wait: time.Hour}
+	return &rpc.ReadStreamArgs{Stream: "a/s", StreamReadOptions: opts}
 }
 
 // beginRead sends a read, and returns once the node waits or has answered.
@@ -137,7 +138,8 @@ func TestAWaitingReaderLosesItsRight(t *testing.T) {
 		c := newCluster(t, 1)
 		root, alice := c.addUsers(c.nodes[0], "read kv:a/*")
 		ended := c.beginRead(alice, awaitingAt(0))
-		call[rpc.ChangeAccessResult](c, root, "kv", rpc.VerbChangeAccess, toAccess(access.SetUser(access.User{Name: "alice"})))
+		call[rpc.ChangeAccessResult](c, root, "kv", rpc.VerbChangeAccess,
+			toAccess(access.SetUser(access.User{Name: "alice"})))
 		call[rpc.TxnResult](c, root, "kv", rpc.VerbTxn, doing(model.Append("a/s", b("secret"))))
 		require.ErrorContains(t, <-ended, `the user alice may not read the stream "a/s"`)
 	})
@@ -182,7 +184,8 @@ func TestATenantStaysWithinTheDefaultRetention(t *testing.T) {
 		c := newCluster(t, 1)
 		root, alice := c.addUsers(c.nodes[0], "read,write kv:a/*")
 		set := func(keepFor time.Duration, keepBytes uint64) *rpc.TxnArgs {
-			return doing(model.Nested(model.Do(model.SetRetention("a/s", model.Retention{KeepFor: keepFor, KeepBytes: keepBytes}))))
+			r := model.Retention{KeepFor: keepFor, KeepBytes: keepBytes}
+			return doing(model.Nested(model.Do(model.SetRetention("a/s", r))))
 		}
 		call[rpc.TxnResult](c, alice, "kv", rpc.VerbTxn, set(0, 0))
 		most := model.Retention{KeepFor: time.Hour, KeepBytes: 100}
