@@ -31,7 +31,7 @@ func (s *Store) ReadStream(ctx context.Context, name string, opts StreamReadOpti
 	}
 	for began := time.Now(); ; {
 		page, err := budget.Read(ctx, func(hold *budget.Hold) (StreamPage, error) {
-			return streamread.Page(s.replica, s.group.Ledger(), hold, name, opts)
+			return streamread.Page(s.replica, streamread.Log(ctx, s.group), hold, name, opts)
 		})
 		if err != nil {
 			return StreamPage{}, err

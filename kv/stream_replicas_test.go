@@ -1,0 +1,151 @@
+package kv_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"path"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/vfs"
+)
+
+// faultyDisk is what the disks of a kvtest cluster can do besides storing files.
+type faultyDisk interface {
+	vfs.FS
+	Used() uint64
+	SetCapacity(bytes uint64)
+	Durable(name string, off, n int64) ([]byte, bool)
+	Flip(name string, off int64, mask byte) error
+}
+
+// streamCluster is three nodes with short logs. The stream "s" has streamMessages messages, which
+// span many snapshots, and the log before them is trimmed.
+type streamCluster struct {
+	*kvtest.Cluster
+	t     *testing.T
+	ctx   context.Context
+	disks map[int]faultyDisk
+	dirs  map[int]string
+}
+
+const streamMessages = 80
+
+func messageBody(i int) []byte { return bytes.Repeat(fmt.Appendf(nil, "<%06d>", i), 500) }
+
+func newStreamCluster(t *testing.T, engine kv.EngineKind) *streamCluster {
+	c := &streamCluster{t: t, ctx: testContext(t), disks: map[int]faultyDisk{}, dirs: map[int]string{}}
+	c.Cluster = kvtest.NewWith(t, 3, kvtest.Options{Engine: engine, Seed: 1, Configure: func(i int, opts *kv.HostOptions) {
+		c.disks[i], c.dirs[i] = opts.Node.FS.(faultyDisk), opts.Node.Dir
+		g := &opts.Groups[0]
+		g.SegmentSize, g.ImageEveryEntries, g.KeepBytes, g.TailBytes = 1<<16, 20, 1, 1
+	}})
+	c.SetLeader(0)
+	for range 40 {
+		_, err := c.Store(0).Put(c.ctx, b("key"), messageBody(-1))
+		require.NoError(t, err)
+	}
+	for i := range streamMessages {
+		_, err := c.Store(0).Stream("s").Append(c.ctx, messageBody(i))
+		require.NoError(t, err)
+		if i%20 == 19 { // Retention removes together what was indexed together.
+			time.Sleep(3 * time.Second)
+		}
+	}
+	require.Greater(t, c.Host(0).Group("kv").First(), kv.Index(20))
+	return c
+}
+
+func (c *streamCluster) requireMessages(node int) {
+	c.t.Helper()
+	page, err := c.Store(node).Stream("s").Read(c.ctx, kv.StreamReadOptions{Level: kv.Local})
+	require.NoError(c.t, err)
+	require.Len(c.t, page.Messages, streamMessages)
+	for i, m := range page.Messages {
+		require.Equal(c.t, messageBody(i), m.Body)
+	}
+}
+
+func TestANewMemberFetchesTheMessages(t *testing.T) {
+	for _, engine := range kinds {
+		synctest.Test(t, func(t *testing.T) {
+			c := newStreamCluster(t, engine)
+			added := c.Add()
+			time.Sleep(time.Second)
+			c.requireMessages(added)
+			c.Crash(added)
+			c.Restart(added)
+			time.Sleep(3 * time.Second)
+			c.requireMessages(added)
+		})
+	}
+}
+
+// flip damages the first occurrence of some bytes in the files at or below a name.
+func flip(d faultyDisk, name string, content []byte) bool {
+	if children, err := d.List(name); err == nil {
+		for _, child := range children {
+			if flip(d, path.Join(name, child), content) {
+				return true
+			}
+		}
+		return false
+	}
+	size, _ := d.Stat(name)
+	stored, _ := d.Durable(name, 0, size)
+	at := bytes.Index(stored, content)
+	return at >= 0 && d.Flip(name, int64(at), 1) == nil
+}
+
+func TestADamagedMessageIsReadFromAnotherNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newStreamCluster(t, kv.BTree)
+		require.True(t, flip(c.disks[1], path.Join(c.dirs[1], "groups"), messageBody(7)))
+		c.requireMessages(1)
+		status, err := c.Host(1).Group("kv").Status(c.ctx)
+		require.NoError(t, err)
+		require.NotZero(t, status.Damaged)
+	})
+}
+
+func TestStreamsThatFillEveryDiskCanBeShortened(t *testing.T) {
+	for name, free := range map[string]func(*streamCluster) error{
+		"delete":          func(c *streamCluster) error { return c.Store(1).Stream("s").Delete(c.ctx) },
+		"delete remotely": func(c *streamCluster) error { return c.Client().Stream("s").Delete(c.ctx) },
+		"by size": func(c *streamCluster) error {
+			return c.Store(0).Stream("s").SetRetention(c.ctx, kv.Retention{KeepBytes: 1})
+		},
+		"by age": func(c *streamCluster) error {
+			return c.Store(0).Stream("s").SetRetention(c.ctx, kv.Retention{KeepFor: time.Second})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newStreamCluster(t, kv.BTree)
+				c.ctx = t.Context()
+				for i := range c.Size() {
+					c.disks[i].SetCapacity(c.disks[i].Used())
+				}
+				for _, body := range [][]byte{messageBody(0), nil} {
+					var err error
+					for err == nil {
+						time.Sleep(time.Second)
+						_, err = c.Store(0).Put(c.ctx, b("key"), body)
+					}
+					require.ErrorIs(t, err, kv.ErrDiskFull)
+				}
+				c.requireMessages(1)
+				require.NoError(t, free(c))
+				time.Sleep(time.Minute)
+				_, err := c.Store(0).Put(c.ctx, b("key"), messageBody(0))
+				require.NoError(t, err)
+			})
+		})
+	}
+}
