@@ -30,7 +30,8 @@ var (
 	ErrAlone = errors.New("node: alone, without a port for peers; give it a Listen address")
 	// ErrStateLost means that this replica's state was unreadable when it was opened, and that the
 	// leader has not sent a snapshot yet. It also means that the replica is catching up, and is still
-	// fetching the entries that its snapshot retains. Nothing was done; use another replica.
+	// fetching the entries that its snapshot retains; the error then wraps ErrBehind, too. Nothing was
+	// done; use another replica.
 	ErrStateLost = errors.New("node: this replica has lost the state of its machine and waits for a snapshot from the leader; ask another one")
 	// ErrNoMajority means that a membership change would leave the group without a reachable
 	// majority. Nothing was done. See Group.ChangeMembers.

@@ -35,8 +35,8 @@ func (e fetchingError) Error() string {
 		"up to entry %d; use another replica", e.upTo)
 }
 
-// Unwrap makes it an ErrStateLost.
-func (e fetchingError) Unwrap() error { return ErrStateLost }
+// Unwrap makes it an ErrStateLost, and an ErrBehind as it passes by itself.
+func (e fetchingError) Unwrap() []error { return []error{ErrStateLost, ErrBehind} }
 
 // logStart returns the entry after which the log of a peer has to begin, if the peer is sent a
 // snapshot that ends at the given entry. Any goroutine.

@@ -87,6 +87,7 @@ func TestAReplicaServesOnlyOnceItHasFetchedTheRetainedLog(t *testing.T) {
 	h.receiveLog(source, o.Meta.Base.ID.Index-1)
 	require.ErrorIs(t, g.Serving(), ErrStateLost)
 	require.ErrorContains(t, g.KeepingUp(), "fetched the retained log")
+	require.ErrorIs(t, g.KeepingUp(), ErrBehind, "the node is not ready, but healthy")
 	old := g.Machine().(*keeper)
 	require.EqualValues(t, 5, old.n, "a reader that raced with the reset finds the old state, not an empty one")
 	require.False(t, old.closed)

@@ -105,7 +105,7 @@ var errClosing = errors.New("node: the snapshot is given up, as the node closes"
 
 var (
 	errNoSnapshotAt = fmt.Errorf("%w: none ends at entry", snapshot.ErrNotFound)
-	errRestoring    = errors.New("the machine is being restored from another snapshot; the leader will offer this one again")
+	errRestoring    = errors.New("the machine is being restored from another snapshot; this one will be offered again")
 )
 
 // pacedReader gives a snapshot's chunks, and lets the loop go on with something else after each

@@ -141,8 +141,9 @@ func hasStopped(_ *Monitor, g *Group) string {
 	return fmt.Sprintf("has stopped: %v; restart the node once the cause is mended", err)
 }
 
+// withoutState leaves a replica that is only catching up to notKeepingUp.
 func withoutState(_ *Monitor, g *Group) string {
-	if err := g.Group.Serving(); err != nil {
+	if err := g.Group.Serving(); err != nil && !errors.Is(err, node.ErrBehind) {
 		return "serves nothing: " + err.Error()
 	}
 	return ""

@@ -187,7 +187,8 @@ func replicaRoles(at *scrape) {
 func replicasUp(at *scrape) {
 	for _, s := range at.statuses {
 		if !s.opening() {
-			at.add(float64(oneIf(s.Err == nil && s.Role.Err == nil && s.StateLost == nil)), s.Group.Name)
+			lost := s.StateLost != nil && s.FetchingTo == 0
+			at.add(float64(oneIf(s.Err == nil && s.Role.Err == nil && !lost)), s.Group.Name)
 		}
 	}
 }
