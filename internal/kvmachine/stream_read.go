@@ -17,23 +17,24 @@ import (
 // committedStreams is the state of the streams as of the engine's last commit, for any goroutine. mu is
 // never held across a call that can wait for the disk.
 type committedStreams struct {
-	mu sync.RWMutex
-	// published is signaled after each commit, with the read lock of mu.
-	published sync.Cond
-	revision  statemachine.Revision
-	applied   statemachine.Index
-	byName    *btree.BTreeG[namedStream]
-	totals    StreamSummary
+	mu       sync.RWMutex
+	revision statemachine.Revision
+	applied  statemachine.Index
+	byName   *btree.BTreeG[namedStream]
+	totals   StreamSummary
 	// first and rows are those of the journal. expiry is the lowest rank of byExpiry, and floorExpiry
 	// that of the stream which retains the oldest entry.
 	first                      uint64
 	rows                       []journalRow
 	clock, expiry, floorExpiry uint64
-	// waiters has the callers that wait for a stream, by its name, and for an index entry under "".
+	// waiters has the callers that wait for a stream, by its name, or for nextIndex or nextCommit.
 	waiters map[string]*streamWaiters
 	// stopped is why the machine publishes nothing more.
 	stopped error
 }
+
+// These keys of committedStreams.waiters are not valid names of streams.
+const nextIndex, nextCommit = "\x00index", "\x00commit"
 
 type namedStream struct {
 	name   string
@@ -68,7 +69,7 @@ type StreamView struct {
 }
 
 func (c *committedStreams) init() {
-	c.published.L, c.waiters = c.mu.RLocker(), map[string]*streamWaiters{}
+	c.waiters = map[string]*streamWaiters{}
 	c.byName = btree.NewG(32, func(a, b namedStream) bool { return a.name < b.name })
 }
 
@@ -91,8 +92,9 @@ func (t *streamTable) publish(revision statemachine.Revision, applied statemachi
 		}
 	}
 	if c.first != t.journal.first {
-		c.wake("")
+		c.wake(nextIndex)
 	}
+	c.wake(nextCommit)
 	c.revision, c.applied, c.first, c.rows, c.clock = revision, applied, t.journal.first, t.journal.rows, t.clock
 	c.expiry, _ = t.byExpiry.first()
 	c.floorExpiry = 0
@@ -102,7 +104,6 @@ func (t *streamTable) publish(revision statemachine.Revision, applied statemachi
 	c.totals = StreamSummary{Streams: uint64(len(t.byName)), Messages: t.messages, Bytes: t.bytes,
 		Pending: uint64(len(c.rows)), FirstRetained: t.firstRetained(), Default: t.retention}
 	c.mu.Unlock()
-	c.published.Broadcast()
 	clear(t.changed)
 	t.changed = t.changed[:0]
 }
@@ -123,7 +124,6 @@ func (c *committedStreams) stop(err error) {
 		c.wake(name)
 	}
 	c.mu.Unlock()
-	c.published.Broadcast()
 }
 
 // readStreams calls read with the lock for reading. The streams are published just after the engine's
@@ -131,10 +131,14 @@ func (c *committedStreams) stop(err error) {
 func (m *Machine) readStreams(read func(*committedStreams)) error {
 	c, revision := &m.streams.committed, m.engine.Revision()
 	c.mu.RLock()
-	defer c.mu.RUnlock()
-	for c.stopped == nil && c.revision < revision {
-		c.published.Wait()
+	if c.revision < revision {
+		c.mu.RUnlock()
+		if err := c.await(context.Background(), nextCommit, func() bool { return c.revision >= revision }); err != nil {
+			return err
+		}
+		c.mu.RLock()
 	}
+	defer c.mu.RUnlock()
 	if c.stopped == nil {
 		read(c)
 	}
@@ -203,7 +207,7 @@ func (t *streamTable) backlogged(totals StreamSummary) bool {
 // AwaitIndex blocks while m is Backlogged. It fails as AwaitStream does.
 func AwaitIndex(ctx context.Context, m *Machine) error {
 	c := &m.streams.committed
-	return c.await(ctx, "", func() bool { return !m.streams.backlogged(c.totals) })
+	return c.await(ctx, nextIndex, func() bool { return !m.streams.backlogged(c.totals) })
 }
 
 // await blocks until done, which is called with the lock whenever name is woken, returns true.
