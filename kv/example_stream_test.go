@@ -56,6 +56,33 @@ func ExampleStore_ReadStream() {
 	// continue at 1
 }
 
+func ExampleStore_ReadStreamInto() {
+	store, done := exampleStore()
+	defer done()
+	ctx := context.Background()
+	both := kv.Do(kv.Append("events", []byte("one")), kv.Append("events", []byte("two")))
+	if _, err := store.Txn(ctx, both); err != nil {
+		log.Fatal(err)
+	}
+
+	var buf kv.StreamBuffer
+	for opts := (kv.StreamReadOptions{}); ; {
+		page, err := store.ReadStreamInto(ctx, &buf, "events", opts)
+		if err != nil {
+			log.Fatal(err)
+		}
+		for _, msg := range page.Messages {
+			fmt.Println(string(msg.Body)) // The next read overwrites the body.
+		}
+		if opts.Offset = page.Next; page.Next == page.Info.Next {
+			break
+		}
+	}
+	// Output:
+	// one
+	// two
+}
+
 func ExampleStore_Streams() {
 	store, done := exampleStore()
 	defer done()

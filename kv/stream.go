@@ -21,8 +21,25 @@ func (s *Store) Stream(name string) *Stream { return model.NewStream(s, name) }
 // with ErrNoStream unless opts.Wait is set, with ErrStreamDeleted, and with ErrCompacted
 // (*OffsetError) if retention has removed the message at opts.Offset. While this replica is still
 // fetching the retained log from a peer, it fails with ErrStateLost; read on another node.
-func (s *Store) ReadStream(ctx context.Context, name string, opts StreamReadOptions) (_ StreamPage, err error) {
+func (s *Store) ReadStream(ctx context.Context, name string, opts StreamReadOptions) (StreamPage, error) {
+	return s.ReadStreamInto(ctx, nil, name, opts)
+}
+
+// StreamBuffer is memory for Store.ReadStreamInto. It grows to the size of the largest page. The zero
+// value is ready for use. It is not safe for concurrent use.
+type StreamBuffer struct{ buffer streamread.Buffer }
+
+// ReadStreamInto is like ReadStream, but avoids allocating and copying the messages. They are valid
+// until buf is used again. A page may be shorter than opts allow although the stream has more. With a
+// nil buf it is ReadStream.
+func (s *Store) ReadStreamInto(
+	ctx context.Context, buf *StreamBuffer, name string, opts StreamReadOptions,
+) (_ StreamPage, err error) {
 	defer s.count(rpc.VerbReadStream, &err)
+	readPage := streamread.Page
+	if buf != nil {
+		readPage = buf.buffer.Page
+	}
 	if err := errors.Join(model.ValidateStream(name), opts.Validate()); err != nil {
 		return StreamPage{}, err
 	}
@@ -31,7 +48,7 @@ func (s *Store) ReadStream(ctx context.Context, name string, opts StreamReadOpti
 	}
 	for began := time.Now(); ; {
 		page, err := budget.Read(ctx, func(hold *budget.Hold) (StreamPage, error) {
-			return streamread.Page(s.replica, streamread.Log(ctx, s.group), hold, name, opts)
+			return readPage(s.replica, streamread.Log(ctx, s.group), hold, name, opts)
 		})
 		if err != nil {
 			return StreamPage{}, err

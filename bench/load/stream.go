@@ -16,6 +16,8 @@ const (
 	// StreamRead reads about Limit bytes of a stream from the offset Index on. One of its Done.Items is
 	// one message. [Stream, Index, Limit]
 	StreamRead Kind = "stream-read"
+	// StreamCopy is StreamRead into new memory, where StreamRead may reuse a buffer.
+	StreamCopy Kind = "stream-copy"
 )
 
 // Streamer is the Cluster of a system that has StreamAppend.

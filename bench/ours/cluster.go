@@ -31,6 +31,8 @@ type cluster struct {
 		close() error
 	}
 	sessions sessions
+	// streamBuffers has each caller's *kv.StreamBuffer, by its number.
+	streamBuffers sync.Map
 }
 
 // seat is a member's place: the member is there or was stopped.
@@ -221,7 +223,7 @@ func (c *cluster) Do(ctx context.Context, op *load.Op) (load.Done, error) {
 		return c.sessions.do(ctx, s, op)
 	}
 	switch op.Kind {
-	case load.StreamAppend, load.PutAppend, load.StreamRead:
+	case load.StreamAppend, load.PutAppend, load.StreamRead, load.StreamCopy:
 		return c.doStream(ctx, op)
 	case load.RowPut, load.RowGet, load.RowGetRaw, load.RowGetDecode:
 		s, err := c.calls.store(ctx, op.Worker)

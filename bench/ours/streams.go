@@ -12,7 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
 
-var streamKinds = []load.Kind{load.StreamAppend, load.PutAppend, load.StreamRead}
+var streamKinds = []load.Kind{load.StreamAppend, load.PutAppend, load.StreamRead, load.StreamCopy}
 
 // doStream does one of streamKinds.
 func (c *cluster) doStream(ctx context.Context, op *load.Op) (load.Done, error) {
@@ -21,8 +21,8 @@ func (c *cluster) doStream(ctx context.Context, op *load.Op) (load.Done, error) 
 		return load.Done{}, err
 	}
 	switch {
-	case op.Kind == load.StreamRead:
-		page, err := db.ReadStream(ctx, op.Stream, kv.StreamReadOptions{Offset: op.Index, MaxBytes: op.Limit, Level: kv.Local})
+	case op.Kind == load.StreamRead, op.Kind == load.StreamCopy:
+		page, err := c.readStream(ctx, db, op)
 		done := load.Done{Items: len(page.Messages)}
 		for i := range page.Messages {
 			done.Bytes += len(page.Messages[i].Body)
@@ -37,6 +37,16 @@ func (c *cluster) doStream(ctx context.Context, op *load.Op) (load.Done, error) 
 		_, err = db.Stream(op.Stream).Append(ctx, op.Value)
 	}
 	return load.Done{Items: 1, Bytes: len(op.Value)}, err
+}
+
+// readStream reads a page, into the caller's buffer if the operation and the shape allow it.
+func (c *cluster) readStream(ctx context.Context, db kv.DB, op *load.Op) (kv.StreamPage, error) {
+	opts := kv.StreamReadOptions{Offset: op.Index, MaxBytes: op.Limit, Level: kv.Local}
+	if embedded, ok := db.(*kv.Store); ok && op.Kind == load.StreamRead {
+		buf, _ := c.streamBuffers.LoadOrStore(op.Worker, new(kv.StreamBuffer))
+		return embedded.ReadStreamInto(ctx, buf.(*kv.StreamBuffer), op.Stream, opts)
+	}
+	return db.ReadStream(ctx, op.Stream, opts)
 }
 
 // Transform runs one consumer; see load.Streamer.

@@ -117,7 +117,7 @@ func (s *source) Next(op *load.Op, before load.Done) {
 		op.Stream, op.Value = streamNames[0], s.values.Next()
 	case load.PutAppend:
 		op.Stream, op.Key, op.Value, op.Limit = streamNames[0], s.pick(op), s.values.Next(), smallValue
-	case load.StreamRead:
+	case load.StreamRead, load.StreamCopy:
 		s.nextStreamRead(op, before)
 	case load.LogGet:
 		op.Index = s.rng.Uint64N(s.traffic.keys)

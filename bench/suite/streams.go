@@ -50,9 +50,12 @@ func streams() []workload {
 		"Each caller reads a stream of 1 KiB messages from the page cache, about 1 MiB at a time.",
 		report.ByteRate, load.StreamRead, 1)
 	sequential.keys, sequential.preload = streamMessages, true
+	copied := loop("stream-copy", "Stream read, into new memory",
+		"As before, but the caller owns each page instead of reusing a buffer.", report.ByteRate, load.StreamCopy, 1)
+	copied.keys, copied.preload = streamMessages, true
 	interleaved := sequential
 	interleaved.Workload = describe("stream-interleaved", "Stream read, among 100 streams",
-		"As before, but the messages of 100 streams alternate in the log, and a caller reads one stream at a time.",
+		"The messages of 100 streams alternate in the log, and a caller reads one stream at a time into its buffer.",
 		report.ByWorkers, report.ByteRate)
 	interleaved.streams = len(streamNames)
 	retained := workload{
@@ -63,7 +66,7 @@ func streams() []workload {
 		shapes: []load.Shape{load.OneNode}, points: sizes(1_000_000, 10_000_000), valueBytes: retainedValue,
 		operable: true, fresh: true, long: true, measure: measureRetained,
 	}
-	return []workload{appends, both, consume, sequential, interleaved, retained}
+	return []workload{appends, both, consume, sequential, copied, interleaved, retained}
 }
 
 // streamTargets are the ratios that streams should reach on a system.
@@ -89,6 +92,7 @@ func streamTargets(system string, scale float64) []report.Target {
 		speed("put and append against a put of 1 KiB", at("stream-put-append", 256), at("put-1k", 256), 0.7),
 		speed("consume and append against append", at("stream-consume", 1), appends, 0.3),
 		speed("stream read against a log's", at("stream-sequential", 1), log, 0.7),
+		speed("read into new memory against a log's", at("stream-copy", 1), log, 0.7),
 		speed("read among 100 streams against a log's", at("stream-interleaved", 1), log, 0.7),
 		growth("resident memory", report.Resident),
 		growth("snapshot size", report.SnapshotSize),

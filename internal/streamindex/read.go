@@ -32,7 +32,7 @@ func Messages(log Log, rows []Row) ([][]byte, error) {
 			messages = append(messages, b)
 			continue
 		}
-		buffered, err := fill(log, buf[:], rest, messages[len(messages):])
+		buffered, err := Fill(log, buf[:], rest, messages[len(messages):])
 		if err != nil {
 			return nil, err
 		}
@@ -44,15 +44,16 @@ func Messages(log Log, rows []Row) ([][]byte, error) {
 	return messages, nil
 }
 
-// fill reads as many messages into buf as fit, and appends them to messages.
-func fill(log Log, buf []byte, rows []Row, messages [][]byte) ([][]byte, error) {
+// Fill is like Messages, but reads only the messages that fit into buf, and appends them to messages.
+// Other bytes of the log may lie between them in buf.
+func Fill(log Log, buf []byte, rows []Row, messages [][]byte) ([][]byte, error) {
 	for len(rows) > 0 && int(rows[0].Length) <= len(buf) {
-		run := rows[:runLength(rows, len(buf))]
+		run := rows[:runLength(rows, min(len(buf), scratchBytes))]
 		start, size := run[0].Position, run[len(run)-1].end()-run[0].Position
 		read := log.Peek(buf[:size], start) // It fails for a run that crosses the end of a segment.
 		for i := range run {
 			e := run[i].Extent
-			b := buf[e.Position-start : e.end()-start]
+			b := slices.Clip(buf[e.Position-start : e.end()-start])
 			if !read || !e.matches(b) {
 				if err := load(log, b, e); err != nil {
 					return nil, err

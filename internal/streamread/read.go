@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
@@ -19,6 +20,8 @@ const (
 	// maxPageHeaders ends a page, because a decoded header takes more memory than its size says.
 	maxPageHeaders = 1 << 16
 	headerBytes    = 32
+	// entryBytes is about what lies between two messages in consecutive entries.
+	entryBytes = 128
 )
 
 // Page reads a page from the replica's current state, and ignores opts.Level and opts.Wait. A missing
@@ -28,6 +31,30 @@ const (
 // It fails with *model.OffsetError, model.ErrStreamDeleted, node.ErrStateLost while the replica lacks
 // the log, *ledger.CorruptionError, streamindex.ErrDamaged, or because the replica has stopped.
 func Page(
+	r kvmachine.Replica, log streamindex.Log, hold *budget.Hold, name string, opts model.StreamReadOptions,
+) (model.StreamPage, error) {
+	return new(Buffer).page(r, log, hold, name, opts)
+}
+
+// Buffer is memory that one goroutine reuses for its pages. The zero value is ready for use.
+type Buffer struct {
+	rows     []streamindex.Row
+	messages []model.Message
+	// If inPlace is set, the messages are slices of log, and encoded lists them.
+	inPlace bool
+	log     []byte
+	encoded [][]byte
+}
+
+// Page is like the function Page, but the messages are valid only until the next call.
+func (b *Buffer) Page(
+	r kvmachine.Replica, log streamindex.Log, hold *budget.Hold, name string, opts model.StreamReadOptions,
+) (model.StreamPage, error) {
+	b.inPlace = true
+	return b.page(r, log, hold, name, opts)
+}
+
+func (b *Buffer) page(
 	r kvmachine.Replica, log streamindex.Log, hold *budget.Hold, name string, opts model.StreamReadOptions,
 ) (model.StreamPage, error) {
 	var missing error
@@ -47,7 +74,7 @@ func Page(
 			// wrapped, because it would read as a compaction.
 			return model.StreamPage{}, fmt.Errorf("%w: stream %q: %v", node.ErrStateLost, name, missing)
 		}
-		page, err := read(&view, log, hold, name, opts)
+		page, err := b.read(&view, log, hold, name, opts)
 		if _, trimmed := errors.AsType[*ledger.CompactedError](err); !trimmed && !errors.Is(err, ledger.ErrMismatch) {
 			return page, err
 		}
@@ -56,7 +83,7 @@ func Page(
 }
 
 // read reads a page of one view.
-func read(
+func (b *Buffer) read(
 	view *kvmachine.StreamView, log streamindex.Log, hold *budget.Hold, name string, opts model.StreamReadOptions,
 ) (model.StreamPage, error) {
 	info := view.Info
@@ -74,11 +101,14 @@ func read(
 		return page, nil
 	}
 	err := hold.FromDisk(func() error {
-		first, rows, bytes, err := locate(view.Index, log, target, opts)
-		if err != nil || len(rows) == 0 || !hold.Charge(len(rows), bytes) {
+		first, bytes, err := b.locate(view.Index, log, target, opts)
+		if err != nil || len(b.rows) == 0 || !hold.Charge(len(b.rows), bytes) {
 			return err
 		}
-		page.Messages, err = load(log, hold, name, first, rows)
+		if err := b.load(log, bytes); err != nil {
+			return err
+		}
+		page.Messages, err = b.decode(hold, name, first)
 		page.Next = first + uint64(len(page.Messages))
 		return err
 	})
@@ -99,46 +129,53 @@ func nanoseconds(t time.Time) int64 {
 	return t.UnixNano()
 }
 
-// locate returns the rows of a page, the offset of the first, and the size of their messages.
-func locate(
+// locate sets the rows of a page. It returns the offset of the first, and the size of their messages.
+func (b *Buffer) locate(
 	index streamindex.Stream, log streamindex.Log, target streamindex.Target, opts model.StreamReadOptions,
-) (first uint64, rows []streamindex.Row, bytes int, err error) {
+) (first uint64, bytes int, err error) {
 	limit := min(cmp.Or(opts.Limit, model.MaxPageMessages), model.MaxPageMessages)
 	room := min(cmp.Or(opts.MaxBytes, model.DefaultPageBytes), model.MaxPageBytes)
+	b.rows = b.rows[:0]
 	err = index.Walk(log, target, func(f streamindex.Found) bool {
 		size := int(f.Length) + model.ItemOverheadBytes
-		if len(rows) == 0 {
+		if len(b.rows) == 0 {
 			first = f.Before.Offset
-			rows = make([]streamindex.Row, 0, min(uint64(min(limit, room/size+1)), index.Next()-first))
+			b.rows = slices.Grow(b.rows, int(min(uint64(min(limit, room/size+1)), index.Next()-first)))
 		} else if size > room {
 			return false
 		}
-		rows, bytes, room = append(rows, f.Row), bytes+int(f.Length), room-size
-		return len(rows) < limit
+		b.rows, bytes, room = append(b.rows, f.Row), bytes+int(f.Length), room-size
+		return len(b.rows) < limit
 	})
-	return first, rows, bytes, err
+	return first, bytes, err
 }
 
-// load reads and decodes the messages of rows, which begin at the offset first.
-func load(
-	log streamindex.Log, hold *budget.Hold, name string, first uint64, rows []streamindex.Row,
-) ([]model.Message, error) {
-	encoded, err := streamindex.Messages(log, rows)
-	if err != nil {
-		return nil, err
+// load reads the messages of the rows, which have so many bytes. In place it reads those that fit.
+func (b *Buffer) load(log streamindex.Log, bytes int) (err error) {
+	if !b.inPlace {
+		b.encoded, err = streamindex.Messages(log, b.rows)
+		return err
 	}
-	messages, headers := make([]model.Message, 0, len(rows)), 0
-	for i := 0; i < len(rows) && headers < maxPageHeaders; i++ {
-		m, err := kvmachine.DecodeMessage(encoded[i])
+	b.log = slices.Grow(b.log, bytes+len(b.rows)*entryBytes)
+	b.encoded, err = streamindex.Fill(log, b.log[:cap(b.log)], b.rows, b.encoded[:0])
+	return err
+}
+
+// decode returns the messages that were loaded, which begin at the offset first.
+func (b *Buffer) decode(hold *budget.Hold, name string, first uint64) ([]model.Message, error) {
+	b.messages = slices.Grow(b.messages[:0], len(b.encoded))
+	headers := 0
+	for i := 0; i < len(b.encoded) && headers < maxPageHeaders; i++ {
+		m, err := kvmachine.DecodeMessage(b.encoded[i])
 		if err != nil {
 			return nil, fmt.Errorf("%w: offset %d: %w", streamindex.ErrDamaged, first+uint64(i), err)
 		}
 		m.Stream, m.Offset = name, first+uint64(i)
-		m.Revision, m.Time = model.Revision(rows[i].Revision), time.Unix(0, rows[i].Time)
-		messages, headers = append(messages, m), headers+len(m.Headers)
+		m.Revision, m.Time = model.Revision(b.rows[i].Revision), time.Unix(0, b.rows[i].Time)
+		b.messages, headers = append(b.messages, m), headers+len(m.Headers)
 	}
 	if !hold.Charge(0, headers*headerBytes) {
 		return nil, nil
 	}
-	return messages, nil
+	return b.messages, nil
 }

@@ -79,6 +79,20 @@ func TestInterleavedStreamsAreReadAfterARestart(t *testing.T) {
 				break
 			}
 		}
+		var buf kv.StreamBuffer
+		for next = 0; next < 200; {
+			opts := kv.StreamReadOptions{Offset: next, Limit: int(next) + 1}
+			page, err := n.cluster.Store(0).ReadStreamInto(n.Context(), &buf, "c", opts)
+			require.NoError(n, err)
+			require.NotEmpty(n, page.Messages)
+			for _, m := range page.Messages {
+				require.Equal(n, next, m.Offset)
+				require.Equal(n, body("c", next), m.Body)
+				require.Equal(n, len(m.Body), cap(m.Body))
+				next++
+			}
+			require.Equal(n, next, page.Next)
+		}
 	})
 }
 
