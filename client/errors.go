@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
@@ -128,6 +129,11 @@ func reason(e *rpc.Error) error {
 	case rpc.CodeBadRequest:
 		if e.Field == rpc.FieldMajority {
 			return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrNoMajority}
+		}
+		// The first release takes a verb that it does not know for one of stores, and refuses it on a log.
+		if e.Field == rpc.FieldGroup && strings.HasPrefix(e.Problem, "expected a key-value group for verb(") {
+			return &InvalidError{Field: "verb", Err: ErrUnsupported,
+				Problem: "the node runs an older version that does not support it; upgrade all nodes"}
 		}
 		return &InvalidError{Field: e.Field, Problem: e.Problem}
 	case rpc.CodeConfigurationChanged:
