@@ -132,8 +132,8 @@ func reason(e *rpc.Error) error {
 		}
 		// The first release takes a verb that it does not know for one of stores, and refuses it on a log.
 		if e.Field == rpc.FieldGroup && strings.HasPrefix(e.Problem, "expected a key-value group for verb(") {
-			return &InvalidError{Field: "verb", Err: ErrUnsupported,
-				Problem: "the node runs an older version that does not support it; upgrade all nodes"}
+			return &InvalidError{Field: e.Field, Err: ErrUnsupported,
+				Problem: "the node runs an older version that does not support this request; upgrade all nodes"}
 		}
 		return &InvalidError{Field: e.Field, Problem: e.Problem}
 	case rpc.CodeConfigurationChanged:

@@ -45,6 +45,7 @@ func TestEveryFamilyMovesHoweverTheNodeIsAssembled(t *testing.T) {
 		replica_disk_full replica_refuses_entries replica_damaged_pieces client_connections client_connections_max
 		client_connections_refused_total requests_total request_seconds etcd_request_seconds
 		memory_budget_refusals_total memory_budget_evictions_total memory_budget_used_bytes`)
+	idle = append(idle, "stream_unindexed_messages") // The message may have been indexed already.
 	ports := server.PortOptions{Client: "127.0.0.1:0"}
 	for _, assembly := range []string{"no port", "Frontend", "Ports", "New"} {
 		t.Run(assembly, func(t *testing.T) {
@@ -76,7 +77,7 @@ func TestEveryFamilyMovesHoweverTheNodeIsAssembled(t *testing.T) {
 				defer s.Close()
 				collector = s
 			}
-			_, err = store.Put(t.Context(), b("key"), nil)
+			_, err = store.Txn(t.Context(), kv.Do(kv.Put(b("key"), nil), kv.Append("stream", nil)))
 			require.NoError(t, err)
 			_, err = store.Get(t.Context(), b("missing"))
 			require.ErrorIs(t, err, kv.ErrNotFound)
