@@ -81,7 +81,8 @@ func (w *World) installedWithMessages(l *host, index raft.Index) {
 	}
 	w.reach.once(installedWithRetainedLog)
 	if !l.holds(kvAt, index) && !l.disk.Crashed() {
-		w.violate(fmt.Errorf("streams: %s has installed the snapshot at entry %d without the log before it", l.id, index))
+		w.violate(fmt.Errorf("streams: %s has installed the snapshot at entry %d without the log before it",
+			l.id, index))
 	}
 }
 
@@ -129,7 +130,8 @@ func (l *host) checkRead(x *modelStream, opts model.StreamReadOptions) (served b
 		err = want.sameRefusal(opts, err)
 	}
 	if err != nil {
-		return false, fmt.Errorf("streams: at entry %d %s reads %+v of %+v: %w", m.Applied(), l.id, opts, want.StreamInfo, err)
+		return false, fmt.Errorf("streams: at entry %d %s reads %+v of %+v: %w",
+			m.Applied(), l.id, opts, want.StreamInfo, err)
 	}
 	return true, nil
 }

@@ -57,6 +57,8 @@ type modelStream struct {
 	// now is the present state, and past has the state after each entry that changed it.
 	now  streamState
 	past []streamState
+	// deleted is when it was deleted last, 0 for never.
+	deleted time.Duration
 }
 
 // streamState is a stream after an entry. Its generation is 0 if it is missing.
@@ -249,6 +251,7 @@ func (s *streamModel) execute(write *streamWrite, taken []takenOp, e *statemachi
 				continue
 			}
 			x.now, t.result.Deleted = streamState{StreamInfo: model.StreamInfo{Name: x.name}}, 1
+			x.deleted = s.world.Now()
 		case model.OpAppend:
 			t.result.Offset = s.append(t.op, e, write.began)
 		}

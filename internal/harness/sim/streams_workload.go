@@ -50,9 +50,17 @@ func (w *World) appendBurst(many int) *host {
 	return l
 }
 
+// staysDeleted is how long clients avoid a deleted stream, so that restarts and snapshots find it
+// missing. They never avoid the first stream.
+const staysDeleted = 4 * time.Second
+
 func (c *client) stream() *modelStream {
 	streams := c.world.streams.streams
-	return streams[c.random.IntN(len(streams))]
+	x := streams[c.random.IntN(len(streams))]
+	if x.now.Generation == 0 && x.deleted > 0 && c.world.Now() < x.deleted+staysDeleted {
+		return streams[0]
+	}
+	return x
 }
 
 // writeStreams sends a transaction, in the client's session or without. The history sees only the
@@ -143,7 +151,8 @@ func (c *client) appendBranch(depth int) (ops []model.Op) {
 	}
 	if r.IntN(20) == 0 {
 		c.serial++
-		ops = append(ops, model.PutWith(fmt.Appendf(nil, "never/%d", c.serial), nil, model.PutOptions{Lease: missingLease}))
+		never := fmt.Appendf(nil, "never/%d", c.serial)
+		ops = append(ops, model.PutWith(never, nil, model.PutOptions{Lease: missingLease}))
 	}
 	r.Shuffle(len(ops), func(i, j int) { ops[i], ops[j] = ops[j], ops[i] })
 	if depth == 0 && r.IntN(4) == 0 { // for the clients that read and watch the shared keys
