@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -163,7 +164,14 @@ func TestFailedFlushStopsTheReplica(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, storeGroup(), logGroup())
 	c.startAll()
-	c.propose("kv", "before")
+	// A segment that was ever flushed together with another group's is flushed through the journal,
+	// where the fault would miss it. So let the other group settle, and move to a new segment.
+	c.propose("log", "before")
+	c.caughtUp("log")
+	for range 7 {
+		c.propose("kv", strings.Repeat("x", 10<<10))
+	}
+	c.caughtUp("kv")
 	leader := c.leader("kv")
 	id := leader.Role().Leader
 	c.disks[id].Inject(disk.Fault{Ops: []disk.OpKind{disk.OpDatasync}, Path: "data/groups/0000000000000001/ledger-*/*.seg", Count: 1})

@@ -19,7 +19,6 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -79,7 +78,7 @@ func TestAReplicaThatStops(t *testing.T) {
 		n, _ := c.leader("kv")
 		c.leader("log")
 		call[rpc.PutResult](c, n, "kv", rpc.VerbPut, &rpc.PutArgs{Key: b("a"), Value: b("1")})
-		n.disk.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpDatasync}, Path: "data/groups/0000000000000001/*/*"})
+		c.failFlushesOfTheStore(n)
 		e := refused(c, n, "kv", rpc.VerbPut, &rpc.PutArgs{Key: b("b")})
 		require.Equal(t, rpc.CodeUncertain, e.Code, "it may be on the disk or not: %v", e)
 		e = refused(c, n, "kv", rpc.VerbPut, &rpc.PutArgs{Key: b("b")})

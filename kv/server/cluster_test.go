@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -192,6 +193,18 @@ func (c *testCluster) listen(n *testNode, s *server.Server) *testNode {
 func (n *testNode) close(t *testing.T) {
 	t.Helper()
 	require.NoError(t, n.host.Stop())
+}
+
+// failFlushesOfTheStore makes the next write to the group "kv" fail. It first moves the log to a new
+// segment: one that was ever flushed together with another group's is flushed through the journal.
+func (c *testCluster) failFlushesOfTheStore(n *testNode) {
+	c.leader("log")
+	synctest.Wait()
+	for range 5 {
+		call[rpc.PutResult](c, n, "kv", rpc.VerbPut, &rpc.PutArgs{Key: b("filler"), Value: make([]byte, 60<<10)})
+	}
+	synctest.Wait()
+	n.disk.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpDatasync}, Path: "data/groups/0000000000000001/*/*"})
 }
 
 // damage returns why the group "broken" could not be opened.

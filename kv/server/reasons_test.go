@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -85,7 +84,7 @@ var unready = map[string]struct {
 	"a failed flush": {func(t *testing.T) (*testCluster, *testNode) {
 		c := newCluster(t, 1)
 		n, _ := c.leader("kv")
-		n.disk.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpDatasync}, Path: "data/groups/0000000000000001/*/*"})
+		c.failFlushesOfTheStore(n)
 		refused(c, n, "kv", rpc.VerbPut, &rpc.PutArgs{Key: b("b")})
 		return c, n
 	}, []string{"group kv has stopped: ", "restart the node once the cause is mended"}},
