@@ -1,13 +1,24 @@
 package server
 
 import (
+	"context"
+	"net"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 )
 
 // HurryAdmin gives the clients of the admin port less time. REQUIRES: it is not served yet.
 func HurryAdmin(s *Server, d time.Duration) { s.adminTimes = adminTimes{d, d, d, d} }
+
+// DialWith replaces how the cluster's page connects to the other nodes. Call it before the first view.
+func DialWith(s *Server, dial func(context.Context, string) (net.Conn, error)) {
+	opts := s.overviewOptions()
+	opts.Dial = dial
+	s.overview.Close()
+	s.overview = overview.New(opts)
+}
 
 // Translate is what the server makes of an error.
 func Translate(s *Server, err error) *rpc.Error { return s.translate(err) }

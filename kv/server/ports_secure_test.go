@@ -107,15 +107,18 @@ func TestTheClusterPageAsksOnlyTheNodeThatItMeans(t *testing.T) {
 	a := newAuthority(t)
 	serve := func(id string) server.Member {
 		port := rpc.NewServer(rpc.ServerOptions{Cluster: "test", Node: "n2", Handler: &statusNode{ID: "n2"}})
-		address := listener(t, func(l net.Listener) { _ = port.Serve(a.node(id).Listener(l, secure.ForClients, nil)) })
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		secured := a.node(id).Listener(l, secure.ForClients, nil)
+		go func() { _ = port.Serve(secured) }()
 		t.Cleanup(func() { port.Close() })
-		return server.Member{ID: "n2", Client: address}
+		return server.Member{ID: "n2", Client: l.Addr().String()}
 	}
 	for id, state := range map[string]string{"n2": overview.StateReady, "n3": overview.StateAway} {
 		s, err := server.New(server.Options{ID: "n1", Cluster: "test", Members: []server.Member{{ID: "n1"}, serve(id)}, TLS: a.node("n1"), Logger: silent})
 		require.NoError(t, err)
 		t.Cleanup(func() { s.Close() })
-		n2 := clusterOf(t, &testNode{id: "n1", server: s}, allAsked).Nodes[1]
+		n2 := clusterOf(t, &testNode{id: "n1", server: s}, allAnswered).Nodes[1]
 		require.Equal(t, state, n2.State, n2.Error)
 		if id != "n2" {
 			require.Contains(t, n2.Error, "expected a certificate for the node n2, found one for ")

@@ -107,13 +107,20 @@ func New(opts Options) (*Server, error) {
 	port.Budget = s.svc.Budget
 	s.rpc = rpc.NewServer(port)
 	s.monitor.SetClientPort(opts.Version, s.rpc.Conns, s.limits.clients)
-	s.overview = overview.New(overview.Options{Cluster: opts.Cluster, Node: string(opts.ID), Members: s.overviewMembers, Status: s.Report, Tables: opts.Tables, TLS: opts.TLS})
+	s.overview = overview.New(s.overviewOptions())
 	s.loops.Go(s.watchDisk)
 	s.loops.Go(s.tendWatches)
 	if opts.Users != "" {
 		s.loops.Go(s.watchDirectory)
 	}
 	return s, nil
+}
+
+func (s *Server) overviewOptions() overview.Options {
+	return overview.Options{
+		Cluster: s.opts.Cluster, Node: string(s.opts.ID), Members: s.overviewMembers, Status: s.Report,
+		Tables: s.opts.Tables, TLS: s.opts.TLS,
+	}
 }
 
 // SetNode provides the node once it is open, if Options.Node was nil.

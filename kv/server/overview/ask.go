@@ -62,7 +62,7 @@ func (l *line) request(ctx context.Context, m *Member, opts *Options) (model.Nod
 		l.close()
 	}
 	if l.conn == nil {
-		connect := rpc.ConnOptions{Cluster: opts.Cluster, Agent: "cluster page of " + opts.Node}
+		connect := rpc.ConnOptions{Cluster: opts.Cluster, Agent: "cluster page of " + opts.Node, Dial: opts.Dial}
 		if opts.TLS != nil {
 			connect.Dial = func(ctx context.Context, address string) (net.Conn, error) { return dialNode(ctx, address, m.ID, opts) }
 		}

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"context"
+	"net"
 	"sync"
 	"time"
 
@@ -32,7 +33,7 @@ type Member struct {
 	Problem           string
 }
 
-// Options are the settings of a Watcher. All except Tables are required.
+// Options are the settings of a Watcher. All except Tables, TLS and Dial are required.
 type Options struct {
 	// Cluster is the cluster's name, Node the watching node's.
 	Cluster, Node string
@@ -45,6 +46,8 @@ type Options struct {
 	Tables func(ctx context.Context) []Table
 	// TLS secures the connections to the other nodes; nil: none.
 	TLS *secure.Identity
+	// Dial connects to the other nodes if TLS is nil. The default is TCP.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
 // Watcher polls a cluster while its page is being viewed. It is safe for concurrent use.
