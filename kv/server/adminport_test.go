@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -60,17 +61,23 @@ func TestSlowClientsOfTheAdminPortAreLetGo(t *testing.T) {
 
 // TestAProfileTakesItsTime, however long that is.
 func TestAProfileTakesItsTime(t *testing.T) {
-	t.Parallel()
-	at := "http://" + hurried(t, 2*time.Second)
-	code, trace := get(t, http.DefaultClient, at+"/debug/pprof/trace?seconds=3", "")
-	require.Equal(t, http.StatusOK, code, trace)
-	require.NotEmpty(t, trace)
-	answer, err := http.Post(at+"/debug/pprof/symbol", "text/plain", strings.NewReader("0x1"))
-	require.NoError(t, err)
-	defer answer.Body.Close()
-	body, err := io.ReadAll(answer.Body)
-	require.NoError(t, err)
-	require.Equal(t, "num_symbols: 1\n", string(body))
+	withPeers(t, func(t *testing.T, p *fakePeers) {
+		s := newServer(t, server.Options{ID: "n1", Logger: silent})
+		at := "http://" + p.listen(func(l net.Listener) { _ = s.ServeAdmin(l) })
+		dial := func(ctx context.Context, _, address string) (net.Conn, error) {
+			return p.network.Link().Dial(ctx, address)
+		}
+		visitor := &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+		code, profile := get(t, visitor, at+"/debug/pprof/threadcreate?seconds=120", "") // twice the port's timeout
+		require.Equal(t, http.StatusOK, code, profile)
+		require.NotEmpty(t, profile)
+		answer, err := visitor.Post(at+"/debug/pprof/symbol", "text/plain", strings.NewReader("0x1"))
+		require.NoError(t, err)
+		defer answer.Body.Close()
+		body, err := io.ReadAll(answer.Body)
+		require.NoError(t, err)
+		require.Equal(t, "num_symbols: 1\n", string(body))
+	})
 }
 
 // TestTooMuchForTheAdminPort: long headers and bodies, and more profiles at a time than it takes.
