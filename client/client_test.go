@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -69,16 +70,18 @@ func TestWithoutALeaderItIsAwaited(t *testing.T) {
 
 func TestNodesThatNameEachOtherAreNotAskedWithoutEnd(t *testing.T) {
 	t.Parallel()
-	a, b := newNode(t, "a"), newNode(t, "b")
-	a.do(leads("b", b.address))
-	b.do(leads("a", a.address))
-	c := newClient(t, func(o *client.Options) {
-		o.RetryTimeout, o.MinPause, o.MaxPause = 200*time.Millisecond, 30*time.Millisecond, 30*time.Millisecond
-	}, a, b)
-	_, err := c.Get(ctx, key)
-	require.ErrorIs(t, err, client.ErrUnavailable)
-	require.NotErrorIs(t, err, client.ErrUncertain)
-	require.Less(t, a.count()+b.count(), 80, "there are pauses")
+	synctest.Test(t, func(t *testing.T) {
+		a, b := newPipeNode(t, "a"), newPipeNode(t, "b")
+		a.do(leads("b", b.address))
+		b.do(leads("a", a.address))
+		c := newClient(t, func(o *client.Options) {
+			o.RetryTimeout, o.MinPause, o.MaxPause = 200*time.Millisecond, 30*time.Millisecond, 30*time.Millisecond
+		}, a, b)
+		_, err := c.Get(ctx, key)
+		require.ErrorIs(t, err, client.ErrUnavailable)
+		require.NotErrorIs(t, err, client.ErrUncertain)
+		require.Less(t, a.count()+b.count(), 80, "there are pauses")
+	})
 }
 
 func TestADeadNodeIsPassedOver(t *testing.T) {
@@ -104,46 +107,50 @@ func TestAWriteWhoseFateIsUnknownIsNotRepeated(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := newNode(t, "a")
-			n.has(hang) // or it would show that it lives
-			c := newClient(t, func(o *client.Options) { o.AttemptTimeout = 200 * time.Millisecond }, n)
-			writes := []func() error{
-				func() error { _, err := c.Put(ctx, key, value); return err },
-				func() error { _, err := c.Delete(ctx, key); return err },
-				func() error { _, err := c.DeletePrefix(ctx, key); return err },
-				func() error { _, err := c.CompareAndSwap(ctx, key, 1, value); return err },
-				func() error { _, err := c.Txn(ctx, client.Do(client.Put(key, value))); return err },
-				func() error { _, err := c.Log("log").Append(ctx, value); return err },
-				func() error { return c.Transfer(ctx, "kv", "b") },
-			}
-			if name == "the answer is of another type" {
-				writes = writes[:6] // that of a transfer holds nothing, so nothing in it can be wrong
-			}
-			for i, write := range writes {
-				n.do(script(n), done)
-				require.ErrorIs(t, write(), client.ErrUncertain)
-				require.Equal(t, i+1, n.count(), "it was sent once")
-			}
+			synctest.Test(t, func(t *testing.T) {
+				n := newPipeNode(t, "a")
+				n.has(hang) // or it would show that it lives
+				c := newClient(t, func(o *client.Options) { o.AttemptTimeout = 200 * time.Millisecond }, n)
+				writes := []func() error{
+					func() error { _, err := c.Put(ctx, key, value); return err },
+					func() error { _, err := c.Delete(ctx, key); return err },
+					func() error { _, err := c.DeletePrefix(ctx, key); return err },
+					func() error { _, err := c.CompareAndSwap(ctx, key, 1, value); return err },
+					func() error { _, err := c.Txn(ctx, client.Do(client.Put(key, value))); return err },
+					func() error { _, err := c.Log("log").Append(ctx, value); return err },
+					func() error { return c.Transfer(ctx, "kv", "b") },
+				}
+				if name == "the answer is of another type" {
+					writes = writes[:6] // that of a transfer holds nothing, so nothing in it can be wrong
+				}
+				for i, write := range writes {
+					n.do(script(n), done)
+					require.ErrorIs(t, write(), client.ErrUncertain)
+					require.Equal(t, i+1, n.count(), "it was sent once")
+				}
+			})
 		})
 	}
 }
 
 func TestAReadIsRepeated(t *testing.T) {
 	t.Parallel()
-	found := give(&rpc.GetResult{Found: true, GetResult: model.GetResult{Item: model.Item{Key: key, Value: value, ModRevision: 3}}})
-	a, b := newNode(t, "a"), newNode(t, "b")
-	c := newClient(t, func(o *client.Options) { o.AttemptTimeout = 50 * time.Millisecond }, a, b)
-	for name, script := range map[string]reply{
-		"the connection breaks": a.cutting, "no answer comes": hang, "the node does not know": code(rpc.CodeUncertain),
-	} {
-		a.do(script, found)
-		b.do(leads("a", a.address))
-		item, err := c.Get(ctx, key)
-		require.NoError(t, err, name)
-		require.Equal(t, client.Item{Key: key, Value: value, ModRevision: 3}, item)
-	}
-	a.do(a.cutting, give(&rpc.Empty{}))
-	require.NoError(t, c.Compact(ctx, 5), "compacting twice does no harm")
+	synctest.Test(t, func(t *testing.T) {
+		found := give(&rpc.GetResult{Found: true, GetResult: model.GetResult{Item: model.Item{Key: key, Value: value, ModRevision: 3}}})
+		a, b := newPipeNode(t, "a"), newPipeNode(t, "b")
+		c := newClient(t, func(o *client.Options) { o.AttemptTimeout = 50 * time.Millisecond }, a, b)
+		for name, script := range map[string]reply{
+			"the connection breaks": a.cutting, "no answer comes": hang, "the node does not know": code(rpc.CodeUncertain),
+		} {
+			a.do(script, found)
+			b.do(leads("a", a.address))
+			item, err := c.Get(ctx, key)
+			require.NoError(t, err, name)
+			require.Equal(t, client.Item{Key: key, Value: value, ModRevision: 3}, item)
+		}
+		a.do(a.cutting, give(&rpc.Empty{}))
+		require.NoError(t, c.Compact(ctx, 5), "compacting twice does no harm")
+	})
 }
 
 // abandoned gives a call up when a node has been asked so many times more, unless the call has
@@ -247,11 +254,13 @@ func TestAContextEndsTheWaitForAConnection(t *testing.T) {
 
 func TestRetryTimeoutEndsACall(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, "a", code(rpc.CodeBusy))
-	c := newClient(t, func(o *client.Options) { o.RetryTimeout = 2 * time.Second }, n)
-	_, err := c.Get(ctx, key)
-	require.ErrorIs(t, err, client.ErrUnavailable)
-	require.ErrorContains(t, err, "scripted", "the last reason is there")
+	synctest.Test(t, func(t *testing.T) {
+		n := newPipeNode(t, "a", code(rpc.CodeBusy))
+		c := newClient(t, func(o *client.Options) { o.RetryTimeout = 2 * time.Second }, n)
+		_, err := c.Get(ctx, key)
+		require.ErrorIs(t, err, client.ErrUnavailable)
+		require.ErrorContains(t, err, "scripted", "the last reason is there")
+	})
 }
 
 // TestWhatANodeSaidIsInTheError: one node is there and can't serve, the others are not there, and

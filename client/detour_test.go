@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -52,13 +53,15 @@ func TestDamageEverywhereIsReportedOnce(t *testing.T) {
 
 func TestDamageIsReportedWithWhatElseWentWrong(t *testing.T) {
 	t.Parallel()
-	a := newNode(t, "a", damaged())
-	busy := newNode(t, "b", code(rpc.CodeBusy))
-	c := newClient(t, func(o *client.Options) { o.RetryTimeout = 2 * time.Second }, a, busy)
-	_, err := c.Log("log").Get(ctx, 7)
-	require.ErrorIs(t, err, client.ErrCorrupt)
-	require.ErrorIs(t, err, client.ErrUnavailable)
-	require.Equal(t, 1, strings.Count(err.Error(), "scripted damage"), "%v", err)
+	synctest.Test(t, func(t *testing.T) {
+		a := newPipeNode(t, "a", damaged())
+		busy := newPipeNode(t, "b", code(rpc.CodeBusy))
+		c := newClient(t, func(o *client.Options) { o.RetryTimeout = 2 * time.Second }, a, busy)
+		_, err := c.Log("log").Get(ctx, 7)
+		require.ErrorIs(t, err, client.ErrCorrupt)
+		require.ErrorIs(t, err, client.ErrUnavailable)
+		require.Equal(t, 1, strings.Count(err.Error(), "scripted damage"), "%v", err)
+	})
 }
 
 func TestAFollowerGoesAroundDamage(t *testing.T) {

@@ -29,6 +29,8 @@ type fakeNode struct {
 	address string
 	server  *rpc.Server
 	served  chan struct{}
+	// dial is how clients reach it; nil means TCP.
+	dial func(ctx context.Context, address string) (net.Conn, error)
 
 	mu     sync.Mutex
 	script []reply // for the next requests; the last one goes on
@@ -55,9 +57,13 @@ func (l tap) Accept() (net.Conn, error) {
 	return c, err
 }
 
+func newStoppedNode(t testing.TB, id string, script []reply) *fakeNode {
+	return &fakeNode{t: t, id: id, cluster: "c", script: script, members: code(rpc.CodeUnavailable)}
+}
+
 func newNode(t testing.TB, id string, script ...reply) *fakeNode {
 	t.Helper()
-	n := &fakeNode{t: t, id: id, cluster: "c", script: script, members: code(rpc.CodeUnavailable)}
+	n := newStoppedNode(t, id, script)
 	n.start("127.0.0.1:0")
 	t.Cleanup(n.stop)
 	return n
@@ -68,6 +74,10 @@ func (n *fakeNode) start(address string) {
 	l, err := net.Listen("tcp", address)
 	require.NoError(n.t, err)
 	n.address = l.Addr().String()
+	n.serve(l)
+}
+
+func (n *fakeNode) serve(l net.Listener) {
 	n.server = rpc.NewServer(rpc.ServerOptions{Cluster: n.cluster, Node: n.id, Handler: n})
 	served := make(chan struct{})
 	n.served = served
@@ -172,7 +182,7 @@ func newClient(t testing.TB, change func(*client.Options), nodes ...*fakeNode) *
 	t.Helper()
 	opts := client.Options{MinPause: time.Millisecond, MaxPause: 4 * time.Millisecond}
 	for _, n := range nodes {
-		opts.Endpoints = append(opts.Endpoints, n.address)
+		opts.Endpoints, opts.Dial = append(opts.Endpoints, n.address), n.dial
 	}
 	if change != nil {
 		change(&opts)

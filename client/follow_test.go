@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -167,21 +168,23 @@ func TestRemovedEntriesAreNotWaitedFor(t *testing.T) {
 // together are not.
 func TestAPollingFollowerLeavesASilentNode(t *testing.T) {
 	t.Parallel()
-	a, b := newNode(t, "a", logUpTo(3, hang)), newNode(t, "b", logUpTo(6, hang))
-	c := newClient(t, nil, a, b)
-	client.SetQuiet(c, 100*time.Millisecond)
-	f := c.Log("log").Follow(client.FollowOptions{AllKinds: true})
-	defer f.Close()
-	for got := client.Index(0); got < 6; {
-		short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
-		r, err := f.Next(short)
-		cancel()
-		if err == nil {
-			got = r.Index
-		} else {
-			require.ErrorIs(t, err, context.DeadlineExceeded)
+	synctest.Test(t, func(t *testing.T) {
+		a, b := newPipeNode(t, "a", logUpTo(3, hang)), newPipeNode(t, "b", logUpTo(6, hang))
+		c := newClient(t, nil, a, b)
+		client.SetQuiet(c, 100*time.Millisecond)
+		f := c.Log("log").Follow(client.FollowOptions{AllKinds: true})
+		defer f.Close()
+		for got := client.Index(0); got < 6; {
+			short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
+			r, err := f.Next(short)
+			cancel()
+			if err == nil {
+				got = r.Index
+			} else {
+				require.ErrorIs(t, err, context.DeadlineExceeded)
+			}
 		}
-	}
+	})
 }
 
 func TestAFollowerNoticesAHole(t *testing.T) {
@@ -203,16 +206,18 @@ func TestAFollowerNoticesAHole(t *testing.T) {
 
 func TestAFollowerLeavesASilentNode(t *testing.T) {
 	t.Parallel()
-	a, b := newNode(t, "a", logUpTo(3, hang)), newNode(t, "b", logUpTo(6, hang))
-	c := newClient(t, nil, a, b)
-	client.SetQuiet(c, 20*time.Millisecond)
-	f := c.Log("log").Follow(client.FollowOptions{AllKinds: true})
-	defer f.Close()
-	for i := client.Index(1); i <= 6; i++ {
-		r, err := f.Next(ctx)
-		require.NoError(t, err)
-		require.Equal(t, i, r.Index)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		a, b := newPipeNode(t, "a", logUpTo(3, hang)), newPipeNode(t, "b", logUpTo(6, hang))
+		c := newClient(t, nil, a, b)
+		client.SetQuiet(c, 20*time.Millisecond)
+		f := c.Log("log").Follow(client.FollowOptions{AllKinds: true})
+		defer f.Close()
+		for i := client.Index(1); i <= 6; i++ {
+			r, err := f.Next(ctx)
+			require.NoError(t, err)
+			require.Equal(t, i, r.Index)
+		}
+	})
 }
 
 func TestAFollowersContextEndsItsAttempts(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -64,54 +65,58 @@ func (l *lost) Close() error {
 // next attempt is made by another connection.
 func TestADeadConnectionIsLeft(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, "a", give(&rpc.PutResult{}))
-	from := make(chan struct{})
-	dials := 0
-	c := newClient(t, func(o *client.Options) {
-		o.AttemptTimeout = 400 * time.Millisecond
-		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
-			if dials++; dials == 1 && err == nil {
-				return &lost{Conn: conn, from: from, gone: make(chan struct{})}, nil
+	synctest.Test(t, func(t *testing.T) {
+		n := newPipeNode(t, "a", give(&rpc.PutResult{}))
+		from := make(chan struct{})
+		dials := 0
+		c := newClient(t, func(o *client.Options) {
+			o.AttemptTimeout = 400 * time.Millisecond
+			o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+				conn, err := dialPipe(ctx, address)
+				if dials++; dials == 1 && err == nil {
+					return &lost{Conn: conn, from: from, gone: make(chan struct{})}, nil
+				}
+				return conn, err
 			}
-			return conn, err
+		}, n)
+		_, err := c.Put(ctx, key, value)
+		require.NoError(t, err)
+		close(from)
+		for err = client.ErrUncertain; errors.Is(err, client.ErrUncertain); {
+			_, err = c.Put(ctx, key, value)
 		}
-	}, n)
-	_, err := c.Put(ctx, key, value)
-	require.NoError(t, err)
-	close(from)
-	for err = client.ErrUncertain; errors.Is(err, client.ErrUncertain); {
-		_, err = c.Put(ctx, key, value)
-	}
-	require.NoError(t, err)
-	require.Equal(t, 2, dials)
+		require.NoError(t, err)
+		require.Equal(t, 2, dials)
+	})
 }
 
 // TestAFollowerLeavesADeadConnection: nodes send something from time to time, even where the log
 // has nothing new.
 func TestAFollowerLeavesADeadConnection(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, "a", hang)
-	c := newClient(t, nil, n)
-	client.SetQuiet(c, 20*time.Millisecond)
-	f := c.Log("log").Follow(client.FollowOptions{})
-	defer f.Close()
-	short, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	go func() {
-		for {
-			n.mu.Lock()
-			conns := len(n.conns)
-			n.mu.Unlock()
-			if conns > 1 {
-				cancel()
-				return
+	synctest.Test(t, func(t *testing.T) {
+		n := newPipeNode(t, "a", hang)
+		c := newClient(t, nil, n)
+		client.SetQuiet(c, 20*time.Millisecond)
+		f := c.Log("log").Follow(client.FollowOptions{})
+		defer f.Close()
+		short, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		go func() {
+			for {
+				n.mu.Lock()
+				conns := len(n.conns)
+				n.mu.Unlock()
+				if conns > 1 {
+					cancel()
+					return
+				}
+				time.Sleep(time.Millisecond)
 			}
-			time.Sleep(time.Millisecond)
-		}
-	}()
-	_, err := f.Next(short)
-	require.ErrorIs(t, err, context.Canceled)
+		}()
+		_, err := f.Next(short)
+		require.ErrorIs(t, err, context.Canceled)
+	})
 }
 
 // TestWhoGivesUpHasNotAskedAll: what one replica has removed another may have, and a caller that

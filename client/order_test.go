@@ -3,8 +3,6 @@ package client_test
 import (
 	"context"
 	"errors"
-	"net"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -18,39 +16,6 @@ import (
 func TestEveryOrder(t *testing.T) {
 	t.Parallel()
 	interleave.Test(t, interleave.Case{Name: "a client is closed while it connects and asks", Switches: 3, Draws: 100, Try: closeWhileAsked})
-}
-
-// pipes is a listener whose connections are in memory.
-type pipes struct {
-	conns chan net.Conn
-	once  *sync.Once
-	ended chan struct{}
-}
-
-func (p pipes) Accept() (net.Conn, error) {
-	select {
-	case c := <-p.conns:
-		return c, nil
-	case <-p.ended:
-		return nil, net.ErrClosed
-	}
-}
-
-func (p pipes) Close() error {
-	p.once.Do(func() { close(p.ended) })
-	return nil
-}
-
-func (p pipes) Addr() net.Addr { return &net.UnixAddr{Name: "memory"} }
-
-func (p pipes) dial(ctx context.Context, _ string) (net.Conn, error) {
-	here, there := net.Pipe()
-	select {
-	case p.conns <- there:
-		return here, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
 }
 
 // keyEcho answers a read with the key that was asked for.
@@ -67,7 +32,7 @@ func (keyEcho) Handle(_ context.Context, call *rpc.Call) (rpc.Message, error) {
 // closeWhileAsked: each call gets its own answer or ErrClosed, and nothing goes on after Close.
 func closeWhileAsked(t *testing.T, together func(...func())) {
 	s := rpc.NewServer(rpc.ServerOptions{Cluster: "c", Node: "n1", Handler: keyEcho{}})
-	p := pipes{make(chan net.Conn), &sync.Once{}, make(chan struct{})}
+	p := newPipes()
 	stopped := make(chan error, 1)
 	go func() { stopped <- s.Serve(p) }()
 	c, err := client.Open(client.Options{Endpoints: []string{"n1:1"}, Dial: p.dial})

@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -170,28 +171,30 @@ func TestAWatchReturnsToANodeAfterItHasMovedOn(t *testing.T) {
 
 func TestAWatchReplacesASilentConnectionToItsOnlyNode(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, "a", changesUpTo(1, hang), changesUpTo(2, endScript))
-	silent := make(chan struct{})
-	var dials atomic.Int32
-	c := newClient(t, func(o *client.Options) {
-		o.AttemptTimeout = 300 * time.Millisecond
-		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
-			if err == nil && dials.Add(1) == 1 {
-				return &lost{Conn: conn, from: silent, gone: make(chan struct{})}, nil
+	synctest.Test(t, func(t *testing.T) {
+		n := newPipeNode(t, "a", changesUpTo(1, hang), changesUpTo(2, endScript))
+		silent := make(chan struct{})
+		var dials atomic.Int32
+		c := newClient(t, func(o *client.Options) {
+			o.AttemptTimeout = 300 * time.Millisecond
+			o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+				conn, err := dialPipe(ctx, address)
+				if err == nil && dials.Add(1) == 1 {
+					return &lost{Conn: conn, from: silent, gone: make(chan struct{})}, nil
+				}
+				return conn, err
 			}
-			return conn, err
+		}, n)
+		watching, cancel := context.WithTimeout(ctx, patience/4)
+		defer cancel()
+		for batch, err := range c.Watch(watching, client.WatchOptions{Revision: 1}) {
+			require.NoError(t, err)
+			if batch.Revision == 2 {
+				return
+			}
+			close(silent)
 		}
-	}, n)
-	watching, cancel := context.WithTimeout(ctx, patience/4)
-	defer cancel()
-	for batch, err := range c.Watch(watching, client.WatchOptions{Revision: 1}) {
-		require.NoError(t, err)
-		if batch.Revision == 2 {
-			return
-		}
-		close(silent)
-	}
+	})
 }
 
 func TestAFollowerResumesAtTheNextEntryAndDropsRepeatedOnes(t *testing.T) {

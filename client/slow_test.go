@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -40,93 +41,105 @@ func telling(then reply) (reply, <-chan struct{}) {
 // lives: nobody else knows what becomes of it.
 func TestAWriteMayTakeLong(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, "a")
-	const questions = 4 // fewer come within an AttemptTimeout
-	var asked atomic.Int32
-	late := make(chan struct{})
-	n.has(func(context.Context, *rpc.Call) (rpc.Message, error) {
-		if asked.Add(1) == questions {
-			close(late)
-		}
-		return &rpc.MembersResult{}, nil
+	synctest.Test(t, func(t *testing.T) {
+		n := newPipeNode(t, "a")
+		const questions = 4 // fewer come within an AttemptTimeout
+		var asked atomic.Int32
+		late := make(chan struct{})
+		n.has(func(context.Context, *rpc.Call) (rpc.Message, error) {
+			if asked.Add(1) == questions {
+				close(late)
+			}
+			return &rpc.MembersResult{}, nil
+		})
+		n.do(after(late, give(&rpc.PutResult{Revision: 7})))
+		revision, err := newClient(t, func(o *client.Options) { o.AttemptTimeout = 2 * time.Second }, n).Put(ctx, key, value)
+		require.NoError(t, err)
+		require.Equal(t, client.Revision(7), revision)
+		require.Equal(t, 1, n.count(), "it was sent once")
 	})
-	n.do(after(late, give(&rpc.PutResult{Revision: 7})))
-	revision, err := newClient(t, func(o *client.Options) { o.AttemptTimeout = 2 * time.Second }, n).Put(ctx, key, value)
-	require.NoError(t, err)
-	require.Equal(t, client.Revision(7), revision)
-	require.Equal(t, 1, n.count(), "it was sent once")
 }
 
 // A read that takes long goes on while others are asked, who can't serve it here.
 func TestAReadMayTakeLong(t *testing.T) {
 	t.Parallel()
-	for _, test := range []struct {
-		answer reply
-		is     error
-	}{
-		{give(&rpc.GetResult{Found: true, GetResult: model.GetResult{Item: model.Item{Key: key, Value: value, ModRevision: 3}}}), nil},
-		{fail(rpc.Error{Code: rpc.CodeNotFound, Field: "group"}), client.ErrNoGroup},
-	} {
-		busy, asked := telling(code(rpc.CodeUnavailable))
-		a, b := newNode(t, "a", after(asked, test.answer), code(rpc.CodeUnavailable)), newNode(t, "b", busy)
-		item, err := newClient(t, func(o *client.Options) { o.AttemptTimeout = time.Second }, a, b).Get(ctx, key)
-		require.ErrorIs(t, err, test.is)
-		if err == nil {
-			require.Equal(t, client.Item{Key: key, Value: value, ModRevision: 3}, item)
+	synctest.Test(t, func(t *testing.T) {
+		for _, test := range []struct {
+			answer reply
+			is     error
+		}{
+			{give(&rpc.GetResult{Found: true, GetResult: model.GetResult{Item: model.Item{Key: key, Value: value, ModRevision: 3}}}), nil},
+			{fail(rpc.Error{Code: rpc.CodeNotFound, Field: "group"}), client.ErrNoGroup},
+		} {
+			busy, asked := telling(code(rpc.CodeUnavailable))
+			a, b := newPipeNode(t, "a", after(asked, test.answer), code(rpc.CodeUnavailable)), newPipeNode(t, "b", busy)
+			item, err := newClient(t, func(o *client.Options) { o.AttemptTimeout = time.Second }, a, b).Get(ctx, key)
+			require.ErrorIs(t, err, test.is)
+			if err == nil {
+				require.Equal(t, client.Item{Key: key, Value: value, ModRevision: 3}, item)
+			}
 		}
-	}
+	})
 }
 
 // A node that lives may wait for something that it never gets. A read is served by another one
 // then.
 func TestAReadIsServedByWhoCan(t *testing.T) {
 	t.Parallel()
-	a, b := newNode(t, "a", hang), newNode(t, "b", give(&rpc.GetResult{Found: true, GetResult: model.GetResult{Item: model.Item{Key: key, Value: value}}}))
-	item, err := newClient(t, func(o *client.Options) { o.AttemptTimeout = 50 * time.Millisecond }, a, b).Get(ctx, key)
-	require.NoError(t, err)
-	require.Equal(t, value, item.Value)
+	synctest.Test(t, func(t *testing.T) {
+		a, b := newPipeNode(t, "a", hang), newPipeNode(t, "b", give(&rpc.GetResult{Found: true, GetResult: model.GetResult{Item: model.Item{Key: key, Value: value}}}))
+		item, err := newClient(t, func(o *client.Options) { o.AttemptTimeout = 50 * time.Millisecond }, a, b).Get(ctx, key)
+		require.NoError(t, err)
+		require.Equal(t, value, item.Value)
+	})
 }
 
 // Options.RetryTimeout bounds a call where it is set, however much its node lives.
 func TestALongCallEndsInTime(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, "a", hang)
-	c := newClient(t, func(o *client.Options) { o.RetryTimeout = 2 * time.Second }, n)
-	_, err := c.Put(ctx, key, value)
-	require.ErrorIs(t, err, client.ErrUncertain)
+	synctest.Test(t, func(t *testing.T) {
+		n := newPipeNode(t, "a", hang)
+		c := newClient(t, func(o *client.Options) { o.RetryTimeout = 2 * time.Second }, n)
+		_, err := c.Put(ctx, key, value)
+		require.ErrorIs(t, err, client.ErrUncertain)
+	})
 }
 
 // A node that answers lives, though it knows no leader yet: it is asked for as long as the caller
 // has said, if that was said.
 func TestALeaderIsAwaitedAsLongAsTheContextLets(t *testing.T) {
 	t.Parallel()
-	const attempts, leastPause = 200, 10 * time.Millisecond
-	script := make([]reply, attempts, attempts+1)
-	for i := range script {
-		script[i] = leads("", "")
-	}
-	n := newNode(t, "a", append(script, give(&rpc.PutResult{Revision: 7}))...)
-	c := newClient(t, func(o *client.Options) { o.MinPause, o.MaxPause = 2*leastPause, 2*leastPause }, n)
-	client.SetRetryDefault(c, attempts*leastPause*3/4)
-	long, cancel := context.WithTimeout(ctx, time.Hour)
-	defer cancel()
-	_, err := c.Put(long, key, value)
-	require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		const attempts, leastPause = 200, 10 * time.Millisecond
+		script := make([]reply, attempts, attempts+1)
+		for i := range script {
+			script[i] = leads("", "")
+		}
+		n := newPipeNode(t, "a", append(script, give(&rpc.PutResult{Revision: 7}))...)
+		c := newClient(t, func(o *client.Options) { o.MinPause, o.MaxPause = 2*leastPause, 2*leastPause }, n)
+		client.SetRetryDefault(c, attempts*leastPause*3/4)
+		long, cancel := context.WithTimeout(ctx, time.Hour)
+		defer cancel()
+		_, err := c.Put(long, key, value)
+		require.NoError(t, err)
+	})
 }
 
 // What a read has met before a node took long for it is its error where nobody serves it.
 func TestASlowReadRemembersDamage(t *testing.T) {
 	t.Parallel()
-	for _, met := range []rpc.Code{rpc.CodeCorrupt, rpc.CodeCompacted} {
-		a := newNode(t, "a", code(met))
-		besides, asked := telling(leads("a", a.address))
-		b := newNode(t, "b", after(asked, code(rpc.CodeUnavailable)), besides)
-		c := newClient(t, func(o *client.Options) { o.AttemptTimeout, o.RetryTimeout = 200*time.Millisecond, time.Second }, a, b)
-		_, err := c.Log("log").Get(ctx, 7)
-		if met == rpc.CodeCorrupt {
-			require.ErrorIs(t, err, client.ErrCorrupt)
-		} else {
-			require.ErrorAs(t, err, new(*client.CompactedError))
+	synctest.Test(t, func(t *testing.T) {
+		for _, met := range []rpc.Code{rpc.CodeCorrupt, rpc.CodeCompacted} {
+			a := newPipeNode(t, "a", code(met))
+			besides, asked := telling(leads("a", a.address))
+			b := newPipeNode(t, "b", after(asked, code(rpc.CodeUnavailable)), besides)
+			c := newClient(t, func(o *client.Options) { o.AttemptTimeout, o.RetryTimeout = 200*time.Millisecond, time.Second }, a, b)
+			_, err := c.Log("log").Get(ctx, 7)
+			if met == rpc.CodeCorrupt {
+				require.ErrorIs(t, err, client.ErrCorrupt)
+			} else {
+				require.ErrorAs(t, err, new(*client.CompactedError))
+			}
 		}
-	}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -51,11 +52,13 @@ func TestNoLaterFailureHidesAnUncertainAttempt(t *testing.T) {
 
 func TestTheRetryTimeoutDoesNotHideAnUncertainAttempt(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, "a", code(rpc.CodeUncertain), code(rpc.CodeBusy))
-	c := newClient(t, func(o *client.Options) { o.RetryTimeout = time.Second }, n)
-	err := c.Compact(ctx, 5)
-	requireOnlyUncertain(t, err)
-	require.ErrorIs(t, err, context.DeadlineExceeded)
+	synctest.Test(t, func(t *testing.T) {
+		n := newPipeNode(t, "a", code(rpc.CodeUncertain), code(rpc.CodeBusy))
+		c := newClient(t, func(o *client.Options) { o.RetryTimeout = time.Second }, n)
+		err := c.Compact(ctx, 5)
+		requireOnlyUncertain(t, err)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+	})
 }
 
 func TestAPartOfABatchIsNotNothing(t *testing.T) {

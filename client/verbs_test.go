@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -403,22 +404,24 @@ func (afar) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 
 // TestEndpointsAreForgotten: nodes get another address each time they start, for years.
 func TestEndpointsAreForgotten(t *testing.T) {
 	t.Parallel()
-	a := newNode(t, "a", done)
-	b := newNode(t, "b", done)
-	c := newClient(t, nil, a)
-	_, err := c.Put(ctx, key, value)
-	require.NoError(t, err)
-	for i := range 1000 {
-		a.do(leads("x", fmt.Sprintf("127.0.0.1:%d", 1+i%50_000)))
-		short, cancel := context.WithTimeout(ctx, time.Millisecond)
-		_, _ = c.Put(short, key, value)
-		cancel()
-		require.LessOrEqual(t, client.Known(c), 256)
-	}
-	a.do(leads("b", b.address))
-	_, err = c.Put(ctx, key, value)
-	require.NoError(t, err)
-	require.Equal(t, 1, b.count())
+	synctest.Test(t, func(t *testing.T) {
+		a := newPipeNode(t, "a", done)
+		b := newPipeNode(t, "b", done)
+		c := newClient(t, nil, a)
+		_, err := c.Put(ctx, key, value)
+		require.NoError(t, err)
+		for i := range 1000 {
+			a.do(leads("x", fmt.Sprintf("gone-%d:1", i)))
+			short, cancel := context.WithTimeout(ctx, time.Millisecond)
+			_, _ = c.Put(short, key, value)
+			cancel()
+			require.LessOrEqual(t, client.Known(c), 256)
+		}
+		a.do(leads("b", b.address))
+		_, err = c.Put(ctx, key, value)
+		require.NoError(t, err)
+		require.Equal(t, 1, b.count())
+	})
 }
 
 func TestTransferTravels(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -99,25 +100,27 @@ func TestAWatchThatCameTooLateSaysWhereToBegin(t *testing.T) {
 // TestAWatchLeavesASilentNode: one that lives answers on the connection, even where there is
 // nothing to watch.
 func TestAWatchLeavesASilentNode(t *testing.T) {
-	silent, lives := newNode(t, "silent", changesUpTo(2, hang)), newNode(t, "lives", changesUpTo(5, hang))
-	from := make(chan struct{})
-	c := newClient(t, func(o *client.Options) {
-		o.AttemptTimeout = 300 * time.Millisecond
-		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
-			if address == silent.address && err == nil {
-				return &lost{Conn: conn, from: from, gone: make(chan struct{})}, nil
+	synctest.Test(t, func(t *testing.T) {
+		silent, lives := newPipeNode(t, "silent", changesUpTo(2, hang)), newPipeNode(t, "lives", changesUpTo(5, hang))
+		from := make(chan struct{})
+		c := newClient(t, func(o *client.Options) {
+			o.AttemptTimeout = 300 * time.Millisecond
+			o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+				conn, err := dialPipe(ctx, address)
+				if address == silent.address && err == nil {
+					return &lost{Conn: conn, from: from, gone: make(chan struct{})}, nil
+				}
+				return conn, err
 			}
-			return conn, err
-		}
-	}, silent, lives)
-	next, stop := iter.Pull2(c.Watch(ctx, client.WatchOptions{Revision: 1}))
-	defer stop()
-	batch, err, _ := next()
-	require.NoError(t, err)
-	require.Equal(t, client.Revision(2), batch.Revision)
-	close(from)
-	batch, err, _ = next()
-	require.NoError(t, err)
-	require.Equal(t, client.Revision(4), batch.Revision)
+		}, silent, lives)
+		next, stop := iter.Pull2(c.Watch(ctx, client.WatchOptions{Revision: 1}))
+		defer stop()
+		batch, err, _ := next()
+		require.NoError(t, err)
+		require.Equal(t, client.Revision(2), batch.Revision)
+		close(from)
+		batch, err, _ = next()
+		require.NoError(t, err)
+		require.Equal(t, client.Revision(4), batch.Revision)
+	})
 }
