@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -25,6 +26,10 @@ func callNode(t *testing.T, n *transporttest.Node) *stranger {
 	t.Helper()
 	conn, err := net.Dial("tcp", n.Addr())
 	require.NoError(t, err)
+	return newStranger(t, conn)
+}
+
+func newStranger(t *testing.T, conn net.Conn) *stranger {
 	t.Cleanup(func() { _ = conn.Close() })
 	require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
 	return &stranger{t: t, Conn: conn, reader: wire.NewReader(conn, wire.Limits{})}
@@ -221,45 +226,69 @@ func TestHandshakesBeyondTheLimitAreRefused(t *testing.T) {
 	b.Await("a report", func() bool { return len(n1.Refusals(raft.None)) == 1 })
 }
 
+// pipePort is a listener whose connections are in memory, for tests in virtual time.
+type pipePort chan net.Conn
+
+func (p pipePort) Accept() (net.Conn, error) {
+	if conn, open := <-p; open {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (p pipePort) Close() error   { close(p); return nil }
+func (p pipePort) Addr() net.Addr { return &net.UnixAddr{Name: "pipe"} }
+
+func (p pipePort) call(t *testing.T) *stranger {
+	ours, theirs := net.Pipe()
+	p <- theirs
+	return newStranger(t, ours)
+}
+
 func TestASilentCallerIsHungUpOn(t *testing.T) {
 	t.Parallel()
-	b := transporttest.NewBench(t, tcpFabric(func(o *transport.TCPOptions) {
-		o.HandshakeTimeout, o.Timeout, o.PingInterval, o.MaxHandshakes = 500*time.Millisecond, time.Second, 100*time.Millisecond, 1
-	})(t))
-	n1 := b.Start("n1")
-	callNode(t, n1).expectEnd()
+	synctest.Test(t, func(t *testing.T) {
+		port := make(pipePort)
+		b := transporttest.NewBench(t, tcpFabric(func(o *transport.TCPOptions) {
+			o.HandshakeTimeout, o.Timeout, o.PingInterval = 500*time.Millisecond, time.Second, 100*time.Millisecond
+			o.Listen = func(string) (net.Listener, error) { return port, nil }
+		})(t))
+		n1 := b.Start("n1")
+		port.call(t).expectEnd()
 
-	// One byte at a time does not make the handshake last longer.
-	slow := callNode(t, n1)
-	hung := make(chan struct{})
-	go func() {
-		defer close(hung)
-		slow.expectEnd()
-	}()
-	for trickling := true; trickling; {
-		select {
-		case <-hung:
-			trickling = false
-		case <-time.After(20 * time.Millisecond):
-			_, _ = slow.Write([]byte{'L'})
+		// One byte at a time does not make the handshake last longer.
+		slow := port.call(t)
+		hung := make(chan struct{})
+		go func() {
+			defer close(hung)
+			slow.expectEnd()
+		}()
+		for trickling := true; trickling; {
+			select {
+			case <-hung:
+				trickling = false
+			case <-time.After(20 * time.Millisecond):
+				_, _ = slow.Write([]byte{'L'})
+			}
 		}
-	}
 
-	// A peer that was admitted and then says nothing is hung up on too.
-	mute := callNode(t, n1)
-	mute.greet(b, "n2", "n1", transport.Bulk)
-	mute.expectEnd()
-	b.Await("the break", func() bool { return len(n1.Breaks("n2", transport.Bulk)) == 1 })
+		// A peer that was admitted and then says nothing is hung up on too.
+		mute := port.call(t)
+		mute.greet(b, "n2", "n1", transport.Bulk)
+		mute.expectEnd()
+		b.Await("the break", func() bool { return len(n1.Breaks("n2", transport.Bulk)) == 1 })
 
-	// One that pings is not, and is answered.
-	alive := callNode(t, n1)
-	alive.greet(b, "n2", "n1", transport.Bulk)
-	for range 5 {
-		alive.send(transport.KindPing, true, nil, nil)
-		f, err := alive.reader.Next()
-		require.NoError(t, err)
-		require.Equal(t, transport.KindPong, f.Kind)
-	}
+		// One that pings is not, and is answered.
+		alive := port.call(t)
+		alive.greet(b, "n2", "n1", transport.Bulk)
+		for range 5 {
+			time.Sleep(time.Second / 2)
+			alive.send(transport.KindPing, true, nil, nil)
+			f, err := alive.reader.Next()
+			require.NoError(t, err)
+			require.Equal(t, transport.KindPong, f.Kind)
+		}
+	})
 }
 
 func TestANewerConnectionReplacesTheOlder(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -340,25 +341,30 @@ func TestAConnectionDrainedRightAfterItsWelcomeGetsAGoodbye(t *testing.T) {
 }
 
 func TestLongBodiesHaveToArrive(t *testing.T) {
-	memory := budget.New(0)
-	p := listen(t, rpc.ServerOptions{Budget: memory, BodyTimeout: 10 * time.Millisecond})
-	conn := dialRaw(t, p.address)
-	w := wire.NewWriter(conn, wire.Limits{})
-	require.NoError(t, w.Append(1, true, msgpackOf(t, []any{1, 1})))
-	require.NoError(t, w.Flush())
-	var frame bytes.Buffer
-	w = wire.NewWriter(&frame, wire.Limits{})
-	require.NoError(t, w.Append(3, true, msgpackOf(t, []any{1, 1, 0, "g", 0}), make([]byte, 512<<10)))
-	require.NoError(t, w.Flush())
-	_, err := conn.Write(frame.Bytes()[:256<<10])
-	require.NoError(t, err)
-	reader := wire.NewReader(conn, wire.Limits{})
-	_, err = reader.Next() // the welcome
-	require.NoError(t, err)
-	_, err = reader.Next()
-	require.Error(t, err)
-	require.NotErrorIs(t, err, context.DeadlineExceeded, "the node hung up, not the test")
-	requireUnused(t, memory)
+	synctest.Test(t, func(t *testing.T) {
+		l, memory := newPipes(), budget.New(0)
+		serve(t, l, rpc.ServerOptions{Budget: memory, BodyTimeout: 10 * time.Millisecond})
+		conn, err := l.dial(t.Context(), "")
+		require.NoError(t, err)
+		defer conn.Close()
+		require.NoError(t, conn.SetDeadline(time.Now().Add(time.Second)))
+		w := wire.NewWriter(conn, wire.Limits{})
+		require.NoError(t, w.Append(1, true, msgpackOf(t, []any{1, 1})))
+		require.NoError(t, w.Flush())
+		reader := wire.NewReader(conn, wire.Limits{})
+		_, err = reader.Next() // the welcome
+		require.NoError(t, err)
+		var frame bytes.Buffer
+		w = wire.NewWriter(&frame, wire.Limits{})
+		require.NoError(t, w.Append(3, true, msgpackOf(t, []any{1, 1, 0, "g", 0}), make([]byte, 512<<10)))
+		require.NoError(t, w.Flush())
+		_, err = conn.Write(frame.Bytes()[:256<<10])
+		require.NoError(t, err)
+		_, err = reader.Next()
+		require.Error(t, err)
+		require.NotErrorIs(t, err, os.ErrDeadlineExceeded, "the node hung up, not the test")
+		requireUnused(t, memory)
+	})
 }
 
 // linesWith is how many lines of a log have all of these words.

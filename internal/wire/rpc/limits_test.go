@@ -3,12 +3,12 @@ package rpc_test
 import (
 	"bytes"
 	"context"
-	"errors"
 	"net"
 	"runtime"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -25,38 +25,36 @@ func within(c *rpc.Conn, limit time.Duration, value string) error {
 // Calls with limits of their own end when these have passed, in whatever order they began; the node
 // is told how long they are, and the connection goes on.
 func TestACallEndsWithItsLimit(t *testing.T) {
-	g := newGate()
-	c := listen(t, rpc.ServerOptions{Handler: g}).dial(rpc.ConnOptions{})
-	var wg sync.WaitGroup
-	for _, limit := range []time.Duration{40, 5, 20, time.Hour / time.Millisecond, 10, 30} {
-		limit *= time.Millisecond
-		wg.Go(func() {
-			began := time.Now()
-			err := within(c, limit, limit.String())
-			for errors.Is(err, context.DeadlineExceeded) && !rpc.IsSent(err) { // a busy machine did not come to send it
-				limit *= 2
-				began, err = time.Now(), within(c, limit, limit.String())
-			}
-			switch took := time.Since(began); {
-			case limit == time.Hour:
-				assert.NoError(t, err)
-			case rpc.IsSent(err):
-				assert.ErrorIs(t, err, context.DeadlineExceeded)
-				assert.GreaterOrEqual(t, took, limit)
-			default: // The node was faster to notice, as it should be.
-				assert.Equal(t, rpc.CodeTimeout, code(err), "%v", err)
-			}
-		})
-	}
-	for gone := 0; gone < 5; {
-		if strings.HasPrefix(await(t, g.came), "gone:") {
-			gone++
+	synctest.Test(t, func(t *testing.T) {
+		g, l := newGate(), newPipes()
+		c := serve(t, l, rpc.ServerOptions{Handler: g}).dial(rpc.ConnOptions{Dial: l.dial})
+		var wg sync.WaitGroup
+		for _, limit := range []time.Duration{40, 5, 20, time.Hour / time.Millisecond, 10, 30} {
+			limit *= time.Millisecond
+			wg.Go(func() {
+				began := time.Now()
+				err := within(c, limit, limit.String())
+				switch took := time.Since(began); {
+				case limit == time.Hour:
+					assert.NoError(t, err)
+				case rpc.IsSent(err):
+					assert.ErrorIs(t, err, context.DeadlineExceeded)
+					assert.GreaterOrEqual(t, took, limit)
+				default: // The node was faster to notice, as it should be.
+					assert.Equal(t, rpc.CodeTimeout, code(err), "%v", err)
+				}
+			})
 		}
-	}
-	close(g.door(time.Hour.String()))
-	wg.Wait()
-	_, err := put(c, time.Hour.String())
-	require.NoError(t, err)
+		for gone := 0; gone < 5; {
+			if strings.HasPrefix(await(t, g.came), "gone:") {
+				gone++
+			}
+		}
+		close(g.door(time.Hour.String()))
+		wg.Wait()
+		_, err := put(c, time.Hour.String())
+		require.NoError(t, err)
+	})
 }
 
 // A call that waits for room behind others ends with its limit, or its context, and was not sent.

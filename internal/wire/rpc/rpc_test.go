@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -144,32 +145,25 @@ func TestErrorsTravel(t *testing.T) {
 }
 
 func TestTheDeadlineTravels(t *testing.T) {
-	g := newGate()
-	p := listen(t, rpc.ServerOptions{Handler: g})
-	c := p.dial(rpc.ConnOptions{})
-	late := func(wait time.Duration) error {
-		ctx, cancel := context.WithTimeout(context.Background(), wait)
+	synctest.Test(t, func(t *testing.T) {
+		g, l := newGate(), newPipes()
+		c := serve(t, l, rpc.ServerOptions{Handler: g}).dial(rpc.ConnOptions{Dial: l.dial})
+		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 		defer cancel()
-		return c.Call(ctx, "g", rpc.VerbPut, &rpc.PutArgs{Value: []byte("late")}, &rpc.PutResult{})
-	}
-	wait := 20 * time.Millisecond
-	err := late(wait)
-	for errors.Is(err, context.DeadlineExceeded) && !rpc.IsSent(err) { // a busy machine did not come to send it
-		wait *= 2
-		err = late(wait)
-	}
-	if rpc.IsSent(err) {
-		require.ErrorIs(t, err, context.DeadlineExceeded)
-	} else {
-		var answer *rpc.Error // The node was faster to notice.
-		require.ErrorAs(t, err, &answer)
-		require.Equal(t, rpc.CodeTimeout, answer.Code)
-	}
-	require.Equal(t, "late", await(t, g.came))
-	require.Equal(t, "gone: late", await(t, g.came))
-	close(g.door("next"))
-	_, err = put(c, "next")
-	require.NoError(t, err, "the connection goes on")
+		err := c.Call(ctx, "g", rpc.VerbPut, &rpc.PutArgs{Value: []byte("late")}, &rpc.PutResult{})
+		if rpc.IsSent(err) {
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+		} else {
+			var answer *rpc.Error // The node was faster to notice.
+			require.ErrorAs(t, err, &answer)
+			require.Equal(t, rpc.CodeTimeout, answer.Code)
+		}
+		require.Equal(t, "late", await(t, g.came))
+		require.Equal(t, "gone: late", await(t, g.came))
+		close(g.door("next"))
+		_, err = put(c, "next")
+		require.NoError(t, err, "the connection goes on")
+	})
 }
 
 func TestCancellingReachesTheNode(t *testing.T) {
