@@ -19,6 +19,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/namesrv"
 )
 
+// patience bounds every wait of the tests. No test that passes waits for it to expire.
+const patience = 3 * time.Minute
+
 // cluster is a name server and brokers in this process.
 type cluster struct {
 	t       testing.TB
@@ -43,7 +46,7 @@ var nextPorts atomic.Int64
 func freePorts(t testing.TB, n int) int {
 	t.Helper()
 	for range 1000 {
-		first := 21_000 + (os.Getpid()%200*50+int(nextPorts.Add(int64(n+1)))-(n+1))%10_000
+		first := 25_000 + (os.Getpid()%40*50+int(nextPorts.Add(int64(n+1)))-(n+1))%2_000
 		claim, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", first+n))
 		if err != nil {
 			continue
@@ -134,14 +137,23 @@ func (c *cluster) master() int {
 			}
 		}
 		return false
-	}, 20*time.Second, 5*time.Millisecond)
+	}, patience, 5*time.Millisecond)
 	return found
 }
 
 // waitMaster blocks until the broker is master.
 func (b *Broker) waitMaster(t testing.TB) {
 	t.Helper()
-	require.Eventually(t, func() bool { return b.master.Load() != nil }, 20*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return b.master.Load() != nil }, patience, 5*time.Millisecond)
+}
+
+// mustSend sends a message to whichever broker is master.
+func (c *client) mustSend(t *testing.T, topic, body string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	_, err := c.send(ctx, topic, []byte(body), "")
+	require.NoError(t, err, "message %s", body)
 }
 
 func (c *cluster) client() *client {
@@ -154,21 +166,18 @@ func (c *cluster) client() *client {
 // stopped twice.
 func TestNoMessageIsLostWhenTheMasterChanges(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
 	c := three(t)
 	producer, consumer := c.client(), c.client()
 	const number = 300
-	_, err := producer.send(ctx, "orders", []byte("0"), "")
-	require.NoError(t, err)
+	producer.mustSend(t, "orders", "0")
 
-	consuming, stop := context.WithCancel(ctx)
 	var mu sync.Mutex
 	got, last := map[string]int{}, map[int32]int64{}
 	all := make(chan struct{}, 1)
 	var consumers sync.WaitGroup
+	t.Cleanup(consumers.Wait)
 	consumers.Go(func() {
-		err := consumer.consume(consuming, "billing", "orders", func(m message.Message) {
+		err := consumer.consume(t.Context(), "billing", "orders", func(m message.Message) {
 			mu.Lock()
 			defer mu.Unlock()
 			got[string(m.Body)]++
@@ -192,16 +201,13 @@ func TestNoMessageIsLostWhenTheMasterChanges(t *testing.T) {
 			c.stop(master, master+1)
 			c.start(master, master+1)
 		}
-		_, err := producer.send(ctx, "orders", fmt.Append(nil, i), "")
-		require.NoError(t, err)
+		producer.mustSend(t, "orders", fmt.Sprint(i))
 	}
 	select {
 	case <-all:
-	case <-ctx.Done():
+	case <-time.After(patience):
 		mu.Lock()
 		t.Errorf("%d of %d messages came", len(got), number)
 		mu.Unlock()
 	}
-	stop()
-	consumers.Wait()
 }

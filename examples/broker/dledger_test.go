@@ -2,13 +2,16 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // askDLedger sends a request as DLedger's client does, and decodes the answer.
@@ -16,6 +19,7 @@ func (c *client) askDLedger(t *testing.T, address string, code remoting.Code, bo
 	Code       int
 	Index, Pos int64
 	LeaderID   string
+	Term       node.Term
 	Entries    []struct {
 		Magic, Size, Index, Pos int64
 		Body                    []byte
@@ -28,14 +32,34 @@ func (c *client) askDLedger(t *testing.T, address string, code remoting.Code, bo
 	return answer
 }
 
+// TestAFollowerSendsDLedgersClientToTheLeader: it names the leader, and refuses to append.
+func TestAFollowerSendsDLedgersClientToTheLeader(t *testing.T) {
+	t.Parallel()
+	c := three(t)
+	client := c.client()
+	// A busy machine can cause an election at any time. Only answers within one term count.
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
+		master := c.master()
+		leader, follower := c.brokers[master], c.brokers[(master+1)%3]
+		role := leader.messages.Role()
+		named := client.askDLedger(t, follower.address, remoting.DLedgerMetadata, `{"group":"a","remoteId":"n0"}`)
+		refused := client.askDLedger(t, follower.address, remoting.DLedgerAppend, `{"group":"a","body":"aGVsbG8="}`)
+		if role.Ready && named.Term == role.Term && refused.Term == role.Term && named.LeaderID != "" {
+			require.Equal(t, string(leader.self), named.LeaderID)
+			require.Equal(t, 404, refused.Code)
+			return
+		}
+	}
+	require.Fail(t, "no leader stayed for two requests")
+}
+
 // TestDLedgerClient: DLedger's own client appends to the log and reads it, beside the messages.
 func TestDLedgerClient(t *testing.T) {
 	t.Parallel()
-	c := three(t)
-	client, master := c.client(), c.master()
-	leader, follower := c.brokers[master], c.brokers[(master+1)%3]
-	require.Equal(t, string(leader.self), client.askDLedger(t, follower.address, remoting.DLedgerMetadata, `{"group":"a","remoteId":"n0"}`).LeaderID)
-	require.Equal(t, 404, client.askDLedger(t, follower.address, remoting.DLedgerAppend, `{"group":"a","body":"aGVsbG8="}`).Code)
+	// The only member of a group stays its leader.
+	c := startCluster(t, fmt.Sprintf("brokerName=a\nenableDLegerCommitLog=true\ndLegerGroup=a\ndLegerSelfId=n0\n"+
+		"dLegerPeers=n0-127.0.0.1:%d", freePorts(t, 1)))
+	client, leader := c.client(), c.brokers[c.master()]
 
 	at := client.askDLedger(t, leader.address, remoting.DLedgerAppend, `{"group":"a","remoteId":"n0","body":"aGVsbG8="}`)
 	require.Equal(t, 200, at.Code)

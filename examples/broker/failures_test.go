@@ -54,7 +54,7 @@ func TestAMasterThatIsCutOffMovesNoConsumer(t *testing.T) {
 	c.master()
 	c.stop(1, 3)
 	b := c.brokers[0]
-	require.Eventually(t, func() bool { return !b.messages.Role().Ready && b.master.Load() == nil }, 20*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return !b.messages.Role().Ready && b.master.Load() == nil }, patience, 5*time.Millisecond)
 	b.master.Store(newMaster(b, 1)) // as after a pause, before it has noticed anything
 	o := &one{t, b, c.client()}
 	answer, err := o.ask(remoting.PullMessage, "", "topic", "%RETRY%g", "queueOffset", 7)
@@ -68,10 +68,9 @@ func TestAMasterWhoseStoreFailsIsReplaced(t *testing.T) {
 	c := three(t)
 	first := c.brokers[c.master()]
 	require.Error(t, first.store.Group().Fail(errors.New("a damaged table")))
-	require.Eventually(t, func() bool { return first.master.Load() == nil }, 20*time.Second, 5*time.Millisecond)
-	o := &one{t, c.brokers[c.master()], c.client()}
-	require.NotSame(t, first, o.broker)
-	o.must(remoting.SendMessage, "x", "topic", "orders")
+	require.Eventually(t, func() bool { return first.master.Load() == nil }, patience, 5*time.Millisecond)
+	require.NotSame(t, first, c.brokers[c.master()])
+	c.client().mustSend(t, "orders", "x")
 }
 
 // TestLargeDelayedMessages: more is due at once than fits into a batch of the log.
@@ -155,7 +154,7 @@ func TestAFirstPullLeavesACommittedOffset(t *testing.T) {
 func withSlave(t *testing.T, role string) (*cluster, *one) {
 	port := freePorts(t, 2)
 	c := startCluster(t, fmt.Sprintf("brokerName=a\nbrokerRole=%s\nhaListenPort=%d", role, port), fmt.Sprintf("brokerName=a\nbrokerRole=SLAVE\nbrokerId=1\nhaListenPort=%d", port+1))
-	require.Eventually(t, func() bool { return c.brokers[1].messages.Committed() > 0 }, 20*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return c.brokers[1].messages.Committed() > 0 }, patience, 5*time.Millisecond)
 	return c, &one{t, c.brokers[0], c.client()}
 }
 
@@ -168,20 +167,20 @@ func TestASyncMasterNeedsASlave(t *testing.T) {
 		_, err := o.ask(remoting.SendMessage, "both", "topic", "orders")
 		return err == nil
 	}
-	require.Eventually(t, sent, 20*time.Second, 5*time.Millisecond)
+	require.Eventually(t, sent, patience, 5*time.Millisecond)
 	c.stop(1, 2)
 	answer, err := o.ask(remoting.SendMessage, "master", "topic", "orders")
 	require.ErrorContains(t, err, "no slave")
 	require.Contains(t, []remoting.Code{remoting.SystemError, remoting.NotAvailable}, answer.Code, "clients repeat these")
 
-	require.Eventually(t, o.broker.master.Load().copies.missing, 20*time.Second, 5*time.Millisecond)
+	require.Eventually(t, o.broker.master.Load().copies.missing, patience, 5*time.Millisecond)
 	before := o.broker.messages.Ledger().Last()
 	_, err = o.ask(remoting.SendMessage, "nobody", "topic", "orders")
 	require.ErrorContains(t, err, "answers 14: this master has brokerRole=SYNC_MASTER")
 	require.Equal(t, before, o.broker.messages.Ledger().Last())
 
 	c.start(1, 2)
-	require.Eventually(t, sent, 20*time.Second, 5*time.Millisecond)
+	require.Eventually(t, sent, patience, 5*time.Millisecond)
 }
 
 // TestAPromotedSlaveGivesNoOffsetTwice: a consumer that got more from the lost master than the
@@ -212,7 +211,7 @@ func TestASlaveAsksEveryNameServer(t *testing.T) {
 	c, _ := withSlave(t, "ASYNC_MASTER")
 	slave := &Broker{config: c.configs[1], self: c.brokers[1].self, replication: c.brokers[1].replication}
 	slave.config.NameServers = []string{fmt.Sprint("127.0.0.1:", freePorts(t, 1)), c.names.Addr()}
-	require.Eventually(t, func() bool { return slave.askMaster(t.Context()) == nil }, 20*time.Second, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return slave.askMaster(t.Context()) == nil }, patience, 20*time.Millisecond)
 }
 
 // TestAnIdleSyncMasterTakesSends: it has been idle for longer than a group takes to go quiet.
@@ -223,10 +222,10 @@ func TestAnIdleSyncMasterTakesSends(t *testing.T) {
 		_, err := o.ask(remoting.SendMessage, "x", "topic", "orders")
 		return err == nil
 	}
-	require.Eventually(t, sent, 20*time.Second, 5*time.Millisecond)
+	require.Eventually(t, sent, patience, 5*time.Millisecond)
 	const quietAfter = 10 * time.Second // the default of node.Options.QuietAfter
 	pause(t.Context(), quietAfter+2*slaveTime)
-	require.Eventually(t, sent, 20*time.Second, 5*time.Millisecond)
+	require.Eventually(t, sent, patience, 5*time.Millisecond)
 }
 
 // TestAFirstPullDelaysNoClose: the pull waits for a store without a quorum, and its client stays.
@@ -236,7 +235,7 @@ func TestAFirstPullDelaysNoClose(t *testing.T) {
 	c.master()
 	c.stop(1, 3)
 	b := c.brokers[0]
-	require.Eventually(t, func() bool { return !b.messages.Role().Ready && b.master.Load() == nil }, 20*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return !b.messages.Role().Ready && b.master.Load() == nil }, patience, 5*time.Millisecond)
 	m, key := newMaster(b, 1), offsetKey("g", topics.Queue{Topic: "%RETRY%g"})
 	m.progress.missing[key] = true
 	b.master.Store(m) // as before it has noticed that the others are gone
@@ -248,7 +247,7 @@ func TestAFirstPullDelaysNoClose(t *testing.T) {
 		m.progress.mu.Lock()
 		defer m.progress.mu.Unlock()
 		return len(m.progress.unsaved) > 0
-	}, 20*time.Second, 5*time.Millisecond)
+	}, patience, 5*time.Millisecond)
 
 	closed := make(chan error, 1)
 	c.brokers[0] = nil

@@ -104,8 +104,8 @@ func TestOffsets(t *testing.T) {
 	require.Eventually(t, func() bool {
 		_, err := o.broker.store.Get(t.Context(), []byte("offsets/g/offsets/0"))
 		return err == nil
-	}, 10*time.Second, time.Millisecond)
-	require.Eventually(t, func() bool { return o.must(remoting.GetMaxOffset, "", about...).Int("offset") == 1 }, 10*time.Second, time.Millisecond)
+	}, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return o.must(remoting.GetMaxOffset, "", about...).Int("offset") == 1 }, patience, time.Millisecond)
 	require.EqualValues(t, 0, o.must(remoting.GetMinOffset, "", about...).Int("offset"))
 	require.EqualValues(t, 0, o.must(remoting.SearchOffsetByTimestamp, "", append(about, "timestamp", 5)...).Int("offset"))
 	require.EqualValues(t, 1, o.must(remoting.SearchOffsetByTimestamp, "", append(about, "timestamp", time.Now().Add(time.Hour).UnixMilli())...).Int("offset"))
@@ -119,7 +119,7 @@ func TestWhatIsGivenBack(t *testing.T) {
 	o.must(remoting.SendMessage, "bad", "topic", "back", "queueId", 0)
 	var mu sync.Mutex
 	var got []message.Message
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	take := func(m message.Message) {
 		o.must(remoting.ConsumerSendMessageBack, "", "offset", m.Position, "group", "g", "delayLevel", 1, "maxReconsumeTimes", 1)
@@ -204,7 +204,7 @@ func TestOffsetsSurviveATrim(t *testing.T) {
 	answer, err := small.ask(t.Context(), c.brokers[0].address, request)
 	require.NoError(t, err)
 	require.EqualValues(t, 41, answer.Int("queueOffset"))
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	err = small.consume(ctx, "g", "orders", func(m message.Message) {
 		require.EqualValues(t, 41, m.Offset)

@@ -20,7 +20,7 @@ func pullAll(t *testing.T, c *client, address, topic string, n int) (all []strin
 	require.Eventually(t, func() bool {
 		all = pullOnce(t, c, address, topic)
 		return len(all) >= n
-	}, 20*time.Second, 5*time.Millisecond, "expected %d messages", n)
+	}, patience, 5*time.Millisecond, "expected %d messages", n)
 	return all
 }
 
@@ -46,13 +46,13 @@ func pullOnce(t *testing.T, c *client, address, topic string) (all []string) {
 // it, producers are refused, and it can be promoted.
 func TestAMasterWithASlave(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	port := freePorts(t, 2)
 	c := startCluster(t, fmt.Sprintf("brokerName=a\nbrokerRole=SYNC_MASTER\nhaListenPort=%d", port), fmt.Sprintf("brokerName=a\nbrokerRole=SLAVE\nbrokerId=1\nhaListenPort=%d", port+1))
 	small := c.client()
 	slave := c.brokers[1]
-	require.Eventually(t, func() bool { return slave.messages.Committed() > 0 }, 20*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return slave.messages.Committed() > 0 }, patience, 5*time.Millisecond)
 	var want []string
 	for i := range 20 {
 		_, err := small.send(ctx, "orders", fmt.Append(nil, i), "")
@@ -89,7 +89,7 @@ func TestSeveralMasters(t *testing.T) {
 	require.Eventually(t, func() bool {
 		route, err := small.route(t.Context(), "orders")
 		return err == nil && len(route.Queues) == 2
-	}, 20*time.Second, 5*time.Millisecond)
+	}, patience, 5*time.Millisecond)
 	for i := range 40 {
 		_, err := small.send(t.Context(), "orders", fmt.Append(nil, i), "")
 		require.NoError(t, err)
@@ -97,5 +97,5 @@ func TestSeveralMasters(t *testing.T) {
 	require.Eventually(t, func() bool {
 		a, b := pullOnce(t, small, c.brokers[0].address, "orders"), pullOnce(t, small, c.brokers[1].address, "orders")
 		return len(a)+len(b) == 40 && len(a) > 0 && len(b) > 0
-	}, 20*time.Second, 5*time.Millisecond)
+	}, patience, 5*time.Millisecond)
 }

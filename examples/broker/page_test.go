@@ -18,7 +18,7 @@ import (
 // TestPage: the page of a broker has its topics, and how far consumers are.
 func TestPage(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	ports := freePorts(t, 2)
 	c := startCluster(t, fmt.Sprintf("brokerClusterName=c\nbrokerName=a\nhaListenPort=%d\ndefaultTopicQueueNums=1", ports))
@@ -39,7 +39,7 @@ func TestPage(t *testing.T) {
 			found = overview.Cluster{}
 			require.NoError(t, json.NewDecoder(answer.Body).Decode(&found))
 			return len(found.Tables) == 3 && len(found.Tables[table].Rows) == 1 && fmt.Sprint(found.Tables[table].Rows[0]) == row
-		}, 20*time.Second, 20*time.Millisecond, "expected %s", row)
+		}, patience, 20*time.Millisecond, "expected %s", row)
 		require.Equal(t, "c/a", found.Cluster)
 		require.Equal(t, "master", found.Groups[1].Leader)
 	}

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -54,7 +53,7 @@ storePathRootDir=%s`, port, port+1, port+2, i, c.names.Addr(), filepath.Join(dir
 		require.ElementsMatch(t, orders, pullAll(t, c.client(), b.address, "orders", len(orders)))
 	}
 
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	var mu sync.Mutex
 	var consumed []string

@@ -43,7 +43,7 @@ type process struct {
 }
 
 // lastPort is below the ports of outgoing connections, which could take one during a restart.
-var lastPort = 12000 + rand.IntN(18000)
+var lastPort = 27000 + rand.IntN(900)
 
 // freeAddress returns an address that is free and was not returned before.
 func freeAddress() string {

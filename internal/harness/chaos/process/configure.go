@@ -63,7 +63,7 @@ func set(settings map[string]any, name string, value uint64) {
 
 // Ports are taken from [firstPort, lastPort), below those that systems hand out by themselves: a
 // node that is down for a while must find its own port free when it returns.
-const firstPort, lastPort = 10_000, 32_000
+const firstPort, lastPort = 28_000, 30_000
 
 // freePorts gives addresses that nobody listens on, all held at once so that they differ.
 func freePorts(n int) ([]string, error) {
