@@ -75,10 +75,12 @@ func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 func TestConformance(t *testing.T) {
 	t.Parallel()
-	for name, opts := range map[string]pebble.Options{
-		"defaults":     {},
-		"small tables": {MemTableBytes: 64 << 10, CacheBytes: 1 << 20},
-	} {
+	// With small tables, flushes and compactions run beside the tests, which the race detector needs.
+	settings := map[string]pebble.Options{"small tables": {MemTableBytes: 64 << 10, CacheBytes: 1 << 20}}
+	if !testing.Short() {
+		settings["defaults"] = pebble.Options{}
+	}
+	for name, opts := range settings {
 		t.Run(name, func(t *testing.T) {
 			smtest.RunEngine(t, func(*testing.T) smtest.Opener {
 				return &opener{opts: opts, stores: map[statemachine.Engine]opened{}}

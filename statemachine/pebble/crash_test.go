@@ -33,6 +33,15 @@ func seeded(t testing.TB) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, 0))
 }
 
+// unlessShort returns full, or short with -short. The race detector runs the short tests, and turns
+// on Pebble's own checks, which make each key many times as expensive.
+func unlessShort(full, short int) int {
+	if testing.Short() {
+		return short
+	}
+	return full
+}
+
 // apply commits batch n of a workload, whose content is a function of (seed, n) and of what is
 // compacted. Its applied index is n.
 func apply(t testing.TB, e statemachine.Engine, seed uint64, n int) error {
@@ -141,7 +150,7 @@ func engine(t testing.TB, s *pebble.Store, group, epoch uint64) *pebble.Engine {
 func TestPowerCutsWhileAStoreIsMade(t *testing.T) {
 	t.Parallel()
 	r := seeded(t)
-	for range 20 {
+	for range unlessShort(20, 3) {
 		c := &cuts{fs: vfs.NewCrashableMem(), every: 1, rng: r}
 		s := openAt(t, errorfs.Wrap(c.fs, c), 64<<10)
 		require.NoError(t, s.Close())
@@ -160,7 +169,7 @@ func TestPowerCutsWhileAStoreIsMade(t *testing.T) {
 // at the same state by applying the rest.
 func TestPowerCuts(t *testing.T) {
 	t.Parallel()
-	const batches = 300
+	batches := unlessShort(300, 100)
 	r := seeded(t)
 	seeds := []uint64{r.Uint64(), r.Uint64()}
 	want := [][]string{hashes(t, seeds[0], batches), hashes(t, seeds[1], batches)}
@@ -216,12 +225,12 @@ func TestPowerCuts(t *testing.T) {
 func TestPowerCutsWhileRestoring(t *testing.T) {
 	t.Parallel()
 	r := seeded(t)
-	old := btree.New()
+	old, keys := btree.New(), unlessShort(3000, 150)
 	for n := 1; n <= 4; n++ {
 		b := old.Begin()
 		b.Advance()
-		for k := range 3000 {
-			_, err := b.Put(fmt.Appendf(nil, "key-%d", k*n), make([]byte, 400), 0)
+		for k := range keys {
+			_, err := b.Put(fmt.Appendf(nil, "key-%d", k*n), make([]byte, 1_200_000/keys), 0)
 			require.NoError(t, err)
 		}
 		require.NoError(t, b.Commit(statemachine.Index(n)))

@@ -75,7 +75,11 @@ func TestComparerKeepsItsContract(t *testing.T) {
 		ns.table(tableMeta), ns.table(tableSwept), ns.blockKey(0, 0), ns.blockKey(1, 2), ns.table(tableEnd),
 		makeNamespace(0, 0).table(tableMeta), makeNamespace(math.MaxUint64, 0).table(tableMeta),
 	}
-	for range 20 { // each is compared with each, with all suffixes
+	random := 20 // each is compared with each, with all suffixes
+	if testing.Short() {
+		random = 4
+	}
+	for range random {
 		prefixes = append(prefixes, ns.appendPrefix(nil, awkward(r)))
 	}
 	slices.SortFunc(prefixes, bytes.Compare)
