@@ -275,7 +275,7 @@ func TestASecureClusterToTry(t *testing.T) {
 		}
 	}
 	shell := func(line string) string {
-		cmd := exec.Command("sh", "-c", exports.String()+`"$0" `+line, os.Args[0])
+		cmd := exec.Command("sh", "-c", exports.String()+`"$0" `+line+" --timeout "+patience.String(), os.Args[0])
 		cmd.Env = append(os.Environ(), asProgram+"=1")
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s: %s", line, out)

@@ -23,9 +23,11 @@ func startLimited(t *testing.T, args ...string) *proc {
 }
 
 // crowd opens 400 connections to the client port of each of three nodes, and 200 to the admin port,
-// and does something after every tenth. leave closes them.
+// and calls between 40 times. leave closes them. A node closes a silent connection after seconds, so
+// they come in waves that each exceed its limit, however long between takes.
 func crowd(t *testing.T, base int, between func(i int)) (leave func()) {
 	t.Helper()
+	const wave = 200
 	var all []net.Conn
 	leave = func() {
 		for _, conn := range all {
@@ -46,8 +48,10 @@ func crowd(t *testing.T, base int, between func(i int)) (leave func()) {
 				all = append(all, conn)
 			}
 		}
-		if i%10 == 0 {
-			between(i)
+		if i%wave == wave-1 {
+			for j := range wave / 10 {
+				between(i + j)
+			}
 		}
 	}
 	return leave

@@ -95,6 +95,7 @@ func launchEmbedded(m *members, spec nodeSpec) runningNode {
 		Serve:     server.Ports(server.PortOptions{Client: m.port(n, 1), Admin: m.port(n, 3)}),
 		Frontends: []kv.Frontend{etcd.Frontend(etcd.PortOptions{Address: m.port(n, 4)})},
 	}
+	opts.NodeOptions.ElectionTimeout = m.election
 	for i := 1; spec.initial && i <= 3; i++ {
 		opts.Peers = append(opts.Peers, kv.Peer{ID: kv.NodeID(m.name(i)), Address: m.port(i, 2)})
 	}
@@ -207,6 +208,7 @@ func testProbesWhileLoading(t *testing.T, c lifeCycle) {
 
 // The leader stops while clients write. None of them sees an error, which an uncertain write is.
 func testStopUnderLoad(t *testing.T, c lifeCycle) {
+	c.election = longElection
 	nodes := c.startThree()
 	writes, err := client.Open(client.Options{Endpoints: strings.Split(c.endpoints, ",")})
 	require.NoError(t, err)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -25,6 +26,8 @@ type members struct {
 	session
 	dir  string
 	base int
+	// election is the nodes' election timeout; 0 means the default.
+	election time.Duration
 }
 
 // port is the address of a port of a node: 1 for clients, 2 for peers, 3 for the admin.
@@ -34,14 +37,29 @@ func (m *members) port(node, which int) string {
 
 func (m *members) name(node int) string { return fmt.Sprintf("n%d", node) }
 
+// longElection is an election timeout for tests that expect leadership to move only when they move
+// it, and no write to have an unknown outcome. A busy machine can stall a leader for the default one.
+const longElection = 2 * time.Second
+
 // server starts a node with a directory of its own.
 func (m *members) server(node int, dir string, more ...string) *proc {
+	if m.election > 0 {
+		timings := fmt.Appendf(nil, `{"timings": {"election": %q}}`, m.election)
+		require.NoError(m.t, os.MkdirAll(filepath.Join(m.dir, dir), 0o700))
+		require.NoError(m.t, os.WriteFile(filepath.Join(m.dir, dir, "config.json"), timings, 0o600))
+	}
 	program := m.program
 	if program == "" {
 		program = os.Args[0]
 	}
 	return startCommand(m.t, exec.Command(program, append([]string{"server", "--dir", filepath.Join(m.dir, dir), "--id", m.name(node), "--engine", "btree",
 		"--client", m.port(node, 1), "--peer", m.port(node, 2), "--admin", m.port(node, 3)}, more...)...))
+}
+
+// awaitJoiner starts a node with --join and waits until it listens. An invitation waits only briefly.
+func (m *members) awaitJoiner(node int, dir string) {
+	m.t.Helper()
+	m.server(node, dir, "--join").line(m.t, m.name(node)+" is in no group yet")
 }
 
 // initial are the flags of the nodes with which the cluster begins.
@@ -57,7 +75,7 @@ func newMembers(t *testing.T) (*members, map[int]*proc) { return newMembersOf(t,
 
 // newMembersOf starts the nodes with another program.
 func newMembersOf(t *testing.T, program string) (*members, map[int]*proc) {
-	m := &members{session: session{t: t}, dir: t.TempDir(), base: freeBase(t), program: program}
+	m := &members{session: session{t: t}, dir: t.TempDir(), base: freeBase(t), program: program, election: longElection}
 	var endpoints []string
 	for i := 1; i <= 4; i++ {
 		endpoints = append(endpoints, m.port(i, 1))
@@ -138,7 +156,7 @@ func TestANodeThatLostItsDirectoryIsReplaced(t *testing.T) {
 	wiped.logged(t, "choose a new id")
 	wiped.signal(t, syscall.SIGKILL)
 	<-wiped.done
-	m.server(2, "n2 once more", "--join")
+	m.awaitJoiner(2, "n2 once more")
 	r = m.run("member", "add", "n2="+m.port(2, 2))
 	require.Equal(t, cli.ExitFailed, r.status, r.out)
 	require.Contains(t, r.err, "choose a new id")
@@ -203,7 +221,7 @@ func TestRemovingTheWrongMemberIsRefused(t *testing.T) {
 	nodes[3].signal(t, syscall.SIGKILL)
 	<-nodes[3].done
 
-	r := m.run("member", "remove", "n2", "--timeout", "5s")
+	r := m.run("member", "remove", "n2")
 	require.Equal(t, cli.ExitFailed, r.status, r.out)
 	for _, want := range []string{"group log", "no answer from n3", "--force", "no group was changed"} {
 		require.Contains(t, r.err, want)
@@ -212,7 +230,14 @@ func TestRemovingTheWrongMemberIsRefused(t *testing.T) {
 	require.Equal(t, []string{"n1 voter", "n2 voter", "n3 learner"}, m.roles("kv"))
 	m.good("log", "append", "still writable")
 
-	m.run("member", "demote", "n2", "--group", "log", "--force", "--timeout", "300ms") // it can't commit yet
+	timeout := 150 * time.Millisecond
+	eventually(t, "the forced change is in the log", func() bool {
+		timeout *= 2 // It can't commit yet, so the command ends only with its timeout.
+		m.run("member", "demote", "n2", "--group", "log", "--force", "--timeout", timeout.String())
+		return slices.ContainsFunc(m.nodes(), func(n nodeJSON) bool {
+			return n.ID == "n1" && n.Groups[1].Last > n.Groups[1].Commit
+		})
+	})
 	m.server(3, "n3", m.initial()...)
 	eventually(t, "the forced change is committed", func() bool {
 		return slices.Equal([]string{"n1 voter", "n2 learner", "n3 voter"}, m.roles("log"))
@@ -241,7 +266,7 @@ func TestMembersGrowAndShrink(t *testing.T) {
 		require.Equal(t, cli.ExitMisuse, m.run(verb...).status, verb)
 	}
 
-	m.server(2, "n2", "--join")
+	m.awaitJoiner(2, "n2")
 	require.Contains(t, m.good("member", "add", "n2="+m.port(2, 2), "--no-promote"), "kv: n2 is a learner\n")
 	require.Equal(t, []string{"n1 voter", "n2 learner"}, m.roles("kv"))
 	m.good("member", "add", "n2="+m.port(2, 2), "--wait=false")

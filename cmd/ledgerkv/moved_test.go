@@ -27,7 +27,7 @@ func TestANodeThatMovedIsFound(t *testing.T) {
 	m.good("put", "k", "new")
 	eventually(t, "n2 follows n1", func() bool { return m.run("get", "k", "--local", "--endpoints", m.port(2, 1)).out == "new" })
 
-	m.server(4, "n4", "--join")
+	m.awaitJoiner(4, "n4")
 	require.Contains(t, m.good("member", "add", "n4="+m.port(4, 2)), "kv: n4 is a voter\n")
 	require.Equal(t, "n1", m.list("kv").Leader)
 }
@@ -42,7 +42,7 @@ func TestClientsAreSentToWhereANodeListens(t *testing.T) {
 	m.good("member", "address", "n3="+m.port(5, 2))
 	start(t, append([]string{"server", "--dir", filepath.Join(m.dir, "n3"), "--id", "n3", "--engine", "btree",
 		"--client", m.port(5, 1), "--peer", m.port(5, 2), "--admin", m.port(5, 3)}, m.initial()...)...)
-	m.server(4, "n4", "--join")
+	m.awaitJoiner(4, "n4")
 	m.good("member", "add", "n4="+m.port(4, 2))
 	for _, leader := range []string{"n3", "n4", "n1"} {
 		eventually(t, leader+" leads", func() bool { return m.run("transfer", "--to", leader).status == 0 && m.list("kv").Leader == leader })

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -33,6 +34,9 @@ func TestMain(m *testing.M) {
 		main()
 	}
 	_ = flag.Set("test.parallel", "8") // most of them wait
+	if info, _ := debug.ReadBuildInfo(); slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		_ = flag.Set("test.parallel", "4") // now they compute, and more of them only starve each other
+	}
 	// A command that is given no cluster must not find one that runs here for something else: some
 	// would empty it if the check that is tested were missing.
 	nobody, err := net.Listen("tcp", "127.0.0.1:0")
@@ -48,8 +52,8 @@ func noNames(context.Context, string, string) (net.Conn, error) {
 	return nil, errors.New("there is no name server")
 }
 
-// patience bounds every wait of the tests.
-const patience = 40 * time.Second
+// patience bounds every wait of the tests. No test that passes waits for it to expire.
+const patience = 3 * time.Minute
 
 // eventually polls what can be observed.
 func eventually(t *testing.T, what string, holds func() bool) {
@@ -73,11 +77,12 @@ var nextBase atomic.Int64
 // runs, so that tests of other processes don't take the same.
 const basePorts = 39
 
-// freeBase returns a base port whose ports are free, below the range that Linux uses for connections.
+// freeBase returns a base port whose ports are free. The ports from 11,000 to 20,999 belong to this
+// package; docs/testing.md lists those of the others.
 func freeBase(t *testing.T) int {
 	t.Helper()
 	for range 400 {
-		if base := 11_000 + os.Getpid()%50*200 + int(nextBase.Add(1)-1)*40%10_000; claimPorts(t, base) {
+		if base := 11_000 + (os.Getpid()%50*200+int(nextBase.Add(1)-1)*40)%10_000; claimPorts(t, base) {
 			return base
 		}
 	}
@@ -89,7 +94,7 @@ func freeBase(t *testing.T) int {
 // and 20,000 higher. All stay below the range from which the system picks the ports of connections.
 func freeDLedgerBase(t *testing.T) int {
 	t.Helper()
-	for base := 4_000; base < 10_000; base += 40 {
+	for base := 4_000; base < 5_000; base += 40 {
 		if claimPorts(t, base) && claimPorts(t, base+10_000) && claimPorts(t, base+20_000) {
 			return base
 		}

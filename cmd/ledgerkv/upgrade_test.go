@@ -209,8 +209,8 @@ func keepWriting(t *testing.T, c *client.Client) (check func()) {
 		writer.Wait()
 		require.NoError(t, failure)
 		require.NotEmpty(t, appended)
-		ctx := patient(t)
 		for i, index := range appended {
+			ctx := patient(t) // each its own: the longer the test took, the more there is to read
 			item, err := c.Get(ctx, key(i))
 			require.NoError(t, err)
 			require.EqualValues(t, 1, item.Version, "%s was written once", key(i))

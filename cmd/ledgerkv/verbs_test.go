@@ -200,7 +200,7 @@ func TestLogAndStatusVerbs(t *testing.T) {
 	require.Equal(t, 10, strings.Count(s.good("log", "tail", "--follow=false"), "\n"))
 	require.Equal(t, 3, strings.Count(s.good("log", "tail", "--count", "3", "-o", "json"), "\n"))
 	require.Contains(t, s.run("log", "tail", "--group", "nope").err, "no such group")
-	tail := start(t, "log", "tail", "--endpoints", s.endpoints, "--timeout", "1s")
+	tail := start(t, "log", "tail", "--endpoints", s.endpoints, "--timeout", patience.String())
 	tail.line(t, "23\t19")
 	s.good("log", "append", "comes later")
 	tail.line(t, "24\tcomes later")
