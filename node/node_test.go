@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -203,39 +204,42 @@ func TestFailedFlushStopsTheReplica(t *testing.T) {
 }
 
 func TestFullDiskRefusesWritesAndRecovers(t *testing.T) {
-	c := newTestCluster(t, 1, storeGroup())
-	c.startAll()
-	g := c.leader("kv")
-	c.propose("kv", "before")
-	d := c.disks["n1"]
-	d.SetCapacity(d.Used() + 1<<16)
-	body := bytes.Repeat([]byte("x"), 4000)
-	// What was taken in before anybody knew that the disk is full waits for space, and its caller
-	// learns in time that the outcome is unknown; what comes after that is refused.
-	attempt := func() error {
-		ctx, cancel := context.WithTimeout(testContext(t), 500*time.Millisecond)
-		defer cancel()
-		_, err := g.Propose(ctx, body)
-		return err
-	}
-	err := attempt()
-	for n := 0; n < 1000 && !errors.Is(err, node.ErrDiskFull); n++ {
-		if err != nil {
-			require.ErrorIs(t, err, node.ErrUncertain)
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, storeGroup())
+		c.startAll()
+		g := c.leader("kv")
+		c.propose("kv", "before")
+		d := c.disks["n1"]
+		d.SetCapacity(d.Used() + 1<<16)
+		body := bytes.Repeat([]byte("x"), 4000)
+		// What was taken in before anybody knew that the disk is full waits for space, and its caller
+		// learns in time that the outcome is unknown; what comes after that is refused.
+		attempt := func() error {
+			ctx, cancel := context.WithTimeout(testContext(t), 500*time.Millisecond)
+			defer cancel()
+			_, err := g.Propose(ctx, body)
+			return err
 		}
-		err = attempt()
-	}
-	require.ErrorIs(t, err, node.ErrDiskFull)
-	_, err = g.Read(testContext(t))
-	require.NoError(t, err, "reads go on while the disk is full")
-	require.NoError(t, g.Role().Err)
+		err := attempt()
+		for n := 0; n < 1000 && !errors.Is(err, node.ErrDiskFull); n++ {
+			if err != nil {
+				require.ErrorIs(t, err, node.ErrUncertain)
+			}
+			err = attempt()
+		}
+		require.ErrorIs(t, err, node.ErrDiskFull)
+		_, err = g.Read(testContext(t))
+		require.NoError(t, err, "reads go on while the disk is full")
+		require.NoError(t, g.Role().Err)
 
-	d.SetCapacity(0)
-	ctx := testContext(t)
-	for err = attempt(); err != nil; err = attempt() {
-		require.NoError(t, ctx.Err(), "writes are still refused: %v", err)
-		require.True(t, errors.Is(err, node.ErrDiskFull) || errors.Is(err, node.ErrUncertain), "%v", err)
-	}
+		d.SetCapacity(0)
+		ctx := testContext(t)
+		for err = attempt(); err != nil; err = attempt() {
+			require.NoError(t, ctx.Err(), "writes are still refused: %v", err)
+			require.True(t, errors.Is(err, node.ErrDiskFull) || errors.Is(err, node.ErrUncertain), "%v", err)
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
 }
 
 func TestDirectoryOfAnotherIsRefused(t *testing.T) {
@@ -279,38 +283,40 @@ func TestSegmentSizeIsFixed(t *testing.T) {
 // up, and not while only one is.
 func TestWipedNodeStaysOut(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, storeGroup())
-	c.startAll()
-	c.propose("kv", "x")
-	c.caughtUp("kv")
-	c.stop("n1")
-	c.disks["n1"] = disk.New(99)
-	wiped := c.start("n1")
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	require.ErrorIs(t, wiped.WaitAdmitted(ctx), node.ErrNotAdmitted)
-	_, err := wiped.Group("kv").Propose(testContext(t), []byte("y"))
-	require.ErrorIs(t, err, node.ErrNotAdmitted)
-	require.Equal(t, raft.None, wiped.Group("kv").Role().Leader)
-	c.stop("n1")
-	c.propose("kv", "y") // the two others are a quorum
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, storeGroup())
+		c.startAll()
+		c.propose("kv", "x")
+		c.caughtUp("kv")
+		c.stop("n1")
+		c.disks["n1"] = disk.New(99)
+		wiped := c.start("n1")
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		require.ErrorIs(t, wiped.WaitAdmitted(ctx), node.ErrNotAdmitted)
+		_, err := wiped.Group("kv").Propose(testContext(t), []byte("y"))
+		require.ErrorIs(t, err, node.ErrNotAdmitted)
+		require.Equal(t, raft.None, wiped.Group("kv").Role().Leader)
+		c.stop("n1")
+		c.propose("kv", "y") // the two others are a quorum
 
-	// One survivor and the wiped node are no quorum: the survivor alone can't elect, whatever the
-	// wiped one does.
-	c.stop("n2")
-	wiped = c.start("n1")
-	survivor := c.nodes["n3"].Group("kv")
-	ctx, cancel = context.WithTimeout(context.Background(), 2*time.Second)
-	defer cancel()
-	s := survivor.Role()
-	for {
-		if s, err = survivor.AwaitRole(ctx, s.Seq); err != nil {
-			break
+		// One survivor and the wiped node are no quorum: the survivor alone can't elect, whatever the
+		// wiped one does.
+		c.stop("n2")
+		wiped = c.start("n1")
+		survivor := c.nodes["n3"].Group("kv")
+		ctx, cancel = context.WithTimeout(context.Background(), 2*time.Second)
+		defer cancel()
+		s := survivor.Role()
+		for {
+			if s, err = survivor.AwaitRole(ctx, s.Seq); err != nil {
+				break
+			}
+			require.False(t, s.Role == raft.Leader && s.Seq > 0 && s.Leader == "n3" && ctx.Err() == nil && s.Ready && wiped.Admitted())
 		}
-		require.False(t, s.Role == raft.Leader && s.Seq > 0 && s.Leader == "n3" && ctx.Err() == nil && s.Ready && wiped.Admitted())
-	}
-	require.False(t, wiped.Admitted())
-	require.NotEqual(t, raft.Leader, survivor.Role().Role)
+		require.False(t, wiped.Admitted())
+		require.NotEqual(t, raft.Leader, survivor.Role().Role)
+	})
 }
 
 func TestQueueIsBounded(t *testing.T) {

@@ -139,7 +139,7 @@ func TestManyLocksLeaveOneKey(t *testing.T) {
 }
 
 func TestALockPassesOnWhenItsHolderIsGone(t *testing.T) {
-	onEveryStore(t, func(ctx context.Context, t *testing.T, store coord.Store) {
+	inVirtualTime(t, func(ctx context.Context, t *testing.T, store coord.Store) {
 		deaf := &unrenewed{Store: store}
 		holder, err := coord.NewSession(ctx, deaf, coord.SessionOptions{TTL: time.Second})
 		require.NoError(t, err)

@@ -36,37 +36,41 @@ func (r *renewals) Revoke(context.Context, model.LeaseID) error { return nil }
 // owner has to be told then.
 func TestASessionIsLostInTime(t *testing.T) {
 	t.Parallel()
-	const ttl = 600 * time.Millisecond
-	var last time.Time
-	store := &renewals{renew: func(ctx context.Context) error {
-		last, _ = ctx.Deadline()
-		return errors.New("no way to the store")
-	}}
-	s, err := coord.NewSession(testContext(t), store, coord.SessionOptions{TTL: ttl})
-	require.NoError(t, err)
-	<-s.Done()
-	require.ErrorIs(t, s.Err(), coord.ErrLost)
-	require.Less(t, last.Sub(store.granted), ttl+ttl/20)
+	synctest.Test(t, func(t *testing.T) {
+		const ttl = 600 * time.Millisecond
+		var last time.Time
+		store := &renewals{renew: func(ctx context.Context) error {
+			last, _ = ctx.Deadline()
+			return errors.New("no way to the store")
+		}}
+		s, err := coord.NewSession(testContext(t), store, coord.SessionOptions{TTL: ttl})
+		require.NoError(t, err)
+		<-s.Done()
+		require.ErrorIs(t, s.Err(), coord.ErrLost)
+		require.Less(t, last.Sub(store.granted), ttl+ttl/20)
+	})
 }
 
 // TestALostSessionStaysLost: whoever was told so has stopped, whatever comes of a late renewal.
 func TestALostSessionStaysLost(t *testing.T) {
 	t.Parallel()
-	late := make(chan struct{})
-	store := &renewals{renew: func(context.Context) error {
-		<-late
-		return nil
-	}}
-	s, err := coord.NewSession(testContext(t), store, coord.SessionOptions{TTL: 100 * time.Millisecond})
-	require.NoError(t, err)
-	require.Eventually(t, func() bool { return errors.Is(s.Err(), coord.ErrLost) }, time.Minute, time.Millisecond)
-	close(late)
-	select {
-	case <-s.Done():
-	case <-time.After(10 * time.Second):
-		require.Fail(t, "the session goes on")
-	}
-	require.ErrorIs(t, s.Err(), coord.ErrLost)
+	synctest.Test(t, func(t *testing.T) {
+		late := make(chan struct{})
+		store := &renewals{renew: func(context.Context) error {
+			<-late
+			return nil
+		}}
+		s, err := coord.NewSession(testContext(t), store, coord.SessionOptions{TTL: 100 * time.Millisecond})
+		require.NoError(t, err)
+		require.Eventually(t, func() bool { return errors.Is(s.Err(), coord.ErrLost) }, time.Minute, time.Millisecond)
+		close(late)
+		select {
+		case <-s.Done():
+		case <-time.After(10 * time.Second):
+			require.Fail(t, "the session goes on")
+		}
+		require.ErrorIs(t, s.Err(), coord.ErrLost)
+	})
 }
 
 // flawed is a store whose next writes fail in ways of their own.

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -32,6 +33,17 @@ func onEveryStore(t *testing.T, test func(ctx context.Context, t *testing.T, sto
 	t.Run("remote", func(t *testing.T) {
 		t.Parallel()
 		test(testContext(t), t, kvtest.New(t, 1).Client())
+	})
+}
+
+// inVirtualTime is onEveryStore for tests with a short TTL, which a busy machine would let expire.
+func inVirtualTime(t *testing.T, test func(ctx context.Context, t *testing.T, store coord.Store)) {
+	t.Parallel()
+	t.Run("embedded", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { test(testContext(t), t, kvtest.New(t, 1).Store(0)) })
+	})
+	t.Run("remote", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { test(testContext(t), t, kvtest.New(t, 1).Client()) })
 	})
 }
 
