@@ -36,8 +36,12 @@ func TestBackupAndRestore(t *testing.T) {
 	s.good("put", "empty", "")
 	s.good("put", "\xff key", "<text> \u2028\n")
 	require.Zero(t, s.runIn("\x00\xfe", "put", "binary", "-").status)
+	size := 1 << 20
+	if testing.Short() {
+		size /= 5 // still two transactions of a restore; each byte is slow under the race detector
+	}
 	for _, k := range strings.Split("abcdef", "") { // more than a transaction takes
-		require.Zero(t, s.runIn(strings.Repeat(k, 1<<20), "put", "big/"+k, "-").status)
+		require.Zero(t, s.runIn(strings.Repeat(k, size), "put", "big/"+k, "-").status)
 	}
 	require.Equal(t, "wrote "+file+": 9 keys at revision 9\n", s.good("backup", file))
 	before, ranged := content(), s.good("range", "-o", "json")
@@ -142,7 +146,9 @@ func TestRestoreChecksFirst(t *testing.T) {
 			}
 			require.Equal(t, cli.ExitFailed, r.status, name)
 			require.Contains(t, r.err, "nothing was restored: ", name)
-			require.Contains(t, r.err, test.want, name)
+			// A busy node may not answer the first attempt to put the large value in time.
+			const repeated = "backup: the outcome of the write is unknown; the next attempt failed: "
+			require.Contains(t, strings.Replace(r.err, repeated, "", 1), test.want, name)
 		}
 	}
 	require.Equal(t, "0\n", s.good("range", "--count-only"))
