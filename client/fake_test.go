@@ -193,13 +193,18 @@ func newClient(t testing.TB, change func(*client.Options), nodes ...*fakeNode) *
 	return c
 }
 
-// deadPort gives an address at which nobody listens.
+// deadPort returns an address that refuses connections until the test ends. It is the local end of
+// an open connection, because the system would give a closed port to the next listener.
 func deadPort(t testing.TB) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	require.NoError(t, l.Close())
-	return l.Addr().String()
+	t.Cleanup(func() { l.Close() })
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
+	conn, err := dialer.Dial("tcp", l.Addr().String())
+	require.NoError(t, err)
+	t.Cleanup(func() { conn.Close() })
+	return conn.LocalAddr().String()
 }
 
 var (
