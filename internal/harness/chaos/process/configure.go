@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 )
 
 // Limits are settings of the nodes other than the defaults, so that a test meets with little data
@@ -65,14 +66,19 @@ func set(settings map[string]any, name string, value uint64) {
 // node that is down for a while must find its own port free when it returns.
 const firstPort, lastPort = 28_000, 30_000
 
-// freePorts gives addresses that nobody listens on, all held at once so that they differ.
+// portCursor only advances, so that no cluster gets the ports of another one's stopped node. Each
+// process starts it at a random place.
+var portCursor atomic.Int32
+
+// freePorts returns addresses that nobody listens on, all held at once so that they differ.
 func freePorts(n int) ([]string, error) {
 	var addresses []string
-	for port, tries := firstPort+rand.IntN(lastPort-firstPort), 0; len(addresses) < n; port++ {
-		if tries++; tries > lastPort-firstPort {
+	portCursor.CompareAndSwap(0, 1+rand.Int32N(lastPort-firstPort))
+	for tries := 1; len(addresses) < n; tries++ {
+		if tries > lastPort-firstPort {
 			return nil, fmt.Errorf("process: expected %d free ports from %d to %d", n, firstPort, lastPort)
 		}
-		address := fmt.Sprintf("127.0.0.1:%d", firstPort+(port-firstPort)%(lastPort-firstPort))
+		address := fmt.Sprintf("127.0.0.1:%d", firstPort+portCursor.Add(1)%(lastPort-firstPort))
 		if l, err := net.Listen("tcp", address); err == nil {
 			defer l.Close() // held only until all are found
 			addresses = append(addresses, address)
