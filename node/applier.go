@@ -172,8 +172,7 @@ func (s *applyState) applyBatch(limit raft.Index) (raft.Index, error) {
 	for i := range s.records {
 		switch rec := &s.records[i]; rec.Kind {
 		case raft.KindData:
-			s.entries = append(s.entries, statemachine.Entry{Index: statemachine.Index(rec.ID.Index), Term: uint64(rec.ID.Term), Time: rec.Time, Format: format, Body: rec.Body,
-				Position: rec.Position + raft.RecordHeaderSize, Unheard: firstWaiter == 0 || rec.ID.Index < firstWaiter})
+			s.entries = append(s.entries, machineEntry(rec, format, firstWaiter == 0 || rec.ID.Index < firstWaiter))
 		case raft.KindFormat:
 			format = binary.LittleEndian.Uint32(rec.Body)
 		}
@@ -193,6 +192,14 @@ func (s *applyState) applyBatch(limit raft.Index) (raft.Index, error) {
 	s.completeBatch(end.ID.Index)
 	clear(s.records)
 	return end.ID.Index, nil
+}
+
+// machineEntry returns a data record as a state machine receives it.
+func machineEntry(rec *ledger.Record, format uint32, unheard bool) statemachine.Entry {
+	return statemachine.Entry{
+		Index: rec.ID.Index, Term: uint64(rec.ID.Term), Time: rec.Time, Format: format,
+		Body: rec.Body, Position: rec.Position + raft.RecordHeaderSize, Unheard: unheard,
+	}
 }
 
 // completeBatch completes the proposals among the records just applied. An entry of another term in

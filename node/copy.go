@@ -36,7 +36,9 @@ const (
 // It returns a *ledger.CompactedError if the peer has trimmed the entries, ledger.ErrMismatch if its
 // records do not continue after, ErrBusy, ErrClosed, a *FailedError, or ctx's error. Any other error
 // says why this peer can't provide the range; another one may.
-func (g *Group) CopyLog(ctx context.Context, peer NodeID, after ledger.Tip, maxBytes int) ([]ledger.Record, ledger.Tip, error) {
+func (g *Group) CopyLog(
+	ctx context.Context, peer NodeID, after ledger.Tip, maxBytes int,
+) ([]ledger.Record, ledger.Tip, error) {
 	raw, err := g.requestCopy(ctx, peer, after.ID, min(max(maxBytes, 0), maxCopyBytes))
 	if err != nil {
 		return nil, after, fmt.Errorf("node: copying the log after %v from %s: %w", after.ID, peer, err)
@@ -112,7 +114,8 @@ func (c *remoteCaller) copyLog(h *callHead, body []byte) (malformed error) {
 		defer m.queuedCopies.Add(-1)
 		raw, err := r.committedRecords(after, maxBytes)
 		if trimmed := (*ledger.CompactedError)(nil); errors.As(err, &trimmed) {
-			answer(callTrimmed, le.AppendUint64(le.AppendUint64(nil, uint64(trimmed.FirstIndex)), uint64(trimmed.FirstPosition)))
+			first := le.AppendUint64(nil, uint64(trimmed.FirstIndex))
+			answer(callTrimmed, le.AppendUint64(first, uint64(trimmed.FirstPosition)))
 		} else if err != nil {
 			answer(callUncertain, []byte(err.Error()))
 		} else {

@@ -116,8 +116,7 @@ func (s *Salvaged) apply(rec *ledger.Record) error {
 	case raft.KindFormat:
 		s.format = binary.LittleEndian.Uint32(rec.Body)
 	case raft.KindData:
-		entries = []statemachine.Entry{{Index: statemachine.Index(rec.ID.Index), Term: uint64(rec.ID.Term), Time: rec.Time, Format: s.format, Body: rec.Body,
-			Position: rec.Position + raft.RecordHeaderSize, Unheard: true}}
+		entries = []statemachine.Entry{machineEntry(rec, s.format, true)}
 	}
 	s.Last, s.checksum = rec.ID, rec.Checksum
 	return s.Machine.Apply(entries, statemachine.Index(rec.ID.Index), make([]statemachine.Result, len(entries)))

@@ -36,7 +36,9 @@ func TestTheRetainedLogOutlivesEveryOriginalMember(t *testing.T) {
 		require.NoError(t, err)
 		for i, id := range []raft.NodeID{"n4", "n5", "n6"} {
 			old, added := c.peers[i].ID, c.join(id).Group("kv")
-			change := node.MemberChange{Kind: raft.AddLearner, ID: id, Address: "memory:" + string(id), Promote: true, Replaces: old}
+			change := node.MemberChange{
+				Kind: raft.AddLearner, ID: id, Address: "memory:" + string(id), Promote: true, Replaces: old,
+			}
 			_, err := c.leader("kv").ChangeMembers(testContext(t), []node.MemberChange{change}, nil)
 			require.NoError(t, err)
 			time.Sleep(10 * time.Second)

@@ -207,7 +207,8 @@ func (m *message) decodeOfferWithLog(rest []byte) error {
 		return err
 	}
 	if !m.meta.HasImage() || base.ID.Index >= m.meta.Base.ID.Index {
-		return fmt.Errorf("%w: expected a snapshot that ends after the log's base %v, found %v", ErrFrame, base.ID, m.meta)
+		return fmt.Errorf("%w: expected a snapshot that ends after the log's base %v, found %v",
+			ErrFrame, base.ID, m.meta)
 	}
 	m.logBase = &base
 	return nil
