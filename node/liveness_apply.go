@@ -34,7 +34,7 @@ type applyStall struct {
 
 // watchApply acts on a replica that has applied nothing for waited. Ticker.
 func (w *lagWatch) watchApply(waited, elapsed time.Duration) {
-	if w.r.failed() || w.r.snapshots.lostState.Load() != nil {
+	if w.r.failed() {
 		waited = 0 // the replica has left leadership to others already
 	}
 	s, role := &w.stall, w.r.roles.load()

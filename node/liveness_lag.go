@@ -102,6 +102,9 @@ func (w *lagWatch) sample(elapsed time.Duration) {
 	if w.applyWait += elapsed; applied != w.applied || applied == stored {
 		w.applied, w.applyWait = applied, 0
 	}
+	if w.r.snapshots.lostState.Load() != nil {
+		w.applyWait = 0 // there is no machine to stall, and Serving says why
+	}
 	w.watchApply(w.applyWait, elapsed)
 
 	switch {
