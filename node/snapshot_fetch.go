@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"math"
 
@@ -50,25 +49,31 @@ func (r *replica) logStart(end raft.Index) raft.Index {
 
 // addLogBase names in an offer where the peer's log has to begin, if that is before the snapshot's
 // end. It returns the index of the peer's base.
-func (r *replica) addLogBase(o *snapshot.Offer) (raft.Index, error) {
-	start := r.logStart(o.Meta.Base.ID.Index)
-	if start == o.Meta.Base.ID.Index {
-		return start, nil
+func (r *replica) addLogBase(o *snapshot.Offer) raft.Index {
+	end := o.Meta.Base.ID.Index
+	start := r.logStart(end)
+	if start == end {
+		return end
 	}
 	base, err := r.ledger.BaseAt(start)
-	if err == nil {
-		err = base.Configuration.Validate()
-	}
 	if err != nil {
-		return 0, errors.Join(fmt.Errorf("the retained log begins after entry %d: %w", start, err), o.Source.Close())
+		// The entry is damaged, or has just been trimmed. Replication from the log's own base meets any
+		// damage, and then hands leadership to a voter with an intact copy (reportUnreadable).
+		base = r.ledger.Base()
+	}
+	if base.ID.Index >= end {
+		return end
 	}
 	o.LogBase = &base
-	return start, nil
+	return base.ID.Index
 }
 
 // snapshotAfter returns the end of the newest stored snapshot if it is after an entry and may need
 // the log before it, and otherwise 0.
 func (s *snapshotState) snapshotAfter(index raft.Index) raft.Index {
+	if s.store == nil {
+		return 0
+	}
 	if meta, ok := s.store.Newest(); ok && meta.Base.Format >= retainFormat && meta.Base.ID.Index > index {
 		return meta.Base.ID.Index
 	}

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"testing"
 	"time"
@@ -17,15 +19,15 @@ import (
 func (h *handNode) receiveSnapshot(from *handNode) (snapshot.Offer, error) {
 	o, err := from.r.snapshots.newOffer("n1", 1)
 	require.NoError(h.t, err)
-	_, err = from.r.addLogBase(&o)
-	require.NoError(h.t, err)
-	defer o.Source.Close()
+	from.r.addLogBase(&o)
+	source := o.Source.(*snapshot.Reader)
+	defer source.Close()
 	w, err := h.r.snapshots.store.Create(o.Meta.Base)
 	if err != nil {
 		return o, err
 	}
 	defer w.Abort()
-	for chunk, end := o.Source.(*snapshot.Reader).Next(); end != io.EOF; chunk, end = o.Source.(*snapshot.Reader).Next() {
+	for chunk, end := source.Next(); end != io.EOF; chunk, end = source.Next() {
 		if err := w.Chunk(chunk); err != nil {
 			return o, err
 		}
@@ -203,4 +205,83 @@ func TestBelowTheFormatOfRetentionASnapshotComesAlone(t *testing.T) {
 	require.Nil(t, o.LogBase)
 	require.NoError(t, (&Group{h.r}).Serving())
 	require.Equal(t, o.Meta.Base.ID, h.r.ledger.BaseID())
+}
+
+// The leader has joined later, so it knows no members at the entry before its floor.
+func TestALeaderThatJoinedAfterTheFloorRestoresALostState(t *testing.T) {
+	source := openHandNode(t, 3, RetainingStore(10), true)
+	for _, kind := range []raft.Kind{raft.KindFormat, raft.KindConfig} {
+		m, records := source.appended(1, source.r.ledger.Last().Index, 0, kind)
+		source.say(m, records...)
+		source.settle()
+		source.follow(25, source.r.ledger.Last().Index+25)
+	}
+	h := openHandNode(t, 3, RetainingStore(10), true)
+	h.r.machines.markStateLost(errors.New("lost"), false)
+	h.settle()
+	h.receiveLog(source, 5)
+	o, err := h.receiveSnapshot(source)
+	require.NoError(t, err)
+	require.Empty(t, o.LogBase.Configuration.Members)
+	require.EqualValues(t, 5, h.r.ledger.Last().Index, "the log stays")
+	h.receiveLog(source, 52)
+	h.hearBase(2*failurePause, 0)
+	h.requireSameState(source)
+}
+
+func TestALeaderOffersItsOwnBaseIfTheEntryBeforeTheFloorIsDamaged(t *testing.T) {
+	h := newRetainingLeader(t)
+	record, err := h.r.ledger.Record(39)
+	require.NoError(t, err)
+	require.NoError(t, h.Close())
+	h.open(1, RetainingStore(40), false)
+	size := h.r.opts.SegmentSize
+	segment := fmt.Sprintf("data/groups/%016x/ledger-00000001/%016x.seg", 1, uint64(record.Position)/size)
+	for offset := int64(8 << 10); offset < int64(size); offset += 1000 {
+		require.NoError(t, h.disk.Flip(segment, offset, 1))
+	}
+	_, err = h.r.ledger.BaseAt(39)
+	require.ErrorAs(t, err, new(*ledger.CorruptionError))
+
+	o, err := h.r.snapshots.newOffer("n2", 1)
+	require.NoError(t, err)
+	defer o.Source.Close()
+	require.Equal(t, h.r.ledger.BaseID().Index, h.r.addLogBase(&o))
+	require.Equal(t, h.r.ledger.Base(), *o.LogBase)
+}
+
+// The log's base is from before the format was raised, as the leader has not applied its whole log.
+func TestFetchingDoesNotOvertakeTheRestoringOfALostState(t *testing.T) {
+	source := newHandNode(t, 3, RetainingStore(1000))
+	for _, kind := range []raft.Kind{raft.KindEmpty, raft.KindFormat} {
+		m, records := source.appended(1, source.r.ledger.Last().Index, 0, kind)
+		source.say(m, records...)
+		source.settle()
+		source.follow(25, source.r.ledger.Last().Index+25)
+	}
+	base, err := source.r.ledger.BaseAt(10)
+	require.NoError(t, err)
+	later, _ := source.r.snapshots.store.Newest()
+	h := newLostState(t, RetainingStore(1000))
+	h.settle()
+	require.True(t, h.snapshots.restoreLostState(h.r, h.offered()))
+	w, err := h.r.snapshots.store.Create(later.Base)
+	require.NoError(t, err)
+	require.NoError(t, w.Chunk([]byte("state")))
+	_, err = w.Commit()
+	require.NoError(t, err)
+
+	_, _, err = h.snapshots.prepare(h.r, base, nil)
+	require.ErrorIs(t, err, errRestoring)
+}
+
+// Writes are refused with the reason that the lag watch has found.
+func TestFetchingIsNotReportedAsAStalledMachine(t *testing.T) {
+	source := newRetainingFollower(t, RetainingStore(40), 70)
+	h := newHandNode(t, 3, RetainingStore(40))
+	_, err := h.receiveSnapshot(source)
+	require.NoError(t, err)
+	h.receiveLog(source, 50)
+	h.hearBase(2*lagTimeout, 0)
+	require.NotSame(t, &errApplyStalls, h.r.lag.reason.Load())
 }

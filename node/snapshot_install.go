@@ -171,7 +171,10 @@ func (m *snapshots) installationPrepared(f *installation) {
 // prepare makes the new state machine and the new ledger, both durable, beside those in force. It
 // pauses so that others can go on. Snapshots loop.
 func (m *snapshots) prepare(r *replica, base raft.Base, pause func(struct{}) bool) (*ledger.Reset, *installedMachine, error) {
-	if n := m.lostMachineOf(r); n != nil && n.filling && base.Format >= retainFormat {
+	// An installation may overtake the restoring of a lost state, unless either involves fetching: the
+	// applier would take the outdated machine for the awaited one, or nothing would close it.
+	later := r.snapshots.snapshotAfter(base.ID.Index)
+	if n := m.lostMachineOf(r); n != nil && n.filling && (n.state.fetching || later != 0) {
 		return nil, nil, errRestoring
 	}
 	next := &installedMachine{base: base, place: r.machines.place(r.ledger.EngineEpoch())}
@@ -179,7 +182,7 @@ func (m *snapshots) prepare(r *replica, base raft.Base, pause func(struct{}) boo
 		next.place = r.machines.place(next.place.Epoch + 1)
 		machine, err := r.machines.openFrom(base, next.place, pause)
 		if errors.Is(err, errNoSnapshotAt) { // the place is empty now
-			next.fetchTo = r.snapshots.snapshotAfter(base.ID.Index)
+			next.fetchTo = later
 		}
 		if err != nil && next.fetchTo == 0 {
 			return nil, nil, err

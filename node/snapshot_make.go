@@ -296,9 +296,14 @@ func (m *snapshots) arrived(a snapshot.Arrival) {
 	if r.snapshots.store != nil && m.restoreLostState(r, a.Meta) {
 		return
 	}
+	// A leader that joined does not know the members at the start of its log, so no log can begin
+	// there. Such a leader has trimmed nothing, and replicates whatever this replica lacks.
+	if a.LogBase != nil && len(a.LogBase.Configuration.Members) == 0 {
+		return
+	}
 	image := &raft.SnapshotMeta{Base: *cmp.Or(a.LogBase, &a.Meta.Base)}
-	in := inbound{message: raft.Message{Type: raft.MsgSnapshot, From: a.From, To: m.node.opts.ID, Term: a.Term, Image: image}}
-	if r.inbox.push(in) {
+	message := raft.Message{Type: raft.MsgSnapshot, From: a.From, To: m.node.opts.ID, Term: a.Term, Image: image}
+	if r.inbox.push(inbound{message: message}) {
 		r.owner.work.add(r)
 	}
 }

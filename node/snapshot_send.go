@@ -43,10 +43,6 @@ func (m *snapshots) offer(r *replica, to raft.NodeID, term raft.Term) {
 			return
 		}
 		o, err := r.snapshots.newOffer(to, term)
-		var start raft.Index
-		if err == nil {
-			start, err = r.addLogBase(&o)
-		}
 		if err != nil {
 			if !errors.Is(err, errNoSnapshot) {
 				r.log.Warn("no snapshot to send", "peer", to, "err", err)
@@ -56,6 +52,7 @@ func (m *snapshots) offer(r *replica, to raft.NodeID, term raft.Term) {
 			m.reportLater(r, true, func(d *driver) { d.core.SnapshotSent(to, raft.EntryID{}, false) })
 			return
 		}
+		start := r.addLogBase(&o)
 		m.sentSnapshots = append(m.sentSnapshots, sentSnapshot{peer: to, group: r.opts.ID, index: start})
 		m.keepLogForPeers(r)
 		m.offers.Offer(o)
