@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
@@ -23,8 +22,8 @@ import (
 // to 3 if it is nested or compares a lease or an interval, to 5 if it has a Count or an Add, and to
 // 6 if it involves a stream.
 //
-// While the leader is far behind in indexing messages, an append waits for up to a second. If the
-// backlog keeps growing, it fails with ErrBusy.
+// Transactions with many appends take turns. While the leader is far behind in indexing messages, any
+// append waits for up to a second. If the backlog keeps growing, it fails with ErrBusy.
 func (s *Store) Txn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
 	if once.Requested(ctx) && !txn.ReadOnly() {
 		return s.implicit.Txn(ctx, txn)
@@ -109,21 +108,13 @@ func (s *Store) proposeTxn(ctx context.Context, txn *Txn) (statemachine.Result, 
 		}
 	}
 	if format == kvmachine.FormatStreams {
-		s.awaitIndex(ctx)
+		admission, err := kvmachine.AdmitAppends(ctx, s.replica.Current(), txn)
+		if err != nil {
+			return statemachine.Result{}, err
+		}
+		defer admission.Release()
 	}
 	return s.proposePooled(ctx, b)
-}
-
-// maxIndexWait is how long a transaction on streams waits for the backlog of messages to shrink.
-const maxIndexWait = time.Second
-
-// awaitIndex slows writers down before the state machine has to refuse their appends.
-func (s *Store) awaitIndex(ctx context.Context) {
-	if m := s.replica.Current(); kvmachine.Backlogged(m) {
-		ctx, cancel := context.WithTimeout(ctx, maxIndexWait)
-		defer cancel()
-		_ = kvmachine.AwaitIndex(ctx, m) // The proposal reports whatever prevents it.
-	}
 }
 
 // answers reports whether a result can be that of a transaction: it has one for each operation.

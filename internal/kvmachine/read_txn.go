@@ -16,7 +16,8 @@ import (
 // with *model.InvalidError if its gets return more than model.MaxTxnReadBytes, and otherwise as
 // Range does. Safe from any goroutine.
 func (m *Machine) ReadTxn(ctx context.Context, t model.Txn) (result model.TxnResult, err error) {
-	r := &txnReader{machine: m, hold: budget.From(ctx), rangeBytes: model.MaxTxnReadBytes, getBytes: model.MaxTxnReadBytes}
+	r := &txnReader{machine: m, hold: budget.From(ctx),
+		rangeBytes: model.MaxTxnReadBytes, getBytes: model.MaxTxnReadBytes}
 	if err := r.openView(&t); err != nil {
 		return model.TxnResult{}, err
 	}

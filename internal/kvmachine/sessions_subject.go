@@ -36,7 +36,8 @@ func appendSubjectNames(dst []byte, t *model.Txn) []byte {
 		for i := range ops {
 			switch op := &ops[i]; {
 			case op.Kind == model.OpAdd:
-				dst = append(binary.LittleEndian.AppendUint16(append(dst, uint8(op.Kind)), uint16(len(op.Key))), op.Key...)
+				dst = binary.LittleEndian.AppendUint16(append(dst, uint8(op.Kind)), uint16(len(op.Key)))
+				dst = append(dst, op.Key...)
 			case op.Kind.OnStreams():
 				dst = append(append(dst, uint8(op.Kind), uint8(len(op.Stream))), op.Stream...)
 			case op.Kind == model.OpTxn:

@@ -45,7 +45,8 @@ func (r *cursor) indexCommand() indexCommand {
 	r.zero("index", h[2:4])
 	rows, reading := binary.LittleEndian.Uint32(h[4:]), binary.LittleEndian.Uint64(h[16:])
 	if rows > maxIndexRows || reading >= 1<<62 {
-		r.fail("index", "expected at most %d rows and a reading below 2^62, found %d and %d", maxIndexRows, rows, reading)
+		r.fail("index", "expected at most %d rows and a reading below 2^62, found %d and %d",
+			maxIndexRows, rows, reading)
 	}
 	return indexCommand{first: binary.LittleEndian.Uint64(h[8:]), rows: int(rows), reading: reading,
 		releases: r.flag("index", h[1]), blocks: r.take("blocks", len(r.rest))}
@@ -94,7 +95,8 @@ func (p *blockPlan) add(v *stream) {
 func (s *applier) index(c *indexCommand) (refusal, err error) {
 	t := s.streams
 	if c.rows > 0 && c.first != t.journal.first || c.rows > len(t.journal.rows) {
-		return &model.InvalidError{Field: "index", Problem: fmt.Sprintf("expected up to %d rows from %d, found %d from %d",
+		return &model.InvalidError{Field: "index", Problem: fmt.Sprintf(
+			"expected up to %d rows from %d, found %d from %d",
 			len(t.journal.rows), t.journal.first, c.rows, c.first)}, nil
 	}
 	var plan blockPlan
@@ -111,7 +113,8 @@ func (s *applier) index(c *indexCommand) (refusal, err error) {
 		v := b.stream
 		rows := v.index.Pending[:b.rows]
 		v.addSegments(rows, t.clock)
-		if v.index.Tree, v.index.Pending = v.index.Add(b.extent, rows), v.index.Pending[b.rows:]; len(v.index.Pending) == 0 {
+		v.index.Tree = v.index.Add(b.extent, rows)
+		if v.index.Pending = v.index.Pending[b.rows:]; len(v.index.Pending) == 0 {
 			v.index.Pending = nil
 		}
 		s.retain(v)

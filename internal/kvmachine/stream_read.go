@@ -196,20 +196,6 @@ func AwaitStream(ctx context.Context, m *Machine, seen model.StreamInfo) error {
 	})
 }
 
-// Backlogged reports whether appends should wait for an index entry. That is from half the number of
-// pending rows at which they are refused, which leaves room for the appends in flight.
-func Backlogged(m *Machine) bool { return m.streams.backlogged(StreamTotals(m)) }
-
-func (t *streamTable) backlogged(totals StreamSummary) bool {
-	return totals.Pending > uint64(t.tuning.MaxPending/2)
-}
-
-// AwaitIndex blocks while m is Backlogged. It fails as AwaitStream does.
-func AwaitIndex(ctx context.Context, m *Machine) error {
-	c := &m.streams.committed
-	return c.await(ctx, nextIndex, func() bool { return !m.streams.backlogged(c.totals) })
-}
-
 // await blocks until done, which is called with the lock whenever name is woken, returns true.
 func (c *committedStreams) await(ctx context.Context, name string, done func() bool) error {
 	c.mu.Lock()

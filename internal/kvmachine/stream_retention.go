@@ -148,8 +148,8 @@ func (m *Machine) Releases(body []byte) bool {
 		return false
 	}
 	other := func(op model.Op) bool { return op.Kind != model.OpDeleteStream && op.Kind != model.OpSetRetention }
-	return c.index.releases ||
-		len(c.txn.Success) > 0 && !slices.ContainsFunc(c.txn.Success, other) && !slices.ContainsFunc(c.txn.Failure, other)
+	return c.index.releases || len(c.txn.Success) > 0 &&
+		!slices.ContainsFunc(c.txn.Success, other) && !slices.ContainsFunc(c.txn.Failure, other)
 }
 
 // rank updates a stream's places in byEntry and byExpiry.

@@ -296,7 +296,6 @@ func TestAWaitEndsWithAChangeOfItsStream(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLogged(t)
-		TuneStreams(l.Machine, StreamTuning{MaxPending: 2})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		await := func(ctx context.Context) {
@@ -309,12 +308,6 @@ func TestAWaitEndsWithAChangeOfItsStream(t *testing.T) {
 		synctest.Wait()
 		require.Empty(t, done)
 		l.ops(appendTo("s", ""))
-		require.NoError(t, <-done)
-
-		go func() { done <- AwaitIndex(ctx, l.Machine) }()
-		synctest.Wait()
-		require.Empty(t, done)
-		l.index(1)
 		require.NoError(t, <-done)
 
 		await(ctx)

@@ -36,6 +36,7 @@ type streamTable struct {
 	scratch []byte
 
 	tuning    StreamTuning
+	slots     appendSlotPool
 	committed committedStreams
 }
 
@@ -65,7 +66,10 @@ type stream struct {
 }
 
 func newStreamTable() *streamTable {
-	t := &streamTable{byName: map[string]*stream{}, byEntry: newRanking(), byExpiry: newRanking(), tuning: defaultTuning}
+	t := &streamTable{
+		byName: map[string]*stream{}, byEntry: newRanking(), byExpiry: newRanking(),
+		tuning: defaultTuning, slots: newAppendSlotPool(),
+	}
 	t.committed.init()
 	return t
 }
