@@ -195,6 +195,12 @@ func Old(fs.FS) {}
 		"docs/b.md": "```go\nunchecked()\n```\n",
 		"docs/c.md": "<!-- snippets: raft/gone.go -->\n",
 	}, []string{"docs/a.md:6: this code is not in raft/a.go", "docs/a.md:10: this code", "docs/c.md: cannot read"}},
+	{"Snippets", "several files", map[string]string{
+		"raft/a.go": "package raft\n\nvar a int\n",
+		"raft/b.go": "package raft\n\nvar b int\n",
+		"docs/a.md": "<!-- snippets: raft/a.go -->\n```go\nvar a int\n```\n" +
+			"<!-- snippets: raft/b.go -->\n```go\nvar b int\n```\n```go\nvar a int\n```\n",
+	}, []string{"docs/a.md:9: this code is not in raft/b.go"}},
 	{"Linked", "lean", map[string]string{
 		"raft/a.go":        "package raft\n\nimport _ \"m.org/m/raft/quorum\"\n",
 		"raft/quorum/a.go": "package quorum\n\nimport _ \"fmt\"\n",

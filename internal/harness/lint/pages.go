@@ -23,7 +23,8 @@ var (
 
 // Snippets finds Go code on a page that is not in the file that the page names in a comment such as
 // <!-- snippets: examples/remote/example_test.go -->. That file is compiled, so the page's code is
-// too. Indentation and blank lines are ignored. Pages without the comment are not checked.
+// too. Indentation and blank lines are ignored. Pages without the comment are not checked. A further
+// comment names the file for the code after it.
 func (t *Tree) Snippets() ([]Finding, error) {
 	pages, err := t.readPages()
 	if err != nil {
@@ -32,19 +33,25 @@ func (t *Tree) Snippets() ([]Finding, error) {
 	var found []Finding
 	for _, page := range t.Pages {
 		text := pages[page]
-		named := snippetSource.FindStringSubmatch(text)
-		if named == nil {
-			continue
-		}
-		data, err := os.ReadFile(filepath.Join(t.Root, filepath.FromSlash(named[1])))
-		if err != nil {
-			found = append(found, Finding{page, 0, fmt.Sprintf("cannot read its snippets: %v", err)})
-			continue
-		}
-		source := withoutLayout(string(data))
-		for _, m := range goBlock.FindAllStringSubmatchIndex(text, -1) {
-			if !strings.Contains(source, withoutLayout(text[m[2]:m[3]])) {
-				found = append(found, Finding{page, lineAt(text, m[0]), "this code is not in " + named[1] + "; change both"})
+		comments := snippetSource.FindAllStringSubmatchIndex(text, -1)
+		for i, comment := range comments {
+			from, to, name := 0, len(text), text[comment[2]:comment[3]]
+			if i > 0 {
+				from = comment[0]
+			}
+			if i+1 < len(comments) {
+				to = comments[i+1][0]
+			}
+			data, err := os.ReadFile(filepath.Join(t.Root, filepath.FromSlash(name)))
+			if err != nil {
+				found = append(found, Finding{page, 0, fmt.Sprintf("cannot read its snippets: %v", err)})
+				continue
+			}
+			source := withoutLayout(string(data))
+			for _, m := range goBlock.FindAllStringSubmatchIndex(text, -1) {
+				if from <= m[0] && m[0] < to && !strings.Contains(source, withoutLayout(text[m[2]:m[3]])) {
+					found = append(found, Finding{page, lineAt(text, m[0]), "this code is not in " + name + "; change both"})
+				}
 			}
 		}
 	}

@@ -1,0 +1,33 @@
+// Command readme is the program in the repository's README. Its tests have the README's other code.
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/table"
+)
+
+type Topic struct{ Queues int }
+
+var topics = table.New[string, Topic]("topics")
+
+func main() {
+	ctx := context.Background()
+	store, err := kv.Open(kv.Options{Dir: "data"}) // for a cluster, add Node, Listen, Seeds and AllowJoin
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer store.Close()
+	err = kv.Update(ctx, store, func(tx *kv.Tx) error { // retried on conflict, applied exactly once
+		topics.Put(tx, "orders", Topic{Queues: 8})
+		return nil
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	cache := topics.Mirror(ctx, store)    // a local copy that follows the store
+	fmt.Println(cache.Get(ctx, "orders")) // {8} <nil>
+}

@@ -1,0 +1,71 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"log/slog"
+	"os"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
+)
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+// open opens a store in a temporary directory. done cancels ctx and removes the directory.
+func open(groups ...kv.GroupOptions) (ctx context.Context, store *kv.Store, done func()) {
+	dir, err := os.MkdirTemp("", "ledgerkv")
+	check(err)
+	store, err = kv.Open(kv.Options{Dir: dir, Groups: groups, Logger: slog.New(slog.DiscardHandler)})
+	check(err)
+	ctx, cancel := context.WithCancel(context.Background())
+	return ctx, store, func() {
+		cancel()
+		check(store.Close())
+		check(os.RemoveAll(dir))
+	}
+}
+
+func invoiceFor(order []byte) []byte { return fmt.Appendf(nil, "invoice for %s", order) }
+
+func Example_stream() {
+	ctx, store, done := open()
+	defer done()
+	order := []byte("3 apples")
+	var err error
+
+	err = kv.Update(ctx, store, func(tx *kv.Tx) error {
+		tx.Put([]byte("order/17"), order)
+		tx.Append("orders", order) // both, or neither
+		return nil
+	})
+	go stream.Consume(ctx, store, "orders", "billing", func(tx *kv.Tx, msg stream.Message) error {
+		tx.Append("invoices", invoiceFor(msg.Body)) // exactly once, even across a failover
+		return nil
+	})
+
+	check(err)
+	for msg, err := range store.Stream("invoices").Follow(ctx, 0) {
+		fmt.Println(string(msg.Body), err)
+		break
+	}
+	// Output: invoice for 3 apples <nil>
+}
+
+// Example_log is only compiled, because its loop never ends.
+func Example_log() {
+	ctx, store, done := open(kv.LogGroup(2, "events"))
+	defer done()
+
+	events := store.CommitLog("events")
+	at, err := events.Append(ctx, []byte("created")) // returns when a majority has flushed it
+	for record, err := range events.Records(ctx, kv.FollowOptions{From: at.Index}) {
+		fmt.Println(string(record.Body), err) // then waits for the next entry
+	}
+	check(err)
+}
