@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/client"
@@ -66,6 +67,9 @@ To append together with writes to keys, or only at a certain offset, use "txn".`
 }
 
 func (a *streamAppend) run(ctx context.Context, call *cli.Call) error {
+	if i := slices.Index(call.Args[1:], "-"); i >= 0 && slices.Contains(call.Args[i+2:], "-") {
+		return cli.Misuse("expected at most one - for standard input, found several")
+	}
 	var ops []client.Op
 	for _, arg := range call.Args[1:] {
 		body, err := argument(ctx, call, arg, bodyLimit)

@@ -44,7 +44,7 @@ func TestStreamVerbs(t *testing.T) {
 		{"append", "", "x"}, {"append", "s", "x", "--header", "no-value"}, {"delete", ""},
 		{"tail", "s", "--from", "1", "--since", "1h"}, {"tail", "s", "--since", "yesterday"},
 		{"retention"}, {"retention", "s", "--default"}, {"retention", "s", "--unlimited", "--keep-for", "1h"},
-		{"seek", "s", "c", "end"},
+		{"seek", "s", "c", "end"}, {"append", "s", "-", "x", "-"},
 	} {
 		require.Equal(t, cli.ExitMisuse, s.run(append([]string{"stream"}, args...)...).status, args)
 	}
