@@ -15,7 +15,8 @@ var ErrNotEmpty = backup.ErrNotEmpty
 // that of "ledgerkv backup". Restore and "ledgerkv restore" read it, and detect truncation. After
 // an error, w holds an incomplete backup.
 //
-// The backup does not include streams: neither their messages nor their retention.
+// The backup does not include streams: neither their messages nor their retention. If the store has
+// any, Backup and Restore log a warning, unless the store was created by Attach and so has no logger.
 //
 // The backup includes users, roles, quotas and the hashes of tokens. It does not include leases, or
 // record which keys had one. Backup fails with ErrCompacted if it takes longer than the store keeps
@@ -25,8 +26,22 @@ func (s *Store) Backup(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	_, err = backup.Write(ctx, s, Linearizable, state, w)
+	list, err := s.Streams(ctx, StreamListOptions{Limit: 1})
+	if err != nil {
+		return err
+	}
+	extras := backup.Extras{Access: state, StreamsOmitted: len(list.Streams) > 0}
+	if _, err = backup.Write(ctx, s, Linearizable, extras, w); err == nil && extras.StreamsOmitted {
+		s.warn("the store has streams, which the backup does not include")
+	}
 	return err
+}
+
+// warn logs a warning, if the store has a logger.
+func (s *Store) warn(message string) {
+	if s.host != nil {
+		s.host.log.Warn(message)
+	}
 }
 
 // RestoreOptions are the settings of Restore.
@@ -53,6 +68,9 @@ func Restore(ctx context.Context, store *Store, r io.Reader, opts RestoreOptions
 	if !opts.KeysOnly {
 		settings.Access = store
 	}
-	_, err := backup.Restore(ctx, store, r, settings)
+	done, err := backup.Restore(ctx, store, r, settings)
+	if err == nil && done.StreamsOmitted {
+		store.warn("the original store had streams, which the backup does not include")
+	}
 	return err
 }

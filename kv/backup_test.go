@@ -5,6 +5,9 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +20,30 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
+
+func TestBackupAndRestoreWarnOfStreams(t *testing.T) {
+	t.Parallel()
+	ctx := testContext(t)
+	logFile, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	require.NoError(t, err)
+	defer logFile.Close()
+	store, err := kv.Open(kv.Options{
+		Dir: t.TempDir(), Engine: kv.BTree, Logger: slog.New(slog.NewTextHandler(logFile, nil)),
+	})
+	require.NoError(t, err)
+	for range 2 { // without a stream, and with one
+		var file bytes.Buffer
+		require.NoError(t, store.Backup(ctx, &file))
+		require.NoError(t, kv.Restore(ctx, store, &file, kv.RestoreOptions{}))
+		_, err = store.Stream("events").Append(ctx, b("1"))
+		require.NoError(t, err)
+	}
+	require.NoError(t, store.Close())
+	logged, err := os.ReadFile(logFile.Name())
+	require.NoError(t, err)
+	require.Equal(t, 1, bytes.Count(logged, b("the store has streams")))
+	require.Equal(t, 1, bytes.Count(logged, b("the original store had streams")))
+}
 
 // TestBackupAndRestore: keys and values come back, from a file and from a stream, and keys that had
 // a lease stay without it.

@@ -59,11 +59,16 @@ keep_history and keep_history_bytes).`,
 				if err != nil {
 					return conn.explain(err)
 				}
-				// A node that is too old has no streams, and a user who may not list them is not backing them up.
-				if list, _ := c.Streams(limited, model.StreamListOptions{Limit: 1, Level: level}); len(list.Streams) > 0 {
-					fmt.Fprintln(call.Err, streamsNote)
+				list, err := c.Streams(limited, model.StreamListOptions{Limit: 1, Level: level})
+				// An older node has no streams. A user who may not list them may not read all keys either.
+				if err != nil && !errors.Is(err, client.ErrUnsupported) && !errors.Is(err, client.ErrDenied) {
+					return conn.explain(err)
 				}
-				return conn.explain(backupTo(ctx, c, level, state, call.Args, call.Out))
+				extras := backup.Extras{Access: state, StreamsOmitted: len(list.Streams) > 0}
+				if extras.StreamsOmitted {
+					fmt.Fprintln(call.Err, streamsNote+`; export the messages with "stream tail"`)
+				}
+				return conn.explain(backupTo(ctx, c, level, extras, call.Args, call.Out))
 			}
 		},
 	}
@@ -105,26 +110,40 @@ func checkApplied(ctx context.Context, c *client.Client, group string) error {
 	return err
 }
 
-// backupTo writes a store's content to the file that args names, or to out. The file gets its name
-// when it is complete and durable.
-func backupTo(ctx context.Context, store paging.Store, level client.ReadLevel, state *access.State, args []string, out io.Writer) error {
-	if len(args) == 0 || args[0] == "-" {
-		_, err := backup.Write(ctx, store, level, state, out)
+// backupTo writes a store's content to the file that args names, or to out.
+func backupTo(
+	ctx context.Context, store paging.Store, level client.ReadLevel, extras backup.Extras, args []string, out io.Writer,
+) error {
+	name := "-"
+	if len(args) > 0 {
+		name = args[0]
+	}
+	return writeOutput(name, out, func(w io.Writer) (string, error) {
+		all, err := backup.Write(ctx, store, level, extras, w)
+		return fmt.Sprintf("%d keys at revision %d", all.Count, all.Revision), err
+	})
+}
+
+// writeOutput calls write for the named file, or for out if the name is "-". A regular file gets its
+// name when it is complete and durable, and then the summary is printed to out.
+func writeOutput(name string, out io.Writer, write func(io.Writer) (summary string, err error)) error {
+	if name == "-" {
+		_, err := write(out)
 		return err
 	}
-	name, direct, err := target(args[0])
+	name, direct, err := target(name)
 	if err != nil {
 		return err
 	}
 	if direct != nil {
-		_, err := backup.Write(ctx, store, level, state, direct)
+		_, err := write(direct)
 		return errors.Join(err, direct.Close())
 	}
 	f, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".*.tmp") // another backup to the same file may be under way
 	if err != nil {
 		return err
 	}
-	all, err := backup.Write(ctx, store, level, state, f)
+	summary, err := write(f)
 	if err == nil {
 		err = f.Sync()
 	}
@@ -137,7 +156,7 @@ func backupTo(ctx context.Context, store paging.Store, level client.ReadLevel, s
 	if err := fs.OS.SyncDir(filepath.Dir(name)); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(out, "wrote %s: %d keys at revision %d\n", name, all.Count, all.Revision)
+	_, err = fmt.Fprintf(out, "wrote %s: %s\n", name, summary)
 	return err
 }
 

@@ -80,7 +80,9 @@ func TestBackupAndRestore(t *testing.T) {
 
 	require.Empty(t, s.run("backup").err)
 	require.Zero(t, s.runIn("then append events lost\n", "txn").status)
-	require.Equal(t, streamsNote+"\n", s.run("backup").err)
+	withStreams := s.run("backup")
+	require.Contains(t, withStreams.err, streamsNote)
+	require.Equal(t, streamsNotRestored+"\n", s.runIn(withStreams.out, "restore", "--overwrite").err)
 }
 
 // TestRestoreInAnyEncoding: a backup that an editor or a shell has saved again comes back byte for

@@ -2,11 +2,13 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -72,6 +74,71 @@ func TestLedgerBackup(t *testing.T) {
 				require.Contains(t, r.err, streamsNote)
 			})
 		}
+	}
+}
+
+// TestLedgerBackupExportsMessages reads messages from several segments, also from before the
+// snapshot, and continues after a damaged one.
+func TestLedgerBackupExportsMessages(t *testing.T) {
+	t.Parallel()
+	dir, quiet := t.TempDir(), slog.New(slog.DiscardHandler)
+	factory, err := kv.NewFactory(kv.BTree, kv.EngineOptions{})
+	require.NoError(t, err)
+	n, err := node.Open(node.Options{Dir: dir, Logger: quiet})
+	require.NoError(t, err)
+	group, err := n.OpenGroup(node.GroupOptions{
+		ID: 1, Name: "kv", Factory: factory, SegmentSize: 1 << 16, ImageEveryEntries: 30,
+	})
+	require.NoError(t, err)
+	store, err := kv.Attach(group)
+	require.NoError(t, err)
+	body := func(stream string, offset int) string { return fmt.Sprintf("%s %03d %0800d", stream, offset, 0) }
+	for i := range 60 {
+		_, err := store.Txn(t.Context(),
+			kv.Do(kv.Append("b", []byte(body("b", i))), kv.Append("a", []byte(body("a", i)))))
+		require.NoError(t, err)
+	}
+	groupPath := filepath.Join(dir, "groups", groupDir(1))
+	eventually(t, "there is a snapshot", func() bool {
+		snapshots, _ := filepath.Glob(filepath.Join(groupPath, "images", "*.img"))
+		return len(snapshots) > 0
+	})
+	require.NoError(t, n.Close())
+	require.NoError(t, factory.Close())
+
+	keys, file := filepath.Join(t.TempDir(), "store.json"), filepath.Join(t.TempDir(), "messages.jsonl")
+	exported := func() (bodies []string) {
+		lines, err := os.ReadFile(file)
+		require.NoError(t, err)
+		for line := range bytes.Lines(lines) {
+			var m struct {
+				Stream, Body string
+				Offset       int
+			}
+			require.NoError(t, json.Unmarshal(line, &m))
+			require.Equal(t, body(m.Stream, m.Offset), m.Body)
+			bodies = append(bodies, m.Body)
+		}
+		require.True(t, slices.IsSorted(bodies))
+		return bodies
+	}
+	r := run("ledger", "backup", dir, keys, "--messages", file)
+	require.Zero(t, r.status, r.err)
+	require.Contains(t, r.out, "wrote "+file+": 120 messages of 2 streams\n")
+	require.Len(t, exported(), 120)
+
+	segment := filepath.Join(groupPath, "ledger-00000001", "0000000000000000.seg")
+	b, err := os.ReadFile(segment)
+	require.NoError(t, err)
+	b[bytes.Index(b, []byte("a 003 "))] ^= 1
+	require.NoError(t, os.WriteFile(segment, b, 0o600))
+	r = run("ledger", "backup", dir, keys, "--messages", file)
+	require.Equal(t, cli.ExitFailed, r.status)
+	require.Contains(t, r.err, `stream "a": cannot read the offsets 3 to 3`)
+	require.Len(t, exported(), 119)
+
+	for _, args := range [][]string{{keys, "--messages", keys}, {"--messages", file}, {keys, "--messages", "-"}} {
+		require.Equal(t, cli.ExitMisuse, run(append([]string{"ledger", "backup", dir}, args...)...).status, args)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 
 const restoreHelp = `Loads keys and values from FILE or standard input into a store. It accepts the output of "backup",
 of "range -o json", and of "etcdctl snapshot save" run against LedgerKV. Restored keys get new
-revisions.
+revisions. Backups do not include streams; a note says so if the original store had any.
 
 The whole backup is checked before anything is written, so piped input is buffered in $TMPDIR.
 --timeout applies to each MiB.
@@ -27,6 +27,9 @@ all others. Use it to repeat a restore that failed or was interrupted.
 Users, roles, tokens and quotas are restored last, and are added to the existing ones. That requires
 admin rights unless the cluster has no users, and it enables authentication. Users and tokens that
 were removed after the backup return. --keys-only skips this step.`
+
+const streamsNotRestored = "the original store had streams, which the backup does not include; " +
+	`"stream consumers" lists the consumers that were restored without them`
 
 func restoreVerb() cli.Verb {
 	return cli.Verb{
@@ -76,6 +79,9 @@ func restoreVerb() cli.Verb {
 				}
 				if err != nil {
 					return conn.explain(err)
+				}
+				if done.StreamsOmitted {
+					fmt.Fprintln(call.Err, streamsNotRestored)
 				}
 				with := ""
 				if done.Records > 0 {

@@ -33,10 +33,18 @@ const maxText = (16<<20 + 2) / 3 * 4
 // errNotWhole is what is wrong with a backup that was cut off.
 var errNotWhole = errors.New("the backup is not complete")
 
+// parsedExtras are the Extras of a backup that was read.
+type parsedExtras struct {
+	// withAccess is set by the caller to request access, the changes that create the users, roles,
+	// tokens and quotas.
+	withAccess     bool
+	access         []access.Change
+	streamsOmitted bool
+}
+
 // read reads what Write or range -o json wrote, item by item: it may be larger than memory.
-// It fails unless all of it is there. changes gets those that make the users, roles, tokens and
-// quotas, unless it is nil.
-func read(in io.Reader, visit func(readItem) error, changes *[]access.Change) (*text.Reader, error) {
+// It fails unless all of it is there. It fills in extras.
+func read(in io.Reader, visit func(readItem) error, extras *parsedExtras) (*text.Reader, error) {
 	whole := newSealed(in)
 	r := text.NewReader(whole)
 	j := text.NewJSON(r, maxText)
@@ -53,8 +61,12 @@ func read(in io.Reader, visit func(readItem) error, changes *[]access.Change) (*
 			switch {
 			case name == "items":
 				return readItems(j, r, func(item readItem) error { found = item.number; return visit(item) })
-			case name == "access" && changes != nil:
-				*changes, err = readAccess(j)
+			case name == "access" && extras.withAccess:
+				extras.access, err = readAccess(j)
+			case name == "streams_omitted":
+				var omitted string
+				omitted, err = takeWord(j, name, text.Bool)
+				extras.streamsOmitted = omitted == "true"
 			case name == "count":
 				if count, err = takeWord(j, name, text.Number); err == nil && strings.ContainsAny(count, ".eE") {
 					err = j.Fault("count: expected a whole number, found %s", count)

@@ -39,6 +39,8 @@ type Restored struct {
 	Keys uint64
 	// Records is how many users, roles, tokens and quotas there are.
 	Records int
+	// StreamsOmitted means that the backup is of a store with streams, which it does not include.
+	StreamsOmitted bool
 }
 
 // Restore checks the whole backup that in has, then puts its items into the store.
@@ -59,7 +61,7 @@ func Restore(ctx context.Context, store model.DB, in io.Reader, opts Options) (R
 	}
 	r := restore{store: store, opts: opts}
 	err = r.from(ctx, s)
-	return Restored{r.done, r.records}, err
+	return Restored{r.done, r.records, r.streamsOmitted}, err
 }
 
 const (
@@ -84,6 +86,8 @@ type restore struct {
 	access *access.State
 	// records is how many of them were restored.
 	records int
+	// streamsOmitted is that of the backup.
+	streamsOmitted bool
 }
 
 // from checks the backup and then puts its items.
@@ -95,6 +99,7 @@ func (r *restore) from(ctx context.Context, s *source) error {
 	if err != nil {
 		return fmt.Errorf("nothing was restored: %w", err)
 	}
+	r.streamsOmitted = all.streamsOmitted
 	err = r.putLargest(ctx, &all.largest)
 	if errors.Is(err, model.ErrTooLarge) {
 		return fmt.Errorf("nothing was restored: %s: %w", s.name, all.largest.fault("%w", err))
@@ -118,7 +123,7 @@ func (r *restore) putOthers(ctx context.Context, s *source, all *survey) error {
 			return nil
 		}
 		return r.add(ctx, model.Put(item.key, item.value))
-	}, nil)
+	}, new(parsedExtras))
 	if err == nil {
 		err = r.flush(ctx)
 	}

@@ -10,7 +10,6 @@ import (
 	"os"
 
 	"github.com/ledgerkv/ledgerkv/internal/text"
-	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
 // source is a backup that is read more than once: first to check it, then to put it. What can't be
@@ -74,7 +73,7 @@ func (s *source) Write(p []byte) (int, error) {
 }
 
 // read reads the backup, from its beginning each time.
-func (s *source) read(visit func(readItem) error, changes *[]access.Change) (*text.Reader, error) {
+func (s *source) read(visit func(readItem) error, extras *parsedExtras) (*text.Reader, error) {
 	in := io.Reader(s.file)
 	if s.pipe != nil {
 		in = io.TeeReader(s.pipe, s)
@@ -82,7 +81,7 @@ func (s *source) read(visit func(readItem) error, changes *[]access.Change) (*te
 	} else if _, err := s.file.Seek(s.begin, io.SeekStart); err != nil {
 		return nil, fmt.Errorf("%s: %w", s.name, err)
 	}
-	r, err := read(in, visit, changes)
+	r, err := read(in, visit, extras)
 	if err != nil {
 		err = fmt.Errorf("%s: %w", s.name, err)
 	}
@@ -93,18 +92,13 @@ func (s *source) read(visit func(readItem) error, changes *[]access.Change) (*te
 type survey struct {
 	items   uint64
 	largest readItem
-	// access are the changes that make the users, roles, tokens and quotas.
-	access []access.Change
+	parsedExtras
 }
 
 // check finds whatever can be wrong with the backup itself. withAccess: its users, roles, tokens
 // and quotas are wanted.
 func (s *source) check(ctx context.Context, withAccess bool) (survey, error) {
-	var all survey
-	var changes *[]access.Change
-	if withAccess {
-		changes = &all.access
-	}
+	all := survey{parsedExtras: parsedExtras{withAccess: withAccess}}
 	var last []byte
 	var misread text.Misread
 	rising, falling := true, true
@@ -119,7 +113,7 @@ func (s *source) check(ctx context.Context, withAccess bool) (survey, error) {
 			all.largest = item
 		}
 		return ctx.Err()
-	}, changes)
+	}, &all.parsedExtras)
 	if err == nil && !rising && !falling { // somebody has put it together
 		err = s.findTwice(ctx, all.items)
 	}
@@ -149,7 +143,7 @@ func (s *source) findTwice(ctx context.Context, items uint64) error {
 			}
 			seen[sum] = item.line
 			return ctx.Err()
-		}, nil); err != nil {
+		}, new(parsedExtras)); err != nil {
 			return err
 		}
 	}

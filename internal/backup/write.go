@@ -59,9 +59,18 @@ func Pages(ctx context.Context, store paging.Store, opts model.RangeOptions, lim
 	return all, nil
 }
 
-// Write writes a store's content, and its users, roles, tokens and quotas unless state is nil. The
-// count comes last: what has none was cut off.
-func Write(ctx context.Context, store paging.Store, level model.ReadLevel, state *access.State, out io.Writer) (Found, error) {
+// Extras is what a backup holds besides the keys.
+type Extras struct {
+	// Access has the users, roles, tokens and quotas. If it is nil, they are left out.
+	Access *access.State
+	// StreamsOmitted records that the store had streams, so that a restore can report their loss.
+	StreamsOmitted bool
+}
+
+// Write writes a store's keys and the extras. The count comes last, so a file without one is truncated.
+func Write(
+	ctx context.Context, store paging.Store, level model.ReadLevel, extras Extras, out io.Writer,
+) (Found, error) {
 	w := bufio.NewWriter(out)
 	items := json.NewEncoder(w)
 	before := `{"items": [`
@@ -79,8 +88,11 @@ func Write(ctx context.Context, store paging.Store, level model.ReadLevel, state
 		before = ""
 	}
 	fmt.Fprintf(w, "%s], ", before)
-	if err := writeAccess(w, state); err != nil {
+	if err := writeAccess(w, extras.Access); err != nil {
 		return all, err
+	}
+	if extras.StreamsOmitted {
+		fmt.Fprint(w, `"streams_omitted": true, `)
 	}
 	fmt.Fprintf(w, "\"revision\": %d, \"count\": %d}\n", all.Revision, all.Count)
 	return all, w.Flush()

@@ -75,7 +75,7 @@ var Rooms = []Room{
 	{Dir: "cmd", Ours: []string{"internal/budget", "secure", "client", "kv", "kv/access", "kv/etcd", "kv/etcd/importer", "kv/coord", "kv/model", "kv/server", "node", "ledger", "raft", "snapshot", "statemachine", "statemachine/pebble",
 		"internal/backup", "internal/fault", "internal/fs", "internal/listen", "internal/paging",
 		"internal/kvmachine", "internal/logqueue", "internal/msgpackscan", "internal/text", "bench", "internal/benchclient",
-		"kv/stream"}, Theirs: []string{"github.com/spf13/cobra", "github.com/spf13/pflag"}, Closed: true},
+		"internal/streamread", "kv/stream"}, Theirs: []string{"github.com/spf13/cobra", "github.com/spf13/pflag"}, Closed: true},
 	{Dir: "examples", Ours: []string{"client", "kv", "kv/coord", "kv/model", "kv/server", "node", "ledger", "ledger/topics", "raft", "snapshot", "statemachine",
 		"statemachine/btree", "statemachine/pebble", "kv/stream", "kv/table"}, Closed: true},
 	{Dir: "bench", Theirs: []string{"github.com/HdrHistogram/hdrhistogram-go"}, Any: true, Closed: true},
