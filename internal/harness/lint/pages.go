@@ -50,7 +50,8 @@ func (t *Tree) Snippets() ([]Finding, error) {
 			source := withoutLayout(string(data))
 			for _, m := range goBlock.FindAllStringSubmatchIndex(text, -1) {
 				if from <= m[0] && m[0] < to && !strings.Contains(source, withoutLayout(text[m[2]:m[3]])) {
-					found = append(found, Finding{page, lineAt(text, m[0]), "this code is not in " + name + "; change both"})
+					problem := "this code is not in " + name + "; change both"
+					found = append(found, Finding{page, lineAt(text, m[0]), problem})
 				}
 			}
 		}
