@@ -141,6 +141,15 @@ func TestStreamsThatFillEveryDiskCanBeShortened(t *testing.T) {
 					require.ErrorIs(t, err, kv.ErrDiskFull)
 				}
 				c.requireMessages(1)
+				for range 100 { // what frees nothing must not use up the space for what does
+					for _, op := range []kv.Op{
+						kv.SetRetention("s", kv.Retention{}), kv.SetRetention("new", kv.Retention{KeepBytes: 1}),
+						kv.DeleteStream("missing"),
+					} {
+						_, err := c.Store(0).Txn(c.ctx, kv.Do(op))
+						require.ErrorIs(t, err, kv.ErrDiskFull)
+					}
+				}
 				require.NoError(t, free(c))
 				time.Sleep(time.Minute)
 				_, err := c.Store(0).Put(c.ctx, b("key"), messageBody(0))

@@ -64,12 +64,18 @@ func (r *replica) releases(body []byte) bool {
 	return ok && r.ledger.Format() >= retainFormat && m.Releases(body)
 }
 
+// wouldRelease is releases for a new proposal, which also has to be of use now.
+func (r *replica) wouldRelease(body []byte) bool {
+	m, ok := (&Group{r}).Machine().(statemachine.Releaser)
+	return ok && r.releases(body) && m.WouldRelease(body)
+}
+
 // refuse fails proposals for lack of space. Those that release retained entries are proposed
 // anyway, while the log's reserve lasts. REQUIRES: the core has no output.
 func (pr *proposer) refuse(batch []*Pending, reason error) {
 	for _, p := range batch {
 		size, _ := p.size()
-		if p.kind != raft.KindData || !pr.r.releases(p.body) || pr.ledger.ReservedRoom(size) < uint64(size) {
+		if p.kind != raft.KindData || !pr.r.wouldRelease(p.body) || pr.ledger.ReservedRoom(size) < uint64(size) {
 			p.complete(Proposed{}, reason)
 			continue
 		}

@@ -39,6 +39,8 @@ func (k *keeper) FirstRetained() Index {
 
 func (*keeper) Releases(body []byte) bool { return string(body) == "release" }
 
+func (*keeper) WouldRelease([]byte) bool { return true }
+
 func (k *keeper) Image() (statemachine.Image, error) {
 	return (&counter{n: k.n, applied: k.applied}).Image()
 }

@@ -102,6 +102,9 @@ type Releaser interface {
 	// Releases reports whether a command does nothing but release entries, or prepare that. The
 	// result must depend on the body alone. It may be called from any goroutine, even after Close.
 	Releases(body []byte) bool
+	// WouldRelease reports whether such a command is of any use in the current state. A leader with a
+	// full disk refuses the others, so that they don't use up the 4 KiB. It is called like Releases.
+	WouldRelease(body []byte) bool
 }
 
 // Image is a stable, engine-neutral stream of a machine's state. If the same state yields the same

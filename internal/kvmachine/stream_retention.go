@@ -152,6 +152,27 @@ func (m *Machine) Releases(body []byte) bool {
 		!slices.ContainsFunc(c.txn.Success, other) && !slices.ContainsFunc(c.txn.Failure, other)
 }
 
+// WouldRelease implements statemachine.Releaser. A transaction has to delete a stream that holds
+// messages, or lower one of its limits.
+func (m *Machine) WouldRelease(body []byte) bool {
+	var c command
+	if c.decode(body, FormatStreams) != nil {
+		return false
+	}
+	shortens := func(op model.Op) bool {
+		view, err := Stream(m, op.Stream)
+		was, now := view.Info.Retention, op.Retention
+		return err == nil && view.Info.First < view.Info.Next && (op.Kind == model.OpDeleteStream ||
+			isLower(now.KeepFor, was.KeepFor) || isLower(now.KeepBytes, was.KeepBytes))
+	}
+	return c.index.releases || slices.ContainsFunc(c.txn.Success, shortens) || slices.ContainsFunc(c.txn.Failure, shortens)
+}
+
+// isLower compares two limits, of which 0 means none.
+func isLower[T time.Duration | uint64](limit, than T) bool {
+	return limit != 0 && (than == 0 || limit < than)
+}
+
 // rank updates a stream's places in byEntry and byExpiry.
 func (t *streamTable) rank(v *stream) {
 	var entry, expiry uint64
