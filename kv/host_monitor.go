@@ -62,6 +62,7 @@ func (s *Store) count(verb rpc.Verb, err *error) {
 }
 
 func init() {
+	monitor.SummarizeConsumers = summarizeConsumers
 	monitor.Uncounted = func(store any) any {
 		s := store.(*Store)
 		return &Store{replica: s.replica, group: s.group, maintainer: s.maintainer, implicit: s.implicit, host: s.host}

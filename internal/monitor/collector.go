@@ -27,7 +27,16 @@ func (m *Monitor) Collect(out chan<- prometheus.Metric) {
 			m.peer(p.ID)
 		}
 	}
-	at := &scrape{Monitor: m, statuses: m.Statuses(context.Background()), out: out}
+	ctx, cancel := context.WithTimeout(context.Background(), statusWait)
+	defer cancel()
+	scans := make([]*consumerScan, len(m.replicas))
+	for i := range scans {
+		scans[i] = m.replicas[i].scanConsumers()
+	}
+	at := &scrape{Monitor: m, statuses: m.Statuses(ctx), out: out}
+	for _, scan := range scans {
+		at.consumers = append(at.consumers, scan.await(ctx))
+	}
 	for i := range families {
 		at.family = &families[i]
 		at.family.collect(at)
@@ -87,6 +96,8 @@ func metric(name, labels, help string, collect func(*scrape)) family {
 type scrape struct {
 	*Monitor
 	statuses []Status
+	// consumers are in the order of statuses, with nil for a group that was not scanned.
+	consumers []*ConsumerSummary
 	// family is the one that is being collected.
 	family *family
 	out    chan<- prometheus.Metric

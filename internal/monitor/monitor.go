@@ -46,6 +46,9 @@ type replica struct {
 	group atomic.Pointer[Group]
 	// caughtUp is set once the replica has applied what was committed when it was opened.
 	caughtUp atomic.Bool
+	// scanMu guards scan, the latest scan of the store's consumers.
+	scanMu sync.Mutex
+	scan   *consumerScan
 }
 
 // Monitor reports the metrics and health of a node, from before the node is opened until after it

@@ -1,0 +1,73 @@
+package kv
+
+import (
+	"context"
+	"encoding/json"
+	"regexp"
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// The limits of what one scrape reads from a store; see docs/limits.md.
+const (
+	maxConsumerKeys  = 10_000
+	maxConsumerBytes = 4 << 20
+)
+
+// Package stream writes the keys of consumers (docs/format.md), and this package may not import it.
+// Its TestMetricsAgreeWithTheListOfConsumers checks that both read them alike.
+const consumerPrefix = "@consumers/"
+
+var (
+	consumerRecordKey = regexp.MustCompile(`^` + consumerPrefix + `([^@]+)@[\w.-]{1,128}/offset$`)
+	unescapeStream    = strings.NewReplacer("%25", "%", "%40", "@")
+)
+
+// summarizeConsumers implements monitor.SummarizeConsumers.
+func summarizeConsumers(m *kvmachine.Machine) (monitor.ConsumerSummary, error) {
+	keys, err := m.Range(context.Background(),
+		RangeOptions{Prefix: []byte(consumerPrefix), Limit: maxConsumerKeys, MaxBytes: maxConsumerBytes})
+	if err != nil {
+		return monitor.ConsumerSummary{}, err
+	}
+	summary := monitor.ConsumerSummary{Truncated: keys.More}
+	for _, item := range keys.Items {
+		match := consumerRecordKey.FindSubmatch(item.Key)
+		if match == nil {
+			continue
+		}
+		name := unescapeStream.Replace(string(match[1]))
+		if model.ValidateStream(name) != nil {
+			continue
+		}
+		stream, err := kvmachine.Stream(m, name)
+		if err != nil {
+			return monitor.ConsumerSummary{}, err
+		}
+		lag, failing := consumerState(item.Value, stream.Info)
+		summary.Count++
+		summary.MaxLag = max(summary.MaxLag, lag)
+		if failing {
+			summary.Failing++
+		}
+	}
+	return summary, nil
+}
+
+// consumerState returns the Lag that stream.Consumers reports for a record, and whether it reports
+// an Error.
+func consumerState(record []byte, info model.StreamInfo) (lag uint64, failing bool) {
+	var r struct {
+		Generation uint64
+		Offset     *uint64
+		Error      string
+	}
+	invalid := json.Unmarshal(record, &r) != nil || r.Offset == nil
+	if deleted := r.Generation != 0 && r.Generation != info.Generation; invalid || deleted {
+		return info.Next, true
+	}
+	return info.Next - min(*r.Offset, info.Next), r.Error != "" || *r.Offset < info.First
+}
