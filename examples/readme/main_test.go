@@ -37,9 +37,8 @@ func Example_stream() {
 	ctx, store, done := open()
 	defer done()
 	order := []byte("3 apples")
-	var err error
 
-	err = kv.Update(ctx, store, func(tx *kv.Tx) error {
+	err := kv.Update(ctx, store, func(tx *kv.Tx) error {
 		tx.Put([]byte("order/17"), order)
 		tx.Append("orders", order) // both, or neither
 		return nil
