@@ -46,7 +46,7 @@ var nextPorts atomic.Int64
 func freePorts(t testing.TB, n int) int {
 	t.Helper()
 	for range 1000 {
-		first := 25_000 + (os.Getpid()%40*50+int(nextPorts.Add(int64(n+1)))-(n+1))%2_000
+		first := 25_000 + (os.Getpid()%40*50+int(nextPorts.Add(int64(n+1)))-(n+1))%(2_000-n)
 		claim, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", first+n))
 		if err != nil {
 			continue
