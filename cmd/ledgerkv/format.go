@@ -40,7 +40,8 @@ according to its most up-to-date replica.
 
 Upgrading the program does not change the active format, so you can downgrade until it is raised. It
 is raised by "format raise", and by the first use of a feature that needs it: leases, nested
-transactions, streams, users, roles, quotas, or Compact on the etcd port.`,
+transactions, adds, comparisons of leases, ranges or counts, streams, users, roles, quotas, or Compact
+on the etcd port.`,
 		Examples: [][2]string{
 			{"@ format", "print two tables"},
 			{"@ format -o json",

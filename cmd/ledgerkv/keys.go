@@ -124,7 +124,7 @@ variable.`,
 		Examples: [][2]string{
 			{"@ del topics/orders", "delete a key"},
 			{"@ del --prefix topics/", "delete all keys that start with topics/"},
-			{"@ del --all", "empty the store"},
+			{"@ del --all", "delete every key; streams stay"},
 		},
 		Exits: map[int]string{cli.ExitNotFound: "the key does not exist (never with --prefix or --all)"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
