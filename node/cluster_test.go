@@ -25,11 +25,22 @@ type testCluster struct {
 	nodes   map[raft.NodeID]*node.Node
 	peers   []node.Peer
 	groups  []node.GroupOptions
-	clock   node.Clock // nil for the system's
+	clock   testClock
 }
+
+// testClock follows package time. Unlike the system's clock, it has positive readings in a synctest
+// bubble, and shares no state with other tests.
+type testClock struct{ began time.Time }
+
+func (c testClock) Monotonic() raft.Monotonic {
+	return raft.Monotonic(c.began.UnixNano()).Add(time.Since(c.began))
+}
+
+func (testClock) Wall() int64 { return time.Now().UnixNano() }
 
 func newTestCluster(t *testing.T, size int, groups ...node.GroupOptions) *testCluster {
 	c := &testCluster{t: t, network: transport.NewNetwork(), disks: map[raft.NodeID]*disk.Disk{}, nodes: map[raft.NodeID]*node.Node{}, groups: groups}
+	c.clock = testClock{began: time.Now()}
 	for i := range size {
 		id := raft.NodeID(fmt.Sprintf("n%d", i+1))
 		c.disks[id] = disk.New(uint64(i))
@@ -131,6 +142,7 @@ func (c *testCluster) propose(group, body string) node.Proposed {
 			return out
 		}
 		require.NoError(c.t, ctx.Err(), "last error: %v", err)
+		time.Sleep(time.Millisecond) // Virtual time advances only while everything waits.
 	}
 }
 
@@ -141,6 +153,7 @@ func (c *testCluster) caughtUp(group string) {
 	index, err := c.leader(group).Read(ctx)
 	for errors.As(err, new(*raft.NotLeaderError)) { // leadership moves
 		require.NoError(c.t, ctx.Err())
+		time.Sleep(time.Millisecond)
 		index, err = c.leader(group).Read(ctx)
 	}
 	require.NoError(c.t, err)

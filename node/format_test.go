@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -52,64 +53,68 @@ func TestTheFormatIsRaised(t *testing.T) {
 	for _, g := range []node.GroupOptions{storeGroup(), logGroup()} {
 		t.Run(g.Name, func(t *testing.T) {
 			t.Parallel()
-			c := newTestCluster(t, 3, g)
-			for _, p := range c.peers {
-				c.startAs(p.ID, 1)
-			}
-			c.propose(g.Name, "in the first format")
-			got, err := c.raise(g.Name, 0, 0)
-			require.NoError(t, err, "what is in force already may be asked for")
-			require.Equal(t, uint32(ledger.FormatInitial), got)
-
-			for i, p := range c.peers {
-				_, err := c.raise(g.Name, 2, 3-i)
-				var refused *node.FormatRefusedError
-				require.ErrorAs(t, err, &refused)
-				require.Len(t, refused.Laggards, 3-i)
-				require.Equal(t, uint32(1), refused.Laggards[0].Knows)
-				c.stop(p.ID)
-				c.startAs(p.ID, 2)
-			}
-			require.Equal(t, uint32(ledger.FormatInitial), c.leader(g.Name).Format())
-			got, err = c.raise(g.Name, 0, 0)
-			require.NoError(t, err)
-			require.Equal(t, uint32(2), got)
-			require.Equal(t, uint32(2), c.leader(g.Name).Format())
-			status, err := c.leader(g.Name).Status(testContext(t))
-			require.NoError(t, err)
-			require.Equal(t, []uint32{2, 2}, []uint32{status.Format, c.nodes["n1"].Format()})
-
-			_, err = c.raise(g.Name, 1, 0)
-			var refused *node.FormatRefusedError
-			require.ErrorAs(t, err, &refused)
-			require.Empty(t, refused.Laggards, "it is never taken back")
-			c.propose(g.Name, "in the second")
-			c.caughtUp(g.Name)
-
-			c.stop("n3")
-			opts := c.options("n3")
-			opts.Format = 1
-			n, err := node.Open(opts)
-			require.NoError(t, err)
-			_, err = n.OpenGroup(g)
-			var unknown *ledger.FormatError
-			require.ErrorAs(t, err, &unknown, "the older program leaves the log alone")
-			for refusal := ""; !strings.Contains(refusal, "expected of a member of group"); time.Sleep(time.Millisecond) { // until it has called
-				ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-				_, err := c.nodes["n1"].Invite(ctx, "n3", "memory:n3")
-				cancel()
-				if err != nil { // otherwise it has not been missed yet
-					refusal = err.Error()
-				}
-			}
-			require.NoError(t, n.Close())
-			c.startAs("n3", 2)
-			c.propose(g.Name, "and all go on")
-			c.caughtUp(g.Name)
-			for _, n := range c.nodes {
-				require.Equal(t, uint32(2), n.Group(g.Name).Format())
-			}
+			synctest.Test(t, func(t *testing.T) { testRaisingTheFormat(t, g) })
 		})
+	}
+}
+
+func testRaisingTheFormat(t *testing.T, g node.GroupOptions) {
+	c := newTestCluster(t, 3, g)
+	for _, p := range c.peers {
+		c.startAs(p.ID, 1)
+	}
+	c.propose(g.Name, "in the first format")
+	got, err := c.raise(g.Name, 0, 0)
+	require.NoError(t, err, "what is in force already may be asked for")
+	require.Equal(t, uint32(ledger.FormatInitial), got)
+
+	for i, p := range c.peers {
+		_, err := c.raise(g.Name, 2, 3-i)
+		var refused *node.FormatRefusedError
+		require.ErrorAs(t, err, &refused)
+		require.Len(t, refused.Laggards, 3-i)
+		require.Equal(t, uint32(1), refused.Laggards[0].Knows)
+		c.stop(p.ID)
+		c.startAs(p.ID, 2)
+	}
+	require.Equal(t, uint32(ledger.FormatInitial), c.leader(g.Name).Format())
+	got, err = c.raise(g.Name, 0, 0)
+	require.NoError(t, err)
+	require.Equal(t, uint32(2), got)
+	require.Equal(t, uint32(2), c.leader(g.Name).Format())
+	status, err := c.leader(g.Name).Status(testContext(t))
+	require.NoError(t, err)
+	require.Equal(t, []uint32{2, 2}, []uint32{status.Format, c.nodes["n1"].Format()})
+
+	_, err = c.raise(g.Name, 1, 0)
+	var refused *node.FormatRefusedError
+	require.ErrorAs(t, err, &refused)
+	require.Empty(t, refused.Laggards, "it is never taken back")
+	c.propose(g.Name, "in the second")
+	c.caughtUp(g.Name)
+
+	c.stop("n3")
+	opts := c.options("n3")
+	opts.Format = 1
+	n, err := node.Open(opts)
+	require.NoError(t, err)
+	_, err = n.OpenGroup(g)
+	var unknown *ledger.FormatError
+	require.ErrorAs(t, err, &unknown, "the older program leaves the log alone")
+	for refusal := ""; !strings.Contains(refusal, "expected of a member of group"); time.Sleep(time.Millisecond) { // until it has called
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		_, err := c.nodes["n1"].Invite(ctx, "n3", "memory:n3")
+		cancel()
+		if err != nil { // otherwise it has not been missed yet
+			refusal = err.Error()
+		}
+	}
+	require.NoError(t, n.Close())
+	c.startAs("n3", 2)
+	c.propose(g.Name, "and all go on")
+	c.caughtUp(g.Name)
+	for _, n := range c.nodes {
+		require.Equal(t, uint32(2), n.Group(g.Name).Format())
 	}
 }
 

@@ -23,7 +23,8 @@ func startTCP(t *testing.T, id node.NodeID, join bool) (*node.Node, string) {
 	tcp, err := transport.NewTCP(transport.TCPOptions{Address: "127.0.0.1:0"})
 	require.NoError(t, err)
 	n, err := node.Open(node.Options{Dir: "data", ID: id, Join: join, Peers: []node.Peer{{ID: id, Address: tcp.Addr()}}, Transport: tcp, FS: disk.New(1),
-		Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
+		ElectionTimeout: 10 * time.Second, // so that the leader stays on a busy machine
+		Logger:          slog.New(slog.NewTextHandler(io.Discard, nil))})
 	require.NoError(t, err)
 	t.Cleanup(func() { n.Close() })
 	_, err = n.OpenGroup(storeGroup())

@@ -76,12 +76,6 @@ func (m *blockingMachine) Image() (statemachine.Image, error) {
 func (*blockingMachine) AppendResult(dst []byte, _ any) []byte { return dst }
 func (*blockingMachine) DecodeResult([]byte) (any, error)      { return nil, nil }
 
-// bubbleClock is the time of a synctest bubble, with positive monotonic readings.
-type bubbleClock struct{}
-
-func (bubbleClock) Monotonic() raft.Monotonic { return raft.Monotonic(time.Now().UnixNano()) }
-func (bubbleClock) Wall() int64               { return time.Now().UnixNano() }
-
 // startBlocking starts a cluster whose group "kv" makes a snapshot after each entry.
 func startBlocking(t *testing.T, size int) (*testCluster, map[raft.NodeID]*blockingMachines) {
 	c, factories := newTestCluster(t, size), map[raft.NodeID]*blockingMachines{}
@@ -90,9 +84,7 @@ func startBlocking(t *testing.T, size int) (*testCluster, map[raft.NodeID]*block
 		factories[p.ID] = &blockingMachines{}
 		g.Factory, g.ImageEveryEntries = factories[p.ID], 1
 		c.groups = []node.GroupOptions{g, logGroup()}
-		opts := c.options(p.ID)
-		opts.Clock = bubbleClock{}
-		c.startWith(opts)
+		c.start(p.ID)
 	}
 	c.propose("kv", "first")
 	c.caughtUp("kv")

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -66,68 +68,73 @@ func (f hangingFile) Datasync() error {
 // answers again it follows.
 func TestALeaderWhoseFlushHangsIsSucceeded(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, storeGroup(), logGroup())
-	disks := map[raft.NodeID]*hangingDisk{}
-	for _, p := range c.peers {
-		disks[p.ID] = &hangingDisk{Disk: c.disks[p.ID]}
-		opts := c.options(p.ID)
-		opts.FS = disks[p.ID]
-		c.startWith(opts)
-	}
-	c.propose("kv", "first")
-	c.propose("log", "first")
-	leader := c.leader("kv")
-	id := leader.Role().Leader
-	if c.leader("log").Role().Leader != id {
-		require.NoError(t, c.leader("log").Transfer(testContext(t), id))
-	}
-	c.caughtUp("kv")
-	c.caughtUp("log")
-	release := disks[id].hang()
-	defer release()
-	p, err := leader.Submit([]byte("second"), node.Checksum([]byte("second")))
-	require.NoError(t, err)
-	for _, group := range []string{"kv", "log"} {
-		g := c.nodes[id].Group(group)
-		for s := g.Role(); s.Role == raft.Leader; {
-			s, err = g.AwaitRole(testContext(t), s.Seq)
-			require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, storeGroup(), logGroup())
+		disks := map[raft.NodeID]*hangingDisk{}
+		for _, p := range c.peers {
+			disks[p.ID] = &hangingDisk{Disk: c.disks[p.ID]}
+			opts := c.options(p.ID)
+			opts.FS = disks[p.ID]
+			c.startWith(opts)
 		}
-	}
-	c.propose("kv", "third")
-	release()
-	_, err = p.Wait(testContext(t))
-	if err != nil {
-		require.ErrorAs(t, err, new(*node.NotLeaderError))
-	}
-	c.caughtUp("kv")
+		c.propose("kv", "first")
+		c.propose("log", "first")
+		leader := c.leader("kv")
+		id := leader.Role().Leader
+		if c.leader("log").Role().Leader != id {
+			require.NoError(t, c.leader("log").Transfer(testContext(t), id))
+		}
+		c.caughtUp("kv")
+		c.caughtUp("log")
+		release := disks[id].hang()
+		defer release()
+		p, err := leader.Submit([]byte("second"), node.Checksum([]byte("second")))
+		require.NoError(t, err)
+		for _, group := range []string{"kv", "log"} {
+			g := c.nodes[id].Group(group)
+			for s := g.Role(); s.Role == raft.Leader; {
+				s, err = g.AwaitRole(testContext(t), s.Seq)
+				require.NoError(t, err)
+			}
+		}
+		c.propose("kv", "third")
+		release()
+		_, err = p.Wait(testContext(t))
+		if err != nil {
+			require.ErrorAs(t, err, new(*node.NotLeaderError))
+		}
+		c.caughtUp("kv")
+	})
 }
 
 // A leader whose disk alone is full is succeeded, and writes go on. It leads again when it has
 // space, and not before.
 func TestALeaderWhoseDiskIsFullIsSucceeded(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, logGroup())
-	c.startAll()
-	c.propose("log", "first")
-	ctx, full := testContext(t), c.leader("log")
-	id := full.Role().Leader
-	c.disks[id].SetCapacity(c.disks[id].Used())
-	for err := error(nil); err == nil; {
-		_, err = full.Propose(ctx, make([]byte, 8000))
-	}
-	for s := full.Role(); s.Role == raft.Leader; {
-		var err error
-		s, err = full.AwaitRole(ctx, s.Seq)
-		require.NoError(t, err)
-	}
-	c.propose("log", strings.Repeat("x", 8000))
-	require.Error(t, c.leader("log").Transfer(ctx, id))
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, logGroup())
+		c.startAll()
+		c.propose("log", "first")
+		ctx, full := testContext(t), c.leader("log")
+		id := full.Role().Leader
+		c.disks[id].SetCapacity(c.disks[id].Used())
+		for err := error(nil); err == nil; {
+			_, err = full.Propose(ctx, make([]byte, 8000))
+		}
+		for s := full.Role(); s.Role == raft.Leader; {
+			var err error
+			s, err = full.AwaitRole(ctx, s.Seq)
+			require.NoError(t, err)
+		}
+		c.propose("log", strings.Repeat("x", 8000))
+		require.Error(t, c.leader("log").Transfer(ctx, id))
 
-	c.disks[id].SetCapacity(0)
-	for s := full.Role(); s.Role != raft.Leader; s = full.Role() {
-		require.NoError(t, ctx.Err())
-		_ = c.leader("log").Transfer(ctx, id) // until it has seen the space
-	}
-	c.caughtUp("log")
+		c.disks[id].SetCapacity(0)
+		for s := full.Role(); s.Role != raft.Leader; s = full.Role() {
+			require.NoError(t, ctx.Err())
+			_ = c.leader("log").Transfer(ctx, id) // until it has seen the space
+			time.Sleep(time.Millisecond)
+		}
+		c.caughtUp("log")
+	})
 }

@@ -44,34 +44,36 @@ func TestSingleNodeCommitsAndComesBack(t *testing.T) {
 
 func TestThreeNodesSurviveTheirLeader(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, storeGroup(), logGroup())
-	c.startAll()
-	want := []string{}
-	for round := range 3 {
-		for i := range 10 {
-			body := fmt.Sprintf("r%d-%d", round, i)
-			c.propose("kv", body)
-			c.propose("log", body)
-			want = append(want, body)
-		}
-		var down raft.NodeID
-		for id, n := range c.nodes {
-			if n.Group("kv").Role().Role == raft.Leader {
-				down = id
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, storeGroup(), logGroup())
+		c.startAll()
+		want := []string{}
+		for round := range 3 {
+			for i := range 10 {
+				body := fmt.Sprintf("r%d-%d", round, i)
+				c.propose("kv", body)
+				c.propose("log", body)
+				want = append(want, body)
 			}
+			var down raft.NodeID
+			for id, n := range c.nodes {
+				if n.Group("kv").Role().Role == raft.Leader {
+					down = id
+				}
+			}
+			c.stop(down)
+			c.propose("kv", fmt.Sprintf("r%d-without", round))
+			want = append(want, fmt.Sprintf("r%d-without", round))
+			c.start(down)
 		}
-		c.stop(down)
-		c.propose("kv", fmt.Sprintf("r%d-without", round))
-		want = append(want, fmt.Sprintf("r%d-without", round))
-		c.start(down)
-	}
-	c.caughtUp("kv")
-	c.caughtUp("log")
-	for _, n := range c.nodes {
-		require.Equal(t, want, n.Group("kv").Machine().(*tally).all())
-	}
-	c.equalLogs("kv")
-	c.equalLogs("log")
+		c.caughtUp("kv")
+		c.caughtUp("log")
+		for _, n := range c.nodes {
+			require.Equal(t, want, n.Group("kv").Machine().(*tally).all())
+		}
+		c.equalLogs("kv")
+		c.equalLogs("log")
+	})
 }
 
 // equalLogs demands the same bytes at the same positions on all running nodes.
@@ -92,41 +94,45 @@ func (c *testCluster) equalLogs(group string) {
 
 func TestFollowersReadAndDoNotWrite(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, storeGroup())
-	c.startAll()
-	leader := c.leader("kv")
-	c.propose("kv", "x")
-	c.caughtUp("kv")
-	for id, n := range c.nodes {
-		if n.Group("kv").Role().Role == raft.Leader {
-			continue
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, storeGroup())
+		c.startAll()
+		leader := c.leader("kv")
+		c.propose("kv", "x")
+		c.caughtUp("kv")
+		for id, n := range c.nodes {
+			if n.Group("kv").Role().Role == raft.Leader {
+				continue
+			}
+			var notLeader *node.NotLeaderError
+			_, err := n.Group("kv").Propose(testContext(t), []byte("y"))
+			require.ErrorAs(t, err, &notLeader, "%s", id)
+			require.Equal(t, leader.Role().Leader, notLeader.Leader)
+			index, err := n.Group("kv").Read(testContext(t))
+			require.NoError(t, err, "its leader tells it what is committed")
+			require.GreaterOrEqual(t, n.Group("kv").Applied(), index)
 		}
-		var notLeader *node.NotLeaderError
-		_, err := n.Group("kv").Propose(testContext(t), []byte("y"))
-		require.ErrorAs(t, err, &notLeader, "%s", id)
-		require.Equal(t, leader.Role().Leader, notLeader.Leader)
-		index, err := n.Group("kv").Read(testContext(t))
-		require.NoError(t, err, "its leader tells it what is committed")
-		require.GreaterOrEqual(t, n.Group("kv").Applied(), index)
-	}
+	})
 }
 
 func TestTransferMovesTheLeader(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, storeGroup())
-	c.startAll()
-	leader := c.leader("kv")
-	c.propose("kv", "x")
-	from := leader.Role().Leader
-	to := raft.NodeID("n1")
-	if from == to {
-		to = "n2"
-	}
-	require.NoError(t, leader.Transfer(testContext(t), to))
-	require.Equal(t, to, c.leader("kv").Role().Leader)
-	err := leader.Transfer(testContext(t), to)
-	var notLeader *node.NotLeaderError
-	require.ErrorAs(t, err, &notLeader)
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, storeGroup())
+		c.startAll()
+		leader := c.leader("kv")
+		c.propose("kv", "x")
+		from := leader.Role().Leader
+		to := raft.NodeID("n1")
+		if from == to {
+			to = "n2"
+		}
+		require.NoError(t, leader.Transfer(testContext(t), to))
+		require.Equal(t, to, c.leader("kv").Role().Leader)
+		err := leader.Transfer(testContext(t), to)
+		var notLeader *node.NotLeaderError
+		require.ErrorAs(t, err, &notLeader)
+	})
 }
 
 func TestBodyOverTheLimitIsRefused(t *testing.T) {
@@ -143,64 +149,68 @@ func TestBodyOverTheLimitIsRefused(t *testing.T) {
 // of service, and the others go on.
 func TestAFailedMachineStopsTheReplica(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, storeGroup())
-	c.startAll()
-	c.propose("kv", "before")
-	leader := c.leader("kv")
-	id := leader.Role().Leader
-	cause := errors.New("broken")
-	var failed *node.FailedError
-	require.ErrorAs(t, leader.Fail(cause), &failed)
-	require.ErrorIs(t, failed, cause)
-	require.Same(t, failed, leader.Fail(errors.New("another cause")), "the first cause stays")
-	_, err := leader.Propose(testContext(t), []byte("after"))
-	require.ErrorIs(t, err, cause)
-	stopped := c.nodes[id]
-	delete(c.nodes, id)
-	c.propose("kv", "elsewhere")
-	require.NoError(t, stopped.Close())
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, storeGroup())
+		c.startAll()
+		c.propose("kv", "before")
+		leader := c.leader("kv")
+		id := leader.Role().Leader
+		cause := errors.New("broken")
+		var failed *node.FailedError
+		require.ErrorAs(t, leader.Fail(cause), &failed)
+		require.ErrorIs(t, failed, cause)
+		require.Same(t, failed, leader.Fail(errors.New("another cause")), "the first cause stays")
+		_, err := leader.Propose(testContext(t), []byte("after"))
+		require.ErrorIs(t, err, cause)
+		stopped := c.nodes[id]
+		delete(c.nodes, id)
+		c.propose("kv", "elsewhere")
+		require.NoError(t, stopped.Close())
+	})
 }
 
 func TestFailedFlushStopsTheReplica(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, storeGroup(), logGroup())
-	c.startAll()
-	// A segment that was ever flushed together with another group's is flushed through the journal,
-	// where the fault would miss it. So let the other group settle, and move to a new segment.
-	c.propose("log", "before")
-	c.caughtUp("log")
-	for range 7 {
-		c.propose("kv", strings.Repeat("x", 10<<10))
-	}
-	c.caughtUp("kv")
-	leader := c.leader("kv")
-	id := leader.Role().Leader
-	c.disks[id].Inject(disk.Fault{Ops: []disk.OpKind{disk.OpDatasync}, Path: "data/groups/0000000000000001/ledger-*/*.seg", Count: 1})
-	_, err := leader.Propose(testContext(t), []byte("during"))
-	if err != nil { // the others may have committed it before the flush failed
-		require.ErrorIs(t, err, node.ErrUncertain)
-	}
-	s := leader.Role()
-	for s.Err == nil {
-		s, err = leader.AwaitRole(testContext(t), s.Seq)
-		require.NoError(t, err)
-	}
-	var failed *node.FailedError
-	require.ErrorAs(t, s.Err, &failed)
-	require.ErrorIs(t, s.Err, disk.ErrIO)
-	_, err = leader.Propose(testContext(t), []byte("after"))
-	require.ErrorAs(t, err, &failed)
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, storeGroup(), logGroup())
+		c.startAll()
+		// A segment that was ever flushed together with another group's is flushed through the journal,
+		// where the fault would miss it. So let the other group settle, and move to a new segment.
+		c.propose("log", "before")
+		c.caughtUp("log")
+		for range 7 {
+			c.propose("kv", strings.Repeat("x", 10<<10))
+		}
+		c.caughtUp("kv")
+		leader := c.leader("kv")
+		id := leader.Role().Leader
+		c.disks[id].Inject(disk.Fault{Ops: []disk.OpKind{disk.OpDatasync}, Path: "data/groups/0000000000000001/ledger-*/*.seg", Count: 1})
+		_, err := leader.Propose(testContext(t), []byte("during"))
+		if err != nil { // the others may have committed it before the flush failed
+			require.ErrorIs(t, err, node.ErrUncertain)
+		}
+		s := leader.Role()
+		for s.Err == nil {
+			s, err = leader.AwaitRole(testContext(t), s.Seq)
+			require.NoError(t, err)
+		}
+		var failed *node.FailedError
+		require.ErrorAs(t, s.Err, &failed)
+		require.ErrorIs(t, s.Err, disk.ErrIO)
+		_, err = leader.Propose(testContext(t), []byte("after"))
+		require.ErrorAs(t, err, &failed)
 
-	// The others go on without it, and the other group on the same node is not touched.
-	stopped := c.nodes[id]
-	delete(c.nodes, id)
-	c.propose("kv", "elsewhere")
-	require.NoError(t, stopped.Group("log").Role().Err)
-	require.NoError(t, stopped.Close())
-	n := c.start(id)
-	c.caughtUp("kv")
-	require.Contains(t, n.Group("kv").Machine().(*tally).all(), "elsewhere")
-	c.equalLogs("kv")
+		// The others go on without it, and the other group on the same node is not touched.
+		stopped := c.nodes[id]
+		delete(c.nodes, id)
+		c.propose("kv", "elsewhere")
+		require.NoError(t, stopped.Group("log").Role().Err)
+		require.NoError(t, stopped.Close())
+		n := c.start(id)
+		c.caughtUp("kv")
+		require.Contains(t, n.Group("kv").Machine().(*tally).all(), "elsewhere")
+		c.equalLogs("kv")
+	})
 }
 
 func TestFullDiskRefusesWritesAndRecovers(t *testing.T) {
@@ -346,23 +356,25 @@ func TestQueueIsBounded(t *testing.T) {
 
 func TestCloseAnswersWhoWaits(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, storeGroup())
-	c.startAll()
-	leader := c.leader("kv")
-	id := leader.Role().Leader
-	for _, p := range c.peers {
-		if p.ID != id {
-			c.network.Cut(id, p.ID)
-			c.network.Cut(p.ID, id)
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, storeGroup())
+		c.startAll()
+		leader := c.leader("kv")
+		id := leader.Role().Leader
+		for _, p := range c.peers {
+			if p.ID != id {
+				c.network.Cut(id, p.ID)
+				c.network.Cut(p.ID, id)
+			}
 		}
-	}
-	p, err := leader.Submit([]byte("x"), node.Checksum([]byte("x")))
-	require.NoError(t, err)
-	c.stop(id)
-	_, err = p.Wait(testContext(t))
-	require.True(t, errors.Is(err, node.ErrUncertain) || errors.Is(err, node.ErrClosed), "%v", err)
-	_, err = leader.Propose(testContext(t), []byte("y"))
-	require.Error(t, err)
+		p, err := leader.Submit([]byte("x"), node.Checksum([]byte("x")))
+		require.NoError(t, err)
+		c.stop(id)
+		_, err = p.Wait(testContext(t))
+		require.True(t, errors.Is(err, node.ErrUncertain) || errors.Is(err, node.ErrClosed), "%v", err)
+		_, err = leader.Propose(testContext(t), []byte("y"))
+		require.Error(t, err)
+	})
 }
 
 func TestFollowerReturnsThroughAnImage(t *testing.T) {

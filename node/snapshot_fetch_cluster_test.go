@@ -17,7 +17,6 @@ import (
 // of the rest. Its leader is n1.
 func retainingCluster(t *testing.T) (*testCluster, *node.Group) {
 	c := newTestCluster(t, 3, node.RetainingStore(60))
-	c.clock = bubbleClock{}
 	c.startAll()
 	require.NoError(t, c.leader("kv").Transfer(testContext(t), "n1"))
 	for range 150 {
