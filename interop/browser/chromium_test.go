@@ -16,6 +16,7 @@ import (
 	"github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -47,7 +48,8 @@ func open(t *testing.T, url string, scripts bool) *tab {
 	require.NotEmpty(t, path, "no Chromium on the PATH: install it (Debian: apt-get install chromium), or say in CHROMIUM where it is")
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.UserDataDir(t.TempDir()), chromedp.DisableGPU,
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("no-proxy-server", true),
-		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))
+		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"),
+		chromedp.WSURLReadTimeout(patience))
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox) // it does not start as root otherwise
 	}
@@ -97,23 +99,38 @@ func tell[P, R any](b *tab, command cdp.Command[P, R], params P) {
 // text gives what the elements that a selector finds say, without needing the page's scripts.
 func (b *tab) text(selector string) string {
 	b.t.Helper()
-	text := run(b, chromedp.Evaluate[string]("[...document.querySelectorAll(`"+selector+"`)].map(e => e.innerText).join('\\n')"))
-	return strings.Join(strings.Fields(text), " ")
+	text, err := b.tryText(selector)
+	require.NoError(b.t, err)
+	return text
+}
+
+// tryText is text for a page that may be reloading, which aborts the evaluation.
+func (b *tab) tryText(selector string) (string, error) {
+	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	defer cancel()
+	script := "[...document.querySelectorAll(`" + selector + "`)].map(e => e.innerText).join('\\n')"
+	text, err := chromedp.Run(ctx, chromedp.Evaluate[string](script))
+	return strings.Join(strings.Fields(text), " "), err
 }
 
 // await waits until the elements say all parts.
 func (b *tab) await(selector string, parts ...string) {
 	b.t.Helper()
-	text := ""
-	require.Eventually(b.t, func() bool {
-		text = b.text(selector)
+	require.EventuallyWithT(b.t, func(t *assert.CollectT) {
+		text, err := b.tryText(selector)
+		assert.NoError(t, err)
 		for _, p := range parts {
-			if !strings.Contains(text, p) {
-				return false
-			}
+			assert.Contains(t, text, p)
 		}
-		return true
-	}, patience, 50*time.Millisecond, "%s: expected %q; the last text was in the log", selector, parts)
+	}, patience, 50*time.Millisecond, selector)
+}
+
+// requireNoFaults checks that the browser has reported no error so far.
+func (b *tab) requireNoFaults() {
+	b.t.Helper()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	require.Empty(b.t, b.faults)
 }
 
 // shoot takes screenshots of the whole page, light and dark, for a desk and a phone.

@@ -34,7 +34,7 @@ func TestFailover(t *testing.T) {
 
 	require.Contains(t, b.text("#groups"), hostileName)
 	require.True(t, run(b, chromedp.Evaluate[bool](`window.opened === true`)), "the page was updated in place")
-	require.Empty(t, b.faults)
+	b.requireNoFaults()
 
 	other.kill()
 	b.await("#lost", "This node has not answered since")
@@ -51,5 +51,5 @@ func TestWithoutScripts(t *testing.T) {
 	b.await(".verdict", leads.id+" is away")
 	b.await(`[data-group=kv] .leads`, " leads")
 	b.shoot("without-scripts")
-	require.Empty(t, b.faults)
+	b.requireNoFaults()
 }

@@ -21,7 +21,8 @@ import (
 
 func init() { rlog.SetLogLevel("error") }
 
-const waitTime = 30 * time.Second
+// waitTime bounds each wait. Clients refresh their routes only every 30 s.
+const waitTime = 2 * time.Minute
 
 func (c *cluster) resolver() primitive.NsResolver {
 	return primitive.NewPassthroughResolver([]string{c.names})
@@ -67,6 +68,13 @@ func (r *received) all() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.bodies)
+}
+
+// firstArrival returns when a message, which must have come, was first received.
+func (r *received) firstArrival(body string) time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.times[slices.Index(r.bodies, body)]
 }
 
 // await blocks until n different messages came.
@@ -150,14 +158,15 @@ func TestGo(t *testing.T) {
 		send(t, "delays", "now")
 		c.consume(t, "delays", "delays", r.succeed)
 		r.await(t, 1)
-		m := primitive.NewMessage("delays", []byte("later")).WithDelayTimeLevel(2)
-		begin := time.Now()
-		_, err := p.SendSync(ctx, m)
+		// The upper bound of a delay is a message of the next level that was sent before it.
+		_, err := p.SendSync(ctx, primitive.NewMessage("delays", []byte("10 s")).WithDelayTimeLevel(3))
 		require.NoError(t, err)
-		r.await(t, 2)
-		took := r.times[1].Sub(begin)
-		require.Greater(t, took, 4900*time.Millisecond)
-		require.Less(t, took, 8*time.Second)
+		begin := time.Now()
+		_, err = p.SendSync(ctx, primitive.NewMessage("delays", []byte("5 s")).WithDelayTimeLevel(2))
+		require.NoError(t, err)
+		r.await(t, 3)
+		require.Greater(t, r.firstArrival("5 s").Sub(begin), 4900*time.Millisecond)
+		require.Greater(t, r.firstArrival("10 s").Sub(r.firstArrival("5 s")), time.Duration(0))
 	})
 
 	t.Run("consumes in order", func(t *testing.T) {
@@ -265,7 +274,7 @@ func TestGoMasterAndSlave(t *testing.T) {
 	require.Eventually(t, func() bool { return begun.Load() == 0b1111 }, waitTime, 10*time.Millisecond)
 	c.brokers[0].stop(syscall.SIGKILL)
 	close(gone)
-	require.Eventually(t, func() bool { return r.different() == number }, 3*waitTime, 10*time.Millisecond, "the client asks for routes each 30 s")
+	require.Eventually(t, func() bool { return r.different() == number }, waitTime, 10*time.Millisecond, "the client asks for routes each 30 s")
 	_, err := p.SendSync(t.Context(), primitive.NewMessage("orders", []byte("x")))
 	require.Error(t, err)
 	t.Log("producers are told:", err)

@@ -130,7 +130,7 @@ func TestOfficialNameServer(t *testing.T) {
 		args: []string{"-Duser.home=" + home, "-cp", path, "org.apache.rocketmq.namesrv.NamesrvStartup", "-c", filepath.Join(home, "conf")}}
 	names.start(t)
 	t.Cleanup(func() { names.stop(syscall.SIGKILL) })
-	require.Eventually(t, func() bool { return strings.Contains(names.said(t), "boot success") }, 10*waitTime, 100*time.Millisecond)
+	require.Eventually(t, func() bool { return strings.Contains(names.said(t), "boot success") }, 3*waitTime, 100*time.Millisecond)
 	c.startBrokers("n0.conf", "n1.conf", "n2.conf")
 	p := c.producer(t)
 	send := func(body string) {

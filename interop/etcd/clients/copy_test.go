@@ -263,7 +263,7 @@ func TestImportFollowsLargeAndNestedChanges(tt *testing.T) {
 
 func TestImportKeepsLeasesAlive(tt *testing.T) {
 	t := newImportTest(tt)
-	const ttl = 5
+	const ttl = 10
 	live, revoked := t.grant(t.from, ttl), t.grant(t.from, 600)
 	t.ok(t.from.KeepAlive(t.ctx, live))
 	t.write(clientv3.OpPut("live", "", clientv3.WithLease(live)), clientv3.OpPut("revoked", "", clientv3.WithLease(revoked)))

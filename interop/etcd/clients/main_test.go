@@ -93,7 +93,7 @@ func original(t *testing.T) string {
 
 func dial(t *testing.T, addresses ...string) *clientv3.Client {
 	t.Helper()
-	c, err := clientv3.New(clientv3.Config{Endpoints: addresses, DialTimeout: 10 * time.Second})
+	c, err := clientv3.New(clientv3.Config{Endpoints: addresses, DialTimeout: patience})
 	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c

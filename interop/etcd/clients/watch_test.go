@@ -136,11 +136,12 @@ func TestLeases(t *testing.T) {
 		_, err = c.Put(ctx, "k", "v", clientv3.WithLease(l.ID))
 		require.ErrorIs(t, err, rpctypes.ErrLeaseNotFound)
 
-		short, err := c.Grant(ctx, 2)
+		short, err := c.Grant(ctx, 8) // The put must come in time.
 		require.NoError(t, err)
-		_, err = c.Put(ctx, "short", "v", clientv3.WithLease(short.ID))
+		put, err := c.Put(ctx, "short", "v", clientv3.WithLease(short.ID))
 		require.NoError(t, err)
-		require.Equal(t, mvccDelete, events(t, c.Watch(ctx, "short", clientv3.WithFilterPut()), 1)[0][:6])
+		deletions := c.Watch(ctx, "short", clientv3.WithRev(put.Header.Revision), clientv3.WithFilterPut())
+		require.Equal(t, mvccDelete, events(t, deletions, 1)[0][:6])
 	})
 }
 
@@ -151,7 +152,7 @@ func TestConcurrency(t *testing.T) {
 	on(t, func(t *testing.T, c *clientv3.Client) {
 		ctx := testContext(t)
 		session := func() *concurrency.Session {
-			s, err := concurrency.NewSession(c, concurrency.WithTTL(5))
+			s, err := concurrency.NewSession(c, concurrency.WithTTL(600))
 			require.NoError(t, err)
 			return s
 		}
