@@ -71,7 +71,9 @@ func New(s Source) *Clock {
 // Now is the time since the clock was made. It never goes back.
 func (c *Clock) Now() time.Duration {
 	awake, wall := c.source.Now()
-	if c.missing != nil {
+	// A reading from before the clock was made is the virtual time of testing/synctest. Compared with
+	// the system's clock it would count as a suspend of decades, for the whole process.
+	if c.missing != nil || awake < c.began {
 		return awake - c.began
 	}
 	seen := c.seen.Load()

@@ -70,6 +70,18 @@ func TestAHiddenSuspendIsFound(t *testing.T) {
 	require.Equal(t, time.Hour+11*time.Millisecond, c.Now())
 }
 
+// A test in virtual time reads the process's clock, too. It must not move that clock for others.
+func TestVirtualTimeIsNoSuspend(t *testing.T) {
+	t.Parallel()
+	m := &machine{}
+	c := clock.New(m)
+	const years = 27 * 365 * 24 * time.Hour
+	m.awake, m.slept, m.set = -years, years, 2*time.Millisecond-years // the system's clock is unaffected
+	require.Equal(t, -years, c.Now())
+	*m = machine{awake: time.Second}
+	require.Equal(t, time.Second, c.Now())
+}
+
 // Where nothing counts suspends, or no longer, the clock goes on as Go's does.
 func TestWithoutASystemClock(t *testing.T) {
 	t.Parallel()
