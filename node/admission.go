@@ -154,7 +154,9 @@ func (v receiver) Admit(h transport.Hello, dialed bool) error {
 	}
 	if _, pinned := n.identity.pinned(h.Node); !pinned && n.isMember(h.Node) {
 		next := n.identity.withPin(h.Node, UUID(h.Directory))
-		if err := next.save(n.opts.FS, n.opts.Dir); err != nil {
+		err := next.save(n.opts.FS, n.opts.Dir)
+		n.pins.note(n, err)
+		if err != nil {
 			return fmt.Errorf("node %s could not record the directory of %s: %w", n.opts.ID, h.Node, err)
 		}
 		n.identity = next

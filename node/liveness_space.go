@@ -99,6 +99,39 @@ func (w *engineWatch) observe(n *Node) {
 	}
 }
 
+// pinWatch detects that there is no space to record a new member's directory. The node refuses that
+// member meanwhile, so it should not lead, even if its logs still have prepared space.
+type pinWatch struct {
+	// until is when the last failure is forgotten, in case the member has stopped dialing; nil if the
+	// last attempt did not lack space. Any goroutine.
+	until    atomic.Pointer[raft.Monotonic]
+	shortage spaceWatch // ticker
+	// blocked: a member has been refused for a spaceTimeout. Ticker to anyone.
+	blocked atomic.Bool
+}
+
+// pinFailureLasts is longer than a peer waits before it dials again.
+const pinFailureLasts = 10 * time.Second
+
+// note takes the result of recording a directory. Any goroutine.
+func (w *pinWatch) note(n *Node, err error) {
+	if fs.Shortage(err) == "" {
+		w.until.Store(nil)
+		return
+	}
+	w.until.Store(new(n.opts.Clock.Monotonic().Add(pinFailureLasts)))
+}
+
+// observe tells the replicas of a change. Ticker.
+func (w *pinWatch) observe(n *Node) {
+	now, until := n.opts.Clock.Monotonic(), w.until.Load()
+	if blocked := w.shortage.observe(now, until != nil && now < *until); w.blocked.Swap(blocked) != blocked {
+		for _, r := range n.replicas() {
+			r.runOnOwner((*driver).reportDisk)
+		}
+	}
+}
+
 // noSpace reports whether the replica has been unable to take writes for a while, as there is no
 // space. Any goroutine.
 func (r *replica) noSpace() bool { return r.space.lacking.Load() || r.node.engines.waiting.Load() }
@@ -156,11 +189,12 @@ func (r *replica) missesEntriesForSpace() bool {
 func (g *Group) NoSpace() (full, behind bool) { return g.r.noSpace(), g.r.missesEntriesForSpace() }
 
 // reportDisk tells the core whether others should rather lead: this replica's disk stalls or is
-// full, or its state machine can't apply entries.
+// full, its state machine can't apply entries, or its node has to refuse a member.
 func (d *driver) reportDisk() {
 	cannotApply := d.r.snapshots.lostState.Load() != nil || d.r.node.engines.waiting.Load() ||
 		d.r.lag.stall.stuck.Load()
-	d.core.DiskStalled(d.r.owner.stalled || cannotApply || d.r.proposals.draining.Load())
+	refusesMember := d.r.node.pins.blocked.Load()
+	d.core.DiskStalled(d.r.owner.stalled || cannotApply || refusesMember || d.r.proposals.draining.Load())
 	d.core.DiskFull(d.r.space.lacking.Load())
 	d.releaseStuckWaiters()
 }

@@ -67,6 +67,8 @@ type Node struct {
 	flushLog func()
 	// engines detects engines that wait for space.
 	engines engineWatch
+	// pins detects that a member is refused for lack of space.
+	pins pinWatch
 	// admitted: the node's groups take part. See Open.
 	admitted atomic.Bool
 	// ticks counts the ticks since then, ticksBeforeAdmission those before.
@@ -334,6 +336,7 @@ func (n *Node) Tick() {
 		n.provisioner.retry()
 		n.applier.retry()
 		n.engines.observe(n)
+		n.pins.observe(n)
 	}
 	n.sampleLag(t)
 	n.peers.heartbeat(t)
