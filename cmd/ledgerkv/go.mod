@@ -3,8 +3,8 @@ module github.com/ledgerkv/ledgerkv/cmd/ledgerkv
 go 1.26.0
 
 require (
-	github.com/ledgerkv/ledgerkv v0.0.0-20261226181251-981f09511988
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261226181305-a0674b453fae
+	github.com/ledgerkv/ledgerkv v0.0.0-20261226182815-26e401e790cb
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261226182831-6383b3d0f7f6
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
