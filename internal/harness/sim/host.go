@@ -65,6 +65,9 @@ type host struct {
 	// life rises whenever a node starts or goes down: what an earlier one still does on the stack is
 	// the work of a dead process.
 	life int
+	// forcedVoter: the operator has asked with Force to make it a voter of the store, which overrides
+	// the rule that it must have the retained log. The next promotion resets it.
+	forcedVoter bool
 
 	// What follows is of the running node; it is made anew when a node starts.
 	loops  []*hostLoop

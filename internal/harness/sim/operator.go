@@ -237,6 +237,11 @@ func (w *World) ask(x *wish) {
 	if p, err := g.SubmitChange(x.changes, seen); err == nil {
 		x.pending, x.of, x.life, x.absent = p, l, l.life, w.absentNow(x.at)
 		l.asked = true
+		for _, c := range x.changes {
+			if x.force && x.at == kvAt && (c.Kind == raft.PromoteMember || c.Kind == raft.AddVoter) {
+				w.hosts[w.number(c.ID)].forcedVoter = true
+			}
+		}
 	}
 }
 

@@ -21,7 +21,8 @@ import (
 //   - a read returns exactly the model's messages, and the replica has their transactions' keys;
 //   - retention removes no message early, by size or in true time;
 //   - no replica's log begins after a retained message, whether it serves, restarts or catches up;
-//   - a learner is promoted only when it has the messages that were there when it was added;
+//   - a learner is promoted only when it has the messages that were there when it was added,
+//     unless the operator forces it;
 //   - logs are trimmed once all messages have expired or were deleted.
 
 // appliesFirst hands the model an entry that no replica had applied before.
@@ -86,9 +87,11 @@ func (w *World) installedWithMessages(l *host, index raft.Index) {
 	}
 }
 
-// promotedWithMessages checks a learner of the store that the leader has promoted by itself.
+// promotedWithMessages checks a learner of the store that was promoted without Force.
 func (w *World) promotedWithMessages(id raft.NodeID) {
-	if w.streams == nil {
+	l := w.hosts[w.number(id)]
+	forced := l.forcedVoter
+	if l.forcedVoter = false; w.streams == nil || forced {
 		return
 	}
 	var added raft.Index
@@ -103,7 +106,7 @@ func (w *World) promotedWithMessages(id raft.NodeID) {
 		if then.Generation != x.now.Generation || then.Next <= x.now.First {
 			continue
 		}
-		if entry := then.messages[then.Next-1].entry; !w.hosts[w.number(id)].holds(kvAt, entry) {
+		if entry := then.messages[then.Next-1].entry; !l.holds(kvAt, entry) {
 			w.violate(fmt.Errorf("streams: %s is promoted without the message of entry %d", id, entry))
 		}
 	}
