@@ -13,6 +13,8 @@ import (
 type retention struct {
 	// sent are the store's snapshots that have reached a follower lately.
 	sent []sentSnapshot
+	// sentIn is the term in which the snapshot that ends at an index was sent last.
+	sentIn map[raft.Index]raft.Term
 	// installed is the last one that each node has installed.
 	installed map[*host]installedSnapshot
 	// crowdedAt is when a node last found its disk too full; 0: never.
@@ -172,6 +174,10 @@ func (k *laws) trims(keep raft.Index, wall int64) {
 
 // sends notes that a snapshot of the store has reached a follower.
 func (k *laws) sends(l *host, index raft.Index) {
+	if k.sentIn == nil {
+		k.sentIn = map[raft.Index]raft.Term{}
+	}
+	k.sentIn[index] = l.groups[kvAt].Role().Term
 	k.sent = append(k.sent, sentSnapshot{l, l.life, l.groups[kvAt].Role().Term, index, k.world.Now() + trueTime(catchUpTime, l.clock.skew)})
 	k.keepsWhatFollows(l)
 }
@@ -198,10 +204,10 @@ func (k *laws) keepsWhatFollows(l *host) {
 }
 
 // installs checks that a follower of one leader does not need a second snapshot soon after the
-// first.
-func (k *laws) installs(l *host) {
+// first. A snapshot that had arrived in an earlier term is not this leader's.
+func (k *laws) installs(l *host, index raft.Index) {
 	w, role := k.world, l.groups[kvAt].Role()
-	if role.Leader == raft.None {
+	if term, sent := k.sentIn[index]; role.Leader == raft.None || sent && term < role.Term {
 		return
 	}
 	now := installedSnapshot{l.life, w.hosts[w.number(role.Leader)].life, role.Term, w.Now()}

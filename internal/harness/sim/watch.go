@@ -100,7 +100,7 @@ func (w *World) imageMoved(l *host, at int, event node.SnapshotEvent, index node
 		w.reach.add(imageSent)
 	case at == kvAt:
 		w.laws.kept(l, at)
-		w.laws.installs(l)
+		w.laws.installs(l, index)
 		w.installedWithMessages(l, index)
 		w.delicate(l)
 		w.reach.add(imageInstalled)
