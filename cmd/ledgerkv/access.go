@@ -24,7 +24,7 @@ type accessCommand struct {
 func (a *accessCommand) define(flags *flag.FlagSet) {
 	a.conn.define(flags, "")
 	flags.Lookup("group").Usage = "`name` of the store that holds the users " +
-		"(default the store with the lowest group ID)"
+		"(default kv if it has users, or else the store with the lowest group ID)"
 	a.out.define(flags)
 }
 

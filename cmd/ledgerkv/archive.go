@@ -25,8 +25,7 @@ func backupListVerb() cli.Verb {
 		Short: "show the times and revisions that an archive covers",
 		Long: `Prints the ranges of time and revisions that the archive covers for each group. Log entries between
 two ranges may be missing from the archive. Each "backup restore" or "recover" starts a new history
-of the cluster, called a timeline. Each timeline is listed separately. The command needs neither a
-cluster nor a decryption key.`,
+of the cluster, called a timeline. The command needs neither a cluster nor a decryption key.`,
 		Examples: [][2]string{{"@ backup list s3://backups/orders", "list an archive in S3"}},
 		Exits:    map[int]string{cli.ExitNotFound: exitNoBackup},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
@@ -98,13 +97,12 @@ func backupVerifyVerb() cli.Verb {
 	return cli.Verb{
 		Name: "backup verify", Args: "ARCHIVE", Min: 1, Max: 1,
 		Short: "check an archive for damage",
-		Long: `Verifies the checksum of every file that belongs to a backup in the archive. It also checks that no
-log entries are missing within the ranges that "backup list" shows. It lists up to 1,000 damaged or
-missing files. The command needs no cluster.
+		Long: `Verifies the checksums of the archive's backups, and checks that no log entries are missing within
+the ranges that "backup list" shows. It lists damaged or missing files, and stops after 1,000. The
+command needs no cluster.
 
-Without --identity, encrypted files are checked only against their checksums. With --identity, the
-command also checks that the key decrypts them. If the archive is damaged, "backup create --full"
-writes a backup that needs no earlier file.`,
+With --identity, the command also checks that the key decrypts the files. If the archive is damaged,
+"backup create --full" writes a backup that needs no earlier file.`,
 		Examples: [][2]string{
 			{"@ backup verify /mnt/backups/orders", "check an archive"},
 			{"@ backup verify s3://backups/orders --identity key.txt", "check an encrypted archive and its key"},

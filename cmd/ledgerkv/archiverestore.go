@@ -21,9 +21,8 @@ import (
 
 const backupRestoreHelp = "" +
 	`Creates the data directory of a new node from an archive. All groups are restored as of the last
-backup, or as of --time or --revision. The new node forms a working cluster by itself. Further nodes
-join it with empty directories, and need not reuse the old IDs. Every archive file that the restore
-needs is verified before anything is written to --dir.
+backup, or as of --time or --revision. The new node forms a cluster by itself, which further nodes
+can join with empty directories. The archive's data is verified before it is written to --dir.
 
 Log indexes and stream offsets are preserved. Each store's revision jumps to a value derived from
 this machine's clock. If the clock is correct, that value is above every revision of the lost
@@ -32,7 +31,8 @@ the effects on watches, locks and log readers.
 
 The archive does not contain the nodes' settings, such as TLS and log retention. To keep those
 settings, put the old config.json into --dir first, or name it with --config. The command creates or
-updates that file as needed. If the command is interrupted, run it again.`
+updates that file as needed. If the command is interrupted, run it again. It refuses a directory
+that already holds a node's groups.`
 
 func backupRestoreVerb() cli.Verb {
 	return cli.Verb{

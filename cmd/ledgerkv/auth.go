@@ -21,14 +21,13 @@ func authEnableVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "auth enable",
 		Short: "enable authentication in a cluster that already has users",
-		Long: `Enables authentication in a cluster that has users but does not require clients to authenticate.
-Normally, adding the first user enables authentication. It stays disabled if the first users are
-imported or restored from a cluster that had it disabled, or if "etcdctl user add" adds the first
-user on a node with etcd_explicit_auth. Such a node also accepts "etcdctl auth disable".
+		Long: `Enables authentication in a cluster that has users but does not require clients to authenticate. You
+need this command after importing or restoring users from a cluster that had authentication
+disabled, or with the setting etcd_explicit_auth.
 
 To prevent a lockout, the command fails unless an administrator has an unexpired token or a
 password, or you connect with an administrator's certificate.`,
-		Examples: [][2]string{{"@ auth enable", "require every client to authenticate"}},
+		Examples: [][2]string{{"@ auth enable", "enable authentication"}},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand
 			cmd.define(flags)

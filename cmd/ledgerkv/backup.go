@@ -28,9 +28,8 @@ roles, quotas and token hashes, except with --local. Streams are not included. F
 backup, or one of the whole cluster, use "backup create".
 
 A backup to a regular file is written under a temporary name ending in .tmp, and renamed once it is
-complete and flushed. --timeout limits the time to read each page of about 1 MiB, not the whole
-backup. The backup must finish before its revision is compacted (see the settings keep_history and
-keep_history_bytes).`,
+complete and flushed. --timeout applies to each page of keys, not to the whole backup. The backup
+must finish before its revision is compacted (see the settings keep_history and keep_history_bytes).`,
 		Examples: [][2]string{
 			{"@ backup store.json", "back up the store"},
 			{"@ backup --local store.json", "back up one replica, which may be out of date"},

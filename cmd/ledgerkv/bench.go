@@ -28,10 +28,9 @@ do not keep your own data there. Log workloads run only if you name them in --wo
 entries that they append stay in the log.
 
 A load level is a number of concurrent callers (--workers) or a request rate (--rates). Ctrl-C stops
-the benchmark early, and the report then has the results so far. bench/README.md explains the
-figures and the full benchmark suite.`,
+the benchmark early. bench/README.md explains the figures and the full benchmark suite.`,
 		Examples: [][2]string{
-			{"@ bench --quick", "run a sample of the workloads in under five minutes"},
+			{"@ bench --quick", "run a sample of the workloads"},
 			{"@ bench --workloads put,get --workers 1,64 --window 10s --runs 3",
 				"run two workloads at two load levels"},
 			{"@ bench --workloads put-rate --rates 500,5000",

@@ -28,7 +28,7 @@ func (c *certificates) define(flags *flag.FlagSet, days int) {
 	flags.StringVar(&c.dir, "dir", "certs", "`directory` for certificates and keys")
 	flags.IntVar(&c.days, "days", days, "number of `days` for which the certificate is valid")
 	flags.BoolVar(&c.replace, "replace", false,
-		"overwrite existing files; running nodes use the new files for new connections after about a second")
+		"overwrite an existing certificate and key")
 }
 
 func (c *certificates) validFor() (time.Duration, error) {

@@ -19,11 +19,10 @@ func compareVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "compare",
 		Short: "check that all replicas of a store hold the same state",
-		Long: `Compares the replicas of a running store. It compares their keys at one revision, and their metadata
-(leases, sessions, users, quotas and the state of streams) at one log index. It does not read stream
-messages. It requires admin rights. Every replica reads all its keys, so raise --timeout for a large
-store. If a node's version is too old to report its metadata, only its keys are compared, and the
-output says so.`,
+		Long: `Compares the replicas of a running store. It compares their keys at one revision, and their leases,
+sessions, users, quotas and stream metadata. It does not read stream messages. It requires admin
+rights. Every replica reads all its keys, so raise --timeout for a large store. If a node's version
+is too old to report its metadata, only its keys are compared, and the output says so.`,
 		Examples: [][2]string{{"@ compare", "compare the replicas of the store kv"}},
 		Exits: map[int]string{
 			cli.ExitUnequal: "two replicas differ",

@@ -52,7 +52,7 @@ func (c *connection) define(flags *flag.FlagSet, group string) {
 			", or else the default ports of \"ledgerkv dev\")")
 	flags.StringVar(&c.cluster, "cluster", "",
 		"connect only to nodes of the cluster with this `name` (default any cluster)")
-	groupUsage := "`name` of the store or log"
+	groupUsage := "`name` of the group"
 	if group == "" {
 		groupUsage += " (default all groups)"
 	}

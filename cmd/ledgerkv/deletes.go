@@ -20,9 +20,8 @@ func deletesVerb() cli.Verb {
 		Short: "list recent large deletes, and the revisions to pass to undo",
 		Long: `Lists recent deletes of at least --min-keys keys, oldest first. Each line shows the revision and
 time of the delete, the number of keys, the revision to pass to "undo", and the keys' common prefix.
-Keys removed because their lease ended count as deleted. A burst of smaller deletes counts as one
-delete if each follows the previous one within a second and their keys have the same first path
-segment, such as topics/.
+Keys removed because their lease ended count as deleted. Smaller deletes are added up if they are at
+most a second apart and their keys have the same first path segment, such as topics/.
 
 The command replays the log that the cluster retains, which needs admin rights. With --archive, it
 instead replays the archive's newest timeline (see "backup list"). $TMPDIR needs space for the whole

@@ -21,9 +21,8 @@ func devVerb() cli.Verb {
 	return cli.Verb{
 		Name: "dev", Closes: true,
 		Short: "run a local cluster for development",
-		Long: `Starts a cluster of server processes on this machine, with a store "kv" and a log "log". It prints a
-line for each node, then "ready" with the leader's name, then some commands to try. Node i uses the
-port base+10i+1 for clients, base+10i+2 for peers, and base+10i+3 for health checks and metrics,
+		Long: `Starts a cluster of server processes on this machine, with a store "kv" and a log "log". Node i uses
+the port base+10i+1 for clients, base+10i+2 for peers, and base+10i+3 for health checks and metrics,
 where i counts from 1 and base is --base-port. Each node that "dev" starts logs to server.log in the
 node's directory.
 

@@ -20,14 +20,14 @@ func drainVerb() cli.Verb {
 		Name: "drain", Args: "NODE", Min: 1, Max: 1,
 		Short: "move leadership and clients off a node before maintenance",
 		Long: `Makes NODE hand over the leadership of all groups that it leads. Until you run "ledgerkv undrain" or
-restart NODE, it declines to lead and fails its readiness checks. The command waits up to --timeout
-for the handover. NODE keeps voting and replicating, and it can still become the leader of a group
-that no other node can lead.
+restart NODE, it declines to lead and reports that it is not ready. The command waits up to
+--timeout for the handover. NODE keeps voting and replicating, and it can still become the leader of
+a group that no other node can lead.
 
 The command fails if NODE votes in a group whose other ready voters do not form a majority, because
 stopping NODE could then stop that group. A voter is ready if it is reachable and passes its
 readiness checks. With --force, the command warns and drains NODE anyway, unless such a group has no
-other ready voter. If authentication is enabled, you need the "members" right on all groups.`,
+other ready voter. You need the "members" right on all groups.`,
 		Examples: [][2]string{{"@ drain n2", "prepare n2 for a reboot"}},
 		Exits:    map[int]string{cli.ExitNotFound: "there is no such node"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
@@ -42,9 +42,8 @@ other ready voter. If authentication is enabled, you need the "members" right on
 func undrainVerb() cli.Verb {
 	return cli.Verb{
 		Name: "undrain", Args: "NODE", Min: 1, Max: 1,
-		Short: "let a drained node lead and pass readiness checks again",
-		Long: `Reverses "ledgerkv drain". To move leadership back to NODE, use "ledgerkv transfer", unless NODE has
-a higher election priority than all other voters.`,
+		Short:    "let a drained node lead and pass readiness checks again",
+		Long:     `Reverses "ledgerkv drain". To move leadership back to NODE, use "ledgerkv transfer".`,
 		Examples: [][2]string{{"@ undrain n2", "put n2 back into service"}},
 		Exits:    map[int]string{cli.ExitNotFound: "there is no such node"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {

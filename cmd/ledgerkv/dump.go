@@ -42,14 +42,13 @@ func ledgerDumpVerb() cli.Verb {
 	return cli.Verb{
 		Name: "ledger dump", Args: "DIR", Min: 1, Max: 1,
 		Short: "print the log entries of a stopped node",
-		Long: `Prints each entry of the logs under DIR, which is the directory of a group, of a node, or of several
-nodes. A line shows the entry's index, term, kind, byte position in the log, and append time. It
-then shows the length in bytes of the whole record and of its body, the body's CRC, and the chained
-checksum, which also covers all earlier entries.
+		Long: `Prints the entries of the logs under DIR, which is the directory of a group, of a node, or of
+several nodes. A line shows the entry's index, term, kind, byte position in the log, and append
+time. It then shows the length in bytes of the whole record and of its body, the body's CRC, and the
+chained checksum, which also covers all earlier entries.
 
-The node must be stopped, unless you pass --live. The command changes no files. If it detects a
-damaged entry, it continues at the next intact one and finally exits with an error; run "ledger
-verify" for details.`,
+The node must be stopped, unless you pass --live. The command changes no files. It reports the
+damage that it encounters, and then exits with an error; run "ledger verify" for details.`,
 		Examples: [][2]string{
 			{"@ ledger dump ledgerkv-dev/n1 --group log --bodies", "print a log with its bodies"},
 			{"@ ledger dump ledgerkv-dev/n1 --from 100 --to 110 -o json", "print a range of entries as JSON lines"},

@@ -36,14 +36,11 @@ func formatVerb() cli.Verb {
 		Name:  "format",
 		Short: "show the active and supported entry formats",
 		Long: `Prints the highest entry format that each reachable node supports, and the active format of each
-group according to its most up-to-date reachable replica. The entry format determines what a group's
-log may contain.
+group as those nodes report it. The entry format determines what a group's log may contain.
 
 Upgrading LedgerKV does not change the active format. You can downgrade only to a version that
-supports the active format. The format is raised by "format raise", and by the first use of a
-feature that needs a higher format than the active one. Features that need more than format 1
-include leases, streams, users, roles, quotas, and Compact on the etcd port. See docs/upgrading.md
-for the others.`,
+supports the active format. "format raise" raises the format, and so do the features listed in
+docs/upgrading.md.`,
 		Examples: [][2]string{
 			{"@ format", "print a table of nodes and a table of groups"},
 			{"@ format -o json",
@@ -118,8 +115,8 @@ func formatRaiseVerb() cli.Verb {
 another format, and --group limits the command to one group. Raising the format cannot be undone:
 from then on, a version of LedgerKV without that format can't open the group.
 
-The leader refuses to raise the format if a member is unreachable or does not support it. The
-command then stops at that group, and names the members to start, upgrade or remove.`,
+Start and upgrade all members first. If a member prevents the change, the command names that member
+and stops at that group.`,
 		Examples: [][2]string{
 			{"@ format raise", "finish a rolling upgrade"},
 			{"@ format raise --to 2 --group log", `activate format 2 in the group named "log"`},

@@ -28,17 +28,18 @@ by "etcdctl snapshot save", or the host:port,... of a running etcd, which can ke
 clients. The command first reads etcd's data into $TMPDIR and checks it against LedgerKV's size
 limits. Old revisions are not copied. The store must have no keys unless you pass --overwrite.
 
-Users and roles are copied last. If etcd requires authentication, the import tries to enable it in
-the store too, unless you pass --skip-users. When the import enables authentication, it prints a
-token for the user root. No passwords are copied, except the one given for --etcd-user. The command
-warns if it could not copy a user or role, or could not enable authentication.
+Users and roles are copied last; with --follow, when you interrupt the command. If etcd requires
+authentication, the import tries to enable it in the store too, unless you pass --skip-users. When
+the import enables authentication, it prints a token for the user root. No passwords are copied,
+except the one given for --etcd-user. The command warns if it could not copy a user or role, or
+could not enable authentication.
 
 Revisions are renumbered but keep their order. The store's revision is raised above etcd's, so a
 client that resumes a watch from one of etcd's revisions is told that the revision is compacted.
 Raising the revision needs admin rights and entry format 7, which the import tries to activate. If
 either is missing, the import skips that step with a warning.
 
-With --follow, the command keeps running after the initial copy. It copies each new change and
+With --follow, the command keeps running after the initial copy. It copies changes to keys and
 renews the copied leases until you interrupt it. To switch over, stop etcd's clients, wait until the
 output stops, and interrupt the command. Only then start the clients on LedgerKV. When interrupted,
 the command exits with an error if etcd has revisions that were not copied.
@@ -48,7 +49,7 @@ waits indefinitely for an unreachable etcd.`,
 		Examples: [][2]string{
 			{"@ import-etcd snapshot.db", "import a snapshot"},
 			{"@ import-etcd 127.0.0.1:2379", "import the current contents of a running etcd"},
-			{"@ import-etcd 127.0.0.1:2379 --follow", "also copy later changes"},
+			{"@ import-etcd 127.0.0.1:2379 --follow", "also copy later changes to keys"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var i etcdImport

@@ -16,15 +16,15 @@ func putVerb() cli.Verb {
 		Name: "put", Args: "KEY VALUE", Min: 2, Max: 2,
 		Short: "set a key",
 		Long: `Sets KEY to VALUE and prints the store's new revision. When the command succeeds, a majority of the
-voters has the write on disk. If the write fails, the key is unchanged, unless the error message
-says that the outcome is unknown. In that case, read the key before you retry.
+voters has the write on disk. If an error says that the outcome is unknown, the write may still take
+effect.
 
 If VALUE is -, the command stores standard input byte for byte, including any newline that echo or
 PowerShell adds.`,
 		Examples: [][2]string{
 			{"@ put topics/orders 'partitions=8'", "set a key"},
 			{"@ put blob - < picture.png", "read the value from standard input"},
-			{"@ put workers/a up --ttl 30s", "delete the key after 30 s, unless its lease is renewed"},
+			{"@ put workers/a up --ttl 30s", "attach the key to a new lease of 30 s"},
 			{"@ put -- -k -1", "use a key and a value that start with a dash"},
 		},
 		Exits: map[int]string{cli.ExitNotFound: "the lease does not exist or has expired"},
@@ -119,15 +119,14 @@ func delVerb() cli.Verb {
 		Name: "del", Args: "KEY", Max: 1,
 		Short: "delete keys",
 		Long: `Deletes KEY, or with --prefix every key that starts with KEY. Prints the number of deleted keys and
-the store's revision. A delete of more than 16,384 keys is not atomic: it runs in steps of at most
-that many keys.
+the store's revision. A large delete takes several revisions and is not atomic; see docs/limits.md.
 
-To delete every key, you must use --all. An empty KEY is an error, because it usually comes from an
-unset shell variable.`,
+An empty KEY is an error, which guards against an unset shell variable. To delete every key, use
+--all.`,
 		Examples: [][2]string{
 			{"@ del topics/orders", "delete a key"},
 			{"@ del --prefix topics/", "delete all keys that start with topics/"},
-			{"@ del --all", "delete every key, but no streams"},
+			{"@ del --all", "delete every key, including consumers' offsets, but no streams"},
 		},
 		Exits: map[int]string{cli.ExitNotFound: "the key does not exist (only without --prefix and --all)"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {

@@ -46,9 +46,7 @@ func leaseGrantVerb() cli.Verb {
 last renewed ("lease keepalive"), or later if the store can't commit writes meanwhile. The keys
 attached to the lease ("put --lease") are then deleted.
 
-If the store is at entry format 1 (see "ledgerkv format"), its first lease permanently raises the
-format to at least 2. Every member must support the new format. From then on, a version of LedgerKV
-without that format can't open the store.`,
+A lease permanently raises an entry format of 1; see "ledgerkv format".`,
 		Examples: [][2]string{
 			{"@ lease grant 30s", "print the ID of a new lease"},
 			{"@ put workers/a up --lease $(@ lease grant 30s)", "attach a key to a new lease"},
@@ -83,8 +81,8 @@ func leaseKeepaliveVerb() cli.Verb {
 	return cli.Verb{
 		Name: "lease keepalive", Args: "LEASE", Min: 1, Max: 1,
 		Short: "renew a lease until interrupted",
-		Long: `Renews LEASE immediately, and again whenever a third of its TTL has passed, until the command is
-interrupted or the lease has ended. The command exits if the first renewal fails.`,
+		Long: `Renews LEASE immediately, and then at intervals of a third of its TTL, until the command is
+interrupted or finds that the lease has ended. The command exits if the first renewal fails.`,
 		Examples: [][2]string{
 			{"@ lease keepalive 5577006791947779410", "keep the lease's keys alive"},
 		},

@@ -33,7 +33,7 @@ The backup does not include streams. To keep them, use "ledgerkv recover" instea
 
 The command stops applying entries at the first damaged one after the snapshot. If entries may be
 missing, it backs up what it could read and exits with an error. It changes nothing in DIR. It needs
-enough memory for the whole store.`,
+memory for the whole store.`,
 		Examples: [][2]string{
 			{"@ ledger backup ledgerkv-dev/n1 store.json", "write the backup to store.json"},
 			{"@ ledger backup /var/lib/ledgerkv/n1 --group orders store.json", "select one of several stores"},

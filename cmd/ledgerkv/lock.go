@@ -27,8 +27,8 @@ until ledgerkv is interrupted.
 
 On an interrupt, COMMAND gets SIGTERM and five seconds to exit; on Windows it is killed at once. If
 ledgerkv can't renew the lock's lease within --ttl of the last renewal, the lock is lost and COMMAND
-is killed. If ledgerkv crashes or gets SIGKILL, COMMAND keeps running, and the next waiter gets the
-lock when the lease expires.
+is killed. If ledgerkv crashes or gets SIGKILL, it does not stop COMMAND, and the next waiter gets
+the lock when the lease expires.
 
 The token increases with each holder. The protected resource should reject a token lower than the
 highest it has seen.`,

@@ -22,8 +22,9 @@ func locksVerb() cli.Verb {
 		Short: "list locks and elections with their holders and waiters",
 		Long: `Lists the locks and elections whose names begin with PREFIX, including those of etcd's clients. For
 each lock's holder and up to 99 of its waiters, the command prints the host, process, user and
-lease. It also prints when the holder acquired the lock, and when each waiter began to wait. A dash
-marks an unknown or empty field. Only locks whose keys you may read are listed.
+lease. SINCE is when the client acquired the lock or, if that is unknown or it still waits, when it
+asked for the lock. A dash marks an unknown or empty field. Only locks whose keys you may read are
+listed.
 
 To release a lock whose holder hangs, revoke the holder's lease with "ledgerkv lease revoke".`,
 		Examples: [][2]string{

@@ -41,12 +41,12 @@ func logAppendVerb() cli.Verb {
 		Name: "log append", Args: "DATA...", Min: 1, Max: -1,
 		Short: "append entries to a log",
 		Long: `Appends each DATA to a log as one entry. It prints each entry's index, term, byte position in the
-log, and length including header and padding. All four are the same on every replica.
+log, and length including header and padding.
 
 By default, the command returns when a majority of the voters has the entries on disk. With --ack
 leader it waits only for the leader, and the entries can be lost if the leader fails before
-replicating them. With --ack all it waits for a majority, and then at most an election timeout for
-the other voters. If they don't all confirm, it still succeeds, but prints "ack quorum".`,
+replicating them. With --ack all it waits for a majority, and then up to about an election timeout
+for the other voters. If they don't all confirm, it still succeeds, but prints "ack quorum".`,
 		Examples: [][2]string{
 			{"@ log append 'hello'", "append an entry"},
 			{"@ log append - < message.bin", "read the entry from standard input"},

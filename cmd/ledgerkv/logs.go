@@ -58,7 +58,7 @@ func logGetVerb() cli.Verb {
 	return cli.Verb{
 		Name: "log get", Args: "INDEX", Min: 1, Max: 1,
 		Short: "print a log entry",
-		Long: `Prints the body of the entry at INDEX. A file or pipe gets the exact bytes; on a terminal, control
+		Long: `Prints the body of the entry at INDEX. A file or pipe gets the exact bytes; on a terminal, unsafe
 characters are escaped. With -o json the command also prints the index, term, kind, position and
 time. Not every entry holds data; for example, each leader starts its term with an empty entry.`,
 		Examples: [][2]string{
@@ -111,9 +111,9 @@ func logTailVerb() cli.Verb {
 		Long: `Prints the entries of a log and waits for new ones until interrupted. It starts at --from, or by
 default with the last ten entries. Internal entries, such as membership changes, count toward the
 ten but are printed only with --all. A data entry is printed as its index, a tab and its body. The
-body is quoted as a Go string if it is empty, is unprintable or starts with a double quote. With
--o json each line is a JSON object. If a node fails, the command continues on another. --timeout
-does not limit the wait for new entries.
+body is quoted as a Go string if it is empty, is unprintable or starts with a double quote. With -o
+json each line is a JSON object. When following, the command continues on another node if one fails,
+and --timeout does not limit the wait for new entries.
 
 With --follow=false, the command exits at the end of the log, which includes every entry committed
 before the command started. This mode requires a leader, and --timeout applies to the wait for each

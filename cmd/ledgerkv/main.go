@@ -32,12 +32,15 @@ func program() *cli.Program {
 		},
 		About: `LedgerKV is a replicated commit log and a consistent key-value store. This program is both its
 server and its client. To get started, run "ledgerkv dev".`,
-		Epilogue: `Client commands connect to --endpoints, or else to $LEDGERKV_ENDPOINTS, or else to the cluster that
-"ledgerkv dev" starts. Most of them print JSON with -o json; bytes that are not UTF-8 are
-base64-encoded, in a field whose name ends in _base64. If you pass - in place of a value to store,
-that value is read from standard input. Put -- before an argument that starts with a dash.
+		Epilogue: `Client commands connect to --endpoints, or else to $LEDGERKV_ENDPOINTS, or else to the default ports
+of "ledgerkv dev". In JSON output, a key, value or body that is not UTF-8 is base64-encoded by
+default, in a field whose name ends in _base64. If a VALUE, BODY or DATA argument is -, it is read
+from standard input. Put -- before an argument that starts with a dash.
 
-Exit status: 0 success, 1 failure, 2 usage error, 3 not found, 4 comparison failed.`,
+Where a command requires rights, that applies only if authentication is enabled.
+
+Exit status: 0 success, 1 failure, 2 usage error. Some commands also use 3 for "not found" and 4 for
+a failed comparison.`,
 		Choices: map[string][]string{
 			"engine":     {"pebble", "btree"},
 			"log-level":  {"debug", "info", "warn", "error"},

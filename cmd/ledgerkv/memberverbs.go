@@ -15,15 +15,14 @@ import (
 // repeatable is part of the help of every verb that changes members.
 const repeatable = `
 
-The command changes each group in turn, or only the one named by --group. Each change is applied
-only if the membership has not changed since the command last read it, so concurrent commands are
-safe. If the command fails or is interrupted, run it again to finish.`
+The command changes each group in turn, or only the one named by --group. If it is interrupted, run
+it again to finish.`
 
 // checksMajority is part of the help of every verb that may change the voters.
 const checksMajority = `
 
-The command changes nothing unless, in every group whose voters would change, a majority of the
-resulting voters responds. --force skips this check.`
+Without --force, the leader changes the voters only after checking that a majority of the resulting
+voters responds.`
 
 func memberAddVerb() cli.Verb {
 	return cli.Verb{
@@ -32,8 +31,8 @@ func memberAddVerb() cli.Verb {
 		Long: `Adds the node whose peer port is HOST:PORT. Start the node first with "ledgerkv server --join". By
 default it joins as a learner, and becomes a voter automatically once it has caught up.
 
-With --voter, the command changes nothing unless, in every group whose voters would change, a
-majority of the resulting voters responds. --force skips this check.` + repeatable,
+With --voter, the leader first checks that a majority of the resulting voters responds, unless you
+pass --force.` + repeatable,
 		Examples: [][2]string{
 			{"@ member add n4=host-d:7412", "add a voter, which starts as a learner"},
 			{"@ member add n4=host-d:7412 --no-promote", "add a permanent learner, such as a read replica"},
@@ -147,8 +146,8 @@ func memberRemoveVerb() cli.Verb {
 	return voterVerb(cli.Verb{
 		Name: "member remove", Args: "NODE", Max: 1,
 		Short: "remove a node",
-		Long: `Removes a node. The node may be down, as long as a majority of the voters is running. If the node
-leads a group, it hands over leadership once its removal is committed. Stop the node's process
+		Long: `Removes a node. You can remove a node that is down, but the group needs a working majority. If the
+node leads a group, it hands over leadership once its removal is committed. Stop the node's process
 afterwards. Do not reuse its ID for a node with another data directory.`,
 		Examples: [][2]string{{"@ member remove n3", "remove n3 from all groups"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is not a member of any selected group"},
@@ -159,8 +158,8 @@ func memberPromoteVerb() cli.Verb {
 	return voterVerb(cli.Verb{
 		Name: "member promote", Args: "NODE", Max: 1,
 		Short: "make a learner a voter",
-		Long: `Makes a learner a voter immediately, even if it has not caught up. However, if a store holds stream
-messages, the learner must first catch up with that store, unless you pass --force.`,
+		Long: `Makes a learner a voter without waiting for it to catch up. A store that holds stream messages
+refuses a learner that is behind, unless you pass --force.`,
 		Examples: [][2]string{{"@ member promote n4", "make n4 a voter"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is missing from a selected group"},
 	}, func(args []string) (goal, error) {

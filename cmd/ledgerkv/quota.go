@@ -191,9 +191,8 @@ func quotaListVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "quota list",
 		Short: "list quotas and their usage",
-		Long: `Prints a store's quotas, and the usage of each prefix that has a limit on bytes or keys. With
--o json, the quotas of users are in "user_quotas". If authentication is enabled, the command
-requires admin rights.`,
+		Long: `Prints a store's quotas, and the usage of each prefix that has a limit on bytes or keys. With -o
+json, the quotas of users are in "user_quotas". The command requires admin rights.`,
 		Examples: [][2]string{
 			{"@ quota list", "print a table"},
 			{"@ quota list -o json", `prints {"quotas":[{"prefix","bytes","max_bytes","keys","max_keys","rate"}]}`},
@@ -254,14 +253,14 @@ func quotaSetVerb() cli.Verb {
 use "quota remove".
 
 For a prefix, you can set --bytes, --keys and --rate. A write is refused if it would increase the
-usage beyond --bytes or --keys. These two limits never refuse a delete. --rate counts the requests
-that read or write keys with the prefix, separately for each user and each node. Without
-authentication, all clients count as one user. Streams whose names start with PREFIX count toward
-all three limits, and each stream counts as one key.
+usage beyond --bytes or --keys. These two limits do not refuse a request that only deletes. --rate
+counts the requests that read or write keys with the prefix, separately for each user and each node.
+Without authentication, all clients count as one user. Streams whose names start with PREFIX count
+toward all three limits, and each stream counts as one key.
 
-For a user, you can set --leases, --watches and --write-rate, which apply in all groups. If the
-store's entry format (the version of its log entries) is below 5, a user quota permanently raises it
-to 5. Clients that exceed --rate or --write-rate are told to retry.`,
+For a user, you can set --leases, --watches and --write-rate. Set them in the store that holds the
+users. They apply while authentication is enabled. A user quota permanently raises an entry format
+below 5; see "ledgerkv format". Clients that exceed --rate or --write-rate are told to retry.`,
 		Examples: [][2]string{
 			{"@ quota set tenants/a/ --bytes 2GiB --keys 100000", "limit one tenant's data"},
 			{"@ quota set --all --bytes 50GiB", "limit the whole store"},

@@ -34,7 +34,7 @@ the key's value. A key or value is quoted as a Go string if it is empty, has an 
 character or starts with a double quote. Without PREFIX, the command prints the keys from --from up
 to, but not including, --to. With no PREFIX and neither flag, it prints all keys.
 
-All results come from one revision. An empty result is not an error. --msgpack has no effect on a
+All results come from one revision. An empty result is not an error. --msgpack does not decode a
 value that is a single printable ASCII character or is not MessagePack.`,
 		Examples: [][2]string{
 			{"@ range topics/", "list all keys that start with topics/"},
@@ -54,7 +54,7 @@ value that is a single printable ASCII character or is not MessagePack.`,
 			flags.Uint64Var(&s.limit, "limit", 0, "print at most this `number` of keys (default no limit)")
 			flags.BoolVar(&s.reverse, "reverse", false, "print in descending order")
 			flags.BoolVar(&s.keysOnly, "keys-only", false, "omit the values")
-			flags.BoolVar(&s.countOnly, "count-only", false, "print only the number of keys")
+			flags.BoolVar(&s.countOnly, "count-only", false, "print only the number of keys, up to --limit")
 			return s.run
 		},
 	}

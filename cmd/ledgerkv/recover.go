@@ -27,9 +27,9 @@ advanced usable log in DIR and the OTHER_DIRs. The OTHER_DIRs belong to other su
 the command only reads them. The command prints the index, term and time of each group's last
 recovered entry. Later writes that only the lost nodes held are gone.
 
-Use this command only if the majority is lost for good, and keep the old members down. An old member
-that contacts the recovered node is refused, and normally stops for good. If a majority of the old
-members runs without reaching the recovered node, those members continue as a second cluster.
+Use this command only if the majority is lost for good, and keep the old members down. The recovered
+node refuses them. If a majority of the old members runs without reaching the recovered node, those
+members continue as a second cluster.
 
 Afterwards, start the recovered node with --allow-join, and let other nodes join it with empty
 directories. If this machine's clock is correct, revisions continue above those of the lost cluster.

@@ -8,6 +8,7 @@ import (
 	"go/token"
 	"maps"
 	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -43,30 +44,92 @@ func checkGenerated(t *testing.T, name, generated string) {
 // escapeMarkdown keeps plain help text from being read as markup.
 var escapeMarkdown = strings.NewReplacer(`\`, `\\`, "|", `\|`, "*", `\*`, "<", `\<`, "$", `\$`).Replace
 
+// commandPages are the pages in docs/commands. Each lists the first words of its commands.
+var commandPages = []struct{ file, title, words string }{
+	{"server.md", "Running nodes", "dev server"},
+	{"keys.md", "Keys and transactions", "put get del range watch txn cas compact"},
+	{"leases.md", "Leases and locks", "lease lock locks"},
+	{"streams.md", "Streams and logs", "stream log"},
+	{"cluster.md", "Membership and maintenance", "member priority transfer drain undrain format"},
+	{"inspect.md", "Inspecting a cluster", "status compare prefixes top bench"},
+	{"backup.md", "Backup and restore", "backup restore"},
+	{"recovery.md", "Recovery and import", "undo deletes recover import-etcd"},
+	{"ledger.md", "Files of stopped nodes", "ledger"},
+	{"certificates.md", "Certificates", "cert"},
+	{"access.md", "Users, roles and quotas", "user auth role token quota"},
+	{"program.md", "Version and shell setup", "version manual completion"},
+}
+
+// sharedFlags is a set of flags that the index describes once. A command that has the first row links
+// to the set instead of repeating its rows.
+type sharedFlags struct {
+	title, label string
+	rows         []string
+}
+
+func sharedFlagSets() []sharedFlags {
+	rows := func(define func(*flag.FlagSet), among bool, name string) []string {
+		return flagRows(func(flags *flag.FlagSet) { defineSome(flags, define, among, name) })
+	}
+	connect := func(group string) func(*flag.FlagSet) {
+		return func(flags *flag.FlagSet) { new(connection).define(flags, group) }
+	}
+	read := func(flags *flag.FlagSet) { new(readFlags).define(flags, new(connection)) }
+	member := new(memberCommand).define
+	return []sharedFlags{
+		{"Connection flags", "connection", rows(connect(""), false, "group")},
+		{"Read flags", "read", flagRows(read)},
+		{"Membership flags", "membership", append(rows(member, true, "wait"), rows(member, true, "timeout")...)},
+		{"Selecting a store", "`--group`", rows(connect("kv"), true, "group")},
+		{"Selecting groups", "`--group`", rows(connect(""), true, "group")},
+		{"Selecting the store of users", "`--group`", rows(new(accessCommand).define, true, "group")},
+		{"Output format", "`-o`", flagRows(new(format).define)},
+	}
+}
+
+func anchor(heading string) string { return strings.ToLower(strings.ReplaceAll(heading, " ", "-")) }
+
 func TestCommandReferenceIsCurrent(t *testing.T) {
 	for _, variable := range os.Environ() { // some flags take their defaults from the environment
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "LEDGERKV_") && strings.Contains(name, "_TLS_") {
 			t.Setenv(name, "")
 		}
 	}
-	p := program()
-	var b strings.Builder
-	fmt.Fprintf(&b, "\n%s\n\n| command | purpose |\n|---|---|\n", escapeMarkdown(p.Epilogue))
-	for _, v := range p.Verbs {
-		fmt.Fprintf(&b, "| [`%s`](#%s) | %s |\n", v.Name, strings.ReplaceAll(v.Name, " ", "-"), escapeMarkdown(v.Short))
+	p, shared := program(), sharedFlagSets()
+	var index, headings strings.Builder
+	fmt.Fprintf(&index, "\n| page | commands |\n|---|---|\n")
+	written := 0
+	for _, page := range commandPages {
+		words := strings.Fields(page.words)
+		fmt.Fprintf(&index, "| [%s](commands/%s) | `%s` |\n", page.title, page.file, strings.Join(words, "`, `"))
+		var b strings.Builder
+		for _, v := range p.Verbs {
+			if slices.Contains(words, strings.Fields(v.Name)[0]) {
+				writeCommand(&b, v, shared)
+				written++
+				// The heading keeps links to cli-reference.md#COMMAND working.
+				fmt.Fprintf(&headings, "\n### %s\n\n[%s](commands/%s#%s)\n",
+					v.Name, escapeMarkdown(v.Short), page.file, anchor(v.Name))
+			}
+		}
+		checkGenerated(t, "commands/"+page.file, b.String())
 	}
-	common := slices.DeleteFunc(flagRows(func(flags *flag.FlagSet) { new(connection).define(flags, "") }),
-		func(row string) bool { return strings.HasPrefix(row, "| `--group ") }) // its default varies
-	fmt.Fprintf(&b, "\n## Connection flags\n\nEvery command that connects to a cluster accepts these flags.\n")
-	writeFlagTable(&b, common)
-	for _, v := range p.Verbs {
-		writeCommand(&b, v, common)
+	require.Equal(t, len(p.Verbs), written, "each command must be on one of commandPages")
+	files, err := filepath.Glob("../../docs/commands/*.md")
+	require.NoError(t, err)
+	require.Len(t, files, len(commandPages), "docs/commands has a page that is not in commandPages")
+
+	fmt.Fprintf(&index, "\n%s\n\n## Shared flags\n\nEach command links to the sets that it accepts.\n",
+		escapeMarkdown(p.Epilogue))
+	for _, set := range shared {
+		fmt.Fprintf(&index, "\n### %s\n", set.title)
+		writeFlagTable(&index, set.rows)
 	}
-	checkGenerated(t, "cli-reference.md", b.String())
+	checkGenerated(t, "cli-reference.md", index.String()+"\n## All commands\n"+headings.String())
 }
 
-// writeCommand writes the section of one command, without the flag rows in common.
-func writeCommand(b *strings.Builder, v cli.Verb, common []string) {
+// writeCommand writes the section of one command, with links in place of the shared flags.
+func writeCommand(b *strings.Builder, v cli.Verb, shared []sharedFlags) {
 	fmt.Fprintf(b, "\n## %s\n\n`%s`\n", v.Name, strings.TrimSpace("ledgerkv "+v.Name+" [FLAGS] "+v.Args))
 	for paragraph := range strings.SplitSeq(v.Long, "\n\n") {
 		if strings.HasPrefix(paragraph, "  ") {
@@ -81,14 +144,34 @@ func writeCommand(b *strings.Builder, v cli.Verb, common []string) {
 	}
 	b.WriteString("```\n")
 	rows := flagRows(func(flags *flag.FlagSet) { v.Define(flags) })
-	if slices.ContainsFunc(rows, func(row string) bool { return strings.HasPrefix(row, "| `--endpoints ") }) {
-		rows = slices.DeleteFunc(rows, func(row string) bool { return slices.Contains(common, row) })
-		rows = append(rows, "| [connection flags](#connection-flags) | |")
+	var links []string
+	for _, set := range shared {
+		if slices.Contains(rows, set.rows[0]) {
+			rows = slices.DeleteFunc(rows, func(row string) bool { return slices.Contains(set.rows, row) })
+			links = append(links, fmt.Sprintf("[%s](../cli-reference.md#%s)", set.label, anchor(set.title)))
+		}
+	}
+	if v.Name == "server" { // configuration.md has a row for each of config.Names
+		rows = flagRows(func(flags *flag.FlagSet) {
+			defineSome(flags, func(all *flag.FlagSet) { v.Define(all) }, false, settingsOnlyFlags()...)
+		})
+		rows = append(rows, "| other settings | see the [configuration reference](../configuration.md) |")
 	}
 	writeFlagTable(b, rows)
+	if len(links) > 0 {
+		fmt.Fprintf(b, "\nShared flags: %s.\n", strings.Join(links, ",\n"))
+	}
 	for _, status := range slices.Sorted(maps.Keys(v.Exits)) {
 		fmt.Fprintf(b, "\nExit status %d: %s.\n", status, escapeMarkdown(v.Exits[status]))
 	}
+}
+
+// settingsOnlyFlags returns the server's flags that configuration.md describes completely. The others
+// have a syntax of their own or an environment variable.
+func settingsOnlyFlags() []string {
+	own := strings.Fields("peers clients seeds groups admin-access archive archive-recipients " +
+		"tls-cert tls-key tls-ca tls-crl")
+	return slices.DeleteFunc(slices.Clone(config.Names), func(name string) bool { return slices.Contains(own, name) })
 }
 
 // flagRows returns a table row for each flag that define declares.

@@ -16,19 +16,17 @@ import (
 
 const restoreHelp = `Loads keys, values and leases from FILE or standard input into a store. It accepts the output of
 "backup", of "range -o json", and of "etcdctl snapshot save" run against LedgerKV. These files do
-not include streams. The command prints a note if the file records that the original store had
-streams.
+not include streams.
 
-The whole input is checked, including any checksum, before anything is written, so piped input is
-buffered in $TMPDIR. --timeout applies to each batch of writes, which holds up to 1,024 keys and
-1 MiB, or one larger item.
+The input's syntax and any checksum are checked before anything is written, so piped input is
+buffered in $TMPDIR. --timeout applies to each batch of writes.
 
 The store's revision is raised first, to keep revisions and fencing tokens from going back. This
 step ends all watches, discards the history, and needs admin rights. It also raises an older entry
 format to 7, which requires every member to be reachable and to support that format. If these
 conditions are not met, the restore skips the step with a warning, or fails if --min-revision is
-set. With --overwrite and without --min-revision, the step is also skipped if the input is the
-output of "range" and the store has already reached that output's revision.
+set. With --overwrite and without --min-revision, the output of "range" raises the revision only if
+the store is behind that output.
 
 Every restored lease restarts with its full TTL. Keys are restored without their leases if the file
 has no TTLs, as in the output of "range", or if the cluster does not let you grant leases.
@@ -38,9 +36,9 @@ contains and keeps all others. Use --overwrite to repeat a restore that failed o
 
 Users, roles, tokens and quotas are restored last, and are added to the existing ones. If one exists
 already and differs from the backup, the restore needs --overwrite. This last step requires admin
-rights if authentication is enabled. The step enables authentication if the original store had it
-enabled. Users and tokens that were removed after the backup was taken are recreated.
---keys-only skips this step.`
+rights. It enables authentication if the backup has users and the original store had it enabled.
+Users and tokens that were removed after the backup was taken are recreated. --keys-only skips this
+step.`
 
 const streamsNotRestored = "the original store had streams, which the backup does not include; " +
 	`"stream consumers" lists the consumers that were restored without them`

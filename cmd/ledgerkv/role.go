@@ -68,7 +68,7 @@ func roleListVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "role list",
 		Short: "list roles and their rules",
-		Long:  `Prints every role with its rules, in the syntax of "role set". It requires admin rights.`,
+		Long:  `Prints the roles with their rules, in the syntax of "role set". It requires admin rights.`,
 		Examples: [][2]string{
 			{"@ role list", "print a table"},
 			{"@ role list -o json", `prints {"roles":[{"name","rules":[{"rule","rights","group","from","to"}]}]}`},

@@ -27,11 +27,10 @@ func statusVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "status",
 		Short: "show the state of all nodes and groups",
-		Long: `Queries every node and prints one line per replica. Each line shows the replica's role and its
-commit, applied and synced (flushed) indexes. Each line also shows the range of entries in the
-replica's log, and the byte position and chained checksum at the end of that log. To check that the
-replicas of an idle group agree, compare LAST, POSITION and CHECKSUM. Unreachable nodes are listed
-too.`,
+		Long: `Prints one line per replica on the reachable nodes. Each line shows the replica's role and its
+commit, applied and synced (flushed) indexes. It also shows the range of entries in the replica's
+log, and the byte position and chained checksum at the end of that log. To check that the replicas
+of an idle group agree, compare LAST, POSITION and CHECKSUM. Unreachable nodes are listed too.`,
 		Examples: [][2]string{
 			{"@ status", "print a table"},
 			{"@ status -o json",
@@ -154,9 +153,8 @@ func transferVerb() cli.Verb {
 		Name: "transfer", Args: "--to NODE",
 		Short: "transfer leadership to a node",
 		Long: `Makes NODE the leader of every group, or only of the group that --group names, and returns when NODE
-leads. During the transfer, writes wait or are redirected; none is lost. The command fails if NODE
-is down, drained, too far behind or not a voter. It also fails if NODE's disk is full while a
-majority of the voters still has space.`,
+leads. NODE must be a reachable voter that can catch up within an election timeout. A drained node
+declines to take over. A node with a full disk is refused while a majority of the voters has space.`,
 		Examples: [][2]string{
 			{"@ transfer --to n2", "make n2 the leader of all groups"},
 			{"@ transfer --to n2 --group log", "make n2 the leader of the group log"},

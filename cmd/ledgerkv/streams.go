@@ -189,9 +189,9 @@ func streamRetentionVerb() cli.Verb {
 		Short: "show or set how long a stream keeps messages",
 		Long: `Prints the retention of the stream NAME. With --keep-for, --keep-bytes or --unlimited, the command
 first replaces both the age limit and the size limit, so a limit that you omit is removed. Setting
-the retention creates the stream if necessary. Once the stream exceeds either limit, its oldest
-messages are removed. They are removed in batches, so the stream can hold somewhat more than the
-limit. A user who may write only some keys cannot set a retention that exceeds the default.
+the retention creates the stream if necessary. Messages beyond either limit are removed in batches,
+oldest first, so the stream can hold more than the limit. A user who may write only some keys cannot
+set a retention that exceeds the default.
 
 With --default instead of NAME, the command shows or sets the retention of streams that are created
 later. Existing streams keep their own retention. Initially the default is unlimited. Setting it

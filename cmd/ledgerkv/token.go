@@ -103,8 +103,8 @@ func tokenCreateVerb() cli.Verb {
 		Name: "token create", Args: "USER", Min: 1, Max: 1,
 		Short: "create a token for a user",
 		Long: `Creates a token for USER and prints it. The cluster stores only the token's hash, so the token
-cannot be printed again. A client that presents the token is authenticated as USER, even if the
-client's certificate names another user.
+cannot be printed again. With authentication enabled, a client that presents the token acts as USER,
+even if the client's certificate names another user.
 
 A user can have several tokens. To rotate one, create a new token, deploy it, and revoke the old
 one.`,
@@ -183,9 +183,9 @@ func tokenRevokeVerb() cli.Verb {
 	return cli.Verb{
 		Name: "token revoke", Args: "ID...", Min: 1, Max: -1,
 		Short: "revoke tokens",
-		Long: `Revokes tokens, given by the ID from "token list" or by the token itself. Once a node has applied
-the revocation, it denies requests with the token. Within about a second it also ends the watches
-and log reads that use the token.`,
+		Long: `Revokes tokens, given by the ID from "token list" or by the token itself. With authentication
+enabled, a node denies new requests with the token once it has applied the revocation. Within about
+a second, it also ends the watches and log reads that use the token.`,
 		Examples: [][2]string{
 			{"@ token revoke 3f9a01c4", "revoke a token by its ID"},
 		},

@@ -25,9 +25,9 @@ and the log that the cluster retains. Reading that log needs admin rights. An ar
 replayed in $TMPDIR, which needs space for the whole store. The history has no timestamps, so --time
 always uses an archive or the log.
 
-The changes are ordinary writes with new revisions. Each transaction holds up to 4,096 keys and
-1 MiB, or a single larger key-value pair. An interrupted undo can be repeated. The command skips and
-reports keys for these reasons:
+The changes are ordinary writes with new revisions. A large undo takes several transactions, so it
+is not atomic. An interrupted undo can be repeated. The command skips and reports keys for these
+reasons:
 
   conflict     another client wrote the key after the command had read it
   lease-ended  the key had a lease that has ended; --detach-ended restores the key without a lease

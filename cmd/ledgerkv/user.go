@@ -29,8 +29,8 @@ func userListVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "user list",
 		Short: "list users",
-		Long: `Prints each user's name, roles and number of tokens, counting a password as a token. If
-authentication is enabled, this requires admin rights.`,
+		Long: `Prints each user's name, roles and number of tokens, counting a password as a token. This requires
+admin rights.`,
 		Examples: [][2]string{
 			{"@ user list", "print a table"},
 			{"@ user list -o json", `prints {"users":[{"name","roles","tokens"}]}`},
@@ -65,10 +65,9 @@ func userAddVerb() cli.Verb {
 		Long: `Adds users, each with the roles listed after its name. A user can authenticate with a certificate
 for NAME ("cert client") or with a token ("token create").
 
-A cluster without users allows everything. Adding the first user enables authentication, so add a
-user for every active client in the same command. One of the first users must have the role admin.
-The command prints a token for that administrator, unless the cluster can authenticate you by that
-administrator's certificate.`,
+Adding the first user enables authentication, so add a user for every active client in the same
+command. One of the first users must have the role admin. The command prints a token for that
+administrator, unless the cluster can authenticate you by that administrator's certificate.`,
 		Examples: [][2]string{
 			{"(umask 077; @ user add root=admin > root.token)",
 				"add the first user; then pass --token-file root.token"},
@@ -203,8 +202,8 @@ func userRemoveVerb() cli.Verb {
 	return cli.Verb{
 		Name: "user remove", Args: "NAME...", Min: 1, Max: -1,
 		Short: "remove users",
-		Long: `Removes users with their tokens and quotas. If authentication remains enabled, their watches and
-log streams end, normally within a second. Their certificates stay valid, but grant no rights.
+		Long: `Removes users with their tokens and quotas. If authentication remains enabled, their watches and log
+reads end. Their certificates are not revoked.
 
 While authentication is enabled, at least one user with the role admin must remain, unless you
 remove all users. Removing all users disables authentication and requires --open.`,
@@ -260,8 +259,8 @@ func userGrantVerb() cli.Verb {
 
 func userWithdrawVerb() cli.Verb {
 	return userRolesVerb("user withdraw", "revoke roles from a user",
-		`Removes roles from the user NAME. Watches and log streams that are no longer allowed end, normally
-within a second.`, "withdraw alice orders",
+		`Removes roles from the user NAME. With authentication enabled, watches and log reads that are no
+longer allowed end.`, "withdraw alice orders",
 		func(roles []string, _ *access.State, args []string) ([]string, error) {
 			for _, role := range args {
 				if !slices.Contains(roles, role) {

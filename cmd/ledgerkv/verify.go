@@ -125,7 +125,8 @@ func ledgerVerifyVerb() cli.Verb {
 		Long: `Checks DIR for damage, and changes nothing. DIR is the directory of a group, of a node, or of
 several nodes. For each group, the command checks the log records and their checksum chain, the
 GROUP file, the base file (which records where the log begins), the segment indexes and the
-snapshots. For each node it checks the NODE file, the journal, config.json and Pebble's files.
+snapshots. For a node, it checks the NODE file, the journal, the syntax of config.json, and Pebble's
+files if it uses that engine.
 
 The command prints each fault; docs/recovery.md explains the repairs. For a damaged log record, it
 prints the file, the byte offset in that file and the entry's index. Nonzero bytes past the end of a

@@ -60,8 +60,8 @@ func versionVerb() cli.Verb {
 	return cli.Verb{
 		Name: "version", Short: "print the version",
 		Long: `Prints the program's version, the highest log entry format and the lowest peer protocol version that
-it supports, its Go version, and its source commit. The commit ends in +dirty if the checkout had
-uncommitted changes. It is "unknown" after "go run", or after "go install" of a tagged version.`,
+it supports, its Go version, and its source commit. The commit is "unknown" if the build did not
+record it, and +dirty marks uncommitted changes.`,
 		Examples: [][2]string{
 			{"@ version", "print the version"},
 			{"@ version -o json", `prints {"commit","format","go","protocol","version"}`},

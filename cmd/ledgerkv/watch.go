@@ -21,7 +21,7 @@ type eventJSON struct {
 func watchVerb() cli.Verb {
 	return cli.Verb{
 		Name: "watch", Args: "[PREFIX]", Max: 1,
-		Short: "stream changes to keys",
+		Short: "print changes to keys",
 		Long: `Prints every change to the keys that start with PREFIX, or to all keys, until interrupted. Each line
 has these fields, separated by tabs: the revision, the word "put" or "delete", the key and, for a
 put, the value. A key or value is quoted as a Go string if it is empty, has an unprintable character

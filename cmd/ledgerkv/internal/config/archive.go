@@ -62,7 +62,7 @@ type archiveFlags struct {
 func (f *archiveFlags) define(flags *flag.FlagSet) {
 	flags.StringVar(&f.To, "archive", "",
 		"back up continuously to this `destination`: a directory that all nodes share, or s3://BUCKET/PREFIX")
-	flags.DurationVar((*time.Duration)(&f.Interval), "archive-interval", 0, "time between backups (default 5s)")
+	flags.DurationVar((*time.Duration)(&f.Interval), "archive-interval", 0, "backup interval (default 5s)")
 	flags.DurationVar((*time.Duration)(&f.SnapshotEvery), "archive-snapshot-every", 0,
 		"archive a new snapshot of a changed group when its last one is this old (default 24h)")
 	flags.DurationVar((*time.Duration)(&f.Keep), "archive-keep", 0,

@@ -24,29 +24,23 @@ type Config struct {
 	// The cluster's permanent name. Nodes of different clusters refuse each other. Default:
 	// `ledgerkv`.
 	Cluster string `json:"cluster"`
-	// The address to listen on for clients. Default: this node's `client` in `peers`, or
-	// `127.0.0.1:7411` if `peers` is empty. A joining node that sets `peer` and is not in `peers`
-	// [derives the address](#peers) from `peer`.
+	// The address to listen on for clients. Default: see [default addresses](#default-addresses).
 	Client string `json:"client"`
-	// The address to listen on for other nodes. Default: this node's `peer` in `peers`, or
-	// `127.0.0.1:7412` if `peers` is empty.
+	// The address to listen on for other nodes. Default: see [default addresses](#default-addresses).
 	Peer string `json:"peer"`
-	// The address to listen on for health checks, metrics and the cluster page. Default: this node's
-	// `admin` in `peers`, or `127.0.0.1:7413` if `peers` is empty. A joining node that sets `peer` and
-	// is not in `peers` [derives the address](#peers) from `peer`.
+	// The address to listen on for health checks, metrics and the cluster page. Default: see [default
+	// addresses](#default-addresses).
 	Admin string `json:"admin"`
 	// The address to listen on for etcd clients. Default: off.
 	Etcd string `json:"etcd,omitempty"`
-	// The address at which etcd clients reach this node, as shown in etcd's member list. Default: the
-	// value of `etcd`. If the host in `etcd` means all interfaces, such as `0.0.0.0`, the host of the
-	// node's client address is used instead.
+	// The address that etcd's member list shows for this node. Requires `etcd`. Default: `etcd`, with
+	// the host of the client address in place of a wildcard such as `0.0.0.0`.
 	EtcdAdvertise string `json:"etcd_advertise,omitempty"`
 	// If set, adding the first user through the etcd port does not enable
 	// [authentication](etcd.md#users); `etcdctl auth enable` does. Also allows `etcdctl auth disable`.
 	// Requires `etcd`. Default: `false`.
 	EtcdExplicitAuth bool `json:"etcd_explicit_auth,omitempty"`
-	// Also accepts TLS 1.2 at the etcd port. Requires `tls` and `etcd`. Default: `false`, so TLS
-	// clients must use TLS 1.3.
+	// Accepts TLS 1.2 as well as 1.3 at the etcd port. Requires `tls` and `etcd`. Default: `false`.
 	EtcdTLS12 bool `json:"etcd_tls12,omitempty"`
 	// The maximum number of comparisons in a transaction at the etcd port, and of operations in each
 	// branch, like etcd's `--max-txn-ops`. It can be 1 to 16,384. Default: 128.
@@ -71,8 +65,8 @@ type Config struct {
 	// its directory. Requires `seeds`, or other nodes in `peers`. You can leave `rejoin` set. Default:
 	// `false`.
 	Rejoin bool `json:"rejoin,omitempty"`
-	// Lets new nodes join through `seeds`. Set it on every member. Default: `false`, so a new node can
-	// add itself only with a certificate from `cert node --join`.
+	// Lets new nodes join through `seeds` without a certificate from `cert node --join`. Set it on
+	// every member. Default: `false`.
 	AllowJoin bool `json:"allow_join,omitempty"`
 	// The storage engine of this node's stores: `pebble` (on disk) or `btree` (in memory).
 	// Default: `pebble`.
@@ -95,7 +89,7 @@ type Config struct {
 	// `identity` (authenticated clients only; needs `tls`) or `off`. Default: `off` for `data`, and
 	// `open` for the other keys.
 	AdminAccess server.AdminAccess `json:"admin_access,omitzero"`
-	// The lowest level that is logged: `debug`, `info`, `warn` or `error`. Default: `info`.
+	// The log level: `debug`, `info`, `warn` or `error`. Default: `info`.
 	LogLevel string `json:"log_level,omitempty"`
 	// The format of [the log](logging.md#the-log): `text` or `json`. Default: `text`.
 	LogFormat string `json:"log_format,omitempty"`
@@ -112,17 +106,14 @@ type Archive struct {
 	// The destination: the absolute path of a directory that all nodes share, or a URL such as
 	// `s3://bucket/prefix`. Required.
 	To string `json:"to"`
-	// The time between the starts of backups, at least 100 ms. The archive normally lags behind the
-	// cluster by at most one interval plus the duration of a backup. Default: `"5s"`.
+	// The time between the starts of backups, at least 100 ms. A slow backup delays the next one.
+	// Default: `"5s"`.
 	Interval Duration `json:"interval,omitempty"`
-	// Archives a new snapshot of a group when its last archived snapshot is this old, if the group has
-	// changed since. A snapshot is archived sooner if the log has grown by 1 GiB or by the last
-	// snapshot's size, whichever is larger. Once the last snapshot is an hour old, the 1 GiB threshold
-	// drops to 64 MiB. Default: `"24h"`.
+	// Archives a new snapshot of a changed group once its last one is this old, or
+	// [sooner](#archived-snapshots). Default: `"24h"`.
 	SnapshotEvery Duration `json:"snapshot_every,omitempty"`
-	// How far back the archive can be restored, such as `"168h"`. Backups that are not needed for this
-	// period are removed from the archive, normally once an hour, even if `backup create` wrote them.
-	// Default: nothing is removed.
+	// Hourly pruning keeps the backups needed to restore this far back, such as `"168h"`. It also
+	// prunes those of `backup create`. Default: no pruning.
 	Keep Duration `json:"keep,omitempty"`
 	// Encrypts snapshots and logs to these age public keys. The node needs no private key. Default: no
 	// encryption.
@@ -175,13 +166,11 @@ type Peer struct {
 	ID string `json:"id"`
 	// The address at which other nodes reach the member. Required.
 	Peer string `json:"peer"`
-	// The address at which clients reach the member. Other nodes use this address until the member
-	// announces its own. Default: the peer port + 10,000, or the peer port − 10,000 if the sum would
-	// exceed 65,535. This node's own entry defaults to the top-level `client`, if that is set.
+	// The address at which clients reach the member, until it announces its own. Default: see [default
+	// addresses](#default-addresses).
 	Client string `json:"client,omitempty"`
-	// The address of the member's admin port. Other nodes show this address until the member reports
-	// its own. Default: the peer port + 20,000, or the peer port − 20,000 if the sum would exceed
-	// 65,535. This node's own entry defaults to the top-level `admin`, if that is set.
+	// The address of the member's admin port, until it reports its own. Default: see [default
+	// addresses](#default-addresses).
 	Admin string `json:"admin,omitempty"`
 }
 
@@ -202,27 +191,20 @@ type Group struct {
 	// The size of each segment (log file) in bytes: a power of two from 64 KiB to 1 TiB. It must be
 	// the same on every node and cannot be changed. Default: 16 MiB for a store, 64 MiB for a log.
 	SegmentSize uint64 `json:"segment_size,omitempty"`
-	// How many bytes of log automatic trimming keeps. Only whole segments are removed. A store keeps
-	// the whole log after the leader's latest snapshot, plus this many bytes before that snapshot, so
-	// that a lagging replica can catch up without a snapshot. A store also keeps the log from its
-	// oldest stream message onward. A log group keeps this many bytes of its newest entries, unless
-	// `trim_any_age_from` applies. Default: 64 MiB for a store, or less [after a large
-	// delete](disk-space.md#after-a-large-delete). By default, a log group keeps everything unless
-	// `keep_for` or `trim_any_age_from` is set.
+	// How many bytes of log [automatic trimming](#retention) keeps. Default: 64 MiB for a store, or
+	// less [after a large delete](disk-space.md#after-a-large-delete); off for a log.
 	KeepBytes uint64 `json:"keep_bytes,omitempty"`
-	// Logs only. How long automatic trimming [keeps entries](guarantees.md#retention-and-clocks), such
-	// as `"24h"`. If `keep_bytes` is also set, an entry is removed only when both limits allow it.
-	// `trim_any_age_from` overrides both limits. Default: off.
+	// Logs only. The age from which entries [can be trimmed](#retention), such as `"24h"`. Default:
+	// off.
 	KeepFor Duration `json:"keep_for,omitempty"`
-	// Logs only. The hours of the day (0 to 23, in the leader's local time) during which entries
-	// older than `keep_for` are removed. For example, `[4]` means 04:00 to 04:59. Default: any hour.
+	// Logs only. The hours (0 to 23, in the leader's local time) in which `keep_for` trims the log.
+	// `[4]` means 04:00 to 04:59. Default: any hour.
 	TrimHours []int `json:"trim_hours,omitempty"`
 	// Logs only. Ignores `trim_hours` while more than this fraction of the leader's disk is in
 	// use. Default: off.
 	TrimAnyHourFrom float64 `json:"trim_any_hour_from,omitempty"`
-	// Logs only. While more than this fraction of the leader's disk is in use, such as `0.85`, the
-	// oldest segments are removed, regardless of their age and of what filled the disk. The last
-	// segment is always kept. Default: off.
+	// Logs only. The fraction of the leader's disk in use, such as `0.85`, above which entries are
+	// [trimmed regardless of age](#retention). Default: off.
 	TrimAnyAgeFrom float64 `json:"trim_any_age_from,omitempty"`
 	// Stores only. Takes a snapshot when the log has grown since the last snapshot by this many bytes
 	// or by that snapshot's size, whichever is larger. Default: 256 MiB.
@@ -234,14 +216,11 @@ type Group struct {
 	ImageBytes uint64 `json:"image_every_bytes,omitempty"`
 	// Deprecated name of `snapshot_every_entries`.
 	ImageCount uint64 `json:"image_every_entries,omitempty"`
-	// Stores only. How long automatic compaction keeps old revisions, unless `keep_history_bytes` is
-	// reached first. If members have different values for `keep_history` or `keep_history_bytes`, [the
-	// largest value](concepts.md#history) normally applies. Default: `"10m"`, or `"1h"` on a node with
-	// `etcd` set.
+	// Stores only. The age at which old revisions become due for [compaction](#retention). Default:
+	// `"10m"`, or `"1h"` on a node with `etcd` set.
 	KeepHistory Duration `json:"keep_history,omitempty"`
-	// Stores only. Compacts a revision, even one younger than `keep_history`, once the writes after it
-	// exceed a size limit. That limit is the larger of this value and half the size of the store's
-	// latest snapshot. Default: 128 MiB.
+	// Stores only. The [size limit](#retention) of the history. Half the size of the latest snapshot
+	// applies if that is larger. Default: 128 MiB.
 	HistoryBytes uint64 `json:"keep_history_bytes,omitempty"`
 }
 
@@ -252,21 +231,13 @@ type Timings struct {
 	// The interval between a leader's heartbeats while its group is not idle. It can be at most a
 	// third of `election`. Default: `"75ms"`.
 	Heartbeat Duration `json:"heartbeat,omitempty"`
-	// The election timeout. A voter normally starts an election when it has heard from no leader for a
-	// random time between one and two timeouts. The election may start sooner if the connection to the
-	// leader breaks, and later if the voter has a low priority or a stalled or full disk. Default:
-	// `"500ms"`.
+	// The [election timeout](#timeouts-and-lease-reads). Default: `"500ms"`.
 	Election Duration `json:"election,omitempty"`
-	// A leader steps down if it has pending entries and commits none for this long, unless it is the
-	// only voter. Each such step-down doubles that replica's timeout, up to eight times `commit`,
-	// until the replica commits an entry as leader. `commit` must be at least `election`. Raise
-	// `commit` if a majority needs longer to receive and flush 1 MiB, for example over a slow link.
-	// Default: `"1s"`, or twice `election` if that is more.
+	// The [commit timeout](#timeouts-and-lease-reads), at least `election`. Default: `"1s"`, or twice
+	// `election` if that is more.
 	Commit Duration `json:"commit,omitempty"`
-	// The duration of the leader's lease. Setting it enables lease reads, which the leader can answer
-	// without contacting a quorum. The duration must be the same on every node and at most `election`,
-	// and 90% of it must exceed `heartbeat`. To lower or remove `lease`, keep each node stopped for
-	// the old duration before you restart it. Default: off.
+	// The duration of the leader's lease, which enables [lease reads](#timeouts-and-lease-reads).
+	// Default: off.
 	Lease Duration `json:"lease,omitempty"`
 }
 
@@ -278,13 +249,13 @@ type Limits struct {
 	// The [memory budget](memory.md#memory-budget) for requests and responses, at least 64 MiB.
 	// Default: 192 MiB.
 	MemoryBudget int64 `json:"memory_budget,omitempty"`
-	// The maximum total rate at which the node sends snapshots to its peers. The minimum is 64 KiB per
+	// The limit on the total rate at which the node sends snapshots to its peers, at least 64 KiB per
 	// second. Default: 64 MiB per second.
 	SnapshotBytesPerSecond int64 `json:"snapshot_bytes_per_second,omitempty"`
 	// Deprecated name of `snapshot_bytes_per_second`.
 	ImageBytesPerSecond int64 `json:"image_bytes_per_second,omitempty"`
-	// The maximum rate at which the node rereads its files in the background to detect damage. 0
-	// disables this check. Default: 1 MiB per second.
+	// The limit on the average rate at which the node rereads its files to detect damage. 0 disables
+	// this check. Default: 1 MiB per second.
 	ScrubBytesPerSecond *int64 `json:"scrub_bytes_per_second,omitempty"`
 }
 

@@ -23,7 +23,7 @@ func (f *etcdFlags) define(flags *flag.FlagSet) {
 		"`host:port` at which etcd clients reach this node, shown in etcd's member list\n"+
 			"(default --etcd, with the host of the client address if --etcd means all interfaces)")
 	flags.Var(&f.explicitAuth, "etcd-explicit-auth",
-		`enable authentication only on "etcdctl auth enable", not with the first user; allow "auth disable"`)
+		`do not enable authentication when etcdctl adds the first user; allow "etcdctl auth disable"`)
 	flags.Var(&f.tls12, "etcd-tls12", "also accept TLS 1.2 at the etcd port")
 	flags.Int64Var(&f.maxTxnOps, "etcd-max-txn-ops", 0,
 		"maximum `number` of comparisons, and of operations per branch, in an etcd transaction (default 128)")

@@ -37,7 +37,7 @@ func (f *logFlags) define(flags *flag.FlagSet) {
 	flags.StringVar(&f.format, "log-format", "", "log `format`: text or json (default text)")
 	flags.StringVar(&f.slow, "slow-request", "",
 		"`duration` from which a request counts as slow and may be logged; 0 logs none (default 500ms)")
-	flags.StringVar(&f.audit, "audit-log", "", "`file` that records who changed what (default off)")
+	flags.StringVar(&f.audit, "audit-log", "", "audit log `file` (default off)")
 }
 
 func (f *logFlags) apply(c *Config) (err error) {
