@@ -103,6 +103,7 @@ func (v receiver) Greet(h *transport.Hello) {
 	defer v.node.identityMu.Unlock()
 	h.Node, h.Newcomer = v.node.ID(), h.Newcomer && !v.node.joined.Load() // it may have been undecided
 	h.Timeline, h.Blank = v.node.timeline.current(), v.node.isBlank()
+	h.Adopted = h.Timeline != 0 && v.node.identity.Joined
 	h.Process, h.PeerMark = v.node.boot, v.node.runs.markOf(h.To)
 }
 
@@ -110,8 +111,9 @@ func (v receiver) Greet(h *transport.Hello) {
 // other's.
 //
 // This node is superseded only if it has called a current member, and found that member's own
-// directory in a later timeline. Only Recover has that effect. A restored node has a new directory,
-// and may be a trial, even under a member's name and address. So may a caller.
+// directory in a later timeline that the member began itself. Only Recover has that effect. A
+// restored node has a new directory, and may be a trial, even under a member's name and address. So
+// may a caller, or the node from which a new member adopted its timeline.
 func (n *Node) admitTimeline(h transport.Hello, dialed bool) error {
 	if err := n.timeline.superseded.Load(); err != nil {
 		return *err
@@ -121,7 +123,7 @@ func (n *Node) admitTimeline(h transport.Hello, dialed bool) error {
 	switch {
 	case adopted || err != nil || h.Blank || h.Timeline == mine:
 		return err
-	case h.Timeline > mine && dialed && n.admitted.Load() && n.isMemberDirectory(h):
+	case h.Timeline > mine && dialed && !h.Adopted && n.admitted.Load() && n.isMemberDirectory(h):
 		return n.supersede(h.Timeline)
 	case h.Timeline > mine:
 		return fmt.Errorf("node %[1]s is in %[2]s, and %[3]s is not; if %[1]s is a trial restore, stop it; "+

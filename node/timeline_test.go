@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // chunkList is a statemachine.ChunkSource.
@@ -186,6 +187,43 @@ func TestATrialRestoreInAMembersPlaceStopsNoNode(t *testing.T) {
 		c.propose("log", "production")
 		c.disks["n1"] = c.disk
 		c.start("n1")
+		c.caughtUp("log")
+	})
+}
+
+// The members know the new learner's directory, and then find it in a later timeline.
+func TestANewMemberThatMeetsATrialRestoreStopsNoNode(t *testing.T) {
+	withLostCluster(t, func(t *testing.T, c *lostCluster) {
+		c.disks["a"] = disk.New(8)
+		_, err := node.Restore(testContext(t), node.RestoreOptions{
+			Dir: "data", ID: "a", FS: c.disks["a"], Replicas: c.wholeLogs()})
+		require.NoError(t, err)
+		c.startAll()
+		leader := c.leader("log")
+		n4 := c.testCluster.join("n4")
+		directory, err := c.nodes[leader.Role().Leader].Invite(testContext(t), "n4", "memory:n4")
+		require.NoError(t, err)
+
+		opts := c.options("a")
+		opts.Peers = []node.Peer{{ID: "a", Address: "memory:a"}}
+		trial := c.startWith(opts)
+		for _, p := range c.peers {
+			c.network.Cut(p.ID, "n4")
+		}
+		changeMember(testContext(t), t, leader,
+			node.MemberChange{Kind: raft.AddLearner, ID: "n4", Address: "memory:n4", Directory: directory})
+		_, err = trial.Invite(testContext(t), "n4", "memory:n4")
+		require.NoError(t, err)
+		require.Equal(t, trial.Timeline(), n4.Timeline())
+
+		c.network.HealAll()
+		time.Sleep(10 * time.Second)
+		for _, p := range c.peers {
+			require.NoError(t, c.nodes[p.ID].Group("log").Role().Err)
+		}
+		c.stop("a")
+		c.stop("n4")
+		c.propose("log", "production")
 		c.caughtUp("log")
 	})
 }

@@ -60,6 +60,9 @@ type Hello struct {
 	// peer.
 	Timeline raft.Term
 	Blank    bool
+	// Adopted is true if the node got its Timeline from a peer, and was not restored or recovered
+	// itself.
+	Adopted bool
 	// Process is a random number that identifies the node's process. PeerMark is the latest Mark
 	// that the node has received from the peer that To names. Neither is sent if Protocol.Max is
 	// below 7.
@@ -144,7 +147,11 @@ func appendHello(dst []byte, h Hello) []byte {
 	if !hasTimeline {
 		return dst
 	}
-	return append(binary.LittleEndian.AppendUint64(appendTimeline(dst, h), h.Process), h.PeerMark[:]...)
+	dst = append(binary.LittleEndian.AppendUint64(appendTimeline(dst, h), h.Process), h.PeerMark[:]...)
+	if h.Adopted {
+		dst = append(dst, 1)
+	}
+	return dst
 }
 
 // cutText decodes a length-prefixed string, and returns the rest of b.
@@ -191,6 +198,8 @@ func decodeHello(b []byte) (h Hello, err error) {
 			return h, fmt.Errorf("%w: the process and the mark are missing", ErrHello)
 		}
 		h.Process, h.PeerMark = binary.LittleEndian.Uint64(b), Mark(b[8:])
+		b = b[8+len(h.PeerMark):]
+		h.Adopted = len(b) > 0 && b[0] == 1
 	}
 	return h, h.validate()
 }

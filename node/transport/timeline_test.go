@@ -13,6 +13,11 @@ func TestAHelloHasATimelineFromProtocol7On(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, h, got)
 
+	h.Adopted = true
+	got, err = decodeHello(appendHello(nil, h))
+	require.NoError(t, err)
+	require.Equal(t, h, got)
+
 	h.Protocol.Max = 6
 	got, err = decodeHello(appendHello(nil, h))
 	require.NoError(t, err)
