@@ -32,13 +32,23 @@ type auth struct {
 // root is etcd's name for the first user, and for the role access.AdminRole.
 const root = roles.Root
 
+// usersRequest returns a request to the store with the users, which need not be the one that the
+// port serves.
+func (a *auth) usersRequest(ctx context.Context, op service.Op) service.Request {
+	r := a.request(ctx, op)
+	if users := a.svc.Users().Name; users != r.Group {
+		r.Group, r.Served = users, nil
+	}
+	return r
+}
+
 // newest returns the access state, including every change that any member has acknowledged. It does
 // not check the caller's rights.
 func (a *auth) newest(ctx context.Context) (*access.State, error) {
-	request := a.request(ctx, service.OpLogin)
+	request := a.usersRequest(ctx, service.OpLogin)
 	request.Level = &kv.Linearizable
-	return serve(ctx, a.Server, &request, func(context.Context, service.Group) (*access.State, error) {
-		return kvmachine.AccessOf(a.group), nil // not a copy, as callers need not be authenticated
+	return serve(ctx, a.Server, &request, func(_ context.Context, g service.Group) (*access.State, error) {
+		return kvmachine.AccessOf(g.Replica), nil // not a copy, as callers need not be authenticated
 	})
 }
 
@@ -61,7 +71,7 @@ func (a *auth) AuthStatus(ctx context.Context, _ *pb.AuthStatusRequest) (*pb.Aut
 
 // Authenticate returns the token that a client sends with each request.
 func (a *auth) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
-	request, wrong := a.request(ctx, service.OpLogin), false
+	request, wrong := a.usersRequest(ctx, service.OpLogin), false
 	request.Level = &kv.Linearizable
 	token, err := serve(ctx, a.Server, &request, func(ctx context.Context, g service.Group) (string, error) {
 		if !kvmachine.AccessOf(g.Replica).AuthEnabled() {
@@ -132,7 +142,7 @@ func (a *auth) AuthDisable(ctx context.Context, _ *pb.AuthDisableRequest) (*pb.A
 
 // inspect returns the access state to an administrator.
 func (a *auth) inspect(ctx context.Context) (*access.State, error) {
-	request := a.request(ctx, service.OpAccess)
+	request := a.usersRequest(ctx, service.OpAccess)
 	return serve(ctx, a.Server, &request, func(ctx context.Context, g service.Group) (*access.State, error) {
 		return g.Store.Access(ctx)
 	})
@@ -145,7 +155,7 @@ func (a *auth) change(ctx context.Context, plan func(*access.State) ([]access.Ch
 		return status.Error(codes.Unimplemented, "etcdserver: users need Options.Server of package kv/etcd")
 	}
 	for {
-		request, overtaken := a.request(ctx, service.OpChangeAccess), false
+		request, overtaken := a.usersRequest(ctx, service.OpChangeAccess), false
 		_, err := serve(ctx, a.Server, &request, func(ctx context.Context, g service.Group) (uint64, error) {
 			state, err := g.Store.Access(ctx)
 			if err != nil {

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ledgerkv/ledgerkv/internal/errcode"
-	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -55,8 +54,7 @@ func toEtcdError(err error) error {
 // member if this one is behind, but report "no leader" to their caller. They get that error if they
 // require a leader, or if the node may be missing revoked rights.
 func (s *Server) streamError(ctx context.Context, err error) error {
-	if errors.Is(err, kv.ErrBehind) && s.group.Role().Leader == "" &&
-		(requiresLeader(ctx) || kvmachine.AccessOf(s.group).AuthEnabled()) {
+	if errors.Is(err, kv.ErrBehind) && s.group.Role().Leader == "" && (requiresLeader(ctx) || s.svc.HadUsers()) {
 		return rpctypes.ErrGRPCNoLeader
 	}
 	return toEtcdError(err)

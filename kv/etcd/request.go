@@ -10,7 +10,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/service"
@@ -69,7 +68,7 @@ func serve[T any](
 	switch hasToken := r.Who.Token != (access.TokenHash{}); {
 	case !hasToken && r.Who.Name == "":
 		err = rpctypes.ErrGRPCUserEmpty
-	case hasToken && userOf(kvmachine.AccessOf(s.group), r.Who) == "":
+	case hasToken && s.unauthenticated(ctx):
 		err = rpctypes.ErrGRPCInvalidAuthToken
 	}
 	return result, err
