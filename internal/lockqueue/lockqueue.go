@@ -28,6 +28,15 @@ func (q Queue) Key(lease model.LeaseID, number uint64) []byte {
 // EtcdKey returns the key that etcd and its Go client use for a waiter.
 func (q Queue) EtcdKey(lease model.LeaseID) []byte { return fmt.Appendf(nil, "%s%x", q, int64(lease)) }
 
+// markerName follows the prefix in the key of a marker. No waiter has such a key.
+const markerName = "~running"
+
+// Marker returns the key that kv/coord keeps while the function of an election's leader runs.
+func (q Queue) Marker() []byte { return []byte(q + markerName) }
+
+// IsMarker reports whether a key is the Marker of a queue.
+func IsMarker(key []byte) bool { return bytes.HasSuffix(key, []byte("/"+markerName)) }
+
 // hexNumber parses a number as %x prints it, and returns 0 for anything else.
 func hexNumber(text []byte) uint64 {
 	n, err := strconv.ParseUint(string(text), 16, 64)

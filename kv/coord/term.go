@@ -14,12 +14,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-const (
-	// markerName follows the election's prefix in the key of the marker. No waiter has such a key.
-	markerName = "~running"
-	// resignTimeout is how long a candidate tries to give up its place.
-	resignTimeout = 2 * time.Second
-)
+// resignTimeout is how long a candidate tries to give up its place.
+const resignTimeout = 2 * time.Second
 
 // stopTime returns how long after the deletion of its key a leader with this TTL is certain to have
 // been canceled. It allows for clocks whose speeds differ by a tenth.
@@ -46,7 +42,7 @@ func (p place) unchanged() model.Compare {
 	return model.ModRevision(bytes.Clone(p.key)).Equals(p.created)
 }
 
-func (t *term) markerKey() []byte { return []byte(string(t.queue.prefix) + markerName) }
+func (t *term) markerKey() []byte { return t.queue.prefix.Marker() }
 
 // awaitTurn joins the queue and blocks until the place is the first. Unlike queue.enter, it leaves the
 // place behind after an error, because resign removes it with the session.

@@ -103,7 +103,7 @@ func (p *plan) decide(ctx context.Context, past, current *model.Item) (Action, e
 	switch {
 	case current != nil && p.opts.OnlyMissing, same(past, current):
 		return "", nil
-	case isWaiter(past), isWaiter(current):
+	case belongsToLock(past), belongsToLock(current):
 		return SkipLock, nil
 	case past == nil:
 		return Delete, nil
@@ -132,12 +132,13 @@ func same(a, b *model.Item) bool {
 	return a.Lease == b.Lease && bytes.Equal(a.Value, b.Value)
 }
 
-func isWaiter(item *model.Item) bool {
+// belongsToLock reports whether an item, which may be nil, is a waiter or a leader's marker.
+func belongsToLock(item *model.Item) bool {
 	if item == nil {
 		return false
 	}
 	_, ok := lockqueue.Of(item)
-	return ok
+	return ok || lockqueue.IsMarker(item.Key)
 }
 
 // maxCachedLeases limits the memory of plan.alive.

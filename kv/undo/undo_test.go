@@ -227,6 +227,19 @@ func TestPrefixKeepsLiveLeasesAndLeavesLocksAlone(t *testing.T) {
 	})
 }
 
+// Without the marker, a successor would not wait for the running leader.
+func TestPrefixLeavesALeadersMarkerAlone(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, f *fixture) {
+		good, err := f.store.Put(f.ctx, []byte("a/key"), nil)
+		require.NoError(t, err)
+		_, err = f.store.Put(f.ctx, lockqueue.Named("a/boss").Marker(), []byte("2 10s"))
+		require.NoError(t, err)
+		result, _ := f.undo(undo.Options{Revision: good})
+		require.Equal(t, map[undo.Action]uint64{undo.SkipLock: 1}, result.Keys)
+		require.Equal(t, "a/boss/~running=2 10s a/key=", f.content("a/"))
+	})
+}
+
 // A skipped key is reported before the first write, which lets a test act between the two phases.
 func TestPrefixYieldsToWhatHappensDuringTheUndo(t *testing.T) {
 	run(t, 1, nil, func(t *testing.T, f *fixture) {
