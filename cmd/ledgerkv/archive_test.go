@@ -242,6 +242,20 @@ func TestABackupOfASurvivorNeedsAFlagAndIsMarked(t *testing.T) {
 	require.Equal(t, cli.ExitNotFound, run("backup", "list", refusedDir).status)
 }
 
+func TestARestoreUnderANewNameDropsTheSettingsForJoining(t *testing.T) {
+	t.Parallel()
+	s, backups, source := oneNode(t), t.TempDir(), config.Source{Dir: t.TempDir()}
+	s.good("put", "k", "v")
+	require.Zero(t, s.createBackup(backups).status)
+	old := `{"id": "n2", "seeds": ["127.0.0.1:7412"], "rejoin": true}`
+	require.NoError(t, os.WriteFile(source.Path(), []byte(old), 0o600))
+	succeed(t, "backup", "restore", backups, "--dir", source.Dir, "--id", "a")
+	saved, err := source.Load()
+	require.NoError(t, err)
+	require.False(t, saved.Rejoin)
+	require.Empty(t, saved.Seeds)
+}
+
 // TestAFileMayBeNamedLikeAnArchiveCommand runs the released "backup FILE".
 func TestAFileMayBeNamedLikeAnArchiveCommand(t *testing.T) {
 	t.Parallel()

@@ -154,7 +154,7 @@ func (r *archiveRestore) configure(catalog *archive.Catalog, moved bool) (c conf
 	c = saved
 	c.Groups, c.Peers = slices.Clone(c.Groups), slices.Clone(c.Peers)
 	if moved {
-		c.Peers, c.Seeds, c.Join, c.Replace = nil, nil, false, ""
+		c.Peers, c.Seeds, c.Join, c.Rejoin, c.Replace = nil, nil, false, false, ""
 	}
 	if err := r.settings.Apply(&c); err != nil {
 		return c, false, cli.Misuse("%v", err)
