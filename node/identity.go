@@ -130,8 +130,7 @@ func ReadIdentity(fsys vfs.FS, dir string) (*Identity, error) {
 		return nil, fmt.Errorf("node: %s: %w; nothing was changed", name, err)
 	case err != nil:
 		return nil, fmt.Errorf("node: %s is damaged: %w; nothing was changed: "+
-			"restore this file from a copy, "+
-			"as it records which peers the node has accepted and which groups it holds", name, err)
+			`do not replace it with an older copy; see docs/recovery.md, "A file is damaged"`, name, err)
 	}
 	return id, nil
 }
