@@ -55,7 +55,7 @@ func (p *peers) heartbeat(now uint64) {
 		dead := x.lastContact.Load()+timeout < now
 		if was := x.dead.Swap(dead); dead && !was {
 			for _, r := range p.node.replicas() {
-				if leader := r.roles.load().Leader; leader == x.id || leader == o.ID {
+				if leader := r.roles.load().Leader; leader == x.id || leader == p.node.ID() {
 					r.peerDied(x.id)
 				}
 			}

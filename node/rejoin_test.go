@@ -483,3 +483,22 @@ func TestANodeRejoinsWithItsOldCertificate(t *testing.T) {
 		return strings.Contains(impostor.Joining().Error(), "expected a certificate for the node n2")
 	}, time.Minute, 10*time.Millisecond)
 }
+
+func TestARejoinedLeaderOfAQuietGroupNoticesAPartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := runningCluster(t)
+		c.wipe("n1")
+		n1 := c.rejoin("n1")
+		require.NoError(t, n1.WaitJoined(testContext(t)))
+		c.requireRunningVote()
+		require.NoError(t, c.leader("log").Transfer(testContext(t), n1.ID()))
+		time.Sleep(30 * time.Second)
+		require.Equal(t, raft.Leader, n1.Group("log").Role().Role)
+		for _, peer := range []node.NodeID{"n2", "n3"} {
+			c.network.Cut(peer, "n1")
+			c.network.Cut("n1", peer)
+		}
+		time.Sleep(3 * time.Second)
+		require.NotEqual(t, raft.Leader, n1.Group("log").Role().Role)
+	})
+}
