@@ -49,10 +49,7 @@ A watch that resumes from an old revision then fails. If the command is interrup
 			minimum := flags.Uint64("min-revision", 0,
 				"continue from at least this `revision`, and skip the check of this machine's clock")
 			const machineUsage = "a `group` that runs your own state machine instead of a store; may be repeated"
-			flags.Func("machine", machineUsage, func(s string) error {
-				opts.Machines = append(opts.Machines, s)
-				return nil
-			})
+			flags.Var((*listValue)(&opts.Machines), "machine", machineUsage)
 			return func(ctx context.Context, call *cli.Call) error {
 				opts.Dir, opts.Others, opts.MinRevision = call.Args[0], call.Args[1:], kv.Revision(*minimum)
 				return recoverNode(ctx, call, opts, out)

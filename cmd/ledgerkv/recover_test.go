@@ -79,3 +79,11 @@ func TestRecoverAsksBeforeItGivesUpData(t *testing.T) {
 	require.Contains(t, r.out, "n1 is now a cluster of its own")
 	require.Zero(t, run("ledger", "verify", dir).status)
 }
+
+func TestRecoverChecksTheNamesOfStateMachines(t *testing.T) {
+	t.Parallel()
+	dir, _ := storeOnDisk(t, kv.BTree, 0)
+	r := run("recover", "--dry-run", "--machine", "kv", dir)
+	require.Equal(t, cli.ExitFailed, r.status)
+	require.Contains(t, r.err, `group "kv": it is a store, but is named as a group with its own state machine`)
+}
