@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -119,6 +120,13 @@ func (o *HostOptions) validateGroups(p *problems) {
 		}
 		if err := g.GroupOptions.Validate(); err != nil {
 			p.addf("group %q: %w", g.Name, err)
+		}
+		if g.Lease > 0 {
+			timings := raft.Config{ID: defaultNode, LeaseDuration: g.Lease,
+				ElectionTimeout: o.Node.ElectionTimeout, HeartbeatInterval: o.Node.HeartbeatInterval}
+			if err := timings.Validate(); err != nil {
+				p.addf("group %q: %w", g.Name, err)
+			}
 		}
 		if other, taken := ids[g.ID]; taken {
 			p.addf("expected a different id for each group, found %d twice: for %q and %q", g.ID, other, g.Name)

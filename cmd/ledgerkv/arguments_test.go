@@ -294,6 +294,7 @@ func TestCheckRefusesTheLimitsThatAStartRefuses(t *testing.T) {
 	t.Parallel()
 	for setting, reason := range map[string]string{
 		`"limits": {"cache_bytes": 10}`: "CacheBytes",
+		`"timings": {"lease": "10s"}`:   "LeaseDuration",
 		`"etcd": "127.0.0.1:2379", "etcd_max_request_bytes": 4000000,
 			"groups": [{"id": 1, "name": "kv", "kind": "kv", "segment_size": 1048576}]`: "segment size",
 	} {
