@@ -127,9 +127,9 @@ func (f *faults) endDue(all bool) error {
 }
 
 // lasting returns a fault that lasts between least and most.
-func (f *faults) lasting(least, most time.Duration, mend func() error, format string, args ...any) *fault {
+func (f *faults) lasting(least, most time.Duration, undo func() error, format string, args ...any) *fault {
 	d := least + time.Duration(f.rng.Int64N(int64(most-least)+1))
-	return &fault{text: fmt.Sprintf(format, args...), ends: f.now() + d, undo: mend}
+	return &fault{text: fmt.Sprintf(format, args...), ends: f.now() + d, undo: undo}
 }
 
 // victim draws a node: two times out of three a leader, if one is known. It returns nil if the node

@@ -90,7 +90,7 @@ func (f *faults) stop() (*fault, error) {
 }
 
 // cut cuts links, and returns a function that restores them.
-func (f *faults) cut(links ...[2]string) (mend func() error) {
+func (f *faults) cut(links ...[2]string) (undo func() error) {
 	for _, l := range links {
 		f.cuts[l]++
 		f.network.Link(l[0], l[1]).SetCut(true)

@@ -229,7 +229,7 @@ func (c *client) answer(r reply) {
 		c.lost = true
 		return
 	}
-	if c.lost = c.world.chance(c.world.Plan.Weather.Mute); !c.lost {
+	if c.lost = c.world.chance(c.world.Plan.Profile.Mute); !c.lost {
 		c.later(c.travel(), answerEvent, c.attempt)
 	}
 }

@@ -354,7 +354,7 @@ func (l *host) continueRepair() {
 	case n.Repairing(kvAt+1) == nil && n.Repairing(logAt+1) == nil:
 		w.coverage.addRepair("log repaired at a start")
 		l.Kill()
-	case w.chance(w.Plan.Weather.CutStart / 8):
+	case w.chance(w.Plan.Profile.CutStart / 8):
 		l.disk.CrashAt(l.disk.Ops() + 1 + w.random.IntN(8))
 	}
 	l.restartIn(w.Plan.Tick)

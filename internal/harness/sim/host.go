@@ -268,10 +268,10 @@ func (l *host) injectStartFault() {
 			w.coverage.add(installInterrupted)
 		}
 	}
-	switch weather := &w.Plan.Weather; {
-	case w.chance(weather.CutStart):
+	switch profile := &w.Plan.Profile; {
+	case w.chance(profile.CutStart):
 		l.disk.CrashAt(l.disk.Ops() + 1 + w.random.IntN(60))
-	case w.chance(weather.BadStart):
+	case w.chance(profile.BadStart):
 		l.excused = true
 		l.disk.Inject(disk.Fault{
 			Ops: [][]disk.OpKind{{disk.OpRead}, {disk.OpWrite, disk.OpZero},
@@ -420,7 +420,7 @@ func (l *host) before(op disk.Op) error {
 	if op.Kind < disk.OpWrite {
 		return nil
 	}
-	if w.active == l && l.busy && w.depth < maxDepth && w.chance(w.Plan.Weather.Between) {
+	if w.active == l && l.busy && w.depth < maxDepth && w.chance(w.Plan.Profile.Between) {
 		w.runDuringIO(l)
 	}
 	return nil

@@ -87,8 +87,8 @@ type Plan struct {
 	ReturnFull bool
 	// Damage: nodes whose disks have lost data come back and repair themselves; see DrawWithDamage.
 	Damage bool `json:",omitempty"`
-	// Weather holds the rates of background faults, and Faults the scheduled ones.
-	Weather FaultProfile
+	// Profile holds the rates of background faults, and Faults the scheduled ones.
+	Profile FaultProfile
 	Faults  []Fault
 }
 
@@ -329,7 +329,7 @@ func Draw(seed uint64) Plan {
 	}
 	p.Lease = drawLease(seed, p.Skew)
 	p.Rough = r.IntN(10) == 0
-	p.Weather = drawFaultProfile(r)
+	p.Profile = drawFaultProfile(r)
 	p.Faults = drawFaults(r, p.Length)
 	if p.Lease > 0 {
 		p.drawScripts(rand.New(rand.NewPCG(seed, 0x9107)))
@@ -388,13 +388,13 @@ func (p *Plan) drawFormats(r *rand.Rand) {
 	slices.SortStableFunc(p.Faults, func(a, b Fault) int { return int(a.At - b.At) })
 }
 
-// drawStorage draws the size limits of the logs, and Weather.CutDelicate.
+// drawStorage draws the size limits of the logs, and Profile.CutDelicate.
 func (p *Plan) drawStorage(r *rand.Rand) {
 	p.Tail = [...]int{0, 1, 16 << 10}[r.IntN(3)]
 	p.Append = [...]uint64{0, 1, 1 << 10}[r.IntN(3)]
 	p.Inflight = [...]uint64{0, 1, 4 << 10}[r.IntN(3)]
 	if r.IntN(3) == 0 {
-		p.Weather.CutDelicate = 0.5 * r.Float64()
+		p.Profile.CutDelicate = 0.5 * r.Float64()
 	}
 }
 
@@ -449,11 +449,11 @@ func (p *Plan) drawScripts(r *rand.Rand) {
 // clearFaults removes all faults from the plan.
 func (p *Plan) clearFaults(r *rand.Rand) {
 	p.Faults = nil
-	p.Weather = FaultProfile{
+	p.Profile = FaultProfile{
 		Delay:   between(r, 20*time.Microsecond, time.Millisecond),
 		Jitter:  between(r, 10*time.Microsecond, time.Millisecond),
-		LagFor:  p.Weather.LagFor,
-		SlowFor: p.Weather.SlowFor,
+		LagFor:  p.Profile.LagFor,
+		SlowFor: p.Profile.SlowFor,
 	}
 }
 
@@ -546,8 +546,8 @@ func (p Plan) String() string {
 		p.Seed, p.Nodes, spares, engine, p.Clients, p.Keys,
 		p.Think.Round(time.Millisecond), p.Tick, p.Length.Round(time.Millisecond))
 	fmt.Fprintf(&b,
-		"weather: %+v, clocks %v ppm, leases of %v, a history of %v, a log of %v, trimmed at %d, disks of %d bytes, "+
-			"the first of %d\n", p.Weather, p.Skew, p.Lease.Round(time.Millisecond), p.History.Round(time.Millisecond),
+		"profile: %+v, clocks %v ppm, leases of %v, a history of %v, a log of %v, trimmed at %d, disks of %d bytes, "+
+			"the first of %d\n", p.Profile, p.Skew, p.Lease.Round(time.Millisecond), p.History.Round(time.Millisecond),
 		p.KeepFor.Round(time.Millisecond), p.TrimHour, p.Disk, p.diskOf(0))
 	if p.Streams.Count > 0 {
 		fmt.Fprintf(&b, "streams: %+v\n", p.Streams)

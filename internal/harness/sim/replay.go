@@ -75,11 +75,11 @@ func (p Plan) Validate() error {
 	case p.Quiet != 0 && p.Quiet < 75*time.Millisecond:
 		return fmt.Errorf("sim: expected silence after a heartbeat's interval at least, or 0 for the default, found %v",
 			p.Quiet)
-	case p.Length <= 0 || p.Tick <= 0 || p.Think <= 0 || p.Weather.Jitter <= 0 ||
-		p.Weather.LagFor <= 0 || p.Weather.SlowFor <= 0:
+	case p.Length <= 0 || p.Tick <= 0 || p.Think <= 0 || p.Profile.Jitter <= 0 ||
+		p.Profile.LagFor <= 0 || p.Profile.SlowFor <= 0:
 		return fmt.Errorf(
-			"sim: expected times above 0, found a length of %v, ticks of %v, a pause of %v, and the weather %+v",
-			p.Length, p.Tick, p.Think, p.Weather)
+			"sim: expected times above 0, found a length of %v, ticks of %v, a pause of %v, and the profile %+v",
+			p.Length, p.Tick, p.Think, p.Profile)
 	case p.Clients < 1 || p.Keys < 1:
 		return fmt.Errorf("sim: expected at least one client and one key, found %d and %d", p.Clients, p.Keys)
 	case p.Streams.Count < 0 || p.Streams.Turnover && p.Spares < p.Nodes:

@@ -85,8 +85,8 @@ func (s *shrinker) calm() (progress bool) {
 		func(w *FaultProfile) { w.CutStart = 0 }, func(w *FaultProfile) { w.BadStart = 0 },
 	} {
 		p := s.best
-		off(&p.Weather)
-		if p.Weather != s.best.Weather {
+		off(&p.Profile)
+		if p.Profile != s.best.Profile {
 			progress = s.try(p) || progress
 		}
 	}

@@ -63,7 +63,7 @@ func (w *World) roleChanged(l *host, at int, r node.RoleState) {
 	if r.Term < seen.term {
 		w.violate(fmt.Errorf("law 6: %s went back from term %d to %d in group %d", l.id, seen.term, r.Term, at+1))
 	}
-	if r.Term > seen.term && w.Plan.Weather.CutDelicate > 0 && w.random.IntN(4) == 0 {
+	if r.Term > seen.term && w.Plan.Profile.CutDelicate > 0 && w.random.IntN(4) == 0 {
 		w.maybeCutPowerSoon(l)
 	}
 	fresh := r.Role == raft.Leader && !(seen.term == r.Term && r.Ready)

@@ -189,12 +189,12 @@ func (w *World) prepare(d *disk.Disk) fs.FS {
 
 // delay draws how long a frame travels.
 func (w *World) delay(raft.NodeID, raft.NodeID, transport.Class) time.Duration {
-	weather := &w.Plan.Weather
+	profile := &w.Plan.Profile
 	if w.calm {
 		return time.Millisecond
 	}
-	d := weather.Delay + time.Duration(w.random.Int64N(int64(weather.Jitter)))
-	if w.chance(weather.Spike) {
+	d := profile.Delay + time.Duration(w.random.Int64N(int64(profile.Jitter)))
+	if w.chance(profile.Spike) {
 		d *= 20
 	}
 	return d
@@ -233,9 +233,9 @@ func (w *World) formCluster() error {
 		}
 	}
 	w.network.SetClassFaults(transport.Control, transport.ManualFaults{
-		Drop: w.Plan.Weather.Drop, Duplicate: w.Plan.Weather.Duplicate,
+		Drop: w.Plan.Profile.Drop, Duplicate: w.Plan.Profile.Duplicate,
 	})
-	w.network.SetClassFaults(transport.Bulk, transport.ManualFaults{Duplicate: w.Plan.Weather.Duplicate})
+	w.network.SetClassFaults(transport.Bulk, transport.ManualFaults{Duplicate: w.Plan.Profile.Duplicate})
 	for i, f := range w.Plan.Faults {
 		w.schedule.add(w.Now()+f.At, faultEvent, 0, i)
 	}
@@ -397,12 +397,12 @@ func (w *World) turn(r readyLoop) {
 // delayLoop draws how long a loop is delayed after a turn. If wrote is true, it has modified the disk
 // and may have to wait for it.
 func (w *World) delayLoop(l *host, x *hostLoop, wrote bool) {
-	weather := &w.Plan.Weather
-	if w.chance(weather.Lag) {
-		x.held = w.Now() + time.Duration(w.random.Int64N(int64(weather.LagFor)))
+	profile := &w.Plan.Profile
+	if w.chance(profile.Lag) {
+		x.held = w.Now() + time.Duration(w.random.Int64N(int64(profile.LagFor)))
 	}
-	if wrote && w.chance(weather.Slow) {
-		x.held = max(x.held, w.Now()+time.Duration(w.random.Int64N(int64(weather.SlowFor))))
+	if wrote && w.chance(profile.Slow) {
+		x.held = max(x.held, w.Now()+time.Duration(w.random.Int64N(int64(profile.SlowFor))))
 	}
 }
 
@@ -438,7 +438,7 @@ func (w *World) checkAfterTurn(l *host, kind loopKind) {
 // maybeCutPowerSoon marks a moment at which a host's files change irreversibly. It sometimes schedules a
 // power cut soon after.
 func (w *World) maybeCutPowerSoon(l *host) {
-	if w.chance(w.Plan.Weather.CutDelicate) && !l.disk.Crashed() {
+	if w.chance(w.Plan.Profile.CutDelicate) && !l.disk.Crashed() {
 		l.disk.CrashAt(l.disk.Ops() + 1 + w.random.IntN(16))
 		w.coverage.add(powerCutWhenDelicate)
 	}
@@ -467,7 +467,7 @@ func (w *World) arrive(i int) {
 	w.hear(link.From, link.To)
 	w.trace.event(uint64(w.Now()),
 		uint64(bytes)<<16|uint64(link.Class)<<8|uint64(len(link.From)+int(link.From[len(link.From)-1])^int(link.To[len(link.To)-1])<<3))
-	if w.chance(w.Plan.Weather.Reset) {
+	if w.chance(w.Plan.Profile.Reset) {
 		if w.network.Reset(link.From, link.To, link.Class) {
 			w.note(traceEntry{what: linkReset, lane: w.number(link.From), peer: w.number(link.To)})
 			w.coverage.add(resetWithFramesUnderWay)

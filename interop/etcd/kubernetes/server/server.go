@@ -24,7 +24,7 @@ func Run(t testing.TB) string {
 			t.Error(err)
 		}
 	})
-	door, err := etcd.New(etcd.Options{Store: store, Logger: silent})
+	port, err := etcd.New(etcd.Options{Store: store, Logger: silent})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,9 +33,9 @@ func Run(t testing.TB) string {
 		t.Fatal(err)
 	}
 	served := make(chan error, 1)
-	go func() { served <- door.Serve(l) }()
+	go func() { served <- port.Serve(l) }()
 	t.Cleanup(func() {
-		if err := door.Close(); err != nil {
+		if err := port.Close(); err != nil {
 			t.Error(err)
 		}
 		if err := <-served; err != nil {
