@@ -45,7 +45,7 @@ func (e *Election) Campaign(ctx context.Context, value []byte) (*Leadership, err
 // Token returns the leader's fencing token.
 func (l *Leadership) Token() Token { return l.place.created }
 
-// Held returns a comparison that holds as long as this leadership lasts; see Mutex.Held.
+// Held returns a comparison that holds until this leader's key is deleted; see Mutex.Held.
 func (l *Leadership) Held() model.Compare { return l.place.held() }
 
 // Proclaim changes the leader's value. It returns model.ErrSessionEnded if the leadership has

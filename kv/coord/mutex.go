@@ -101,9 +101,10 @@ func (m *Mutex) Unlock(ctx context.Context) error {
 	return err
 }
 
-// Held returns a comparison that holds for as long as the current acquisition of the lock lasts.
-// Add the comparison to a transaction on the same store, so that nothing is written without the
-// lock. Held returns ErrNotLocked if the mutex is not locked.
+// Held returns a comparison that holds until the key of the current acquisition is deleted. Add the
+// comparison to a transaction on the same store, so that nothing is written without the lock. It
+// does not detect that another client has overwritten the key. Held returns ErrNotLocked if the
+// mutex is not locked.
 func (m *Mutex) Held() (model.Compare, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
