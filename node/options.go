@@ -386,7 +386,7 @@ func (o Options) Validate() error {
 		case seen[p.ID]:
 			fault("Options.Peers names %s twice", p.ID)
 		case p.Address == "" && len(o.Peers) > 1:
-			fault("Options.Peers gives no address for %s", p.ID)
+			fault("Options.Peers has no address for %s", p.ID)
 		}
 		seen[p.ID] = true
 	}

@@ -37,7 +37,7 @@ type refusal struct {
 func (r *refusal) Error() string {
 	name := string(r.peer)
 	if r.peer == raft.None {
-		name = "somebody"
+		name = "an unidentified node"
 	}
 	if r.byPeer {
 		return fmt.Sprintf("transport: %s refused us: %s", name, r.reason)
