@@ -22,8 +22,10 @@ type Bare struct{}
 func (Bare) Info() load.Info {
 	return load.Info{Name: "grpc-alone", Variant: true, Flushes: "nothing", Shapes: remoteShapes,
 		Kinds: []load.Kind{load.Put, load.Get, load.Range, load.Coordinate},
-		Settings: []string{"no store: a read gives the last put again and again, and every put goes to every watcher; " +
-			"of the coordination workloads it can do notify and notify-shared"}}
+		Settings: []string{
+			"no store: a get returns the most recent put, and a range repeats that put up to its limit",
+			"every put is sent to every watcher; leases, sessions and locks are not supported",
+		}}
 }
 
 // Start starts three servers, of which the first is called.

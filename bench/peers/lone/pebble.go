@@ -23,11 +23,12 @@ func (Pebble) Info() load.Info {
 		Version: "v2.1.7",
 		Flushes: "the log of one machine, fdatasync",
 		Durable: true,
-		Counts: "calls of fsync and fdatasync, in the file layer that Pebble takes " +
-			"(partial flushes that nobody waits for are not counted)",
+		Counts: "fsync and fdatasync calls in Pebble's file layer " +
+			"(asynchronous partial flushes are not counted)",
 		Settings: []string{
-			"every write with Sync; writes that wait together are flushed together, as Pebble does it",
-			"memtable and block cache of 64 MiB (4 and 8 by default): fewer flushes of tables and compactions in the way",
+			"every write uses Sync; concurrent writes can share a flush",
+			"the memtable is 64 MiB (default 4 MiB), to reduce table flushes and compactions",
+			"the block cache is 64 MiB (default 8 MiB)",
 		},
 		Shapes: []load.Shape{load.OneNode},
 		Kinds:  []load.Kind{load.Put, load.Get, load.GetLocal, load.Range, load.Txn},
