@@ -56,7 +56,7 @@ type Config struct {
 	// the existing members; `peers` is not needed. Default: `false`.
 	Join bool `json:"join,omitempty"`
 	// The peer addresses of one or more existing members. A new node that is not listed in `peers`
-	// asks these members to add it to every group. You can leave `seeds` set afterwards. Default:
+	// asks these members to add it to every group. A voter can leave `seeds` set afterwards. Default:
 	// none.
 	Seeds []string `json:"seeds,omitempty"`
 	// The ID of a lost member that this node replaces when it joins through `seeds`. Default: none.
@@ -81,7 +81,7 @@ type Config struct {
 	Limits Limits `json:"limits,omitzero"`
 	// Continuous backups of all groups. Use the same settings on every node. Default: off.
 	Archive Archive `json:"archive,omitzero"`
-	// Enables TLS on all ports. Relative paths start at the directory of the configuration file.
+	// Enables TLS on all ports. Relative paths in the configuration file start at its directory.
 	// Default: no TLS.
 	TLS *TLS `json:"tls,omitempty"`
 	// Who can see [the admin pages](security/ports.md#the-admin-port): an object with the keys
@@ -96,8 +96,8 @@ type Config struct {
 	// The threshold for [logging a request as slow](logging.md#slow-requests). `"0s"` disables this
 	// logging. Default: `"500ms"`.
 	SlowRequest *Duration `json:"slow_request,omitempty"`
-	// The [audit log](logging.md#audit-log) file. A relative path is relative to the node's directory.
-	// Default: off.
+	// The [audit log](logging.md#audit-log) file. A relative path in the configuration file starts at
+	// the data directory. Default: off.
 	AuditLog string `json:"audit_log,omitempty"`
 }
 
@@ -109,11 +109,12 @@ type Archive struct {
 	// The time between the starts of backups, at least 100 ms. A slow backup delays the next one.
 	// Default: `"5s"`.
 	Interval Duration `json:"interval,omitempty"`
-	// Archives a new snapshot of a changed group once its last one is this old, or
+	// Archives a new snapshot of a changed store once its last one is this old, or
 	// [sooner](#archived-snapshots). Default: `"24h"`.
 	SnapshotEvery Duration `json:"snapshot_every,omitempty"`
-	// Hourly pruning keeps the backups needed to restore this far back, such as `"168h"`. It also
-	// prunes those of `backup create`. Default: no pruning.
+	// Enables hourly pruning, which keeps the backups needed to restore this far back, such as
+	// `"168h"`. It also applies to backups that `backup create` wrote to this archive.
+	// Default: no pruning.
 	Keep Duration `json:"keep,omitempty"`
 	// Encrypts snapshots and logs to these age public keys. The node needs no private key. Default: no
 	// encryption.
