@@ -98,8 +98,8 @@ func backupVerifyVerb() cli.Verb {
 		Name: "backup verify", Args: "ARCHIVE", Min: 1, Max: 1,
 		Short: "check an archive for damage",
 		Long: `Verifies the checksums of the archive's backups, and checks that no log entries are missing within
-the ranges that "backup list" shows. It lists damaged or missing files, and stops after 1,000. The
-command needs no cluster.
+the ranges that "backup list" shows. It lists damaged or missing files, up to the limit in
+docs/limits.md. The command needs no cluster.
 
 With --identity, the command also checks that the key decrypts the files. If the archive is damaged,
 "backup create --full" writes a backup that needs no earlier file.`,
@@ -183,8 +183,8 @@ func backupPruneVerb() cli.Verb {
 		Name: "backup prune", Args: "ARCHIVE", Min: 1, Max: 1,
 		Short: "remove old backups from an archive",
 		Long: `Removes old backups. It keeps the latest backup, and the files needed to restore to times up to
---keep before that backup. It also removes the files left by interrupted backups that began more
-than 48 hours ago.
+--keep before that backup. It also removes the files of interrupted backups, once they reach the age
+in docs/limits.md.
 
 The command needs neither a cluster nor a decryption key, and may run during a backup. A concurrent
 restore or verification fails if a file that it still has to read is removed.`,

@@ -15,10 +15,10 @@ import (
 
 const backupCreateHelp = "" +
 	`Backs up every store, stream and log of a running cluster, with revisions, leases, sessions, users
-and quotas. It requires admin rights. The first backup is full. Later ones are incremental, unless
-you pass --full, the recipients have changed, or entries were trimmed before they were archived. An
-interrupted run damages no earlier backup. --timeout limits how long a failed request to the cluster
-is retried.
+and quotas. It requires the rule "admin *". The first backup of a new, restored or recovered cluster
+is full. Later ones are incremental, unless you pass --full, the recipients have changed, a majority
+is missing, or entries were trimmed before they were archived. An interrupted run damages no earlier
+backup. --timeout limits how long a failed request to the cluster is retried.
 
 If a group has lost its majority, the command fails. With --allow-unconfirmed, it instead copies the
 most up-to-date reachable replica, and marks the backup as taken without a majority. If

@@ -24,15 +24,15 @@ const backupRestoreHelp = "" +
 backup, or as of --time or --revision. The new node forms a cluster by itself, which further nodes
 can join with empty directories. The archive's data is verified before it is written to --dir.
 
-Log indexes and stream offsets are preserved. Each store's revision jumps to a value derived from
-this machine's clock. If the clock is correct, that value is above every revision of the lost
-cluster. Every lease restarts with its full TTL. "After a restore" in docs/coordination.md describes
-the effects on watches, locks and log readers.
+Log indexes and stream offsets are preserved. Each store's revision jumps to at least a value
+derived from this machine's clock. If the clock is correct, that value is above every revision of
+the lost cluster. Every lease restarts with its full TTL. "After a restore" in docs/coordination.md
+describes the effects on watches, locks and log readers.
 
 The archive does not contain the nodes' settings, such as TLS and log retention. To keep those
 settings, put the old config.json into --dir first, or name it with --config. The command creates or
-updates that file as needed. If the command is interrupted, run it again. It refuses a directory
-that already holds a node's groups.`
+updates that file, unless a group runs your own state machine. It refuses a directory that already
+holds a node's groups. If it is interrupted, run it again with a new directory.`
 
 func backupRestoreVerb() cli.Verb {
 	return cli.Verb{

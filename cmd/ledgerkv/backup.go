@@ -32,7 +32,7 @@ complete and flushed. --timeout applies to each page of keys, not to the whole b
 must finish before its revision is compacted (see the settings keep_history and keep_history_bytes).`,
 		Examples: [][2]string{
 			{"@ backup store.json", "back up the store"},
-			{"@ backup --local store.json", "back up one replica, which may be out of date"},
+			{"@ backup --local store.json", "back up one replica, which may be out of date; this can fail without a leader"},
 			{"@ backup | gzip > store.json.gz", "compress the backup; it is complete if ledgerkv exits with 0"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {

@@ -27,8 +27,10 @@ It writes keys with the prefix "` + load.KeyPrefix + `" and deletes every key wi
 do not keep your own data there. Log workloads run only if you name them in --workloads, because the
 entries that they append stay in the log.
 
-A load level is a number of concurrent callers (--workers) or a request rate (--rates). Ctrl-C stops
-the benchmark early. bench/README.md explains the figures and the full benchmark suite.`,
+A load level is a number of concurrent callers (--workers) or a request rate (--rates). Some
+workloads in --list, such as those for streams and failover, cannot use a running cluster and are
+skipped. Ctrl-C stops the benchmark early. bench/README.md explains the figures and the full
+benchmark suite.`,
 		Examples: [][2]string{
 			{"@ bench --quick", "run a sample of the workloads"},
 			{"@ bench --workloads put,get --workers 1,64 --window 10s --runs 3",
@@ -41,6 +43,9 @@ the benchmark early. bench/README.md explains the figures and the full benchmark
 			to.define(flags, "kv")
 			log := flags.String("log", "log", "`name` of the log for log workloads")
 			settings := suite.Define(flags, true)
+			flags.Lookup("profiles").Usage = "`directory` for CPU and allocation profiles of the benchmark's client"
+			flags.Lookup("quick").Usage = "run a sample of the workloads, with a default --budget of 4m30s"
+			flags.Lookup("scale").Usage += ", at most 1"
 			quick := map[string]string{"window": "1s", "warm-up": "500ms", "runs": "2", "scale": "0.2"}
 			for name, value := range quick {
 				flags.Lookup(name).Usage += "; --quick lowers the default to " + value

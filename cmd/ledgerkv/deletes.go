@@ -23,10 +23,10 @@ time of the delete, the number of keys, the revision to pass to "undo", and the 
 Keys removed because their lease ended count as deleted. Smaller deletes are added up if they are at
 most a second apart and their keys have the same first path segment, such as topics/.
 
-The command replays the log that the cluster retains, which needs admin rights. With --archive, it
-instead replays the archive's newest timeline (see "backup list"). $TMPDIR needs space for the whole
-store. For deletes that precede the snapshot at which the replay starts, the time is unknown and
-bursts are not detected.`,
+The command replays the log that the cluster retains, which needs the rule "admin *". With
+--archive, it instead replays the archive's newest timeline (see "backup list"). $TMPDIR needs space
+for the whole store. For deletes that precede the snapshot at which the replay starts, the time is
+unknown and smaller deletes are not added up.`,
 		Examples: [][2]string{
 			{"@ deletes", "list recent deletes of ten or more keys"},
 			{`@ deletes --since "72h ago" --min-keys 1000 --archive /backups/prod`, "search an archive"},

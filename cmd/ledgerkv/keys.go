@@ -17,7 +17,7 @@ func putVerb() cli.Verb {
 		Short: "set a key",
 		Long: `Sets KEY to VALUE and prints the store's new revision. When the command succeeds, a majority of the
 voters has the write on disk. If an error says that the outcome is unknown, the write may still take
-effect.
+effect; read the key before you retry.
 
 If VALUE is -, the command stores standard input byte for byte, including any newline that echo or
 PowerShell adds.`,

@@ -42,11 +42,11 @@ func leaseGrantVerb() cli.Verb {
 	return cli.Verb{
 		Name: "lease grant", Args: "TTL", Min: 1, Max: 1,
 		Short: "create a lease",
-		Long: `Creates a lease and prints its ID. The lease expires about TTL (at least 1s) after it was created or
-last renewed ("lease keepalive"), or later if the store can't commit writes meanwhile. The keys
-attached to the lease ("put --lease") are then deleted.
+		Long: `Creates a lease and prints its ID. The lease expires about TTL after it was created or last renewed
+("lease keepalive"), or later if the store can't commit writes meanwhile. The keys attached to the
+lease ("put --lease") are then deleted.
 
-A lease permanently raises an entry format of 1; see "ledgerkv format".`,
+If the store's entry format is 1, a lease raises it permanently; see "ledgerkv format".`,
 		Examples: [][2]string{
 			{"@ lease grant 30s", "print the ID of a new lease"},
 			{"@ put workers/a up --lease $(@ lease grant 30s)", "attach a key to a new lease"},

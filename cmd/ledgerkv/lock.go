@@ -23,7 +23,7 @@ func lockVerb() cli.Verb {
 		Short: "hold a lock while a command runs, or until interrupted",
 		Long: `Waits for the lock NAME, prints its fencing token, and runs COMMAND with the token in
 $` + tokenVariable + `. The lock is released when COMMAND exits. Without COMMAND, the lock is held
-until ledgerkv is interrupted.
+until ledgerkv is interrupted. --timeout does not limit the wait for the lock.
 
 On an interrupt, COMMAND gets SIGTERM and five seconds to exit; on Windows it is killed at once. If
 ledgerkv can't renew the lock's lease within --ttl of the last renewal, the lock is lost and COMMAND

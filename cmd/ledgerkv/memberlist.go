@@ -51,7 +51,7 @@ dash until the Raft configuration records it.`,
 		Examples: [][2]string{
 			{"@ member list", "print a table"},
 			{"@ member list -o json",
-				`{"groups":[{"group","leader","members":[{"id","role","priority","lag","heard_ms",...}]}]}`},
+				`prints {"groups":[{"group","leader","members":[{"id","role","priority","lag","heard_ms",...}]}]}`},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection

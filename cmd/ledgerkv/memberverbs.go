@@ -88,8 +88,8 @@ server --join", under an ID that was never used. Once NEW has caught up, it beco
 is removed, in one step. If OLD is a learner, it is removed at once, and NEW takes its place as a
 learner.
 
-If NEW is a voter already, the command only removes OLD. It refuses to remove a voter unless a
-majority of the remaining voters responds. --force skips this check.` + repeatable,
+If NEW is a voter already, the command only removes OLD. If OLD is a voter too, a majority of the
+remaining voters must respond. --force skips this check.` + repeatable,
 		Examples: [][2]string{{"@ member replace n2 n4=host-b:7412", "replace n2 with n4"}},
 		Exits:    map[int]string{cli.ExitNotFound: "a group has neither OLD nor NEW as a member"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {

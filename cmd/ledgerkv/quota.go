@@ -259,8 +259,9 @@ Without authentication, all clients count as one user. Streams whose names start
 toward all three limits, and each stream counts as one key.
 
 For a user, you can set --leases, --watches and --write-rate. Set them in the store that holds the
-users. They apply while authentication is enabled. A user quota permanently raises an entry format
-below 5; see "ledgerkv format". Clients that exceed --rate or --write-rate are told to retry.`,
+users. They apply while authentication is enabled. If the store's entry format is below 5, a user
+quota raises it permanently; see "ledgerkv format". Clients that exceed --rate or --write-rate are
+told to retry.`,
 		Examples: [][2]string{
 			{"@ quota set tenants/a/ --bytes 2GiB --keys 100000", "limit one tenant's data"},
 			{"@ quota set --all --bytes 50GiB", "limit the whole store"},

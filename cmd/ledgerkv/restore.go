@@ -15,8 +15,8 @@ import (
 )
 
 const restoreHelp = `Loads keys, values and leases from FILE or standard input into a store. It accepts the output of
-"backup", of "range -o json", and of "etcdctl snapshot save" run against LedgerKV. These files do
-not include streams.
+"backup", of a plain "range [PREFIX] -o json", and of "etcdctl snapshot save" run against LedgerKV.
+These files do not include streams.
 
 The input's syntax and any checksum are checked before anything is written, so piped input is
 buffered in $TMPDIR. --timeout applies to each batch of writes.

@@ -98,12 +98,11 @@ The rights are:
   write     put and delete keys; append to streams and logs; delete streams and set their retention
   lease     use leases and sessions, which locks and elections need
   members   change the membership, transfer leadership
-  admin     everything in the group; in the store that holds the users, also user management
+  admin     all of the above, and administer the group, including any users that it holds
 
 A rule's keys limit which keys and streams of a store a user can read or write. They do not limit
-access to logs or the right lease. A rule with keys must grant read or write, and cannot grant
-members or admin. A transaction needs the rights for its conditions and both branches. The role
-admin is built in.`,
+access to logs. A rule with keys must grant read or write, and cannot grant members or admin. A
+transaction needs the rights for its conditions and both branches. The role admin is built in.`,
 		Examples: [][2]string{
 			{"@ role set orders 'read,write kv:topics/*'", "create a role with one rule"},
 			{"@ role set orders --add 'write log'", "add a rule"},

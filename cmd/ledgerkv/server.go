@@ -21,11 +21,11 @@ changes to the log level, retention and some limits. It logs which changes need 
 Settings come from the configuration file, and flags override them. A flag's default applies only if
 the file omits that setting. The file is config.json in the data directory, unless --config names
 another. With --init, the command writes the settings to the file, which must not exist yet, and
-exits. The node's ID and the cluster's name cannot be changed after the first start. Start all
-initial members of a new cluster. Once they have accepted each other, a majority is enough.
+exits. The node's ID and the cluster's name cannot be changed after the first start. To form a new
+cluster, start all its initial members. Once they have accepted each other, a majority is enough.
 
-If the peer port + 10000 or + 20000 would exceed 65535, a default port is derived by subtracting
-that offset instead.
+Some default ports are the peer port plus an offset. If that sum exceeds 65535, the offset is
+subtracted instead.
 
 The node prints its addresses to standard output once it has started, and logs to standard error.
 docs/deploy.md explains how to run a cluster.`

@@ -27,8 +27,8 @@ clients with the most reads and the most writes. It covers the client port, the 
 calls of a program that embeds a node. A transaction counts for every key that it names, in either
 branch or in a condition. The command requires admin rights.
 
-Keys that share their first 256 bytes count as one key. With many different keys or clients, counts
-can be too low; the output then shows the maximum error.`,
+A redirected request counts on each node that it reaches. Long keys are truncated (docs/limits.md).
+With many different keys or clients, counts can be too low; the output then shows the maximum error.`,
 		Examples: [][2]string{
 			{"@ top", "count for five seconds"},
 			{"@ top --for 1m --limit 30", "count for a minute, and print longer lists"},

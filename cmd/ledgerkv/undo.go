@@ -21,9 +21,9 @@ It recreates deleted keys, reverts changed keys, and deletes keys that were crea
 "deletes" command lists large deletes, each with the revision to restore.
 
 The past state comes from the first of these sources that has it: the store's history, --archive,
-and the log that the cluster retains. Reading that log needs admin rights. An archive or the log is
-replayed in $TMPDIR, which needs space for the whole store. The history has no timestamps, so --time
-always uses an archive or the log.
+and the log that the cluster retains. Reading that log needs the rule "admin *". An archive or the
+log is replayed in $TMPDIR, which needs space for the whole store. The history has no timestamps, so
+--time always uses an archive or the log.
 
 The changes are ordinary writes with new revisions. A large undo takes several transactions, so it
 is not atomic. An interrupted undo can be repeated. The command skips and reports keys for these
@@ -31,7 +31,7 @@ reasons:
 
   conflict     another client wrote the key after the command had read it
   lease-ended  the key had a lease that has ended; --detach-ended restores the key without a lease
-  lock         the key belongs to a holder or waiter of a lock or election
+  lock         the key belongs to a lock or an election
 
 With -o json, the command prints one line for each change or skipped key, and then the totals.
 --timeout limits each wait for the cluster, not the whole command.`
@@ -47,7 +47,7 @@ func undoVerb() cli.Verb {
 			{`@ undo topics/ --time "3h ago" --archive /backups/prod`, "read the past state from an archive"},
 		},
 		Exits: map[int]string{
-			cli.ExitNotFound: "the state at that revision or time is not available",
+			cli.ExitNotFound: "no source has the state at that past revision or time",
 			cli.ExitUnequal:  "keys were skipped because of conflicts",
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {

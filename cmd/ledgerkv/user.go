@@ -302,7 +302,7 @@ func userRecoverVerb() cli.Verb {
 		Name: "user recover", Args: "NAME --dir DIR", Min: 1, Max: 1,
 		Short: "regain administrator access from a node's machine",
 		Long: `Gives the user NAME the role admin, creating the user if necessary, and prints a new token for that
-user. Use this command when no administrator can log in.
+user. Use it when no administrator can log in; it fails if authentication is disabled.
 
 Run it as root or as the system user that runs the node; you need no rights in the cluster. The
 command writes a request into DIR, and the node applies the request and logs a warning. The store
