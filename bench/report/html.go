@@ -95,8 +95,12 @@ func (r *Report) subtitle() string {
 	if m.Memory > 0 {
 		parts = append(parts, bytesOf(float64(m.Memory))+" of memory")
 	}
+	rounds := len(r.Limits)
+	for _, result := range r.Results {
+		rounds = max(rounds, len(result.Runs))
+	}
 	parts = append(parts, m.FileSystem, m.System, m.Go,
-		fmt.Sprintf("GOMAXPROCS %d", m.GOMAXPROCS), plural(float64(len(r.Limits)), "round"))
+		fmt.Sprintf("GOMAXPROCS %d", m.GOMAXPROCS), plural(float64(rounds), "round"))
 	if r.Scale > 0 && r.Scale != 1 {
 		parts = append(parts, fmt.Sprintf("stores and logs of %.3g times their size", r.Scale))
 	}

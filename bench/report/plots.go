@@ -58,9 +58,10 @@ func (r *Report) curves(w Workload, f Figure) []plot {
 	for _, shape := range load.Shapes {
 		c := emptyCurve(w, f, w.Title)
 		for i, s := range r.Systems {
+			n := len(c.series)
 			c.add(r, w, shape, s.Name, nameOf(s), i, f)
-			if n := len(c.series); n > 0 {
-				c.series[n-1].dashed = !s.Durable
+			if len(c.series) > n {
+				c.series[n].dashed = !s.Durable
 			}
 		}
 		out = append(out, c.done(shapeAbout(shape, w.About))...)

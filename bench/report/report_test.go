@@ -312,3 +312,23 @@ func TestHeadlineHoldsTargetsAgainstTheBestPeer(t *testing.T) {
 	require.Contains(t, svg, "110,000/s")
 	require.NotRegexp(t, `NaN|Inf|%!|href`, svg)
 }
+
+func TestRoundsAreCountedWithoutMachineLimits(t *testing.T) {
+	r, out := made(), new(bytes.Buffer)
+	r.Limits = nil
+	require.NoError(t, report.HTML(out, r))
+	require.Contains(t, out.String(), " · 3 rounds")
+}
+
+func TestASystemWithoutResultsDoesNotChangeTheLinesOfOthers(t *testing.T) {
+	r := made()
+	dashes := func() int {
+		var out bytes.Buffer
+		require.NoError(t, report.HTML(&out, r))
+		return strings.Count(out.String(), "stroke-dasharray")
+	}
+	before := dashes()
+	require.NotZero(t, before)
+	r.Systems = append(r.Systems, load.Info{Name: "idle", Durable: true})
+	require.Equal(t, before, dashes())
+}
