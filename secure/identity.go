@@ -104,15 +104,22 @@ func Load(o Options) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !m.expires.IsZero() && time.Now().After(m.expires) {
-		return nil, fmt.Errorf("secure: the certificate in %s has expired on %s: make a new one",
-			o.source(), m.expires.UTC().Format(time.DateOnly))
+	if err := o.checkExpiry(m); err != nil {
+		return nil, err
 	}
 	if i.revoked, err = o.readRevocations(m); err != nil {
 		return nil, err
 	}
 	i.now, i.watched = m, &connections{}
 	return i, nil
+}
+
+func (o *Options) checkExpiry(m *material) error {
+	if m.expires.IsZero() || !time.Now().After(m.expires) {
+		return nil
+	}
+	return fmt.Errorf("secure: the certificate in %s has expired on %s: make a new one",
+		o.source(), m.expires.UTC().Format(time.DateOnly))
 }
 
 func (o *Options) files() [3]string { return [3]string{o.Cert, o.Key, o.CA} }
@@ -226,7 +233,10 @@ func (i *Identity) reload(done chan struct{}) {
 	var failure, crlFailure error
 	if v := i.opts.versions(); v != versions {
 		var next *material
-		if next, failure = i.opts.read(); failure == nil {
+		if next, failure = i.opts.read(); failure == nil && i.opts.checkExpiry(m) == nil {
+			failure = i.opts.checkExpiry(next)
+		}
+		if failure == nil {
 			m, versions = next, v
 		}
 	}

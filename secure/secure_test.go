@@ -195,6 +195,18 @@ func (i *Identity) lookAgain() {
 	i.lookedAt = time.Time{}
 }
 
+func TestAnExpiredCertificateDoesNotReplaceAValidOne(t *testing.T) {
+	f := newFiles(t, "prod")
+	n1 := f.node("n1")
+	before := n1.Expires()
+	expired, err := f.authority.Node("n1", nil, -time.Minute)
+	require.NoError(t, err)
+	f.write("n1", expired)
+	n1.reload(make(chan struct{}))
+	require.ErrorContains(t, n1.Failure(), "has expired on")
+	require.Equal(t, before, n1.Expires())
+}
+
 func TestFilesAreReadAgain(t *testing.T) {
 	f := newFiles(t, "prod")
 	n1 := f.node("n1")
