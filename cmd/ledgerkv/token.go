@@ -28,10 +28,11 @@ type tokenJSON struct {
 }
 
 func describeToken(t access.Token) tokenJSON {
-	if t.IsPassword() {
-		t.Created = time.Time{}
+	out := tokenJSON{ID: t.ID(), User: t.User, Expires: t.Expires}
+	if !t.IsPassword() {
+		out.Created = t.Created
 	}
-	return tokenJSON{ID: t.ID(), User: t.User, Created: t.Created, Expires: t.Expires}
+	return out
 }
 
 // newToken is a token that this command creates. text is empty until make is called.

@@ -46,3 +46,8 @@ func TestTokens(t *testing.T) {
 	}
 	require.Equal(t, cli.ExitMisuse, s.run("get", "k", "--token", "secret", "--token-file", file).status)
 }
+
+func TestAListedPasswordShowsNoPartOfItsHash(t *testing.T) {
+	password := access.Password("alice", access.HashToken("secret"), [16]byte{1})
+	require.Equal(t, tokenJSON{ID: "password:alice", User: "alice"}, describeToken(password))
+}
