@@ -101,8 +101,9 @@ func backupVerifyVerb() cli.Verb {
 the ranges that "backup list" shows. It lists damaged or missing files, up to the limit in
 docs/limits.md. The command needs no cluster.
 
-With --identity, the command also checks that the key decrypts the files. If the archive is damaged,
-"backup create --full" writes a backup that needs no earlier file.`,
+With --identity, the command also checks that the key decrypts the files. If an archived log or
+snapshot is damaged, "backup create --full" writes a backup that does not need it. If both copies of
+the manifest, which lists the backups, are damaged, start a new archive.`,
 		Examples: [][2]string{
 			{"@ backup verify /mnt/backups/orders", "check an archive"},
 			{"@ backup verify s3://backups/orders --identity key.txt", "check an encrypted archive and its key"},

@@ -15,10 +15,11 @@ import (
 
 const backupCreateHelp = "" +
 	`Backs up every store, stream and log of a running cluster, with revisions, leases, sessions, users
-and quotas. It requires the rule "admin *". The first backup of a new, restored or recovered cluster
-is full. Later ones are incremental, unless you pass --full, the recipients have changed, a majority
-is missing, or entries were trimmed before they were archived. An interrupted run damages no earlier
-backup. --timeout limits how long a failed request to the cluster is retried.
+and quotas. It requires the rule "admin *". A group's first backup in an archive is full, and so is
+its first after "backup restore" or "recover". Later ones are incremental, unless you pass --full,
+the recipients have changed, a majority is missing, or entries were trimmed before they were
+archived. An interrupted run damages no earlier backup. --timeout limits how long a failed request
+to the cluster is retried.
 
 If a group has lost its majority, the command fails. With --allow-unconfirmed, it instead copies the
 most up-to-date reachable replica, and marks the backup as taken without a majority. If
@@ -52,7 +53,8 @@ func backupCreateVerb() cli.Verb {
 			defineSome(flags, func(all *flag.FlagSet) { conn.define(all, "") }, false, "group")
 			out.define(flags)
 			flags.Var(&recipients, "recipient", "encrypt to this age public `key`; may be repeated")
-			flags.BoolVar(&opts.Full, "full", false, "copy everything again, for example if the archive is damaged")
+			flags.BoolVar(&opts.Full, "full", false,
+				"copy everything again, for example if an archived log or snapshot is damaged")
 			flags.BoolVar(&opts.AllowUnconfirmed, "allow-unconfirmed", false,
 				"if a group has no majority, copy a surviving node's data")
 			flags.DurationVar(&opts.SnapshotEvery, "snapshot-every", 0,

@@ -31,8 +31,9 @@ describes the effects on watches, locks and log readers.
 
 The archive does not contain the nodes' settings, such as TLS and log retention. To keep those
 settings, put the old config.json into --dir first, or name it with --config. The command creates or
-updates that file, unless a group runs your own state machine. It refuses a directory that already
-holds a node's groups. If it is interrupted, run it again with a new directory.`
+updates that file, unless a group runs your own state machine. With --id or --peer, it drops the
+file's list of peers, including this node's addresses in that list. It refuses a directory that
+already holds a node's groups. If it is interrupted, run it again with a new directory.`
 
 func backupRestoreVerb() cli.Verb {
 	return cli.Verb{

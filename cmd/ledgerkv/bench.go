@@ -45,6 +45,7 @@ benchmark suite.`,
 			settings := suite.Define(flags, true)
 			flags.Lookup("profiles").Usage = "`directory` for CPU and allocation profiles of the benchmark's client"
 			flags.Lookup("quick").Usage = "run a sample of the workloads, with a default --budget of 4m30s"
+			flags.Lookup("workloads").Usage = "comma-separated `names` of workloads; --list shows them"
 			flags.Lookup("scale").Usage += ", at most 1"
 			quick := map[string]string{"window": "1s", "warm-up": "500ms", "runs": "2", "scale": "0.2"}
 			for name, value := range quick {

@@ -104,8 +104,9 @@ func streamForgetVerb() cli.Verb {
 		Name: "stream forget", Args: "NAME CONSUMER", Min: 2, Max: 2,
 		Short: "delete a consumer",
 		Long: `Deletes CONSUMER of the stream NAME, including its saved offset. The command fails while the
-consumer is running, so first stop every process that runs it. If you start the consumer again
-later, it behaves like a new consumer.`,
+consumer is running, so first stop every process that runs it. A process that was killed counts as
+running until its session expires. If you start the consumer again later, it behaves like a new
+consumer.`,
 		Examples: [][2]string{{"@ stream forget orders billing", "delete a consumer"}},
 		Exits:    map[int]string{cli.ExitNotFound: "the consumer does not exist"},
 		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out format) error {

@@ -44,7 +44,8 @@ func ledgerDigestVerb() cli.Verb {
 the byte positions at which the log begins and ends, and the chained checksum of the last entry.
 That checksum also covers all earlier entries, so equal checksums at the same index indicate that
 two replicas agree up to that index. Use --at to compare replicas that stopped at different indexes.
-The nodes must be stopped, unless you pass --live. The command changes no files.`,
+The nodes must be stopped, unless you pass --live. The command changes no files, and stops at the
+first log that is damaged or lacks the index given by --at.`,
 		Examples: [][2]string{
 			{"@ ledger digest ledgerkv-dev", "print the checksums of all logs of all nodes"},
 			{"@ ledger digest ledgerkv-dev --group kv --at 1000", "print the checksum of one group at entry 1000"},

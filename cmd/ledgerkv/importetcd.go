@@ -31,7 +31,7 @@ limits. Old revisions are not copied. The store must have no keys unless you pas
 Users and roles are copied last; with --follow, when you interrupt the command. If etcd requires
 authentication, the import tries to enable it in the store too, unless you pass --skip-users. When
 the import enables authentication, it prints a token for the user root. No passwords are copied,
-except the one given for --etcd-user. The command warns if it could not copy a user or role, or
+except the one given for --etcd-user. The command reports if it could not copy a user or role, or
 could not enable authentication.
 
 Revisions are renumbered but keep their order. The store's revision is raised above etcd's, so a

@@ -172,9 +172,10 @@ func leaseListVerb() cli.Verb {
 	return cli.Verb{
 		Name: "lease list", Args: "[LEASE]", Max: 1,
 		Short: "list leases, or one lease's keys",
-		Long: `Prints the store's leases, each with its TTL and remaining time. A user who may neither read all
-keys nor write all keys does not see leases that other users own. With LEASE, the command prints
-only that lease, and then its keys, one per line.`,
+		Long: `Prints the store's leases, each with its TTL and remaining time. With authentication enabled, the
+command requires the right "lease". A user who may neither read all keys nor write all keys does not
+see leases that other users own. With LEASE, the command prints only that lease, and then its keys,
+one per line.`,
 		Examples: [][2]string{
 			{"@ lease list", "list all leases"},
 			{"@ lease list 5577006791947779410", "show one lease and its keys"},

@@ -121,7 +121,7 @@ entry.`,
 		Examples: [][2]string{
 			{"@ log tail", "print the last entries and wait for more"},
 			{"@ log tail --from 1 --follow=false", "print a log that was never trimmed, and exit"},
-			{"@ log tail --from 1 --count 100", "print the first 100 data entries"},
+			{"@ log tail --from 1 --count 100", "print the first 100 data entries of a log that was never trimmed"},
 		},
 		Exits: map[int]string{cli.ExitNotFound: "the next entry to print has been trimmed"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {

@@ -40,7 +40,7 @@ from standard input. Put -- before an argument that starts with a dash.
 Where a command requires rights, that applies only if authentication is enabled.
 
 Exit status: 0 success, 1 failure, 2 usage error. Some commands also use 3 for "not found" and 4 for
-a failed comparison.`,
+a failed comparison or a conflict.`,
 		Choices: map[string][]string{
 			"engine":     {"pebble", "btree"},
 			"log-level":  {"debug", "info", "warn", "error"},

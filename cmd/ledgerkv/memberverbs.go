@@ -43,7 +43,7 @@ pass --force.` + repeatable,
 			c.defineForce(flags)
 			voter := flags.Bool("voter", false,
 				"add the node as a voter immediately; writes may stall until it has caught up")
-			stays := flags.Bool("no-promote", false, "keep the node a learner")
+			stays := flags.Bool("no-promote", false, "keep the node a learner; the node must run without --seeds")
 			return func(ctx context.Context, call *cli.Call) error {
 				id, address, err := newNodeAt(call.Args[0])
 				if err != nil {
@@ -158,8 +158,9 @@ func memberPromoteVerb() cli.Verb {
 	return voterVerb(cli.Verb{
 		Name: "member promote", Args: "NODE", Max: 1,
 		Short: "make a learner a voter",
-		Long: `Makes a learner a voter without waiting for it to catch up. A store that holds stream messages
-refuses a learner that is behind, unless you pass --force.`,
+		Long: `Makes a learner a voter without waiting for it to catch up. If the learner was added to replace
+another member, that member is removed. A store that holds stream messages refuses a learner that is
+behind, unless you pass --force.`,
 		Examples: [][2]string{{"@ member promote n4", "make n4 a voter"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is missing from a selected group"},
 	}, func(args []string) (goal, error) {

@@ -254,9 +254,9 @@ use "quota remove".
 
 For a prefix, you can set --bytes, --keys and --rate. A write is refused if it would increase the
 usage beyond --bytes or --keys. These two limits do not refuse a request that only deletes. --rate
-counts the requests that read or write keys with the prefix, separately for each user and each node.
-Without authentication, all clients count as one user. Streams whose names start with PREFIX count
-toward all three limits, and each stream counts as one key.
+counts the network requests that read or write keys with the prefix, separately for each user and
+each node. Without authentication, all clients count as one user. Streams whose names start with
+PREFIX count toward all three limits, and each stream counts as one key.
 
 For a user, you can set --leases, --watches and --write-rate. Set them in the store that holds the
 users. They apply while authentication is enabled. If the store's entry format is below 5, a user

@@ -108,6 +108,7 @@ transaction needs the rights for its conditions and both branches. The role admi
 			{"@ role set orders --add 'write log'", "add a rule"},
 			{"@ role set worker 'read,write kv:jobs/*' 'lease kv'", "allow locks under jobs/"},
 		},
+		Exits: map[int]string{cli.ExitNotFound: "--add or --drop did not find the role, or --drop did not find a rule"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand
 			cmd.define(flags)

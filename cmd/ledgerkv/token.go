@@ -186,7 +186,9 @@ func tokenRevokeVerb() cli.Verb {
 		Short: "revoke tokens",
 		Long: `Revokes tokens, given by the ID from "token list" or by the token itself. With authentication
 enabled, a node denies new requests with the token once it has applied the revocation. Within about
-a second, it also ends the watches and log reads that use the token.`,
+a second, it also ends the watches and log reads that use the token. While authentication is
+enabled, the command refuses to leave the administrators without any unexpired token or password,
+unless you connect with a client certificate.`,
 		Examples: [][2]string{
 			{"@ token revoke 3f9a01c4", "revoke a token by its ID"},
 		},

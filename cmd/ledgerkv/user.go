@@ -247,6 +247,7 @@ func userOf(state *access.State, name string) (*access.Subject, error) {
 func userGrantVerb() cli.Verb {
 	return userRolesVerb("user grant", "grant roles to a user",
 		`Adds roles to the user NAME. The roles apply from the user's next request.`, "grant alice orders",
+		"the user or a role does not exist",
 		func(roles []string, state *access.State, args []string) ([]string, error) {
 			for _, role := range args {
 				if !slices.Contains(roles, role) {
@@ -261,6 +262,7 @@ func userWithdrawVerb() cli.Verb {
 	return userRolesVerb("user withdraw", "revoke roles from a user",
 		`Removes roles from the user NAME. With authentication enabled, watches and log reads that are no
 longer allowed end.`, "withdraw alice orders",
+		"the user does not exist, or lacks one of the roles",
 		func(roles []string, _ *access.State, args []string) ([]string, error) {
 			for _, role := range args {
 				if !slices.Contains(roles, role) {
@@ -273,13 +275,13 @@ longer allowed end.`, "withdraw alice orders",
 
 // userRolesVerb is a verb that changes the roles of a user.
 func userRolesVerb(
-	name, short, long, example string,
+	name, short, long, example, notFound string,
 	roles func(before []string, state *access.State, args []string) ([]string, error),
 ) cli.Verb {
 	return cli.Verb{
 		Name: name, Args: "NAME ROLE...", Min: 2, Max: -1, Short: short, Long: long,
 		Examples: [][2]string{{"@ user " + example, short}},
-		Exits:    map[int]string{cli.ExitNotFound: "the user or a role was not found"},
+		Exits:    map[int]string{cli.ExitNotFound: notFound},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand
 			cmd.define(flags)

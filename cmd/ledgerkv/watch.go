@@ -29,7 +29,8 @@ or starts with a double quote. With -o json each line is a JSON object.
 
 If a node fails, the watch continues on another node without missing a change. The command fails if
 the next revision that it needs, such as the one given by --from, has been compacted. --timeout
-limits the wait for the first connection, not the duration of the watch.`,
+limits the initial read of the store's revision, which needs a leader. It does not limit the
+duration of the watch.`,
 		Examples: [][2]string{
 			{"@ watch topics/", "watch the keys that start with topics/"},
 			{"@ watch topics/ --from 7 -o json", "start at revision 7 and print JSON"},

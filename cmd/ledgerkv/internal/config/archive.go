@@ -68,7 +68,7 @@ func (f *archiveFlags) define(flags *flag.FlagSet) {
 	flags.DurationVar((*time.Duration)(&f.Keep), "archive-keep", 0,
 		"remove backups that are not needed to restore this far back (default: keep all)")
 	flags.StringVar(&f.recipients, "archive-recipients", "",
-		"encrypt the archive to these age public `keys`, age1...,...")
+		"encrypt archived snapshots and logs to these age public `keys`, age1...,...")
 }
 
 func (f *archiveFlags) apply(a *Archive) (err error) {

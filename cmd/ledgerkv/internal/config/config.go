@@ -165,7 +165,8 @@ func (t TLS) in(dir string) TLS {
 type Peer struct {
 	// The member's node ID. Required.
 	ID string `json:"id"`
-	// The address at which other nodes reach the member. Required.
+	// The address at which other nodes reach the member, until the Raft configuration records
+	// another. Required.
 	Peer string `json:"peer"`
 	// The address at which clients reach the member, until it announces its own. Default: see [default
 	// addresses](#default-addresses).
@@ -192,8 +193,9 @@ type Group struct {
 	// The size of each segment (log file) in bytes: a power of two from 64 KiB to 1 TiB. It must be
 	// the same on every node and cannot be changed. Default: 16 MiB for a store, 64 MiB for a log.
 	SegmentSize uint64 `json:"segment_size,omitempty"`
-	// How many bytes of log [automatic trimming](#retention) keeps. Default: 64 MiB for a store, or
-	// less [after a large delete](disk-space.md#after-a-large-delete); off for a log.
+	// How many bytes of log [automatic trimming](#retention) keeps. For a store, they are counted
+	// back from its latest snapshot. Default: 64 MiB for a store, or less
+	// [after a large delete](disk-space.md#after-a-large-delete); off for a log.
 	KeepBytes uint64 `json:"keep_bytes,omitempty"`
 	// Logs only. The age from which entries [can be trimmed](#retention), such as `"24h"`. Default:
 	// off.
@@ -217,8 +219,8 @@ type Group struct {
 	ImageBytes uint64 `json:"image_every_bytes,omitempty"`
 	// Deprecated name of `snapshot_every_entries`.
 	ImageCount uint64 `json:"image_every_entries,omitempty"`
-	// Stores only. The age at which old revisions become due for [compaction](#retention). Default:
-	// `"10m"`, or `"1h"` on a node with `etcd` set.
+	// Stores only. The time after which a superseded revision becomes due for
+	// [compaction](#retention). Default: `"10m"`, or `"1h"` on a node with `etcd` set.
 	KeepHistory Duration `json:"keep_history,omitempty"`
 	// Stores only. The [size limit](#retention) of the history. Half the size of the latest snapshot
 	// applies if that is larger. Default: 128 MiB.
