@@ -113,6 +113,9 @@ func (c *Client) prepareRetry(
 	ctx context.Context, call *retry.Call, around *damageReport, at *endpoint, err error,
 ) (ended, stopped error) {
 	step, err := c.nextStep(call, at, err)
+	if refusal := c.refused(); refusal != nil {
+		return refusal, nil
+	}
 	switch step {
 	case retry.Finish:
 		return around.explain(err), nil

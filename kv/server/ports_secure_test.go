@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
@@ -100,6 +101,28 @@ func TestCertificatesOfAStore(t *testing.T) {
 	for _, port := range []string{"client", "peer", "admin"} {
 		require.Contains(t, text, fmt.Sprintf("ledgerkv_port_refusals_total{port=%q} 1\n", port), "who speaks without TLS")
 	}
+}
+
+func TestAClientWithoutTLSStopsFollowingAndWatching(t *testing.T) {
+	t.Parallel()
+	store, err := kv.Open(kv.Options{Dir: t.TempDir(), Cluster: "test", Logger: silent,
+		NodeOptions: node.Options{TLS: newAuthority(t).node("n1")},
+		Frontends:   []kv.Frontend{server.Frontend(server.PortOptions{Client: "127.0.0.1:0"})}})
+	require.NoError(t, err)
+	defer store.Close()
+	c, err := client.Open(client.Options{Endpoints: []string{store.Host().Addr("client")}})
+	require.NoError(t, err)
+	defer c.Close()
+	ctx := (&testCluster{t: t}).context()
+	var followErr, watchErr error
+	for _, followErr = range c.Log("kv").Records(ctx, client.FollowOptions{From: 1}) {
+		break
+	}
+	for _, watchErr = range c.Watch(ctx, client.WatchOptions{Prefix: []byte("a"), Revision: 1}) {
+		break
+	}
+	require.ErrorIs(t, followErr, client.ErrDenied)
+	require.ErrorIs(t, watchErr, client.ErrDenied)
 }
 
 // TestTheClusterPageAsksOnlyTheNodeThatItMeans: another one of the cluster at its address, with its
