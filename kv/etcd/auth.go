@@ -36,7 +36,7 @@ const root = roles.Root
 // port serves.
 func (a *auth) usersRequest(ctx context.Context, op service.Op) service.Request {
 	r := a.request(ctx, op)
-	if users := a.svc.Users().Name; users != r.Group {
+	if users := a.svc.Users().Name; users != "" && users != r.Group {
 		r.Group, r.Served = users, nil
 	}
 	return r
@@ -153,6 +153,9 @@ func (a *auth) inspect(ctx context.Context) (*access.State, error) {
 func (a *auth) change(ctx context.Context, plan func(*access.State) ([]access.Change, error)) error {
 	if a.opts.Server == nil { // the first user would lock out all clients
 		return status.Error(codes.Unimplemented, "etcdserver: users need Options.Server of package kv/etcd")
+	}
+	if a.svc.Users().Name == "" { // no request would be checked against the users
+		return status.Error(codes.Unimplemented, "etcdserver: users need a store in Options.Users of package kv/server")
 	}
 	for {
 		request, overtaken := a.usersRequest(ctx, service.OpChangeAccess), false

@@ -147,3 +147,17 @@ func TestAuthUsesTheStoreWithTheUsers(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, status.Enabled)
 }
+
+func TestAServerWithoutAStoreForUsersHasNoAuthentication(t *testing.T) {
+	t.Parallel()
+	c := kvtest.New(t, 1)
+	port, err := server.New(server.Options{Node: c.Host(0).Node()})
+	require.NoError(t, err)
+	defer port.Close()
+	s, err := New(Options{Store: c.Store(0), Server: port})
+	require.NoError(t, err)
+	defer s.Close()
+	a, ctx := &auth{Server: s}, t.Context()
+	require.ErrorContains(t, errOf(a.UserAdd(ctx, &pb.AuthUserAddRequest{Name: root, Password: "p"})), "users need")
+	require.ErrorIs(t, errOf(a.Authenticate(ctx, &pb.AuthenticateRequest{})), rpctypes.ErrGRPCAuthNotEnabled)
+}

@@ -47,7 +47,8 @@ type Options struct {
 	// replicated, and applies to all ports. ExplicitAuth needs entry format 7.
 	ExplicitAuth bool
 	// Server authenticates clients and checks their rights; see package kv/access. If it is nil,
-	// all clients are anonymous, and can access keys only while authentication is disabled.
+	// all clients are anonymous, and can access keys only while authentication is disabled in
+	// Store. Users in other stores are then ignored.
 	Server *server.Server
 	// Members returns the members of the cluster and their addresses. By default only this node is
 	// listed.
