@@ -51,7 +51,7 @@ func (v *visit) logs() (any, error) {
 
 // boundsOf returns the indexes [first, end) of the committed entries that a replica has.
 func boundsOf(g *node.Group) (first, end uint64) {
-	first = uint64(g.Ledger().BaseID().Index) + 1
+	first = uint64(g.First())
 	return first, max(first, uint64(g.Committed())+1)
 }
 

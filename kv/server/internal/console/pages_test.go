@@ -206,6 +206,16 @@ func TestBackupsAreListed(t *testing.T) {
 	require.Contains(t, s.get(http.StatusOK, "/console/backups"), "writes the archive")
 }
 
+func TestTrimmedEntriesAreNotCounted(t *testing.T) {
+	s := newSite(t)
+	log := s.host.Log("log")
+	at, err := log.AppendBatch(t.Context(), slices.Repeat([][]byte{{1}}, 100), model.AppendOptions{})
+	require.NoError(t, err)
+	require.NoError(t, log.Trim(t.Context(), at[60].Index))
+	remaining := s.host.Group("log").Committed() + 1 - at[60].Index
+	require.Contains(t, s.get(http.StatusOK, "/console/logs"), fmt.Sprintf(">%d<", remaining))
+}
+
 func TestAnUnreadableArchiveIsReported(t *testing.T) {
 	file := t.TempDir() + "/file"
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
