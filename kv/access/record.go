@@ -11,7 +11,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Kind is the type of a record. Its numeric values are persisted.
+// Kind is the type of an access record, such as a user or a role. The numeric values of the kinds
+// are persisted.
 type Kind uint8
 
 // The kinds of records.
@@ -20,9 +21,10 @@ const (
 	KindRole  Kind = 2
 	KindToken Kind = 3
 	KindQuota Kind = 4
-	// KindUserQuota needs entry format 5.
+	// KindUserQuota is the record of a UserQuota. It needs entry format 5 (docs/upgrading.md, "Entry
+	// formats").
 	KindUserQuota Kind = 5
-	// KindAuthDisabled is the record of DisableAuth. It needs entry format 7.
+	// KindAuthDisabled is the record that DisableAuth sets. It needs entry format 7.
 	KindAuthDisabled Kind = 6
 )
 
@@ -36,19 +38,20 @@ func (k Kind) String() string {
 	return names[k]
 }
 
-// Change sets or removes a record. Create one with functions such as SetUser and RemoveUser.
+// Change sets or removes an access record. Create a Change with functions such as SetUser and
+// RemoveUser.
 type Change struct {
 	Kind Kind
-	// Name is the name of a user or role, the hash of a token, the prefix of a quota, or the user
-	// of a user quota.
+	// Name identifies the record. Depending on Kind, it is the name of a user or role, the hash of a
+	// token, the prefix of a quota, or the user of a user quota.
 	Name string
 	// Record is the encoded record (docs/format/state.md, "Access records"). Nil removes the record.
 	Record []byte
 }
 
 // Validate returns a *model.InvalidError if the change sets a role with an invalid rule. For
-// example, a key range must not be empty, and a rule with Members or Admin must not have one.
-// State.Apply performs the remaining checks.
+// example, a key range must not be empty, and a rule that grants Members or Admin must not have a
+// key range. State.Apply performs the remaining checks.
 func (c Change) Validate() error {
 	if c.Kind != KindRole || c.Record == nil {
 		return nil
@@ -68,7 +71,8 @@ func (c Change) Validate() error {
 	return nil
 }
 
-// Format returns the lowest entry format that supports the change: 4, 5 or 7.
+// Format returns the lowest entry format that supports the change: 4, 5 or 7. See
+// docs/upgrading.md, "Entry formats".
 func (c Change) Format() uint32 {
 	if c.Kind == KindAuthDisabled {
 		return 7
@@ -83,9 +87,9 @@ func (c Change) salted() bool {
 	return c.Kind == KindToken && len(c.Record) > 0 && c.Record[0] == saltedVersion
 }
 
-// String describes the change for logs, including as much of a damaged record as can be decoded.
-// For a password that is being set, it shows only the user. For a change from RemoveToken it shows
-// TokenHash.ID, even if the hash belongs to a password.
+// String describes the change for log messages. If the record is damaged, String shows the part
+// that can be decoded. If the change sets a password, String shows only the user. For a change from
+// RemoveToken it shows TokenHash.ID, even if the hash belongs to a password.
 func (c Change) String() string {
 	name, content := c.Name, ""
 	switch c.Kind {
@@ -167,8 +171,8 @@ func SetUserQuota(q UserQuota) Change {
 }
 
 // DisableAuth returns a change that disables authentication even if there are users. EnableAuth
-// undoes it. A store without users does not keep this setting, so apply the change together with
-// the first SetUser, or later.
+// undoes the change. A store without users does not keep this setting, so apply the change together
+// with the first SetUser, or later.
 func DisableAuth() Change { return Change{Kind: KindAuthDisabled, Record: []byte{recordVersion, 0}} }
 
 // EnableAuth returns a change that undoes DisableAuth. If there are users, at least one of them

@@ -59,8 +59,8 @@ type Rule struct {
 	Rights Right
 	// Group is the name of a group. Empty means all groups.
 	Group string
-	// From and To restrict Read and Write in a store to the keys in [From, To). An empty To means
-	// no upper bound. The range does not apply to other rights or to logs.
+	// From and To restrict the rights Read and Write to a store's keys in [From, To). An empty To
+	// means no upper bound. The range does not apply to other rights or to logs.
 	From, To []byte
 }
 
@@ -74,7 +74,7 @@ type Subject struct {
 	User
 	// Tokens are the user's tokens and passwords, sorted by Token.Created.
 	Tokens []Token
-	// Quota is zero if the user has none.
+	// Quota is zero if the user has no quota.
 	Quota UserQuota
 	rules []Rule
 }
@@ -84,8 +84,8 @@ func (s *Subject) Has(right Right, group string) bool {
 	return slices.ContainsFunc(s.rules, func(r Rule) bool { return r.applies(right, group) })
 }
 
-// Allows reports whether the user has a right on all keys in [from, to) of a group. A nil to means
-// no upper bound. Several rules together can cover the range.
+// Allows reports whether the user has a right on all keys in [from, to) of a group. If the argument
+// "to" is nil, there is no upper bound. Several rules together can cover the range.
 func (s *Subject) Allows(right Right, group string, from, to []byte) bool {
 	for {
 		// Among the rules that allow from, continue from the end of the one that extends furthest.
@@ -112,7 +112,7 @@ func (s *Subject) Allows(right Right, group string, from, to []byte) bool {
 	}
 }
 
-// AllowsKey is Allows for one key.
+// AllowsKey reports whether the user has a right on one key of a group.
 func (s *Subject) AllowsKey(right Right, group string, key []byte) bool {
 	for i := range s.rules {
 		r := &s.rules[i]

@@ -32,7 +32,7 @@ const (
 const AdminRole = "admin"
 
 // User is a client identity. A client authenticates as the user with a token, a password, or a
-// certificate that has the user's name.
+// certificate issued in the user's name.
 type User struct {
 	Name string
 	// Roles are the names of the user's roles.
@@ -51,7 +51,7 @@ type TokenHash [sha256.Size]byte
 // HashToken returns a token's hash.
 func HashToken(token string) TokenHash { return sha256.Sum256([]byte(token)) }
 
-// ID returns a short name for a token. If the hash may be a password's, use Token.ID instead.
+// ID returns a short name for a token. If the hash may belong to a password, use Token.ID instead.
 func (h TokenHash) ID() string { return fmt.Sprintf("%x", h[:4]) }
 
 // Token is the record of a token or a password. Each node decides by its own clock whether a token
@@ -71,14 +71,15 @@ type Token struct {
 // accept and preserve.
 const passwordCreated = 1
 
-// Password returns the record of a password. hash is the hash of the key that is derived from the
-// password (docs/format/state.md, "Passwords").
+// Password returns the record of a password. The argument hash is the hash of the key that is
+// derived from the password (docs/format/state.md, "Passwords").
 func Password(user string, hash TokenHash, salt [16]byte) Token {
 	return Token{Hash: hash, User: user, Created: time.Unix(passwordCreated, 0).UTC(), Salt: salt}
 }
 
-// IsPassword reports whether the record is that of a password. A password's Created is meaningless.
-// Don't show its Hash, which would let an attacker test guessed passwords.
+// IsPassword reports whether the record is that of a password. The field Created is meaningless for
+// a password. Don't show a password's Hash, because it would let an attacker test guessed
+// passwords.
 func (t Token) IsPassword() bool { return t.Created.Unix() == passwordCreated }
 
 // ID returns a short name for logs and listings. It reveals nothing about a password.
@@ -123,7 +124,7 @@ type Use struct {
 // State holds the users, roles, tokens and quotas as of one log index. It is immutable. The zero
 // value has no users.
 type State struct {
-	// Version rises by one with each call of Apply, however many changes the call has.
+	// Version rises by one with each call of Apply, however many changes are passed to that call.
 	Version uint64
 	users   map[string]*Subject
 	roles   map[string]Role
@@ -184,7 +185,7 @@ func (s *State) sharedRole(name string) (Role, bool) {
 	return r, ok
 }
 
-// Roles returns copies of all roles, sorted by name, AdminRole among them.
+// Roles returns copies of all roles, sorted by name. The result includes AdminRole.
 func (s *State) Roles() []Role {
 	admin, _ := s.Role(AdminRole)
 	list := []Role{admin}
@@ -216,10 +217,10 @@ func (s *State) UserQuotas() []UserQuota {
 	return slices.SortedFunc(maps.Values(s.limits), func(a, b UserQuota) int { return strings.Compare(a.User, b.User) })
 }
 
-// Apply returns the state after the changes. It also returns the given changes together with those
-// that they imply: removing a user also removes the user's tokens and quota, and removing the last
-// user undoes DisableAuth. Apply returns a *model.InvalidError if a change or the resulting state
-// is invalid.
+// Apply returns the state after the changes. The result "all" lists the given changes and the
+// changes that they imply. Removing a user also removes the user's tokens and quota, and removing
+// the last user undoes DisableAuth. Apply returns a *model.InvalidError if a change or the
+// resulting state is invalid.
 func (s *State) Apply(changes []Change) (next *State, all []Change, err error) {
 	next = &State{Version: s.Version + 1, users: clone(s.users), roles: clone(s.roles), tokens: clone(s.tokens),
 		limits: clone(s.limits), quotas: slices.Clone(s.quotas), disabled: s.disabled}

@@ -18,19 +18,20 @@ type Archive struct {
 
 // Options are the settings of an Archive. All are optional.
 type Options struct {
-	// Encrypt is applied to each file of snapshot chunks or log records. The archive's metadata
-	// files hold no keys or values and are not encrypted, so Backup and Prune never need Decrypt.
-	// Once an archive has encrypted files, Backup requires Encrypt.
+	// Encrypt encrypts each file of snapshot chunks or log records. The archive's metadata files hold
+	// no keys or values and are not encrypted, so Backup and Prune never need Decrypt. Once an
+	// archive has encrypted files, Backup requires Encrypt.
 	Encrypt func(plain []byte) ([]byte, error)
 	// KeyID names the key that Encrypt uses, and is stored unencrypted. When KeyID changes, or
-	// encryption is turned on, the next backup is a full one, so that it can be restored with the
-	// new key alone.
+	// encryption is turned on, the next backup is a full one, so that this backup can be restored
+	// with the new key alone.
 	KeyID string
 	// Decrypt reverses Encrypt. It is called from several goroutines.
 	Decrypt func(stored []byte) ([]byte, error)
 	// Progress is called repeatedly while snapshot and log files are written or read.
 	Progress func(Progress)
-	// Salvage lets Open succeed even if only one of the two copies of the manifest is intact.
+	// Salvage lets Open succeed even if only one of the two copies of the manifest is intact. The
+	// manifest is the file that lists the archive's contents.
 	Salvage bool
 }
 
@@ -59,8 +60,9 @@ func New(storage Storage, opts Options) *Archive {
 var (
 	// ErrEmpty means that the storage holds no finished backup.
 	ErrEmpty = errors.New("archive: there is no backup at this location")
-	// ErrOtherCluster means that the source does not continue the archived history. For example,
-	// the source is a different cluster, or has a lower Cluster.Timeline.
+	// ErrOtherCluster means that the history of Backup's source is not a continuation of the history
+	// in the archive. For example, the source is a different cluster, or has a lower
+	// Cluster.Timeline.
 	ErrOtherCluster = errors.New("archive: it holds the backups of another cluster")
 	// ErrOutOfRange means that the archive does not cover the requested time or revision.
 	ErrOutOfRange = errors.New("archive: no backup covers that point")
@@ -71,7 +73,8 @@ var (
 	// BackupOptions.AllowUnconfirmed.
 	ErrNoMajority = errors.New("archive: no majority has confirmed the state; start more nodes, or allow an " +
 		`unconfirmed backup of a survivor (docs/recovery.md, "The majority is lost")`)
-	// ErrConflict means that Backup or Prune gave up after repeated conflicts with other writers.
+	// ErrConflict means that Backup or Prune gave up after repeated conflicts with other writers of
+	// the archive.
 	ErrConflict = errors.New("archive: another process keeps writing to it")
 )
 

@@ -15,43 +15,47 @@ type BackupOptions struct {
 	// Full copies everything again, so that the new backup needs no earlier file. Use this option
 	// after Verify has found damage.
 	Full bool
-	// SnapshotEvery makes Backup take a new snapshot of a group that has changed, if the group's
-	// last snapshot is at least this old. That lets Prune remove old data sooner. Regardless of
-	// this option, a snapshot is due once the log since the last snapshot is at least 64 MiB and at
-	// least as large as that snapshot. If that log is below 1 GiB, the last snapshot must also be
-	// at least an hour old.
+	// SnapshotEvery makes Backup take a new snapshot of a group that has changed, if the group's last
+	// snapshot is at least this old. More frequent snapshots let Prune remove old data sooner.
+	// Regardless of this option, a snapshot is due once the log has grown enough since the last
+	// snapshot: by at least 64 MiB, and by at least that snapshot's size. If the log has grown by
+	// less than 1 GiB, the last snapshot must also be at least an hour old.
 	SnapshotEvery time.Duration
-	// Interval is roughly how often an incremental backup archives new log records while it copies
-	// a snapshot. By default, it archives them only before and after that copy.
+	// Interval is roughly how often an incremental backup archives new log records while it copies a
+	// snapshot. By default, the backup archives log records only before and after it copies the
+	// snapshot.
 	Interval time.Duration
-	// AllowUnconfirmed accepts the data of a node that has no majority; see Cluster.Unconfirmed.
-	// That always makes a full backup. By default, Backup rejects such data with ErrNoMajority.
+	// AllowUnconfirmed accepts the data of a node that can't reach a majority of a group's voters;
+	// see Cluster.Unconfirmed. A backup of such data is always a full backup. By default, Backup
+	// rejects such data with ErrNoMajority.
 	AllowUnconfirmed bool
 }
 
 // Result describes a run of Backup.
 type Result struct {
-	// Time is when the backup was taken. Unless the backup is unconfirmed, it reflects every write
-	// to the listed groups that was acknowledged before that time.
+	// Time is when the backup was taken. The backup includes every write to the groups in Groups that
+	// was acknowledged before that time, unless the backup is unconfirmed (see Cluster.Unconfirmed).
 	Time        time.Time `json:"time"`
 	Unconfirmed bool      `json:"unconfirmed"`
 	// Bytes is the size of the data files that the run wrote.
 	Bytes  int64         `json:"bytes"`
 	Groups []GroupResult `json:"groups"`
-	// Repaired describes the damage if the run has replaced a damaged copy of the manifest.
+	// Repaired is set if the run has replaced a damaged copy of the manifest. It describes the
+	// damage.
 	Repaired string `json:"repaired,omitempty"`
 }
 
 // GroupResult describes the backup of one group.
 type GroupResult struct {
 	Name string `json:"name"`
-	// Index is the index of the group's last entry in the archive. Revision is a store's revision
-	// at that entry. In an unconfirmed backup, Revision may be lower.
+	// Index is the index of the group's last entry in the archive. Revision is a store's revision at
+	// that entry. In an unconfirmed backup (see Cluster.Unconfirmed), Revision may be lower than the
+	// revision at that entry.
 	Index    raft.Index `json:"index"`
 	Revision int64      `json:"revision,omitempty"`
 	// Full means that the backup needs no file of an earlier run.
 	Full bool `json:"full"`
-	// Gap means that entries were trimmed before a run could copy them.
+	// Gap means that entries were trimmed from the group's log before Backup could copy them.
 	Gap bool `json:"gap"`
 }
 
@@ -61,10 +65,11 @@ const maxRun = 24 * time.Hour
 // Backup copies the new data of all groups of a cluster to the archive. A copy that takes more than
 // 24 hours is discarded.
 //
-// If copying a group fails, Backup still backs up the other groups, and returns their results with
-// the error. However, the first backup of a new, restored or recovered cluster includes all groups
-// or none. So does an unconfirmed backup. No group is backed up if ctx ends before the logs are
-// copied, or if the source does not continue the archived history (ErrOtherCluster).
+// If copying a group fails, Backup still backs up the other groups, and returns those groups'
+// results together with the error. However, the first backup of a new, restored or recovered
+// cluster includes all groups or none. An unconfirmed backup (see Cluster.Unconfirmed) also
+// includes all groups or none. No group is backed up if ctx ends before the logs are copied, or if
+// the source does not continue the archived history (ErrOtherCluster).
 func (a *Archive) Backup(ctx context.Context, source Source, opts BackupOptions) (Result, error) {
 	b := &backup{Archive: a, BackupOptions: opts, source: source, meter: a.newMeter(0)}
 	result, due, err := b.update(ctx, nil)

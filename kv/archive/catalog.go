@@ -11,21 +11,22 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Catalog lists the contents of an archive at the time it was opened.
+// Catalog lists the contents of an archive at the time of Archive.Open.
 type Catalog struct {
 	Cluster   string `json:"cluster"`
 	Encrypted bool   `json:"encrypted"`
 	// Bytes is the size of the snapshots and logs.
 	Bytes int64 `json:"bytes"`
-	// Series has at least one element, and is ordered by timeline and then by Until.
+	// Series has at least one element, and is ordered by Series.Timeline and then by Series.Until.
 	Series []*Series `json:"series"`
 }
 
-// Series holds the backups of one timeline of the cluster, or a single unconfirmed backup. A new
-// timeline begins each time that the cluster is restored or recovered.
+// Series holds the backups of one timeline of the cluster, or a single unconfirmed backup (see
+// Cluster.Unconfirmed). A new timeline begins each time that the cluster is restored or recovered.
 type Series struct {
 	Timeline uint64 `json:"timeline"`
-	// Unconfirmed means that the backup was taken from a node without a majority.
+	// Unconfirmed means that the backup was taken from a node that could not reach a majority of a
+	// group's voters.
 	Unconfirmed bool `json:"unconfirmed"`
 	// Until is the time of the last backup that included all groups.
 	Until  time.Time     `json:"until"`
@@ -130,9 +131,9 @@ func (t Target) String() string {
 }
 
 // Find returns the newest series that covers a target. If the target is a time, Find prefers the
-// timelines that had begun by then, because a later timeline lacks any entries that its restore or
-// recovery lost. If only later timelines cover the time, Find chooses the earliest of them. If no
-// series covers the target, the error wraps ErrOutOfRange.
+// timelines that had begun by that time. The reason is that a later timeline begins with a restore
+// or recovery, which may have lost entries. If only later timelines cover the time, Find chooses
+// the earliest of them. If no series covers the target, the error wraps ErrOutOfRange.
 func (c *Catalog) Find(target Target) (*Series, error) {
 	var later *Series
 	var reasons []string

@@ -14,8 +14,8 @@ import (
 )
 
 // Reader reads what is needed to restore one group to a target: a snapshot, and the log after
-// LogBase. Its methods verify checksums, and report a damaged file as a *DamageError. They can be
-// called more than once.
+// LogBase. Its methods verify checksums, and report a damaged file as a *DamageError. The methods
+// can be called more than once.
 type Reader struct {
 	Group
 	// Base and LogBase have the same meaning as in Snapshot. Revision is the store's revision at Base.
@@ -24,8 +24,8 @@ type Reader struct {
 	// HasSnapshot is false for a group of kind Log. It is also false if Base is entry 0, where the
 	// state is empty.
 	HasSnapshot bool
-	// Last is the group's last archived entry in this series, whatever the target. LastRevision is
-	// a lower bound for the store's revision at that entry.
+	// Last is the group's last archived entry in the Series that is being read, whatever the target.
+	// LastRevision is a lower bound for the store's revision at that entry.
 	Last         ledger.Tip
 	LastRevision int64
 
@@ -131,9 +131,9 @@ func (c *content) cutChunk() (chunk []byte, err error) {
 }
 
 // Records yields the log records after LogBase in order, and stops after an error. If the target is
-// a time, it stops at that time, but always yields the records up to Base. If the target is a
-// revision, it does not stop at that revision: the caller must apply the records after Base until
-// the store has reached it. The caller may keep the records.
+// a time, Records stops at that time, but always yields the records up to Base. If the target is a
+// revision, Records does not stop there. The caller must apply the records after Base until the
+// store has reached the target revision. The caller may keep the records.
 func (r *Reader) Records(ctx context.Context) iter.Seq2[ledger.Record, error] {
 	return func(yield func(ledger.Record, error) bool) {
 		end, meter := baseOf(r.LogBase).tip, r.newMeter(r.logBytes)

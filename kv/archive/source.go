@@ -7,18 +7,18 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Source is a cluster that Backup copies. Backup calls it from one goroutine, and may call any of
-// its methods while a Snapshot is still being read.
+// Source is a cluster that Backup copies. Backup calls the Source from one goroutine, and may call
+// any of its methods while a Snapshot is still being read.
 type Source interface {
-	// Describe returns the cluster's groups and how far each one is committed.
+	// Describe returns the cluster's groups and the commit index of each group.
 	Describe(ctx context.Context) (Cluster, error)
 	// Snapshot returns a group's state, preferably the current one. The source should keep the log
 	// records after the snapshot's LogBase until Records has returned them.
 	Snapshot(ctx context.Context, group string) (*Snapshot, error)
 	// Records returns about maxBytes of encoded records, without the filler records that pad
 	// segments. The parameter "after" identifies the entry that precedes the first record. If
-	// Describe or Snapshot has reported a later entry, Records must return at least one record or
-	// fail. The error wraps a *ledger.CompactedError if the records were trimmed, and
+	// Describe or Snapshot has reported an entry later than "after", Records must return at least one
+	// record or fail. The error wraps a *ledger.CompactedError if the records were trimmed, and
 	// ledger.ErrMismatch if the log has a different entry at after.Index. The result belongs to the
 	// caller.
 	Records(ctx context.Context, group string, after raft.EntryID, maxBytes int) ([]byte, error)
@@ -27,16 +27,16 @@ type Source interface {
 // Cluster describes a Source.
 type Cluster struct {
 	Name string
-	// Timeline is 0 in a new cluster, and rises with each restore or recovery. It is normally the
-	// time of the last such event, in microseconds since the Unix epoch.
+	// Timeline is 0 in a new cluster, and rises with each restore or recovery. Its value is normally
+	// the time of the last restore or recovery, in microseconds since the Unix epoch.
 	Timeline uint64
-	// Unconfirmed means that the data comes from a node without a majority. It may lack acknowledged
-	// writes, and include entries that were never committed.
+	// Unconfirmed means that the data comes from a node that can't reach a majority of a group's
+	// voters. The data may lack acknowledged writes, and include entries that were never committed.
 	Unconfirmed bool
 	Groups      []GroupState
 }
 
-// GroupKind identifies what a group's entries are applied to.
+// GroupKind identifies a group's type of state machine, if the group has one.
 type GroupKind string
 
 // The kinds of groups.
@@ -61,27 +61,30 @@ type Group struct {
 type GroupState struct {
 	Group
 	// Commit is at least the index of every entry that was acknowledged or archived before Describe
-	// was called. Unconfirmed backups are exempt from this rule.
+	// was called. Unconfirmed backups (see Cluster.Unconfirmed) are exempt from this rule.
 	Commit raft.Index
-	// Revision is a store's revision at Commit. It may be lower if that entry is not applied yet.
+	// Revision is a store's revision at Commit. Revision may be lower if the source has not yet
+	// applied the entry at Commit.
 	Revision int64
-	// Err is why the group can't be read now. Backup treats it as a failure to copy the group.
+	// Err is why the group can't be read now. Backup treats a non-nil Err as a failure to copy the
+	// group.
 	Err error
 }
 
 // Snapshot is a group's state at one entry.
 type Snapshot struct {
-	// Base is the last entry that the state includes. For a group of kind Log, it is the entry just
-	// before the first retained one.
+	// Base is the last entry that the state includes. For a group of kind Log, Base is the entry just
+	// before the first entry that the log retains.
 	Base raft.Base
-	// LogBase is the entry after which the log must be copied. It must not be after Base. It is
-	// before Base if the state refers to data in the log, such as the messages of streams.
+	// LogBase is the entry after which the log must be copied. LogBase must not be later than Base.
+	// LogBase is before Base if the state refers to data in the log, such as the messages of streams.
 	LogBase raft.Base
 	// Revision is a store's revision at Base.
 	Revision int64
-	// Chunks is the state. It is nil for a group of kind Log, and may be nil if Base is entry 0.
+	// Chunks supplies the group's state. It is nil for a group of kind Log, and may be nil if Base is
+	// entry 0.
 	Chunks statemachine.ChunkSource
-	// Close, if set, releases the snapshot. Backup calls it once it has copied the log up to Base,
-	// or has failed to.
+	// Close, if set, releases the snapshot. Backup calls Close after copying the log up to Base, or
+	// after the copy has failed.
 	Close func()
 }

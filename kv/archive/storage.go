@@ -15,8 +15,8 @@ type Storage interface {
 	// Get returns a file's content. The error wraps fs.ErrNotExist if there is no such file. Get
 	// need not read more than MaxFileBytes+1 bytes.
 	Get(ctx context.Context, name string) ([]byte, error)
-	// List returns the full names of all files below a directory, such as "data", in any order. It
-	// returns none if there is no such directory.
+	// List returns the full names of all files below a directory, such as "data", in any order. The
+	// list is empty if there is no such directory.
 	List(ctx context.Context, dir string) ([]string, error)
 	// Delete removes a file. It returns nil if the file does not exist.
 	Delete(ctx context.Context, name string) error

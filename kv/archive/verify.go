@@ -16,8 +16,8 @@ type Verification struct {
 	// Files is the number of snapshot and log files that were read, and Bytes their size.
 	Files int   `json:"files"`
 	Bytes int64 `json:"bytes"`
-	// Undecrypted is the number of encrypted files of which only the checksum was verified, because
-	// Options.Decrypt is not set.
+	// Undecrypted is the number of encrypted files that were not decrypted because Options.Decrypt is
+	// not set. Only the checksums of these files were verified.
 	Undecrypted int `json:"undecrypted"`
 }
 

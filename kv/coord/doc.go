@@ -1,20 +1,22 @@
 // Package coord provides leader election, locks, sessions and sequence keys. It works on an embedded
 // store (*kv.Store), a remote one (*client.Client) and a [Session].
 //
-// [WhileLeader] runs a function on one replica at a time:
+// [WhileLeader] runs a function in one instance of your program at a time:
 //
 //	go coord.WhileLeader(ctx, store, "scheduler", func(ctx context.Context, token coord.Token) {
 //		// Work until ctx is canceled.
 //	})
 //
-// A lock needs a session, which is a lease that renews itself and applies each write exactly once:
+// A lock needs a session. A session keeps a lease alive, and writes made through the session are
+// applied exactly once:
 //
 //	session, err := coord.NewSession(ctx, store, coord.SessionOptions{TTL: 10 * time.Second})
 //	lock := coord.NewMutex(session, "jobs/billing")
 //	token, err := lock.Lock(ctx)
 //
-// A process may be paused while its lock or leadership expires, and then continue as if it still
-// held it. So pass the fencing token to the protected resource, which must refuse tokens lower than
-// the highest it has seen. If that resource is the store itself, add [Fence] or [Mutex.Held] to
-// each transaction that writes.
+// A process may be paused while its lock or leadership expires, and then continue as if it were
+// still the holder. To guard against this, each holder gets a fencing [Token], a number that is
+// higher for each new holder. Pass the token to the resource that you are protecting. The resource
+// must refuse tokens lower than the highest it has seen. If that resource is the store itself, add
+// [Fence] or [Mutex.Held] to each transaction that writes.
 package coord

@@ -13,8 +13,8 @@ import (
 // store. When the leader resigns or its session ends, the next candidate in line takes over.
 type Election struct{ queue queue }
 
-// NewElection returns the election with the given name. It uses the same keys as a Mutex of that
-// name.
+// NewElection returns the election with the given name. The election uses the same keys in the
+// store as a Mutex of that name.
 func NewElection(s *Session, name string) *Election { return &Election{newQueue(s, name)} }
 
 // Leader describes the current leader of an election.
@@ -25,15 +25,15 @@ type Leader struct {
 	Token Token
 }
 
-// Leadership is held by the winner of an election until it resigns or its session ends
+// Leadership is held by the winner of an election until the winner resigns or its session ends
 // (Session.Done).
 type Leadership struct {
 	queue queue
 	place place
 }
 
-// Campaign enters the election with the given value, and blocks until the caller is elected. The
-// errors are those of Mutex.Lock.
+// Campaign enters the election with the given value, and blocks until the caller is elected. It
+// returns the same errors as Mutex.Lock.
 func (e *Election) Campaign(ctx context.Context, value []byte) (*Leadership, error) {
 	p, err := e.queue.enter(ctx, value)
 	if err != nil {
@@ -45,7 +45,8 @@ func (e *Election) Campaign(ctx context.Context, value []byte) (*Leadership, err
 // Token returns the leader's fencing token.
 func (l *Leadership) Token() Token { return l.place.created }
 
-// Held returns a comparison that holds until this leader's key is deleted; see Mutex.Held.
+// Held returns a comparison that is true until the key that represents this leader in the store is
+// deleted; see Mutex.Held.
 func (l *Leadership) Held() model.Compare { return l.place.held() }
 
 // Proclaim changes the leader's value. It returns model.ErrSessionEnded if the leadership has
@@ -72,9 +73,9 @@ func (e *Election) Leader(ctx context.Context) (leader Leader, ok bool, err erro
 }
 
 // Observe yields the current leader, and then each change of the leader or its value, until ctx is
-// done. It waits while there is no leader. Of several changes in quick succession, it may yield
-// only the last. The iteration ends after it yields an error. If the replica of an embedded store
-// falls behind, Observe yields kv.ErrBehind.
+// done. It waits while there is no leader. If several changes occur in quick succession, Observe
+// may yield only the last change. The iteration ends after Observe yields an error. If the replica
+// of an embedded store falls behind, Observe yields kv.ErrBehind.
 func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
 		var token Token

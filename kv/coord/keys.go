@@ -14,9 +14,10 @@ import (
 
 func isCompacted(err error) bool { return errors.Is(err, model.ErrCompacted) }
 
-// All yields all items that opts select, reading them page by page at one revision: opts.Revision,
-// or by default the revision at which the first page is read. The iteration ends after it yields an
-// error. The error is model.ErrCompacted if the revision is compacted before all pages are read.
+// All yields all items that opts select, reading them page by page at one revision. That revision
+// is opts.Revision, or by default the revision at which the first page is read. The iteration ends
+// after All yields an error. The error is model.ErrCompacted if the revision is compacted before
+// all pages are read.
 func All(ctx context.Context, store Store, opts model.RangeOptions) iter.Seq2[model.Item, error] {
 	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
 	return func(yield func(model.Item, error) bool) {
@@ -65,10 +66,10 @@ func first(r model.RangeResult, err error) (model.Item, error) {
 	return r.Items[0], nil
 }
 
-// Update sets a key to the result of change, and returns the revision of the write. change receives
-// the current item, whose version is 0 if the key does not exist. change is called again if another
-// writer changes the key first, so it must have no side effects. If change returns an error, Update
-// returns that error and writes nothing.
+// Update sets a key to the result of the function change, and returns the revision of the write.
+// The function receives the current item, whose version is 0 if the key does not exist. If another
+// writer changes the key first, Update calls the function again, so the function must have no side
+// effects. If change returns an error, Update returns that error and writes nothing.
 //
 // ErrUncertain means that the write may or may not have been applied. A Session retries such a
 // write without applying it twice; see Session.Txn.
@@ -102,8 +103,8 @@ func Update(
 const sequenceDigits = 20
 
 // PutNext stores value under a new key, and returns that key. The key is prefix followed by the
-// next sequence number, as 20 decimal digits. The key that equals prefix holds the last number
-// used, so deleting numbered keys does not cause numbers to be reused.
+// next sequence number, as 20 decimal digits. The last number used is stored under a separate key,
+// which is prefix itself, so deleting numbered keys does not cause numbers to be reused.
 func PutNext(ctx context.Context, store Store, prefix, value []byte, opts model.PutOptions) (key []byte, err error) {
 	read, err := store.Txn(ctx, model.Do(model.Get(prefix)))
 	if err != nil {

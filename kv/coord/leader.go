@@ -22,15 +22,16 @@ const (
 	maxLeaderTTL = 24 * time.Hour
 )
 
-// ErrLeadershipLost means that the leadership has ended, or may have. When WhileLeader cancels a
-// leader's context for that reason, context.Cause of the context matches ErrLeadershipLost.
+// ErrLeadershipLost means that the leadership has ended, or may have ended. When WhileLeader
+// cancels a leader's context for that reason, context.Cause of the context matches
+// ErrLeadershipLost.
 var ErrLeadershipLost = errors.New("coord: leadership was lost")
 
 // LeaderOptions configure WhileLeaderWith. Zero values mean the defaults.
 type LeaderOptions struct {
 	// TTL limits how long a leader keeps leading while it can't reach the store. After a leader
-	// crashes, the next one starts within about two TTLs. The default is 5 s, and the range 1 s to
-	// 24 h.
+	// crashes, the next leader starts within about two TTLs. The default is 5 s, and the valid range
+	// is 1 s to 24 h.
 	TTL time.Duration
 	// Value describes this candidate, for example by its address. Election.Leader and Election.Observe
 	// return the leader's value.
@@ -39,16 +40,17 @@ type LeaderOptions struct {
 	Logger *slog.Logger
 }
 
-// WhileLeader campaigns in the named election, and calls lead each time that it wins. Among all
-// callers with that name on the same store, only one is the leader at a time. WhileLeader blocks
-// until ctx ends or a permanent error occurs.
+// WhileLeader campaigns in the named election, and calls the function lead each time that the
+// caller is elected. Among all callers with that name on the same store, only one is the leader at
+// a time. WhileLeader blocks until ctx ends or a permanent error occurs.
 //
-// The context of lead is canceled when the leadership is lost or can't be confirmed for a TTL
-// (LeaderOptions.TTL), and lead must then return promptly. Normally, the next leader starts once
-// lead has returned. If the next leader can't confirm that lead has returned, it waits a little
-// longer than the TTL, by which time lead's context has been canceled. A paused process can outlast
-// any wait, so fence your writes. For writes to this store, use [Fence]. For other resources, use
-// lead's argument token, which is higher for each new leader.
+// The context passed to lead is canceled when the leadership is lost or can't be confirmed for a
+// TTL (LeaderOptions.TTL). The function must then return promptly. Normally, the next leader starts
+// once lead has returned. If the next leader can't confirm that lead has returned, it waits a
+// little longer than the TTL. By the end of that wait, lead's context has been canceled. A paused
+// process can resume after the next leader has started, so make sure that a former leader's writes
+// are refused. For writes to this store, use [Fence]. For other resources, use the token passed to
+// lead, which is higher for each new leader.
 //
 // When lead returns, WhileLeader resigns and campaigns again, after a pause of up to a second. When
 // lead panics, WhileLeader resigns and the panic continues. When ctx ends or an embedded store
@@ -86,13 +88,13 @@ func WhileLeaderWith(
 	return err
 }
 
-// Fence returns a comparison that holds while the caller is still the leader. ctx must be the
+// Fence returns a comparison that is true while the caller is still the leader. ctx must be the
 // context that WhileLeader passed to lead, or be derived from it. A transaction that requires the
 // comparison commits nothing after another leader has started:
 //
 //	tx.Require(coord.Fence(ctx))
 //
-// For any other context, the comparison never holds.
+// For any other context, the comparison is always false.
 func Fence(ctx context.Context) model.Compare {
 	if p, ok := ctx.Value(fenceKey{}).(place); ok {
 		return p.unchanged()

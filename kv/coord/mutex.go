@@ -9,14 +9,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Token is a fencing token: the revision at which its holder joined the queue of waiters for a lock
-// or election. Each later holder of the lock has a higher token.
+// Token is a fencing token: the revision at which the token's holder joined the queue of waiters
+// for a lock or election. Each later holder of the lock has a higher token.
 type Token = model.Revision
 
 // Mutex is a distributed lock, shared by all mutexes with the same name on the same store. Waiters
-// acquire it in the order in which the store applies their requests. The lock is released when the
-// holder's session ends. A Mutex is not reentrant: Lock fails while the same Mutex holds or waits
-// for the lock.
+// acquire the lock in the order in which the store applies their requests. The lock is released
+// when the holder's session ends. A Mutex is not reentrant: Lock fails while the same Mutex holds
+// or waits for the lock.
 type Mutex struct {
 	queue queue
 
@@ -47,13 +47,13 @@ func (m *Mutex) set(p place) {
 // ErrNotLocked means that the mutex is not locked.
 var ErrNotLocked = errors.New("coord: the mutex is not locked")
 
-// NewMutex returns the mutex with the given name. Each waiter has a key that consists of the name,
-// a slash, its session's ID, a hyphen and a number. A mutex with a longer name, such as "name/7",
-// is independent of this one.
+// NewMutex returns the mutex with the given name. Each waiter has a key in the store. The key
+// consists of the mutex's name, a slash, the waiter's session ID, a hyphen and a number. A mutex
+// with a longer name, such as "name/7", is independent of this one.
 func NewMutex(s *Session, name string) *Mutex { return &Mutex{queue: newQueue(s, name)} }
 
 // Lock waits for the lock and returns its fencing token. The wait can fail with ctx's error, with
-// model.ErrSessionEnded, or with an error from the store. On an embedded store, it fails with
+// model.ErrSessionEnded, or with an error from the store. On an embedded store, Lock fails with
 // kv.ErrBehind when the replica falls behind, because the waiter would not see the lock being
 // released.
 func (m *Mutex) Lock(ctx context.Context) (Token, error) {
@@ -101,10 +101,11 @@ func (m *Mutex) Unlock(ctx context.Context) error {
 	return err
 }
 
-// Held returns a comparison that holds until the key of the current acquisition is deleted. Add the
-// comparison to a transaction on the same store, so that nothing is written without the lock. It
-// does not detect that another client has overwritten the key. Held returns ErrNotLocked if the
-// mutex is not locked.
+// Held returns a comparison that is true until the holder's key is deleted. That key was created in
+// the store by the Lock or TryLock call that acquired the lock. Add the comparison to a transaction
+// on the same store, so that nothing is written without the lock. The comparison does not detect
+// that another client has overwritten the key. Held returns ErrNotLocked if the mutex is not
+// locked.
 func (m *Mutex) Held() (model.Compare, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

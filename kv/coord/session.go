@@ -25,11 +25,11 @@ type SessionOptions struct {
 	TTL time.Duration
 }
 
-// Session is a lease that is kept alive, and a model.DB whose writes happen exactly once: the
-// session repeats a write until it learns the outcome, and the store executes the write only once.
-// Keys that are put with the session's lease (ID) are deleted when the session ends.
+// Session keeps a lease alive. It is also a model.DB whose writes happen exactly once. The session
+// repeats a write until it learns the outcome, and the store executes the write only once. To have
+// a key deleted when the session ends, put the key with the lease that [Session.ID] returns.
 //
-// Its methods may be called from any goroutine. Close it when done.
+// A Session is safe for concurrent use. Call Close when you no longer need the session.
 type Session struct {
 	Store  // serves reads and leases
 	id     model.LeaseID
@@ -61,7 +61,7 @@ type Session struct {
 // state without some of the session's writes.
 var ErrLost = errors.New("coord: the session could not be renewed within its TTL")
 
-// NewSession begins a session. Errors are those of Store.Grant and Store.KeepAlive.
+// NewSession begins a session. It returns the errors of Store.Grant and Store.KeepAlive.
 func NewSession(ctx context.Context, store Store, opts SessionOptions) (*Session, error) {
 	if opts.TTL == 0 {
 		opts.TTL = DefaultTTL
@@ -85,19 +85,20 @@ func NewSession(ctx context.Context, store Store, opts SessionOptions) (*Session
 // ID returns the ID of the session's lease, for use in model.PutOptions.
 func (s *Session) ID() model.LeaseID { return s.id }
 
-// Done returns a channel that is closed when the session has ended, or when it could not be renewed
-// in time and so may have expired. When the channel is closed, stop all work that the session's
-// locks protect.
+// Done returns a channel that is closed when the session has ended, or when the session could not
+// be renewed in time and so may have expired. When the channel is closed, stop all work that the
+// session's locks protect.
 func (s *Session) Done() <-chan struct{} { return s.done }
 
-// Err returns nil while the session is alive. After that it always returns why the session ended:
-// ErrLost, model.ErrLeaseNotFound, or an error that matches ErrClosed of packages kv and client. It
-// checks the clock, so it is accurate immediately after the machine was suspended.
+// Err returns nil while the session is alive. Once the session has ended, Err always returns the
+// reason: ErrLost, model.ErrLeaseNotFound, or an error that matches ErrClosed of packages kv and
+// client. Err checks the clock, so its result is accurate even immediately after the computer
+// resumes from a suspend.
 //
 // If the store is restored to a state without some of the session's writes, locks that the session
-// holds may be gone, and locks that it has released may be held again. The next renewal then ends
-// the session. If the restored store still has the lease, the error matches both ErrLost and
-// model.ErrRestored.
+// holds may be gone, and locks that the session has released may be held again. After such a
+// restore, the session ends at its next renewal. If the restored store still has the lease, the
+// error matches both ErrLost and model.ErrRestored.
 func (s *Session) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -42,7 +42,7 @@ func (s *Session) Put(ctx context.Context, key, value []byte) (model.Revision, e
 	return s.PutWith(ctx, key, value, model.PutOptions{})
 }
 
-// PutWith sets key to value, exactly once. Its errors are those of Txn.
+// PutWith sets key to value, exactly once. It returns the same errors as Txn.
 func (s *Session) PutWith(ctx context.Context, key, value []byte, opts model.PutOptions) (model.Revision, error) {
 	return write(ctx, s, func(ctx context.Context) (model.Revision, error) {
 		revision, err := s.Store.PutWith(ctx, key, value, opts)
@@ -68,10 +68,11 @@ func (s *Session) Delete(ctx context.Context, key []byte) (model.DeleteResult, e
 	return s.delete(ctx, model.Delete(key))
 }
 
-// DeleteRange removes the keys in [from, to), without an upper bound if to is empty. Up to
-// model.MaxTxnVisits keys are removed at one revision. A larger range is removed in several steps,
-// in ascending key order, which needs the right to read the keys. Each step happens exactly once.
-// If a step fails after earlier steps have removed keys, the error is ErrUncertain.
+// DeleteRange removes the keys in [from, to), without an upper bound if the argument "to" is empty.
+// Up to model.MaxTxnVisits keys are removed at one revision. A larger range is removed in several
+// steps, in ascending key order. Removing such a range requires the right to read the keys. Each
+// step happens exactly once. If a step fails after earlier steps have removed keys, the error is
+// ErrUncertain.
 func (s *Session) DeleteRange(ctx context.Context, from, to []byte) (model.DeleteResult, error) {
 	return s.deleteRange(ctx, model.DeleteRange(from, to))
 }
@@ -121,8 +122,8 @@ func (s *Session) deleteRange(ctx context.Context, op model.Op) (model.DeleteRes
 	return sum, nil
 }
 
-// CompareAndSwap sets key to value, exactly once, if its mod revision equals expected. Pass 0 to
-// require that the key does not exist. If the comparison fails, the result has the current item.
+// CompareAndSwap sets key to value, exactly once, if the key's mod revision equals expected. Pass 0
+// to require that the key does not exist. If the comparison fails, the result has the current item.
 func (s *Session) CompareAndSwap(
 	ctx context.Context, key []byte, expected model.Revision, value []byte,
 ) (model.SwapResult, error) {
@@ -151,9 +152,9 @@ func (s *Session) KeepAlive(ctx context.Context, id model.LeaseID) error {
 	return retryUncertain(ctx, func() error { return s.Store.KeepAlive(ctx, id) })
 }
 
-// Revoke ends a lease and deletes its keys. While the session is alive, this happens exactly once,
-// except for the session's own lease; end that one with Close. Revoke fails with
-// model.ErrLeaseNotFound if the lease does not exist.
+// Revoke ends a lease and deletes its keys. While the session is alive, the revocation happens
+// exactly once. That guarantee does not cover the session's own lease, which you should end with
+// Close. Revoke fails with model.ErrLeaseNotFound if the lease does not exist.
 func (s *Session) Revoke(ctx context.Context, id model.LeaseID) error {
 	if id != s.id {
 		_, err := write(ctx, s, func(ctx context.Context) (struct{}, error) {

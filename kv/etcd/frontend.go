@@ -22,11 +22,11 @@ import (
 type PortOptions struct {
 	// Address is where to listen, host:port. Required, unless Listener is set.
 	Address string
-	// Listener is an open listener to use instead of Address. The host closes it.
+	// Listener is an open listener to use instead of Address. The host closes the listener.
 	Listener net.Listener
 	// Advertise is where clients reach the port, host:port. Default: the listener's address.
 	Advertise string
-	// Store names the store to serve. Default: the one with the lowest group ID.
+	// Store names the store to serve. Default: the store with the lowest group ID.
 	Store string
 	// MaxConns limits the port's connections; see Options.MaxConns.
 	MaxConns int
@@ -42,7 +42,7 @@ type PortOptions struct {
 //
 // The port uses the node's TLS identity. If the host has a client port, the two ports share users,
 // quotas and metrics. Until the host has opened the store, the port closes each connection at once,
-// so that clients try another member. Its kv.Endpoint is named "etcd".
+// so that clients try another member. The port's kv.Endpoint is named "etcd".
 func Frontend(port PortOptions) kv.Frontend {
 	return kv.Frontend{
 		Endpoints: []kv.Endpoint{

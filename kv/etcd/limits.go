@@ -40,8 +40,8 @@ const (
 	minPingInterval = 5 * time.Second
 )
 
-// Limits bound the requests of etcd's clients. Zero values mean the defaults, which are etcd's. Give
-// all nodes the same limits, because each applies its own.
+// Limits bound the requests of etcd's clients. Zero values mean the defaults, which are the same as
+// etcd's defaults. Give all nodes the same limits, because each node enforces only its own limits.
 type Limits struct {
 	// MaxTxnOps is etcd's --max-txn-ops: the maximum number of comparisons in a transaction, and of
 	// operations in each branch. The range is 1 to 16,384; default 128. All branches together,

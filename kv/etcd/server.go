@@ -33,28 +33,28 @@ type Options struct {
 	Store *kv.Store
 	// Node is the name of this node, and Cluster is the name of the cluster. etcd's clients see
 	// hashes of these names as the member ID and the cluster ID. By default the names come from the
-	// store's host. Without a host, the defaults are "n1" and "ledgerkv".
+	// store's kv.Host. Without a host, the defaults are "n1" and "ledgerkv".
 	Node, Cluster string
 	// Address is the address advertised to clients, host:port. Default: the listener's address.
 	Address string
-	// TLS secures the connections. If it is nil, they are not encrypted.
+	// TLS secures the connections. If TLS is nil, the connections are not encrypted.
 	TLS *secure.Identity
 	// TLS12 makes the port accept TLS 1.2 as well, for clients without TLS 1.3.
 	TLS12 bool
 	// ExplicitAuth makes the port enable authentication as etcd does: adding the first user through
-	// this port does not enable authentication. A client enables it with AuthEnable, and an
-	// administrator can disable it with AuthDisable. Whether authentication is enabled is
-	// replicated, and applies to all ports. ExplicitAuth needs entry format 7.
+	// this port does not enable authentication. A client enables authentication with AuthEnable, and
+	// an administrator can disable it with AuthDisable. Enabling or disabling authentication is a
+	// replicated change, and applies to all ports. ExplicitAuth needs entry format 7.
 	ExplicitAuth bool
-	// Server authenticates clients and checks their rights; see package kv/access. If it is nil,
-	// all clients are anonymous, and can access keys only while authentication is disabled in
-	// Store. Users in other stores are then ignored.
+	// Server authenticates clients and checks their rights; see package kv/access. If Server is nil,
+	// all clients are anonymous, and can access keys only while authentication is disabled in Store.
+	// Without a Server, users that are kept in other stores are ignored.
 	Server *server.Server
 	// Members returns the members of the cluster and their addresses. By default only this node is
 	// listed.
 	Members func(ctx context.Context) []Member
 	// MaxConns limits the connections of each listener. Default: about half of the file descriptors
-	// that the node can spare, at most 16,384.
+	// that the node does not need for its disk and its peers, at most 16,384.
 	MaxConns int
 	// Limits bound the size of requests.
 	Limits Limits
@@ -171,7 +171,8 @@ func (s *Server) useService() {
 }
 
 // Serve accepts connections on l. It blocks until Close is called, and then returns nil. If l fails
-// permanently before that, Serve returns that error. In both cases it closes l.
+// permanently before Close is called, Serve returns the listener's error. In both cases Serve
+// closes l.
 func (s *Server) Serve(l net.Listener) error {
 	s.mu.Lock()
 	if s.address == "" {

@@ -9,7 +9,7 @@
 //	func (c *Counter) Snapshot(w io.Writer) error { return json.NewEncoder(w).Encode(c) }
 //	func (c *Counter) Restore(r io.Reader) error  { return json.NewDecoder(r).Decode(c) }
 //
-// Open the machine as a group on every node. You can then use it on any node:
+// Open the machine as a group on every node. You can then use the machine on any node:
 //
 //	group := kv.MachineGroup(2, "counter", fsm.Factory(func() *Counter { return new(Counter) }))
 //	store, err := kv.Open(kv.Options{Dir: dir, Groups: []kv.GroupOptions{group}})
@@ -18,7 +18,7 @@
 //	err = counter.Read(ctx, func(c *Counter) error { fmt.Println(c.N); return nil })
 //
 // The state lives in memory. After a restart, a new machine is restored from the last snapshot and
-// receives the entries after it. The machine needs no locks of its own.
+// receives the entries after that snapshot. The machine needs no locks of its own.
 //
 // An error or a panic in a method of the machine stops the group's replica on that node. To refuse
 // an entry instead, return [ErrRejected]. docs/state-machines.md is the guide.

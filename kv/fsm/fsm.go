@@ -13,22 +13,25 @@ import (
 )
 
 // Machine is a deterministic state machine whose state is in memory. Apply and Restore never run at
-// the same time as another method or a read. Snapshot may run at the same time as reads.
+// the same time as another method of the machine, or as a read through Replica.Read or
+// Replica.ReadLocal. Snapshot may run at the same time as reads.
 //
 // If a method panics, or returns an error other than those described below, the replica stops. The
 // methods of Replica then fail with a *kv.FailedError that wraps the cause. The node's other groups
 // keep running.
 type Machine interface {
 	// Apply applies a committed entry. Each machine gets each entry at most once, in the order of the
-	// log. The result, of at most MaxResultBytes, is copied and returned by Replica.Propose.
+	// log. The result can have at most MaxResultBytes bytes. Replica.Propose returns a copy of the
+	// result.
 	//
-	// Apply must depend only on the state and the entry: no clock, random numbers, map order or I/O.
-	// It must not block, as one goroutine applies the entries of all groups of a node. To refuse an
-	// entry, return an error that wraps ErrRejected.
+	// Apply must depend only on the state and the entry, and not on a clock, random numbers, map
+	// iteration order or I/O. Apply must not block, because one goroutine applies the entries of all
+	// groups of a node. To refuse an entry, return an error that wraps ErrRejected.
 	Apply(entry Entry) (result []byte, err error)
-	// Snapshot writes the whole state to w, and must not modify it. The bytes may differ between
-	// replicas, as those of a gob-encoded map do. w is buffered and streams to disk. If a write to
-	// w fails, the snapshot is abandoned and the error that Snapshot returns is ignored.
+	// Snapshot writes the whole state to w, and must not modify the state. Replicas may encode the
+	// same state as different bytes, as happens with a gob-encoded map. w is buffered and streams to
+	// disk. If a write to w fails, the snapshot is abandoned and the error that Snapshot returns is
+	// ignored.
 	//
 	// The group applies no entries on this node while Snapshot runs, unless the machine is a Freezer.
 	Snapshot(w io.Writer) error
@@ -37,8 +40,8 @@ type Machine interface {
 	Restore(r io.Reader) error
 }
 
-// Freezer is a Machine that keeps applying entries while a snapshot is written. Implement it if
-// writes can't wait for Snapshot to finish.
+// Freezer is a Machine that keeps applying entries while a snapshot is written. Implement Freezer
+// if proposals can't wait for Snapshot to finish.
 type Freezer interface {
 	Machine
 	// Freeze is called in place of Snapshot, between two entries. It must quickly capture the state,
@@ -54,17 +57,18 @@ type Entry struct {
 	// Time is when the leader appended the entry, in UTC. It is the same on every replica and never
 	// goes back. Use it instead of time.Now.
 	Time time.Time
-	// Body is what was passed to Replica.Propose. The machine may keep it.
+	// Body is what was passed to Replica.Propose. The machine may keep the slice.
 	Body []byte
 }
 
-// MaxResultBytes limits the result of Machine.Apply, and the text of a rejection.
+// MaxResultBytes limits the size of the result of Machine.Apply, and of the text of an error that
+// wraps ErrRejected.
 const MaxResultBytes = 4 << 20
 
 // ErrRejected refuses an entry without stopping the replica. If Machine.Apply returns an error that
-// wraps ErrRejected, Replica.Propose returns an error with the same text. That error wraps only
-// ErrRejected, not any other error that Apply wrapped. When Apply rejects an entry, it should leave
-// the state unchanged, because nothing is rolled back.
+// wraps ErrRejected, Replica.Propose returns an error with the same text. The error from Propose
+// wraps only ErrRejected, not any other error that Apply wrapped. When Apply rejects an entry, it
+// should leave the state unchanged, because nothing is rolled back.
 var ErrRejected = errors.New("rejected")
 
 // rejection is an error of Apply that wraps ErrRejected, as the proposer sees it.
@@ -74,8 +78,8 @@ func (r rejection) Error() string { return string(r) }
 func (r rejection) Unwrap() error { return ErrRejected }
 
 // Replica is a node's replica of a group whose machine has the type M. Its methods are safe for
-// concurrent use, and block until they have a result or ctx is done. Their errors have the same
-// meanings as those of kv.Store.
+// concurrent use, and block until they have a result or ctx is done. The errors that they return
+// have the same meanings as the errors of kv.Store.
 type Replica[M Machine] struct{ group *node.Group }
 
 // Attach returns the Replica for group, which must have been opened with Factory. On a kv.Host,
@@ -103,9 +107,9 @@ func Attach[M Machine](group *node.Group) (*Replica[M], error) {
 // body.
 //
 // After kv.ErrUncertain the entry may have been applied, or may be applied later. An error that
-// wraps ErrRejected comes from the machine. After any other error nothing was done. A body of more
-// than min(SegmentSize/4, 16 MiB) - 64 bytes fails with kv.ErrTooLarge, where SegmentSize is the
-// group's setting.
+// wraps ErrRejected comes from the machine. After any other error the proposal has had no effect. A
+// body of more than min(SegmentSize/4, 16 MiB) - 64 bytes fails with kv.ErrTooLarge, where
+// SegmentSize is the group's setting.
 func (r *Replica[M]) Propose(ctx context.Context, body []byte) ([]byte, error) {
 	if limit := r.group.MaxBody(); len(body) > limit {
 		problem := fmt.Sprintf("expected at most %d bytes, found %d", limit, len(body))
@@ -128,11 +132,11 @@ func (r *Replica[M]) Propose(ctx context.Context, body []byte) ([]byte, error) {
 
 // Read calls the function read with the machine, and returns that function's error. Read is
 // linearizable on any replica: the machine has applied every proposal that succeeded before Read
-// was called. To ensure this, Read needs to reach a majority of the group.
+// was called. To ensure this, Read needs to reach a majority of the group's voters.
 //
-// Several reads can run at once, but this replica applies no entries while one is running. So the
-// function read should return quickly, and must not call the Replica's methods. It must not modify
-// the machine, nor keep the machine or its maps and slices after it returns.
+// Several reads can run at once, but this replica applies no entries while a read is running. So
+// the function read should return quickly, and must not call the Replica's methods. The function
+// must not modify the machine, nor keep the machine or its maps and slices after it returns.
 func (r *Replica[M]) Read(ctx context.Context, read func(M) error) error {
 	if _, err := r.group.Barrier(ctx); err != nil {
 		return err
@@ -140,10 +144,10 @@ func (r *Replica[M]) Read(ctx context.Context, read func(M) error) error {
 	return r.view(ctx, read)
 }
 
-// ReadLocal is Read without asking other nodes, so the state may be out of date. After a restart,
-// ReadLocal waits until the replica has replayed its log, so that the state does not go back. After
-// a crash, the replay may need a leader. If it does and there is none, ReadLocal fails with
-// kv.ErrNotReady.
+// ReadLocal is like Read, but does not contact other nodes, so the state may be out of date. After
+// a restart, ReadLocal waits until the replica has replayed its log, so that the state is not older
+// than it was before the restart. After a crash, the replay may need a leader. If the replay needs
+// a leader and the group has none, ReadLocal fails with kv.ErrNotReady.
 func (r *Replica[M]) ReadLocal(ctx context.Context, read func(M) error) error {
 	if err := r.group.WaitApplied(ctx, 0); err != nil && !errors.Is(err, node.ErrNotAdmitted) {
 		return err // the replica has stopped or has lost its state

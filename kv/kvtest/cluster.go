@@ -30,11 +30,11 @@ type Options struct {
 	Seed uint64
 	// Latency is the delay of a connection, in each direction. Default 1 ms.
 	Latency time.Duration
-	// Configure, if set, is called each time that node i starts, and may change its options:
+	// Configure, if set, is called each time that node i starts, and may change that node's options:
 	// groups, timeouts, hooks and the logger, for example. By default the logger's output is
-	// discarded, Groups[0] is the store "kv" (ID 1) and Groups[1] the log "log" (ID 2). Their
-	// SegmentSize is 1 MiB, which also limits the size of a write. Node.FS, Node.Transport and
-	// Node.Clock may be wrapped, but not replaced.
+	// discarded. The default groups are the store "kv" (Groups[0], ID 1) and the log "log"
+	// (Groups[1], ID 2). Both groups have a SegmentSize of 1 MiB, which also limits the size of a
+	// write. Node.FS, Node.Transport and Node.Clock may be wrapped, but not replaced.
 	Configure func(i int, opts *kv.HostOptions)
 }
 
@@ -51,7 +51,7 @@ type Cluster struct {
 	clients []*client.Client
 }
 
-// New starts a cluster of 1 or more nodes. When it returns, node 0 leads every group.
+// New starts a cluster of 1 or more nodes. When New returns, node 0 leads every group.
 func New(t testing.TB, nodes int) *Cluster {
 	t.Helper()
 	return NewWith(t, nodes, Options{})
@@ -119,17 +119,18 @@ func nodeID(i int) kv.NodeID { return kv.NodeID(fmt.Sprintf("n%d", i+1)) }
 // concurrent use.
 func (c *Cluster) Address(i int) string { return address(c.member(i).index, clientPort) }
 
-// Host returns the host of node i. While the node is down, that host is closed. A restart creates a
-// new host, so don't keep the result. Safe for concurrent use.
+// Host returns the kv.Host of node i. While the node is down, that host is closed. A restart
+// creates a new host, so don't keep the result. Safe for concurrent use.
 func (c *Cluster) Host(i int) *kv.Host { return c.member(i).host.Load() }
 
-// Store returns the store "kv" of node i. Call it again after a restart.
+// Store returns the store "kv" of node i. Call Store again after the node restarts.
 func (c *Cluster) Store(i int) *kv.Store { return c.Host(i).Store(storeName) }
 
-// Log returns the log "log" of node i. Call it again after a restart.
+// Log returns the log "log" of node i. Call Log again after the node restarts.
 func (c *Cluster) Log(i int) *kv.Log { return c.Host(i).Log(logName) }
 
-// Client opens a remote client with all nodes as its endpoints. It is closed with the cluster.
+// Client opens a remote client with all nodes as its endpoints. The client is closed with the
+// cluster.
 func (c *Cluster) Client() *client.Client {
 	c.t.Helper()
 	return c.ClientWith(client.Options{})
@@ -158,8 +159,8 @@ func (c *Cluster) ClientWith(opts client.Options) *client.Client {
 	return remote
 }
 
-// Add starts a new node, makes it a voter of every group, and returns its number. Every group needs
-// a working majority.
+// Add starts a new node, makes it a voter of every group, and returns the node's number. A majority
+// of each group's voters must be running and reachable.
 func (c *Cluster) Add() int {
 	c.t.Helper()
 	m := c.newMember()
@@ -176,7 +177,7 @@ func (c *Cluster) Add() int {
 	return m.index
 }
 
-// Isolate cuts node i off from its peers, until Heal. Clients still reach it.
+// Isolate cuts node i off from its peers, until Heal is called. Clients can still reach the node.
 func (c *Cluster) Isolate(i int) {
 	for peer := range c.Size() {
 		if peer != i {
@@ -186,7 +187,8 @@ func (c *Cluster) Isolate(i int) {
 	}
 }
 
-// Cut blocks the messages from one node to another, until Heal. The other direction still works.
+// Cut blocks the messages from one node to another, until Heal is called. The other direction still
+// works.
 func (c *Cluster) Cut(from, to int) { c.member(from).link.Block(c.member(to).index) }
 
 // Heal undoes every Isolate and Cut. Safe for concurrent use.

@@ -1,18 +1,18 @@
-// Package kvtest runs LedgerKV clusters for the tests of programs that use them.
+// Package kvtest runs LedgerKV clusters for testing programs that use LedgerKV.
 //
 //	c := kvtest.New(t, 3)
 //	service := NewService(c.Client()) // or c.Store(0) for an embedded store
 //	c.Crash(c.Leader())
 //
-// A Cluster runs real nodes in the test's process, on a network and disks in memory. It starts in
-// milliseconds and is closed when the test ends. It opens no socket and no file, so it also works
-// inside testing/synctest, where elections and timeouts take no real time. Nodes are numbered from
-// 0. By default each node has a store named "kv" and a log named "log".
+// A Cluster runs real nodes in the test's process, with an in-memory network and in-memory disks. A
+// Cluster starts in milliseconds and is closed when the test ends. It opens no socket and no file,
+// so it also works inside testing/synctest, where elections and timeouts take no real time. Nodes
+// are numbered from 0. By default each node has a store named "kv" and a log named "log".
 //
 // Cluster.RunFaults injects random faults while the caller's workload runs. The type Processes is a
-// cluster of operating system processes, and crashes them with SIGKILL.
+// cluster of operating system processes, in which a crash is a SIGKILL.
 // docs/testing-your-service.md is the guide.
 //
-// The methods of Cluster and Processes fail the test with Fatalf if an operation fails. So call
-// them on the test's goroutine, unless they are documented as safe for concurrent use.
+// The methods of Cluster and Processes fail the test with Fatalf if an operation fails. So call a
+// method on the test's goroutine, unless the method is documented as safe for concurrent use.
 package kvtest

@@ -46,14 +46,14 @@ func chooseSeed(t testing.TB, seed uint64) uint64 {
 
 // RunFaults injects random faults for about the duration d, one at a time: crashes of one or all
 // nodes, clean stops, partitions and full disks. Each fault lasts up to three seconds. About half
-// of them are aimed at the leader, and the rest at a random node. Meanwhile each workload is called
-// repeatedly on a goroutine of its own, with a context that ends after five seconds. A workload
-// must tolerate errors from the cluster.
+// of the faults are aimed at the leader, and the rest at a random node. Meanwhile each workload is
+// called repeatedly on a goroutine of its own, with a context that ends after five seconds. A
+// workload must tolerate errors from the cluster.
 //
 // RunFaults returns when the last fault is repaired, the workloads have returned and every group
 // has a leader. It ends early if the test has failed. It logs the seed and each fault. The same
 // seed reproduces the kinds and durations of the faults, but not the goroutine schedule. All nodes
-// must be running when it is called.
+// must be running when RunFaults is called.
 func (c *Cluster) RunFaults(d time.Duration, workloads ...func(ctx context.Context)) {
 	c.t.Helper()
 	first := c.Host(0).Groups()[0].Name

@@ -43,9 +43,9 @@ func (c *Cluster) Leader() int {
 	return c.LeaderOf(c.Host(0).Groups()[0].Name)
 }
 
-// LeaderOf waits until a majority confirms a leader of a group, and returns that node. So if the
-// leader was isolated, LeaderOf returns its successor. The test fails if no leader is confirmed
-// within a minute.
+// LeaderOf waits until a majority of the group's voters confirms a leader, and returns the leader's
+// node number. So if the leader was isolated, LeaderOf returns its successor. The test fails if no
+// leader is confirmed within a minute.
 func (c *Cluster) LeaderOf(group string) (leader int) {
 	c.t.Helper()
 	if c.Host(0).Group(group) == nil {

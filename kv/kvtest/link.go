@@ -86,8 +86,8 @@ func (l *Link) each(f func(*connection)) {
 	}
 }
 
-// StallRequests holds back the bytes that the open connections send to the nodes, until Heal
-// delivers them late or Break drops them. New connections are not affected.
+// StallRequests holds back the bytes that the open connections send to the nodes. Heal delivers the
+// held bytes, and Break drops them. New connections are not affected.
 func (l *Link) StallRequests() { l.each(func(c *connection) { c.stall(requests) }) }
 
 // StallAnswers is like StallRequests, but holds back the bytes that the nodes send. To make a
@@ -95,7 +95,8 @@ func (l *Link) StallRequests() { l.each(func(c *connection) { c.stall(requests) 
 // and call Break after the commit.
 func (l *Link) StallAnswers() { l.each(func(c *connection) { c.stall(answers) }) }
 
-// Block makes node i unreachable until Heal: connections to it stall, and new ones wait.
+// Block makes node i unreachable over this link until Heal is called. Open connections to the node
+// stall, and attempts to connect wait.
 func (l *Link) Block(i int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -51,8 +51,8 @@ func (m *member) peer() node.Peer {
 	return node.Peer{ID: nodeID(m.index), Address: address(m.index, peerPort)}
 }
 
-// Restart starts node i from its disk, after stopping it if it is running. It does not wait for the
-// node to catch up.
+// Restart starts node i from its disk. If the node is running, it is stopped first. Restart does
+// not wait for the node to catch up.
 func (c *Cluster) Restart(i int) {
 	c.t.Helper()
 	c.Stop(i)
@@ -116,8 +116,8 @@ func defaultGroups() []kv.GroupOptions {
 	return groups
 }
 
-// Stop shuts node i down cleanly, if it is running. The node first tries to hand over the groups
-// that it leads; see kv.Host.Close.
+// Stop shuts node i down cleanly, if it is running. The node first tries to transfer the leadership
+// of the groups that it leads; see kv.Host.Close.
 func (c *Cluster) Stop(i int) {
 	m := c.member(i)
 	if !m.running {
@@ -131,7 +131,7 @@ func (c *Cluster) Stop(i int) {
 }
 
 // Crash simulates a power failure on node i, if it is running. Its connections break, and its disk
-// keeps a random part of what was not flushed.
+// keeps a random part of the data that was not flushed.
 func (c *Cluster) Crash(i int) {
 	m := c.member(i)
 	if !m.running {
@@ -147,7 +147,7 @@ func (c *Cluster) Crash(i int) {
 }
 
 // Wipe crashes node i, if it is running, and gives it an empty disk. After Restart the other nodes
-// refuse it, unless Options.Configure sets Node.Rejoin.
+// refuse the wiped node, unless Options.Configure sets Node.Rejoin.
 func (c *Cluster) Wipe(i int) {
 	c.Crash(i)
 	m := c.member(i)
@@ -155,8 +155,8 @@ func (c *Cluster) Wipe(i int) {
 }
 
 // FillDisk makes every write to the logs and snapshots of node i fail for lack of space, until
-// FreeDisk. After a restart the disk is full again as soon as the node has opened. Pebble's own files
-// are not affected.
+// FreeDisk is called. After a restart the disk is full again as soon as the node has opened. The
+// files of the Pebble engine are not affected.
 func (c *Cluster) FillDisk(i int) { c.member(i).disk.fill() }
 
 // FreeDisk undoes FillDisk.

@@ -27,9 +27,9 @@ type ProcessOptions struct {
 	// Engine and Seed work like the fields of the same names in Options.
 	Engine kv.EngineKind
 	Seed   uint64
-	// Command returns the command that runs a node, such as your own service. It is called for each
-	// start. The program must serve the store "kv" at a client port without TLS, and exit on SIGTERM.
-	// By default the test binary runs the nodes, so TestMain must call Main.
+	// Command returns the command that runs a node, such as your own service. Command is called each
+	// time that a node starts. The program must serve the store "kv" at a client port without TLS,
+	// and exit on SIGTERM. By default the test binary runs the nodes, so TestMain must call Main.
 	Command func(ProcessConfig) *exec.Cmd
 }
 
@@ -133,7 +133,8 @@ func (p *Processes) ID(i int) kv.NodeID { return p.nodes[i].config.ID }
 // Address returns the address of the client port of node i. Safe for concurrent use.
 func (p *Processes) Address(i int) string { return p.nodes[i].config.Client }
 
-// Client opens a remote client with all nodes as its endpoints. It is closed when the test ends.
+// Client opens a remote client with all nodes as its endpoints. The client is closed when the test
+// ends.
 func (p *Processes) Client() *client.Client {
 	p.t.Helper()
 	var opts client.Options
@@ -149,7 +150,7 @@ func (p *Processes) Client() *client.Client {
 }
 
 // Leader waits until a majority of the nodes follows one leader of the store "kv", and returns that
-// node. The test fails if there is none within a minute.
+// node. The test fails if there is no such leader within a minute.
 func (p *Processes) Leader() (leader int) {
 	p.t.Helper()
 	await(p.t, "waiting for a leader", func(ctx context.Context) error {
@@ -179,8 +180,8 @@ func (p *Processes) agreedLeader(ctx context.Context) int {
 	return -1
 }
 
-// Restart starts node i from its directory, after stopping it if it is running. It waits until the
-// node has opened its store.
+// Restart starts node i from its directory. If the node is running, it is stopped first. Restart
+// waits until the node has opened its store.
 func (p *Processes) Restart(i int) {
 	p.t.Helper()
 	p.Stop(i)
@@ -267,7 +268,7 @@ func (n *process) signal(s syscall.Signal) {
 	}
 }
 
-// Pause suspends node i with SIGSTOP, until Heal. Its connections stay open.
+// Pause suspends node i with SIGSTOP, until Heal is called. The node's connections stay open.
 func (p *Processes) Pause(i int) { p.nodes[i].signal(syscall.SIGSTOP) }
 
 // Heal resumes every paused node.

@@ -24,11 +24,11 @@ const configVariable = "KVTEST_NODE"
 
 var mainCalled atomic.Bool
 
-// Main lets NewProcesses use the test binary as the program of its nodes:
+// Main lets NewProcesses start the test binary to run each node:
 //
 //	func TestMain(m *testing.M) { kvtest.Main(m) }
 //
-// Main runs the tests and returns. In a process that NewProcesses has started, it runs the node
+// Main runs the tests and returns. In a process that NewProcesses has started, Main runs the node
 // instead, and then exits.
 func Main(m *testing.M) {
 	config := os.Getenv(configVariable)

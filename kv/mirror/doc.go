@@ -8,13 +8,14 @@
 // method of a table (package kv/table).
 //
 // A [Mirror] loads the range and then watches it. It loads the range again if the store has
-// compacted the history that it needs. Readers see an immutable [Snapshot], which always equals the
-// range at one revision of the store, so a transaction is visible completely or not at all.
+// compacted the history that the watch needs. Readers see an immutable [Snapshot]. Each snapshot
+// holds exactly the keys and values that the range had at a single revision of the store. A
+// transaction is therefore visible completely or not at all.
 //
 // A mirror lags behind the store. [Mirror.Wait] waits for a revision, such as that of your own
 // write, and [Mirror.Sync] waits for the store's newest revision. While the store is unreachable,
 // reads use the last snapshot, and [Mirror.Stale] reports whether that snapshot may be too old.
 //
 // The whole range is held in memory, in decoded form. All readers share the decoded keys and
-// values, so they must not modify them.
+// values, so don't modify them.
 package mirror

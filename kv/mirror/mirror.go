@@ -25,9 +25,9 @@ var errClosed = fault.New(fault.Closed, "closed")
 type Options struct {
 	// Prefix, From and To select the keys, as in model.RangeOptions.
 	Prefix, From, To []byte
-	// StaleAfter is how far the mirror may lag before Stale returns an error. To measure its lag,
-	// the mirror reads the store's revision up to three times per StaleAfter. Default 5 s; at least
-	// 100 ms.
+	// StaleAfter is how far the mirror may lag behind the store before Stale returns an error. To
+	// measure its lag, the mirror reads the store's revision up to three times per StaleAfter.
+	// Default 5 s; at least 100 ms.
 	StaleAfter time.Duration
 }
 
@@ -47,7 +47,7 @@ type Codec[K, V any] struct {
 	// call it concurrently.
 	EncodeKey func(K) ([]byte, error)
 	// Decode is called on the mirror's goroutine for each new item, and may keep the item's slices.
-	// An error does not stop the mirror: it becomes the entry's Err. If possible, return the
+	// An error does not stop the mirror: the error is stored in Entry.Err. If possible, return the
 	// decoded key along with the error.
 	Decode func(model.Item) (K, V, error)
 }
@@ -55,7 +55,7 @@ type Codec[K, V any] struct {
 // Mirror is a local copy of a range of keys. Its methods are safe for concurrent use.
 //
 // A mirror retries after every failure except a permanent one, such as invalid options, a store
-// that is closed or has failed, missing rights, or a store whose revision went back. After a
+// that is closed or has failed, missing rights, or a store whose revision has decreased. After a
 // permanent failure the mirror stops, and its reads return that error. The mirror also stops when
 // it is closed or its context ends.
 type Mirror[K, V any] struct {
@@ -84,7 +84,7 @@ func New(ctx context.Context, db model.DB, opts Options) *Mirror[string, []byte]
 	})
 }
 
-// NewTyped is New for keys and values that codec decodes.
+// NewTyped is like New, but the mirror decodes its keys and values with codec.
 func NewTyped[K, V any](ctx context.Context, db model.DB, opts Options, codec Codec[K, V]) *Mirror[K, V] {
 	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
 	opts.StaleAfter = cmp.Or(opts.StaleAfter, defaultStaleAfter)
@@ -107,7 +107,7 @@ func NewTyped[K, V any](ctx context.Context, db model.DB, opts Options, codec Co
 
 // Close stops the mirror and waits for its goroutines. After that, the mirror's reads fail with an
 // error that matches kv.ErrClosed and client.ErrClosed, unless the mirror had already stopped with
-// another error. Snapshots remain valid.
+// another error. Snapshots that you already have remain valid.
 func (m *Mirror[K, V]) Close() {
 	m.stop(errClosed)
 	m.running.Wait()
@@ -121,8 +121,8 @@ func (m *Mirror[K, V]) stopped() error {
 	return fmt.Errorf("mirror: stopped: %w", context.Cause(m.life))
 }
 
-// Revision returns the revision of the newest snapshot, or 0 before the first load has finished. It
-// never decreases. It does not block.
+// Revision returns the revision of the newest snapshot, or 0 before the first load has finished.
+// The result never decreases. Revision does not block.
 func (m *Mirror[K, V]) Revision() model.Revision { return m.current.Load().revision }
 
 // Get returns the value of a key in the newest snapshot; see Mirror.Snapshot and Snapshot.Get.
@@ -136,7 +136,8 @@ func (m *Mirror[K, V]) Get(ctx context.Context, key K) (V, error) {
 }
 
 // Snapshot returns the newest snapshot, even if it is stale. It copies nothing, and blocks only
-// until the first load has finished. It fails if ctx ends before that, or if the mirror has stopped.
+// until the first load has finished. It fails if ctx ends before that load has finished, or if the
+// mirror has stopped.
 func (m *Mirror[K, V]) Snapshot(ctx context.Context) (*Snapshot[K, V], error) { return m.Wait(ctx, 0) }
 
 // Wait returns a snapshot at the given revision or a later one. The revision may be that of a write

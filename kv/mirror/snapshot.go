@@ -14,7 +14,7 @@ type Entry[K, V any] struct {
 	Value V
 	// ModRevision is the revision of the key's last change.
 	ModRevision model.Revision
-	// Err is set if the item could not be decoded. Its message includes the item's key in the
+	// Err is set if the item could not be decoded. The error's message includes the item's key in the
 	// store. Value is zero if Err is set.
 	Err error
 }
@@ -51,7 +51,7 @@ func (s *Snapshot[K, V]) Len() int { return s.tree.Len() }
 
 // Get returns the value of a key. It fails with model.ErrNotFound if the key does not exist or is
 // outside the mirrored range. If the key can't be encoded or its value could not be decoded, Get
-// returns that error.
+// returns the encoding or decoding error.
 func (s *Snapshot[K, V]) Get(key K) (V, error) {
 	var zero V
 	encoded, err := s.encodeKey(key)
@@ -75,11 +75,11 @@ func (s *Snapshot[K, V]) find(key string) *Entry[K, V] {
 }
 
 // All iterates over the entries in the order of their keys in the store. If an entry could not be
-// decoded, All yields its Err as the error, and the loop may continue.
+// decoded, All yields the entry's Err as the error, and the loop may continue.
 func (s *Snapshot[K, V]) All() iter.Seq2[Entry[K, V], error] { return s.ascend("") }
 
 // From is like All, but skips the entries that sort before key. If key can't be encoded, From
-// yields only that error.
+// yields only the encoding error.
 func (s *Snapshot[K, V]) From(key K) iter.Seq2[Entry[K, V], error] {
 	encoded, err := s.encodeKey(key)
 	if err != nil {

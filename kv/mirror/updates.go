@@ -22,12 +22,12 @@ type Change[K, V any] struct {
 	Old, New *Entry[K, V]
 }
 
-// Updates yields the current snapshot, with all entries as additions, and then a new snapshot
-// whenever entries have changed. When ctx ends or the mirror stops, the iterator yields the reason
-// as an error and stops.
+// Updates first yields the current snapshot, with every entry reported as added. It then yields a
+// new snapshot whenever entries have changed. When ctx ends or the mirror stops, the iterator
+// yields the reason as an error and stops.
 //
-// A slow loop does not delay the mirror. Each iteration gets the newest snapshot, so the loop may
-// miss intermediate values. To see each change, watch the store instead.
+// A slow loop over Updates does not delay the mirror. Each iteration gets the newest snapshot, so
+// the loop may miss intermediate values. To see each change, watch the store instead.
 func (m *Mirror[K, V]) Updates(ctx context.Context) iter.Seq2[Update[K, V], error] {
 	return func(yield func(Update[K, V], error) bool) {
 		for seen := new(Snapshot[K, V]); ; {

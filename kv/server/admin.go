@@ -10,16 +10,16 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
-// Admin returns the handler of the admin port. Options.AdminAccess restricts its pages. If you
-// don't set that, bind the port where only operators can reach it. All pages work while the node is
-// being opened.
+// Admin returns the handler of the admin port. Options.AdminAccess restricts the port's pages. If
+// you don't set AdminAccess, bind the port to an address that only operators can reach. All pages
+// work while the node is being opened.
 //
 //	/          a view of the whole cluster
 //	/console/  keys, changes, streams, logs, leases, locks and backups; see AdminAccess.Data
 //	/cluster   the view of the cluster as JSON: overview.Cluster
 //	/healthz   503 with the reasons if Unhealthy has any, otherwise 200
-//	/livez     the same for NeedsRestart
-//	/readyz    the same for Unready
+//	/livez     503 with the reasons if NeedsRestart has any, otherwise 200
+//	/readyz    503 with the reasons if Unready has any, otherwise 200
 //	/metrics   Prometheus metrics
 //	/status    Report as JSON
 //	/debug/pprof/

@@ -16,8 +16,8 @@ import (
 type Access string
 
 const (
-	// AccessOpen allows anyone who can reach the port, and is the default. AdminAccess.Data has its
-	// own rules.
+	// AccessOpen allows anyone who can reach the port, and is the default. Different rules apply to
+	// the console's pages; see AdminAccess.Data.
 	AccessOpen Access = "open"
 	// AccessIdentity allows callers that Options.Identify authenticates.
 	AccessIdentity Access = "identity"
@@ -26,7 +26,7 @@ const (
 )
 
 // AdminAccess restricts the pages of the admin port. /healthz, /livez and /readyz are always open,
-// because probes do not authenticate.
+// because health probes do not authenticate.
 type AdminAccess struct {
 	// Profiles applies to /debug/pprof/.
 	Profiles Access `json:"profiles,omitempty"`
@@ -35,14 +35,14 @@ type AdminAccess struct {
 	// Status applies to three pages: / (the cluster page), /cluster and /status.
 	Status Access `json:"status,omitempty"`
 	// Data applies to the console's pages under /console/, which show keys, values and messages.
-	// Unlike the other fields, it defaults to AccessOff. Once the cluster has users, a viewer must
-	// authenticate as one even with AccessOpen, and sees only what that user may read. See
+	// Unlike the other fields, Data defaults to AccessOff. Once the cluster has users, a viewer must
+	// authenticate as a user, even with AccessOpen. The viewer sees only what that user may read. See
 	// docs/console.md.
 	Data Access `json:"data,omitempty"`
 }
 
 // Validate reports all problems at once, using the key names of the configuration file.
-// AccessIdentity is valid only with canIdentify, which means that TLS or Options.Identify is set.
+// AccessIdentity is valid only if canIdentify is true. Pass true if TLS or Options.Identify is set.
 func (a AdminAccess) Validate(canIdentify bool) error {
 	var faults []error
 	for _, part := range []struct {

@@ -67,7 +67,8 @@ func (s *Server) Status(ctx context.Context) NodeStatus {
 	return out
 }
 
-// Foreign is a request of another protocol, in the terms of the client port.
+// Foreign is a request that arrived over another protocol, translated into a request of the client
+// port.
 //
 // Deprecated: it exposes internal types, and package kv/etcd no longer needs it.
 type Foreign struct {
@@ -92,8 +93,9 @@ func (f Foreign) request() service.Request {
 	return r
 }
 
-// Allow calls do if the request is allowed. If a concurrent change of rights keeps do from taking
-// effect, Allow checks the request again and, if it is still allowed, calls do again.
+// Allow calls the function do if the request is allowed. If a concurrent change of rights keeps the
+// function from taking effect, Allow checks the request again. If the request is still allowed,
+// Allow calls the function again.
 //
 // Deprecated: see Foreign.
 func (s *Server) Allow(ctx context.Context, f Foreign, do func(ctx context.Context) error) error {

@@ -20,17 +20,17 @@ import (
 // PortOptions configure the client port and the admin port of a kv.Host.
 type PortOptions struct {
 	// Client is the address of the client port, host:port; port 0 selects a free one. Required,
-	// unless ClientListener is set. Other nodes also fetch this node's status from this port, for
-	// their cluster pages.
+	// unless ClientListener is set. Other nodes also fetch this node's status from this port, to show
+	// it on their admin ports.
 	Client string
 	// Admin is the address of the admin port, host:port, which serves the pages of Server.Admin.
 	// Default: no admin port.
 	Admin string
-	// ClientListener and AdminListener are ports that are already bound, to use instead of Client
-	// and Admin. The host closes them.
+	// ClientListener and AdminListener are ports that are already bound, to use instead of Client and
+	// Admin. The host closes these listeners.
 	ClientListener, AdminListener net.Listener
-	// Serving, if set, is called once with the server, after the host has tried to open every
-	// group. A group without kv.GroupOptions.Required may still be damaged or under repair then.
+	// Serving, if set, is called once with the server, after the host has tried to open every group.
+	// At that time, a group without kv.GroupOptions.Required may still be damaged or under repair.
 	// See also Of.
 	Serving func(*Server)
 	// Users names the store that holds the users. Default: the store "kv", or else the first store.
@@ -38,8 +38,9 @@ type PortOptions struct {
 	// Members lists the client and admin addresses of the nodes, where they are known in advance.
 	// It is optional, as peers announce their client addresses when they connect.
 	Members []Member
-	// The remaining fields are as in Options. Etcd defaults to the address of the host's etcd port.
-	// Tables is not called while the groups are loading, but Identify may be.
+	// The remaining fields work like the fields of the same names in Options. Etcd defaults to the
+	// address of the host's etcd port. Tables is not called while the groups are loading, but
+	// Identify may be called during that time.
 	Etcd         string
 	AdminAccess  AdminAccess
 	Identify     func(r *http.Request) (user string, err error)
@@ -54,7 +55,7 @@ type PortOptions struct {
 //
 //	Frontends: []kv.Frontend{server.Frontend(server.PortOptions{Client: ":7411", Admin: ":7413"})}
 //
-// Its endpoints are named "client" and "admin".
+// The kv.Endpoint values of the two ports are named "client" and "admin".
 func Frontend(ports PortOptions) kv.Frontend {
 	return kv.Frontend{
 		Endpoints: ports.endpoints(),
@@ -72,7 +73,7 @@ func Frontend(ports PortOptions) kv.Frontend {
 	}
 }
 
-// Of returns the server behind a host's client port, or nil if the host has no such port.
+// Of returns the Server that serves a host's client port, or nil if the host has no such port.
 func Of(h *kv.Host) *Server {
 	for _, s := range h.Servers() {
 		if f, ok := s.(*frontend); ok {

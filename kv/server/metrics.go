@@ -79,12 +79,12 @@ func (s *Server) Collect(out chan<- prometheus.Metric) { s.monitor.Collect(out) 
 // Unready returns the reasons why the node should get no requests at the moment, or nil.
 func (s *Server) Unready() []string { return s.monitor.Problems(monitor.Unready) }
 
-// Unhealthy returns the problems that usually need an operator, or nil. These are a stalled
-// internal event loop, a lost directory, a node that has been cloned, and a replica that has
+// Unhealthy returns the problems that usually need an operator, or nil. The problems are: a stalled
+// internal event loop; a lost data directory; a node that has been cloned; and a replica that has
 // stopped, could not be opened or has lost its state.
 func (s *Server) Unhealthy() []string { return s.monitor.Problems(monitor.Unhealthy) }
 
 // NeedsRestart returns the problems that a restart may fix, or nil: stalled internal event loops
-// and stopped replicas. It omits a group that could not be opened, as the node's other groups
-// continue without that one.
+// and stopped replicas. It omits a group that could not be opened, because the node's other groups
+// keep running.
 func (s *Server) NeedsRestart() []string { return s.monitor.Problems(monitor.NeedsRestart) }

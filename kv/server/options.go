@@ -20,8 +20,8 @@ import (
 type Member struct {
 	ID   node.NodeID
 	Peer string
-	// Client is the address to which clients are redirected, unless the member has announced one
-	// itself (node.Options.Client). Admin is the address of the admin port, and may be empty.
+	// Client is the address to which clients are redirected, unless the member has announced its own
+	// client address (node.Options.Client). Admin is the address of the admin port, and may be empty.
 	Client string
 	Admin  string
 }
@@ -45,8 +45,8 @@ type Group struct {
 // Options are the settings of a Server. Zero values mean the defaults.
 type Options struct {
 	// Node is the node whose groups are served. To start the server before the node is open, set ID
-	// instead, and call SetNode and SetGroup later. Until then, the admin pages show the progress
-	// and clients are told to try another node.
+	// instead, and call SetNode and SetGroup later. Until those calls, the admin pages show the
+	// progress of the startup, and clients are told to try another node.
 	Node *node.Node
 	// ID is the node's ID. It is ignored if Node is set.
 	ID node.NodeID
@@ -57,23 +57,24 @@ type Options struct {
 	Cluster string
 	// Members are the nodes of the cluster, including this one.
 	Members []Member
-	// ClientOf derives a node's client address from its peer address. It is used only if the node
-	// has announced no client address and Members lists none for it.
+	// ClientOf derives a node's client address from the node's peer address. ClientOf is used only if
+	// the node has announced no client address and Members lists none for that node.
 	ClientOf func(peer string) string
-	// TLS secures the ports. If it is nil, they accept unencrypted connections from anyone.
+	// TLS secures the ports. If TLS is nil, the ports accept unencrypted connections from anyone.
 	TLS *secure.Identity
-	// AdminAccess restricts the pages of Admin. By default all but the data pages are open.
+	// AdminAccess restricts the pages of Admin. By default all pages are open, except the console's
+	// pages under /console/.
 	AdminAccess AdminAccess
 	// Identify authenticates a request for a page that is restricted to AccessIdentity. It returns
 	// the user's name, or an error that says why authentication failed. It must be safe for
 	// concurrent use. By default, the user is the owner of the request's token ("Authorization:
-	// Bearer TOKEN") or, without a token, the result of CertifiedUser.
+	// Bearer TOKEN"). If the request has no token, the user is the result of CertifiedUser.
 	Identify func(r *http.Request) (user string, err error)
 	// Users names the store that holds the users of all groups; see package kv/access. Default: the
 	// first of Groups that has a Store when the server is created.
 	Users string
-	// Etcd is the address of the node's etcd port, as shown in the status. It is empty if there is
-	// none.
+	// Etcd is the address of the node's etcd port, as shown in the status. It is empty if the node
+	// has no etcd port.
 	Etcd string
 	// Dir is the node's directory and Version is the program's version. Both appear in the status.
 	// The server also records in Dir whether authentication is enabled, and looks there for the
@@ -90,13 +91,14 @@ type Options struct {
 	// QuietInterval is how often a client that follows an idle log gets a keep-alive message.
 	// Default 2 s. Keep it well below 6 s, the shortest timeout that such a client can have.
 	QuietInterval time.Duration
-	// Tables returns additional tables for the cluster page. It is called every second while the
-	// page is being viewed, and must return soon after ctx is done. Default: none.
+	// Tables returns additional tables for the cluster page, which is "/" on the admin port. It is
+	// called every second while the page is being viewed, and must return soon after ctx is done.
+	// Default: none.
 	Tables func(ctx context.Context) []overview.Table
 	// Metrics must be the Metrics whose Hooks were passed to the node. It is ignored if the stores
 	// of Groups belong to a kv.Host, which collects its own metrics.
 	Metrics *Metrics
-	// Logger receives connection events. Default: slog.Default(). A slow handler never blocks the
+	// Logger receives connection events. Default: slog.Default(). A slow log handler never blocks the
 	// server; see node.Options.Logger.
 	Logger *slog.Logger
 

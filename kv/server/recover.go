@@ -35,12 +35,13 @@ const maxRecoverBytes = 4096
 // ErrNoNode means that no node is running in the directory.
 var ErrNoNode = errors.New("server: no node is running in the directory")
 
-// Recover asks the node that runs in a directory to give a user the admin role and the token with
-// the given hash. The user is created if necessary. Recover blocks until the node has made the
-// change. If ctx is done first, Recover withdraws the request, but the node may already have
-// started the change. Recover returns ErrNoNode if no node is running, and an error if the cluster
-// has no users. On Unix, the caller must run as root or as the system user that runs the node. The
-// caller needs no rights in the cluster.
+// Recover restores administrative access to a cluster. It asks the node that runs in dir to give
+// the user the admin role and a token. The argument token is that token's hash. The user is created
+// if necessary. Recover blocks until the node has made the change. If ctx is done first, Recover
+// withdraws the request, but the node may already have started the change. Recover returns
+// ErrNoNode if no node is running, and an error if the cluster has no users. On Unix, the caller
+// must run as root or as the system user that runs the node. The caller needs no rights in the
+// cluster.
 func Recover(ctx context.Context, dir, user string, token access.TokenHash) error {
 	if _, _, err := new(access.State).Apply([]access.Change{
 		access.SetUser(access.User{Name: user, Roles: []string{access.AdminRole}}),

@@ -139,9 +139,10 @@ func (s *Server) SetNode(n *node.Node) {
 }
 
 // SetGroup tells the server that a group has opened (g.Group is set) or has failed to open (g.Err
-// is set). Options.Groups must have listed the group with both fields nil. The group is served
-// immediately, even if others are still being opened. If g.Err is a *node.RepairingError, call
-// SetGroup again with the final result. Call SetNode before the first SetGroup.
+// is set). Options.Groups must have listed the group with Group and Err both nil. The group is
+// served immediately, even if other groups are still being opened. If g.Err is a
+// *node.RepairingError, call SetGroup again with the final result. Call SetNode before the first
+// SetGroup.
 func (s *Server) SetGroup(g Group) error {
 	place, named := s.groupIndex[g.Name]
 	switch {

@@ -18,28 +18,29 @@ type Message = model.Message
 // delaying the commit of the messages that it has already handled.
 const maxBatchTime = 100 * time.Millisecond
 
-// Consume calls handle for each message of a stream, in order, as the consumer called name. The
-// handler's writes and appends commit together with the consumer's offset, exactly once. The
-// consumer is created if necessary, and the stream need not exist yet. A consumer's name has 1 to
-// 128 ASCII letters, digits, '_', '-' or '.'.
+// Consume calls handle for each message of a stream, in order. The argument name identifies the
+// consumer, whose offset in the stream is kept in the store. The handler's writes and appends
+// commit together with the consumer's offset, exactly once. The consumer is created if necessary,
+// and the stream need not exist yet. A consumer's name has 1 to 128 ASCII letters, digits, '_', '-'
+// or '.'.
 //
 // Consecutive messages share a transaction. If the transaction does not commit, handle is called
 // for those messages again. As with txn.Update, handle should therefore have no effects outside tx.
 // handle owns the slices of msg.
 //
 // If handle returns an error, panics or fails the transaction for a message, the messages before
-// that one are committed. The consumer records the error, and retries the message after a pause
-// that grows from 100 ms to 5 s. The consumer also stops advancing if its next message no longer
-// exists ([GapError]). To move past a failing message, set Options.OnFailure. To move past missing
-// messages, set Options.OnGap.
+// the failing message are committed. The consumer records the error, and retries the message after
+// a pause that grows from 100 ms to 5 s. The consumer also stops advancing if its next message no
+// longer exists ([GapError]). To move past a failing message, set Options.OnFailure. To move past
+// missing messages, set Options.OnGap.
 //
-// Among all callers with the same stream and name, one is active at a time. The context of tx ends
-// when this caller stops being active. Once the next caller has become active, the previous one can
-// commit nothing.
+// Among all callers with the same stream and name, one is active at a time, and only the active
+// caller handles messages. The context of tx ends when this caller stops being active. Once the
+// next caller has become active, the previous caller can commit nothing.
 //
 // Consume blocks until ctx ends or a permanent error occurs, such as an invalid argument, a closed
-// or failed store, or missing rights. It logs other errors and retries. If db is a session, its end
-// is a permanent error.
+// or failed store, or missing rights. It logs other errors and retries. If db is a session, the end
+// of that session is a permanent error.
 func Consume(ctx context.Context, db model.DB, stream, name string, handle func(tx *txn.Tx, msg Message) error) error {
 	return ConsumeWith(ctx, db, stream, name, Options{}, handle)
 }
@@ -66,9 +67,9 @@ func ConsumeWith(
 	return consume(ctx, db, consumerID{stream, name}, opts, each)
 }
 
-// ConsumeBatches is ConsumeWith for a handler that takes all messages of a transaction at once. A
-// batch is never empty. If the handler fails or the transaction exceeds a limit, the batch is split
-// until the parts commit or a single message fails.
+// ConsumeBatches is like ConsumeWith, but the handler takes all messages of a transaction at once.
+// A batch is never empty. If the handler fails or the transaction exceeds a limit, the batch is
+// split until the parts commit or a single message fails.
 func ConsumeBatches(
 	ctx context.Context, db model.DB, stream, name string, opts Options, handle func(tx *txn.Tx, batch []Message) error,
 ) error {

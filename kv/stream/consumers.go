@@ -18,8 +18,9 @@ var (
 	// ErrNoConsumer means that the stream has no consumer of that name.
 	ErrNoConsumer = errors.New("the consumer does not exist")
 	// ErrConsumerRunning means that a consumer can't be deleted, because one of its instances is
-	// running. That instance would recreate the consumer. The instance of a crashed process counts
-	// as running until its TTL has passed.
+	// running. An instance is a call of Consume or one of its variants. The running instance would
+	// recreate the consumer. The instance of a crashed process counts as running until its
+	// Options.TTL has passed.
 	ErrConsumerRunning = errors.New("the consumer is running; stop its instances first")
 )
 
@@ -34,18 +35,17 @@ type ConsumerInfo struct {
 	// Skipped counts the messages that were skipped through Options.OnFailure or Options.OnGap,
 	// except those lost when the stream was deleted.
 	Skipped uint64
-	// Instances is the number of running instances. Active is the Options.Instance value of the
-	// active one.
+	// Instances is the number of running instances, that is, calls of Consume or its variants for
+	// this consumer. Active is the Options.Instance value of the active instance.
 	Instances int
 	Active    string
-	// Error describes why the consumer is not advancing, in at most 1 KiB. It is empty if no
-	// problem is known. An instance that can't write to the store can't record its error, so watch
-	// Lag too.
+	// Error describes why the consumer is not advancing, in at most 1 KiB. It is empty if no problem
+	// is known. An instance that can't write to the store can't record its error, so monitor Lag too.
 	Error string
 	// Failures counts the failed attempts to handle the message at Offset.
 	Failures int
-	// FailingSince is the time of the first error at Offset, by the instance's clock. It is zero
-	// until an instance records an error.
+	// FailingSince is the time of the first error at Offset, by the clock of the instance that
+	// recorded the error. It is zero until an instance records an error.
 	FailingSince time.Time
 }
 
@@ -128,8 +128,8 @@ func describe(item model.Item, running instances, info model.StreamInfo) Consume
 
 // ResetConsumer makes a consumer continue at offset, and clears the consumer's error. It creates
 // the consumer if necessary. The offset must lie between the stream's current StreamInfo.First and
-// StreamInfo.Next, inclusive, or be 0 if there is no such stream. An offset below the consumer's
-// current one repeats messages, and a higher one skips messages.
+// StreamInfo.Next, inclusive. If the stream does not exist, the offset must be 0. An offset below
+// the consumer's current offset repeats messages, and a higher offset skips messages.
 //
 // A running consumer normally notices the reset within about five seconds. Its next commit starts
 // at offset.

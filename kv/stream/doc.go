@@ -10,9 +10,10 @@
 // and the new offset commit in one transaction. The handler may run again if that transaction does
 // not commit, so effects outside tx happen at least once.
 //
-// Run the same consumer in several processes: one instance is active, and another takes over when
-// it fails. A consumer never skips a message, unless [Options.OnFailure] or [Options.OnGap] allows
-// it. [Consumers] shows each consumer's lag and error.
+// You can run the same consumer in several processes. Each call of Consume is an instance of the
+// consumer. One instance is active, and another takes over when the active instance fails. A
+// consumer never skips a message, unless [Options.OnFailure] or [Options.OnGap] allows it.
+// [Consumers] shows each consumer's lag and error.
 //
 // To append or read messages without a consumer, use DB.Stream of package kv. To append in a
 // transaction, use Tx.Append. docs/streams.md is the guide.

@@ -27,21 +27,23 @@ type Options struct {
 	// 1,024, and it can be set to at most model.MaxOps. The consumer does not wait for a batch to
 	// fill. A batch holds at most 2 MiB, unless it consists of a single larger message.
 	MaxBatch int
-	// StartAtEnd makes a new consumer start after the stream's last message. By default it starts
-	// at the first retained one. To move an existing consumer, use ResetConsumer.
+	// StartAtEnd makes a new consumer start after the stream's last message. By default a new
+	// consumer starts at the oldest message that the stream retains. To move an existing consumer,
+	// use ResetConsumer.
 	StartAtEnd bool
 
 	// OnFailure is called for a message whose handling has failed MaxAttempts times; cause is the
 	// last error. OnFailure runs in a new transaction, which has none of the handler's writes. If
-	// it returns nil, that transaction also moves the consumer past the message. See Skip and
+	// OnFailure returns nil, that transaction also moves the consumer past the message. See Skip and
 	// DeadLetter. By default the consumer retries the message forever.
 	OnFailure func(tx *txn.Tx, msg Message, cause error) error
-	// MaxAttempts is the number of failed attempts to handle a message after which OnFailure is
-	// called. Attempts that fail because of the store don't count. The default is 10 attempts,
-	// which take about 20 seconds. Setting MaxAttempts requires OnFailure.
+	// MaxAttempts is how many times the handling of a message must fail before OnFailure is called.
+	// Attempts that fail because of the store don't count. The default is 10 attempts, which take
+	// about 20 seconds. Setting MaxAttempts requires OnFailure.
 	MaxAttempts int
-	// OnGap is called if the consumer's next message no longer exists. If it returns nil, tx also
-	// moves the consumer past the gap. By default the consumer waits for ResetConsumer.
+	// OnGap is called if the consumer's next message no longer exists. If OnGap returns nil, the
+	// transaction tx also moves the consumer past the missing messages. By default the consumer waits
+	// for ResetConsumer.
 	OnGap func(tx *txn.Tx, gap *GapError) error
 
 	// TTL is how long the active instance stays active while it can't reach the store. If that

@@ -25,9 +25,9 @@ type GapError struct {
 	Stream string
 	// Retention removed the messages at offsets [From, To) before the consumer handled them.
 	From, To uint64
-	// Deleted means that the stream was deleted while the consumer was at offset From. To then
-	// equals From, because the number of lost messages is unknown. A consumer that moves past the
-	// gap continues at offset 0 once a stream with that name exists again.
+	// Deleted means that the stream was deleted while the consumer was at offset From. In that case
+	// the field To equals From, because the number of lost messages is unknown. A consumer that moves
+	// past the gap continues at offset 0 once a stream with that name exists again.
 	Deleted bool
 
 	// end is the position after the gap.

@@ -28,12 +28,12 @@ type BuildOptions struct {
 }
 
 // Build indexes the rows that were written before the index was declared, while writes continue. It
-// returns when the index is ready, which is at once if the index has already been built. The
-// progress is kept in the store, so a later call resumes an interrupted build, and all instances of
+// returns when the index is ready. If the index has already been built, Build returns at once. The
+// progress is kept in the store, so a later call resumes an interrupted build. All instances of
 // your program may call Build at the same time.
 //
-// From the start of the build, programs that don't declare the index fail to put rows, with
-// ErrIndexMismatch. In a rolling deployment, update all writers before you call Build.
+// From the start of the build, programs that don't declare the index get ErrIndexMismatch when they
+// put a row. In a rolling deployment, update all writers before you call Build.
 //
 // Build stops at a row that it cannot index, for example with a *DuplicateError or a *DecodeError.
 // Replace or delete that row and call Build again. If the index is dropped meanwhile, Build fails
@@ -213,8 +213,9 @@ func (b *builder[K, V]) indexRow(tx *txn.Tx, rowKey []byte) error {
 }
 
 // Rebuild drops the index and builds it again. Meanwhile, queries of the index fail with
-// ErrNotBuilt. If you have changed the index function, deploy it to every writer first. Call
-// Rebuild from only one process. If Rebuild is interrupted after the drop, call Build.
+// ErrNotBuilt. If you have changed the index function, deploy the new function to every writer
+// first. Call Rebuild from only one process. If Rebuild is interrupted after it has dropped the
+// index, call Build.
 func (x *Secondary[I, K, V]) Rebuild(ctx context.Context, db model.DB) error {
 	if err := x.table.DropIndex(ctx, db, x.index.name); err != nil && !errors.Is(err, model.ErrNotFound) {
 		return err
@@ -224,8 +225,9 @@ func (x *Secondary[I, K, V]) Rebuild(ctx context.Context, db model.DB) error {
 
 // DropIndex removes an index from the store, whether or not this program declares it. Programs that
 // still declare the index stop maintaining it, and their queries of it fail with ErrNotBuilt. If
-// DropIndex is interrupted, call it again. DropIndex fails with kv.ErrNotFound if no program that
-// declares the index has put a row or called Build.
+// DropIndex is interrupted, call it again. DropIndex fails with kv.ErrNotFound if the store has no
+// record of the index. The store records an index when a program that declares the index puts a row
+// or calls Build.
 func (t *Table[K, V]) DropIndex(ctx context.Context, db model.DB, name string) error {
 	var dropped indexRecord
 	err := txn.Update(ctx, db, func(tx *txn.Tx) error {
@@ -265,8 +267,8 @@ func purge(ctx context.Context, db model.DB, keys indexKeys) error {
 }
 
 // Verify compares the index with every row at one revision. It fails with ErrIndexMismatch if an
-// entry is missing, wrong or left over, for example because the index function has changed or the
-// table's keys were written directly. Rebuild repairs the index.
+// index entry is missing, wrong or left over, for example because the index function has changed or
+// the table's keys were written directly. Rebuild repairs the index.
 func (x *Secondary[I, K, V]) Verify(ctx context.Context, db model.DB) error {
 	s, from := x.table.space, &snapshot{ctx: ctx, db: db}
 	keys, err := x.index.readable(s, from)

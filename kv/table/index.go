@@ -41,11 +41,12 @@ type index[V any] struct {
 // Build.
 //
 // The function must depend only on its argument, which is the row's value after it has been encoded
-// and decoded again. To change what it returns for existing rows, declare an index with a new name,
-// or call Rebuild.
+// and decoded again. To change what the function returns for existing rows, declare an index with a
+// new name, or call Rebuild.
 //
 // The name must be valid as a table name (see New), and I must be a valid key type. Index panics if
-// either is invalid, if t already has an index with this name, or if t already has 64 indexes.
+// the name or I is invalid, if t already has an index with this name, or if t already has 64
+// indexes.
 func Index[I, K, V any](t *Table[K, V], name string, value func(V) I) *Secondary[I, K, V] {
 	return declare(t, name, false, func(v V) []I { return []I{value(v)} })
 }
@@ -56,7 +57,8 @@ func UniqueIndex[I, K, V any](t *Table[K, V], name string, value func(V) I) *Sec
 	return declare(t, name, true, func(v V) []I { return []I{value(v)} })
 }
 
-// MultiIndex is like Index, but a row can have up to 1,024 index values. It may have none.
+// MultiIndex is like Index, but a row can have up to 1,024 index values. A row may also have no
+// index value.
 func MultiIndex[I, K, V any](t *Table[K, V], name string, values func(V) []I) *Secondary[I, K, V] {
 	return declare(t, name, false, values)
 }

@@ -14,9 +14,9 @@ import (
 // Query selects rows of a Table[K, V], ordered by key or by index value. S is the type of that key
 // or index value.
 //
-// Get one from Table.Query, Secondary.Query or Secondary.Where. From, To, Prefix, StartsWith, After
-// and Reverse return a modified copy; an invalid argument is reported when the query runs. Rows,
-// First, Count and Page run the query on a store. RowsIn, FirstIn and CountIn run it in a
+// Get a Query from Table.Query, Secondary.Query or Secondary.Where. From, To, Prefix, StartsWith,
+// After and Reverse return a modified copy; an invalid argument is reported when the query runs.
+// Rows, First, Count and Page run the query on a store. RowsIn, FirstIn and CountIn run it in a
 // transaction.
 //
 // A query fails with ErrNotBuilt if its index still needs [Secondary.Build].
@@ -69,7 +69,7 @@ func (q Query[S, K, V]) To(high S) Query[S, K, V] {
 }
 
 // Prefix selects the rows whose key (or index value, in an index query) begins with the given
-// fields. S must be a tuple.
+// fields. S must be a tuple, that is, a struct of key fields; see the package's documentation.
 func (q Query[S, K, V]) Prefix(fields ...any) Query[S, K, V] {
 	prefix, count, err := q.order.encodeLeading(lowest, fields)
 	if err == nil && len(q.order.fields) == 1 {
@@ -82,7 +82,7 @@ func (q Query[S, K, V]) Prefix(fields ...any) Query[S, K, V] {
 }
 
 // StartsWith is like Prefix, but its last argument is a string or byte slice that only has to match
-// the start of its field. StartsWith also works if S is not a tuple.
+// the start of the corresponding field. StartsWith also works if S is not a tuple.
 func (q Query[S, K, V]) StartsWith(fields ...any) Query[S, K, V] {
 	prefix, count, err := q.order.encodeLeading(lowest, fields)
 	switch {
@@ -112,17 +112,19 @@ func (q Query[S, K, V]) After(cursor Cursor) Query[S, K, V] {
 	return q
 }
 
-// Rows yields the selected rows. It reads them in pages, all at one revision, and linearizably. It
-// fails with kv.ErrCompacted if that revision is compacted before the last page has been read.
+// Rows yields the selected rows. The read is linearizable, and fetches the rows in pages, all at
+// one revision. Rows fails with kv.ErrCompacted if that revision is compacted before the last page
+// has been read.
 //
 // An error about one row (a *DecodeError or ErrIndexMismatch) is yielded with that row's key, if
-// the key can be decoded, and the loop may continue. Any other error ends the sequence.
+// the key can be decoded. The loop may continue after such an error. Any other error ends the
+// sequence.
 func (q Query[S, K, V]) Rows(ctx context.Context, db model.DB) iter.Seq2[Row[K, V], error] {
 	return func(yield func(Row[K, V], error) bool) { q.rows(&snapshot{ctx: ctx, db: db}, yield) }
 }
 
-// RowsIn is Rows in a transaction. It sees the transaction's writes, and the loop's body may write
-// to the transaction.
+// RowsIn is like Rows, but runs in a transaction. It sees the transaction's writes, and the loop's
+// body may write to the transaction.
 func (q Query[S, K, V]) RowsIn(tx *txn.Tx) iter.Seq2[Row[K, V], error] {
 	return func(yield func(Row[K, V], error) bool) { q.rows(inTx{tx}, yield) }
 }
@@ -132,7 +134,7 @@ func (q Query[S, K, V]) First(ctx context.Context, db model.DB) (Row[K, V], erro
 	return q.first(&snapshot{ctx: ctx, db: db})
 }
 
-// FirstIn is First in a transaction.
+// FirstIn is like First, but runs in a transaction.
 func (q Query[S, K, V]) FirstIn(tx *txn.Tx) (Row[K, V], error) { return q.first(inTx{tx}) }
 
 // Count returns the number of selected rows, without reading their values.
@@ -140,11 +142,12 @@ func (q Query[S, K, V]) Count(ctx context.Context, db model.DB) (int, error) {
 	return q.count(&snapshot{ctx: ctx, db: db})
 }
 
-// CountIn is Count in a transaction.
+// CountIn is like Count, but runs in a transaction.
 func (q Query[S, K, V]) CountIn(tx *txn.Tx) (int, error) { return q.count(inTx{tx}) }
 
 // Page returns up to size rows, and a cursor to pass to After for the next page. size must be
-// positive. The cursor is empty after the last page. Each page is read at its own revision.
+// positive. The cursor is empty after the last page. Different pages may be read at different
+// revisions.
 //
 // Rows that cannot be decoded or do not match their index entry are left out and reported in the
 // error. The other rows and the cursor are valid in that case.

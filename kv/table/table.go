@@ -13,8 +13,8 @@ import (
 )
 
 // Table is the declaration of a table with keys of type K and values of type V. It is safe for
-// concurrent use, with any number of stores. Its row operations take a transaction. To run them
-// directly on a store, use On.
+// concurrent use, with any number of stores. Its row operations take a transaction. To run these
+// operations directly on a store, use On.
 type Table[K, V any] struct {
 	space *keyspace
 	keys  keyCodec[K]
@@ -49,8 +49,8 @@ type PutOptions struct {
 type Row[K, V any] struct {
 	Key   K
 	Value V
-	// Revision is the revision of the row's last change. It is 0 if the transaction that reads the
-	// row has itself written it.
+	// Revision is the revision of the row's last change. It is 0 if a transaction reads back a row
+	// that it has written.
 	Revision model.Revision
 }
 
@@ -72,7 +72,7 @@ func NewWith[K, V any](name string, opts Options) *Table[K, V] {
 }
 
 // Get returns the value of a row. It fails with kv.ErrNotFound if the row does not exist, and with
-// a *DecodeError if it cannot be decoded. The transaction can continue after either.
+// a *DecodeError if it cannot be decoded. The transaction can continue after either error.
 func (t *Table[K, V]) Get(tx *txn.Tx, key K) (value V, err error) {
 	storeKey, err := t.storeKey(key)
 	if err != nil {
@@ -94,7 +94,7 @@ func (t *Table[K, V]) PutWith(tx *txn.Tx, key K, value V, opts PutOptions) {
 }
 
 // Create adds a row. It fails with ErrExists if the key is taken, and with ErrDuplicate if another
-// row has the same value in a unique index. The transaction can continue after either.
+// row has the same value in a unique index. The transaction can continue after either error.
 func (t *Table[K, V]) Create(tx *txn.Tx, key K, value V) error {
 	return t.CreateWith(tx, key, value, PutOptions{})
 }
@@ -129,8 +129,8 @@ func (t *Table[K, V]) All(ctx context.Context, db model.DB) iter.Seq2[V, error] 
 // On binds the table to db, which is a store, a client or a session.
 func (t *Table[K, V]) On(db model.DB) Bound[K, V] { return Bound[K, V]{t, db} }
 
-// Bound is a table on one store. Each write is a transaction of its own, with the guarantees and
-// errors of kv.Update.
+// Bound is a table that Table.On has bound to one store. Each write is a transaction of its own,
+// with the guarantees and errors of kv.Update.
 type Bound[K, V any] struct {
 	table *Table[K, V]
 	db    model.DB

@@ -10,8 +10,8 @@ import (
 
 // WatchOptions configure Table.Watch. By default, a watch delivers the changes made after the call.
 type WatchOptions struct {
-	// Initial makes the first batch hold all current rows, even if there are none. With Initial,
-	// Revision must be 0.
+	// Initial makes the first batch hold all current rows. That batch is delivered even if the table
+	// is empty. With Initial, Revision must be 0.
 	Initial bool
 	// Revision is the first revision to deliver. To resume a watch, pass the last batch's Revision
 	// plus one.
@@ -40,9 +40,9 @@ type Event[K, V any] struct {
 	Err error
 }
 
-// Watch yields the changes of the table's rows until ctx ends. An error ends the sequence. The
-// errors are those of a watch on keys, such as kv.ErrCompacted. To recover from kv.ErrCompacted
-// automatically, use Mirror instead.
+// Watch yields the changes of the table's rows until ctx ends. An error ends the sequence. Watch
+// yields the same errors as a watch on keys, such as kv.ErrCompacted. To recover from
+// kv.ErrCompacted automatically, use Mirror instead.
 func (t *Table[K, V]) Watch(ctx context.Context, db model.DB, opts WatchOptions) iter.Seq2[Batch[K, V], error] {
 	changes := db.Watch(ctx, model.WatchOptions{
 		Prefix: []byte(t.space.rows), Initial: opts.Initial, Revision: opts.Revision, Previous: opts.Previous,

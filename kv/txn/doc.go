@@ -11,8 +11,8 @@
 //		return nil
 //	})
 //
-// The function passed to Update reads the store at one revision, and its writes are buffered. They
-// are committed together if nothing that the function has read has changed. Otherwise the function
-// is called again, so it must have no side effects outside the transaction; use [Tx.OnCommit] for
-// those. The guide is docs/transactions.md.
+// The function passed to Update reads the store at one revision, and its writes are buffered. The
+// writes are committed together if nothing that the function has read has changed. Otherwise the
+// function is called again, so it must have no side effects outside the transaction. Use
+// [Tx.OnCommit] for side effects. The guide is docs/transactions.md.
 package txn

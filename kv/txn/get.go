@@ -10,9 +10,9 @@ import (
 // maxCachedBytes limits the values that a Tx keeps in order to answer a repeated Get.
 const maxCachedBytes = 4 << 20
 
-// Get reads key, and fails with ErrNotFound if it does not exist. When Update commits writes, the
-// key must be unchanged or still missing; otherwise the transaction conflicts. Reading back the
-// transaction's own put or delete causes no conflict.
+// Get reads key, and fails with ErrNotFound if it does not exist. If the key is created, changed or
+// deleted before Update commits the transaction's writes, the transaction conflicts and is retried.
+// Reading back the transaction's own put or delete causes no conflict.
 func (tx *Tx) Get(key []byte) (model.Item, error) {
 	if err := tx.readable(model.ValidateKey(key)); err != nil {
 		return model.Item{}, err
@@ -97,8 +97,8 @@ func (tx *Tx) charge(checks, visits int) {
 }
 
 // Revision returns the revision that the transaction reads. If nothing has been read yet, Revision
-// asks the store for its current revision, which later reads then use. If that request fails, the
-// transaction fails and Revision returns 0.
+// asks the store for the current revision, and later reads use that revision. If the request fails,
+// the transaction fails and Revision returns 0.
 func (tx *Tx) Revision() model.Revision {
 	if !tx.pinned && tx.Err() == nil {
 		_, _ = tx.read(model.RangeOptions{From: []byte{1}, To: []byte{0}}) // The error is kept in tx.

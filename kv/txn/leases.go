@@ -50,8 +50,8 @@ func (tx *Tx) grant(ttl time.Duration) (model.LeaseID, error) {
 }
 
 // Revoke revokes a lease after the transaction has committed, for example the old lease of a key
-// that now has another. The revocation is not part of the commit: if it fails, the lease is left to
-// expire.
+// that now has a new lease. The revocation is not part of the commit: if the revocation fails, the
+// lease is left to expire.
 func (tx *Tx) Revoke(id model.LeaseID) {
 	if tx.writable(model.ValidateLease(id)) {
 		tx.revokes = append(tx.revokes, id)

@@ -24,12 +24,12 @@ type span struct {
 	countOnly bool
 }
 
-// Range yields the items that opts select, reading them from the store in pages. An error is the
-// last element. opts may set the bounds, Limit, Reverse and KeysOnly.
+// Range yields the items that opts select, reading them from the store in pages. The iteration ends
+// after Range yields an error. opts may set the bounds, Limit, Reverse and KeysOnly.
 //
 // When Update commits writes, the part of the range that the loop has covered must be unchanged;
-// otherwise the transaction conflicts. That part is the whole range, unless Limit or a break ends
-// the loop.
+// otherwise the transaction conflicts. The loop covers the whole range, unless Limit or a break
+// ends it early.
 //
 // The loop's body may write to the transaction. The loop sees the writes that the transaction made
 // before the loop began, and no later ones.
@@ -50,9 +50,9 @@ func (tx *Tx) Range(opts model.RangeOptions) iter.Seq2[model.Item, error] {
 	}
 }
 
-// Count returns the number of keys that opts select, up to opts.Limit if that is set. When Update
-// commits writes, it conflicts if that number has changed, and may also conflict if one of the keys
-// has changed.
+// Count returns the number of keys that opts select, up to opts.Limit if that is set. If that
+// number changes before Update commits the transaction's writes, the transaction conflicts. It may
+// also conflict if one of the counted keys changes.
 func (tx *Tx) Count(opts model.RangeOptions) (count int, err error) {
 	keys := intervalOf(opts)
 	if err := tx.readable(model.Range(opts).Validate()); err != nil || keys.empty() {

@@ -9,9 +9,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Update runs fn in a strictly serializable transaction, and commits its writes if it returns nil.
-// If fn returns an error or panics, nothing is written, and Update returns that error or propagates
-// the panic.
+// Update runs fn in a strictly serializable transaction, and commits the transaction's writes if fn
+// returns nil. If fn returns an error or panics, nothing is written, and Update returns that error
+// or propagates the panic.
 //
 // If a key or range that fn has read changes before the commit, or the revision that fn reads is
 // compacted, Update calls fn again after a short pause. Only ctx limits the number of attempts.
@@ -23,11 +23,12 @@ import (
 // so they can make an Update conflict forever. In some cases the store ignores a reservation; see
 // model.Reservation.
 //
-// The writes are applied exactly once: a commit whose answer is lost is repeated in a session until
-// its outcome is known. Update returns ErrUncertain (of package kv or client) only if it has to
-// stop before it knows the outcome. That happens when ctx ends, when db is closed or fails, when db
-// refuses the retry, or when the session expires or is revoked. After any other error nothing was
-// written. A remote user needs the right to use leases.
+// The writes are applied exactly once. If the response to a commit is lost, Update resends the
+// commit until the outcome is known. The commit is sent in a session, which keeps the store from
+// applying it twice. Update returns ErrUncertain (of package kv or client) only if it has to stop
+// before it knows the outcome. Update has to stop when ctx ends, when db is closed or fails, when
+// db refuses the retry, or when the session expires or is revoked. After any other error nothing
+// was written. A remote user needs the right to use leases.
 func Update(ctx context.Context, db model.DB, fn func(*Tx) error) error {
 	return run(&Tx{ctx: ctx, db: db}, fn)
 }

@@ -17,7 +17,7 @@ var (
 	ErrConditionFailed = errors.New("txn: a required condition does not hold; nothing was written")
 	// ErrReadOnly means that the function passed to Read tried to write.
 	ErrReadOnly = errors.New("txn: a write in a read-only transaction; use Update instead of Read")
-	// ErrDone means that a Tx was used after its function had returned.
+	// ErrDone means that a Tx was used after the function that received it had returned.
 	ErrDone = errors.New("txn: the Tx was used after its function had returned")
 )
 
@@ -26,14 +26,15 @@ var (
 //
 // Reads see the store at one revision, with the transaction's own writes applied. In an item that
 // the transaction has written, CreateRevision, ModRevision and Version are 0, because the commit
-// assigns them. A Tx copies the slices that it is passed, and slices in results belong to the
-// caller.
+// assigns these fields. A Tx copies the slices that it is passed, and slices in results belong to
+// the caller.
 //
 // Writes are buffered and return nothing. The first error other than ErrNotFound fails the
 // transaction: later reads return that error, and later writes do nothing. Update or Read returns
 // the error even if the function ignores it. The exception is ErrCompacted from a read, which
 // causes a retry. Once the function has returned, methods with an error result return ErrDone, and
-// buffered writes such as Put panic with ErrDone, because they would otherwise be lost unnoticed.
+// buffered writes such as Put panic with ErrDone, because those writes would otherwise be lost
+// unnoticed.
 type Tx struct {
 	ctx      context.Context
 	db       model.DB
@@ -115,7 +116,7 @@ func tooLarge(what string, limit int) error {
 		Problem: fmt.Sprintf("expected at most %d %s, found more; split it into several", limit, what)}
 }
 
-// Put sets key to value, and detaches it from any lease. The value may be empty.
+// Put sets key to value, and detaches the key from any lease. The value may be empty.
 func (tx *Tx) Put(key, value []byte) { tx.PutWith(key, value, model.PutOptions{}) }
 
 // PutWith is Put with options. The commit fails with ErrLeaseNotFound if opts.Lease does not exist.
@@ -132,8 +133,9 @@ func (tx *Tx) Delete(key []byte) {
 	}
 }
 
-// DeleteRange removes the keys that are in [from, to) when the transaction commits. An empty to
-// means no upper bound. DeleteRange does not read the keys, so it causes no conflict.
+// DeleteRange removes the keys that are in [from, to) when the transaction commits. If the argument
+// "to" is empty, there is no upper bound. DeleteRange does not read the keys, so it causes no
+// conflict.
 func (tx *Tx) DeleteRange(from, to []byte) { tx.deleteRange(model.DeleteRange(from, to)) }
 
 // DeletePrefix is DeleteRange for the keys that start with prefix. An empty prefix removes all keys.
@@ -176,8 +178,8 @@ func (tx *Tx) sum(key []byte, delta int64, item model.Item, found bool) (model.I
 }
 
 // Append appends a message to a stream when the transaction commits, and creates the stream if it
-// does not exist. Messages keep the order of the calls. Append causes no conflict. To append at a
-// known offset, pass a model.NextOffset condition to Require.
+// does not exist. Messages are appended in the order of the calls. Append causes no conflict. To
+// append at a known offset, pass a model.NextOffset condition to Require.
 func (tx *Tx) Append(stream string, body []byte) { tx.AppendMessage(stream, model.Message{Body: body}) }
 
 // AppendMessage is like Append, but appends a message with the key, headers and body of m.
@@ -189,11 +191,11 @@ func (tx *Tx) AppendMessage(stream string, m model.Message) {
 	}
 }
 
-// Require makes the commit depend on conditions, such as coord.Leadership.Held. They are checked
-// atomically with the commit, against the store without the transaction's writes. If one does not
-// hold, the transaction fails with ErrConditionFailed. However, if data that Update has read has
-// also changed, Update retries instead. A transaction that writes nothing checks the conditions
-// after its function has returned nil.
+// Require makes the commit depend on conditions, such as coord.Leadership.Held. The conditions are
+// checked atomically with the commit, before the transaction's writes are applied. If a condition
+// does not hold, the transaction fails with ErrConditionFailed. However, if data that Update has
+// read has also changed, Update retries instead. A transaction that writes nothing checks the
+// conditions after its function has returned nil.
 func (tx *Tx) Require(conditions ...model.Compare) {
 	for i := 0; tx.active() && i < len(conditions); i++ {
 		c := conditions[i]
@@ -206,8 +208,8 @@ func (tx *Tx) Require(conditions ...model.Compare) {
 
 // OnCommit registers f to be called once the transaction has committed, before Update or Read
 // returns. Only the functions that the successful attempt registered are called, in order of
-// registration. They receive the revision of the commit. If nothing was written, they receive the
-// revision that was read, or 0 if nothing was read either.
+// registration. These functions receive the revision of the commit. If nothing was written, they
+// receive the revision that was read, or 0 if nothing was read either.
 func (tx *Tx) OnCommit(f func(model.Revision)) {
 	if tx.active() {
 		tx.onCommit = append(tx.onCommit, f)

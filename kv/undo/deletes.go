@@ -20,7 +20,8 @@ type DeletesOptions struct {
 	Since time.Time
 	// MinKeys is the smallest number of keys that a delete must have removed to be listed. Default 10.
 	MinKeys uint64
-	// Limit is the largest number of deletes to return. The newest ones are kept. Default 100.
+	// Limit is the largest number of deletes to return. If there are more, the newest deletes are
+	// returned. Default 100.
 	Limit int
 	// Archive, if set, is searched instead of the log that the cluster retains.
 	Archive *archive.Archive
@@ -45,17 +46,20 @@ type Found struct {
 	// DeletesOptions.Limit.
 	Deletes []LargeDelete
 	More    bool
-	// From is the first revision that was searched, or 0 if none was. To is the last one.
+	// From is the first revision that was searched, or 0 if no revision was searched. To is the last
+	// revision that was searched.
 	From, To model.Revision
 }
 
 // Deletes lists recent large deletes, including those caused by the end of a lease. It replays the
-// log that the cluster retains, for which a client needs the admin right. With opts.Archive it
-// replays the archive's newest timeline instead; see archive.Cluster.Timeline.
+// part of the store's Raft log that the cluster retains. A client needs the admin right to read
+// that log. With opts.Archive, Deletes replays the archive's newest timeline instead; see
+// archive.Cluster.Timeline.
 //
 // A range delete that was applied in several steps is normally listed as one delete. Deletes of
-// fewer than opts.MinKeys keys are combined into a burst if they are at most a second apart in the
-// log and their keys are the same up to the first slash (ignoring a leading slash).
+// fewer than opts.MinKeys keys can be combined and listed as one burst. To be combined, they must
+// be at most a second apart in the log. Their keys must also be the same up to the first slash
+// (ignoring a leading slash).
 func Deletes[S Store](ctx context.Context, store S, opts DeletesOptions) (Found, error) {
 	if opts.Limit < 0 {
 		return Found{}, &model.InvalidError{

@@ -1,13 +1,14 @@
 // Package undo reverts mistakes in a running store. [Deletes] finds the revision of a large delete,
-// and [Prefix] restores the keys with a prefix as they were at a revision or a time:
+// and [Prefix] restores the keys that begin with a prefix to their state at a past revision or
+// time:
 //
 //	found, err := undo.Deletes(ctx, store, undo.DeletesOptions{})
 //	last := found.Deletes[len(found.Deletes)-1]
 //	result, err := undo.Prefix(ctx, store, undo.Options{Prefix: last.Prefix, Revision: last.Revision - 1})
 //
-// The past state comes from the store's history, from an archive, or from the log that the cluster
-// retains. An archive or a log is replayed in a temporary directory below os.TempDir, which needs
-// space for the whole store. The keys are then changed by ordinary transactions, so they get new
-// revisions, watchers see the changes, and rights and quotas apply. Streams, users and keys outside
-// the prefix are not touched.
+// The past state comes from the store's history, from an archive, or from the Raft log that the
+// cluster retains. An archive or a log is replayed in a temporary directory below os.TempDir, which
+// needs space for the whole store. The keys are then changed by ordinary transactions, so they get
+// new revisions, watchers see the changes, and rights and quotas apply. Streams, users and keys
+// outside the prefix are not touched.
 package undo

@@ -21,24 +21,25 @@ type Options struct {
 	// Prefix selects the keys to restore, and All selects every key.
 	Prefix []byte
 	All    bool
-	// Revision is the revision to return to: the last one before the mistake.
+	// Revision is the revision to return to: the last revision before the mistake.
 	Revision model.Revision
 	// Time selects the last revision appended by that time, according to the leader's clock.
 	Time time.Time
-	// Archive, if set, is searched for the past state before the retained log is. It is not used if
-	// Revision is still in the store's history.
+	// Archive, if set, is searched for the past state first, and the retained log second. The archive
+	// is not used if Revision is still in the store's history.
 	Archive *archive.Archive
 	// DryRun reports the changes without making them.
 	DryRun bool
 	// OnlyMissing only creates the keys that are missing now. By default, changed keys are also
-	// reverted, and keys that were created since are deleted.
+	// reverted, and keys that were created after the selected revision or time are deleted.
 	OnlyMissing bool
-	// DetachEnded also restores keys whose lease has ended, and attaches them to no lease. By
-	// default they are skipped.
+	// DetachEnded also restores keys whose lease has ended, and attaches them to no lease. By default
+	// such keys are skipped.
 	DetachEnded bool
-	// OnChange, if set, is called once for each key that differs from its past state; with
-	// OnlyMissing, only for missing keys. In a dry run the calls are in key order. Otherwise each
-	// call is made when the key's outcome is known. If OnChange returns an error, Prefix stops.
+	// OnChange, if set, is called once for each key that differs from its past state. With
+	// OnlyMissing, it is called only for missing keys. In a dry run the calls are in key order.
+	// Otherwise each call is made when the key's outcome is known. If OnChange returns an error,
+	// Prefix stops.
 	OnChange func(Change) error
 }
 
@@ -77,7 +78,7 @@ const (
 	// SkipLeaseEnded means that the key had a lease, which has ended; see Options.DetachEnded.
 	SkipLeaseEnded Action = "lease-ended"
 	// SkipLock means that the key represents a holder or waiter of a lock or election. Restoring or
-	// deleting it could block the lock, or give it two holders.
+	// deleting the key could block the lock, or give the lock two holders.
 	SkipLock Action = "lock"
 )
 
@@ -85,8 +86,8 @@ const (
 type Change struct {
 	Action Action
 	Key    []byte
-	// Past is the item to restore, or nil if the key did not exist then. Current is the item that
-	// Prefix has read from the store, or nil if the key was missing.
+	// Past is the item to restore, or nil if the key did not exist in the past state. Current is the
+	// item that Prefix has read from the store, or nil if the key was missing.
 	Past, Current *model.Item
 }
 
@@ -102,29 +103,31 @@ const (
 
 // Result describes what Prefix has done, or would do in a dry run.
 type Result struct {
-	// Revision is the revision to which the keys are restored. Origin is where it was read from.
+	// Revision is the revision to which the keys are restored. Origin is where the state at that
+	// revision was read from.
 	Revision model.Revision `json:"revision"`
 	Origin   Origin         `json:"origin"`
-	// Before is the store's revision when Prefix last read it before writing. To revert the undo,
-	// call Prefix again with this revision and without OnlyMissing.
+	// Before is the store's revision when Prefix last read the store before writing. To revert the
+	// undo, call Prefix again with this revision and without OnlyMissing.
 	Before model.Revision `json:"before"`
 	// Keys counts the keys for each action. Unchanged counts the keys that already match their past
-	// state or, with OnlyMissing, all existing keys.
+	// state. With OnlyMissing, Unchanged counts all existing keys.
 	Keys      map[Action]uint64 `json:"keys"`
 	Unchanged uint64            `json:"unchanged"`
 }
 
-// Prefix restores the keys with a prefix to their values and leases at a revision or a time.
+// Prefix restores the keys that begin with a prefix to the values and leases that they had at a
+// past revision or time.
 //
-// It first determines all differences, and keeps them in a temporary file. It then writes them in
-// transactions of at most 4,096 keys and 1 MiB, or of a single larger item. An undo is therefore
-// atomic only if it fits into one transaction. Changes that need no additional space come first. If
-// another client writes a key after Prefix has read it, that key is left alone (SkipConflict).
-// For an item too large for a transaction, that check is a separate read just before the write.
-// After an error, the result counts the changes that are known to have been made, and the call can
-// be repeated.
+// Prefix first determines all the changes that are needed, and keeps them in a temporary file. It
+// then writes the changes in transactions of at most 4,096 keys and 1 MiB. A larger item is written
+// on its own. An undo is therefore atomic only if it fits into one transaction. Changes that need
+// no additional space in the store are written first. If another client writes a key after Prefix
+// has read it, that key is left alone (SkipConflict). For an item too large for a transaction,
+// Prefix detects such a conflict with a separate read just before the write. After an error, the
+// result counts the changes that are known to have been made, and the call can be repeated.
 //
-// A client needs the right to read and write the keys, and the lease right if they had leases.
+// A client needs the right to read and write the keys, and the lease right if the keys had leases.
 // Reading the past state from the retained log needs the admin right. The errors of Prefix include
 // ErrUnavailable, *archive.DamageError, and those of Range, Txn and opts.OnChange.
 func Prefix[S Store](ctx context.Context, store S, opts Options) (Result, error) {

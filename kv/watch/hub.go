@@ -17,12 +17,13 @@ type History interface {
 	Revision() model.Revision
 	// Oldest returns the first revision whose changes are still available.
 	Oldest() model.Revision
-	// Since returns the changes of one or more whole revisions, starting at revision since. It
-	// omits the keys for which wanted returns false. The machine must have reached revision since.
-	// Since returns a *model.RevisionError if that revision has been compacted.
+	// Since returns the changes of one or more whole revisions, starting at the revision given by the
+	// argument "since". It omits the keys for which wanted returns false. The machine must have
+	// reached the starting revision. Since returns a *model.RevisionError if that revision has been
+	// compacted.
 	Since(since model.Revision, wanted func(key []byte) bool) (model.WatchBatch, error)
-	// Previous sets the Previous field of each event whose key existed before the change. Its
-	// errors are those of Since.
+	// Previous sets the Previous field of each event whose key existed before the change. It returns
+	// the same errors as Since.
 	Previous(events []model.Event) error
 }
 
@@ -79,9 +80,10 @@ func (h *Hub) Collect() *Changes {
 	return &h.changes
 }
 
-// Publish delivers the changes recorded since the last call to the affected watchers. Call it once
-// the history is readable up to revision. changes must be the value, possibly nil, that Collect
-// returned before the first of these changes was made.
+// Publish delivers to the affected watchers the changes recorded since the previous Publish. Call
+// Publish once the History is readable up to the given revision. The argument changes must be the
+// result of Collect, even if that result is nil. Collect must have been called before the first of
+// these changes was made.
 func (h *Hub) Publish(changes *Changes, revision statemachine.Revision) {
 	if changes == nil && !h.watched.Load() {
 		return
@@ -150,7 +152,7 @@ func (s *subject) wakeIdle(first, last model.Revision, told []*Watcher) []*Watch
 }
 
 // Close notifies all watchers that the state machine is about to be closed, because a snapshot
-// replaces it or its node is closing. It is idempotent.
+// replaces the machine or the node is closing. Close is idempotent.
 func (h *Hub) Close() {
 	var told []*Watcher
 	h.mu.Lock()

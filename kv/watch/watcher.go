@@ -32,9 +32,9 @@ type Watcher struct {
 // retains no slice of opts. It returns a *model.RevisionError if the revision has been compacted,
 // and statemachine.ErrClosed if the hub is closed.
 //
-// After a call of Next has found no changes, wake is called once, as soon as there may be new ones.
-// wake is called by Publish or Hub.Close, and must not block. It may be called once more after
-// Watcher.Close.
+// After a call of Next has found no changes, wake is called once, as soon as there may be new
+// changes. wake is called by Publish or Hub.Close, and must not block. It may be called once more
+// after Watcher.Close.
 func (h *Hub) Watch(opts model.WatchOptions, wake func()) (*Watcher, error) {
 	from, to := opts.Bounds()
 	w := &Watcher{hub: h, wake: wake, previous: opts.Previous, next: opts.Revision}
@@ -65,8 +65,9 @@ func (h *Hub) Watch(opts model.WatchOptions, wake func()) (*Watcher, error) {
 // read the history. Keys and values are shared and must not be modified.
 //
 // Next returns statemachine.ErrClosed once the hub is closed, and a *model.RevisionError if the
-// next revision has been compacted. It returns model.ErrTooLarge if the previous items of that
-// revision exceed model.MaxWatchPreviousBytes. Other errors come from the History.
+// next revision has been compacted. It returns model.ErrTooLarge if the previous items
+// (Event.Previous) in that revision's events exceed model.MaxWatchPreviousBytes. Other errors come
+// from the History.
 func (w *Watcher) Next() (batch model.WatchBatch, ok bool, err error) {
 	for {
 		at, err := w.locateNext()
@@ -147,8 +148,9 @@ func (w *Watcher) advance(next model.Revision) {
 	w.next = next
 }
 
-// Cursor returns the first revision that may not have been delivered. Use it to resume on another
-// state machine of the same group.
+// Cursor returns the first revision that may not have been delivered. Use that revision to resume
+// the watch on another instance of the group's state machine, for example after a snapshot has
+// replaced the machine.
 func (w *Watcher) Cursor() model.Revision {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()

@@ -13,9 +13,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
-// TestStorage checks a storage, which must be empty. The parameter "listed" is the number of small
-// files that it writes to test List. That number should exceed the page size of the storage's
-// listings.
+// TestStorage checks that s behaves as archive.Storage requires. The storage must be empty. The
+// parameter "listed" is the number of small files that TestStorage writes to test List. That number
+// should exceed the page size of the storage's listings.
 func TestStorage(t *testing.T, s archive.Storage, listed int) {
 	t.Run("Missing", func(t *testing.T) {
 		if _, err := s.Get(t.Context(), "none/file"); !errors.Is(err, fs.ErrNotExist) {

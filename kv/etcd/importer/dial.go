@@ -24,10 +24,10 @@ import (
 
 // DialOptions configure the connection to an etcd cluster.
 type DialOptions struct {
-	// Endpoints are the addresses of etcd's members, host:port. At least one is required. If one
-	// fails, the next is tried.
+	// Endpoints are the addresses of etcd's members, host:port. At least one is required. If an
+	// endpoint fails, the next endpoint is tried.
 	Endpoints []string
-	// TLS secures the connections. If it is nil, they are not encrypted.
+	// TLS secures the connections. If TLS is nil, the connections are not encrypted.
 	TLS *tls.Config
 	// User and Password are the credentials of a user who can read all keys, or empty if
 	// authentication is disabled. To copy all users and roles, log in as root.

@@ -49,13 +49,13 @@ func sizeOf(events []*mvccpb.Event) (bytes int64) {
 	return bytes
 }
 
-// Follow does what FromEtcd does, and then copies each new etcd revision as one revision of the
-// store. An etcd revision that changes more than model.MaxOps keys, or more than 2 MiB of keys and
-// values, may become several revisions. If etcd becomes unreachable after the initial copy, Follow
-// waits for it.
+// Follow makes an initial copy, as FromEtcd does. It then copies each new etcd revision as one
+// revision of the store. An etcd revision that changes more than model.MaxOps keys, or more than 2
+// MiB of keys and values, may become several revisions. If etcd becomes unreachable after the
+// initial copy, Follow waits until etcd is reachable again.
 //
 // Follow runs until ctx is done, and then returns ctx's error. It also returns the last etcd
-// revision that was copied, which is 0 if the initial copy is incomplete. It fails with
+// revision that was copied, which is 0 if the initial copy is incomplete. Follow fails with
 // model.ErrCompacted if etcd has compacted changes that Follow has not read yet. It fails with
 // model.ErrLeaseNotFound if a copied lease has expired because the store was unreachable for longer
 // than the lease's TTL.

@@ -10,9 +10,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Store is the destination of an import: a *kv.Store or a *client.Client. If you wrap one of these,
-// also forward its methods RaiseRevision, Group, Access and ChangeAccess. Without them, the import
-// can't raise the revision or copy users, and reports that to Options.Warn.
+// Store is the destination of an import: a *kv.Store or a *client.Client. If you wrap either type,
+// your wrapper should also forward the methods RaiseRevision, Group, Access and ChangeAccess.
+// Without these methods, the import can't raise the revision or copy users, and reports the problem
+// to Options.Warn.
 type Store interface {
 	coord.Store
 	// GrantID creates a lease with the given ID.
@@ -26,21 +27,23 @@ type Store interface {
 // Options are the settings of an import. The callbacks are optional. They are called one at a time,
 // and block the import.
 type Options struct {
-	// Overwrite allows importing into a store that has keys. The import deletes them all first.
+	// Overwrite allows importing into a store that has keys. The import first deletes all existing
+	// keys.
 	Overwrite bool
-	// SkipUsers leaves out etcd's users and roles. The import then never enables authentication.
-	// Set it for an embedded store that does not hold its cluster's users: the import can't detect
-	// that, and users in such a store protect nothing.
+	// SkipUsers leaves out etcd's users and roles. The import then never enables authentication. Set
+	// SkipUsers if the destination is an embedded store and the cluster keeps its users in a
+	// different store. The import can't detect this case, and the imported users would have no effect
+	// on access control.
 	SkipUsers bool
-	// Users is called at the end with a summary of the copied users and roles. If the import has
-	// enabled authentication, the summary has the new token of the user root, which is not reported
-	// anywhere else. So if Users is nil, users and roles are skipped with a warning.
+	// Users is called at the end of the import with a summary of the copied users and roles. If the
+	// import has enabled authentication, the summary has the new token of the user root. That token
+	// is not reported anywhere else. So if Users is nil, users and roles are skipped with a warning.
 	Users func(Users)
 	// Progress is called after each batch of keys is written, with the completed fraction of the
 	// copy, up to 1. Follow calls it only during the initial copy.
 	Progress func(done float64)
-	// Reached is called by Follow with the last etcd revision that has been copied: after the
-	// initial copy, and then every second if it has changed.
+	// Reached is called by Follow with the last etcd revision that has been copied. The first call
+	// follows the initial copy. Further calls are made every second if the revision has changed.
 	Reached func(revision int64)
 	// Waiting is called with the last error while Follow waits for an unreachable etcd, at most
 	// once per DialOptions.Timeout.
@@ -74,8 +77,8 @@ func FromSnapshot(ctx context.Context, path string, to Store, opts Options) (rev
 }
 
 // FromEtcd copies the latest revision of a running etcd into a store, and returns that revision. No
-// key was written if the error is ErrSameStore or ErrNotEmpty. Oversized keys and values are
-// refused as in FromSnapshot.
+// key was written if the error is ErrSameStore or ErrNotEmpty. Oversized keys and values cause
+// model.ErrTooLarge before any key is written.
 func FromEtcd(ctx context.Context, from *Etcd, to Store, opts Options) (revision int64, err error) {
 	err = withWriter(ctx, to, opts, func(ctx context.Context, w *writer) error {
 		c, err := readOther(ctx, from, w)

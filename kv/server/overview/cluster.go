@@ -9,7 +9,7 @@ import (
 // Cluster is the state of a cluster as one node sees it.
 type Cluster struct {
 	Cluster string `json:"cluster"`
-	// Node is the ID of the reporting node. Time is when that node last polled the others.
+	// Node is the ID of the reporting node. Time is when that node last polled the other nodes.
 	Node string    `json:"node"`
 	Time time.Time `json:"time"`
 	// Problems lists the most severe problems first.
@@ -38,8 +38,8 @@ const (
 	StateUnready = "unready"
 	// StateAway means that the node is unreachable.
 	StateAway = "away"
-	// StateUnknown means that the node has not been polled yet, or that it exchanges Raft messages
-	// but cannot be polled; see Node.Error.
+	// StateUnknown means that the node has not been polled yet for its status. A node is also in this
+	// state if it exchanges Raft messages but cannot be polled; see Node.Error.
 	StateUnknown = "unknown"
 )
 
@@ -56,8 +56,8 @@ type Node struct {
 	// Behind is the highest Replica.Behind of the node's replicas.
 	Behind            uint64  `json:"behind"`
 	RequestsPerSecond float64 `json:"requests_per_second"`
-	// Answered is when the node last reported its Status. Before its first report, Status holds
-	// only the node's ID and those of its addresses that the reporting node knows.
+	// Answered is when the node last reported its Status. Before that node's first report, Status
+	// holds only its ID and any addresses that the polling node knows for it.
 	Answered time.Time        `json:"answered,omitzero"`
 	Status   model.NodeStatus `json:"status"`
 
@@ -93,7 +93,8 @@ type Replica struct {
 	Role string `json:"role"`
 	Up   bool   `json:"up"`
 	// Behind is the number of entries in the leader's log that are not durable on this replica. If
-	// the group has no leader, the longest log is used instead.
+	// the group has no leader, the replica is compared with the longest log among the group's
+	// replicas.
 	Behind uint64 `json:"behind"`
 
 	late bool

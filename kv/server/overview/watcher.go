@@ -20,7 +20,8 @@ const (
 	idleAfter = 10 * time.Second
 )
 
-// Member is a node of the cluster, as the watching node knows it.
+// Member is a node of the cluster, as seen by the watching node, which is the node that runs the
+// Watcher.
 type Member struct {
 	ID string
 	// The addresses are empty if they are not known.
@@ -35,9 +36,9 @@ type Member struct {
 
 // Options are the settings of a Watcher. Cluster, Node, Members and Status are required.
 type Options struct {
-	// Cluster is the cluster's name. Node is the ID of the watching node.
+	// Cluster is the cluster's name. Node is the ID of the watching node, which runs the Watcher.
 	Cluster, Node string
-	// Console adds links to the data pages under /console/.
+	// Console makes the cluster page link to the console's pages under /console/.
 	Console bool
 	// Members returns the nodes of the cluster. It does not block.
 	Members func() []Member
@@ -46,7 +47,7 @@ type Options struct {
 	Status func(ctx context.Context) model.NodeStatus
 	// Tables returns additional tables to show on the cluster page. It may be nil.
 	Tables func(ctx context.Context) []Table
-	// TLS secures the connections to the other nodes. If it is nil, they are unencrypted.
+	// TLS secures the connections to the other nodes. If TLS is nil, the connections are unencrypted.
 	TLS *secure.Identity
 	// Dial connects to the other nodes if TLS is nil. The default is TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
@@ -75,7 +76,8 @@ func New(opts Options) *Watcher {
 	return w
 }
 
-// Close stops polling and waits for it to end. After that, Look returns the last known state.
+// Close stops polling and waits until the polling has ended. After Close, Look returns the last
+// known state.
 func (w *Watcher) Close() {
 	w.mu.Lock()
 	w.closed = true
