@@ -34,10 +34,10 @@ func (c *Client) Access(ctx context.Context) (*access.State, []access.Use, error
 }
 
 // ChangeAccess atomically changes users, roles, tokens and quotas, and returns the new version of
-// the access state. To make the change conditional, set seen to the version that you last read;
-// otherwise set it to 0. If seen is neither 0 nor the current version, ChangeAccess does nothing
-// and returns ErrAccessChanged. One store, normally "kv", holds the users, roles and tokens for all
-// groups.
+// the access state, which consists of those four kinds of records. To make the change conditional,
+// set seen to the version that you last read; otherwise set seen to 0. If seen is neither 0 nor the
+// current version, ChangeAccess does nothing and returns ErrAccessChanged. One store, normally
+// "kv", holds the users, roles and tokens for all groups.
 func (c *Client) ChangeAccess(ctx context.Context, seen uint64, changes ...access.Change) (version uint64, err error) {
 	args := &rpc.ChangeAccessArgs{Seen: seen, Changes: make([]rpc.AccessRecord, len(changes))}
 	for i, change := range changes {

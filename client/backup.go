@@ -13,13 +13,14 @@ const maxBackupRuns = 3
 // Backup backs up all groups of the cluster to an archive. The first call copies a snapshot. Later
 // calls copy the new log records, and occasionally a new snapshot; see archive.BackupOptions.
 // Backup includes every write that was acknowledged before the call, does not block writers, and
-// continues at another node if one fails. It needs the admin right.
+// continues at another node if the node that it reads from fails. The client's user needs the admin
+// right.
 //
 // If a group has no leader for 5 s, Backup fails with archive.ErrNoMajority. With
-// opts.AllowUnconfirmed it copies the most up-to-date reachable replica instead, which may lack
-// acknowledged writes. However, if authentication is enabled and the store that holds the users has
-// no majority, the nodes can't check rights, and refuse every backup. See also
-// archive.Archive.Backup.
+// opts.AllowUnconfirmed, Backup copies the most up-to-date reachable replica instead, which may
+// lack acknowledged writes. With authentication enabled, however, the nodes check rights in the
+// store that holds the users. If that store lacks a majority of its voters, the nodes refuse every
+// backup. See also archive.Archive.Backup.
 func (c *Client) Backup(ctx context.Context, a *archive.Archive, opts archive.BackupOptions) (archive.Result, error) {
 	source := c.Source()
 	defer source.Close()

@@ -16,10 +16,11 @@
 // write after a temporary failure that is known to have had no effect, for example if the node was
 // not the leader, was busy or was unreachable.
 //
-// If the connection breaks or time runs out after a write was sent, its outcome is unknown. The
-// client retries such a write only if it is idempotent, such as Compact, Log.Trim and KeepAlive, or
-// belongs to a session (package kv/coord). If the outcome remains unknown, the write fails with
-// [ErrUncertain]. After any other error, a write had no effect.
+// If the connection breaks or time runs out after a write was sent, the write's outcome is unknown.
+// The client retries such a write only if the write belongs to a session (package kv/coord) or is
+// idempotent. Compact, Log.Trim and KeepAlive are examples of idempotent writes. If the outcome
+// remains unknown, the write fails with [ErrUncertain]. After any other error, a write had no
+// effect.
 //
 // # Concurrency
 //

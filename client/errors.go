@@ -32,8 +32,8 @@ var (
 // The client's errors; see docs/errors.md. Check for ErrUncertain first, because it can wrap one of
 // the others. After any other error, nothing was done.
 var (
-	// ErrUncertain means that the write may have been committed, or may be committed later. Read
-	// the data to find out before you retry the write.
+	// ErrUncertain means that the write may have been committed, or may be committed later. Before
+	// you retry, read the data to find out whether the write took effect.
 	ErrUncertain = fault.New(fault.Uncertain, "client: the outcome of the write is unknown; read before you repeat it")
 	// ErrUnavailable means that no node served the request, usually because Options.RetryTimeout
 	// ran out. If the call's context ends the retries, the error matches the context's error

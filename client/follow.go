@@ -12,9 +12,9 @@ import (
 )
 
 // Records follows the log: it yields the committed entries that opts select, in order, and then
-// waits for new ones. It continues on another node after a failure, without gaps or duplicates.
-// Each loop over the result begins at opts.From. The iteration ends after it yields an error; see
-// Follower.Next.
+// waits for new ones. Records continues on another node after a failure, without gaps or
+// duplicates. Each loop over the result begins at opts.From. The iteration ends after it yields an
+// error; see Follower.Next.
 func (l *Log) Records(ctx context.Context, opts FollowOptions) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		f := l.Follow(opts)
@@ -30,8 +30,8 @@ func (l *Log) Records(ctx context.Context, opts FollowOptions) iter.Seq2[Record,
 }
 
 // Follower reads a log's entries in order, and waits for new ones. If a connection breaks or a node
-// falls behind, it resumes on another node without gaps or duplicates. It is not safe for
-// concurrent use.
+// falls behind, the Follower resumes on another node without gaps or duplicates. A Follower is not
+// safe for concurrent use.
 type Follower struct {
 	log  *Log
 	opts FollowOptions
@@ -49,7 +49,7 @@ type Follower struct {
 	ended  error
 }
 
-// Follow returns a Follower of the log, which connects at the first call of Next. Close the
+// Follow returns a Follower of the log. The Follower connects at the first call of Next. Close the
 // Follower when done. Use Follow instead of Records if each call of Next needs its own deadline.
 func (l *Log) Follow(opts FollowOptions) *Follower {
 	r := newRequest(l.group, rpc.VerbLogFollow, nil, nil)
@@ -60,9 +60,9 @@ func (l *Log) Follow(opts FollowOptions) *Follower {
 // Next returns the next committed entry, and waits for it if necessary. If ctx ends the wait, Next
 // can be called again.
 //
-// Any other error ends the follower. A *CompactedError means that the next entry was trimmed; start
-// a new follower at the error's FirstIndex. ErrRestored means that the cluster was restored from a
-// backup that ends before the follower's position.
+// Any error other than ctx's error ends the Follower. A *CompactedError means that the next entry
+// was trimmed; start a new follower at the error's FirstIndex. ErrRestored means that the cluster
+// was restored from a backup that ends before the follower's position.
 func (f *Follower) Next(ctx context.Context) (Record, error) {
 	for f.ended == nil {
 		if len(f.part) > 0 {

@@ -63,9 +63,9 @@ func (c *Client) Delete(ctx context.Context, key []byte) (DeleteResult, error) {
 
 // DeleteRange removes the keys in [from, to). An empty from or to means no bound on that side. Up
 // to model.MaxDeleteKeys keys are deleted at one revision. A larger range is deleted in several
-// steps, in ascending key order. Each step has its own revision, and the result has that of the
-// last step. Other clients can read and write between the steps. After ErrUncertain, the range may
-// be partly deleted.
+// steps, in ascending key order. Each step has its own revision, and the result has the revision of
+// the last step. Other clients can read and write between the steps. After ErrUncertain, the range
+// may be partly deleted.
 func (c *Client) DeleteRange(ctx context.Context, from, to []byte) (DeleteResult, error) {
 	return c.delete(ctx, &rpc.DeleteArgs{Range: &RangeOptions{From: from, To: to}})
 }
@@ -81,9 +81,9 @@ func (c *Client) delete(ctx context.Context, args *rpc.DeleteArgs) (DeleteResult
 	return DeleteResult(result), err
 }
 
-// Range reads the keys that opts select. If opts.Revision is not available, it fails with a
+// Range reads the keys that opts select. If opts.Revision is not available, Range fails with a
 // *RevisionError that wraps ErrCompacted or ErrFutureRevision. If opts.MaxBytes is 0 and the
-// response would exceed 8 MiB, it fails with an *InvalidError that wraps ErrTooLarge. To read a
+// response would exceed 8 MiB, Range fails with an *InvalidError that wraps ErrTooLarge. To read a
 // large range, use coord.All, or set MaxBytes or Limit and continue after the last key while More
 // is true.
 func (c *Client) Range(ctx context.Context, opts RangeOptions) (RangeResult, error) {
@@ -100,8 +100,8 @@ func (c *Client) Range(ctx context.Context, opts RangeOptions) (RangeResult, err
 
 // Txn executes a transaction atomically. A failed comparison is not an error: the result reports
 // whether the comparisons held. A read-only transaction is served as a read at txn.Level. Txn fails
-// with ErrUnsupported if the node that serves it is too old for a comparison or operation, such as
-// Count, Add or Append.
+// with ErrUnsupported if the node that serves the transaction runs a release that is too old for a
+// comparison or operation, such as Count, Add or Append.
 func (c *Client) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 	if err := txn.Validate(); err != nil {
 		return TxnResult{}, err
@@ -174,9 +174,9 @@ func (c *Client) CompareAndSwap(ctx context.Context, key []byte, expected Revisi
 	return SwapResult(result), nil
 }
 
-// Compact makes the revisions below revision unreadable, so that their space can be reclaimed. It
-// is idempotent, so the client retries it if its outcome is unknown. A revision above the newest
-// fails with a *RevisionError that wraps ErrFutureRevision.
+// Compact makes the revisions below revision unreadable, so that their space can be reclaimed.
+// Compact is idempotent, so the client retries the request if the outcome is unknown. A revision
+// above the newest fails with a *RevisionError that wraps ErrFutureRevision.
 func (c *Client) Compact(ctx context.Context, revision Revision) error {
 	if revision == 0 {
 		return &InvalidError{Field: "revision", Problem: "expected 1 or more, found 0"}
@@ -187,13 +187,15 @@ func (c *Client) Compact(ctx context.Context, revision Revision) error {
 }
 
 // RaiseRevision advances the store's revision, and returns the new one. The new revision is at
-// least the server's time in microseconds since 1970, and at least minimum. Restores and imports
-// call RaiseRevision, so that revisions and fencing tokens never go back.
+// least the server's time in microseconds since 1970, and at least the argument minimum. Restores
+// and imports call RaiseRevision, so that revisions and the fencing tokens of locks
+// (docs/coordination.md) never go back.
 //
-// No key changes. All earlier revisions are compacted, so running watches end with ErrCompacted.
-// Every lease is renewed. The call needs the admin right, and the client retries it if its outcome
-// is unknown. It raises the entry format to 7 if necessary. If that fails because a member is too
-// old or unreachable, the call returns an *InvalidError that wraps ErrUnsupported.
+// The call changes no key. All earlier revisions are compacted, so running watches end with
+// ErrCompacted. Every lease is renewed. The call needs the admin right, and the client retries it
+// if its outcome is unknown. RaiseRevision raises the store's entry format (docs/upgrading.md) to 7
+// if necessary. If the format can't be raised because a member is unreachable or runs too old a
+// release, the call returns an *InvalidError that wraps ErrUnsupported.
 func (c *Client) RaiseRevision(ctx context.Context, minimum Revision) (Revision, error) {
 	var result rpc.PutResult
 	r := newRequest(c.opts.Group, rpc.VerbRaiseRevision, &rpc.RaiseRevisionArgs{Minimum: uint64(minimum)}, &result)
@@ -211,15 +213,16 @@ type StateHash struct {
 	Revision Revision
 	Applied  Index
 	// Metadata is a hash of the leases, sessions, users, roles, tokens, quotas and the state of
-	// streams. It describes them at index MetadataApplied, whichever revision was requested.
-	// Healthy replicas return the same Metadata for that index. Metadata is nil if the node is too
-	// old to compute it, or if HashAt found the replica's state machine stalled.
+	// streams. The hash reflects their state at log index MetadataApplied, whichever revision was
+	// requested. Healthy replicas return the same Metadata for that index. Metadata is nil if the
+	// node's release is too old to compute it, or if HashAt found the replica's state machine
+	// stalled.
 	Metadata        []byte
 	MetadataApplied Index
 }
 
-// HashAt returns the hashes of the store's replica on the node at endpoint. To compute them, the
-// node reads all keys at revision.
+// HashAt returns the hashes of the store's replica on the node at endpoint. To compute the hashes,
+// the node reads all keys at the given revision.
 func (c *Client) HashAt(ctx context.Context, endpoint string, revision Revision) (StateHash, error) {
 	return c.hashAt(ctx, endpoint, &rpc.HashArgs{Revision: uint64(revision)})
 }

@@ -113,8 +113,8 @@ func (c *Client) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, erro
 	return list[0], nil
 }
 
-// Leases returns the store's leases, sorted by ID, without their keys. Users who may neither read
-// nor write the whole store see only their own leases.
+// Leases returns the store's leases, sorted by ID, without their keys. A user who has neither read
+// nor write access to the whole store sees only the leases that this user granted.
 func (c *Client) Leases(ctx context.Context) ([]LeaseStatus, error) {
 	return c.leases(ctx, 0, Linearizable)
 }

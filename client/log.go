@@ -34,8 +34,8 @@ const (
 	AckAll    = model.AckAll
 )
 
-// Log is a handle to one of the cluster's logs. Its methods are safe for concurrent use. Like
-// kv.Log, it implements model.Log.
+// Log is a handle to one of the cluster's logs. A Log is safe for concurrent use. Like kv.Log, it
+// implements model.Log.
 type Log struct {
 	client *Client
 	group  string
@@ -76,11 +76,11 @@ const MaxBatchEntries = rpc.MaxList
 // entryOverhead is the size of a batch entry's header and padding.
 const entryOverhead = 72
 
-// AppendBatch appends consecutive entries in one request, and returns the location of each. Their
-// total size is limited to MaxRequestBytes, counting 72 bytes of overhead per entry. The batch is
-// not atomic: after ErrUncertain, the log may contain only the first entries of the batch. If the
-// node is too old for batches, the client sends the entries one at a time, so they may not be
-// consecutive.
+// AppendBatch appends consecutive entries in one request, and returns the location of each entry.
+// The entries' total size is limited to MaxRequestBytes, counting 72 bytes of overhead per entry.
+// The batch is not atomic: after ErrUncertain, the log may contain only the first entries of the
+// batch. If the node's release is too old for batches, the client sends the entries one at a time,
+// so they may not be consecutive.
 func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptions) ([]Appended, error) {
 	if len(bodies) == 0 || len(bodies) > MaxBatchEntries {
 		return nil, &InvalidError{

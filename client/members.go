@@ -53,8 +53,8 @@ type MemberChange struct {
 	Promote  bool
 	Replaces string
 	// Force skips the check that a majority of the new voters is reachable. Without such a
-	// majority, the group stalls until enough voters return. Force on one change applies to all
-	// changes of the call.
+	// majority, the group stalls until enough voters return. If Force is set on any change, it
+	// applies to all changes of the call.
 	Force bool
 }
 
@@ -65,7 +65,7 @@ func (c *Client) Members(ctx context.Context, group string) (Members, error) {
 }
 
 // LeaderMembers returns a group's members as known to its leader, with the replication progress of
-// each.
+// each member.
 func (c *Client) LeaderMembers(ctx context.Context, group string) (Members, error) {
 	return c.members(ctx, group, true)
 }
@@ -93,13 +93,14 @@ func (c *Client) members(ctx context.Context, group string, leader bool) (Member
 	return m, nil
 }
 
-// ChangeMembers applies all the changes to a group's members atomically, and returns once they are
-// active. A learner with Promote is promoted later. A node that is added must be running, and must
-// have been started with --join. If another change is in progress, ChangeMembers waits for it.
+// ChangeMembers applies all the changes to a group's members atomically, and returns once the
+// changes are in effect. A learner that is added with Promote becomes a voter later, once it has
+// caught up. A node that is added must be running, and must have been started with --join. If
+// another change is in progress, ChangeMembers waits for that change to finish.
 //
 // If seen is not nil, it identifies a configuration that LeaderMembers returned, and the changes
-// are made only if that configuration is still active. That makes the request idempotent, so the
-// client repeats it if it gets no response.
+// are made only if that configuration is still active. Setting seen makes the request idempotent,
+// so the client resends the request if no response arrives.
 //
 // ChangeMembers returns ErrConfigurationChanged if seen is no longer the active configuration. It
 // returns an *InvalidError for an impossible change, such as removing the last voter or leaving no
@@ -117,8 +118,9 @@ func (c *Client) ChangeMembers(ctx context.Context, group string, changes []Memb
 }
 
 // CheckMemberChanges returns the error with which ChangeMembers would refuse the changes now, or
-// nil. It changes nothing, so a caller can check several groups before it changes the first. It
-// fails with ErrUnsupported if the leader is too old to support this check.
+// nil. It changes nothing, so a caller can check several groups before changing any of them.
+// CheckMemberChanges fails with ErrUnsupported if the leader's release is too old to support this
+// check.
 func (c *Client) CheckMemberChanges(ctx context.Context, group string, changes []MemberChange) error {
 	return c.do(ctx, newRequest(group, rpc.VerbCheckChange, changeArgs(changes), &rpc.Empty{}))
 }

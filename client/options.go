@@ -30,16 +30,17 @@ type Options struct {
 	DialTimeout time.Duration
 	// AttemptTimeout is how long to wait for a node that has gone silent. After that time, a read
 	// tries another node, and a write that can't safely be repeated fails with ErrUncertain. If the
-	// node is alive but slow, the client keeps waiting. For a read, it tries other nodes meanwhile.
-	// Default 5 s.
+	// node is alive but slow, the client keeps waiting. While a read waits for a slow node, the
+	// client also tries other nodes. Default 5 s.
 	AttemptTimeout time.Duration
 	// RetryTimeout limits the duration of a request, including retries. It does not end a running
-	// watch or Follower. If RetryTimeout is unset, the limit is 30 s, but a call whose context has
-	// a later deadline continues until that deadline, as long as some node responds.
+	// watch or Follower. If RetryTimeout is unset, the limit is 30 s. With that default, a call
+	// whose context has a later deadline continues until that deadline, as long as some node
+	// responds.
 	RetryTimeout time.Duration
 	// MinPause (default 10 ms) is the first backoff between attempts. The backoff doubles up to
 	// MaxPause (default 500 ms). Each actual pause is a random time between half of the backoff and
-	// all of it.
+	// the full backoff.
 	MinPause time.Duration
 	MaxPause time.Duration
 	// Token authenticates the client, and takes precedence over the client's certificate. If

@@ -15,9 +15,9 @@ import (
 )
 
 // Source reads the cluster's snapshots and log records. It implements archive.Source, and needs the
-// admin right. Most programs call Client.Backup instead. Call Describe first. Until Close, the
-// nodes that Describe queried delay trimming their logs, within the limits described at
-// node.LogHold. A Source is not safe for concurrent use.
+// admin right. Most programs call Client.Backup instead. Call Describe before you read from a
+// Source. Each node that Describe queries postpones trimming its logs until the Source is closed,
+// within the limits described at node.LogHold. A Source is not safe for concurrent use.
 type Source struct {
 	client           *Client
 	allowUnconfirmed bool
@@ -48,7 +48,7 @@ func (s *Source) Close() {
 
 // Describe implements archive.Source. It queries the nodes one by one, and stops once it has found
 // an up-to-date replica of each group. One node may not be enough: while a group is being added,
-// for example, only some nodes have it.
+// for example, only some nodes have that group.
 func (s *Source) Describe(ctx context.Context) (archive.Cluster, error) {
 	previous := Source{open: s.open}
 	defer previous.Close() // release the old holds only after the new ones are in place

@@ -19,8 +19,8 @@ const maxChunkBytes = 64 << 20
 // errSnapshotInterrupted can't be hidden from the caller: another node has a different snapshot.
 var errSnapshotInterrupted = errors.New("client: the node failed while it sent a snapshot")
 
-// Snapshot implements archive.Source. If the node fails before the last chunk, Chunks.Next returns an
-// error.
+// Snapshot implements archive.Source. If the node that sends the snapshot fails before the last
+// chunk, the snapshot's Chunks.Next returns an error.
 func (s *Source) Snapshot(ctx context.Context, group string) (*archive.Snapshot, error) {
 	return s.snapshot(ctx, group, rpc.ExportNewSnapshot)
 }

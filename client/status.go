@@ -71,11 +71,11 @@ type NodeStatus struct {
 	Peer    string
 	Admin   string
 	Dir     string
-	// Format is the highest entry format that the node supports.
+	// Format is the highest entry format (docs/upgrading.md) that the node supports.
 	Format uint32
 	// Unready lists why the node as a whole is not ready, one reason per line. Reasons that concern
-	// one group are in GroupStatus.Unready. Nodes that are too old to report reasons leave both
-	// fields empty.
+	// one group are in GroupStatus.Unready. A node whose release is too old to report reasons
+	// leaves both Unready fields empty.
 	Unready string
 	Groups  []GroupStatus
 	// Report is the node's full response, the same as its /status page.
@@ -96,7 +96,7 @@ type GroupStatus struct {
 	Synced  Index
 	// First and Last are the indexes of the first and last entry in the replica's log. Position is
 	// the byte position at which the log ends. Checksum is the log's chained checksum at that
-	// position.
+	// position: it covers the last entry and all earlier entries.
 	First    Index
 	Last     Index
 	Position uint64
@@ -111,7 +111,7 @@ type GroupStatus struct {
 	Machine   string
 	Revision  Revision
 	Compacted Revision
-	// Format is the active entry format.
+	// Format is the group's active entry format (docs/upgrading.md).
 	Format uint32
 	// Unready is why the replica is not ready, as on the node's /readyz page, or empty.
 	Unready string
@@ -123,12 +123,13 @@ func (c *Client) Transfer(ctx context.Context, group, to string) error {
 	return c.do(ctx, newRequest(group, rpc.VerbTransfer, &rpc.TransferArgs{To: to}, &rpc.Empty{}))
 }
 
-// RaiseFormat permanently raises a group's entry format, and returns the new format once the change
-// is committed. The argument to is the new format, or 0 for the highest that the leader supports.
-// The call is idempotent, and waits for any membership change in progress.
+// RaiseFormat permanently raises a group's entry format (docs/upgrading.md), and returns the new
+// format once the change is committed. The argument to is the new format, or 0 for the highest that
+// the leader supports. The call is idempotent, and waits for any membership change in progress.
 //
-// RaiseFormat returns an *InvalidError if the format would be lowered. It also does so if a raise
-// is blocked by a member that is unreachable or too old.
+// RaiseFormat returns an *InvalidError if the format would be lowered. It also returns an
+// *InvalidError if the format can't be raised because a member is unreachable or runs too old a
+// release.
 func (c *Client) RaiseFormat(ctx context.Context, group string, to uint32) (uint32, error) {
 	var result rpc.FormatResult
 	r := newRequest(group, rpc.VerbFormat, &rpc.FormatArgs{To: to}, &result)

@@ -12,9 +12,9 @@ import (
 // Stream returns the named stream of the client's store. The stream need not exist.
 func (c *Client) Stream(name string) *Stream { return model.NewStream(c, name) }
 
-// ReadStream returns a page of a stream's messages; see [model.DB]. While it waits for a message,
-// it moves to another node if its node fails or falls behind. Options.RetryTimeout limits only the
-// time during which no node serves the request, so it does not cut opts.Wait short.
+// ReadStream returns a page of a stream's messages; see [model.DB]. While waiting for a message,
+// the client moves to another node if the current node fails or falls behind. Options.RetryTimeout
+// limits only the time during which no node serves the request, so it does not cut opts.Wait short.
 //
 // ReadStream's errors include ErrNoStream, ErrStreamDeleted, ErrRestored and *OffsetError. It fails
 // with ErrUnsupported if the nodes run a version without streams.
@@ -43,9 +43,9 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 	}
 }
 
-// Streams returns a page of the store's streams, sorted by name. It needs the right to read all
-// keys that begin with opts.Prefix. It fails with ErrUnsupported if the nodes run a version without
-// streams.
+// Streams returns a page of the store's streams, sorted by name. The client's user needs the right
+// to read all keys that begin with opts.Prefix. Streams fails with ErrUnsupported if the nodes run
+// a version without streams.
 func (c *Client) Streams(ctx context.Context, opts StreamListOptions) (StreamList, error) {
 	if err := opts.Validate(); err != nil {
 		return StreamList{}, err

@@ -21,14 +21,14 @@ func (s *Store) Access(ctx context.Context) (*access.State, error) {
 }
 
 // ChangeAccess atomically changes users, roles, tokens and quotas, and returns the new version of
-// the access state. To make the change conditional, set seen to the version that you last read;
-// otherwise set it to 0. If seen is neither 0 nor the current version, ChangeAccess does nothing
-// and returns ErrAccessChanged. Rights apply only to clients that connect through a port, not to
-// the program that embeds the store.
+// the access state, which consists of those four kinds of records. To make the change conditional,
+// set seen to the version that you last read; otherwise set seen to 0. If seen is neither 0 nor the
+// current version, ChangeAccess does nothing and returns ErrAccessChanged. Access rights apply only
+// to clients that connect through a port, not to the program that embeds the store.
 //
-// A change raises the entry format if necessary, as Grant does. Every change needs at least format
-// 4. A user quota or a salted password needs format 5, and access.DisableAuth and access.EnableAuth
-// need format 7.
+// A change raises the store's entry format (docs/upgrading.md) if necessary, as Store.Grant does.
+// Every change needs at least format 4. A user quota or a salted password needs format 5, and
+// access.DisableAuth and access.EnableAuth need format 7.
 func (s *Store) ChangeAccess(ctx context.Context, seen uint64, changes ...access.Change) (version uint64, err error) {
 	if len(changes) == 0 || len(changes) > access.MaxChanges {
 		return 0, &model.InvalidError{

@@ -14,12 +14,12 @@ import (
 // ErrNotEmpty means that Restore found keys in the store, and RestoreOptions.Overwrite is not set.
 var ErrNotEmpty = backup.ErrNotEmpty
 
-// Backup writes all keys and values at one revision to w, without blocking writers. The format is
-// that of "ledgerkv backup". It has a checksum, which Restore and "ledgerkv restore" verify. After
-// an error, w holds an incomplete backup.
+// Backup writes all keys and values at one revision to w, without blocking writers. The backup has
+// the same format as the output of "ledgerkv backup". The backup contains a checksum, which Restore
+// and "ledgerkv restore" verify. After an error, w holds an incomplete backup.
 //
 // The backup also includes users, roles, quotas, the hashes of tokens, and the leases that the keys
-// are attached to. It does not include streams: if the store has any, Backup and Restore log a
+// are attached to. It does not include streams: if the store has streams, Backup and Restore log a
 // warning. Package kv/archive also backs up streams.
 //
 // Backup can fail with ErrCompacted if it takes longer than the store keeps its history
@@ -65,19 +65,25 @@ type RestoreOptions struct {
 	Name string
 	// SkipChecksum accepts a backup that does not match its checksum, such as one that was edited.
 	SkipChecksum bool
-	// MinRevision is a lower bound for the revision to which Restore raises the store. If it is set
-	// and the revision can't be raised, Restore fails instead of logging a warning.
+	// MinRevision is a lower bound for the revision to which Restore raises the store. If
+	// MinRevision is set and the revision can't be raised, Restore fails instead of logging a
+	// warning.
 	MinRevision Revision
 }
 
-// Restore loads a backup from Backup or "ledgerkv backup" into a store. See also ErrNotEmpty.
+// Restore loads into a store a backup that Store.Backup or "ledgerkv backup" wrote. See also
+// ErrNotEmpty.
 //
 // Before it writes keys, Restore calls RaiseRevision, which ends running watches with ErrCompacted.
-// If the clock is correct, the keys then get higher revisions than any in the original store. If a
-// member is too old for RaiseRevision or is unreachable, Restore logs a warning and continues,
-// unless MinRevision is set. Restore skips RaiseRevision if all of these hold: r contains the
-// output of "ledgerkv range -o json", the store has already reached the revision of that output,
-// Overwrite is set, and MinRevision is not.
+// If the system clock is correct, the restored keys get higher revisions than any in the original
+// store. An unreachable member, or one whose release is too old, can prevent RaiseRevision. In that
+// case Restore logs a warning and continues, unless opts.MinRevision is set.
+//
+// Restore skips RaiseRevision if all of these conditions hold:
+//
+//   - r contains the output of "ledgerkv range -o json".
+//   - The store has already reached the revision of that output.
+//   - opts.Overwrite is set, and opts.MinRevision is not.
 //
 // Leases are restored with their IDs and their full TTLs, counted from the end of the restore.
 // Older releases wrote backups without a checksum and without leases. Keys restored from such a

@@ -15,11 +15,12 @@ var ErrBehind = node.ErrBehind
 // keepUpInterval is how often WhileKeepingUp checks the replica.
 const keepUpInterval = time.Second
 
-// WhileKeepingUp calls do with a context that is canceled when this replica falls behind or stops.
-// Use it for a wait that would otherwise last until the replica recovers. The replica is checked
-// once a second, beginning one second after the call.
+// WhileKeepingUp calls the function do with a context that is canceled when this replica falls
+// behind (see ErrBehind) or stops. Use WhileKeepingUp to interrupt a wait that would otherwise last
+// until the replica recovers. The replica is checked once a second, beginning one second after the
+// call.
 //
-// WhileKeepingUp returns the error of do. If do fails after a check has canceled its context,
+// WhileKeepingUp returns the error of do. If do fails after a check has canceled do's context,
 // WhileKeepingUp returns the cause of the cancellation instead: ErrBehind, ErrStateLost, ErrClosed
 // or *FailedError. If do's error matched ErrUncertain, so does the returned error.
 func (s *Store) WhileKeepingUp(ctx context.Context, do func(context.Context) error) error {

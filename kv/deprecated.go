@@ -25,7 +25,7 @@ type Deleted = kvmachine.Deleted
 // Deprecated: Use Store.DeleteRange.
 type DeletedPart = kvmachine.DeletedPart
 
-// MissingLeases is the result of a renewal.
+// MissingLeases is the result of a lease renewal.
 //
 // Deprecated: Use Store.KeepAliveAll.
 type MissingLeases = kvmachine.MissingLeases
@@ -106,7 +106,8 @@ func AppendRenew(dst []byte, ids ...LeaseID) []byte { return kvmachine.AppendRen
 // Deprecated: Use Store.Revoke.
 func AppendRevoke(dst []byte, id LeaseID) []byte { return kvmachine.AppendRevoke(dst, id) }
 
-// AppendClock appends to dst the entry that advances the lease clock to reading, in milliseconds.
+// AppendClock appends to dst the entry that advances the clock by which leases expire. The argument
+// reading is the clock's new value, in milliseconds.
 //
 // Deprecated: Use a Store, which advances the lease clock by itself.
 func AppendClock(dst []byte, reading uint64) []byte { return kvmachine.AppendClock(dst, reading) }
@@ -118,15 +119,16 @@ func AppendAccess(dst []byte, seen uint64, changes ...access.Change) []byte {
 	return kvmachine.AppendAccess(dst, seen, changes...)
 }
 
-// InSession returns a copy of the entry body that is marked as a write of the session id.
+// InSession returns a copy of the entry body. The copy is marked as a write of the session with the
+// given id.
 //
 // Deprecated: Use the sessions of package kv/coord.
 func InSession(body []byte, id LeaseID, sequence, acknowledged uint64) []byte {
 	return kvmachine.InSession(body, id, sequence, acknowledged)
 }
 
-// AllowedBy returns a copy of the entry body that takes effect only if the access state has the
-// given version.
+// AllowedBy returns a copy of the entry body. The copy takes effect only if the access state has
+// the given version.
 //
 // Deprecated: Use package kv/server, which checks the rights of clients.
 func AllowedBy(body []byte, version uint64) []byte { return kvmachine.AllowedBy(body, version) }
@@ -143,7 +145,8 @@ func Reach(ctx context.Context, group *node.Group, level ReadLevel) error {
 // Deprecated: Use the read methods of Store, with a ReadLevel in their options.
 func DemandOf(group *node.Group, level ReadLevel) Demand { return kvmachine.DemandOf(group, level) }
 
-// AccessOf returns the access state that the replica has applied. It must not be modified.
+// AccessOf returns the access state that the replica has applied. The caller must not modify the
+// result.
 //
 // Deprecated: Use Store.Access.
 func AccessOf(group *node.Group) *access.State { return kvmachine.AccessOf(group) }
@@ -153,7 +156,7 @@ func AccessOf(group *node.Group) *access.State { return kvmachine.AccessOf(group
 // Deprecated: Use Store.LeaseStatus.
 func LeaseTTL(group *node.Group, id LeaseID) time.Duration { return kvmachine.LeaseTTL(group, id) }
 
-// Revisions returns the oldest readable revision of the replica and the newest.
+// Revisions returns the replica's oldest readable revision and its newest revision.
 //
 // Deprecated: Use Store.Status.
 func Revisions(group *node.Group) (compacted, newest Revision) { return kvmachine.Revisions(group) }

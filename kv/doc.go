@@ -7,10 +7,10 @@
 //
 // # Running a node
 //
-// [Open] starts a node with one store. [Options] add peers, further stores and logs, and the ports
-// of packages kv/server and kv/etcd. [Store.Host] returns the node's [Host], which has its metrics,
-// health checks, membership changes and background jobs. To start a node without the default store
-// "kv", use [OpenHost]. docs/embedding.md is the guide.
+// [Open] starts a node with one store. With [Options] you can add peers, more stores, logs, and
+// network ports for clients (packages kv/server and kv/etcd). [Store.Host] returns the node's
+// [Host], which provides the node's metrics, health checks, membership changes and background jobs.
+// To start a node without the default store "kv", use [OpenHost]. docs/embedding.md is the guide.
 //
 // [Options.Groups] adds a [Log] (docs/logs.md) or your own state machine (package kv/fsm).
 //
@@ -27,7 +27,8 @@
 //   - Copy all keys with [Store.Backup] and [Restore].
 //
 // After [ErrUncertain] a write may or may not have happened. [Store] lists the other errors.
-// Requests and results are aliases of the types in package kv/model, which package client shares.
+// Requests and results are aliases of the types in package kv/model. Package client uses the same
+// types.
 //
 // Package kv/kvtest runs a cluster in memory for your tests.
 //

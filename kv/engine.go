@@ -11,12 +11,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
 )
 
-// EngineKind names a storage engine. The replicas of a group may use different ones.
+// EngineKind names a storage engine. The replicas of a group may use different engines.
 type EngineKind string
 
 const (
-	// BTree keeps the state in memory. A restart loads the newest snapshot and applies the log after
-	// it.
+	// BTree keeps the state in memory. A restart loads the newest snapshot and applies the log
+	// entries that follow the snapshot.
 	BTree EngineKind = "btree"
 	// Pebble keeps the state on disk. Use it for large stores and quick restarts.
 	Pebble EngineKind = "pebble"
@@ -114,7 +114,8 @@ func (f *Factory) Drop(at statemachine.Place) error {
 	return store.Drop(at.Group, at.Epoch)
 }
 
-// Epochs lists the epochs of a group that have data; see statemachine.Factory.
+// Epochs lists the epochs for which a group has data; see statemachine.Factory. A new epoch begins
+// whenever the node installs a snapshot from the leader.
 func (f *Factory) Epochs(group uint64, _ string) ([]uint64, error) {
 	if f.kind == BTree {
 		return nil, nil

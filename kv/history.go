@@ -32,19 +32,21 @@ const (
 )
 
 // KeepHistory compacts the store periodically. An overwritten or deleted value stays readable for
-// the duration keep, or up to about a tenth longer. It is compacted sooner if the keys and values
-// written since it was replaced exceed a size limit. That limit is the argument bytes or half the
-// size of the store's latest snapshot, whichever is larger. A zero keep means DefaultKeepHistory,
-// and a zero bytes means DefaultHistoryBytes. A negative keep disables compaction. A snapshot that
-// is being written delays freeing the space.
+// the duration keep, or up to about a tenth longer. The value is compacted sooner if the keys and
+// values written since it was replaced exceed a size limit. That limit is the argument bytes or
+// half the size of the store's latest snapshot, whichever is larger. A zero keep means
+// DefaultKeepHistory, and a zero bytes means DefaultHistoryBytes. A negative keep disables
+// compaction. If a snapshot is being written, the space of compacted values is freed later.
 //
-// While a call is running, this node uses the call's limits. It ignores those of Options or
-// AttachOptions, and those that other members have set. With several calls, the strictest limits
-// apply. If the store was attached without limits, the default limits don't return after the call:
-// from then on, this node compacts only while a call is running.
+// While KeepHistory is running, this node uses keep and bytes as its history limits. The node
+// ignores the limits in Options or AttachOptions, and the limits that other members have set. If
+// several calls run at once, the strictest limits apply. On a store that was attached without
+// limits (see Attach), the first call turns the default limits off. From then on, this node
+// compacts only while KeepHistory is running.
 //
-// Call KeepHistory on every replica, because only the current leader proposes compactions. It
-// blocks until ctx is done or the replica closes or fails, and returns the corresponding error.
+// Call KeepHistory on every replica, because only the current leader proposes compactions.
+// KeepHistory blocks until ctx is done or the replica closes or fails, and returns the
+// corresponding error.
 func (s *Store) KeepHistory(ctx context.Context, keep time.Duration, bytes uint64) error {
 	h := newRetention(keep, bytes)
 	s.maintainer.begin(h)

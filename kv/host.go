@@ -82,8 +82,8 @@ type HostedGroup struct {
 	Store *Store
 	// Engine is empty unless the group is a store.
 	Engine EngineKind
-	// Err is set if the replica is damaged and was not opened. It is a *node.RepairingError if the
-	// host will open the group after a repair. Otherwise it normally wraps a
+	// Err is set if the replica is damaged and was not opened. Err is a *node.RepairingError if the
+	// host will open the group after a repair. Otherwise Err normally wraps a
 	// *ledger.CorruptionError.
 	Err error
 }
@@ -100,9 +100,10 @@ func OpenHost(ctx context.Context, opts HostOptions) (*Host, error) {
 	return h, nil
 }
 
-// NewHost validates opts, binds the ports of the frontends and starts to serve them. Health probes
-// work at once, but a group's clients are turned away until Open has loaded the group. NewHost does
-// not modify the directory. A port that can't be bound is reported as a *ListenError.
+// NewHost validates opts, binds the ports of opts.Frontends and starts to serve those ports. Health
+// probes work at once, but a group's clients are turned away until Open has loaded the group.
+// NewHost does not modify the node's data directory. A port that can't be bound is reported as a
+// *ListenError.
 //
 // The caller must call Close or Stop, unless Open fails.
 func NewHost(opts HostOptions) (*Host, error) {
@@ -147,7 +148,8 @@ func (h *Host) Options() HostOptions {
 // groupOptions returns the current settings of the group at index i.
 func (h *Host) groupOptions(i int) GroupOptions { return cmp.Or(h.reloaded.Load(), &h.opts).Groups[i] }
 
-// Node returns the host's node, or nil until Open has opened it. Don't close it.
+// Node returns the host's node, or nil until Open has opened the node. Don't close the node
+// yourself.
 func (h *Host) Node() *node.Node { return h.node.Load() }
 
 // Groups returns the current state of all groups, in the order of HostOptions.Groups.
@@ -157,9 +159,9 @@ func (h *Host) Groups() []HostedGroup {
 	return slices.Clone(h.groups)
 }
 
-// Store returns the named store. It returns nil if there is no such store, or if it is damaged or
-// not open yet; Groups tells which. Closing the store does nothing, unless it is the store that
-// kv.Open returned.
+// Store returns the named store. It returns nil if there is no such store, or if the store is
+// damaged or not open yet. Use Host.Groups to tell these cases apart. Closing the store does
+// nothing, unless it is the store that kv.Open returned.
 func (h *Host) Store(name string) *Store { return h.hosted(name).Store }
 
 // Group returns the named group, of any kind. It returns nil if there is no such group, or if the
@@ -176,9 +178,9 @@ func (h *Host) hosted(name string) HostedGroup {
 }
 
 // Go runs job on a goroutine that the host owns. Close and Stop cancel the job's context and wait
-// for job to return, so job must not call them. Close first waits for the writes in flight. If job
-// returns an error, the host logs it with name, unless the host is closing. After Close or Stop has
-// been called, Go does nothing.
+// for job to return, so job must not call Close or Stop. Before it cancels the context, Close waits
+// for the writes in flight. If job returns an error, the host logs the error under the given name,
+// unless the host is closing. After Close or Stop has been called, Go does nothing.
 func (h *Host) Go(name string, job func(ctx context.Context) error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -17,12 +17,12 @@ import (
 )
 
 // ArchiveOptions configure continuous archiving. Set the same options on every node. The node that
-// leads the group with the lowest ID then backs up all groups. After a failover, that group's new
-// leader takes over.
+// leads the group with the lowest ID backs up all groups. After a failover, that group's new leader
+// takes over.
 //
 // Writes continue if archiving fails. The failure is logged, counted in the metrics and shown as a
-// warning in the node's status. Meanwhile each replica keeps up to 1 GiB of log that it would
-// otherwise trim.
+// warning in the node's status. While archiving fails, each replica keeps up to 1 GiB of log that
+// it would otherwise trim.
 type ArchiveOptions struct {
 	// Storage is the destination, which all nodes must share. Default: no archiving.
 	Storage archive.Storage
@@ -33,9 +33,10 @@ type ArchiveOptions struct {
 	// Interval is the time from the start of one backup to the start of the next. Default 5 s; at
 	// least 100 ms.
 	Interval time.Duration
-	// SnapshotEvery is archive.BackupOptions.SnapshotEvery. Default 24 hours.
+	// SnapshotEvery controls how often a backup copies a new snapshot; see
+	// archive.BackupOptions.SnapshotEvery. Default 24 hours.
 	SnapshotEvery time.Duration
-	// Keep is how long backups are retained; see archive.Archive.Prune. It also applies to manual
+	// Keep is how long backups are retained; see archive.Archive.Prune. Keep also applies to manual
 	// backups in the same archive. Default: nothing is removed.
 	Keep time.Duration
 }

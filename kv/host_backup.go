@@ -9,14 +9,14 @@ import (
 )
 
 // Backup backs up all groups of the cluster to an archive. The first backup copies a snapshot.
-// Later ones normally copy only the new log records. Backup reads this node's replicas, whether
-// they lead or not. It includes every write that was acknowledged before the call, and does not
-// block writers. For a store from Open, call store.Host().Backup. HostOptions.Archive takes backups
-// continuously.
+// Later backups normally copy only the new log records. Backup reads this node's replicas, whether
+// they lead or not. The backup includes every write that was acknowledged before the call, and does
+// not block writers. For a store from Open, call store.Host().Backup. HostOptions.Archive takes
+// backups continuously.
 //
 // If a group has no leader for 5 s, Backup fails with archive.ErrNoMajority. With
-// opts.AllowUnconfirmed, it instead copies what this node has of that group, including uncommitted
-// entries. Backup fails with ErrClosed if the host closes. Other errors are those of
+// opts.AllowUnconfirmed, Backup instead copies this node's replica of that group, including
+// uncommitted entries. Backup fails with ErrClosed if the host closes. Other errors are those of
 // archive.Archive.Backup.
 func (h *Host) Backup(ctx context.Context, a *archive.Archive, opts archive.BackupOptions) (archive.Result, error) {
 	if h.closing.ctx.Err() != nil {

@@ -24,12 +24,12 @@ const (
 
 // Close shuts the host down gracefully. It cancels the running calls of Store.WhileOpen, hands over
 // the leadership of its groups, lets the requests at its ports and the writes in flight finish,
-// stops its jobs, and closes the node. Later reads and writes fail with ErrClosed. The waits for
-// WhileOpen, the hand-over, requests and writes each have a time limit (docs/hosting.md). If none
-// times out and each group keeps a working majority, no write on any node ends with ErrUncertain
-// because of Close.
+// stops its jobs, and closes the node. Later reads and writes fail with ErrClosed. Close waits a
+// limited time for each of these: the WhileOpen calls, the leadership hand-over, the requests and
+// the writes (docs/hosting.md). If no wait times out and each group keeps a working majority, no
+// write on any node ends with ErrUncertain because of Close.
 //
-// Close interrupts a running Open. Further calls of Close wait for the first one and return the
+// Close interrupts a running Open. Further calls of Close wait for the first call and return the
 // same error.
 func (h *Host) Close() error {
 	h.closeOnce.Do(func() { h.closeErr = h.close() })
@@ -84,14 +84,14 @@ func (h *Host) close() error {
 	return errors.Join(errs...)
 }
 
-// WhileOpen calls do with a context that is canceled when the store's host begins to close. The
-// store still works then, and Host.Close waits up to two seconds for do to return, so that do can
-// release what it holds in the store. coord.WhileLeader uses WhileOpen to resign before the store
-// closes.
+// WhileOpen calls the function do with a context that is canceled when the store's host begins to
+// close. Host.Close waits up to two seconds for do to return. The store still works during that
+// wait, so do can release what it holds in the store, such as a lock. coord.WhileLeader uses
+// WhileOpen to resign from its election before the store closes.
 //
 // WhileOpen returns the error of do. If do fails because the host is closing, any error other than
 // ErrUncertain is replaced by ErrClosed. If the host is already closing, WhileOpen returns
-// ErrClosed without calling do. On a store from Attach it just calls do.
+// ErrClosed without calling do. On a store from Attach, WhileOpen just calls do.
 func (s *Store) WhileOpen(ctx context.Context, do func(context.Context) error) error {
 	h := s.host
 	if h == nil {
@@ -167,8 +167,8 @@ func (h *Host) drain(n *node.Node) {
 }
 
 // HandOver tries to transfer the leadership of each group that this node leads to another voter,
-// and logs the outcome. It blocks for at most two seconds. Close calls it; call it yourself if the
-// program should stop leading before it shuts down ports of its own.
+// and logs the outcome. It blocks for at most two seconds. Close calls HandOver. Call HandOver
+// yourself if the node should stop leading before your program shuts down its own ports.
 func (h *Host) HandOver(ctx context.Context) {
 	n := h.Node()
 	if n == nil {

@@ -11,21 +11,21 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/listen"
 )
 
-// Frontend serves a Host's groups to other processes. Packages kv/server and kv/etcd provide one
-// each, for HostOptions.Frontends.
+// Frontend serves a Host's groups to other processes. Packages kv/server and kv/etcd each provide a
+// Frontend to list in HostOptions.Frontends.
 type Frontend struct {
 	// Endpoints are the ports that the host binds for the frontend.
 	Endpoints []Endpoint
 	// Validate, if set, reports every problem with the frontend's settings on a host with these
 	// options.
 	Validate func(HostOptions) error
-	// Start creates the server, and is required. The host calls it after binding the ports of all
-	// frontends and before opening any group. The server must secure its ports with the node's TLS
-	// identity, if there is one.
+	// Start creates the server, and is required. The host calls Start after binding the ports of
+	// all frontends and before opening any group. The server must secure its ports with the node's
+	// TLS identity, if the node has one (node.Options.TLS).
 	Start func(*Host) (FrontendServer, error)
-	// Reload, if set, applies this Frontend's settings to a running server. Host.Reload calls it if
-	// this Frontend is in the new options and shares an endpoint name with a running frontend. It
-	// must not block.
+	// Reload, if set, applies this Frontend's settings to a running server. Host.Reload calls the
+	// function if this Frontend is in the new options and shares an endpoint name with a running
+	// frontend. The function must not block.
 	Reload func(*Host)
 }
 
@@ -36,10 +36,11 @@ type Endpoint struct {
 	Name string
 	// Address is where to listen, host:port. Port 0 selects a free port.
 	Address string
-	// Listener is an open listener to use instead of Address. NewHost takes ownership of it, even
-	// if NewHost fails.
+	// Listener is an open listener to use instead of Address. NewHost takes ownership of the
+	// listener, even if NewHost fails.
 	Listener net.Listener
-	// Advertise is where others reach the port, host:port. Default: the listener's address.
+	// Advertise is the address at which other processes reach the port, host:port. Default: the
+	// listener's address.
 	Advertise string
 }
 
@@ -48,11 +49,11 @@ type FrontendServer interface {
 	// Serve serves the named endpoint. It blocks until Shutdown or Close, or until l fails.
 	Serve(endpoint string, l net.Listener) error
 	// Update is called whenever the result of Host.Node or Host.Groups has changed: during
-	// Host.Open, and later when a repaired group is opened. If it returns an error during
+	// Host.Open, and later when a repaired group is opened. If Update returns an error during
 	// Host.Open, Host.Open fails.
 	Update() error
-	// Shutdown refuses new requests and waits for the running ones, until ctx is done. The groups are
-	// still open. Host.Stop skips it.
+	// Shutdown refuses new requests and waits for the running ones, until ctx is done. The groups
+	// are still open during the call. Host.Stop does not call Shutdown.
 	Shutdown(ctx context.Context) error
 	// Close ends all connections and waits for the server's goroutines.
 	Close() error

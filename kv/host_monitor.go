@@ -12,17 +12,17 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
-// Collector returns the host's metrics (docs/metrics.md), for the program's own registry. To add
-// several hosts to one registry, label each with prometheus.WrapRegistererWith. A scrape waits at
-// most a second for stalled replicas.
+// Collector returns the host's metrics (docs/metrics.md), for the program's own Prometheus
+// registry. To add several hosts to one registry, label each host's collector with
+// prometheus.WrapRegistererWith. A scrape waits at most a second for stalled replicas.
 func (h *Host) Collector() prometheus.Collector {
 	h.monitor.Expose()
 	return h.monitor
 }
 
-// Handler serves /healthz, /livez, /readyz and /metrics, for the program's own mux. These paths
-// work as soon as NewHost has returned, and don't authenticate the caller. /metrics includes Go
-// runtime and process metrics.
+// Handler serves /healthz, /livez, /readyz and /metrics, for the program's own HTTP server. These
+// paths work as soon as NewHost has returned, and don't authenticate the caller. /metrics includes
+// Go runtime and process metrics.
 func (h *Host) Handler() http.Handler { return h.monitor.Handler() }
 
 // Ready returns nil if the node can serve all its groups, and otherwise the reasons that /readyz

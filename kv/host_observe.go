@@ -16,8 +16,9 @@ import (
 // ObserveOptions select what a host records about requests, both those that arrive at its ports and
 // the program's own calls. See docs/logging.md.
 type ObserveOptions struct {
-	// SlowRequest is the threshold of the slow log, which shows how long each phase of a slow
-	// request took. Default 500 ms. A negative value disables the slow log.
+	// SlowRequest is the duration after which a request counts as slow and is logged. This slow log
+	// shows how long each phase of a slow request took. Default 500 ms. A negative value disables
+	// the slow log.
 	SlowRequest time.Duration
 	// AuditLog is the file to which changes are appended as JSON lines. A relative path is relative
 	// to the node's directory. While 4 MiB of lines are waiting to be written, further audited
@@ -29,11 +30,11 @@ type ObserveOptions struct {
 
 const defaultSlowRequest = 500 * time.Millisecond
 
-// Tracer connects a host to a tracing system. The host calls it when a request begins, with the
-// request's context and an operation such as "put". The Tracer returns nil if the request is not
-// sampled, or else a function that the host calls once when the request has ended. The Tracer and
-// that function run on the request's goroutine, so they must be safe for concurrent use and must
-// not block.
+// Tracer connects a host to a tracing system. The host calls the Tracer when a request begins, with
+// the request's context and an operation such as "put". The Tracer returns nil if the request is
+// not sampled. Otherwise it returns a function, which the host calls once when the request has
+// ended. The Tracer and that function run on the request's goroutine, so they must be safe for
+// concurrent use and must not block.
 type Tracer func(ctx context.Context, op string, start time.Time) (end func(Trace))
 
 // Trace describes a request that has ended. It contains no keys, values or user names.
@@ -53,9 +54,9 @@ type TracePhase struct {
 	Start, End time.Time
 }
 
-// ReopenAuditLog opens the file ObserveOptions.AuditLog again. Call it after renaming the file to
-// rotate it. No line is lost. If the new file can't be opened, the old one stays in use. Without an
-// audit log, ReopenAuditLog does nothing.
+// ReopenAuditLog opens the file ObserveOptions.AuditLog again. To rotate the audit log, rename the
+// file and then call ReopenAuditLog. No line is lost. If the new file can't be opened, the old one
+// stays in use. Without an audit log, ReopenAuditLog does nothing.
 func (h *Host) ReopenAuditLog() error {
 	if h.audit == nil {
 		return nil

@@ -23,12 +23,12 @@ import (
 // minute, and fails if the repair is stuck. Any other damaged group stays closed until it is
 // repaired, or permanently if it has no peers. Host.Groups reports the error of such a group.
 //
-// Open fails if every group is damaged and has no peers, if the directory is in use or belongs to
-// another node or cluster, or if it holds a group that HostOptions.Groups omits. If ctx is done or
-// the host is closed first, Open fails with an error that wraps ErrClosed, as soon as the current
-// disk operation returns. Once Open has returned, ctx has no effect.
+// Open fails if every group is damaged and has no peers. It also fails if the data directory is in
+// use, belongs to another node or cluster, or holds a group that HostOptions.Groups omits. If ctx
+// ends or the host is closed while Open is running, Open fails as soon as the current disk
+// operation returns. That error wraps ErrClosed. Once Open has returned, ctx has no effect.
 //
-// Call Open only once. If it fails, it closes the host.
+// Call Open only once. If Open fails, it closes the host.
 func (h *Host) Open(ctx context.Context) error {
 	if h.openCalled.Swap(true) {
 		return errors.New("kv: Host.Open was called twice")

@@ -16,8 +16,8 @@ import (
 // HostOptions configure a Host. Zero values mean the defaults.
 type HostOptions struct {
 	// Node has the directory, the node's name, its peers, the logger and the timeouts. Node.Dir is
-	// required, and so is Node.ID in a cluster of several nodes. Node.TLS also applies to the ports
-	// of Frontends.
+	// required, and a cluster of several nodes also requires Node.ID. Node.TLS also applies to the
+	// ports of Frontends.
 	Node node.Options
 	// Groups are opened in this order. At least one is required. All nodes of a cluster must list
 	// groups with the same IDs, names and kinds.
@@ -32,7 +32,8 @@ type HostOptions struct {
 	Frontends []Frontend
 	// Archive backs up all groups continuously. Default: off.
 	Archive ArchiveOptions
-	// Observe configures the slow log, the audit log and traces. Default: the slow log alone.
+	// Observe configures the log of slow requests, the audit log and traces. By default only slow
+	// requests are logged.
 	Observe ObserveOptions
 
 	// The function Open sets these. lenient tolerates the mistakes that released versions of Open
@@ -63,8 +64,8 @@ func StoreGroup(id node.GroupID, name string) GroupOptions {
 func LogGroup(id node.GroupID, name string) GroupOptions { return MachineGroup(id, name, nil) }
 
 // MachineGroup returns the default options of a group with the program's own state machine.
-// fsm.Factory creates a factory for any fsm.Machine. If the factory has to be closed, close it
-// after the host.
+// fsm.Factory creates a factory for any fsm.Machine. If the factory has to be closed, close the
+// host first.
 func MachineGroup(id node.GroupID, name string, factory statemachine.Factory) GroupOptions {
 	return GroupOptions{GroupOptions: node.GroupOptions{ID: id, Name: name, Factory: factory}}
 }

@@ -9,10 +9,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fields"
 )
 
-// Reload takes the settings listed below from opts, and keeps the others as they are. It returns
-// the names of changed settings that need a restart, such as "Node.ElectionTimeout". A function,
-// interface, logger or TLS identity counts as changed only if it changes to or from nil. If opts is
-// invalid, nothing changes. Reload does not block, and may be called before or during Open.
+// Reload applies some settings of opts, listed below, to the host. All other settings keep their
+// values. It returns the names of changed settings that need a restart, such as
+// "Node.ElectionTimeout". A setting that holds a function, interface, logger or TLS identity counts
+// as changed only if it changes to or from nil. If opts is invalid, nothing changes. Reload does
+// not block, and may be called before or during Open.
 //
 //	opts := host.Options()
 //	opts.Groups[0].KeepFor = 48 * time.Hour

@@ -49,12 +49,12 @@ func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions)
 
 // Grant creates a lease and returns its ID. The lease expires ttl after its last renewal
 // (KeepAlive), and its keys are then deleted. ttl must be at least one second. A lease expires at
-// most a few milliseconds early. It normally expires less than a second late, plus any time during
-// which the store cannot commit writes.
+// most a few milliseconds early. It normally expires less than a second late. Any time during which
+// the store cannot commit writes adds to that delay.
 //
-// Leases need entry format 2, so Grant raises the store's format if it is lower. If that fails
-// because a member is too old or unreachable, Grant returns a *node.FormatRefusedError that names
-// the member.
+// Leases need entry format 2 (docs/upgrading.md), so Grant raises the store's format if it is
+// lower. If raising the format fails because a member is unreachable or runs too old a release,
+// Grant returns a *node.FormatRefusedError that names the member.
 func (s *Store) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 	id := once.NewLeaseID()
 	var earlier error // the error of the previous attempt, whose outcome is unknown
@@ -106,7 +106,7 @@ func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) (err
 	return err
 }
 
-// KeepAlive renews a lease for its full TTL. If the lease does not exist, it fails with an
+// KeepAlive renews a lease for its full TTL. If the lease does not exist, KeepAlive fails with an
 // *InvalidError that wraps ErrLeaseNotFound.
 func (s *Store) KeepAlive(ctx context.Context, id LeaseID) error {
 	missing, err := s.KeepAliveAll(ctx, id)
@@ -137,8 +137,8 @@ func (s *Store) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []Lea
 	return missing, err
 }
 
-// Revoke ends a lease and deletes its keys, at one revision. If the lease does not exist, it fails
-// with an *InvalidError that wraps ErrLeaseNotFound.
+// Revoke ends a lease and deletes its keys, at one revision. If the lease does not exist, Revoke
+// fails with an *InvalidError that wraps ErrLeaseNotFound.
 func (s *Store) Revoke(ctx context.Context, id LeaseID) (err error) {
 	var c call
 	effects := s.beginChange(ctx, &c, rpc.VerbRevoke)
@@ -156,8 +156,8 @@ func (s *Store) Revoke(ctx context.Context, id LeaseID) (err error) {
 	return err
 }
 
-// LeaseStatus returns a lease with its remaining TTL and its keys. If the lease does not exist, it
-// fails with an *InvalidError that wraps ErrLeaseNotFound.
+// LeaseStatus returns a lease with its remaining TTL and its keys. If the lease does not exist,
+// LeaseStatus fails with an *InvalidError that wraps ErrLeaseNotFound.
 func (s *Store) LeaseStatus(ctx context.Context, id LeaseID) (_ LeaseStatus, err error) {
 	var c call
 	s.beginRead(ctx, &c, rpc.VerbLeases)
@@ -197,9 +197,9 @@ const (
 	connectTimeout = 5 * time.Second
 )
 
-// RaiseFormat activates an entry format (docs/upgrading.md), unless it or a higher one is already
-// active. It returns a *node.FormatRefusedError if it can't activate the format because a member is
-// too old or unreachable.
+// RaiseFormat activates an entry format (docs/upgrading.md), unless that format or a higher one is
+// already active. It returns a *node.FormatRefusedError if it can't activate the format because a
+// member is unreachable or runs too old a release.
 func (s *Store) RaiseFormat(ctx context.Context, format uint32) error {
 	if s.group.Format() >= format {
 		return nil

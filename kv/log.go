@@ -43,9 +43,10 @@ var (
 // Log is a node's replica of a log. It has the methods of the remote client.Log, except Follow.
 // Both types implement model.Log. See docs/logs.md.
 //
-// A replica that is not the leader forwards appends and trims. The methods are safe for concurrent
-// use and block until they have a result or ctx is done. Don't modify slices passed in until the
-// call returns; slices in results belong to the caller. See Store for the common errors.
+// A replica that is not the leader forwards appends and trims to the leader. The methods are safe
+// for concurrent use and block until they have a result or ctx is done. Don't modify slices passed
+// in until the call returns; slices in results belong to the caller. See Store for the common
+// errors.
 type Log struct {
 	host *Host
 	// group is nil if err is set.
@@ -82,10 +83,10 @@ func (s *Store) CommitLog(name string) *Log {
 	return s.host.Log(name)
 }
 
-// Append appends an entry, and returns its location once a majority has flushed it. Indexes
-// increase with gaps, because Raft's internal entries also take indexes. A body of more than
-// min(SegmentSize/4, 16 MiB) - 64 bytes fails with ErrTooLarge, where SegmentSize is the log's
-// setting.
+// Append appends an entry, and returns its location once a majority of the voters has flushed the
+// entry to disk. Indexes increase with gaps, because Raft's internal entries also take indexes. A
+// body of more than min(SegmentSize/4, 16 MiB) - 64 bytes fails with ErrTooLarge, where SegmentSize
+// is the log's setting.
 func (l *Log) Append(ctx context.Context, body []byte) (Appended, error) {
 	return l.AppendWith(ctx, body, AppendOptions{})
 }
@@ -102,8 +103,8 @@ func (l *Log) AppendWith(ctx context.Context, body []byte, opts AppendOptions) (
 }
 
 // AppendBatch appends consecutive entries and returns their locations. A batch has 1 to 32,768
-// entries. Its size is limited to 16 MiB, including up to 72 bytes of overhead per entry. A batch
-// is not atomic: after ErrUncertain the log may have only the batch's first entries.
+// entries. A batch's size is limited to 16 MiB, including up to 72 bytes of overhead per entry. A
+// batch is not atomic: after ErrUncertain the log may have only the batch's first entries.
 func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptions) (_ []Appended, err error) {
 	if l.err != nil {
 		return nil, l.err
@@ -114,7 +115,7 @@ func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptio
 	return commitlog.AppendBatch(ctx, l.group, opts.Ack, bodies, c.BeginWrite())
 }
 
-// Get returns the committed entry at index, whatever its Kind. It needs a leader only if this
+// Get returns the committed entry at index, whatever its Kind. Get needs a leader only if this
 // replica does not know yet that the entry is committed. It fails with ErrNoEntry if index is
 // beyond the end of the log, and with ErrCompacted (*CompactedError) if the entry was removed.
 func (l *Log) Get(ctx context.Context, index Index) (_ Record, err error) {
@@ -150,8 +151,8 @@ func (l *Log) check(ctx context.Context) error {
 //
 // The iterator stops after it has yielded an error, such as ctx's error, ErrClosed, *FailedError,
 // ErrRestored (see opts.Term), or ErrCompacted (*CompactedError) if the next entry was removed.
-// While this replica is cut off from the others, the loop waits. A slow loop delays neither appends
-// nor trims.
+// While this replica is cut off from the other replicas, the loop waits. A slow loop delays neither
+// appends nor trims.
 func (l *Log) Records(ctx context.Context, opts FollowOptions) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		err := l.err
@@ -200,10 +201,10 @@ func (l *Log) follow(ctx context.Context, opts FollowOptions, yield func(Record,
 	}
 }
 
-// Trim removes the entries below first on all replicas. Reading them then fails with ErrCompacted:
-// on this replica once Trim has returned, and on each other replica once it has caught up. Disk
-// space is freed in whole segments. If the leader's disk is full, Trim fails unless it frees a
-// segment.
+// Trim removes the entries whose index is below first, on all replicas. Reading them then fails
+// with ErrCompacted: on this replica once Trim has returned, and on each other replica once it has
+// caught up. Disk space is freed in whole segments. If the leader's disk is full, Trim fails unless
+// it frees a segment.
 //
 // Trim fails with ErrNoEntry if first is more than one above the last committed index. Trimming
 // what is already trimmed does nothing, so the call can be repeated after ErrUncertain.

@@ -37,13 +37,14 @@ func (s *Store) Members() ConfigurationEntry { return s.group.Members() }
 // ChangeMembers applies the changes, atomically within each group, and blocks until they are
 // committed. On the store that Open returns, it changes every group of the node, as
 // Host.ChangeMembers does. On any other store it changes that store's group alone. In both cases,
-// the argument seen and the result refer to the store's own group.
+// the argument seen (described below) and the result refer to the store's own group.
 //
-// To make the change conditional, pass as seen the entry ID of a configuration that Members
+// To make the change conditional, set seen to the entry ID of a configuration that Members
 // returned. The call then fails unless that configuration is still active, so that concurrent
 // administrators don't overwrite each other's changes.
 //
-// With Options.LeaderOnly it fails with *NotLeaderError if another node leads the store.
+// With Options.LeaderOnly, ChangeMembers fails with *NotLeaderError if another node leads the
+// store.
 func (s *Store) ChangeMembers(ctx context.Context, changes []MemberChange, seen *EntryID) (ConfigurationEntry, error) {
 	role := s.group.Role()
 	if r, ok := s.replica.(groupReplica); ok && r.leaderOnly && role.Role != raft.Leader && role.Leader != "" {
@@ -97,11 +98,11 @@ func (h *Host) changeMembers(ctx context.Context, changes []MemberChange, seen *
 var ErrJoinRefused = node.ErrJoinRefused
 
 // WaitJoined blocks until a node that joins through Options.Seeds is a voter in every group. On a
-// node with Options.Rejoin and an empty directory, it blocks until the node has replaced its old
-// member, or has started a new cluster with the other initial members. On any other node, or one
-// that has already joined, it returns at once. Its errors match ErrJoinRefused, ErrClosed or ctx's
-// error. After an error the node keeps trying to join, unless it was removed from the cluster. Call
-// WaitJoined after Open.
+// node with Options.Rejoin and an empty directory, it blocks until the node has replaced the member
+// that it was before it lost its directory, or has started a new cluster with the other initial
+// members. On any other node, or on a node that has already joined, WaitJoined returns at once. Its
+// errors match ErrJoinRefused, ErrClosed or ctx's error. After an error the node keeps trying to
+// join, unless it was removed from the cluster. Call WaitJoined after Open.
 func (h *Host) WaitJoined(ctx context.Context) error {
 	n := h.Node()
 	if n == nil {
@@ -110,9 +111,10 @@ func (h *Host) WaitJoined(ctx context.Context) error {
 	return n.WaitJoined(ctx)
 }
 
-// Invite contacts the nodes that changes would add, and learns the UUIDs of their directories. You
-// need not call it before ChangeMembers, which does the same. Invite fails with *NotLeaderError if
-// n does not lead group. Its other errors are those of node.Node.Invite.
+// Invite contacts the nodes that the given changes would add, and learns the UUIDs of their data
+// directories. You need not call Invite before ChangeMembers, which contacts the new nodes itself.
+// Invite fails with *NotLeaderError if n does not lead group. Its other errors are those of
+// node.Node.Invite.
 func Invite(ctx context.Context, n *node.Node, group *node.Group, changes []MemberChange) error {
 	if role := group.Role(); role.Leader != n.ID() {
 		return &NotLeaderError{Leader: role.Leader}

@@ -15,8 +15,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// Open opens a Host with the store "kv" and the further groups of opts, and returns that store. It
-// blocks while the logs are recovered. Closing the store closes the host.
+// Open opens a Host with the store "kv" and any other groups that opts list, and returns the store
+// "kv". It blocks while the logs are recovered. Closing the store closes the host.
 //
 // A new cluster elects a leader once every initial member has been started; until then, writes and
 // linearizable reads wait. Open fails if the directory is in use or belongs to another node or
@@ -66,7 +66,8 @@ func Open(opts Options) (*Store, error) {
 func (s *Store) Host() *Host { return s.host }
 
 // Other returns the named store of Options.Stores, or nil if there is none or it is damaged. Call
-// it on the store that Open returned. Closing the returned store does nothing: it is closed with s.
+// Other on the store that Open returned. Closing the result of Other does nothing: that store
+// closes when s closes.
 func (s *Store) Other(name string) *Store {
 	if !s.ownsHost || name == groupName {
 		return nil
@@ -75,8 +76,9 @@ func (s *Store) Other(name string) *Store {
 }
 
 // Log returns the replica of a log that Options.Logs names, or nil if there is none or it is
-// damaged. Call it on the store that Open returned, to inspect the replica's Raft role or its
-// ledger. The replica is closed when s is closed. To append and read, use CommitLog.
+// damaged. Call Log on the store that Open returned. Use the result to inspect the replica's Raft
+// role or its on-disk log (package ledger). The replica is closed when s is closed. To append and
+// read, use CommitLog.
 func (s *Store) Log(name string) *node.Group {
 	if !s.ownsHost || s.host.Store(name) != nil {
 		return nil
@@ -86,11 +88,12 @@ func (s *Store) Log(name string) *node.Group {
 
 // AttachOptions configure a store on an existing node. Zero values mean the defaults.
 type AttachOptions struct {
-	// KeepHistory and HistoryBytes are as in Options. They apply to all Stores of the group on this
-	// node. The most recent AttachWith that sets either field determines both.
+	// KeepHistory and HistoryBytes work like the fields of the same names in Options. They apply to
+	// all Stores of the group on this node. A call of AttachWith that sets either field replaces
+	// the earlier values of both fields.
 	KeepHistory  time.Duration
 	HistoryBytes uint64
-	// LeaderOnly is as in Options, and applies only to this Store.
+	// LeaderOnly works like Options.LeaderOnly, and applies only to this Store.
 	LeaderOnly bool
 }
 
@@ -130,8 +133,9 @@ type Status struct {
 	Revision, Compacted Revision
 }
 
-// Status returns the state of this replica, leader or not. It fails with ErrClosed, ctx's error,
-// or node.ErrNotAdmitted until all initial members have recognized this new node.
+// Status returns the state of this replica, leader or not. It fails with ErrClosed or ctx's error.
+// On a new node, Status fails with node.ErrNotAdmitted until all initial members have recognized
+// the node's data directory.
 func (s *Store) Status(ctx context.Context) (Status, error) {
 	group, err := s.group.Status(ctx)
 	if err != nil {

@@ -27,8 +27,8 @@ type Options struct {
 	// Dir is the node's directory, created if necessary. Required.
 	Dir string
 	// Node names this node in its cluster. Default "n1", which is meant for a single node. In a
-	// cluster, leaving Node empty logs a warning, or is an error if Seeds, AllowJoin, Rejoin or
-	// Frontends is set.
+	// cluster, leaving Node empty logs a warning. An empty Node in a cluster is an error if Seeds,
+	// AllowJoin, Rejoin or Frontends is set.
 	Node NodeID
 	// Cluster names the cluster; nodes of different clusters refuse each other. Default "ledgerkv".
 	Cluster string
@@ -40,19 +40,21 @@ type Options struct {
 	// any member. With Join, Peers may be empty if Listen is set.
 	Join bool
 	// Seeds are the peer addresses of some members. A new node that is not listed in Peers asks
-	// these members to add it to every group and to promote it to a voter; see Host.WaitJoined.
-	// Such a node must set Node and Listen. Seeds can stay set after the node has joined.
+	// these members to add the node to every group and to promote it to a voter; see
+	// Host.WaitJoined. Such a node must set Node and Listen. Seeds can stay set after the node has
+	// joined.
 	Seeds []string
 	// Replace names a lost member for this node to replace when it joins through Seeds. That member
 	// is removed when this node becomes a voter. The join waits while that member is reachable.
 	Replace NodeID
-	// Rejoin lets the node return under its name after it has lost its directory: it catches up as
-	// a learner with a new ID, and then replaces the old member. Rejoin can stay set afterwards,
-	// and the other nodes don't need it. To rejoin, the node contacts the nodes in Peers and Seeds;
-	// see node.Options.Rejoin and Host.WaitJoined.
+	// Rejoin lets the node return to the cluster under the same name after losing its directory.
+	// The node catches up as a learner with a new ID, and then replaces the member with its old ID.
+	// Rejoin can stay set afterwards, and the other nodes don't need to set Rejoin. To rejoin, the
+	// node contacts the nodes in Peers and Seeds; see node.Options.Rejoin and Host.WaitJoined.
 	Rejoin bool
-	// AllowJoin lets new nodes join through Seeds. Set it on every member. Without it, a node can
-	// join that way only if its certificate permits joining; see docs/security/tls.md.
+	// AllowJoin lets new nodes join through Seeds. Set it on every member. Without AllowJoin, a
+	// node can join through Seeds only if its certificate permits joining; see
+	// docs/security/tls.md.
 	AllowJoin bool
 	// Listen is the peer port's address, host:port. Default: this node's address in Peers.
 	Listen string
@@ -61,16 +63,17 @@ type Options struct {
 	// CacheBytes is the memory for Pebble's caches; see pebble.Options. Default 80 MiB; at least 1 MiB.
 	CacheBytes int64
 	// Lease, if not 0, is the duration of the leader lease, with which the leader can serve reads
-	// without contacting its followers. It must be the same on every node. See
+	// without contacting its followers. Lease must be the same on every node. See
 	// node.GroupOptions.Lease.
 	Lease time.Duration
 	// KeepHistory and HistoryBytes limit how long old revisions stay readable; see
 	// Store.KeepHistory. A negative KeepHistory keeps them until Compact is called. With entry
-	// format 7 or higher, the largest values that any member has set apply, whichever node leads.
+	// format 7 or higher (docs/upgrading.md), the largest values that any member has set apply,
+	// whichever node leads.
 	KeepHistory  time.Duration
 	HistoryBytes uint64
 	// LeaderOnly makes writes on this node fail with *NotLeaderError while another node leads. By
-	// default they are forwarded to the leader.
+	// default writes are forwarded to the leader.
 	LeaderOnly bool
 	// Logger receives the log messages. Default: slog.Default(). A slow handler never blocks the
 	// node; see node.Options.Logger.
@@ -83,23 +86,24 @@ type Options struct {
 	// ImageEveryBytes and ImageEveryEntries. Leave ID, Name, Factory and Lease zero.
 	GroupOptions node.GroupOptions
 	// Groups are further groups on the same node, made with LogGroup, MachineGroup or StoreGroup.
-	// Each needs a name and an ID of at least 2, both the same on every node. Get a log with
-	// Store.CommitLog, and any other group from Store.Host.
+	// Each group needs a name, and an ID of at least 2. The name and ID must be the same on every
+	// node. Get a log with Store.CommitLog, and any other group from Store.Host.
 	Groups []GroupOptions
 	// Stores and Logs are additional groups on the same node; see Store.Other and Store.Log. Their
 	// names and IDs follow the rules for Groups. The stores use the same Engine and history limits
-	// as the main store.
+	// as the store "kv".
 	Stores, Logs []node.GroupOptions
 	// Frontends, such as server.Frontend and etcd.Frontend, serve the node's groups to other
 	// processes. Default: none.
 	Frontends []Frontend
 	// Archive configures continuous backups of all groups. Default: off.
 	Archive ArchiveOptions
-	// Observe configures the slow log, the audit log and traces. By default only the slow log is on.
+	// Observe configures the log of slow requests, the audit log and traces. By default only slow
+	// requests are logged.
 	Observe ObserveOptions
 	// Serve opens a port that serves all groups to other processes. server.ClientPort(":7411")
-	// returns such a function. Open calls Serve with the node's settings before it opens the node.
-	// Default: no port.
+	// returns a function to use as Serve. Open calls Serve with the node's settings before it opens
+	// the node. Default: no port.
 	Serve func(node.Options) (Port, error)
 }
 

@@ -10,12 +10,14 @@ import (
 
 // Port is a port at which other processes reach the groups of a node. See Options.Serve. Open calls
 // Port.Serve once, after opening the groups. A group that is damaged or still under repair at that
-// time is never served. The ports of package kv/server run as a Frontend instead.
+// time is never served. The ports of package kv/server run as a Frontend, so these rules don't
+// apply to them.
 type Port interface {
 	// Address returns the port's address, host:port. It is advertised to peers, unless
 	// NodeOptions.Client is set.
 	Address() string
-	// Serve starts serving the groups, and does not block. groups[0] is the main store.
+	// Serve starts serving the groups, and does not block. groups[0] is the store that Open
+	// returns.
 	Serve(n *node.Node, groups []Served) error
 	// Close closes the port, even if Serve was never called. The host then closes the node.
 	Close() error

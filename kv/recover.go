@@ -24,7 +24,7 @@ import (
 type RecoverOptions struct {
 	// Dir is the directory of the surviving node that becomes a one-node cluster. Required.
 	Dir string
-	// Others are the directories of up to 63 further survivors, or copies of those directories.
+	// Others are the directories of up to 63 other surviving nodes, or copies of those directories.
 	// Recover only reads them.
 	Others []string
 	// DryRun makes Recover change nothing, and return a report of what it would do.
@@ -35,17 +35,18 @@ type RecoverOptions struct {
 	// Machines names the groups that run your own state machine (MachineGroup). All other groups
 	// with a state machine are assumed to be stores.
 	Machines []string
-	// MinRevision is a lower bound for the revision at which the stores continue. By default that
-	// revision is derived from the clock, and Recover fails if the clock is more than a minute
-	// behind the last entry's time. Setting MinRevision skips that check.
+	// MinRevision is a lower bound for the revision at which the stores continue after the
+	// recovery. By default that revision is derived from the system clock. Recover fails if that
+	// clock is more than a minute behind the time of the last log entry. Setting MinRevision skips
+	// that check.
 	MinRevision Revision
 }
 
-// Recover is for a cluster that has lost its majority. It converts the directory of a surviving
-// node, in place, into a working one-node cluster. That node must be stopped. Open the directory as
-// before; other nodes then join with empty directories. Each store continues above every revision
-// of the lost cluster, so a watch that resumes from an old revision gets ErrCompacted. Each lease
-// restarts with its full TTL.
+// Recover is for a cluster that has lost a majority of its voters. It converts the directory of a
+// surviving node, in place, into a working one-node cluster. That node must be stopped. After
+// Recover, open the directory as usual. Other nodes can then join with empty directories. Each
+// store's new revisions are higher than every revision of the lost cluster, so a watch that resumes
+// from an old revision gets ErrCompacted. Each lease restarts with its full TTL.
 //
 // node.Recover describes what may be lost, what happens to old members, and the errors.
 func Recover(ctx context.Context, opts RecoverOptions) (*node.Recovery, error) {

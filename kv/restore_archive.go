@@ -21,7 +21,8 @@ import (
 
 // RestoreArchiveOptions are the settings of RestoreArchive. Zero values mean the defaults.
 type RestoreArchiveOptions struct {
-	// Dir is the new node's directory. It is created if necessary, and must hold no node. Required.
+	// Dir is the new node's directory. It is created if necessary, and must not already hold a
+	// node's data. Required.
 	Dir string
 	// Node is the new node's name, which need not be the name of a node in the lost cluster.
 	// Default "n1".
@@ -31,14 +32,14 @@ type RestoreArchiveOptions struct {
 	// Time limits the restore to the entries appended up to that time, by the clock of the leader
 	// that appended them. Default: the latest state.
 	Time time.Time
-	// Revision is an alternative to Time. It restores one store (see Store) to this revision, and
-	// the other groups to about the same time. To find that time, RestoreArchive replays the store
-	// in a temporary directory below os.TempDir.
+	// Revision is an alternative to Time. The store that the field Store names is restored to this
+	// revision. The other groups are restored to about the time of that revision. To find that
+	// time, RestoreArchive replays the store in a temporary directory below os.TempDir.
 	Revision Revision
 	// Store names the store that Revision refers to. Default: the store with the lowest ID.
 	Store string
 	// MinRevision is a lower bound for the revisions of the new cluster. By default the revisions
-	// are derived from the clock, and RestoreArchive fails if the clock is more than a minute
+	// are derived from the system clock. RestoreArchive fails if that clock is more than a minute
 	// behind the archive's latest time. Setting MinRevision skips that check.
 	MinRevision Revision
 	// Step, if set, is called as each step begins: "locating" (only with Revision), "verifying" and
@@ -70,7 +71,8 @@ func (o RestoreArchiveOptions) Validate() error {
 type RestoredNode struct {
 	Node    NodeID `json:"node"`
 	Cluster string `json:"cluster"`
-	// Unconfirmed means that the backup was taken from a node without a majority.
+	// Unconfirmed means that the backup was taken from a node that could not reach a majority of
+	// the voters. Such a backup may lack acknowledged writes.
 	Unconfirmed bool `json:"unconfirmed"`
 	// RevisionFloor is a lower bound: every store continues at this revision or a higher one.
 	RevisionFloor Revision `json:"revision_floor"`

@@ -26,8 +26,8 @@ import (
 // slices in results belong to the caller.
 //
 // Every replica accepts writes, and forwards them to the leader. When a write returns, every read
-// on the same node sees it. Every replica serves reads, at the requested level (ReadLevel). Calls
-// that need a leader wait while there is none. Errors of all methods:
+// on the same node sees that write. Every replica serves reads, at the requested level (ReadLevel).
+// Calls that need a leader wait until the group has one. The methods share these errors:
 //
 //   - ErrUncertain: a write may have happened or may still happen. Test for it first, as it can
 //     wrap one of the errors below.
@@ -39,7 +39,8 @@ import (
 //     Options.LeaderOnly, while the leader runs an older version, or together with ctx's error.
 //   - ctx's error: the call was a read, or a write that was not proposed yet. Nothing was done.
 //
-// Without a majority, a write can block until ctx is done, so give ctx a deadline.
+// If no majority of the voters is reachable, a write can block until ctx is done, so give ctx a
+// deadline.
 type Store struct {
 	replica    replica
 	group      *node.Group
@@ -120,9 +121,9 @@ func (s *Store) Delete(ctx context.Context, key []byte) (DeleteResult, error) {
 
 // DeleteRange removes the keys in [from, to), without an upper bound if to is empty. Up to
 // model.MaxDeleteKeys keys are deleted at one revision. A larger range is deleted in several steps,
-// in ascending key order. Each step has its own revision, and the result has the last one. Other
-// requests can run between the steps. After ErrUncertain, the range may be partly deleted, starting
-// from its lowest key.
+// in ascending key order. Each step has its own revision, and the result has the revision of the
+// last step. Other requests can run between the steps. After ErrUncertain, the range may be partly
+// deleted, starting from its lowest key.
 func (s *Store) DeleteRange(ctx context.Context, from, to []byte) (DeleteResult, error) {
 	return s.delete(ctx, model.DeleteRange(from, to))
 }
@@ -283,8 +284,8 @@ func (s *Store) GetWith(ctx context.Context, key []byte, opts GetOptions) (GetRe
 }
 
 // GetInto is like GetWith, but avoids an allocation. If buf has enough capacity for the key and
-// value, they are copied to its start, and the item is valid until buf is reused. Otherwise new
-// memory is allocated.
+// value, they are copied to the start of buf, and the item is valid until buf is reused. Otherwise
+// new memory is allocated.
 func (s *Store) GetInto(ctx context.Context, buf, key []byte, opts GetOptions) (result GetResult, err error) {
 	var c call
 	// A local get is so fast that even timing it for the slow log would add noticeable overhead.
@@ -306,7 +307,7 @@ func (s *Store) GetInto(ctx context.Context, buf, key []byte, opts GetOptions) (
 }
 
 // Range reads the keys that opts select. If opts set no limit, the whole range is read into memory.
-// If opts.Revision is not available, Range fails as GetWith does.
+// If opts.Revision is not available, Range fails with a *RevisionError; see GetWith.
 func (s *Store) Range(ctx context.Context, opts RangeOptions) (_ RangeResult, err error) {
 	first := opts.From
 	if len(opts.Prefix) > 0 {

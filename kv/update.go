@@ -19,8 +19,8 @@ type Tx = txn.Tx
 var ErrConditionFailed = txn.ErrConditionFailed
 
 // Update runs fn in a strictly serializable transaction, and commits the writes exactly once if fn
-// returns nil. After a conflict it calls fn again, so fn must have no side effects outside the
-// transaction. See [txn.Update].
+// returns nil. After a conflict with another write, Update calls fn again, so fn must have no side
+// effects outside the transaction. See [txn.Update].
 func Update(ctx context.Context, db DB, fn func(*Tx) error) error { return txn.Update(ctx, db, fn) }
 
 // Read runs fn in a read-only transaction, in which all reads see the same revision. See [txn.Read].

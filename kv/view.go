@@ -8,7 +8,7 @@ import (
 )
 
 // View reads a store at one fixed revision. It holds no resources and need not be closed. Once its
-// revision is compacted, reads fail with ErrCompacted. Safe for concurrent use.
+// revision is compacted, reads fail with ErrCompacted. A View is safe for concurrent use.
 type View struct {
 	replica  replica
 	revision Revision
@@ -16,8 +16,9 @@ type View struct {
 }
 
 // View returns a view of opts.Revision, or by default of the newest revision. opts.Level applies
-// only to this call; reads through the view are local. If the revision is not available, View fails
-// with a *RevisionError that wraps ErrCompacted or ErrFutureRevision.
+// only to this call; reads through the view use this replica without contacting other nodes. If the
+// revision is not available, View fails with a *RevisionError that wraps ErrCompacted or
+// ErrFutureRevision.
 func (s *Store) View(ctx context.Context, opts GetOptions) (*View, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
@@ -38,7 +39,8 @@ func (s *Store) View(ctx context.Context, opts GetOptions) (*View, error) {
 // Revision returns the view's revision.
 func (v *View) Revision() Revision { return v.revision }
 
-// Applied returns the last index that the replica had applied when the view was made.
+// Applied returns the index of the last log entry that the replica had applied when the view was
+// made.
 func (v *View) Applied() Index { return v.applied }
 
 // Get reads key at the view's revision. Its errors include ErrNotFound and ErrCompacted.

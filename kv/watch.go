@@ -26,12 +26,13 @@ const progressInterval = time.Second
 // the loop starts later. Slices in the batches belong to the caller.
 //
 // An error ends the sequence. Errors include ctx's error, *InvalidError, ErrStateLost, ErrClosed,
-// *FailedError, and ErrTooLarge if opts.Previous is set and one revision's previous items are too
-// large. If the next revision is no longer in the history, the error is a *RevisionError that wraps
-// ErrCompacted. A slow reader can get that error; see Options.KeepHistory.
+// *FailedError, and ErrTooLarge if opts.Previous is set and the Event.Previous items of one
+// revision are too large. If the next revision is no longer in the history, the error is a
+// *RevisionError that wraps ErrCompacted. A slow reader can get that error; see
+// Options.KeepHistory.
 //
 // While this replica is partitioned or stalled, the watch waits and reports no error. With
-// opts.FailIfBehind, it ends with ErrBehind after a few seconds instead.
+// opts.FailIfBehind, the watch ends with ErrBehind after a few seconds instead.
 func (s *Store) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBatch, error] {
 	opts = kvmachine.WithOwnKeys(opts)
 	run := func(do func(context.Context) error) error {

@@ -18,13 +18,15 @@ const (
 	TargetMod Target = 3
 	// TargetValue is Item.Value. A comparison of a missing key's value never holds.
 	TargetValue Target = 4
-	// TargetLease is Item.Lease, 0 for none and for a missing key.
+	// TargetLease is Item.Lease, which is 0 if the key has no lease or does not exist.
 	TargetLease Target = 5
 	// TargetCount is the number of keys in the comparison's interval.
 	TargetCount Target = 6
-	// TargetNextOffset is StreamInfo.Next of the stream that the key names, 0 for a missing stream.
+	// TargetNextOffset is StreamInfo.Next of the stream that Compare.Key names, 0 for a missing
+	// stream.
 	TargetNextOffset Target = 7
-	// TargetGeneration is StreamInfo.Generation of the stream that the key names, 0 for a missing stream.
+	// TargetGeneration is StreamInfo.Generation of the stream that Compare.Key names, 0 for a
+	// missing stream.
 	TargetGeneration Target = 8
 	// TargetSeen is the target of StreamSeen. It evaluates to the revision in Compare.Number, or to
 	// 0 if a restore has lost that revision.
@@ -93,8 +95,9 @@ type Compare struct {
 	Operator Operator
 	Key      []byte
 	// Interval applies the comparison to the keys in [Key, To), without an upper bound if To is
-	// empty. The comparison must hold for each of those keys. If there are none, it is evaluated as
-	// for a missing key. With TargetCount, the number of keys is compared instead.
+	// empty. The comparison must hold for each of those keys. If the interval has no keys, the
+	// comparison is evaluated as for a missing key. With TargetCount, the number of keys is
+	// compared instead.
 	Interval bool
 	To       []byte
 	// Number is the operand of every target except TargetValue. With TargetValue it must be 0.
@@ -116,7 +119,8 @@ func ModRevision(key []byte) RevisionOf { return RevisionOf{TargetMod, key} }
 // Value begins a comparison of a key's value. No such comparison holds for a missing key.
 func Value(key []byte) ValueOf { return ValueOf{key} }
 
-// KeyLease begins a comparison of a key's lease, 0 for none and for a missing key.
+// KeyLease begins a comparison of a key's lease, which is 0 if the key has no lease or does not
+// exist.
 func KeyLease(key []byte) LeaseOf { return LeaseOf{key} }
 
 // Count begins a comparison of the number of keys in [from, to), without an upper bound if to is
@@ -129,14 +133,14 @@ func KeyLease(key []byte) LeaseOf { return LeaseOf{key} }
 // count only once towards MaxTxnVisits.
 func Count(from, to []byte) CountOf { return CountOf{from, to} }
 
-// ForPrefix returns the same comparison for all keys that have its key as a prefix.
+// ForPrefix returns a copy of c that applies to all keys that begin with c.Key.
 func (c Compare) ForPrefix() Compare {
 	c.Interval, c.To = true, PrefixEnd(c.Key)
 	return c
 }
 
-// ForRange returns the same comparison for the keys from its key up to but excluding to. An empty
-// to means no upper bound.
+// ForRange returns a copy of c that applies to the keys in [c.Key, to). An empty to means no upper
+// bound.
 func (c Compare) ForRange(to []byte) Compare {
 	c.Interval, c.To = true, to
 	return c
@@ -278,9 +282,9 @@ func (c Compare) validateKeys() error {
 // upper bound.
 func (c Compare) Bounds() (from, to []byte) { return RangeOptions{From: c.Key, To: c.To}.Bounds() }
 
-// Holds reports whether the comparison holds for one key. found reports whether the key exists, and
-// item is ignored if it does not. For TargetCount, the count is 1 if found is set and 0 otherwise.
-// c must be valid, and not be a comparison of a stream.
+// Holds reports whether the comparison holds for one key. Set found if the key exists. If found is
+// false, item is ignored. For TargetCount, the count is 1 if found is set and 0 otherwise. c must
+// be valid, and not be a comparison of a stream.
 func (c Compare) Holds(item Item, found bool) bool {
 	if !found {
 		item = Item{}

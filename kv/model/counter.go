@@ -11,8 +11,8 @@ const maxCounterBytes = len("-9223372036854775808")
 // Add adds delta, which may be negative, to the counter at key. A counter is an int64 stored as
 // decimal text; a missing key counts as 0. The key keeps its lease. OpResult.Sum has the new value.
 //
-// If the value is not such a number, or the sum overflows, the whole transaction is refused with
-// ErrBadCounter. A remote user needs both read and write access to the key.
+// If the key's value is not a decimal int64, or the sum overflows, the whole transaction is refused
+// with ErrBadCounter. A remote user needs both read and write access to the key.
 func Add(key []byte, delta int64) Op { return Op{Kind: OpAdd, Key: key, Delta: delta} }
 
 // Sum returns o.Delta plus the counter that is stored in item. If found is false, item is ignored

@@ -10,15 +10,15 @@ import (
 // *coord.Session implement it, so code that takes a DB works with all three. All methods are safe
 // for concurrent use, and block until they have a result or ctx ends.
 //
-// The implementations report the same errors: errors.Is(err, kv.ErrUncertain) and
-// errors.Is(err, client.ErrUncertain) are equivalent, and so are the other errors that both packages
-// declare. ErrUncertain means that a write may have happened. After any other error it has not.
-// An invalid request fails with an *InvalidError.
+// The implementations report the same errors: errors.Is(err, kv.ErrUncertain) and errors.Is(err,
+// client.ErrUncertain) are equivalent, and so are the other errors that both packages declare.
+// ErrUncertain means that a write may have happened. After any other error, the write has not
+// happened. An invalid request fails with an *InvalidError.
 //
 // A DB does not keep the slices that it is passed. Slices in results belong to the caller.
 //
 // To add behavior to a DB, embed it in a struct and override methods. Pass ctx on to the embedded
-// DB, because exactly-once writes carry their session and sequence number in it.
+// DB, because exactly-once writes carry their session and sequence number in ctx.
 type DB interface {
 	// Get reads the newest value of key, linearizably. It fails with ErrNotFound if the key does
 	// not exist.
@@ -27,8 +27,8 @@ type DB interface {
 	// revision that was read, even with ErrNotFound. If the requested revision is not available,
 	// GetWith fails with a *RevisionError that wraps ErrCompacted or ErrFutureRevision.
 	GetWith(ctx context.Context, key []byte, opts GetOptions) (GetResult, error)
-	// Range reads the keys that opts select. If the requested revision is not available, it fails
-	// with ErrCompacted or ErrFutureRevision.
+	// Range reads the keys that opts select. If the requested revision is not available, Range
+	// fails with ErrCompacted or ErrFutureRevision.
 	Range(ctx context.Context, opts RangeOptions) (RangeResult, error)
 
 	// Put sets key to value and returns the new revision. The value may be empty.
@@ -41,10 +41,11 @@ type DB interface {
 	// atomic for up to MaxDeleteKeys keys. A larger range may be removed in several steps, in
 	// ascending key order.
 	DeleteRange(ctx context.Context, from, to []byte) (DeleteResult, error)
-	// DeletePrefix is DeleteRange for the keys with prefix, or for all keys if it is empty.
+	// DeletePrefix is DeleteRange for the keys that begin with prefix. An empty prefix selects all
+	// keys.
 	DeletePrefix(ctx context.Context, prefix []byte) (DeleteResult, error)
-	// CompareAndSwap sets key to value if its mod revision equals expected. Pass 0 to require that
-	// the key does not exist. If the comparison fails, the result has the current item.
+	// CompareAndSwap sets key to value if the key's mod revision equals expected. Pass 0 to require
+	// that the key does not exist. If the comparison fails, the result has the current item.
 	CompareAndSwap(ctx context.Context, key []byte, expected Revision, value []byte) (SwapResult, error)
 	// Txn executes a transaction atomically. The result reports whether its comparisons held.
 	Txn(ctx context.Context, txn Txn) (TxnResult, error)
@@ -59,7 +60,7 @@ type DB interface {
 	Stream(name string) *Stream
 	// ReadStream returns a page of a stream's messages. By default it fails with ErrNoStream if the
 	// stream does not exist, and with ErrCompacted (*OffsetError) if opts.Offset is below the
-	// stream's first offset. StreamReadOptions describes the options that change this.
+	// stream's first offset. StreamReadOptions describes the options that prevent these errors.
 	ReadStream(ctx context.Context, name string, opts StreamReadOptions) (StreamPage, error)
 	// Streams returns a page of the store's streams, sorted by name.
 	Streams(ctx context.Context, opts StreamListOptions) (StreamList, error)

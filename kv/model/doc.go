@@ -7,7 +7,7 @@
 //		Else(model.Get(key))
 //
 // Packages kv (the embedded store) and client (the remote one) alias the common types, so most
-// programs need not import this package. It has no third-party dependencies.
+// programs need not import this package. Package model has no third-party dependencies.
 //
 // Constructors such as Put don't copy their slice arguments. Don't modify those slices until the
 // call that executes the operation has returned. Slices in results belong to the caller.

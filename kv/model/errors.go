@@ -18,7 +18,8 @@ var (
 	// ErrDuplicateWrite means that two writes in a transaction's branch overlap. See InvalidError.
 	ErrDuplicateWrite = errors.New("written twice in one transaction")
 	// ErrUnsupported means that the request uses a feature that is not available, for example
-	// because a node or the active entry format is too old. See InvalidError.
+	// because a node's release or the active entry format (docs/upgrading.md) is too old. See
+	// InvalidError.
 	ErrUnsupported = errors.New("not supported in this format")
 	// ErrQuota means that the write would exceed a quota or MaxStreams. See InvalidError.
 	ErrQuota = errors.New("over the quota")
@@ -28,9 +29,9 @@ var (
 	// ErrBadCounter means that an Add found a value that is not a decimal int64, or that the sum
 	// overflows. See InvalidError.
 	ErrBadCounter = errors.New("the value is not a 64-bit integer, or the sum overflows")
-	// ErrRestored means that the cluster was restored from a backup, or recovered after losing its
-	// majority, and has lost data that the caller has already seen. Discard what you have read, and
-	// start again. See InvalidError.
+	// ErrRestored means that the cluster has lost data that the caller has already seen. The
+	// cluster was either restored from a backup, or recovered after losing a majority of its
+	// voters. Discard what you have read, and start again. See InvalidError.
 	ErrRestored = errors.New("the cluster was restored to an earlier state")
 	// ErrMalformed means that a write is not encoded correctly, or has an invalid session sequence
 	// number. See InvalidError.
@@ -41,7 +42,7 @@ var (
 type InvalidError struct {
 	// Field names the invalid part of the request, such as "key" or "then operation 3: key".
 	Field string
-	// Problem describes what is wrong with that part.
+	// Problem describes what is wrong with the part of the request that Field names.
 	Problem string
 	// Err is a sentinel error such as ErrTooLarge, or nil.
 	Err error

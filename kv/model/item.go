@@ -3,7 +3,8 @@ package model
 import "github.com/ledgerkv/ledgerkv/statemachine"
 
 // Revision is a version of the store. A new store is at revision 0. A write that changes keys or
-// streams normally adds 1. NextRevision, a very large range delete or a restore can add more.
+// streams normally adds 1 to the revision. NextRevision, a very large range delete or a restore can
+// add more.
 type Revision = statemachine.Revision
 
 // Latest selects the newest revision when it is passed as the revision to read.

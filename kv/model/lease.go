@@ -13,14 +13,16 @@ const (
 )
 
 const (
-	// MaxLeaseKeys limits the number of keys attached to a lease, which are all deleted at once.
+	// MaxLeaseKeys limits the number of keys attached to a lease. When the lease ends, its keys are
+	// all deleted at once.
 	MaxLeaseKeys = 1 << 17
 	// MaxRenewals is how many leases can be renewed in one call.
 	MaxRenewals = 1 << 14
 	// MaxSessionWrites limits the concurrent writes of a session.
 	MaxSessionWrites = 1 << 10
 	// MaxSessionReadBytes applies instead of MaxTxnReadBytes to a writing transaction in a session,
-	// even if it has only one get. The limit is lower because the store keeps the result.
+	// even if the transaction has only one get. The limit is lower because the store keeps the
+	// result, in case the session resends the transaction.
 	MaxSessionReadBytes = 64 << 10
 )
 
@@ -29,8 +31,8 @@ var (
 	ErrLeaseNotFound = errors.New("the lease does not exist")
 	// ErrLeaseExists means that a lease with this ID already exists.
 	ErrLeaseExists = errors.New("the lease exists already")
-	// ErrSessionEnded means that the caller's session has ended. Package coord also returns it if
-	// the caller's key in a lock or an election was deleted.
+	// ErrSessionEnded means that the caller's session has ended. Package coord also returns this
+	// error if the caller's key in a lock or an election was deleted.
 	ErrSessionEnded = errors.New("the session has ended")
 )
 
@@ -42,17 +44,18 @@ type LeaseStatus struct {
 	ID LeaseID
 	// TTL is the granted time to live. Left is the remaining time, accurate to about half a second.
 	TTL, Left time.Duration
-	// Keys are the keys attached to the lease, sorted. The Leases methods omit them.
+	// Keys are the keys attached to the lease, sorted. kv.Store.Leases and client.Client.Leases
+	// leave Keys empty.
 	Keys [][]byte
 	// Owner is the user who granted the lease. It is empty if the lease was granted through an
-	// embedded store, before authentication was enabled, or while the entry format was below 5.
-	// Only an embedded store reports the owner.
+	// embedded store, before authentication was enabled, or while the entry format
+	// (docs/upgrading.md) was below 5. Only an embedded store reports the owner.
 	Owner string
 }
 
 // PutOptions are the options of a put.
 type PutOptions struct {
-	// Lease attaches the key to a lease, so that it is deleted when the lease expires or is
+	// Lease attaches the key to a lease, so that the key is deleted when the lease expires or is
 	// revoked. 0 detaches the key from any lease it had.
 	Lease LeaseID
 }

@@ -9,7 +9,8 @@ import (
 // LevelKind is the kind of a ReadLevel. Its numbers are part of the client protocol.
 type LevelKind uint8
 
-// The kinds of levels. Use Linearizable, Local and so on instead.
+// The values of ReadLevel.Kind. To select a level, use Linearizable, Local and so on instead of
+// these constants.
 const (
 	LevelLinearizable    LevelKind = 0
 	LevelLocal           LevelKind = 1
@@ -31,22 +32,24 @@ type ReadLevel struct {
 // The levels that take no argument. Don't assign to them.
 var (
 	// Linearizable reads see every write that completed before they began. They normally cost a
-	// round trip from the leader to a quorum, which concurrent reads share. On a follower they also
-	// cost a round trip to the leader. They need a leader.
+	// round trip from the leader to a quorum. Concurrent reads share that round trip. A read on a
+	// follower also costs a round trip to the leader. Linearizable reads need a leader.
 	Linearizable = ReadLevel{Kind: LevelLinearizable}
 	// Local reads see whatever the replica has applied, however old. They work on a partitioned
-	// replica, except for remote clients once authentication is enabled. After a crash, they may
-	// fail with node.ErrNotReady until the group has a leader.
+	// replica, unless they come from a remote client and authentication is enabled. After a crash,
+	// Local reads may fail with node.ErrNotReady until the group has a leader.
 	Local = ReadLevel{Kind: LevelLocal}
-	// Lease reads are like Linearizable ones, but the leader serves them without communication
-	// while it holds a leader lease. This requires monotonic clocks whose rates differ by less than
-	// 10%. On followers, and in groups without node.GroupOptions.Lease, they are Linearizable.
+	// Lease reads are like Linearizable ones, but the leader serves them without contacting other
+	// nodes while it holds a leader lease. Lease reads require that the rates of the nodes'
+	// monotonic clocks differ by less than 10%. On followers, and in groups without
+	// node.GroupOptions.Lease, Lease reads run as Linearizable reads.
 	Lease = ReadLevel{Kind: LevelLease}
 )
 
 // AtLeastIndex returns a level that waits until the replica has applied index, such as the Applied
 // field of an earlier result. The read may wait indefinitely on a partitioned replica. In a
-// restored store, it fails with ErrRestored if the leader confirms that index is not committed.
+// restored store, the read fails with ErrRestored if the leader confirms that the entry at index is
+// not committed.
 func AtLeastIndex(index Index) ReadLevel {
 	return ReadLevel{Kind: LevelAtLeastIndex, Bound: uint64(index)}
 }
@@ -58,8 +61,8 @@ func AtLeastRevision(revision Revision) ReadLevel {
 }
 
 // MaxStaleness returns a level that sees every write that completed at least d before the read
-// began. It needs no communication if the replica has confirmed within the last d that it was up to
-// date, and is Linearizable otherwise. d must not be negative.
+// began. If the replica has confirmed within the last d that it was up to date, the read contacts
+// no other node. Otherwise the read is Linearizable. d must not be negative.
 func MaxStaleness(d time.Duration) ReadLevel {
 	return ReadLevel{Kind: LevelMaxStaleness, Bound: uint64(d)}
 }

@@ -2,9 +2,9 @@ package model
 
 import "fmt"
 
-// These limits are part of the entry format, so all replicas refuse the same entries. The group's
-// segment size also limits the size of an entry: with the default segments of 16 MiB, the limit is
-// MaxEntryBytes.
+// These limits are part of the format of log entries, so all replicas refuse the same entries. The
+// group's segment size also limits the size of an entry: with the default segments of 16 MiB, the
+// limit is MaxEntryBytes.
 const (
 	// MaxKeyBytes is the maximum length of a key. The minimum is 1.
 	MaxKeyBytes = 4 << 10
@@ -17,9 +17,10 @@ const (
 	MaxOps = 1 << 14
 	// MaxTxnDepth limits how deeply transactions can be nested.
 	MaxTxnDepth = 8
-	// MaxTxnReadBytes limits the total size of the items that a transaction's gets return, and
-	// separately of those that its ranges return; see ItemOverheadBytes. If several gets exceed it,
-	// the transaction is refused. Ranges are truncated instead, and set RangeResult.More.
+	// MaxTxnReadBytes limits the total size of the items that a transaction's gets return; see
+	// ItemOverheadBytes. The limit applies separately to the items that the transaction's ranges
+	// return. A transaction with several gets is refused if together they exceed the limit. Ranges
+	// that exceed the limit are truncated instead, and set RangeResult.More.
 	MaxTxnReadBytes = 4 << 20
 	// MaxTxnVisits limits the number of keys that a writing transaction scans for range deletes,
 	// counts and descending ranges; see Range. The same limit applies separately to the range

@@ -13,7 +13,8 @@ import (
 // Log is a replicated log. The embedded *kv.Log and the remote *client.Log implement it. Later
 // releases may add methods to this interface.
 type Log interface {
-	// Append appends an entry, and returns its location once a majority has flushed it.
+	// Append appends an entry, and returns its location once a majority of the voters has flushed
+	// the entry to disk.
 	Append(ctx context.Context, body []byte) (Appended, error)
 	// AppendWith is Append with options.
 	AppendWith(ctx context.Context, body []byte, opts AppendOptions) (Appended, error)
@@ -102,17 +103,17 @@ type FollowOptions struct {
 	From Index
 	// AllKinds selects entries of every Kind, not only KindData.
 	AllKinds bool
-	// Term, unless it is 0, is the term of the entry before From. When you resume reading, pass the
-	// term of the last record that you received. If a restore has lost that entry, reading fails
-	// with ErrRestored. If Term is 0, it fails only if the restored log ends before that entry's
-	// index.
+	// Term, unless it is 0, is the Raft term of the entry before From. When you resume reading,
+	// pass the term of the last record that you received. If a restore has lost that entry, reading
+	// fails with ErrRestored. If Term is 0, reading fails with ErrRestored only if the restored log
+	// ends before index From-1.
 	Term uint64
 }
 
 var (
-	// ErrNoEntry means that the log has no committed entry at that index yet.
+	// ErrNoEntry means that the log has no committed entry at the requested index yet.
 	ErrNoEntry = errors.New("the log has no such entry yet")
-	// ErrNoGroup means that the node has no group of that name.
+	// ErrNoGroup means that the node has no group with the requested name.
 	ErrNoGroup = fault.Permanent("there is no such group")
 )
 

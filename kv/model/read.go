@@ -111,7 +111,7 @@ func (o RangeOptions) validateInTxn() error {
 type RangeResult struct {
 	// Items are in the requested order. They share no memory with each other.
 	Items []Item
-	// Count is the number of items. With CountOnly, it is set and Items is empty.
+	// Count is the number of items. With CountOnly, Count is still set, but Items is empty.
 	Count int
 	// More reports that keys were left out because of Limit or a limit on bytes.
 	More bool

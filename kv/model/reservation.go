@@ -15,23 +15,28 @@ const (
 	MaxReservationBytes = 64 << 10
 )
 
-// Reservation gives a transaction that is retried after conflicts a place in a queue, so that
-// faster transactions can't starve it. Package kv/txn sets a Reservation for you; you need one only
-// for a retry loop of your own.
+// Reservation reserves keys for a transaction that is retried after conflicts, so that faster
+// transactions can't starve it. Package kv/txn sets a Reservation for you; you need one only for a
+// retry loop of your own.
 //
 // The store keeps reservations in a queue. A transaction with a reservation ID yields if its
 // success branch could write a key that is reserved earlier in the queue. To yield means to execute
 // the failure branch and to set TxnResult.Ahead. Writes without a reservation ID never yield.
 //
-// If a transaction of a session executes its failure branch and TTL is set, it reserves Spans. A
-// later failure with the same ID replaces the spans and keeps the place in the queue, except that
-// the fourth failure at the head of the queue moves the reservation to the back. The reservation
-// ends when a transaction with its ID succeeds, when TTL expires, or when the session ends. To end
-// it early, execute an empty transaction with its ID in the same session.
+// If a transaction of a session executes its failure branch and TTL is set, the transaction
+// reserves Spans. If a later attempt with the same ID also executes its failure branch, that
+// attempt's spans replace the reserved ones. The reservation keeps its place in the queue. However,
+// after its fourth failed attempt at the head of the queue, the reservation moves to the back. The
+// reservation ends when a transaction with its ID succeeds, when TTL expires, or when the session
+// ends. To end a reservation early, execute an empty transaction with its ID in the same session.
 //
-// Reservations never affect safety, so the store may ignore them. It ignores a reservation if the
-// entry format is below 5, if the queue is full, if the session or user has too many reservations,
-// or if the log entry would become too large. It also ignores spans that the user may not write.
+// Reservations never affect safety, so the store may ignore them. The store ignores spans that the
+// user has no right to write. It ignores the whole reservation in each of these cases:
+//
+//   - The entry format (docs/upgrading.md) is below 5.
+//   - The queue is full.
+//   - The session or user has too many reservations.
+//   - The transaction's log entry would become too large.
 type Reservation struct {
 	// ID identifies a transaction within its session. Use the same ID for every attempt. 0 means no
 	// reservation.

@@ -3,8 +3,8 @@ package model
 import "time"
 
 // NodeStatus is a node's status, as reported by its client port, its admin page /status, and
-// "ledgerkv status -o json". Fields that a node's release does not have are zero, here and in
-// GroupStatus.
+// "ledgerkv status -o json". If a node's release is too old to report a field of NodeStatus or
+// GroupStatus, that field is zero.
 type NodeStatus struct {
 	ID      string        `json:"id"`
 	PID     int64         `json:"pid"`
@@ -14,14 +14,15 @@ type NodeStatus struct {
 	Admin   string        `json:"admin"`
 	Dir     string        `json:"dir"`
 	Groups  []GroupStatus `json:"groups"`
-	// Format is the highest entry format that the node supports.
+	// Format is the highest entry format (docs/upgrading.md) that the node supports.
 	Format uint32 `json:"format,omitempty"`
 	// Unready lists why the node is not ready, one reason per line. Each group's own reasons are in
 	// GroupStatus.Unready.
 	Unready string `json:"unready,omitempty"`
 	// DiskFree and DiskTotal are the free and total bytes of the device that holds the node's
 	// directory. Requests counts the client, etcd and embedded requests answered since the node
-	// started, except status and metrics requests. UptimeSeconds is the time since that start.
+	// started, except status and metrics requests. UptimeSeconds is the time since the node
+	// started.
 	DiskFree      uint64 `json:"disk_free,omitempty"`
 	DiskTotal     uint64 `json:"disk_total,omitempty"`
 	Requests      uint64 `json:"requests,omitempty"`
@@ -46,7 +47,8 @@ type GroupStatus struct {
 	Applied uint64 `json:"applied"`
 	Synced  uint64 `json:"synced"`
 	// First and Last are the indexes of the log's first and last entries. Position is the byte
-	// position at which the log ends, and Checksum is the chained checksum at that position.
+	// position at which the log ends, and Checksum is the chained checksum at that position: it
+	// covers the last entry and all earlier entries.
 	First    uint64 `json:"first"`
 	Last     uint64 `json:"last"`
 	Position uint64 `json:"position"`
@@ -63,10 +65,10 @@ type GroupStatus struct {
 	Revision  uint64   `json:"revision,omitempty"`
 	Compacted uint64   `json:"compacted,omitempty"`
 	Members   []Member `json:"-"`
-	// Format is the active entry format.
+	// Format is the group's active entry format (docs/upgrading.md).
 	Format uint32 `json:"format,omitempty"`
-	// Unready lists why the replica fails the /readyz check, which is not the same as Ready.
-	// Warning lists problems that do not fail that check.
+	// Unready lists why the replica fails the /readyz check. That check differs from the field
+	// Ready. Warning lists problems that do not fail that check.
 	Unready string `json:"unready,omitempty"`
 	Warning string `json:"warning,omitempty"`
 	// LogBytes is the size of the replica's retained log.
@@ -81,17 +83,19 @@ type Member struct {
 	Client   string
 	Voter    bool
 	Priority uint16
-	// WasVoter is true for one of the old voters of a joint configuration. Leaves is true if the
-	// member is removed when the joint configuration ends. Promote marks a learner that becomes a
-	// voter once it has caught up. Replaces, if set, names the member that is removed at that
+	// WasVoter and Leaves describe a joint configuration, which is the transition from an old set
+	// of voters to a new set. WasVoter is true if the member is in the old set. Leaves is true if
+	// the member is removed when the joint configuration ends. Promote marks a learner that becomes
+	// a voter once it has caught up. Replaces, if set, names the member that is removed at that
 	// promotion.
 	WasVoter, Leaves, Promote bool
 	Replaces                  string
-	// Directory is the UUID of the node's directory. It is empty until a configuration records it.
+	// Directory is the UUID of the node's directory. It is empty until the group's membership
+	// configuration records the UUID.
 	Directory []byte
-	// Known is true if Match and Heard are set. Only the leader reports them. Match is the last
-	// index that the leader knows to be on the member's disk. Heard is normally the time since the
-	// member last answered the leader. It is 0 for the leader itself.
+	// Known is true if Match and Heard are set. Only the leader reports those two fields. Match is
+	// the last index that the leader knows to be on the member's disk. Heard is normally the time
+	// since the member last answered the leader. Heard is 0 for the leader itself.
 	Known bool
 	Match Index
 	Heard time.Duration

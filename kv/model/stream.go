@@ -23,7 +23,7 @@ const (
 )
 
 var (
-	// ErrNoStream means that the store has no stream of that name.
+	// ErrNoStream means that the store has no stream with the requested name.
 	ErrNoStream = errors.New("the stream does not exist")
 	// ErrStreamDeleted means that the stream that was being read has been deleted. If a stream of
 	// that name exists now, it is a new one whose offsets began at 0 again.
@@ -80,11 +80,11 @@ type Retention struct {
 type StreamInfo struct {
 	Name string
 	// Generation distinguishes a stream from deleted ones of the same name. It is never 0, and a
-	// stream that is created later has a higher one.
+	// stream that is created later has a higher generation.
 	Generation uint64
 	// The stream holds the messages with offsets in [First, Next).
 	First, Next uint64
-	// Bytes is the total Message.Size of these messages.
+	// Bytes is the total Message.Size of the messages that the stream holds.
 	Bytes     uint64
 	Retention Retention
 }
@@ -105,8 +105,8 @@ func (e *OffsetError) Error() string {
 // Is matches ErrCompacted.
 func (e *OffsetError) Is(target error) bool { return target == ErrCompacted }
 
-// Append appends a message to a stream, and creates the stream if it does not exist. A branch may
-// append to a stream many times. OpResult.Offset has the message's offset.
+// Append appends a message to a stream, and creates the stream if it does not exist. A
+// transaction's branch may append to a stream many times. OpResult.Offset has the message's offset.
 func Append(stream string, body []byte) Op { return Op{Kind: OpAppend, Stream: stream, Value: body} }
 
 // AppendMessage is like Append, but takes the key, headers and body from m.
@@ -120,7 +120,7 @@ func SetRetention(stream string, r Retention) Op {
 }
 
 // SetDefaultRetention sets the retention that streams get when an append creates them. Existing
-// streams keep theirs. Initially the default keeps all messages.
+// streams keep their retention. Initially the default keeps all messages.
 func SetDefaultRetention(r Retention) Op { return Op{Kind: OpSetDefaultRetention, Retention: r} }
 
 // DeleteStream removes a stream with its messages and its retention. Deleting a missing stream is not

@@ -9,7 +9,7 @@ import (
 )
 
 // Stream is a handle to a named stream of a DB. The stream need not exist, and the handle need not
-// be closed. Its methods are safe for concurrent use, and report the errors of the DB.
+// be closed. A Stream is safe for concurrent use. Its methods return the errors of the DB.
 type Stream struct {
 	db   DB
 	name string
@@ -64,7 +64,8 @@ func (s *Stream) Read(ctx context.Context, opts StreamReadOptions) (StreamPage, 
 }
 
 // OffsetAt returns the offset of the first retained message whose time is t or later. If there is
-// none, it returns the stream's next offset. It fails with ErrNoStream if the stream does not exist.
+// no such message, OffsetAt returns the stream's next offset. It fails with ErrNoStream if the
+// stream does not exist.
 func (s *Stream) OffsetAt(ctx context.Context, t time.Time) (uint64, error) {
 	page, err := s.Read(ctx, StreamReadOptions{Time: t, SkipRemoved: true, Limit: 1})
 	return page.Next - uint64(len(page.Messages)), err
@@ -86,7 +87,7 @@ func (s *Stream) Follow(ctx context.Context, offset uint64) iter.Seq2[Message, e
 // FollowWith is Follow with options. Offset, SkipRemoved and Time select the first message, and
 // Level applies to the first read. Limit, MaxBytes and Wait apply to each page. To resume after a
 // restart, set Generation and Seen along with Offset. FollowWith then fails if the stream was
-// deleted in the meantime, or if a restore has lost the revision Seen.
+// deleted in the meantime, or if a restore has lost the revision in opts.Seen.
 func (s *Stream) FollowWith(ctx context.Context, opts StreamReadOptions) iter.Seq2[Message, error] {
 	opts.Wait = cmp.Or(opts.Wait, followWait)
 	return func(yield func(Message, error) bool) {

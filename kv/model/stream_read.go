@@ -20,17 +20,18 @@ const (
 type StreamReadOptions struct {
 	// Offset is the offset of the first message to read. It may be beyond the end of the stream.
 	Offset uint64
-	// SkipRemoved makes the read start at StreamInfo.First, instead of failing, if Offset is lower.
+	// SkipRemoved applies if Offset is below StreamInfo.First. The read then starts at
+	// StreamInfo.First instead of failing.
 	SkipRemoved bool
 	// Time, unless it is zero, skips the messages before that time. It implies SkipRemoved.
 	Time time.Time
 	// Generation, unless it is 0, makes the read fail with ErrStreamDeleted if the stream is
-	// missing or has another generation. A replica that lags may not have the stream yet, so use
-	// Linearizable or AtLeastIndex(page.Applied).
+	// missing or has another generation. A replica that lags may not have the stream yet, so set
+	// Level to Linearizable, or to AtLeastIndex with the Applied field of an earlier page.
 	Generation uint64
-	// Seen, unless it is 0, makes the read fail with ErrRestored if a restore has lost revision
-	// Seen. Offset could then refer to a different message. Pass the Revision of the last message
-	// or page that you have read.
+	// Seen, unless it is 0, makes the read fail with ErrRestored if a restore has lost the revision
+	// in Seen. After such a restore, Offset could refer to a different message. Pass the Revision
+	// of the last message or page that you have read.
 	Seen Revision
 	// Limit is the most messages to return; 0 means MaxPageMessages.
 	Limit int
@@ -67,7 +68,8 @@ type StreamPage struct {
 	// Info describes the stream at the moment of the read. Its Generation is 0 if a read with Wait has
 	// found no stream.
 	Info StreamInfo
-	// Applied is the replica's applied index. Pass it to AtLeastIndex to never read an older state.
+	// Applied is the index of the last log entry that the replica had applied. Pass it to
+	// AtLeastIndex so that a later read never sees an older state.
 	Applied Index
 	// Revision is the store's revision at the moment of the read; see StreamReadOptions.Seen.
 	Revision Revision

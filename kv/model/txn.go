@@ -70,9 +70,10 @@ func (k OpKind) String() string {
 type Op struct {
 	Kind OpKind
 	// KeepValue makes an OpPut keep the key's current value, and Value must then be empty.
-	// KeepLease makes it keep the key's current lease, and Lease must then be 0. With either, a
-	// missing key fails the transaction with an *InvalidError that wraps ErrNotFound. Only an
-	// embedded store supports these two fields. Using either raises the store's entry format to 7.
+	// KeepLease makes an OpPut keep the key's current lease, and Lease must then be 0. With either
+	// field set, a missing key fails the transaction with an *InvalidError that wraps ErrNotFound.
+	// Only an embedded store supports these two fields. Using either field raises the store's entry
+	// format (docs/upgrading.md) to 7.
 	KeepValue, KeepLease bool
 	// Key is the key of OpPut, OpDelete, OpGet and OpAdd, or the message key of OpAppend.
 	Key []byte
@@ -106,7 +107,7 @@ func PutWith(key, value []byte, opts PutOptions) Op {
 func Delete(key []byte) Op { return Op{Kind: OpDelete, Key: key} }
 
 // DeleteRange removes the keys in [from, to), without an upper bound if to is empty. The keys count
-// towards MaxTxnVisits, as for a Range with CountOnly.
+// towards MaxTxnVisits in the same way as the keys of a Range with CountOnly; see Range.
 func DeleteRange(from, to []byte) Op {
 	return Op{Kind: OpDeleteRange, Range: RangeOptions{From: from, To: to}}
 }
@@ -123,13 +124,13 @@ func Get(key []byte) Op { return Op{Kind: OpGet, Key: key} }
 // Level and MaxBytes must be zero.
 //
 // With CountOnly or Reverse, the store may have to scan the whole range. In a transaction that
-// writes, such a Range counts towards MaxTxnVisits. The count is the number of keys in the range
-// before the transaction, plus the number of earlier puts and adds in the branch. With CountOnly
-// and a Limit, the count is at most Limit.
+// writes, such a Range counts towards MaxTxnVisits. The amount counted is the number of keys in the
+// range before the transaction, plus the number of earlier puts and adds in the branch. With
+// CountOnly and a Limit, the amount counted is at most Limit.
 func Range(opts RangeOptions) Op { return Op{Kind: OpRange, Range: opts} }
 
-// Nested executes a transaction within another one. Its comparisons see the state before the
-// outermost transaction. Its operations see the effects of earlier operations.
+// Nested executes a transaction within another one. The comparisons of t see the state before the
+// outermost transaction. The operations of t see the effects of earlier operations.
 func Nested(t Txn) Op { return Op{Kind: OpTxn, Txn: &t} }
 
 // Validate fails with an *InvalidError if the operation is invalid in a transaction.
@@ -186,16 +187,16 @@ func (o Op) validate(depth int) error {
 			o.Kind)}
 }
 
-// Txn is a transaction: if all comparisons hold, the success branch is executed, otherwise the
-// failure branch, atomically. Comparisons see the state before the transaction; each operation sees
-// the effects of those before it. A branch may write a key only once, unless a NextRevision
-// separates the writes.
+// Txn is an atomic transaction with comparisons and two lists of operations, called branches. If
+// all comparisons hold, the success branch is executed. Otherwise the failure branch is executed.
+// Comparisons see the state before the transaction; each operation sees the effects of those before
+// it. A branch may write a key only once, unless a NextRevision separates the writes.
 //
-// Begin a transaction with If or Do; the zero value is an empty one. A read-only transaction
-// (ReadOnly) adds no entry to the log, and any replica can execute it.
+// Begin a transaction with If or Do; the zero value is an empty transaction. A read-only
+// transaction (ReadOnly) adds no entry to the log, and any replica can execute it.
 //
 // A Txn, an Op and a Compare refer to the slices that they were built from. A store or client reads
-// them only during the call that executes the transaction.
+// those slices only during the call that executes the transaction.
 type Txn struct {
 	Compares []Compare
 	Success  []Op
@@ -213,25 +214,25 @@ func If(compares ...Compare) Txn { return Txn{Compares: compares} }
 // Do returns a transaction that executes ops unconditionally.
 func Do(ops ...Op) Txn { return Txn{Success: ops} }
 
-// If returns a copy with further comparisons.
+// If returns a copy of t with further comparisons.
 func (t Txn) If(compares ...Compare) Txn {
 	t.Compares = slices.Concat(t.Compares, compares)
 	return t
 }
 
-// Then returns a copy with further operations in the success branch.
+// Then returns a copy of t with further operations in the success branch.
 func (t Txn) Then(ops ...Op) Txn {
 	t.Success = slices.Concat(t.Success, ops)
 	return t
 }
 
-// Else returns a copy with further operations in the failure branch.
+// Else returns a copy of t with further operations in the failure branch.
 func (t Txn) Else(ops ...Op) Txn {
 	t.Failure = slices.Concat(t.Failure, ops)
 	return t
 }
 
-// At returns a copy with the given read level.
+// At returns a copy of t with the given read level.
 func (t Txn) At(level ReadLevel) Txn {
 	t.Level = level
 	return t

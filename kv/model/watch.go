@@ -3,19 +3,19 @@ package model
 import "fmt"
 
 // MaxWatchPreviousBytes limits the total size of the Event.Previous items of one revision in a
-// watch. An item counts as its key, its value and ItemOverheadBytes.
+// watch. An item's size is the length of its key and value, plus ItemOverheadBytes.
 const MaxWatchPreviousBytes = 64 << 20
 
 // WatchOptions select the keys to watch and the revision to start at. The zero value watches all
-// future changes of all keys. Watch copies the slices, so the caller may reuse them once it has
+// future changes of all keys. Watch copies the slices, so the caller may reuse them once Watch has
 // returned.
 type WatchOptions struct {
 	// Prefix, From and To select keys as in RangeOptions.
 	Prefix, From, To []byte
 	// Revision is the first revision to deliver, and may be in the future. With 0, the watch starts
 	// after the store's current revision. If Revision has been compacted, the watch fails with a
-	// *RevisionError that wraps ErrCompacted, whose Bound is the oldest revision that a watch can
-	// start at.
+	// *RevisionError that wraps ErrCompacted. The error's Bound is the oldest revision that a watch
+	// can start at.
 	Revision Revision
 	// Previous adds to each event the item as it was before the change. If the previous items of
 	// one revision exceed MaxWatchPreviousBytes, the watch delivers all earlier revisions and then
@@ -23,11 +23,12 @@ type WatchOptions struct {
 	// without Previous.
 	Previous bool
 	// Progress adds periodic batches without events, so that WatchBatch.Revision advances even if
-	// only other keys change. A new watch with nothing to deliver normally gets one at once.
+	// only other keys change. A new watch with nothing to deliver normally gets such a batch at
+	// once.
 	Progress bool
-	// FailIfBehind ends a watch on an embedded store with kv.ErrBehind when its replica stops keeping
-	// up with the group. By default the watch waits until the replica catches up. A remote watch
-	// ignores FailIfBehind: if its node falls behind, it continues at another node.
+	// FailIfBehind ends a watch on an embedded store with kv.ErrBehind when its replica stops
+	// keeping up with the group. By default the watch waits until the replica catches up. A remote
+	// watch ignores FailIfBehind: if its node falls behind, the watch continues at another node.
 	FailIfBehind bool
 	// Initial begins the watch with the current values. The first batch has one event for each
 	// selected key, in key order, and is delivered even if it is empty. That batch is read at a
