@@ -8,18 +8,19 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Invite connects to a node that is to be added to groups, and blocks until it responds or ctx is
-// done. That node must have been started with Options.Join, or already be a member. If the node is
-// not added, the invitation expires after 60,000 ticks (10 minutes by default).
+// Invite connects to a node that you intend to add to groups, and blocks until that node responds
+// or ctx is done. The invited node must have been started with Options.Join, or already be a
+// member. If the node is not added, the invitation expires after 60,000 ticks (10 minutes by
+// default).
 //
-// Invite returns the UUID of the node's directory. ChangeMembers on this node uses that UUID
-// automatically. If you call ChangeMembers on another node, pass the UUID in
+// Invite returns the UUID of the invited node's data directory. ChangeMembers on the inviting node
+// uses that UUID automatically. If you call ChangeMembers on another node, pass the UUID in
 // MemberChange.Directory.
 //
 // Invite returns ErrBusy if 64 other nodes are already invited, and ErrAlone if this node has no
 // peer port. If ctx is done first, the error wraps ctx's error and says why the node could not be
-// invited. It can also return ErrClosed. If the invited node is refused because the cluster knows
-// its ID with a different directory, give that node a new ID.
+// invited. Invite can also return ErrClosed. If the invited node is refused because the cluster
+// knows its ID with a different directory, give that node a new ID.
 func (n *Node) Invite(ctx context.Context, id NodeID, address string) (UUID, error) {
 	if err := n.StartInvite(id, address); err != nil {
 		return UUID{}, err

@@ -14,36 +14,37 @@ type AppendOptions struct {
 	// Ack selects which nodes must flush the entries. A group with a state machine accepts only
 	// AckQuorum.
 	Ack Ack
-	// Forward lets Append be called on any replica. A follower sends the entries to the leader and,
-	// except with AckLeader, returns once it has applied them itself. While no leader can be
-	// reached, a synchronous Append waits. It fails with *NotLeaderError only if ctx is done during
-	// that wait, if the leader's release is too old to accept forwarded writes, or if the group's
-	// machine does not implement statemachine.ResultCodec.
+	// Forward lets Append be called on any replica. A follower sends the entries to the leader.
+	// Except with AckLeader, Append then returns once the follower has applied the entries too. While
+	// no leader can be reached, a synchronous Append waits. Such an Append fails with *NotLeaderError
+	// in only three cases: if ctx is done during that wait, if the leader's release is too old to
+	// accept forwarded writes, or if the group's machine does not implement statemachine.ResultCodec.
 	Forward bool
-	// Async makes Append return as soon as the entries are queued; Receipt.Wait returns the
-	// outcome. Entries get their indexes in the order of the calls. If an entry is refused after it
-	// was queued, later entries may still be committed, even in the same term. With Forward, the
-	// entries are sent only to the currently known leader, and are not retried on another. If the
-	// leader changes, a forwarded entry that is still in transit can follow later ones. The
-	// bodies must not be changed until the outcome is known or Wait has returned.
+	// Async makes Append return as soon as the entries are queued; Receipt.Wait returns the outcome.
+	// Entries get their indexes in the order of the calls. If an entry is refused after it was
+	// queued, later entries may still be committed, even in the same term. With Forward, the entries
+	// are sent only to the currently known leader, and are not retried on a new leader. If the leader
+	// changes, a forwarded entry that is still in transit can be appended after the entries of later
+	// calls. The bodies must not be changed until the outcome is known or Wait has returned.
 	Async bool
 }
 
 // Receipt is the result of Group.Append.
 type Receipt struct {
-	// Proposed describes the last entry. After an asynchronous Append, Wait sets it.
+	// Proposed describes the last entry that the call appended. After an asynchronous Append, Wait
+	// sets this field.
 	Proposed
 	// Pending is set by an asynchronous Append. Use its Poll method to avoid blocking.
 	Pending *Pending
-	// Timing breaks down the duration of a synchronous Append, even of one that fails while
-	// waiting.
+	// Timing splits the duration of a synchronous Append into phases. It is set even if Append fails
+	// while waiting.
 	Timing Timing
 	batch  *batch
 }
 
 // Wait blocks until the outcome of an asynchronous Append is known, or ctx is done. Its errors are
-// those of Append. After a synchronous Append it returns nil at once. Only one goroutine may call
-// it.
+// those of Append. After a synchronous Append Wait returns nil at once. Only one goroutine may call
+// Wait.
 func (r *Receipt) Wait(ctx context.Context) (err error) {
 	if r.Pending != nil {
 		r.Proposed, err = r.Pending.Wait(ctx)
@@ -51,8 +52,8 @@ func (r *Receipt) Wait(ctx context.Context) (err error) {
 	return err
 }
 
-// Entry describes the entry of the i-th body, counting from 0. Call it only after the append has
-// succeeded.
+// Entry describes the entry that holds the i-th body passed to Append, counting from 0. Call it
+// only after the append has succeeded.
 func (r Receipt) Entry(i int) Proposed {
 	if r.batch == nil && i == 0 {
 		return r.Proposed
@@ -64,14 +65,14 @@ func (r Receipt) Entry(i int) Proposed {
 }
 
 // Append adds one entry for each body to the group's log. By default it blocks until the entries
-// are applied (committed, in a log-only group) or ctx is done, and does not retain the bodies.
-// Without a majority it can wait until ctx is done, so set a deadline. With AckAll on the leader,
-// if ctx is done after the entries are committed, Append succeeds and the receipt reports
+// are applied (committed, in a log-only group) or ctx is done, and does not retain the bodies. If
+// the group has no quorum, Append can wait until ctx is done, so set a deadline. With AckAll on the
+// leader, if ctx is done after the entries are committed, Append succeeds and the receipt reports
 // AckQuorum.
 //
-// Several bodies form a batch, which only log-only groups accept. Its entries are consecutive and
-// have one outcome. A batch is not atomic: a crash may keep only its first entries, and the error
-// is then ErrUncertain.
+// Several bodies form a batch, which only log-only groups accept. The entries of a batch are
+// consecutive, and Append reports one outcome for all of them. A batch is not atomic: a crash may
+// keep only its first entries, and the error is then ErrUncertain.
 //
 // ErrUncertain means that the outcome is unknown. Check for it first, because it can wrap one of
 // the other errors. After any other error nothing was done. Those errors include ErrBusy,

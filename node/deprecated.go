@@ -82,7 +82,7 @@ func (g *Group) propose(ctx context.Context, o ProposeOptions, bodies ...[]byte)
 	return g.tryAppend(ctx, AppendOptions{Ack: o.Ack}, bodies)
 }
 
-// ProposeBatch appends several entries, and describes each.
+// ProposeBatch appends several entries, and returns a Proposed for each entry.
 //
 // Deprecated: use Append.
 func (g *Group) ProposeBatch(ctx context.Context, bodies [][]byte, o ProposeOptions) ([]Proposed, error) {
@@ -100,28 +100,28 @@ func entriesOf(r Receipt, n int, err error) (all []Proposed, _ error) {
 	return all, err
 }
 
-// Submit is Propose without the wait. crc is the body's Checksum.
+// Submit is like Propose, but does not wait for the outcome. crc is the body's Checksum.
 //
 // Deprecated: use Append with Async.
 func (g *Group) Submit(body []byte, crc uint64) (*Pending, error) {
 	return g.start(AppendOptions{}, body, crc, nil)
 }
 
-// SubmitAnywhere is ProposeAnywhere without the wait.
+// SubmitAnywhere is like ProposeAnywhere, but does not wait for the outcome.
 //
 // Deprecated: use Append with Forward and Async.
 func (g *Group) SubmitAnywhere(body []byte, crc uint64) (*Pending, error) {
 	return g.start(AppendOptions{Forward: true}, body, crc, nil)
 }
 
-// SubmitWith is ProposeWith without the wait.
+// SubmitWith is like ProposeWith, but does not wait for the outcome.
 //
 // Deprecated: use Append with Async.
 func (g *Group) SubmitWith(body []byte, crc uint64, o ProposeOptions) (*Pending, error) {
 	return g.start(AppendOptions{Ack: o.Ack, Forward: o.Anywhere}, body, crc, nil)
 }
 
-// SubmitBatch is ProposeBatch without the wait.
+// SubmitBatch is like ProposeBatch, but does not wait for the outcome.
 //
 // Deprecated: use Append with Async.
 func (g *Group) SubmitBatch(bodies [][]byte, o ProposeOptions) (*PendingBatch, error) {

@@ -1,4 +1,4 @@
-// Package node runs one process's part of a cluster. A node hosts any number of groups, each a
+// Package node runs one node of a LedgerKV cluster. A node hosts any number of groups, each a
 // replicated log with or without a state machine. For a key-value store, use package kv.
 //
 //	n, err := node.Open(node.Options{Dir: "data"})
@@ -9,9 +9,10 @@
 // Write with [Group.Append]. Read entries with [Group.Record] or [Group.Ledger]. To read a state
 // machine, call [Group.Read] and then [Group.Machine]. Watch leadership with [Group.AwaitRole],
 // move it with [Group.Transfer], and change the members with [ChangeMembers]. [Salvage] reads a
-// group's state from a stopped node's directory when the majority is lost.
+// group's state from a stopped node's directory when a majority of the group's voters is lost.
 //
-// After [ErrUncertain] a write may or may not have been committed. After any other error it was not.
+// After [ErrUncertain] a write may or may not have been committed. After any other error the write
+// was not committed.
 //
 // The package has no third-party dependencies. docs/threads.md describes a node's event loops and
 // the state that each loop owns.

@@ -11,9 +11,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// DeclineLeadership sets whether this node avoids being a leader. If so, the node tries to transfer
-// the leadership of the groups that it leads, refuses transfers to itself, and starts elections
-// later than usual. It keeps voting and serving, and can still be elected. The call does not block.
+// DeclineLeadership sets whether this node avoids being a leader. A node that declines leadership
+// tries to transfer the leadership of the groups that it leads, refuses transfers to itself, and
+// starts elections later than usual. The node keeps voting and serving, and can still be elected.
+// The call does not block.
 func (n *Node) DeclineLeadership(decline bool) {
 	n.declines.Store(decline)
 	for _, r := range n.replicas() {
@@ -29,14 +30,15 @@ func (n *Node) DeclineLeadership(decline bool) {
 func (n *Node) DeclinesLeadership() bool { return n.declines.Load() }
 
 // Drain prepares the node for Close, so that closing it does not make any write in the cluster fail
-// with ErrUncertain. After the call, this node declines leadership and refuses new writes. Its own
-// callers get ErrClosed, and other nodes send their forwarded writes to the next leader. The node
-// keeps replicating and serving reads. Drain can't be undone.
+// with ErrUncertain. After the call, this node declines leadership and refuses new writes. Writes
+// that are made on this node fail with ErrClosed, and other nodes send their forwarded writes to
+// the next leader. The node keeps replicating and serving reads. Drain can't be undone.
 //
 // Drain blocks until the writes that this node has accepted or forwarded have finished. It also
-// waits, for a limited time, until other nodes have the responses to their forwarded writes. It
-// fails if ctx is done before the writes finish, which can happen in a group without a majority.
-// Transfer leadership first, because a group accepts no writes while its leader is draining.
+// waits, for a limited time, until other nodes have the responses to their forwarded writes. Drain
+// fails if ctx is done before the writes finish, which can happen in a group without a quorum.
+// Transfer leadership before you call Drain, because a group accepts no writes while its leader is
+// draining.
 func (n *Node) Drain(ctx context.Context) error {
 	replicas := n.replicas()
 	errs := make([]error, len(replicas))

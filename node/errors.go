@@ -30,14 +30,14 @@ var (
 		"node: the disk is full; nothing was written, free some space and try again")
 	// ErrAlone means that the node has no peer port. Set Options.Listen.
 	ErrAlone = errors.New("node: this node has no peer port; give it a Listen address")
-	// ErrStateLost means that this replica's state is damaged, and has not been rebuilt yet from
-	// its own files or the leader's snapshot. It is also returned while the replica is fetching the
-	// log entries that its new snapshot refers to (statemachine.Retainer); in that case the error
-	// also wraps ErrBehind. Nothing was done; use another replica.
+	// ErrStateLost means that this replica's state is damaged, and has not been rebuilt yet from its
+	// own files or the leader's snapshot. ErrStateLost is also returned while the replica is fetching
+	// the log entries that its new snapshot refers to (see statemachine.Retainer). During that fetch,
+	// the error also wraps ErrBehind. Nothing was done; use another replica.
 	ErrStateLost = errors.New(
 		"node: this replica has lost the state of its machine and is rebuilding it; ask another one")
-	// ErrNoMajority means that a membership change would leave the group without a reachable
-	// majority. Nothing was done. See Group.ChangeMembers.
+	// ErrNoMajority means that a membership change would leave the group without a reachable majority
+	// of voters. Nothing was done. See Group.ChangeMembers.
 	ErrNoMajority = raft.ErrNoMajority
 	// ErrNotAdmitted means that this node has a new data directory, and takes part in no group yet
 	// (see Node.Admitted). Retry later.
@@ -64,7 +64,7 @@ func (r *replica) noSpaceError() error {
 }
 
 // NotLeaderError reports that the request needs the leader, and names the leader if it is known.
-// Nothing was done. It matches ErrNotLeader.
+// Nothing was done. With errors.Is, a NotLeaderError matches ErrNotLeader.
 type NotLeaderError = raft.NotLeaderError
 
 // ErrNotLeader means that the request must go to the leader. See NotLeaderError.

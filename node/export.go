@@ -12,14 +12,14 @@ import (
 )
 
 // Export reads a replica's snapshots and log records for a backup. It delays the trimming of the
-// entries that it has yet to read (see LogHold), and needs neither a leader nor a majority. It is
-// not safe for concurrent use.
+// entries that it has yet to read (see LogHold), and needs neither a leader nor a quorum. An Export
+// is not safe for concurrent use.
 type Export struct {
 	g    *Group
 	hold *LogHold
 }
 
-// Export begins an export, which the caller must close. If the log is being trimmed, it blocks
+// Export begins an export, which the caller must close. If the log is being trimmed, Export blocks
 // until the trim has ended or ctx is done. It also works on a replica that has stopped.
 func (g *Group) Export(ctx context.Context) (*Export, error) {
 	e := &Export{g: g, hold: g.HoldLog(g.r.ledger.BaseID().Index)}
@@ -52,11 +52,11 @@ func (e *Export) pause(ctx context.Context) error {
 	}
 }
 
-// Records returns a prefix of the records in (after, last], encoded for ledger.VerifyCopy. They
-// total at most maxBytes, unless a single record is larger. The caller owns the result. Records
-// does not check that last is committed. Once Records is called, the export no longer delays the
-// trimming of entries up to and including after.Index. The errors are those of
-// ledger.Ledger.Records.
+// Records returns consecutive records from the start of the interval (after, last], encoded for
+// ledger.VerifyCopy. The result may end before the entry last. The records total at most maxBytes,
+// unless a single record is larger. The caller owns the result. Records does not check that the
+// entry last is committed. Once Records is called, the export no longer delays the trimming of
+// entries up to and including after.Index. The errors are those of ledger.Ledger.Records.
 func (e *Export) Records(after, last EntryID, maxBytes int) ([]byte, error) {
 	e.hold.after.Store(uint64(after.Index))
 	return e.g.r.copyRecords(after, last, maxBytes)
@@ -70,9 +70,10 @@ func (r *replica) copyRecords(after, last EntryID, maxBytes int) ([]byte, error)
 	return bytes.Join(runs, nil), err
 }
 
-// OldestSnapshot opens the oldest stored snapshot whose last entry has an index of at least from.
-// That entry must also be in this replica's log, or directly precede the log's first entry.
-// OldestSnapshot returns nil if there is no such snapshot. The caller must close the reader.
+// OldestSnapshot opens the oldest stored snapshot whose last entry has an index greater than or
+// equal to the argument from. That entry must also be in this replica's log, or directly precede
+// the log's first entry. OldestSnapshot returns nil if there is no such snapshot. The caller must
+// close the reader.
 func (e *Export) OldestSnapshot(from Index) (*snapshot.Reader, error) {
 	r := e.g.r
 	if r.snapshots.store == nil {
@@ -93,9 +94,9 @@ func (e *Export) OldestSnapshot(from Index) (*snapshot.Reader, error) {
 }
 
 // NewSnapshot opens a snapshot that includes every entry that the replica has applied, and creates
-// one if necessary. It blocks until the snapshot is written or ctx is done. It returns nil if the
-// replica can't make one, for example on a full disk or without a state machine. The caller must
-// close the reader.
+// such a snapshot if necessary. It blocks until the snapshot is written or ctx is done. It returns
+// nil if the replica can't create a snapshot, for example on a full disk or without a state
+// machine. The caller must close the reader.
 func (e *Export) NewSnapshot(ctx context.Context) (*snapshot.Reader, error) {
 	r, s, applied := e.g.r, &e.g.r.snapshots, e.g.Applied()
 	if s.store == nil || applied == 0 {

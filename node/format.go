@@ -17,11 +17,12 @@ import (
 // From then on only nodes that support it are added, so every member can read every entry. A new
 // group may start at a higher format (format_start.go).
 
-// Laggard is a member that prevents the entry format from being raised.
+// Laggard is a member that prevents the group's entry format from being raised; see
+// Group.RaiseFormat.
 type Laggard struct {
 	ID NodeID
 	// Knows is the highest format that the member supports, or 0 if the leader is not connected to
-	// it.
+	// the member.
 	Knows uint32
 }
 
@@ -55,14 +56,16 @@ func (e *FormatRefusedError) Error() string {
 }
 
 // Format returns the active entry format, as of the last entry that this replica knows to be
-// committed. It does not block.
+// committed. The entry format is a version number that determines what the group's log may contain.
+// Format does not block.
 func (g *Group) Format() uint32 { return g.r.committedFormat() }
 
-// RaiseFormat activates a higher entry format, and blocks until that is committed or ctx is done.
-// It works on the leader, and on any replica that can forward writes (see AppendOptions.Forward).
-// If to is 0, it selects the highest format that this node supports, and works only on the leader.
-// RaiseFormat returns the requested format, and does nothing if that format is already active. A
-// raise is permanent: members cannot be downgraded to a version that does not support the format.
+// RaiseFormat activates a higher entry format, and blocks until the change is committed or ctx is
+// done. It works on the leader, and on any replica that can forward writes (see
+// AppendOptions.Forward). If the argument to is 0, RaiseFormat selects the highest format that this
+// node supports, and works only on the leader. RaiseFormat returns the requested format, and does
+// nothing if that format is already active. Raising the format is permanent: members cannot be
+// downgraded to a version that does not support the format.
 //
 // After ErrUncertain the call can be repeated. After these errors nothing was done:
 // *NotLeaderError, *FormatRefusedError, ErrNotAdmitted, ErrClosed, *FailedError, and

@@ -61,7 +61,8 @@ func (g *Group) usable() error {
 }
 
 // Serving returns an error that wraps ErrStateLost while this replica's state is damaged or
-// incomplete, and nil otherwise. Check it before you read Machine directly. It does not block.
+// incomplete, and nil otherwise. Call Serving before you read directly from the state machine (see
+// Machine). Serving does not block.
 func (g *Group) Serving() error {
 	if l := g.r.snapshots.lostState.Load(); l != nil {
 		return l.err
@@ -69,8 +70,9 @@ func (g *Group) Serving() error {
 	return nil
 }
 
-// AppendError returns an error while this replica refuses the leader's entries because they
-// contradict its log or need a newer entry format than it supports. It does not block.
+// AppendError returns an error while this replica refuses the leader's entries for one of two
+// reasons: the entries contradict the replica's log, or they need a newer entry format than this
+// node supports. AppendError does not block.
 func (g *Group) AppendError() error {
 	if refused := g.r.status.refusedBecause.Load(); refused != nil {
 		return *refused
@@ -79,8 +81,8 @@ func (g *Group) AppendError() error {
 }
 
 // MismatchedPeers returns the peers that are known to use this group's ID with a different name,
-// kind (log-only or with a state machine) or segment size. Their messages for this group are
-// ignored. It does not block.
+// kind (log-only or with a state machine) or segment size. This node ignores those peers' messages
+// for this group. MismatchedPeers does not block.
 func (g *Group) MismatchedPeers() (peers []NodeID) {
 	g.r.mismatchedPeers.Range(func(id, _ any) bool {
 		peers = append(peers, id.(NodeID))
@@ -89,19 +91,20 @@ func (g *Group) MismatchedPeers() (peers []NodeID) {
 	return peers
 }
 
-// Self returns this node's member record in the replica's current configuration, and false if it
-// has none. It does not block.
+// Self returns this node's member record in the replica's current configuration. The second result
+// is false if that configuration does not list this node. Self does not block.
 func (g *Group) Self() (Member, bool) {
 	return g.r.configuration.Load().Configuration.Member(g.r.node.ID())
 }
 
-// Removed reports whether this node was told that it is no longer a member. It does not block.
+// Removed reports whether this node was told that it is no longer a member of the group. Removed
+// does not block.
 func (g *Group) Removed() bool { return g.r.status.removed.Load() }
 
-// Fail stops the replica, as a failure to apply an entry does. Call it if the state machine has
-// become unreadable. It returns the resulting *FailedError, and does not block. If cause wraps
-// statemachine.ErrDamaged and the node can repair the damage, the replica keeps running and Fail
-// returns ErrStateLost.
+// Fail stops the replica as if the state machine had failed to apply an entry. Call Fail if the
+// state machine has become unreadable. Fail returns the resulting *FailedError, and does not block.
+// If cause wraps statemachine.ErrDamaged and the node can repair the damage, the replica keeps
+// running and Fail returns ErrStateLost.
 func (g *Group) Fail(cause error) error {
 	// A late read of an abandoned machine says nothing about the engine that replaces its own.
 	lost := g.r.snapshots.lostState.Load()
@@ -155,20 +158,22 @@ func (g *Group) Machine() statemachine.Machine {
 	return nil
 }
 
-// Role returns this replica's current role. AwaitRole waits for it to change.
+// Role returns this replica's current role. AwaitRole waits for the role to change.
 func (g *Group) Role() RoleState { return g.r.roles.load() }
 
-// AwaitRole blocks until the role state's Seq is greater than after, or ctx is done. Pass the last
-// Seq you saw to get the latest state; intermediate states may be skipped.
+// AwaitRole blocks until this replica's RoleState.Seq is greater than the argument after, or ctx is
+// done. Pass the last Seq you saw to get the latest state; intermediate states may be skipped.
 //
-// It returns ErrClosed if the node is closed. If the replica has stopped, AwaitRole returns the
-// final state, whose Err field is set. If you pass that state's Seq, it also returns Err as its
-// error. After any error other than ctx's, this replica is not the leader.
+// AwaitRole returns ErrClosed if the node is closed. If the replica has stopped, AwaitRole returns
+// the final state, whose Err field is set. If you call AwaitRole again with the final state's Seq,
+// the call also returns that Err as its error. After any error other than ctx's, this replica is
+// not the leader.
 func (g *Group) AwaitRole(ctx context.Context, after uint64) (RoleState, error) {
 	return g.r.roles.await(ctx, g.r.node.stop, after)
 }
 
-// Ledger returns the replica's log, for reading. Entries above Committed may still be replaced.
+// Ledger returns the replica's log, for reading. Entries with an index above Committed may still be
+// replaced.
 func (g *Group) Ledger() *ledger.Ledger { return g.r.ledger }
 
 // Record returns a committed entry. Its errors include *ledger.CompactedError, ErrNotCommitted and
@@ -268,8 +273,8 @@ func (g *Group) awaitTransfer(ctx context.Context, after uint64) (RoleState, err
 	}
 }
 
-// Shortage describes the resource that this replica lacks for writes, and what to do about it. It
-// returns "" if nothing is lacking. It does not block.
+// Shortage describes the resource that this replica lacks for writes, and what to do about the
+// shortage. It returns "" if nothing is lacking. It does not block.
 func (g *Group) Shortage() string {
 	if lack := g.r.ledger.Shortage(); lack != nil {
 		return fs.Shortage(lack)
@@ -298,11 +303,12 @@ type Status struct {
 	// StateLost is the result of Group.Serving.
 	StateLost error
 	// RetainedFrom is the result of Group.RetainedFrom. FetchingTo is 0 unless the replica is
-	// fetching the log entries that its snapshot refers to. The replica then serves no reads until
-	// Last has reached FetchingTo.
+	// fetching the log entries that its snapshot refers to. During that fetch, the replica serves no
+	// reads until its last entry (Last) has reached the index FetchingTo.
 	RetainedFrom, FetchingTo Index
-	// Damaged is the number of damaged locations that the scrubber and other reads have found in
-	// the replica's files. Damage in a shared file counts for every replica that uses the file.
+	// Damaged is the number of damaged locations in the replica's files, as found by reads or by the
+	// scrubber, which checks the files in the background. Damage in a shared file counts for every
+	// replica that uses the file.
 	Damaged int
 	Members raft.ConfigurationEntry
 	// Peers is nil unless the replica is the leader. Now is the time at which the status was taken,

@@ -9,14 +9,14 @@ import (
 // These methods are for a harness that runs nodes with Options.Manual on one goroutine. It calls
 // Node.Tick and turns Node.Loops. As it must not block, it starts work and polls the outcome.
 
-// Woken returns the number of loops that were woken since their last turn, including those of
-// former peers, which Loops no longer returns.
+// Woken returns the number of loops that have been woken since their last call of Turn. The count
+// includes the loops that served former peers, although Loops no longer returns those loops.
 func (n *Node) Woken() int { return int(n.woken.Load()) }
 
-// Ready reports whether the loop was woken since its last turn.
+// Ready reports whether the loop has been woken since the last call of Turn.
 func (l *Loop) Ready() bool { return len(l.wake) > 0 }
 
-// Turn does a bounded amount of the loop's pending work, and reports whether any is left. It is
+// Turn does a bounded amount of the loop's pending work, and reports whether work remains. Turn is
 // safe to call when there is no work.
 func (l *Loop) Turn() bool {
 	select {
@@ -70,7 +70,7 @@ func (p *PendingChange) Poll() (entry raft.ConfigurationEntry, known bool, err e
 	}
 }
 
-// JoinRound makes one attempt to join the cluster through the seeds and known members. A test
+// JoinRound makes one attempt to join the cluster through Options.Seeds and known members. A test
 // harness calls it instead of StartJoin. It does nothing if the node has already joined.
 func (n *Node) JoinRound() {
 	if j := n.join.joiner; j != nil && (!j.begin() || j.round(context.Background())) {
@@ -78,8 +78,8 @@ func (n *Node) JoinRound() {
 	}
 }
 
-// SubmitChangeAnywhere is like SubmitChange, but works on any member. It tries only the currently
-// known leader, once.
+// SubmitChangeAnywhere is like SubmitChange, but works on any member. It makes a single attempt,
+// with the currently known leader.
 func (g *Group) SubmitChangeAnywhere(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
 	return g.submitChangeAnywhere(changeRequest{changes: changes, seen: cloneID(seen)}, 0)
 }

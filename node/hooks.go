@@ -10,8 +10,8 @@ const (
 	SnapshotMade SnapshotEvent = iota
 	// SnapshotSent means that a peer has received the whole snapshot.
 	SnapshotSent
-	// SnapshotInstalled means that a snapshot has replaced this replica's state. It came from a
-	// leader, except that a repair may install one of the replica's own.
+	// SnapshotInstalled means that a snapshot has replaced this replica's state. The snapshot came
+	// from a leader or, during a repair, possibly from the replica's own files.
 	SnapshotInstalled
 )
 

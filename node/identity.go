@@ -18,8 +18,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
-// UUID identifies a data directory. A node that returns with a new directory has lost its votes and
-// entries, so its peers refuse it under its old member ID.
+// UUID identifies a data directory. A node that restarts with a new directory has lost its votes
+// and entries, so its peers refuse it under its old member ID.
 type UUID [16]byte
 
 // String returns the UUID in hexadecimal.
@@ -39,8 +39,8 @@ type Identity struct {
 	// Node is the node's name (Options.ID); see MemberID.
 	Node      NodeID
 	Directory UUID
-	// Rejoined is set if this directory replaces the lost directory of a node with the same name.
-	// Joined is then set too.
+	// Rejoined is set if this directory replaces the lost directory of a node with the same name. If
+	// Rejoined is set, Joined is set too.
 	Rejoined bool
 	// Admitted is set once every other initial member has recorded this directory's UUID in a Pin.
 	// A node takes part in its groups only if Admitted or Joined is set.
@@ -49,14 +49,16 @@ type Identity struct {
 	// initial member, whatever its ID.
 	Joined bool
 	// Journaled is set if the directory has a journal, a write-ahead log that its groups share. The
-	// other files may be incomplete without that journal.
+	// directory's other files may be incomplete without that journal.
 	Journaled bool
-	// Pins is sorted by node.
+	// Pins holds the recorded directory UUIDs of this node's peers, sorted by node ID.
 	Pins []Pin
-	// Groups lists the groups that have a replica in the directory, sorted by ID. A replica is
-	// durable before it is listed, so a listed replica that is missing has been lost.
+	// Groups lists the groups that have a replica in the directory, sorted by ID. A group is listed
+	// only once its replica is durable. If a listed group has no replica in the directory, the
+	// replica has therefore been lost.
 	Groups []HeldGroup
-	// Timeline is the term in which the cluster was last restored or recovered, or 0.
+	// Timeline is the term in which the cluster was last restored or recovered (see Restore and
+	// Recover), or 0 if it never was.
 	Timeline Term
 	// SupersededBy is the term in which the cluster was later restored or recovered without this
 	// node, or 0 if the node knows of no such event. See ErrSuperseded.
@@ -68,8 +70,8 @@ type Identity struct {
 	recoveringFrom Term
 }
 
-// MemberID returns the ID under which the node is a member of its groups. It is Node, unless
-// Rejoined is set.
+// MemberID returns the ID under which the node is a member of its groups. That ID equals the Node
+// field, unless Rejoined is set.
 func (id *Identity) MemberID() NodeID {
 	if id.Rejoined {
 		return id.Node.WithDirectory(id.Directory)
@@ -89,7 +91,7 @@ type HeldGroup struct {
 	Name string
 	// Machine is true if the group has a state machine, and false if it is log-only.
 	Machine bool
-	// SegmentSize is in bytes.
+	// SegmentSize is the size of the log's segments, in bytes.
 	SegmentSize uint64
 }
 
@@ -206,8 +208,8 @@ func (id *Identity) withGroup(g HeldGroup) *Identity {
 	return &next
 }
 
-// GroupMismatchError reports that a group was opened with settings that differ from those in the
-// directory. Nothing was changed.
+// GroupMismatchError reports that a group was opened with settings that differ from the settings
+// stored in the data directory. Nothing was changed.
 type GroupMismatchError struct {
 	// Path is the path of the node file.
 	Path        string

@@ -29,7 +29,7 @@ import (
 // the node votes in every group it writes the join file, and never asks again.
 
 // ErrJoinRefused means that the node cannot join, at least until its settings or the cluster's are
-// changed. The error that wraps it names the cause.
+// changed. The returned error wraps ErrJoinRefused and names the cause.
 var ErrJoinRefused = errors.New("node: the cluster refuses this node")
 
 var errNotAsked = errors.New("node: joining: the other nodes have not been asked yet")
@@ -154,8 +154,9 @@ func (n *Node) checkFirstNode() error {
 	return nil
 }
 
-// StartJoin makes a new node with Options.Seeds or Options.Rejoin start joining its cluster. Call it
-// once all groups are open. It does not block, and does nothing if the node does not need to join.
+// StartJoin makes a new node with Options.Seeds or Options.Rejoin start joining its cluster. Call
+// StartJoin after you have opened all groups. It does not block, and does nothing if the node does
+// not need to join.
 func (n *Node) StartJoin() {
 	n.groupsMu.Lock()
 	defer n.groupsMu.Unlock()
@@ -209,9 +210,9 @@ func (n *Node) Joining() error {
 }
 
 // WaitJoined blocks until Joining returns nil. If ctx is done first, it returns an error that wraps
-// both ctx's error and Joining's. It returns ErrJoinRefused as soon as Joining does, and ErrClosed
-// if the node is closed. After a timeout or a refusal, the node keeps trying to join, unless the
-// cluster has removed it.
+// both ctx's error and Joining's. WaitJoined returns ErrJoinRefused as soon as Joining returns that
+// error, and ErrClosed if the node is closed. After a timeout or a refusal, the node keeps trying
+// to join, unless the cluster has removed it.
 func (n *Node) WaitJoined(ctx context.Context) error {
 	t := time.NewTicker(n.opts.TickInterval)
 	defer t.Stop()

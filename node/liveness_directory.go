@@ -36,7 +36,7 @@ type directoryWatch struct {
 }
 
 // DirectoryLost returns an error once the running node has noticed that its directory was removed
-// or replaced. All replicas then stop. DirectoryLost does not block.
+// or replaced. All replicas on the node then stop. DirectoryLost does not block.
 func (n *Node) DirectoryLost() error {
 	if err := n.directoryWatch.lost.Load(); err != nil {
 		return *err

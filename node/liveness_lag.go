@@ -25,7 +25,7 @@ const (
 )
 
 // ErrBehind means that this replica may be missing committed entries, so a caller that waits for
-// changes here might wait indefinitely. Use another replica, or try again later. See
+// changes on this replica might wait indefinitely. Use another replica, or try again later. See
 // Group.KeepingUp.
 var ErrBehind = errors.New("node: this replica is behind")
 
@@ -134,8 +134,8 @@ func (w *lagWatch) obstacle() *error {
 }
 
 // KeepingUp returns nil while entries that the group commits reach this replica and are applied.
-// Readiness probes, and callers that wait for changes, use it to decide when to go to another
-// replica. It does not block.
+// Readiness probes, and callers that wait for changes, use KeepingUp to decide when to switch to
+// another replica. KeepingUp does not block.
 //
 // The error wraps ErrBehind if the node is not admitted (Node.Admitted), or if for about 3 s the
 // replica has:

@@ -8,7 +8,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/watchdog"
 )
 
-// Loop is one of a node's event loops. In a running node, each has its own goroutine. With
+// Loop is one of a node's event loops. In a running node, each loop has its own goroutine. With
 // Options.Manual, a test harness calls each loop's Turn method instead, in any order.
 type Loop struct {
 	// task is the loop's watchdog task in a running node.
@@ -32,8 +32,8 @@ func (n *Node) newLoop(name string, timeout time.Duration, turn func() bool) *Lo
 	return l
 }
 
-// Name returns the loop's name, such as owner-0, syncer or applier. The snapshots loop is named
-// images. The loops that send to a peer n2 are named control-n2, bulk-n2 and image-n2.
+// Name returns the loop's name, such as owner-0, syncer or applier. The loop that handles snapshots
+// is named "images". The loops that send to a peer n2 are named control-n2, bulk-n2 and image-n2.
 func (l *Loop) Name() string { return l.task.Name }
 
 // notify wakes the loop. It never blocks and may be called from any goroutine.

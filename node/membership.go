@@ -18,23 +18,26 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 	return e
 }
 
-// ChangeMembers applies all the changes atomically. It blocks until the final, non-joint
-// configuration is committed or ctx is done, and returns that configuration. If the changes have
-// already been made, it returns the active configuration. AddLearner with Promote is complete when
-// the learner is added; the learner becomes a voter later, when it has caught up. This method
-// changes only this group; the package-level function ChangeMembers changes several.
+// ChangeMembers applies all the changes atomically. It blocks until the final configuration is
+// committed or ctx is done, and returns that configuration. An intermediate, joint configuration
+// (raft.Configuration.Joint) is not final. If the changes have already been made, ChangeMembers
+// returns the active configuration. AddLearner with Promote is complete when the learner is added;
+// the learner becomes a voter later, when it has caught up. This method changes only this group;
+// the package-level function ChangeMembers changes several groups.
 //
-// You can call it on any member of the cluster; a member that is not the leader forwards the
-// changes to the leader. The call waits while there is no leader, while another change is under
-// way, and until a node that is added answers at its Address. An ID belongs to one directory
-// forever, so a node that lost its directory comes back under another ID (docs/adr/0005). A change
-// may identify a member that came back this way by its name (NodeID.Name) instead of its new ID.
+// You can call ChangeMembers on any member of the cluster; a member that is not the leader forwards
+// the changes to the leader. The call waits while there is no leader or another change is under
+// way. If a change adds a node, the call also waits until that node answers at its Address.
 //
-// If seen is not nil, the changes are made only if the active configuration is still the one with
-// that entry ID, as returned by Members or Status.
+// A member ID belongs to one data directory forever, so a node that has lost its directory rejoins
+// under a new ID (docs/adr/0005). A change may identify a rejoined member by its name (NodeID.Name)
+// instead of its new ID.
+//
+// The argument seen, if not nil, is the entry ID of a configuration, as returned by Members or
+// Status. The changes are then made only if that configuration is still active.
 //
 // If the voters change, the leader first checks that a majority of the new voters answers and can
-// store entries. That takes one round trip. If there is no such majority within two
+// store entries. The check takes one round trip. If there is no such majority within two
 // ElectionTimeouts, the call fails with ErrNoMajority. The check is skipped if any of the changes
 // has Force set.
 //
@@ -42,8 +45,8 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 // After any other error nothing was done. Those errors include *raft.ChangeError,
 // *raft.ConfigurationChangedError, raft.ErrNoVoterLeft, ErrNoMajority, ErrBusy, ErrClosed and
 // *FailedError. If ctx is done while the call waits, the error wraps both ctx's error and the
-// reason for the wait. In other cases, *NotLeaderError means that this node was removed, or that
-// the leader's release is too old to accept forwarded changes.
+// reason for the wait. If ctx did not end the wait, a *NotLeaderError means that this node was
+// removed, or that the leader's release is too old to accept forwarded changes.
 func (g *Group) ChangeMembers(
 	ctx context.Context, changes []MemberChange, seen *raft.EntryID,
 ) (raft.ConfigurationEntry, error) {
@@ -52,8 +55,8 @@ func (g *Group) ChangeMembers(
 
 // CheckMemberChanges returns the error with which ChangeMembers would refuse the changes now, or
 // nil. It waits as ChangeMembers does, and leaves the members as they are. The leader may contact
-// the nodes that would be added, as Node.Invite does, and send heartbeats to those that would be
-// voters.
+// the nodes that would be added, as Node.Invite does, and send heartbeats to the nodes that would
+// be voters.
 func (g *Group) CheckMemberChanges(ctx context.Context, changes []MemberChange) error {
 	_, err := g.requestChange(ctx, changeRequest{changes: changes, checkOnly: true})
 	return err
@@ -70,7 +73,7 @@ type PendingChange struct {
 // SubmitChange is like ChangeMembers, but works only on the leader and does not wait. It copies its
 // arguments. To add a node, first call Node.Invite or set MemberChange.Directory, so that this node
 // knows the new node's directory UUID. PendingChange.Wait can also return *NotLeaderError or
-// raft.ErrConfigurationPending; nothing was done then, and you can retry.
+// raft.ErrConfigurationPending. After either error nothing was done, and you can retry.
 func (g *Group) SubmitChange(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
 	return g.submitChange(changeRequest{changes: slices.Clone(changes), seen: cloneID(seen)})
 }

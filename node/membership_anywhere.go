@@ -13,14 +13,16 @@ import (
 )
 
 // ChangeMembers makes the same changes in several groups of one node, as Group.ChangeMembers does
-// in one. It checks every group before it changes the first, so if any group refuses the changes
-// during that check, no group is changed. seen and the result refer to groups[0]. seen is ignored
-// if the changes have already been made in that group but not in all the others, so an interrupted
-// call can be repeated with the same arguments.
+// in one group. It first checks the changes in every group. If any group refuses them during that
+// check, no group is changed.
+//
+// The argument seen and the returned configuration refer to groups[0]. If groups[0] already has the
+// changes but another group does not, seen is ignored. You can therefore repeat an interrupted call
+// with the same arguments.
 //
 // If the call fails after it has changed a group, the error is ErrUncertain and names the groups
-// that are done. Repeat the call to change the remaining groups. After any other error nothing was
-// done.
+// that were changed. Repeat the call to change the remaining groups. After any other error nothing
+// was done.
 func ChangeMembers(
 	ctx context.Context, groups []*Group, changes []MemberChange, seen *EntryID,
 ) (ConfigurationEntry, error) {

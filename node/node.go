@@ -33,7 +33,8 @@ const HighestFormat = 7
 // only connect if they have a version in common.
 const ProtocolVersion = transport.ProtocolVersion
 
-// Node is one process's part of a cluster. It hosts groups and runs their loops.
+// Node is one instance of LedgerKV in a cluster. It hosts groups, and runs the event loops that do
+// their work (see Loop).
 type Node struct {
 	opts Options
 	// boot is a random number that names this run of the process.
@@ -126,9 +127,10 @@ type groupTable struct {
 	owned [][]*replica
 }
 
-// Open opens a node's directory and peer port, and starts its loops. Use OpenGroup to open its
-// groups. An initial member with a new directory takes part in no group until all other initial
-// members have accepted it (docs/format/directory.md, "Node file").
+// Open opens a node's directory and peer port, and starts the node's event loops. Use OpenGroup to
+// open the node's groups. An initial member (see Options.Peers) with a new directory takes part in
+// no group until all other initial members have accepted it (docs/format/directory.md, "Node
+// file").
 //
 // Open fails without changing any data if the directory is in use, belongs to another node or
 // cluster, or has a format that this version does not support.
@@ -341,8 +343,8 @@ const admissionTicks = 100
 // retryTicks is the interval at which loops retry work that ran out of space.
 const retryTicks = 16
 
-// Tick wakes every loop whose timer is due. A running node does this itself; call it only with
-// Options.Manual.
+// Tick wakes every loop whose timer is due. A running node wakes its loops itself, so call Tick
+// only with Options.Manual.
 func (n *Node) Tick() { n.runTicks(1) }
 
 // runTicks does the work of the ticks that have passed since the last call. Ticker.
@@ -402,8 +404,9 @@ func (n *Node) Loops() []*Loop {
 	return append(slices.Clone(n.loops), n.peers.table.Load().loops...)
 }
 
-// ID returns the node's ID as a member. That is Options.ID, unless the node has rejoined with a new
-// directory (see NodeID.Name). The ID does not change once Admitted is true.
+// ID returns the ID under which the node is a member of its groups. That ID is Options.ID, unless
+// the node has rejoined with a new directory (see NodeID.Name). The ID does not change once
+// Admitted is true.
 func (n *Node) ID() NodeID { return *n.id.Load() }
 
 // Directory returns the UUID of the node's directory.
@@ -424,8 +427,8 @@ func (n *Node) Addr() string {
 	return n.transport.Addr()
 }
 
-// Admitted reports whether the node takes part in its groups. An initial member with a new
-// directory does so once all other initial members have accepted it.
+// Admitted reports whether the node takes part in its groups. An initial member (see Options.Peers)
+// with a new directory is admitted once all other initial members have accepted it.
 func (n *Node) Admitted() bool { return n.admitted.Load() }
 
 func (n *Node) replica(id raft.GroupID) *replica { return n.groups.Load().byID[id] }
@@ -487,11 +490,13 @@ func (n *Node) WaitAdmitted(ctx context.Context) error {
 }
 
 // Close stops the node and waits for all its goroutines. It flushes the logs and state machines,
-// and unlocks the directory. Waiting callers get ErrClosed, or ErrUncertain if their entry already
-// has an index. An OpenGroup in progress soon fails with ErrClosed. All log lines have been written
-// when Close returns, unless the handler of Options.Logger blocks.
+// and unlocks the directory. Calls that are still waiting fail with ErrClosed, or with ErrUncertain
+// if their entry has already been assigned a log index. An OpenGroup in progress soon fails with
+// ErrClosed. All log lines have been written when Close returns, unless the handler of
+// Options.Logger blocks.
 //
-// Further calls wait for the first and return the same result. Do not call Close from a hook.
+// Further calls of Close wait for the first call and return the same result. Do not call Close from
+// a hook.
 func (n *Node) Close() error {
 	defer n.flushLog()
 	n.closeBegun.Store(true)

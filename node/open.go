@@ -11,19 +11,20 @@ import (
 	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
-// OpenGroup opens this node's replica of a group, and creates it if necessary. It blocks while the
-// log is recovered and the state machine is opened. Every node must open the same groups with the
-// same IDs, names and segment sizes. A group's ID, name and segment size cannot change later, but
-// you can add groups.
+// OpenGroup opens this node's replica of a group, and creates the replica if necessary. OpenGroup
+// blocks while the log is recovered and the state machine is opened. Every node must open the same
+// groups with the same IDs, names and segment sizes. A group's ID, name and segment size cannot
+// change later, but you can add groups.
 //
 // These errors mean that nothing was changed: *GroupMismatchError, *MembersMismatchError,
 // *ledger.IdentityError, *ledger.FormatError and *ledger.CorruptionError. A replica whose files
 // have disappeared counts as corrupt. OpenGroup returns ErrClosed if the node is closed before or
-// during the call. After ledger.ErrNoSpace or statemachine.ErrNoSpace, it can be called again once
-// the resource that the error names is available.
+// during the call. After ledger.ErrNoSpace or statemachine.ErrNoSpace, you can call OpenGroup again
+// once the resource that the error names is available.
 //
-// If the replica is damaged and can be repaired from its peers, the error is a *RepairingError that
-// wraps the damage. The node then repairs the replica in the background; see AwaitRepair.
+// If the replica is damaged and can be repaired from its peers, the error is a *RepairingError
+// whose Err describes the damage. The node then repairs the replica in the background; see
+// AwaitRepair.
 func (n *Node) OpenGroup(opts GroupOptions) (*Group, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err

@@ -70,24 +70,26 @@ type Options struct {
 	// set.
 	Peers []Peer
 	// Join starts a new node that is to be added to a running cluster; see Node.Invite and
-	// Group.ChangeMembers. The node takes part in no group until it is added. Peers may be empty.
-	// Any addresses in it are used as additional addresses of the members. Join has no effect on a
-	// directory that has taken part in a cluster.
+	// Group.ChangeMembers. The node takes part in no group until it is added. With Join, Peers may be
+	// empty. Any addresses in Peers are used as additional addresses of the members. Join has no
+	// effect on a directory that has taken part in a cluster.
 	Join bool
-	// Seeds are the peer addresses of some members, at most 64. A new node that has Join set, or
-	// that Peers does not list, asks those members to add it to every group and make it a voter;
-	// see Node.StartJoin. Initial members and nodes that have already joined ignore Seeds.
+	// Seeds are the peer addresses of some members, at most 64. A new node uses Seeds if Join is set
+	// or if Peers does not list the node. The node asks the members at those addresses to add it to
+	// every group and make it a voter; see Node.StartJoin. Initial members and nodes that have
+	// already joined ignore Seeds.
 	Seeds []string
-	// Replace names a lost member that this node replaces when it joins through Seeds. That member
-	// leaves each group when this node becomes a voter there. Joining waits while a reachable
-	// member has heard from the lost one within ten ElectionTimeouts.
+	// Replace names a lost member that this node replaces when it joins through Seeds. The lost
+	// member is removed from each group when this node becomes a voter in that group. This node waits
+	// to join as long as any reachable member has heard from the lost member within the last ten
+	// ElectionTimeouts.
 	Replace NodeID
-	// Rejoin lets the node return under its name after it has lost its directory. If the node
-	// starts with an empty directory and a running member knows its name, it takes a new ID
-	// (NodeID.WithDirectory), catches up as a learner and replaces the old member; see
-	// Node.StartJoin. The other members need no setting to allow a rejoin. The node contacts the
-	// addresses in Peers and Seeds, so at least one of those lists must include another node. With
-	// Rejoin, ID may have at most 55 bytes.
+	// Rejoin lets the node rejoin the cluster under its old name after it has lost its directory. A
+	// rejoin happens if the node starts with an empty directory and a running member knows the node's
+	// name. The node takes a new ID (NodeID.WithDirectory), catches up as a learner, and replaces the
+	// member that has its old ID; see Node.StartJoin. The other members need no setting to allow a
+	// rejoin. The node contacts the addresses in Peers and Seeds, so at least one of those lists must
+	// include another node. With Rejoin, ID may have at most 55 bytes.
 	//
 	// Rejoin can stay set, because a member that still has its directory keeps its ID. When a new
 	// cluster first starts, Rejoin only makes the node wait until all Seeds have answered.
@@ -97,16 +99,16 @@ type Options struct {
 	// AllowJoin, a new member can join through Seeds only if its certificate permits joining
 	// (secure.Authority.JoiningNode).
 	AllowJoin bool
-	// Listen is the address to listen on for peers, host:port. Default: this node's address in
-	// Peers. The node normally advertises Listen to its peers. Behind a proxy or NAT, listen on
-	// 0.0.0.0 or a loopback address, and put the external address in Peers. The node then
-	// advertises that address.
+	// Listen is the address to listen on for peers, host:port. Default: this node's address in Peers.
+	// The node normally advertises Listen to its peers. Behind a proxy or NAT, listen on 0.0.0.0 or a
+	// loopback address, and put the external address in Peers. The node then advertises the external
+	// address.
 	Listen string
-	// Client is the client address that the node advertises to its peers (Node.ClientOf):
-	// host:port, at most 255 bytes. The node does not listen on it. Optional.
+	// Client is the client address that the node advertises to its peers (Node.ClientOf): host:port,
+	// at most 255 bytes. The node does not listen on this address. Optional.
 	Client string
-	// TLS secures the default Transport's connections. If it is nil, anyone who can reach the port
-	// can connect.
+	// TLS secures the default Transport's connections. If TLS is nil, anyone who can reach the peer
+	// port can connect.
 	TLS *secure.Identity
 	// Transport connects the node to its peers. Default: TCP on Listen, or none if the node has no
 	// peer port.
@@ -128,45 +130,45 @@ type Options struct {
 	ElectionTimeout   time.Duration
 	HeartbeatInterval time.Duration
 	// CommitTimeout is how long a leader with uncommitted entries may go without a commit before it
-	// steps down (raft.Config has the exceptions). Raise it if a majority needs longer to receive
-	// and flush 1 MiB, for example over a slow link. It must be at least ElectionTimeout. Default
-	// 1 s, or twice the ElectionTimeout if that is more.
+	// steps down (for the exceptions, see raft.Config.CommitTimeout). Raise CommitTimeout if a quorum
+	// needs longer to receive and flush 1 MiB, for example over a slow link. CommitTimeout must be at
+	// least ElectionTimeout. Default 1 s, or twice the ElectionTimeout if that is more.
 	CommitTimeout time.Duration
-	// QuietAfter is how long a group must be idle before it stops sending heartbeats. Heartbeats
-	// between nodes, which all groups share, then detect failures. QuietAfter must be at least
+	// QuietAfter is how long a group must be idle before it stops sending heartbeats. Failures are
+	// then detected by node-to-node heartbeats, which all groups share. QuietAfter must be at least
 	// HeartbeatInterval, and the same on every node. Default 10 s, or HeartbeatInterval if that is
 	// more. With a negative value, heartbeats never stop.
 	QuietAfter time.Duration
 	// ImageBytesPerSecond limits the total rate at which this node sends snapshots. Default
 	// 64 MiB/s.
 	ImageBytesPerSecond int64
-	// ScrubBytesPerSecond is the total rate at which the scrubber checks the node's files for
-	// damage, at least one byte per TickInterval. Default 1 MiB/s; a negative value disables
-	// scrubbing.
+	// ScrubBytesPerSecond is the total rate at which the scrubber, a background task, checks the
+	// node's files for damage. The rate is at least one byte per TickInterval. Default 1 MiB/s; a
+	// negative value disables scrubbing.
 	ScrubBytesPerSecond int64
 	// ScrubInterval is the minimum time between the starts of two scrubbing passes over a group's
 	// files. The first pass starts when the group is opened. Default 24 h.
 	ScrubInterval time.Duration
-	// Format is the highest entry format that this node supports. The node announces it to its
-	// peers, and refuses a log with a higher active format. Default HighestFormat. Set it only in
-	// tests, to simulate another version.
+	// Format is the highest entry format that this node supports. The node announces this format to
+	// its peers, and refuses a log with a higher active format. Default HighestFormat. Set Format
+	// only in tests, to simulate another version.
 	Format uint32
 	// Manual makes the node start no goroutines for its loops. A test harness then calls Node.Tick
 	// and each Loop's Turn method itself.
 	Manual bool
-	// Logger receives messages for operators. Default: slog.Default(). Lines are queued and passed
-	// to its handler in order, so a slow handler never blocks the node. As the 4 MiB queue fills,
-	// new lines are dropped, starting with the least severe. The number of dropped lines is logged.
-	// Open, OpenGroup and Close wait up to about 10 s for the queue to drain. A process that exits
-	// without Close may lose the last lines. With Manual, the handler is called synchronously.
+	// Logger receives messages for operators. Default: slog.Default(). Lines are queued and passed to
+	// the logger's handler in order, so a slow handler never blocks the node. As the 4 MiB queue
+	// fills, new lines are dropped, starting with the least severe. The number of dropped lines is
+	// logged. Open, OpenGroup and Close wait up to about 10 s for the queue to drain. A process that
+	// exits without Close may lose the last lines. With Manual, the handler is called synchronously.
 	Logger *slog.Logger
 	// Hooks are callbacks for observing the node.
 	Hooks Hooks
 }
 
 // Hooks are optional callbacks for observing a node. They may be called concurrently, from any
-// goroutine, and must not block. Node.LoopStates and the Logger report a blocked hook, except
-// Opening.
+// goroutine, and must not block. If a hook other than Opening blocks, Node.LoopStates and
+// Options.Logger report that hook.
 type Hooks struct {
 	// RoleChanged is called when a replica's role, term, leader or readiness changes, and when the
 	// replica fails.
@@ -182,17 +184,20 @@ type Hooks struct {
 	// the flush took.
 	Flushed func(group GroupID, n int, d time.Duration)
 	// Connected is called when an outgoing connection to a peer is established; a node has several
-	// for each peer. Disconnected is called when an outgoing or incoming connection breaks.
+	// connections to each peer. Disconnected is called when an outgoing or incoming connection
+	// breaks.
 	Connected    func(peer NodeID)
 	Disconnected func(peer NodeID, err error)
-	// Refused is called when this node refuses a connection or is refused. peer is the ID that the
-	// other side claims, and may be empty. Refused nodes retry, so the hook may be called often.
+	// Refused is called when this node refuses a connection, or another node refuses this node's
+	// connection. peer is the ID that the other side claims, and may be empty. Refused nodes retry,
+	// so the hook may be called often.
 	Refused func(peer NodeID, reason string)
 	// Dropped is called when n messages to or from a peer are dropped, because of a missing or
 	// broken connection or a full queue.
 	Dropped func(peer NodeID, n int)
 	// Image is called when a snapshot has been created, sent or installed. index is the last entry
-	// that it covers. A log-only group's snapshot has no state, and only says where the log begins.
+	// that the snapshot covers. A log-only group's snapshot has no state, and only says where the log
+	// begins.
 	Image func(group GroupID, event SnapshotEvent, index Index)
 	// Opening is called when OpenGroup starts or makes progress. It runs on the goroutine that
 	// called OpenGroup.
@@ -210,8 +215,8 @@ type Opening struct {
 
 // Clock is a node's source of time.
 type Clock interface {
-	// Monotonic never decreases. It must keep advancing while the computer is suspended, or a
-	// leader would trust an expired lease after it resumes.
+	// Monotonic never decreases. It must keep advancing while the computer is suspended, or else a
+	// leader would trust an expired lease (GroupOptions.Lease) after the computer resumes.
 	Monotonic() Monotonic
 	// Wall is the time of day in nanoseconds since the Unix epoch; it may jump.
 	Wall() int64
@@ -224,7 +229,8 @@ type GroupOptions struct {
 	// other in that group.
 	ID   GroupID
 	Name string
-	// Factory opens the group's state machine. If it is nil, the group is log-only.
+	// Factory opens the group's state machine. If Factory is nil, the group is log-only: it has a log
+	// but no state machine.
 	Factory statemachine.Factory
 	// SegmentSize is the size of the log's segments in bytes: a power of two, 64 KiB to 1 TiB. It
 	// must be the same on every node, and is fixed when the group is created. Default 64 MiB for a
@@ -237,17 +243,17 @@ type GroupOptions struct {
 	// ImageEveryEntries also triggers a snapshot when the log has grown by this many entries,
 	// regardless of their size. It applies only to groups with a state machine. Default: off.
 	ImageEveryEntries uint64
-	// KeepImages is how many snapshots are kept on disk. Default 2. If it is left at 0, the older
-	// snapshot may be removed early, once the state has shrunk to a quarter of its peak size
-	// (docs/disk-space.md).
+	// KeepImages is how many snapshots are kept on disk. Default 2. If KeepImages is left at 0, the
+	// older of the two snapshots may be removed early, once the state has shrunk to a quarter of its
+	// peak size (docs/disk-space.md).
 	KeepImages int
-	// KeepBytes is how much of the log to keep. In a group with a state machine, it counts back
-	// from the latest snapshot, so that a peer needs no snapshot after a short outage. The default
-	// for such a group is 64 MiB. That default is temporarily limited to the snapshot's size after
-	// the state has shrunk (see KeepImages).
+	// KeepBytes is how much of the log to keep. In a group with a state machine, KeepBytes is
+	// measured backward from the latest snapshot. The kept entries let a peer catch up without a
+	// snapshot after a short outage. The default for such a group is 64 MiB. That default is
+	// temporarily limited to the snapshot's size after the state has shrunk (see KeepImages).
 	//
-	// In a log-only group, KeepBytes counts back from the end of the log. If both KeepBytes and
-	// KeepFor are 0, the log is not trimmed by size or age.
+	// In a log-only group, KeepBytes is measured backward from the end of the log. If both KeepBytes
+	// and KeepFor are 0, the log is not trimmed by size or age.
 	KeepBytes uint64
 	// KeepFor is how long a log-only group keeps entries, even beyond KeepBytes. Time during which
 	// the node is down does not count. With 0, an entry's age does not matter.
@@ -257,14 +263,14 @@ type GroupOptions struct {
 	// 4:59. If no element is true, any hour is allowed.
 	TrimHours [24]bool
 	// TrimAnyHourFrom and TrimAnyAgeFrom are fractions of the disk's capacity, from 0 to 1, for
-	// log-only groups. 0 disables either one. While the leader's disk usage exceeds
+	// log-only groups. A value of 0 disables that threshold. While the leader's disk usage exceeds
 	// TrimAnyHourFrom, TrimHours is ignored. While that usage exceeds TrimAnyAgeFrom, the oldest
-	// segments are removed regardless of KeepBytes, KeepFor and TrimHours, even if other files
-	// filled the disk. The last segment is always kept. A follower removes only what its leader
-	// allows, even if the follower's disk is full.
+	// segments are removed regardless of KeepBytes, KeepFor and TrimHours, even if other files filled
+	// the disk. The last segment is always kept. A follower removes only what its leader allows, even
+	// if the follower's disk is full.
 	TrimAnyHourFrom, TrimAnyAgeFrom float64
-	// QueueBytes limits the size of the queued proposals. Beyond it, proposals fail with ErrBusy.
-	// Default 16 MiB.
+	// QueueBytes limits the size of the queued proposals, the entries that wait to be appended to the
+	// log. Beyond the limit, proposals fail with ErrBusy. Default 16 MiB.
 	QueueBytes int
 	// TailBytes is how much of the durable log is cached in memory for readers and followers.
 	// Default 4 MiB.
@@ -275,26 +281,27 @@ type GroupOptions struct {
 	// InflightBytes limits the unacknowledged data sent to one follower. The default and maximum is
 	// 16 MiB.
 	InflightBytes uint64
-	// UnappliedBytes limits the size of the entries that are appended but not yet applied, in a
-	// group with a state machine. Beyond it, no more proposals are appended while the machine has
-	// committed entries to apply. Default 64 MiB.
+	// UnappliedBytes limits the size of the entries that are appended but not yet applied, in a group
+	// with a state machine. Once the limit is exceeded, no more proposals are appended as long as the
+	// state machine has committed entries to apply. Default 64 MiB.
 	UnappliedBytes uint64
 	// UnsyncedBytes limits the size of the entries that are appended but not yet flushed. Default
 	// 64 MiB.
 	UnsyncedBytes uint64
-	// Lease enables leader leases, with which the leader serves linearizable reads without a
-	// heartbeat round (Group.LeaseRead). With each heartbeat, followers promise not to vote for
-	// another node for this long. In exchange, a restarted node does not vote for this long, and a
-	// broken connection to the leader no longer triggers an early election.
+	// Lease enables leader leases, with which the leader serves linearizable reads without first
+	// confirming its leadership by heartbeats (see Group.LeaseRead). With each heartbeat, followers
+	// promise not to vote for another node for the duration Lease. Leases have two costs: a restarted
+	// node does not vote until Lease has passed, and a broken connection to the leader no longer
+	// triggers an early election.
 	//
 	// Lease must be the same on every node and at most ElectionTimeout. To allow for clock drift,
 	// 90% of Lease must exceed HeartbeatInterval. Default 0: off.
 	Lease time.Duration
-	// NewestFormat makes a new group raise its entry format from 1 as soon as it has a leader. In a
-	// new cluster, the group gets the highest format that all initial members support. In an
-	// existing cluster, it gets the highest format that is active in the leader's other groups,
-	// provided that all its members support that format. NewestFormat has no effect if the group
-	// already has entries when it is opened.
+	// NewestFormat makes a new group raise its entry format, which starts at 1, as soon as the group
+	// has a leader. In a new cluster, the group gets the highest format that all initial members
+	// support. In an existing cluster, the group gets the highest format that is active in the other
+	// groups on the leader's node, provided that all members of the new group support that format.
+	// NewestFormat has no effect if the group already has entries when it is opened.
 	NewestFormat bool
 
 	// defaultKeepImages and defaultKeepBytes are set by setDefaults if those fields were 0.

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// PeerState is the state of this node's connection to another one.
+// PeerState is the state of this node's connection to another node.
 type PeerState struct {
 	ID NodeID
 	// Addresses are the peer's known addresses, starting with the one that is most likely to work.
@@ -19,11 +19,12 @@ type PeerState struct {
 	// Connected is true if this node's connection to the peer is up. Heard is false while the peer
 	// has been silent for longer than ElectionTimeout.
 	Connected, Heard bool
-	// Silent is the time since the peer's last message, or, if there was none, since this process
-	// began to dial it.
+	// Silent is the time since the peer's last message. If no message has arrived, Silent is the time
+	// since this process began to dial the peer.
 	Silent time.Duration
 	// Problem says why there is no connection: which node refuses the other, or why each address
-	// failed. It is empty while there is a connection, and until the first attempt has ended.
+	// failed. It is empty while there is a connection, and until the first attempt to connect has
+	// ended.
 	Problem string
 }
 

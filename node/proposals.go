@@ -19,13 +19,14 @@ type Proposed struct {
 	// including its header and padding.
 	Position raft.Position
 	Length   uint32
-	// Ack is the acknowledgement level that was reached: the requested one, or else AckQuorum.
+	// Ack is the acknowledgement level that was reached: either the requested level or AckQuorum.
 	Ack Ack
 	// Result is what the state machine returned for the entry.
 	Result statemachine.Result
 }
 
-// Pending is a proposal or read in progress. Only one goroutine may wait for it.
+// Pending is a read or a proposal (a request to append to the log) that is in progress. Only one
+// goroutine may wait for it.
 type Pending struct {
 	// kind is that of the proposed entry; 0 for a read, WaitApplied and CopyLog.
 	kind raft.Kind

@@ -12,15 +12,15 @@ import (
 )
 
 // Read makes the next read of this replica linearizable. It blocks until the replica has applied
-// every entry that was committed when Read was called, and returns an index at or above all of
-// them. It works on leaders, followers and learners.
+// every entry that was committed when Read was called. The returned index, called the read index,
+// is at least the index of the last such entry. Read works on leaders, followers and learners.
 //
-// It costs one heartbeat round, which concurrent reads share, plus a round trip to the leader if
-// this replica is not the leader. A leader that is the group's only voter usually needs no
-// heartbeat round.
+// Read costs one heartbeat round, in which a quorum confirms that the leader still leads.
+// Concurrent reads share a round. On a replica that is not the leader, Read also costs a round trip
+// to the leader. A leader that is the group's only voter usually needs no heartbeat round.
 //
-// It returns a *NotLeaderError if no leader is known, if a change of leader interrupts the call, or
-// if this node cannot store or apply the committed entries. Other errors are ErrBusy,
+// Read returns a *NotLeaderError if no leader is known, if a change of leader interrupts the call,
+// or if this node cannot store or apply the committed entries. Other errors are ErrBusy,
 // ErrNotAdmitted, ErrStateLost, ErrClosed, *FailedError and ctx's error. With many concurrent
 // reads, Read may notice that ctx is done up to 2 ms late.
 func (g *Group) Read(ctx context.Context) (Index, error) {
@@ -34,9 +34,9 @@ func (g *Group) Read(ctx context.Context) (Index, error) {
 	return read.wait(ctx)
 }
 
-// Barrier is like Read, except that it waits while no leader is known and asks again when the
-// leader changes. It returns *NotLeaderError or ErrNotAdmitted only once ctx is done, and the error
-// then also wraps ctx's error.
+// Barrier is like Read, except that it waits while no leader is known and retries when the leader
+// changes. It returns *NotLeaderError or ErrNotAdmitted only once ctx is done, and the error then
+// also wraps ctx's error.
 func (g *Group) Barrier(ctx context.Context) (Index, error) {
 	for role := (RoleState{}); ; {
 		index, err := g.Read(ctx)
@@ -92,11 +92,11 @@ func (g *Group) queueRead() (joined, error) {
 	return read, err
 }
 
-// LeaseRead returns a read index without any communication, if this replica is the leader and holds
-// a lease (GroupOptions.Lease). Once that index is applied (WaitApplied), the replica can serve a
-// linearizable read for any request that arrived before LeaseRead was called. LeaseRead returns
-// false on other replicas, without a lease, and during a leadership transfer; use Read then. It
-// does not block.
+// LeaseRead returns a read index (see Read) without any communication, if this replica is the
+// leader and holds a lease (GroupOptions.Lease). Once that index is applied (WaitApplied), the
+// replica can serve a linearizable read for any request that arrived before LeaseRead was called.
+// LeaseRead returns false on other replicas, without a lease, and during a leadership transfer. Use
+// Read in those cases. LeaseRead does not block.
 func (g *Group) LeaseRead() (Index, bool) {
 	r := g.r
 	until := raft.Monotonic(r.lease.until.Load())
@@ -108,10 +108,11 @@ func (g *Group) LeaseRead() (Index, bool) {
 	return index, true
 }
 
-// Fresh blocks until this replica has applied every entry that was committed at least d ago, and
-// returns an index at or above all of them. Fresh needs no communication while this replica holds a
-// leader lease, or if a successful Read on this replica began at most d ago. Otherwise it costs the
-// same as Read. d must not be negative. The errors are those of Read.
+// Fresh blocks until this replica has applied every entry that was committed at least d ago. The
+// returned index is at least the index of the last such entry. Fresh needs no communication while
+// this replica holds a leader lease, or if a successful Read on this replica began at most d ago.
+// Otherwise Fresh costs as much as Read. The duration d must not be negative. The errors are those
+// of Read.
 func (g *Group) Fresh(ctx context.Context, d time.Duration) (Index, error) {
 	index, ok := g.FreshIndex(d)
 	if !ok {
@@ -120,9 +121,9 @@ func (g *Group) Fresh(ctx context.Context, d time.Duration) (Index, error) {
 	return index, g.WaitApplied(ctx, index)
 }
 
-// FreshIndex returns the index that Fresh would wait for, if it is known without any communication.
-// That index is at or above every entry that was committed at least d before the call. If
-// FreshIndex returns false, use Read. It does not block.
+// FreshIndex returns the index that Fresh would wait for, if that index is known without any
+// communication. That index is at or above every entry that was committed at least d before the
+// call. If FreshIndex returns false, use Read. FreshIndex does not block.
 func (g *Group) FreshIndex(d time.Duration) (Index, bool) {
 	if index, ok := g.LeaseRead(); ok {
 		return index, true

@@ -21,14 +21,14 @@ import (
 // ReplicaData is the content of a replica: a log, and for a group with a state machine a snapshot.
 type ReplicaData struct {
 	Group HeldGroup
-	// Base is where the log begins. Its configuration is not used.
+	// Base is where the log begins. Base.Configuration is not used.
 	Base raft.Base
 	// Records yields the records after Base. Each chunk holds whole records, without the fillers
 	// that pad the end of a segment. Records is nil if the log has no records.
 	Records statemachine.ChunkSource
-	// Snapshot yields the chunks of the state at SnapshotAt, which is Base.ID or the ID of one of
-	// the records. Snapshot is read after Records. A group with a state machine needs a snapshot,
-	// unless the log begins at entry 1.
+	// Snapshot yields the chunks of a snapshot of the state as of the entry SnapshotAt. SnapshotAt
+	// must be Base.ID or the ID of one of the records. Records is read first, and then Snapshot. A
+	// group with a state machine needs a snapshot, unless the log begins at entry 1.
 	Snapshot   statemachine.ChunkSource
 	SnapshotAt EntryID
 }
@@ -42,8 +42,9 @@ type FirstCommand struct {
 	Body []byte
 }
 
-// BeginFunc returns a group's FirstCommand. now is the time of the restore or recovery. written is
-// the time of the group's last entry, or zero if it has none.
+// BeginFunc returns a group's FirstCommand. The argument now is the time of the restore or
+// recovery. The argument written is the time of the group's last entry, or zero if the group has no
+// entries.
 type BeginFunc func(g HeldGroup, now, written time.Time) (FirstCommand, error)
 
 const (

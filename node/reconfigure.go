@@ -8,7 +8,7 @@ import "fmt"
 // KeepFor was 0 before, the age of the existing entries is counted from this call. The leader's
 // settings decide what is removed.
 //
-// It does not block, and changes nothing if the values are invalid.
+// SetRetention does not block, and changes nothing if the values are invalid.
 func (g *Group) SetRetention(opts GroupOptions) error {
 	r := g.r
 	next := r.opts
@@ -33,9 +33,9 @@ func (g *Group) SetRetention(opts GroupOptions) error {
 	return nil
 }
 
-// SetRates changes Options.ImageBytesPerSecond and Options.ScrubBytesPerSecond, also for snapshot
-// transfers and scrubbing passes that are under way. A value of 0 selects the default. It does not
-// block, and changes nothing if a value is invalid.
+// SetRates changes Options.ImageBytesPerSecond and Options.ScrubBytesPerSecond. The new rates also
+// apply to snapshot transfers and scrubbing passes that are under way. A value of 0 selects the
+// default. SetRates does not block, and changes nothing if a value is invalid.
 func (n *Node) SetRates(snapshotBytesPerSecond, scrubBytesPerSecond int64) error {
 	opts := Options{ImageBytesPerSecond: snapshotBytesPerSecond, ScrubBytesPerSecond: scrubBytesPerSecond}
 	opts.setDefaults()

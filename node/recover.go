@@ -47,8 +47,8 @@ type RecoverOptions struct {
 	// Dir is the data directory of the surviving node that becomes the new cluster's only member.
 	// Required.
 	Dir string
-	// Others are the directories of further survivors, or copies of them, at most 63. They are only
-	// read.
+	// Others are the directories of up to 63 other surviving nodes, or copies of those directories.
+	// Recover only reads them.
 	Others []string
 	// DryRun makes Recover change nothing, and only report what it would do.
 	DryRun bool
@@ -60,10 +60,10 @@ type RecoverOptions struct {
 	Clock      Clock
 	Begin      BeginFunc
 	TrustClock bool
-	// Applied, if not nil, reads the state machines that are stored in the survivor's directory
-	// dir. For each element of places, it returns the applied index, or 0 if there is no state. It
-	// must change nothing. Recover keeps a stored state only if its applied index lies within the
-	// recovered log. Any other state is rebuilt from a snapshot and the log when the node starts.
+	// Applied, if not nil, reads the state machines that are stored in the survivor's directory dir.
+	// For each element of places, it returns the applied index, or 0 if there is no state. Applied
+	// must not modify anything. Recover keeps a stored state only if its applied index lies within
+	// the recovered log. Any other state is rebuilt from a snapshot and the log when the node starts.
 	Applied func(ctx context.Context, dir string, places []statemachine.Place) ([]Index, error)
 }
 
@@ -90,7 +90,7 @@ type Recovery struct {
 	// Node is the only member of the new cluster. Timeline is the term in which that cluster begins.
 	Node     NodeID
 	Timeline Term
-	// Groups is sorted by ID.
+	// Groups describes each recovered group, sorted by group ID.
 	Groups []RecoveredGroup
 	// Notes describe damage that was found, and files that were set aside.
 	Notes []string
@@ -105,7 +105,7 @@ type RecoveredGroup struct {
 	// acknowledged to their writers.
 	Last EntryID
 	Time time.Time
-	// From is the survivor that had Last.
+	// From is the surviving node that had the entry Last.
 	From NodeID
 	// Missing are the voters whose replicas were not available, or were known to have lost data.
 	// Any entries that they acknowledged after Last are lost.
@@ -114,21 +114,23 @@ type RecoveredGroup struct {
 	Lost []string
 }
 
-// Recover restarts a cluster that has lost its majority. It converts the directory of one stopped,
-// surviving node, in place, into a single-node cluster with all groups. Each group continues from
-// the most advanced usable log among the survivors, and damaged entries in that log are copied from
-// the other survivors. You can then start the node with its old options. Other nodes join it with
-// empty directories, under any names. Members of the lost cluster are refused, and stop permanently
-// when they reach this node (ErrSuperseded).
+// Recover restarts a cluster that has lost a majority of its voters. It converts the directory of
+// one stopped, surviving node, in place, into a single-node cluster with all groups. Each group
+// continues from the most advanced usable log among the survivors, and damaged entries in that log
+// are copied from the other survivors. You can then start the node with its old options. Other
+// nodes join the new cluster with empty directories, under any names. Members of the lost cluster
+// are refused, and stop permanently when they contact the recovered node (ErrSuperseded).
 //
-// Writes that only the lost nodes held are gone. Make sure that those nodes stay down: if a
-// majority of them runs and cannot reach this node, there are two clusters.
+// Writes that only the lost nodes held are gone. Make sure that those nodes stay down. A member of
+// the old cluster that restarts does not know about the recovery. If a majority of the old members
+// runs and cannot contact the recovered node, those members elect a leader, and you have two
+// separate clusters.
 //
 // Recover reads all the survivors' logs in full. It changes nothing if a directory is in use or
-// belongs to another cluster, or if the clock is more than a minute behind the time of a group's
-// last entry and TrustClock is not set. If it fails with ErrDamageNotAccepted, it still returns a
-// Recovery that describes what would be lost. If it is interrupted or fails for another reason, fix
-// the cause and run it again.
+// belongs to another cluster. Unless TrustClock is set, it also changes nothing if the clock is
+// more than a minute behind the time of a group's last entry. If Recover fails with
+// ErrDamageNotAccepted, it still returns a Recovery that describes what would be lost. If Recover
+// is interrupted or fails for another reason, fix the cause and run Recover again.
 func Recover(ctx context.Context, opts RecoverOptions) (report *Recovery, err error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err

@@ -45,7 +45,7 @@ func (k RepairKind) String() string {
 }
 
 // RepairingError reports that a replica is damaged, and that its node is repairing it. If OpenGroup
-// returns it, call Node.AwaitRepair and then OpenGroup again.
+// returns this error, call Node.AwaitRepair and then OpenGroup again.
 type RepairingError struct {
 	// Err is the damage that was found.
 	Err error
@@ -67,7 +67,7 @@ func (e *RepairingError) Error() string {
 	return "node: this replica is being repaired: " + e.Err.Error()
 }
 
-// Unwrap returns the damage.
+// Unwrap returns Err, the error that describes the damage.
 func (e *RepairingError) Unwrap() error { return e.Err }
 
 // repairer runs a node's repairs on the snapshots loop.

@@ -26,7 +26,8 @@ type RestoreOptions struct {
 	Clock   Clock
 	// Replicas are the groups to restore. At least one is required. They are read in order.
 	Replicas []ReplicaData
-	// Begin, if not nil, is called for each group with a state machine.
+	// Begin, if not nil, is called for each group with a state machine, and returns that group's
+	// FirstCommand.
 	Begin BeginFunc
 	// TrustClock lets Restore proceed although the clock is more than a minute behind the last
 	// entry's time. Set it if the clock is right and the entry's time is wrong.
@@ -65,13 +66,13 @@ func (o RestoreOptions) Validate() error {
 // Restore builds a node's directory from backed-up replicas. It returns the term in which the
 // restored cluster begins, called its timeline (see Node.Timeline). Entries keep their indexes and
 // positions. The node is the only member of each group, so it is a working cluster once it is
-// opened. Other nodes join it with empty directories, under any names. Members of the lost cluster
-// are refused.
+// opened. Other nodes join the restored cluster with empty directories, under any names. Members of
+// the lost cluster are refused.
 //
-// Restore streams its input and verifies the log's checksum chain. If it fails, it removes the data
-// that it has written. If a crash leaves the restore incomplete, Open refuses the directory; run
-// Restore again. Unless TrustClock is set, Restore fails if the clock is more than a minute behind
-// the time of a group's last entry.
+// Restore streams its input and verifies the log's checksum chain. If Restore fails, it removes the
+// data that it has written. If a crash leaves the restore incomplete, Open refuses the directory;
+// run Restore again. Unless TrustClock is set, Restore fails if the clock is more than a minute
+// behind the time of a group's last entry.
 func Restore(ctx context.Context, opts RestoreOptions) (timeline Term, err error) {
 	if err := opts.Validate(); err != nil {
 		return 0, err

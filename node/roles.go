@@ -11,16 +11,17 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// RoleState is a replica's role in its group. A message broker can derive its own role from it: the
-// leader is the master, and the other replicas are slaves.
+// RoleState is a replica's role in its group. A program that embeds the node, such as a message
+// broker, can derive its own role from the RoleState: the leader is the master, and the other
+// replicas are slaves.
 type RoleState struct {
-	// Seq increases with every change.
+	// Seq increases with every change of the RoleState.
 	Seq    uint64
 	Role   raft.Role
 	Term   raft.Term
 	Leader raft.NodeID
-	// Ready is true if the replica is the leader and has applied every entry of earlier leaders. A
-	// broker can start serving then.
+	// Ready is true if the replica is the leader and has applied every entry of earlier leaders. Once
+	// Ready is true, a message broker can start serving as the master.
 	Ready bool
 	// Err is the reason why the replica has stopped, or nil.
 	Err error
@@ -122,10 +123,11 @@ func (r *roles) await(ctx context.Context, stop <-chan struct{}, after uint64) (
 	}
 }
 
-// WaitReady blocks until this replica is the leader and is ready, and returns that state. A broker
-// is then the master until AwaitRole returns an error, or a state that is not Ready or has a higher
-// Term. The broker can use Term as its epoch, because each new master has a higher Term than all
-// earlier ones. The errors are those of AwaitRole.
+// WaitReady blocks until this replica is the leader and RoleState.Ready is true, and returns that
+// RoleState. A message broker that embeds the node can then act as the master (see RoleState). The
+// broker stops being the master when AwaitRole returns an error, a state that is not Ready, or a
+// state with a higher Term. The broker can use Term as its epoch, because each new master has a
+// higher Term than all earlier ones. The errors are those of AwaitRole.
 func (g *Group) WaitReady(ctx context.Context) (RoleState, error) {
 	s := g.Role()
 	for !s.Ready {
@@ -137,14 +139,14 @@ func (g *Group) WaitReady(ctx context.Context) (RoleState, error) {
 	return s, nil
 }
 
-// AwaitLeader blocks until this replica knows a leader, possibly itself, and the role state's Seq
-// is greater than after. If that leader refuses a request, pass the state's Seq to wait for another
-// one. If nothing changes within a HeartbeatInterval, AwaitLeader returns the same leader again,
-// because that leader may accept requests by then. On a joining node, AwaitLeader waits until the
-// node is added.
+// AwaitLeader blocks until this replica knows a leader, possibly itself, and RoleState.Seq is
+// greater than the argument after. If that leader refuses a request, call AwaitLeader again with
+// the returned Seq to wait for another leader. If nothing changes within a HeartbeatInterval,
+// AwaitLeader returns the same leader again, because that leader may accept requests by then. On a
+// joining node, AwaitLeader waits until the node is added to the group.
 //
-// It fails with ErrClosed if the node is closed, and with a *FailedError if the replica has
-// stopped. Once ctx is done, it returns ctx's error together with ErrNotAdmitted or a
+// AwaitLeader fails with ErrClosed if the node is closed, and with a *FailedError if the replica
+// has stopped. Once ctx is done, it returns ctx's error together with ErrNotAdmitted or a
 // *NotLeaderError.
 func (g *Group) AwaitLeader(ctx context.Context, after uint64) (RoleState, error) {
 	askAgain := time.After(g.r.node.opts.HeartbeatInterval)

@@ -11,13 +11,13 @@ import (
 
 const rollbackManual = `see docs/recovery.md, "A node was reset to an older copy"`
 
-// Rollbacks returns how many times this process has detected that its directory has lost state that
-// the node had already reported to its peers, for example because the disk was reset to an earlier
-// copy. The node then recovers by itself; see Group.Recovering.
+// Rollbacks returns how many times this process has detected a rollback. In a rollback, the data
+// directory loses state that the node had already reported to its peers, for example because the
+// disk was reset to an earlier copy. The node then recovers by itself; see Group.Recovering.
 func (n *Node) Rollbacks() uint64 { return n.runs.rollbacks.Load() }
 
 // Recovering returns an error while the replica waits for other nodes because it has lost votes or
-// acknowledged entries. The error says what it waits for. It does not block.
+// acknowledged entries. The error says what the replica waits for. Recovering does not block.
 func (g *Group) Recovering() error {
 	switch s := g.r.status.loss.Load(); {
 	case s == nil:

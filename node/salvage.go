@@ -24,7 +24,7 @@ type Salvaged struct {
 	// Last is the last entry that was applied to Machine.
 	Last EntryID
 	// Complete is true if Last appears to be the last entry that the directory held: no later entry
-	// is known, and no damage could hide one.
+	// is known, and no damage could hide a later entry.
 	Complete bool
 	// Faults lists all damage that was found, even in files that were not needed.
 	Faults []error
@@ -34,14 +34,15 @@ type Salvaged struct {
 	format   uint32
 }
 
-// Salvage recovers a group's state from one node's directory after the majority is lost. It loads
-// the latest readable snapshot into a state machine, and applies the log after it, up to the first
-// damaged entry. Unlike a restart, it applies entries that are not known to be committed, so the
-// last entries that it applies may never have been committed. It modifies nothing in the directory.
+// Salvage recovers a group's state from one node's directory after a majority of the group's voters
+// is lost. It loads the latest readable snapshot into a state machine, and applies the log entries
+// that follow the snapshot, up to the first damaged entry. Unlike a restart, Salvage applies
+// entries that are not known to be committed, so the last entries that it applies may never have
+// been committed. Salvage modifies nothing in the directory.
 //
-// The argument in must be the result of ledger.Inspect for the same directory. The factory should
-// create in-memory machines. A nil fsys selects the operating system's file system. Salvage fails
-// if the group had entries but none of its state can be read, or if ctx is done.
+// The argument named "in" must be the result of ledger.Inspect for the same directory. The factory
+// should create in-memory machines. A nil fsys selects the operating system's file system. Salvage
+// fails if the group had entries but none of its state can be read, or if ctx is done.
 func Salvage(
 	ctx context.Context, fsys vfs.FS, dir string, in *ledger.Inspection, factory statemachine.Factory,
 ) (*Salvaged, error) {

@@ -18,8 +18,8 @@ import (
 // each other (docs/adr/0012).
 
 // ErrSuperseded means that Recover has created a new cluster from another member's directory,
-// without this node. The node has stopped permanently, and Open refuses its directory. Recover
-// still accepts that directory.
+// without this node. This node has stopped permanently, and Open refuses its directory. You can
+// still pass this node's directory to Recover.
 var ErrSuperseded = errors.New("node: the cluster was recovered without this node")
 
 // rejoinAdvice says what to do with a node of an earlier timeline.

@@ -17,15 +17,15 @@ import (
 
 var errTrimLogOnly = fmt.Errorf("%w: a trim", ErrLogOnly)
 
-// Trim removes the entries with an index below first from a log-only group. It can be called on any
-// replica. It blocks until this replica knows that the trim is committed, or until ctx is done.
-// After a successful Trim, Record fails for the removed entries. Their disk space is freed in whole
-// segments, and a reader of Ledger still sees an entry until its segment is freed. Trimming entries
-// that are already trimmed does nothing.
+// Trim removes old entries from a log-only group. The argument first is the index of the first
+// entry to keep. It can be called on any replica. It blocks until this replica knows that the trim
+// is committed, or until ctx is done. After a successful Trim, Record fails for the removed
+// entries. Their disk space is freed in whole segments, and a reader of Ledger still sees an entry
+// until its segment is freed. Trimming entries that are already trimmed does nothing.
 //
 // Trim returns ErrLogOnly if the group has a state machine, and ErrNotCommitted if first is more
-// than one above the index of the last committed entry. Its other errors are those of Append with
-// AppendOptions.Forward set. After ErrUncertain the call can be repeated.
+// than one above the index of the last committed entry. Trim's other errors are those of Append
+// with AppendOptions.Forward set. After ErrUncertain the call can be repeated.
 func (g *Group) Trim(ctx context.Context, first Index) error {
 	if g.r.opts.Factory != nil {
 		return errTrimLogOnly

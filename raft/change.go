@@ -52,7 +52,7 @@ type MemberChange struct {
 	// add is already a member, a non-empty Address replaces its address.
 	Address string
 	// Priority is the Member.Priority for AddLearner, AddVoter and SetPriority. It must not exceed
-	// MaxPriority. It is ignored if the node to add is already a member.
+	// MaxPriority. Priority is ignored if the node to add is already a member.
 	Priority uint16
 	// Promote applies to AddLearner. If it is set, the leader makes the learner a voter once the
 	// learner has caught up. A node that is already a voter stays one.
@@ -64,8 +64,8 @@ type MemberChange struct {
 	// directory cannot be changed once it is set.
 	Directory [16]byte
 	// Force skips the check that a majority of the new voters is reachable (Core.CheckChange).
-	// Setting it on one change affects the whole request. If a forced change leaves no such
-	// majority, the group is unavailable until enough voters return.
+	// Setting Force on one change skips the check for all changes in the request. If a forced change
+	// leaves no such majority, the group is unavailable until enough voters return.
 	Force bool
 }
 

@@ -50,8 +50,8 @@ const (
 // ChangeChecked returns the result. Calling CheckChange again replaces the running check.
 //
 // CheckChange returns false if there is nothing to check, because the voters stay the same or a
-// change has Force set. Its errors are those of ChangeMembers. The core does not retain the changes
-// slice.
+// change has Force set. CheckChange's errors are those of ChangeMembers. The core does not retain
+// the changes slice.
 func (c *Core) CheckChange(changes []MemberChange, seen *EntryID) (begun bool, err error) {
 	next, err := c.nextConfiguration(changes, seen)
 	if err != nil {
@@ -79,11 +79,12 @@ func (c *Core) CheckChange(changes []MemberChange, seen *EntryID) (begun bool, e
 	return true, nil
 }
 
-// RequireWholeLog makes the current check stricter, for a group whose state machine refers to old
-// log entries (statemachine.Retainer). A new member can take hours to fetch those entries, so a
-// voter counts toward the majority only if it has every entry that was committed when the check
-// began. The check fails with a *ChangeError if the change promotes a learner that does not get all
-// those entries in time. RequireWholeLog does nothing unless CheckChange has started a check.
+// RequireWholeLog makes the check that CheckChange started stricter. Use it for a group whose state
+// machine refers to old log entries (statemachine.Retainer). A new member can take hours to fetch
+// those entries, so a voter counts toward the majority only if it has every entry that was
+// committed when the check began. The check fails with a *ChangeError if the change promotes a
+// learner that does not get all those committed entries before the check times out. RequireWholeLog
+// does nothing unless CheckChange has started a check.
 func (c *Core) RequireWholeLog() {
 	if c.check != nil {
 		c.check.wholeLog = true
@@ -111,8 +112,9 @@ func (c *Core) promotedTooEarly() *peer {
 // replica is no longer the leader. It returns ErrConfigurationPending if the configuration has
 // changed meanwhile, or if no check is running.
 //
-// A voter without disk space does not count toward the majority, unless the current voters also
-// lack a majority that responds and can store entries. The change may then be part of the repair.
+// A voter without disk space normally does not count toward the majority. Such a voter does count
+// if the current configuration already lacks a majority of voters that respond and can store
+// entries, because the change may be needed to repair the group.
 func (c *Core) ChangeChecked() (done bool, err error) {
 	k := c.check
 	switch {

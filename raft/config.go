@@ -28,11 +28,11 @@ type Config struct {
 	// Boot must be a number that no earlier run of this replica used. It is part of every ReadID
 	// that the core creates, and varies the election timeouts from run to run.
 	Boot uint64
-	// ElectionTimeout determines how soon a failure is detected in a group that is not quiet
-	// (QuietAfter). A voter starts an election if it has not heard from a leader for a random time
-	// between one and two timeouts. It waits longer if other voters have a higher priority, or if
-	// its disk is stalled or full. A leader steps down if it has not heard from a quorum for one
-	// timeout. Default 500 ms.
+	// ElectionTimeout determines how soon a failure is detected in a group that is sending heartbeats
+	// (see QuietAfter). A voter starts an election if it has not heard from a leader for a random
+	// time between one and two timeouts. The voter waits longer if other voters have a higher
+	// priority, or if its disk is stalled or full. A leader steps down if it has not heard from a
+	// quorum for one timeout. Default 500 ms.
 	ElectionTimeout time.Duration
 	// HeartbeatInterval is the time between a leader's periodic heartbeats. It must not exceed a
 	// third of ElectionTimeout. Default 75 ms.
@@ -49,26 +49,26 @@ type Config struct {
 	// returns ErrBusy for a batch that would exceed the limit, unless all earlier entries are
 	// committed. Default 64 MiB.
 	MaxUncommittedBytes uint64
-	// LogOnly is true if the group has no state machine. A peer that needs compacted entries is
-	// then sent only the leader's Base, instead of a snapshot.
+	// LogOnly is true if the group has no state machine. A peer that needs compacted entries is then
+	// sent no snapshot, but only the Base that says where the leader's log begins.
 	LogOnly bool
 	// StallTimeout is how long a leader's disk may have unflushed data without making any of it
-	// durable. The leader then tries to transfer leadership to an up-to-date voter. If the leader
-	// has unflushed entries, that voter must have more of the log on disk than the leader. Default
-	// 500 ms.
+	// durable. After that time, the leader tries to transfer leadership to an up-to-date voter. If
+	// the leader has unflushed entries, that voter must have more of the log on disk than the leader.
+	// Default 500 ms.
 	StallTimeout time.Duration
-	// CommitTimeout is how long a leader may have uncommitted entries without committing any.
-	// Unless it is the only voter, the leader then steps down, and delays its own next election.
-	// Each such step-down doubles the node's timeout, up to 8 times CommitTimeout, until the node
-	// commits an entry as leader. CommitTimeout must be at least ElectionTimeout. The default is
-	// 1 s or twice the ElectionTimeout, whichever is longer. Increase CommitTimeout if a quorum
-	// needs more time to receive and flush MaxAppendBytes of entries, for example over a slow
-	// network.
+	// CommitTimeout is how long a leader may have uncommitted entries without committing any. After
+	// that time, the leader steps down and delays its own next election, unless it is the only voter.
+	// Each such step-down doubles the timeout that this node uses, up to 8 times CommitTimeout. The
+	// timeout is reset when the node commits an entry as leader. CommitTimeout must be at least
+	// ElectionTimeout. The default is 1 s or twice the ElectionTimeout, whichever is longer. Increase
+	// CommitTimeout if a quorum needs more time to receive and flush MaxAppendBytes of entries, for
+	// example over a slow network.
 	CommitTimeout time.Duration
-	// PreferenceDelay is how long a leader waits before it transfers leadership to a voter of
-	// higher priority. That voter must have been reachable and caught up for this long, and the
-	// leader must have led for this long. Each time such a transfer fails, or leadership soon
-	// returns to this node, the time for which this node must lead doubles, up to 64 times
+	// PreferenceDelay is how long a leader waits before it transfers leadership to a voter of higher
+	// priority. That voter must have been reachable and caught up for this long, and the leader must
+	// have led for this long. If such a transfer fails, or leadership soon returns to this node, the
+	// node must lead twice as long before it tries again. That wait grows to at most 64 times
 	// PreferenceDelay. Default 5 s.
 	PreferenceDelay time.Duration
 	// LeaseDuration, if not 0, enables LeaseRead. The leader then uses heartbeats to ask its
@@ -80,11 +80,11 @@ type Config struct {
 	// ClockDrift is how far the monotonic clocks of two nodes may drift apart during one
 	// LeaseDuration. The default is a tenth of LeaseDuration.
 	ClockDrift time.Duration
-	// QuietAfter, if not 0, is how long a group must be idle before it becomes quiet (quiesces).
-	// All peers must also be caught up, and no voter may have a higher priority than the leader. A
-	// quiet group has no heartbeats or election timers, so the caller must detect dead nodes
-	// itself; see docs/safety.md, "Quiet groups". QuietAfter must be 0 or at least
-	// HeartbeatInterval.
+	// QuietAfter, if not 0, is how long a group must be idle before it becomes quiet (quiesces). For
+	// the group to become quiet, all peers must also be caught up, and no voter may have a higher
+	// priority than the leader. A quiet group has no heartbeats or election timers, so the caller
+	// must detect dead nodes itself; see docs/safety.md, "Quiet groups". QuietAfter must be 0 or at
+	// least HeartbeatInterval.
 	QuietAfter time.Duration
 }
 

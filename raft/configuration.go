@@ -36,8 +36,8 @@ type Member struct {
 	// Promote is true if the leader will make this learner a voter once the learner has caught up.
 	// Promote can also be set on an outgoing voter that becomes a learner.
 	Promote bool
-	// Replaces is the member that is removed when this learner is promoted, or None. It requires
-	// Promote.
+	// Replaces is the member that is removed when this learner is promoted, or None. Replaces may be
+	// set only if Promote is true.
 	Replaces NodeID
 	// Priority is how strongly the member is preferred as leader, from 0 (the default) to
 	// MaxPriority. A voter tends to start elections earlier than voters of lower priority. A leader
@@ -46,12 +46,13 @@ type Member struct {
 	Priority uint16
 	// Directory is the UUID of the member's data directory. A node with the same ID and another
 	// directory is not this member, because that node may have lost votes and entries. Directory is
-	// zero in a cluster's first configuration. Until it is set, each node remembers the first
+	// zero in a cluster's first configuration. Until Directory is set, each node remembers the first
 	// directory that it sees for the member's ID (docs/adr/0005).
 	Directory [16]byte
 }
 
-// Configuration is a group's membership. It can represent joint consensus (Raft thesis §4.3). A
+// Configuration is a group's membership. It can represent a joint configuration, the intermediate
+// step of a membership change in which both the old and the new voters decide (Raft thesis §4.3). A
 // member with neither Voter nor WasVoter set is a learner. A replica that joins a group starts with
 // the zero Configuration, which has no members, and learns the membership from the leader.
 type Configuration struct {

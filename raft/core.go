@@ -131,8 +131,8 @@ type Core struct {
 	lastHandedOut Index
 }
 
-// New returns a core that resumes from at, the durable state of the replica. It fails if cfg is
-// invalid or the state is inconsistent. The core retains at.Base.Configuration and
+// New returns a core that resumes from the replica's durable state, given in the argument at. New
+// fails if cfg is invalid or the state is inconsistent. The core retains at.Base.Configuration and
 // at.Configurations, which must not be modified.
 func New(cfg Config, at Restart) (*Core, error) {
 	if err := errors.Join(cfg.Validate(), at.validate()); err != nil {

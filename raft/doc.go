@@ -3,15 +3,15 @@
 //
 // A [Core] is one replica of one group. It starts no goroutines and uses no clock, file, lock,
 // channel, logger or global source of randomness, so it never blocks or sees an I/O error. The
-// caller reports events to it, with methods such as Tick, Step, Propose, ReadIndex, Synced and
-// Applied. [Core.Output] then returns the resulting work: the hard state and entries to persist,
-// messages to send immediately, messages to send once the output is durable, reads to serve, and
-// the commit index. The same calls always produce the same outputs.
+// caller reports events to the core, with methods such as Tick, Step, Propose, ReadIndex, Synced
+// and Applied. [Core.Output] then returns the resulting work: the hard state and entries to
+// persist, messages to send immediately, messages to send once the output is durable, reads to
+// serve, and the commit index. The same calls always produce the same outputs.
 //
-// A core does not store entries. Their bodies pass through it from Propose or Step to
-// Output.Append. The core keeps only the ID of the first entry of each term, the configurations,
-// and a bounded table of size estimates. The number of data entries therefore has little effect on
-// its memory use.
+// A core does not store entries. The entries' bodies only pass through the core, from Propose or
+// Step to Output.Append. The core keeps only the ID of the first entry of each term, the
+// configurations, and a bounded table of size estimates. The number of data entries therefore has
+// little effect on its memory use.
 //
 // A Core is not safe for concurrent use. A panic means that the core or its caller has broken an
 // invariant. Not even a malicious message causes a panic. Comments refer to the invariants in

@@ -9,10 +9,10 @@ import (
 // maxRank bounds how far a low priority delays an election.
 const maxRank = 5
 
-// Tick advances the core's clock to now and runs its timers. Call it about every 10 ms, or use
-// Deadline to skip calls. Read the clock only after the previous call to the core has returned. A
-// stale reading would shorten a follower's promise not to vote (Config.LeaseDuration), which is
-// timed from the next Tick. A Tick with an earlier time than a previous Tick is ignored.
+// Tick advances the core's clock to the time now, and runs the core's timers. Call Tick about every
+// 10 ms, or use Deadline to skip calls. Read the clock only after the previous call to the core has
+// returned. A stale reading would shorten a follower's promise not to vote (Config.LeaseDuration),
+// which is timed from the next Tick. A Tick with an earlier time than a previous Tick is ignored.
 func (c *Core) Tick(now Monotonic) {
 	if !c.started {
 		c.start(now)
@@ -101,10 +101,11 @@ func (c *Core) hasActiveLeader() bool {
 }
 
 // Unreachable reports to the core that the connection to a peer broke. A leader then sends that
-// peer no appends until the peer responds. In a group without leases, a voter that loses the
-// connection to its leader starts an election early, unless it hears from the leader first. It
-// waits 0.1 to 0.3 ElectionTimeouts, or longer if it has a low priority or a stalled or full disk.
-// With leases, the voter waits for the normal timeout, because an earlier election would fail.
+// peer no appends until the peer responds. In a group without leader leases (Config.LeaseDuration),
+// a voter that loses the connection to its leader starts an election early, unless it hears from
+// the leader first. Before that election, the voter waits 0.1 to 0.3 ElectionTimeouts, or longer if
+// it has a low priority or a stalled or full disk. With leases, the voter waits for the normal
+// timeout, because an earlier election would fail.
 func (c *Core) Unreachable(id NodeID) {
 	if c.leader == id || c.role == Leader && c.peer(id) != nil {
 		c.recordActivity()

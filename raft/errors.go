@@ -10,7 +10,7 @@ var (
 	// later.
 	ErrBusy = errors.New("raft: too many uncommitted bytes or reads in flight; nothing was done, try again")
 	// ErrNotVoter means that the target of a leadership transfer is not a voter in the active
-	// configuration, or is only an outgoing voter. Nothing was done.
+	// configuration, or is only an outgoing voter (see Member.WasVoter). Nothing was done.
 	ErrNotVoter = errors.New("raft: the node has no vote in the active configuration; name a voter")
 	// ErrTargetFull means that the target of a leadership transfer has no disk space for entries,
 	// although a quorum has space. Nothing was done.
@@ -21,8 +21,8 @@ var (
 	ErrNoSpace = errors.New("raft: no majority of the group has space for writes; " +
 		"nothing was done, free some space and try again")
 	// ErrConfigurationPending means that an earlier membership change is not complete yet, or that
-	// the leader has not yet committed an entry in its term. Core.ChangeChecked also returns it if
-	// no check is running. Nothing was done; try again later.
+	// the leader has not yet committed an entry in its term. Core.ChangeChecked also returns this
+	// error if no check is running. Nothing was done; try again later.
 	ErrConfigurationPending = errors.New("raft: a configuration change is in progress or the term has just begun; " +
 		"nothing was done, try again")
 	// ErrUnchanged means that the requested configuration is already active. Nothing was done.
@@ -71,8 +71,8 @@ func (e *ConfigurationChangedError) Error() string {
 // ErrNotLeader means that the request must go to the leader. See NotLeaderError.
 var ErrNotLeader = errors.New("raft: not the leader")
 
-// NotLeaderError reports that a request must go to the leader. Nothing was done. It matches
-// ErrNotLeader.
+// NotLeaderError reports that a request must go to the leader. Nothing was done. With errors.Is, a
+// NotLeaderError matches ErrNotLeader.
 type NotLeaderError struct {
 	// Leader is the current leader, or None if this replica knows of no leader. A leader that is
 	// transferring leadership names the target of the transfer instead.

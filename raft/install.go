@@ -78,8 +78,8 @@ func (c *Core) Installed(b Base, ok bool) {
 }
 
 // Compacted tells the core that the entries up to and including b.ID have been removed from the
-// log. It does nothing if b.ID is at or below the current base. Otherwise it panics unless the
-// entry b.ID is committed and in the log.
+// log. It does nothing if b.ID is at or below the log's current Base. Otherwise the entry b.ID must
+// be committed and in the log, or Compacted panics.
 func (c *Core) Compacted(b Base) {
 	if b.ID.Index <= c.log.base.Index {
 		return

@@ -9,10 +9,9 @@ package raft
 // is truncated. A leader that is removed or demoted steps down when the change is complete. The
 // core does not retain the changes slice.
 //
-// If seen is not nil, the change is a compare-and-swap. It fails with a *ConfigurationChangedError
-// unless the configuration that was active at the entry *seen is still active. A request whose seen
-// is the ID of the active configuration's entry (Core.Configuration) therefore cannot take effect
-// twice.
+// If seen is not nil, the change is a compare-and-swap. The configuration that was active at the
+// entry *seen must still be active, or the call fails with a *ConfigurationChangedError. To keep a
+// request from taking effect twice, set seen to the entry ID that Core.Configuration returns.
 //
 // After an error, nothing was done. The error is a *NotLeaderError, ErrConfigurationPending, a
 // *ConfigurationChangedError, a *ChangeError, ErrNoVoterLeft, ErrUnchanged if the changes have no

@@ -36,9 +36,9 @@ const (
 	// the leader detect lost appends.
 	MsgHeartbeatResp MessageType = 8
 	// MsgSnapshot, in a leader's Output, asks the caller to send a snapshot to the node To. In a
-	// group without a state machine, the caller sends the base in Message.Image instead. A
-	// MsgSnapshot that is passed to a follower's Step means that the snapshot that Message.Image
-	// describes has been received in full and may be installed.
+	// group without a state machine, the caller instead sends only the log's Base, which is in
+	// Message.Image. On a follower, the caller passes a MsgSnapshot to Step once the whole snapshot
+	// has arrived and may be installed. Message.Image describes that snapshot.
 	MsgSnapshot MessageType = 9
 	// MsgTransfer tells the receiver to start an election immediately (Raft thesis §3.10). The
 	// receiver declines by sending back a MsgTransfer with Reject set.
@@ -46,23 +46,25 @@ const (
 	// MsgReadIndex asks the leader for a heartbeat round on behalf of a follower's reads. Read
 	// identifies the request.
 	MsgReadIndex MessageType = 11
-	// MsgReadIndexResp is the response to MsgReadIndex. The reads may be served once Commit is
-	// applied. If Reject is set, they must not be served, and must be requested again.
+	// MsgReadIndexResp is the response to MsgReadIndex. The reads may be served once the entry at
+	// index Commit is applied. If Reject is set, the reads must not be served, and must be requested
+	// again.
 	MsgReadIndexResp MessageType = 12
-	// MsgWake asks the leader of a quiet group for a heartbeat. A replica that may not campaign,
-	// such as a learner, also sends MsgWake to the voters to find the leader.
+	// MsgWake asks the leader of a quiet group (Config.QuietAfter) for a heartbeat. A replica that is
+	// not allowed to start elections, such as a learner, also sends MsgWake to the voters to find the
+	// leader.
 	MsgWake MessageType = 13
 	// MsgRemoved tells the receiver that it is not a member as of the committed entry Last.
 	MsgRemoved MessageType = 14
 	// MsgStateQuery asks for the receiver's term and last entry. It is sent by a replica that may
 	// have lost votes (HardState.VotesLost). Read identifies the query. The message does not change
-	// the receiver's term. A leader that receives it forgets which entries the sender has
+	// the receiver's term. A leader that receives the query forgets which entries the sender has
 	// acknowledged.
 	MsgStateQuery MessageType = 15
 	// MsgStateResp is the response to MsgStateQuery, with the same Read. Image.Base.ID is the
-	// sender's last entry, and Last is the higher of that entry and the sender's
-	// HardState.VoteFloor. Image.Base.Configuration lists the voters of the sender's active
-	// configuration and, if that is not committed yet, the voters of the previous one.
+	// sender's last entry, and Last is the higher of that entry and the sender's HardState.VoteFloor.
+	// Image.Base.Configuration lists the voters of the sender's active configuration. If that
+	// configuration is not committed yet, the voters of the previous configuration are listed too.
 	MsgStateResp MessageType = 16
 	// LastMessageType is the highest type that all versions of the peer protocol support.
 	LastMessageType = MsgRemoved
@@ -91,16 +93,16 @@ type Message struct {
 	Type MessageType
 	From NodeID
 	To   NodeID
-	// Term is the sender's term. In a MsgPreVote, and in a MsgPreVoteResp that grants the vote, it
-	// is the proposed term.
+	// Term is the sender's term. In a MsgPreVote, and in a MsgPreVoteResp that grants the vote, Term
+	// is the term in which the election would be held.
 	Term Term
-	// Prev, in a MsgAppend, is the entry before the first one sent. In a MsgAppendResp that reports
-	// a log mismatch, it is the Prev of the rejected MsgAppend. In a MsgHeartbeat to a peer without
-	// disk space, it is the leader's base.
+	// Prev, in a MsgAppend, is the entry before the first one sent. In a MsgAppendResp that reports a
+	// log mismatch, it is the Prev of the rejected MsgAppend. In a MsgHeartbeat to a peer without
+	// disk space, Prev is the Base.ID of the leader's log.
 	Prev EntryID
 	// Last, in a MsgAppend, is the last entry sent. In MsgPreVote and MsgVote, it is the sender's
-	// last entry. In a MsgHeartbeat, it is the entry at Commit, or zero if the sender runs an older
-	// release. For other messages, see the MessageType constants.
+	// last entry. In a MsgHeartbeat, Last is the entry at index Commit, or zero if the sender runs an
+	// older release. For other messages, see the MessageType constants.
 	Last EntryID
 	// Hint, in a MsgAppendResp that reports a log mismatch, is the follower's last entry at or
 	// below Prev that the leader may also have. In a MsgHeartbeat whose Commit is below the
@@ -108,9 +110,9 @@ type Message struct {
 	// Hint.Term. The core ignores a heartbeat's Hint, but the caller can use it to detect that the
 	// follower lags.
 	Hint EntryID
-	// Commit is the leader's commit index. In a MsgAppend it is capped at Last, and in a
-	// MsgHeartbeat at the last entry that the receiver is known to share with the leader. In a
-	// MsgReadIndexResp it is the index at which the reads may be served.
+	// Commit is the leader's commit index. In a MsgAppend, Commit is capped at Last. In a
+	// MsgHeartbeat, Commit is capped at the last entry that the receiver is known to share with the
+	// leader. In a MsgReadIndexResp it is the index at which the reads may be served.
 	Commit Index
 	// Round is the sequence number of a leader's heartbeat round within its term. In a MsgTransfer,
 	// and in the resulting MsgVote with Force, Round is the round in which the leader gave up its
@@ -119,15 +121,15 @@ type Message struct {
 	// SentAt is the time on the leader's clock when the leader sent the heartbeat. The response
 	// echoes the value, which only the leader can interpret.
 	SentAt Monotonic
-	// Lease, in a MsgHeartbeat, asks the receiver not to vote for another node for that long. In
-	// the response, it is the duration that the receiver has promised.
+	// Lease, in a MsgHeartbeat, asks the receiver not to vote for another node for that long. In the
+	// response, Lease is the duration that the receiver has promised.
 	Lease time.Duration
 	// Read identifies a follower's request for a heartbeat round (MsgReadIndex, MsgReadIndexResp),
 	// or a state query (MsgStateQuery, MsgStateResp).
 	Read ReadID
 	// Quiet, in a MsgHeartbeat, means that the group is idle and the leader intends to stop sending
-	// heartbeats (Config.QuietAfter). In the response, it means that the follower has stopped
-	// expecting them.
+	// heartbeats (Config.QuietAfter). In the response, Quiet means that the follower has stopped
+	// expecting heartbeats.
 	Quiet bool
 	// Reject marks a negative response; see the MessageType constants.
 	Reject bool
@@ -149,7 +151,8 @@ type SnapshotMeta struct {
 	Base Base
 }
 
-// ReadID identifies a read. It must never be reused, by this process or a later one (etcd#20418).
+// ReadID identifies a read. A ReadID must never be reused, even after a restart (see etcd issue
+// 20418).
 type ReadID struct {
 	Boot    uint64
 	Counter uint64

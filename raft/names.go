@@ -29,8 +29,8 @@ func (id NodeID) Name() NodeID {
 }
 
 // Find returns the member whose ID equals name or, if there is none, the member for which ID.Name()
-// equals name. While a node rejoins, its old and new IDs, which have the same Name, can both be
-// members. If neither ID equals name, Find prefers the member that votes.
+// equals name. While a node rejoins, the configuration can list both its old ID and its new ID,
+// which have the same Name. If neither ID equals name, Find prefers the member that votes.
 func (c Configuration) Find(name NodeID) (found Member, ok bool) {
 	if m, exact := c.Member(name); exact {
 		return m, true
@@ -43,8 +43,8 @@ func (c Configuration) Find(name NodeID) (found Member, ok bool) {
 	return found, ok
 }
 
-// Label returns the name to display for a member. That is its Name if Find resolves the Name to
-// this member, and otherwise its ID.
+// Label returns the name to display for a member. The label is id.Name(), unless Find resolves that
+// name to a different member. In that case, the label is the full ID.
 func (c Configuration) Label(id NodeID) NodeID {
 	if m, ok := c.Find(id.Name()); ok && m.ID != id {
 		return id

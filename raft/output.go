@@ -3,7 +3,7 @@ package raft
 // Output is the work that a core needs its caller to perform. The caller owns everything in it,
 // except that Configuration, Install and each Message.Image must not be modified.
 type Output struct {
-	// Seq increases by one with each output. Pass it to Synced.
+	// Seq increases by one with each output. Pass Seq to Core.Synced once the output is durable.
 	Seq uint64
 	// State is the hard state to persist, or nil if it has not changed.
 	State *HardState
@@ -34,7 +34,7 @@ type Output struct {
 	// so are all entries from earlier leaders. TermStart is 0 unless Role is Leader.
 	TermStart Index
 	// Quiet is true if this replica has stopped its timers because the group is idle; see
-	// Config.QuietAfter. If it is set on a follower while the caller considers the leader's node
+	// Config.QuietAfter. If Quiet is set on a follower while the caller considers the leader's node
 	// dead, the caller must call Unreachable immediately.
 	Quiet bool
 	// Removed is true if this node has learned that a committed configuration excludes it, and no
@@ -123,7 +123,7 @@ func (c *Core) Output() Output {
 	return o
 }
 
-// Reuse returns the memory of a processed output to the core, for use in a later one. The caller
+// Reuse returns the memory of a processed output to the core, for use in a later output. The caller
 // must not use the output's slices afterwards. Calling Reuse is optional.
 func (c *Core) Reuse(o *Output) {
 	reuse(&c.out.Append, o.Append)

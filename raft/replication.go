@@ -49,9 +49,9 @@ func (c *Core) propose(batch []Entry, reserved bool) error {
 }
 
 // ProposeAsync is like Propose, but is meant for entries that no caller is waiting to see
-// committed. The leader may delay sending these entries to a peer until the peer has acknowledged
-// all earlier appends, the entries fill a message, or a call of Propose adds an entry after them.
-// The delay lets more entries share one message and one flush.
+// committed. The leader may delay sending these entries to a peer. The delay ends when the peer has
+// acknowledged all earlier appends, when the delayed entries fill a message, or when Propose adds a
+// later entry. The delay lets more entries share one message and one flush.
 func (c *Core) ProposeAsync(batch []Entry) error {
 	from := c.asyncFrom
 	if from == 0 {

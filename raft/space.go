@@ -26,9 +26,10 @@ func (c *Core) DiskFull(full bool) {
 }
 
 // LeaderBase returns the highest Base.ID.Index that a leader has reported in a heartbeat, or 0. A
-// leader reports its base only to replicas without disk space, because their logs may never reach
-// the KindTrim entry that would free space. The index may be above this replica's commit index, and
-// even above its last entry.
+// leader reports its base only to replicas without disk space. Such a replica may be unable to
+// append the entries up to the KindTrim entry that would free space, so it needs another way to
+// learn which entries it may remove. The returned index may be above this replica's commit index,
+// and even above its last entry.
 func (c *Core) LeaderBase() Index { return c.leaderBase }
 
 // quorumHasSpace reports whether a quorum is in contact and has space for entries. Without one the

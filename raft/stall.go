@@ -35,7 +35,8 @@ type leadership struct {
 // DiskStalled tells the core whether this replica's disk is stalled. A stalled leader tries to
 // transfer leadership to an up-to-date voter. A stalled replica declines leadership transfers and
 // delays its elections by an ElectionTimeout. Even without this call, the core treats the disk as
-// stalled if outputs have been waiting for a StallTimeout and none has become durable in that time.
+// stalled if outputs have been waiting to be flushed for Config.StallTimeout, and no output has
+// become durable in that time.
 func (c *Core) DiskStalled(stalled bool) {
 	if stalled == c.disk.reportedStalled {
 		return
@@ -85,10 +86,10 @@ func (c *Core) stepDownStalled() {
 // Unreadable tells the core that the next entry for a peer cannot be read from disk. Set
 // haveSnapshot if a snapshot ends at or above the unreadable entry. Another up-to-date voter
 // probably has the entry, so the leader tries to transfer leadership to such a voter. If no
-// transfer is in progress and none can start, the leader sends the peer a snapshot, provided that
-// haveSnapshot is true and the group is not Config.LogOnly. If it sends no snapshot, the leader
-// resumes replication after the peer's next response. Unreadable does nothing unless this replica
-// is the leader.
+// transfer is in progress and none can start, the leader falls back to sending the peer a snapshot.
+// That fallback requires haveSnapshot to be true and Config.LogOnly to be false. If it sends no
+// snapshot, the leader resumes replication after the peer's next response. Unreadable does nothing
+// unless this replica is the leader.
 func (c *Core) Unreadable(to NodeID, haveSnapshot bool) {
 	p := c.peer(to)
 	if c.role != Leader || p == nil || p.state == Snapshot {

@@ -19,8 +19,8 @@ type Status struct {
 	Configuration ConfigurationEntry
 	// Transfer is the target of the leadership transfer in progress, or None.
 	Transfer NodeID
-	// Installing is the last entry that the snapshot being installed covers. It is zero if no
-	// snapshot is being installed.
+	// Installing is zero unless a snapshot is being installed. During an installation, it is the last
+	// entry that the snapshot covers.
 	Installing EntryID
 	// Reads is the number of reads that have no read index yet. A leader counts its own reads and
 	// the requests from followers (MsgReadIndex) that are waiting for a heartbeat round. Any other

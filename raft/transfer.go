@@ -16,12 +16,12 @@ type transfer struct {
 	forPriority bool
 }
 
-// Transfer starts transferring leadership to a voter. Once the target has every entry, it is told
-// to start an election (Raft thesis §3.10). During the transfer, proposals fail with a
-// *NotLeaderError that names the target. The transfer ends when the target takes over or declines,
-// or after one ElectionTimeout. Calling Transfer again replaces the transfer in progress, or
-// cancels it if the new target is this node. Transfer returns a *NotLeaderError, ErrNotVoter or
-// ErrTargetFull if the transfer cannot start.
+// Transfer starts transferring leadership to a voter. Once the target has every entry, the leader
+// tells the target to start an election (Raft thesis §3.10). During the transfer, proposals fail
+// with a *NotLeaderError that names the target. The transfer ends when the target takes over or
+// declines, or after one ElectionTimeout. Calling Transfer again replaces the transfer in progress.
+// If the new target is this node, the call cancels the transfer instead. Transfer returns a
+// *NotLeaderError, ErrNotVoter or ErrTargetFull if the transfer cannot start.
 func (c *Core) Transfer(to NodeID) error {
 	if c.role != Leader {
 		return &NotLeaderError{Leader: c.leader}

@@ -49,7 +49,8 @@ type EntryID struct {
 // String formats the ID as index(tTerm), the form used in test scripts and errors.
 func (id EntryID) String() string { return fmt.Sprintf("%d(t%d)", id.Index, id.Term) }
 
-// Less orders IDs as the election restriction does: by term, then by index (Raft thesis §3.6.1).
+// Less orders IDs in the way that Raft compares logs in an election: by term, then by index (Raft
+// thesis §3.6.1).
 func (id EntryID) Less(other EntryID) bool {
 	if id.Term != other.Term {
 		return id.Term < other.Term
@@ -82,13 +83,14 @@ type Entry struct {
 	// Size is the length of the entry's record in the log, in bytes: RecordSize(len(body)). Padding at
 	// the end of a segment is not counted.
 	Size uint32
-	// Body passes through the core from Propose or Step to Output.Append. The core reads it for
-	// KindConfig only, so a caller that holds bodies elsewhere may leave it nil for every other kind.
+	// Body is the entry's content, which the core passes on from Propose or Step to Output.Append.
+	// The core reads Body only for KindConfig, so a caller that holds bodies elsewhere may leave it
+	// nil for every other kind.
 	Body []byte
 }
 
-// RecordSize returns the size in the log of a record whose body has bodyLen bytes. That includes
-// the header and the padding to a multiple of 8 bytes.
+// RecordSize returns the size in the log of a record whose body has bodyLen bytes. The size
+// includes the header and the padding to a multiple of 8 bytes.
 func RecordSize(bodyLen int) uint32 { return uint32(RecordHeaderSize+bodyLen+7) &^ 7 }
 
 // HardState is the state that must be durable before a node votes or acknowledges entries (Raft
@@ -96,17 +98,18 @@ func RecordSize(bodyLen int) uint32 { return uint32(RecordHeaderSize+bodyLen+7) 
 type HardState struct {
 	Term Term
 	Vote NodeID
-	// VoteFloor, unless zero, is an upper bound (by EntryID.Less) on the entries that the replica
-	// has acknowledged and then lost. Until its log reaches VoteFloor, the replica does not
-	// campaign, and votes only for candidates whose logs reach VoteFloor. Make VoteFloor durable
-	// before removing acknowledged entries. The core clears VoteFloor once the durable log has
-	// reached it.
+	// VoteFloor, unless zero, means that the replica may have lost entries that it had acknowledged.
+	// No such entry comes after VoteFloor in the order of EntryID.Less. Until its log reaches
+	// VoteFloor, the replica starts no election, and votes only for candidates whose logs reach
+	// VoteFloor. Make VoteFloor durable before removing acknowledged entries. The core clears
+	// VoteFloor once the durable log has reached it.
 	VoteFloor EntryID
 	// VotesLost means that the replica may have lost its latest term, its vote and any number of
-	// entries. The replica does not vote, campaign or follow a leader until every other voter has
-	// reported its term and last entry (MsgStateResp). If there is no other voter, the learners
-	// must report instead. The core then clears VotesLost, and raises VoteFloor to the highest
-	// reported entry unless the durable log already reaches that entry.
+	// entries. The replica does not vote, start an election or follow a leader until every other
+	// voter has reported its term and last entry (MsgStateResp). If there is no other voter, the
+	// learners must report instead. Once all reports have arrived, the core clears VotesLost. It also
+	// raises VoteFloor to the highest reported entry, unless the durable log already reaches that
+	// entry.
 	VotesLost bool
 }
 
@@ -123,8 +126,8 @@ type Base struct {
 	// ID is the entry just before the ledger's first one. It is zero if the ledger holds the log
 	// from its start.
 	ID EntryID
-	// Position is either where the entry Base.ID ends or where the ledger's first record begins.
-	// The two differ only if the padding at the end of a segment lies between them.
+	// Position is either where the entry Base.ID ends or where the ledger's first record begins. The
+	// two positions differ only if the padding at the end of a segment lies between them.
 	Position Position
 	// Checksum is the header checksum of the entry Base.ID. The ledger's first record continues the
 	// checksum chain from this value.
@@ -138,7 +141,8 @@ type Base struct {
 	Configuration Configuration
 }
 
-// Restart is the durable state from which a core starts, as recovered by the ledger.
+// Restart is the durable state from which a core starts, as recovered from the ledger, the
+// replica's stored log.
 type Restart struct {
 	State HardState
 	Base  Base
@@ -147,14 +151,14 @@ type Restart struct {
 	// Terms holds, for each term in the ledger, the ID of that term's first entry after Base. The
 	// IDs are in ascending order.
 	Terms []EntryID
-	// Waypoints holds the end positions of some entries, in ascending order, about one per 64 KiB
-	// of log. It should include the entry Last, because entries after the last waypoint are assumed
-	// to have no body. It may be empty.
+	// Waypoints holds the end positions of some entries, in ascending order, about one per 64 KiB of
+	// log. It should include the entry Last, because entries after the last waypoint are assumed to
+	// have no body. Waypoints may be empty.
 	Waypoints []Waypoint
 	// Configurations holds the configuration entries after Base, in ascending order.
 	Configurations []ConfigurationEntry
 	// Commit is an index known to be committed, for instance because the state machine has durably
-	// applied it. It must be at least Base.ID.Index and at most Last.Index.
+	// applied it. Commit must be at least Base.ID.Index and at most Last.Index.
 	Commit Index
 }
 

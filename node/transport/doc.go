@@ -1,19 +1,21 @@
-// Package transport carries frames between the nodes of a cluster. Package node uses it; most
-// programs do not need it directly.
+// Package transport carries frames, which are units of data, between the nodes of a cluster.
+// Package node uses it; most programs do not need it directly.
 //
-// A [Transport] has one link to each peer for each [Class], so heartbeats do not queue behind large
-// appends. A link is one-directional: a peer sends on a connection that it dialed itself. Every
-// connection starts with a handshake, in which both sides check the protocol and format versions,
-// the cluster, the node IDs and the directory UUID (docs/format/peer-protocol.md, "Handshake"). A
-// node that fails a check is refused with a reason that both sides can log.
+// A [Transport] has one outgoing connection, called a link, to each peer for each [Class] of
+// traffic, so heartbeats do not queue behind large appends. A link is one-directional: a peer sends
+// on a connection that it dialed itself. Every connection starts with a handshake, in which both
+// sides check the protocol and format versions, the cluster, the node IDs and the directory UUID
+// (docs/format/peer-protocol.md, "Handshake"). A node that fails a check is refused with a reason
+// that both sides can log.
 //
 // Frames are never modified, and stay in order within a link. When a connection breaks, the frames
 // in flight are lost. The transport does not resend them, because Raft does.
 //
 // [TCP] is the production transport. For tests, [Network] connects the nodes of one process in
-// memory. [ManualNetwork] does so without goroutines, and delivers one frame at a time in an order
-// that a seed determines. All three pass the tests in node/transport/transporttest.
+// memory. [ManualNetwork] connects them without goroutines, and delivers one frame at a time in an
+// order that a seed determines. All three transports pass the tests in
+// node/transport/transporttest.
 //
 // [AppendMessage] and [MessageReader] encode Raft's messages. A [Frame] can carry messages of many
-// groups. Its Head holds the messages, and its Body holds their log records.
+// groups. The frame's Head holds the messages, and its Body holds the messages' log records.
 package transport

@@ -29,15 +29,15 @@ func (r Range) Overlaps(other Range) bool {
 	return max(r.Min, other.Min) <= min(r.Max, other.Max)
 }
 
-// Hello is how a node introduces itself when a connection begins.
+// Hello is the handshake message with which a node identifies itself when a connection begins.
 type Hello struct {
 	// Protocol is the range of peer protocol versions that the node supports. Transport.Start
 	// replaces a zero value with ProtocolVersion.
 	Protocol Range
 	// Format is the range of entry formats that the node can read.
 	Format Range
-	// Cluster and ClusterName are the same on every node of a cluster. The name, 1 to 255 bytes, is
-	// used in error messages.
+	// Cluster and ClusterName are the same on every node of a cluster. ClusterName has 1 to 255
+	// bytes, and is used in error messages.
 	Cluster     [16]byte
 	ClusterName string
 	// Node is the node's ID. Directory is the UUID of its directory. If a known ID comes with a
@@ -63,13 +63,14 @@ type Hello struct {
 	// Adopted is true if the node got its Timeline from a peer, and was not restored or recovered
 	// itself.
 	Adopted bool
-	// Process is a random number that identifies the node's process. PeerMark is the latest Mark
-	// that the node has received from the peer that To names. Neither is sent if Protocol.Max is
+	// Process is a random number that identifies the node's process. PeerMark is the latest Mark that
+	// the node has received from the peer that To names. Neither field is sent if Protocol.Max is
 	// below 7.
 	Process  uint64
 	PeerMark Mark
-	// At is the address that was dialed. It is not sent: TCP sets it in the hello that
-	// Handler.Admit receives for an outgoing connection. The in-memory transports leave it empty.
+	// At is the address that was dialed. At is not sent to the peer. The TCP transport sets At in the
+	// hello that Handler.Admit receives for an outgoing connection. The in-memory transports leave it
+	// empty.
 	At string
 }
 

@@ -13,11 +13,12 @@ import (
 )
 
 // ManualFaults are the probabilities, from 0 to 1, of the faults that a ManualNetwork injects when
-// it delivers a frame. KindCall frames are exempt.
+// it delivers a frame. KindCall frames are exempt from these faults.
 type ManualFaults struct {
-	// Drop loses a frame without breaking its link.
+	// Drop is the probability that a frame is lost while its link stays up.
 	Drop float64
-	// Duplicate delivers a frame and leaves it on its link, to be delivered again.
+	// Duplicate is the probability that a delivered frame stays queued on its link, to be delivered
+	// again.
 	Duplicate float64
 }
 
@@ -39,7 +40,8 @@ var errStalled = errors.New("transport: the peer read nothing and too much is qu
 // one link stay in order.
 //
 // Neither the network nor its transports are safe for concurrent use. No link is up until Dial is
-// called. Of the network's and transports' methods, a handler may call only Send and Disconnect.
+// called. A Handler must not call any method of the network or its transports, except Send and
+// Disconnect.
 type ManualNetwork struct {
 	random *rand.Rand
 	faults [Image + 1]ManualFaults
@@ -95,7 +97,8 @@ func (n *ManualNetwork) Transport(id raft.NodeID) Transport {
 	return &manualTransport{network: n, id: id, up: make(map[linkKey]*manualLink)}
 }
 
-// SetFaults sets the faults for all classes. They also apply to queued frames.
+// SetFaults sets the faults for all classes. The faults also apply to frames that are already
+// queued.
 func (n *ManualNetwork) SetFaults(f ManualFaults) {
 	for i := range n.faults {
 		n.faults[i] = f
@@ -105,13 +108,14 @@ func (n *ManualNetwork) SetFaults(f ManualFaults) {
 // SetClassFaults is SetFaults for the frames of one class.
 func (n *ManualNetwork) SetClassFaults(c Class, f ManualFaults) { n.faults[c] = f }
 
-// SetDelay sets the delay of each frame that is sent from now on. A frame is not due before the
-// previous one on its link. Only Due and DeliverDue observe delays; see SetNow.
+// SetDelay sets the delay of each frame that is sent from now on. A frame becomes due once its
+// delay has passed (see SetNow), but not before the previous frame on its link. Only Due and
+// DeliverDue take delays into account.
 func (n *ManualNetwork) SetDelay(delay func(from, to raft.NodeID, c Class) time.Duration) {
 	n.delay = delay
 }
 
-// SetNow sets the current time, which must not decrease.
+// SetNow sets the network's simulated time, which must not decrease.
 func (n *ManualNetwork) SetNow(now time.Duration) { n.now = now }
 
 // Cut makes the network drop frames from one node to another instead of delivering them. Neither
@@ -308,8 +312,8 @@ func (n *ManualNetwork) Waiting() []Waiting {
 	return waiting
 }
 
-// Step delivers or drops the first frame of a link chosen at random from Waiting. It returns false
-// if there is no such link.
+// Step delivers or drops the first frame of a link chosen at random from the result of Waiting. It
+// returns false if there is no such link.
 func (n *ManualNetwork) Step() bool {
 	_, count := n.busy(-1)
 	if count == 0 {
@@ -320,7 +324,7 @@ func (n *ManualNetwork) Step() bool {
 	return true
 }
 
-// DeliverNext delivers or drops the first frame of the i-th link of Waiting.
+// DeliverNext delivers or drops the first frame of the i-th link that Waiting returns.
 func (n *ManualNetwork) DeliverNext(i int) error {
 	l, count := n.busy(i)
 	if l == nil {
@@ -330,8 +334,9 @@ func (n *ManualNetwork) DeliverNext(i int) error {
 	return nil
 }
 
-// Due examines the first frame of each link in Waiting. count is how many of these frames are due.
-// next is the earliest time at which one of the rest becomes due, and ok is false if none remain.
+// Due examines the first frame of each link that Waiting returns. The result count is how many of
+// these frames are due (see SetDelay). If some of the frames are not due yet, ok is true and next
+// is the earliest time at which one of them becomes due. Otherwise ok is false.
 func (n *ManualNetwork) Due() (count int, next time.Duration, ok bool) {
 	left := n.linksWithFrames
 	for _, l := range n.links {
@@ -353,8 +358,8 @@ func (n *ManualNetwork) Due() (count int, next time.Duration, ok bool) {
 	return count, next, ok
 }
 
-// DeliverDue delivers or drops the first frame of the i-th link that Due counts. It returns that
-// link and the frame's size in bytes.
+// DeliverDue delivers or drops the first frame of the i-th link, counting only the links whose
+// first frame is due (see Due). It returns that link and the frame's size in bytes.
 func (n *ManualNetwork) DeliverDue(i int) (w Waiting, bytes int) {
 	for _, l := range n.links {
 		if len(l.waiting) == 0 || l.held || l.waiting[0].due > n.now {
@@ -371,9 +376,9 @@ func (n *ManualNetwork) DeliverDue(i int) (w Waiting, bytes int) {
 	return w, bytes
 }
 
-// Flush delivers or drops frames on each of a node's outgoing links that is not held, whether or
-// not the frames are due. limit returns the maximum number of frames for a link. Flush models
-// frames that a node sent just before it died.
+// Flush delivers or drops frames on each of a node's outgoing links that is not held (see Hold),
+// whether or not the frames are due. The function limit returns the maximum number of frames to
+// take from a link. Flush models frames that a node sent just before it died.
 func (n *ManualNetwork) Flush(from raft.NodeID, limit func(to raft.NodeID, c Class, waiting int) int) {
 	for _, l := range slices.Clone(n.links) {
 		if l.from.id != from || l.held {

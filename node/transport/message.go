@@ -30,9 +30,9 @@ var ErrMessage = errors.New("transport: bad message frame")
 
 // AppendMessage appends the encoding of m, a message of group g, to dst, and returns the extended
 // slice. dst is the head of a frame (docs/format/peer-protocol.md, "Messages"). fingerprint is a
-// hash that distinguishes the group from another with the same ID. recordBytes is the size of the
-// message's records in the frame's body, where they follow the records of earlier messages. m.From
-// and m.To are not encoded, because the connection implies them.
+// hash that distinguishes the group from another group with the same ID. recordBytes is the size of
+// the message's records in the frame's body, where they follow the records of earlier messages.
+// m.From and m.To are not encoded, because the connection implies them.
 func AppendMessage(dst []byte, g raft.GroupID, fingerprint uint16, m *raft.Message, recordBytes uint32) []byte {
 	var flags byte
 	for i, set := range [...]bool{m.Reject, m.Force, m.Image != nil, m.Quiet, m.Lease != 0, m.Read != raft.ReadID{}} {
@@ -97,8 +97,8 @@ type MessageReader struct {
 	err         error
 }
 
-// NewMessageReader returns a reader for a received frame. from and to become the From and To of
-// each message. It retains head and body.
+// NewMessageReader returns a reader for a received frame. The arguments from and to become the From
+// and To fields of each message. The reader retains head and body.
 func NewMessageReader(from, to raft.NodeID, head, body []byte) MessageReader {
 	return MessageReader{head: head, body: body, message: raft.Message{From: from, To: to}}
 }

@@ -55,8 +55,8 @@ func (n *Network) SetLoss(probability float64, seed uint64) {
 	n.loss, n.random = probability, rand.New(rand.NewPCG(seed, 0))
 }
 
-// Cut drops all frames from one node to another, including those in flight, and prevents both from
-// dialing each other. Existing links stay up; see Break.
+// Cut drops all frames from one node to another, including those in flight, and prevents the two
+// nodes from dialing each other. Existing links stay up; see Break.
 func (n *Network) Cut(from, to raft.NodeID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -18,9 +18,10 @@ import (
 // Querier.
 type Querier interface {
 	// Query sends one query to the node at an address, and blocks until the response arrives, the
-	// connection fails or ctx is done. Over TCP, the query and the response are each limited to
-	// 1 MiB. The nodes check that they belong to the same cluster and, over TLS, verify each
-	// other's certificate. They do not become peers. Call Query only after Start has returned.
+	// connection fails or ctx is done. Over TCP, the query and the response are each limited to 1
+	// MiB. The nodes check that they belong to the same cluster and, over TLS, verify each other's
+	// certificate. A query does not make the two nodes peers. Call Query only after Start has
+	// returned.
 	Query(ctx context.Context, address string, query []byte) ([]byte, error)
 }
 

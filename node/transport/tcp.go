@@ -26,10 +26,10 @@ type TCPOptions struct {
 	// port; TCP.Addr returns the resulting address.
 	Address string
 	// Listen creates the listener, and Dial creates outgoing connections. By default both use TCP.
-	// The default Listen binds an IP address or localhost as given. For any other host name, it
-	// binds a non-loopback address of this machine to which the name resolves, or all interfaces if
-	// there is none. Dial must return when its context is done, because TCP.Close waits for Dial to
-	// return.
+	// The default Listen binds an IP address or localhost as given. For any other host name, it binds
+	// a non-loopback address of this machine to which the name resolves. If there is no such address,
+	// it binds all interfaces. Dial must return when its context is done, because TCP.Close waits for
+	// Dial to return.
 	Listen func(address string) (net.Listener, error)
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
 	// TLS, if not nil, secures the connections of the default Listen and Dial, and verifies the
@@ -43,9 +43,10 @@ type TCPOptions struct {
 	// of Handler.Admit. If a peer has n addresses, dialing one of them times out after
 	// HandshakeTimeout/n. Default 10 s.
 	HandshakeTimeout time.Duration
-	// Timeout is how long a peer may take to answer a ping, or to read a batch of frames, before
-	// its connection is closed. For a batch, one second per MiB is added. An incoming connection is
-	// closed if nothing arrives on it for about Timeout plus PingInterval. Default 5 s.
+	// Timeout is how long a peer may take to answer a ping, or to read a batch of frames, before its
+	// connection is closed. For a batch, the timeout is extended by one second per MiB of data. An
+	// incoming connection is closed if nothing arrives on it for about Timeout plus PingInterval.
+	// Default 5 s.
 	Timeout time.Duration
 	// PingInterval is the time between pings on a link. It must not exceed half of Timeout. The
 	// default is 1 s or half of Timeout, whichever is shorter.

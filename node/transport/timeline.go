@@ -45,9 +45,9 @@ type Greeter interface {
 }
 
 // ErrOldTimeline means that a dialing node's Hello.Timeline is older than the local node's.
-// Handler.Admit returns it, possibly wrapped, to refuse such a node. The transport then replies
-// with the local node's hello instead of a reason for the refusal, and closes the connection. The
-// refused node verifies that hello as usual, and learns the new timeline from it.
+// Handler.Admit returns this error, possibly wrapped, to refuse such a node. The transport then
+// replies with the local node's hello instead of a reason for the refusal, and closes the
+// connection. The refused node verifies that hello as usual, and learns the new timeline from it.
 var ErrOldTimeline = errors.New("its cluster was restored or recovered without it")
 
 // withCalledID returns h under the ID that a caller knows. A member that had rejoined gets its plain name

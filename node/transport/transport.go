@@ -69,22 +69,24 @@ var (
 	ErrNotConnected = errors.New("transport: not connected to the peer; nothing was sent")
 	// ErrClosed means that the transport is closed. Nothing was sent.
 	ErrClosed = errors.New("transport: closed")
-	// ErrReplaced means that a connection ended because its peer opened another of the same class.
+	// ErrReplaced means that a connection ended because its peer opened another connection of the
+	// same class.
 	ErrReplaced = errors.New("transport: the peer opened a newer connection")
 	// ErrRemoved means that a link ended because SetPeers no longer lists its peer.
 	ErrRemoved = errors.New("transport: the peer was removed")
 )
 
 // Handler receives a transport's frames and events. Its methods are called in order for one
-// connection, and may be called concurrently for different connections. They may call Send and
-// Disconnect, and must not call Start or Close. None is called after Close has returned.
+// connection, and may be called concurrently for different connections. The methods may call Send
+// and Disconnect, and must not call Start or Close. No method is called after Transport.Close has
+// returned.
 type Handler interface {
 	// Admit decides whether to accept a peer whose hello has passed the transport's own checks.
 	// dialed is true if this node opened the connection. Admit may block, for example to record a
 	// member's Hello.Directory on disk, but should return within the handshake timeout. If Admit
-	// returns an error other than ErrOldTimeline, the error's text is sent to the peer as the
-	// reason for the refusal. If Admit returns nil and dialed is true, Connected and later
-	// Disconnected are called, unless the transport is closed first.
+	// returns an error other than ErrOldTimeline, the error's text is sent to the peer as the reason
+	// for the refusal. If Admit accepts a connection that this node opened, the transport calls
+	// Connected and later Disconnected, unless the transport is closed first.
 	Admit(h Hello, dialed bool) error
 	// Receive handles a frame, and owns head and body. While Receive blocks, no other frame of this
 	// peer and class is delivered. If Receive blocks for longer than the peer's timeout
@@ -110,7 +112,7 @@ type Handler interface {
 // ManualNetwork's must be safe for concurrent use.
 type Transport interface {
 	// Start starts listening and dialing as the node that hello describes. hello.To and hello.Class
-	// are ignored. Call it once. It fails if hello is incomplete.
+	// are ignored. Call Start only once. Start fails if hello is incomplete.
 	Start(hello Hello, handler Handler) error
 	// SetPeers replaces the set of peers to dial. Each peer's addresses are tried in order. A wrong
 	// address only costs time, because the handshake verifies the peer's identity. Links to nodes
@@ -130,8 +132,8 @@ type Transport interface {
 	// malformed frame. err is passed to Handler.Disconnected, and the peer reconnects. Disconnect
 	// does not block, and Handler.Receive may call it.
 	Disconnect(peer raft.NodeID, c Class, err error)
-	// Addr returns the address on which the transport listens. Its host may be a wildcard, such as
-	// 0.0.0.0, which other machines cannot dial.
+	// Addr returns the address on which the transport listens. The host in that address may be a
+	// wildcard, such as 0.0.0.0, which other machines cannot dial.
 	Addr() string
 	// Close closes all connections and waits for the transport's goroutines to end. It does not
 	// call Handler.Disconnected for those connections.

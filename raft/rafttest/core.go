@@ -22,13 +22,14 @@ type Core interface {
 	// on any member.
 	ReadIndex(id raft.ReadID) error
 	ForwardRead(id raft.ReadID) error
-	// LeaseRead returns an index at which a read may be served now, if the lease allows it.
+	// LeaseRead returns an index at which a read may be served now, if the leader's lease allows such
+	// a read.
 	LeaseRead(now raft.Monotonic) (raft.Index, bool)
 	// Transfer starts transferring leadership to a voter.
 	Transfer(to raft.NodeID) error
 	// Resign gives up leadership.
 	Resign(reason string) error
-	// Wake wakes a quiet group.
+	// Wake wakes a quiet group, which has stopped its heartbeats because it is idle.
 	Wake()
 	// DiskStalled tells the core whether the replica's disk is too slow for a leader.
 	DiskStalled(stalled bool)
@@ -70,7 +71,7 @@ func startOurs(cfg raft.Config, at raft.Restart, _ []raft.Entry) (Core, error) {
 	return core, nil
 }
 
-// Schedule describes a random run.
+// Schedule holds the settings of one randomized simulation.
 type Schedule struct {
 	// Seed determines all random choices.
 	Seed uint64

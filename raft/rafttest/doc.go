@@ -10,7 +10,7 @@
 // changes. The clients sometimes pause, so that the group becomes quiet. Each output of a core is
 // checked against the invariants of docs/safety.md, and the replicas' logs are compared at random
 // steps. [Schedule.Run] runs the same simulation with any [Core]; the module in interop/etcd/raft
-// uses it to run this implementation together with etcd/raft.
+// uses Schedule.Run to run package raft together with etcd/raft.
 //
 // Scripts and simulations are deterministic.
 package rafttest

@@ -5,10 +5,11 @@ import (
 	"strings"
 )
 
-// Run executes a script and returns it with the actual output of its commands. The result equals
-// the script if all output was as expected. A line that begins with "> " is a command. The lines
-// below it, up to an empty line, are its output. Everything else is a comment. Run fails if an
-// invariant is violated or the script is invalid.
+// Run executes a script and returns the script's text, with each command's actual output in place
+// of the expected output. The result equals the script if all output was as expected. A line that
+// begins with "> " is a command. The lines below a command, up to an empty line, are that command's
+// output. Everything else is a comment. Run fails if an invariant is violated or the script is
+// invalid.
 //
 // In the commands below, D is a duration, N is a node and L is a link N->N. Nothing happens unless
 // a command causes it.

@@ -13,8 +13,9 @@ import (
 
 // Fabric creates the transports under test, which can reach each other.
 type Fabric struct {
-	// New returns an unstarted transport for a node. New may be called again for the same node
-	// after that transport is closed. The new transport must have the same address as the old one.
+	// New returns an unstarted transport for a node. New may be called again for the same node after
+	// the node's previous transport is closed. The new transport must have the same address as the
+	// old one.
 	New func(t testing.TB, id raft.NodeID) transport.Transport
 	// Address returns a node's address, whether or not the node is running.
 	Address func(id raft.NodeID) string
@@ -149,7 +150,7 @@ func (b *Bench) AwaitLinks(n *Node, peer raft.NodeID) {
 }
 
 // Await waits until cond returns true, and fails the test after 30 s. cond should depend only on
-// the bench's recorders, because it may not be evaluated again until one of them records a call.
+// the bench's recorders, because Await might not call cond again until a recorder records a call.
 func (b *Bench) Await(what string, cond func() bool) {
 	b.Helper()
 	deadline := time.NewTimer(waitTimeout)
