@@ -114,7 +114,7 @@ func (c *Client) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, erro
 }
 
 // Leases returns the store's leases, sorted by ID, without their keys. A user who has neither read
-// nor write access to the whole store sees only the leases that this user granted.
+// nor write access to the whole store sees only the leases that belong to this user.
 func (c *Client) Leases(ctx context.Context) ([]LeaseStatus, error) {
 	return c.leases(ctx, 0, Linearizable)
 }
