@@ -46,9 +46,9 @@ type Placed struct {
 }
 
 // Append appends a leader's entry in memory and returns its location. The entry must directly
-// follow the last one in the log. Its body is copied. now is the current time in nanoseconds since
-// the Unix epoch. The entry's time is now, or the previous entry's time if that is later. bodyCRC
-// must be BodyChecksum(e.Body).
+// follow the last one in the log. Append copies the entry's body. The argument now is the current
+// time in nanoseconds since the Unix epoch. The entry's time is now, or the previous entry's time
+// if that is later. bodyCRC must be BodyChecksum(e.Body).
 //
 // After an error the log is unchanged. The error wraps ErrTooLarge if the record is too large,
 // ErrMismatch if its index or term does not follow the last entry's, or ErrNoSpace if a data entry
@@ -82,7 +82,8 @@ func (l *Ledger) Append(e raft.Entry, bodyCRC uint64, now int64) (Placed, error)
 // AppendRecord appends a copy of a record from the leader, unchanged. The record must have been
 // verified by DecodeRecord; AppendRecord checks that it follows the last entry.
 //
-// Its errors are those of Append. Only the owner goroutine may call it. It does not block.
+// AppendRecord returns the same errors as Append. Only the owner goroutine may call AppendRecord.
+// It does not block.
 func (l *Ledger) AppendRecord(r Record) error {
 	size := uint32(len(r.Raw))
 	l.mu.Lock()
@@ -165,10 +166,10 @@ func (o *ownerState) extend(pos raft.Position, n int, segmentSize uint64) *run {
 }
 
 // Room returns how many bytes of data records Append and AppendRecord are guaranteed to accept,
-// even if the disk fills up after the call. Call it before passing entries to the Raft core.
-// largest is the size in bytes of the largest record to be appended. Room returns math.MaxInt64
-// while Shortage returns nil, and 0 while a failed write or flush has to be retried. Only the owner
-// goroutine may call it.
+// even if the disk fills up after the call. Call Room before passing entries to the Raft core. The
+// argument largest is the size in bytes of the largest record to be appended. Room returns
+// math.MaxInt64 while Shortage returns nil, and 0 while a failed write or flush has to be retried.
+// Only the owner goroutine may call it.
 func (l *Ledger) Room(largest uint32) uint64 {
 	l.mu.Lock()
 	tip := l.ownerTip()

@@ -12,13 +12,14 @@ import (
 
 const firstEpoch = 1
 
-// Create creates an empty ledger in o.Dir, with boot as the group's first configuration. Pass a
-// configuration without members for a replica that learns the members from the leader. The group
-// file is written last, so an interrupted Create can be repeated as long as Exists returns false.
+// Create creates an empty ledger in o.Dir, with boot as the group's first Raft configuration. If
+// the replica is to learn the members from the leader, pass a configuration without members. The
+// group file is written last, so an interrupted Create can be repeated as long as Exists returns
+// false.
 //
-// Create returns ErrExists if there is a group file. It returns a *CorruptionError if the directory
-// holds a used ledger whose group file is missing, because a new group file would forget the
-// replica's vote.
+// Create returns ErrExists if o.Dir already holds a group file. It returns a *CorruptionError if
+// the directory holds a used ledger whose group file is missing. Creating a new group file there
+// would lose the replica's Raft vote.
 func Create(o Options, boot raft.Configuration) error {
 	if o.SegmentSize == 0 {
 		o.SegmentSize = DefaultSegmentSize
@@ -62,8 +63,8 @@ func Create(o Options, boot raft.Configuration) error {
 	return nil
 }
 
-// Exists reports whether o.Dir holds a group file, which Open requires. It uses only o.FS and
-// o.Dir.
+// Exists reports whether o.Dir holds a group file, which Open requires. Of the options, Exists uses
+// only o.FS and o.Dir.
 func Exists(o Options) (bool, error) {
 	_, err := o.withFS().FS.Stat(layout{o.Dir}.group())
 	if errors.Is(err, fs.ErrNotExist) {

@@ -2,8 +2,9 @@ package ledger
 
 import "github.com/ledgerkv/ledgerkv/raft"
 
-// Write holds the owner's changes to the log between two calls of Cut, and optionally a hard state,
-// for the syncer to write. It refers to the log's bytes in memory without copying them.
+// Write is a unit of work for the syncer goroutine. It holds the changes made to the log between
+// two calls of Cut, and optionally a Raft hard state. A Write refers to the log's bytes in memory
+// without copying them.
 type Write struct {
 	epoch uint32
 	// truncatedTo, when not nil: first truncate to this tip.
@@ -28,9 +29,10 @@ func (w *Write) Bytes() int {
 // Tip returns the end of the log after the write.
 func (w *Write) Tip() Tip { return w.tip }
 
-// Cut returns everything that was appended or truncated since the last Cut as one unit for the
-// syncer, together with hs if hs is not nil. ok is false if there is nothing to write. Pass the
-// results to Ledger.Write in order. Only the owner goroutine may call Cut. It does not block.
+// Cut collects all appends and truncations since the last Cut into one [Write] for the syncer
+// goroutine. If hs is not nil, the Write also carries that hard state. ok is false if there is
+// nothing to write. Pass the Writes to Ledger.Write in the order in which Cut returned them. Only
+// the owner goroutine may call Cut. It does not block.
 func (l *Ledger) Cut(hs *raft.HardState) (w Write, ok bool) {
 	o := &l.owner
 	l.mu.Lock()
@@ -51,10 +53,11 @@ func (l *Ledger) Cut(hs *raft.HardState) (w Write, ok bool) {
 	return w, true
 }
 
-// PrepareTruncate must be called before a peer's records are passed to the Raft core. If they
-// conflict with the log, the core requests a truncation, and Truncate needs the end of the last
-// remaining entry. PrepareTruncate finds that position in advance, because opening the segment file
-// can fail temporarily, and a truncation that the core has requested cannot be postponed.
+// PrepareTruncate must be called before a peer's records are passed to the Raft core. If the
+// records conflict with the log, the core requests a truncation. Truncate then needs the position
+// at which the last remaining entry ends. PrepareTruncate finds that position in advance. The
+// lookup is done early because opening the segment file can fail temporarily, whereas a truncation
+// that the core has requested cannot be postponed.
 //
 // If the error wraps ErrNoSpace, do not pass the records to the core yet. After any other error,
 // Truncate will repeat the failed read. Only the owner goroutine may call PrepareTruncate. It may
@@ -78,11 +81,13 @@ func (l *Ledger) PrepareTruncate(records []Record) error {
 }
 
 // Truncate removes the entries with index >= from. They are removed from memory immediately, and
-// from disk with the next Write. The index must be above the base. If it is above the last entry,
-// Truncate does nothing. Only the owner goroutine may call Truncate.
+// from disk with the next Write. The argument from must be above the index of the log's base (see
+// [Ledger.Base]). If from is above the last entry's index, Truncate does nothing. Only the owner
+// goroutine may call Truncate.
 //
 // Truncate reads the disk only if the last remaining entry is no longer in memory and
-// PrepareTruncate has not found its end. That read can fail with a *CorruptionError.
+// PrepareTruncate has not already found where that entry ends. That read can fail with a
+// *CorruptionError.
 func (l *Ledger) Truncate(from raft.Index) error {
 	l.mu.Lock()
 	tip, first := l.ownerTip(), l.idx.first()

@@ -79,7 +79,7 @@ type IdentityError struct {
 	Want, Found string
 }
 
-// Error names the field and both values.
+// Error names the field, the expected value and the value that was found.
 func (e *IdentityError) Error() string {
 	return fmt.Sprintf("ledger: %s belongs to another %s: expected %s, found %s; "+
 		"check the directory and the configuration",

@@ -12,15 +12,17 @@ type hold struct {
 	trimmed *index
 }
 
-// HoldingReader is like Reader, but the reader can finish its current segment even if that segment
-// is trimmed. The reader holds one segment at a time. At first that is the segment of the entry at
-// which the reader starts. Later it is the segment of the entry that was most recently read or
-// passed to Seek. A read returns a *CompactedError only if it needs another segment that has been
-// removed, or if a snapshot has replaced the whole log (CommitReset).
+// HoldingReader is like Reader, but the reader can finish reading its current segment even if that
+// segment is trimmed. The reader holds one segment at a time, which keeps that segment's file
+// readable. A new reader holds the segment of the entry at which it starts. Later, the reader holds
+// the segment of the entry that was most recently read or passed to Seek. A read returns a
+// *CompactedError only if it needs another segment that has been removed, or if a snapshot has
+// replaced the whole log (CommitReset).
 //
 // A holding reader never delays a trim, and keeps at most one trimmed segment file on disk.
-// Provision removes or recycles that file once no reader holds it. A batch never spans two
-// segments. The caller must close the reader. HoldingReader may be called from any goroutine.
+// Provision removes or recycles that file once no reader holds it. The records from one call of
+// Reader.Batch never span two segments. The caller must close the reader. HoldingReader may be
+// called from any goroutine.
 func (l *Ledger) HoldingReader(from raft.Index) *Reader {
 	r := l.Reader(from)
 	r.holding = true

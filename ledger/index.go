@@ -13,8 +13,8 @@ type formatEntry struct {
 	format uint32
 }
 
-// TrimEntry is an entry of raft.KindTrim. Once it is committed, the entries below KeepFrom may be
-// removed.
+// TrimEntry is an entry of raft.KindTrim. Once the trim entry is committed, the entries with an
+// index below KeepFrom may be removed.
 type TrimEntry struct {
 	At       raft.Index
 	KeepFrom raft.Index

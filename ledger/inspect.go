@@ -24,8 +24,10 @@ type Inspection struct {
 	// Base is where the ledger begins. If the base file is damaged, Base is a placeholder with
 	// index 0, and Faults reports the damage.
 	Base raft.Base
-	// Durable is the entry that the durable mark names, which the log must reach. DurableEnd is the
-	// position at which that entry ends. If the mark is before the base, both describe the base.
+	// Durable is the entry up to which the log is known to be durable, according to the durable
+	// mark in the segment files. An intact log reaches at least that entry. DurableEnd is the
+	// position at which that entry ends. If the mark is before the base, Durable and DurableEnd
+	// describe the base.
 	Durable    raft.EntryID
 	DurableEnd raft.Position
 	// Truncations is the number of truncations that the durable mark records.
@@ -37,7 +39,7 @@ type Inspection struct {
 	// will be rebuilt.
 	Faults []error
 	Notes  []string
-	// Leftovers is the data after the log's end that the last Walk found.
+	// Leftovers lists the data that the most recent Walk found after the end of the log.
 	Leftovers []Leftover
 
 	rec       recovery
@@ -119,12 +121,14 @@ func (in *Inspection) noteSlots() {
 // Digest summarizes a log. Barring a checksum collision, two ledgers with the same Last and
 // Checksum agree on all entries that both hold.
 type Digest struct {
-	// First and Last are the first and last entry. In an empty log, both are the base's ID.
+	// First and Last are the first and last entry. In an empty log, both are the ID of the log's
+	// base (Inspection.Base).
 	First, Last raft.EntryID
 	// Begin is the position at which the first record begins. End is the position at which the last
 	// record ends.
 	Begin, End raft.Position
-	// Checksum is the header checksum of the last entry, which covers all earlier entries.
+	// Checksum is the header checksum of the last entry. Header checksums are chained, so Checksum
+	// also covers all earlier entries.
 	Checksum uint32
 	// Records is the number of records that were read. Bytes is their total size.
 	Records int
@@ -136,7 +140,7 @@ var errStop = errors.New("stop")
 
 // Leftover is a non-zero region of a segment file after the log's end. It is not reported as
 // damage, because power failures, truncations and recycled files all leave such data. Later appends
-// overwrite it.
+// overwrite the region.
 type Leftover struct {
 	Path string
 	// Offset is the file offset of the first non-zero byte. Bytes is the length from there up to
@@ -144,14 +148,14 @@ type Leftover struct {
 	Offset, Bytes int64
 }
 
-// Walk reads every record from the base to the end of the log, verifies it and the checksum chain,
-// and passes it to visit. The record is valid only during that call. After damage, Walk continues
-// at the next intact record.
+// Walk reads every record from the base to the end of the log, verifies the record and the checksum
+// chain, and passes the record to visit. The record is valid only until visit returns. After
+// damage, Walk continues at the next intact record.
 //
-// faults holds Inspection.Faults, plus damaged records and missing segments (*CorruptionError), and
-// records of an unknown format (*FormatError). It is not a fault if the log ends anywhere at or
-// after the durable mark. err is the error with which visit stopped the walk, or wraps ErrNoSpace
-// if a file temporarily cannot be read.
+// The result faults holds Inspection.Faults, plus damaged records and missing segments
+// (*CorruptionError), and records of an unknown format (*FormatError). It is not a fault if the log
+// ends anywhere at or after the durable mark (Inspection.Durable). If visit returns an error, Walk
+// stops and returns that error as err. If a file temporarily cannot be read, err wraps ErrNoSpace.
 func (in *Inspection) Walk(visit func(Record) error) (d Digest, faults []error, err error) {
 	w := &walk{in: in, visit: visit, tip: baseTip(in.Base), faults: slices.Clone(in.Faults), digest: in.baseDigest()}
 	w.lost = !in.baseKnown
@@ -171,9 +175,9 @@ func (in *Inspection) Walk(visit func(Record) error) (d Digest, faults []error, 
 }
 
 // DigestAt returns the digest of the log up to the index last, or of the whole log if last is 0. If
-// Inspection.Faults is not empty or the log is damaged up to that entry, the error is the first
-// fault. If the log ends before that entry, the error wraps ErrMismatch. If last is below the base,
-// the error is a *CompactedError.
+// Inspection.Faults is not empty or the log is damaged up to that entry, DigestAt returns the first
+// fault as its error. If the log ends before that entry, the error wraps ErrMismatch. If last is
+// below the base, the error is a *CompactedError.
 func (in *Inspection) DigestAt(last raft.Index) (Digest, error) {
 	if last != 0 && last < in.Base.ID.Index {
 		return Digest{}, &CompactedError{FirstIndex: in.Base.ID.Index + 1, FirstPosition: in.Base.Position}

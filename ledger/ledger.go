@@ -10,7 +10,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Ledger is an open ledger. The package comment says which goroutine may call what.
+// Ledger is a replica's log on disk, as returned by Open. The package comment defines the owner,
+// syncer and provisioner goroutines, and says which methods each may call.
 type Ledger struct {
 	// Set by Open and never changed.
 	opts        Options
@@ -57,18 +58,19 @@ type segmentID struct {
 	number uint64
 }
 
-// Restart returns the state from which the Raft core starts. The result's Commit is the base's
-// index. Its hard state is the one that Open recovered, so call Restart before a new hard state is
-// written.
+// Restart returns the state from which the Raft core starts. The result's Commit is the index of
+// the log's base (see [Ledger.Base]). The result's hard state is the one that Open recovered, so
+// call Restart before a new hard state is written.
 func (l *Ledger) Restart() raft.Restart {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.idx.restart(l.hard)
 }
 
-// Configurations returns the base's configuration, with the base's ID, followed by the
-// configuration entries in the log, whether committed or not. The results are copies.
-// Configurations is safe for concurrent use and never reads the disk.
+// Configurations returns the log's Raft configurations. The first element holds the configuration
+// and entry ID of the log's base. The other elements are the configuration entries in the log,
+// whether committed or not. The results are copies. Configurations is safe for concurrent use and
+// never reads the disk.
 func (l *Ledger) Configurations() []raft.ConfigurationEntry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -88,8 +90,8 @@ func (l *Ledger) Trims() []TrimEntry {
 	return slices.Clone(l.idx.trims)
 }
 
-// EngineEpoch returns the epoch of the state machine's data, as recorded in the group file. It is
-// safe for concurrent use.
+// EngineEpoch returns the number that identifies the active copy of the state machine's data, as
+// recorded in the group file. It is safe for concurrent use.
 func (l *Ledger) EngineEpoch() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -127,7 +129,7 @@ func (l *Ledger) Tip() Tip {
 	return l.idx.tip
 }
 
-// Last returns the ID of the last entry, or that of the base if the ledger is empty. It is safe for
+// Last returns the ID of the last entry, or [Ledger.BaseID] if the ledger is empty. It is safe for
 // concurrent use.
 func (l *Ledger) Last() raft.EntryID { return l.Tip().ID }
 
@@ -135,8 +137,8 @@ func (l *Ledger) Last() raft.EntryID { return l.Tip().ID }
 func (l *Ledger) End() raft.Position { return l.Tip().End }
 
 // ChecksumAt returns the header checksum of an entry, if the entry is the base, is the last entry,
-// or is cached in memory. Otherwise ok is false. It is safe for concurrent use and never reads the
-// disk.
+// or is cached in memory. Otherwise ok is false. ChecksumAt is safe for concurrent use and never
+// reads the disk.
 func (l *Ledger) ChecksumAt(id raft.EntryID) (checksum uint32, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

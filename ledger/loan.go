@@ -4,8 +4,8 @@ package ledger
 // ledger can reuse their memory, which avoids most of the allocations of a busy log. The zero value
 // is ready for use. A Loan is not safe for concurrent use.
 //
-// The ledger reuses a buffer only if its records are durable and every reader of it has called
-// Return. A buffer that was read without a Loan is never reused.
+// The ledger reuses a buffer only if the buffer's records are durable and every reader of the
+// buffer has called Return. A buffer that was read without a Loan is never reused.
 type Loan struct{ chunks []*chunk }
 
 // add counts a borrower of a chunk. With a nil Loan, the chunk is never returned. REQUIRES: the mutex.
@@ -16,8 +16,8 @@ func (l *Loan) add(c *chunk) {
 	}
 }
 
-// Return releases all records that were borrowed since the last Return. They must not be used
-// afterwards. It does not block.
+// Return releases all records that were borrowed since the last Return. The records must not be
+// used afterwards. Return does not block.
 func (l *Loan) Return() {
 	for _, c := range l.chunks {
 		c.borrowers.Add(-1)

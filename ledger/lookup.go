@@ -6,9 +6,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// TermAt returns the term of entry i, which may be the base. It returns a *CompactedError if i is
-// below the base, and ErrMismatch if i is above the last entry. It is safe for concurrent use and
-// never reads the disk.
+// TermAt returns the term of entry i. The index i may be that of the log's base (see
+// [Ledger.Base]). TermAt returns a *CompactedError if i is below the base, and ErrMismatch if i is
+// above the last entry. It is safe for concurrent use and never reads the disk.
 func (l *Ledger) TermAt(i raft.Index) (raft.Term, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -21,9 +21,10 @@ func (l *Ledger) TermAt(i raft.Index) (raft.Term, error) {
 	return 0, mismatch("entry %d, the last one is %v", i, l.idx.tip.ID)
 }
 
-// FormatAt returns the entry format that is active after entry i, committed or not. That is the
-// value of the last raft.KindFormat entry up to i, or the base's format if the log holds no such
-// entry. It is safe for concurrent use and never reads the disk.
+// FormatAt returns the entry format that is active after entry i, whether or not entry i is
+// committed. The active format is the value of the last raft.KindFormat entry up to i. If the log
+// holds no such entry, the format of the log's base applies. FormatAt is safe for concurrent use
+// and never reads the disk.
 func (l *Ledger) FormatAt(i raft.Index) uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,10 +55,10 @@ func (l *Ledger) IndexAt(pos raft.Position) raft.Index {
 	return points[sort.Search(len(points), func(i int) bool { return points[i].pos > pos })-1].index
 }
 
-// IndexSince finds the oldest segment with an entry that was appended at or after time, in
-// nanoseconds since the Unix epoch. It returns the index of that segment's first entry, which may
-// have been appended before time. If there is no such segment, it returns the index after the last
-// entry. It is safe for concurrent use and never reads the disk.
+// IndexSince finds the oldest segment with an entry that was appended at or after the given time,
+// in nanoseconds since the Unix epoch. It returns the index of that segment's first entry, which
+// may have been appended before that time. If there is no such segment, it returns the index after
+// the last entry. It is safe for concurrent use and never reads the disk.
 func (l *Ledger) IndexSince(time int64) raft.Index {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,12 +8,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Open recovers the ledger in o.Dir. It verifies the directory's identity, and reads the log: the
-// sidecars of the segments before the durable mark, and the records after those segments. It then
-// rewrites and flushes the records after the mark, and removes leftovers from a crash. It writes
-// nothing until everything has been read and verified.
+// Open recovers the ledger in o.Dir. It verifies the directory's identity, and reads the log. For
+// the segments before the durable mark, Open reads the sidecars (index files). For the rest of the
+// log, it reads the records. Open then rewrites and flushes the records after the mark, and removes
+// leftovers from a crash. It writes nothing until everything has been read and verified.
 //
-// It returns an *IdentityError if the directory belongs to another replica, a *FormatError if its
+// Open returns an *IdentityError if the directory belongs to another replica, a *FormatError if its
 // format is not supported, a *CorruptionError if it is damaged, or the file system's error. The
 // error wraps fs.ErrNotExist if there is no group file; see Create. After an error that wraps
 // ErrNoSpace, Open can be called again.

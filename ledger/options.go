@@ -43,13 +43,14 @@ const (
 const FormatInitial = 1
 
 // Identity identifies the replica that a ledger belongs to. It is stored in the group file, and
-// Open refuses a directory with a different one.
+// Open refuses a directory with a different identity.
 type Identity struct {
 	// Cluster is the first 16 bytes of the SHA-256 of the cluster's name.
 	Cluster [16]byte
 	Group   raft.GroupID
 	// Incarnation distinguishes groups that had the same ID. The first incarnation is 1. Together
-	// with Cluster and Group, it seeds the checksum chain.
+	// with Cluster and Group, Incarnation determines the initial value of the records' checksum
+	// chain.
 	Incarnation uint64
 	Node        raft.NodeID
 	// Directory is the UUID of the node's directory.
@@ -94,16 +95,17 @@ type Options struct {
 	// default for Create is 64 MiB. Open accepts only 0 or the size in the group file.
 	SegmentSize uint64
 	// Format is the highest entry format that the caller supports. Open returns a *FormatError if a
-	// higher format is active after the log's last entry, committed or not. Default FormatInitial.
+	// higher format is active after the log's last entry, even if that entry is not committed.
+	// Default FormatInitial.
 	Format uint32
-	// ChunkBytes is how much space is zero-filled at a time, in bytes; a small log uses smaller
-	// chunks. The value is rounded up to a multiple of 4 KiB, and limited to one segment. Default 1
-	// MiB or a quarter of a segment, whichever is less.
+	// ChunkBytes is how much space is preallocated and filled with zeros at a time, in bytes; a
+	// small log uses smaller chunks. The value is rounded up to a multiple of 4 KiB, and limited to
+	// one segment. Default 1 MiB or a quarter of a segment, whichever is less.
 	ChunkBytes uint64
 	// TailBytes limits how many bytes of the durable log are cached for readers. Default 4 MiB.
 	TailBytes int
-	// RecycleSegments limits how many trimmed segment files are kept for reuse. Default 1; negative
-	// for none.
+	// RecycleSegments limits how many trimmed segment files are kept for reuse. The default is 1. A
+	// negative value keeps no files.
 	RecycleSegments int
 	// Logger receives rare events, such as recovery, trims and a full disk. By default nothing is
 	// logged.
@@ -122,8 +124,8 @@ type DamageObserver interface {
 
 // Progress receives reports on the progress of Open.
 type Progress interface {
-	// Recovered reports that Open has processed done bytes of the segment files, out of total. If
-	// it returns an error, Open returns that error and writes nothing.
+	// Recovered reports how many bytes of the segment files Open has processed (done), out of how
+	// many (total). If Recovered returns an error, Open returns that error and writes nothing.
 	Recovered(done, total uint64) error
 }
 

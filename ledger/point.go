@@ -94,9 +94,9 @@ func (l *Ledger) Record(i raft.Index) (Record, error) {
 	return rec, err
 }
 
-// RecordAt returns a copy of the record that begins at pos. Its errors are those of Record, and it
-// also returns ErrMismatch if no record begins there. It is safe for concurrent use, and may read
-// the disk.
+// RecordAt returns a copy of the record that begins at pos. It returns the same errors as
+// [Ledger.Record], and ErrMismatch if no record begins at pos. It is safe for concurrent use, and
+// may read the disk.
 func (l *Ledger) RecordAt(pos raft.Position) (Record, error) {
 	recs, err := l.recordsOver(pos, 1)
 	if err != nil {
@@ -110,9 +110,10 @@ func (l *Ledger) RecordAt(pos raft.Position) (Record, error) {
 
 // ReadAt returns length bytes of the log, starting at pos. It verifies the records that it reads
 // from disk. The caller must not modify the bytes. The error wraps ErrMismatch if the range is
-// longer than a segment, overlaps a filler, or extends past the log's end. The other errors are
-// those of Record. The bytes are guaranteed to be the same on other replicas only if their entries
-// are committed. ReadAt is safe for concurrent use, and may read the disk.
+// longer than a segment, overlaps a filler (the unused end of a segment), or extends past the log's
+// end. ReadAt can also return the errors of [Ledger.Record]. The bytes are guaranteed to be the
+// same on other replicas only if their entries are committed. ReadAt is safe for concurrent use,
+// and may read the disk.
 func (l *Ledger) ReadAt(pos raft.Position, length int) ([]byte, error) {
 	if length < 0 || uint64(length) > l.segmentSize {
 		return nil, mismatch("%d bytes are asked for, at most %d are possible", length, l.segmentSize)

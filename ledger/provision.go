@@ -55,14 +55,15 @@ func (p *space) closeFile() error {
 	return err
 }
 
-// Provision does one piece of background work: it zero-fills the next chunk, creates or recycles
-// the next segment file, writes a sidecar, or removes trimmed files. more reports whether further
-// work is pending. Only the provisioner may call it.
+// Provision does one piece of background work: it preallocates the next chunk of a segment (see
+// Options.ChunkBytes), creates or recycles the next segment file, writes a sidecar, or removes
+// trimmed files. The result more reports whether further work is pending. Only the provisioner
+// goroutine may call Provision.
 //
-// An error that wraps ErrNoSpace means that no space can be preallocated for now (see Room). Call
-// Provision periodically until it succeeds. A *FailedError means that the ledger has stopped. A
-// failure to write a sidecar or to remove a file does not stop the ledger, and a later call retries
-// that work.
+// An error that wraps ErrNoSpace means that no space can be preallocated for now (see Room). After
+// that error, call Provision periodically until it succeeds. A *FailedError means that the ledger
+// has stopped. A failure to write a sidecar or to remove a file does not stop the ledger, and a
+// later call retries that work.
 func (l *Ledger) Provision() (more bool, err error) {
 	if err := l.usable(); err != nil {
 		return false, err
@@ -91,9 +92,9 @@ func (l *Ledger) Provision() (more bool, err error) {
 	return more, errors.Join(err, cleanupError(discarding))
 }
 
-// NeedsProvision reports whether Provision has space to preallocate, the newest sidecar to write,
-// or files to remove. Call it after a flush, to avoid waking the provisioner needlessly. It is safe
-// for concurrent use and does not block.
+// NeedsProvision reports whether Provision needs to preallocate space, write the newest sidecar (a
+// segment's index file), or remove files. Call NeedsProvision after a flush, to avoid waking the
+// provisioner needlessly. It is safe for concurrent use and does not block.
 func (l *Ledger) NeedsProvision() bool {
 	if l.shortage.space.Load() != nil || l.preallocationTarget() > l.space.end.Load() {
 		return true

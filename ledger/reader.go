@@ -8,10 +8,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Reader reads the log in order. Each read takes a limit, the last index to return. Past that index
-// the read returns io.EOF, and a later read with a higher limit continues from there. A read fails
-// if the next entry has been trimmed, but see Ledger.HoldingReader. A Reader is not safe for
-// concurrent use.
+// Reader reads the log in order. Each read takes a limit, which is the highest index that it may
+// return. If the next entry is above the limit, the read returns io.EOF. A later read with a higher
+// limit continues at that entry. A read fails if the next entry has been trimmed;
+// [Ledger.HoldingReader] describes the exception. A Reader is not safe for concurrent use.
 type Reader struct {
 	l    *Ledger
 	next raft.Index
@@ -22,8 +22,8 @@ type Reader struct {
 	holding bool
 }
 
-// Reader returns a reader that starts at entry from. The caller must close it. Reader may be called
-// from any goroutine.
+// Reader returns a reader that starts at the given index. The caller must close the reader. Reader
+// may be called from any goroutine.
 func (l *Ledger) Reader(from raft.Index) *Reader {
 	return &Reader{l: l, next: from, disk: diskCursor{l: l}}
 }
@@ -69,8 +69,9 @@ func (r *Reader) Next(limit raft.Index) (Record, error) {
 
 // Batch appends one or more of the next records to recs, with indexes up to and including limit. It
 // may stop before limit even if more records exist. The records total at most maxBytes, unless the
-// batch is a single larger record. The errors, and how long the records stay valid, are the same as
-// for Next. After an error, recs is returned unchanged. Batch does not allocate per record.
+// batch is a single larger record. Batch returns the same errors as Next. The records are valid
+// until the next call of Next or Batch. After an error, recs is returned unchanged. Batch does not
+// allocate per record.
 func (r *Reader) Batch(limit raft.Index, maxBytes int, recs []Record) ([]Record, error) {
 	return r.BorrowBatch(nil, limit, maxBytes, recs)
 }
@@ -172,9 +173,9 @@ func (c *diskCursor) unread(r *Record) {
 }
 
 // BaseAt returns the base that the log would have if it began after entry i. Entry i may be the
-// current base. The base holds the entry's ID, end position, checksum and time, and the format and
-// configuration that are active after it. The errors are those of Record. It is safe for concurrent
-// use, and may read the disk.
+// current base. The result holds entry i's ID, end position, checksum and time, and the format and
+// configuration that are active after entry i. BaseAt returns the same errors as [Ledger.Record].
+// It is safe for concurrent use, and may read the disk.
 func (l *Ledger) BaseAt(i raft.Index) (raft.Base, error) {
 	for {
 		t, err := l.tipAt(i)

@@ -49,7 +49,8 @@ type Record struct {
 	Body []byte
 	// BodyCRC is the body's BodyChecksum. In records from older releases, the upper 32 bits are 0.
 	BodyCRC uint64
-	// PrevChecksum is the header checksum of the previous record, and Checksum that of this one.
+	// PrevChecksum is the header checksum of the previous record. Checksum is the header checksum
+	// of this record.
 	PrevChecksum uint32
 	Checksum     uint32
 	// Raw is the whole record with header and padding.
@@ -64,13 +65,14 @@ func (r *Record) Entry() raft.Entry {
 	return raft.Entry{ID: r.ID, Kind: r.Kind, Size: uint32(len(r.Raw)), Body: r.Body}
 }
 
-// Tip is the end of a log, or of a prefix of it.
+// Tip describes the end of a log, or the end of a prefix of a log.
 type Tip struct {
 	// ID identifies the last entry.
 	ID raft.EntryID
 	// End is the position at which the last entry ends.
 	End raft.Position
-	// Checksum is the last entry's header checksum. It is chained to all earlier entries.
+	// Checksum is the last entry's header checksum. Header checksums are chained, so Checksum also
+	// covers all earlier entries.
 	Checksum uint32
 	// Time is the last entry's Record.Time.
 	Time int64
@@ -84,8 +86,8 @@ func baseTip(b raft.Base) Tip {
 	return Tip{ID: b.ID, End: b.Position, Checksum: b.Checksum, Time: b.LogTime}
 }
 
-// BodyChecksum returns the checksum that a record header stores for a body: its CRC-32C in the
-// lower half, and its CRC-32 (IEEE) in the upper half.
+// BodyChecksum returns the checksum that a record header stores for a body. The lower half of the
+// checksum is the body's CRC-32C, and the upper half is the body's CRC-32 (IEEE).
 func BodyChecksum(body []byte) uint64 { return fs.Checksum(0, body) }
 
 // headerChecksum returns the checksum of all other fields of the header.
@@ -210,9 +212,9 @@ func (r *Record) attach(raw []byte) error {
 }
 
 // DecodeRecord decodes the first record in raw, and verifies its checksums, fields and padding. It
-// returns the record, whose slices refer to raw, and its size in bytes. It never panics. If raw is
-// shorter than the record, the error wraps io.ErrUnexpectedEOF. Use Record.Follows to check that
-// the record can follow a given entry.
+// returns the record, whose slices point into raw, and the record's size in bytes. It never panics.
+// If raw is shorter than the record, the error wraps io.ErrUnexpectedEOF. Use Record.Follows to
+// check that the record can follow a given entry.
 func DecodeRecord(raw []byte) (r Record, n int, err error) {
 	if len(raw) < headerSize {
 		return r, 0, fmt.Errorf("ledger: record: %d bytes are less than a header: %w", len(raw), io.ErrUnexpectedEOF)
@@ -231,8 +233,8 @@ func DecodeRecord(raw []byte) (r Record, n int, err error) {
 }
 
 // Follows checks that the record can follow prev in a log with the given segment size. It returns
-// ErrMismatch if the index, term, position, time or PrevChecksum does not fit, and ErrTooLarge if
-// the record is too large.
+// ErrMismatch if the record's index, term, position, time or PrevChecksum is inconsistent with
+// prev, and ErrTooLarge if the record is too large.
 func (r *Record) Follows(prev Tip, segmentSize uint64) error {
 	return r.follows(prev, uint32(len(r.Raw)), segmentSize)
 }

@@ -11,13 +11,13 @@ import (
 )
 
 // Repair restores the damaged files of a ledger by copying from other replicas, whose logs hold the
-// same bytes. Package node runs it; docs/adr/0013-repair.md has the design. It is not safe for
-// concurrent use.
+// same bytes. Package node runs repairs; docs/adr/0013-repair.md has the design. A Repair is not
+// safe for concurrent use.
 //
 // Call Step until it reports that the repair is done. Whenever Request returns a request, send it
-// to the other replicas. Each of them answers with AnswerRepair; pass the answers to Receive. If
-// Request still returns a request after that, call EndRound. It is safe to stop a repair at any
-// point, even by a crash.
+// to the other replicas. Each replica answers with AnswerRepair; pass the answers to Receive. If
+// Request still returns a request once you have passed the answers to Receive, call EndRound. It is
+// safe to stop a repair at any point, even by a crash.
 type Repair struct {
 	opts  Options
 	names layout
@@ -58,9 +58,9 @@ type span struct {
 var ErrUnrepairable = errors.New("ledger: this damage can't be repaired")
 
 // Step does the next piece of the repair's disk work, and reports whether the repair is complete.
-// It makes no progress while Request returns a request. After an error other than ErrUnrepairable,
-// it may be called again. For an open ledger, only the syncer may call Step, and only after the
-// syncer has flushed all its writes.
+// Step makes no progress while the repair needs an answer from another replica (see Request). After
+// an error other than ErrUnrepairable, Step may be called again. For an open ledger, only the
+// syncer may call Step, and only after the syncer has flushed all its writes.
 func (r *Repair) Step() (done bool, err error) {
 	if r.l != nil {
 		if err := r.l.usable(); err != nil {
@@ -185,7 +185,7 @@ func (r *Repair) Request() []byte {
 }
 
 // Receive processes a replica's answer to the current request. It returns an error if the answer is
-// malformed. It does not block.
+// malformed. Receive does not block.
 func (r *Repair) Receive(from raft.NodeID, answer []byte) error {
 	a, err := decodeRepairAnswer(answer)
 	if err != nil || r.request == nil {
@@ -211,11 +211,11 @@ func (r *Repair) proceed(action func() error) { r.request, r.action = nil, actio
 
 // EndRound ends the wait for answers when no replica has supplied what is missing. The repair
 // proceeds with the answers so far if possible. Otherwise Request returns a request again, now or
-// after some calls of Step. The result missing describes the data that is needed, and says why each
-// replica in peers did not supply it.
+// after some calls of Step. The returned string, missing, describes the data that is needed, and
+// says why each replica in peers did not supply it.
 //
-// For an open ledger, trimmed is the base of a peer that has already trimmed the damaged entry, or
-// nil. Pass it to Ledger.TrimTo. EndRound does not block.
+// If the ledger is open, the result trimmed is either nil or the log base of a peer that has
+// already trimmed the damaged entry. Pass a non-nil base to Ledger.TrimTo. EndRound does not block.
 func (r *Repair) EndRound(peers []raft.NodeID) (missing string, trimmed *raft.Base) {
 	if r.request == nil {
 		return "", nil

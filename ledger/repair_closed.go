@@ -27,16 +27,16 @@ import (
 type RepairOptions struct {
 	// Member is the ID under which the group's Raft configuration lists this replica.
 	Member raft.NodeID
-	// Path is the file that the *CorruptionError names.
+	// Path is the damaged file, as named by the *CorruptionError that prompted the repair.
 	Path string
 	// Applied is the last index that the replica's state machine has applied. The repaired log must
 	// reach that index.
 	Applied raft.Index
 	// EngineEpoch is the epoch of the state machine's data. It is used if the group file must be
-	// recreated; 0 means 1.
+	// recreated. Default 1.
 	EngineEpoch uint32
-	// Joined is set if the replica was created without members, in which case its base may have an
-	// empty configuration.
+	// Joined is set if the replica was created without a list of the group's members. The base of
+	// such a replica's log may have an empty Raft configuration.
 	Joined bool
 }
 
@@ -400,9 +400,9 @@ func (r *Repair) uncommitted() bool {
 	return r.request.suspect.Index > 0 && !c.Joint && len(c.Voters()) >= 3 && !slices.ContainsFunc(c.Voters(), mayHave)
 }
 
-// Members returns the newest Raft configuration that it finds in a closed ledger, or an empty one
-// if it finds none. Past the first damage, it searches only the last 16 segments. Do not call it on
-// the repair of an open ledger.
+// Members returns the newest Raft configuration that it finds in a closed ledger, or an empty
+// configuration if it finds none. In the part of the log after the first damage, Members searches
+// only the last 16 segments. Do not call Members when repairing an open ledger.
 func (r *Repair) Members() raft.ConfigurationEntry {
 	rec := r.closed.rec
 	newest := raft.ConfigurationEntry{ID: rec.idx.base.ID, Configuration: rec.idx.base.Configuration}

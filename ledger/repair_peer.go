@@ -104,7 +104,7 @@ type RepairSource struct {
 	FS  vfs.FS
 	Dir string
 	// Ledger is the replica's ledger if it is open. If the ledger is closed for repair, leave
-	// Ledger nil and set Repair to that repair.
+	// Ledger nil and set Repair to the repair in progress.
 	Ledger *Ledger
 	Repair *Repair
 	// LeaderTerm is the term in which the replica is the leader, or 0 if it is not the leader. The
@@ -114,8 +114,9 @@ type RepairSource struct {
 }
 
 // RepairTerm returns the Raft term of the replica that sent a request (Repair.Request). It returns
-// 0 if that replica's ledger is open or the request is malformed. The sender does not let a leader
-// with a lower term decide where its log ends, so such a leader must step down.
+// 0 if that replica's ledger is open or the request is malformed. A leader whose term is below the
+// returned term must step down, because the sender does not let that leader decide where the
+// repaired log ends.
 func RepairTerm(request []byte) raft.Term {
 	q, err := decodeRepairRequest(request)
 	if err != nil {
@@ -125,8 +126,8 @@ func RepairTerm(request []byte) raft.Term {
 }
 
 // AnswerRepair answers the Request of another replica's Repair. The answer holds up to 1 MiB of
-// records or one larger record, committed or not. AnswerRepair writes nothing, and fails only if
-// the request is malformed.
+// records or one larger record. The records need not be committed. AnswerRepair writes nothing, and
+// fails only if the request is malformed.
 func AnswerRepair(s RepairSource, request []byte) ([]byte, error) {
 	q, err := decodeRepairRequest(request)
 	if err != nil {

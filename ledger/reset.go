@@ -20,8 +20,8 @@ func (r *Reset) Base() raft.Base { return r.base }
 
 // PrepareReset durably creates an empty ledger that begins at b. The old ledger stays active until
 // CommitReset, even after a crash. On a full disk, PrepareReset deletes sidecars of the old log to
-// free space. It can be retried after an error that wraps ErrNoSpace. It may be called from any
-// goroutine.
+// free space. PrepareReset can be retried after an error that wraps ErrNoSpace. It may be called
+// from any goroutine.
 func (l *Ledger) PrepareReset(b raft.Base) (*Reset, error) {
 	if err := checkBase(b); err != nil {
 		return nil, fmt.Errorf("ledger: reset to %v: %w", b.ID, err)
@@ -58,14 +58,15 @@ func (l *Ledger) DropReset(r *Reset) {
 	l.oldLedgers = append(l.oldLedgers, r.ledgerEpoch)
 }
 
-// CommitReset durably activates a prepared reset, together with engineEpoch (see EngineEpoch). The
-// flush of the group file is the commit point. Afterwards the ledger is empty, and a read at or
-// below the new base gets a *CompactedError. If a Write from an earlier Cut is written afterwards,
-// its records are ignored and only its hard state is kept.
+// CommitReset durably activates a prepared reset, and sets [Ledger.EngineEpoch] to engineEpoch.
+// Both changes take effect when the group file is flushed. Afterwards the ledger is empty, and a
+// read at or below the new base gets a *CompactedError. A Write that Cut returned before the reset
+// may still be passed to Ledger.Write, which ignores its records and keeps only its hard state.
 //
 // While the owner waits for the syncer to run CommitReset, the owner may call Cut, but not Append,
-// AppendRecord or Truncate. engineEpoch must fit in 32 bits; the other errors are those of Flush.
-// Only the syncer may call CommitReset. It waits for the provisioner's current piece of work.
+// AppendRecord or Truncate. CommitReset fails if engineEpoch does not fit in 32 bits, and can also
+// return the errors of Flush. Only the syncer may call CommitReset. The call waits for the
+// provisioner to finish its current piece of work.
 func (l *Ledger) CommitReset(r *Reset, engineEpoch uint64) error {
 	if err := l.usable(); err != nil {
 		return err
@@ -88,8 +89,9 @@ func (l *Ledger) CommitReset(r *Reset, engineEpoch uint64) error {
 	return nil
 }
 
-// CommitEngineEpoch durably sets the value of EngineEpoch, and leaves the log as it is. The epoch
-// must fit in 32 bits; the other errors are those of Flush. Only the syncer may call it.
+// CommitEngineEpoch durably sets the value of EngineEpoch, and leaves the log as it is. It fails if
+// epoch does not fit in 32 bits, and can also return the errors of Flush. Only the syncer may call
+// CommitEngineEpoch.
 func (l *Ledger) CommitEngineEpoch(epoch uint64) error {
 	if err := l.usable(); err != nil {
 		return err

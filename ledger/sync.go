@@ -81,10 +81,10 @@ func (l *Ledger) datasync(f fs.File, path string) error {
 	return l.Failed()
 }
 
-// Flush makes everything durable that was passed to Write. It calls datasync once for each segment
-// file that was written, normally one or two, and once for the group file if the hard state
-// changed. If the durable mark is due for an update, Flush first writes the mark, which records
-// what earlier flushes made durable. Only the syncer may call Flush.
+// Flush ensures that everything that was passed to Write is durable. It calls datasync once for
+// each segment file that was written, normally one or two, and once for the group file if the hard
+// state changed. If the durable mark is due for an update, Flush first writes the mark. The new
+// mark records what earlier flushes made durable. Only the syncer may call Flush.
 //
 // After an error, nothing that was written since the last Flush may be considered durable. If the
 // error wraps ErrNoSpace, Flush can be retried. Any other error is ErrClosed, or a *FailedError
@@ -110,11 +110,11 @@ func (l *Ledger) Flush() (Synced, error) {
 	return Synced{Tip: s.written, Flushes: len(files)}, l.EndFlush()
 }
 
-// BeginFlush is the first half of a Flush, for a caller that flushes several ledgers together. It
-// writes what Flush writes, but does not sync. Instead it appends each file that needs a sync to
-// the given slice, and returns the extended slice. Sync them all, and then call EndFlush. If
-// syncing fails, call Flush to learn whether this ledger is affected. The errors are those of
-// Flush. Only the syncer may call BeginFlush.
+// BeginFlush is the first half of a Flush, for a caller that flushes several ledgers together.
+// BeginFlush writes the same data as Flush, but does not sync the files. Instead it appends each
+// file that needs a sync to the given slice, and returns the extended slice. Sync all of those
+// files, and then call EndFlush. If syncing fails, call Flush to learn whether this ledger is
+// affected. BeginFlush returns the same errors as Flush. Only the syncer may call BeginFlush.
 func (l *Ledger) BeginFlush(files []vfs.File) ([]vfs.File, error) {
 	files, err := l.beginFlush(files)
 	l.noteShortage(&l.shortage.flush, err)
@@ -148,9 +148,9 @@ func (l *Ledger) beginFlush(files []fs.File) ([]fs.File, error) {
 	return files, nil
 }
 
-// EndFlush is the second half of a Flush. Call it once the files from BeginFlush are durable, with
-// no Write in between. It returns a *FailedError if the ledger has stopped meanwhile. Only the
-// syncer may call it. It does not block.
+// EndFlush is the second half of a Flush. Call it once the files from BeginFlush are durable. Do
+// not call Write between BeginFlush and EndFlush. EndFlush returns a *FailedError if the ledger has
+// stopped meanwhile. Only the syncer may call it. It does not block.
 func (l *Ledger) EndFlush() error {
 	if err := l.Failed(); err != nil {
 		return err
@@ -257,8 +257,8 @@ func (l *Ledger) adoptGroup() {
 }
 
 // Idle updates the durable mark, and releases memory and files that an idle ledger does not need.
-// It does nothing if anything was written since the last Flush. It syncs at most one file. The
-// errors are those of Flush. Only the syncer may call it.
+// It does nothing if anything was written since the last Flush. It syncs at most one file. Idle
+// returns the same errors as Flush. Only the syncer may call Idle.
 func (l *Ledger) Idle() error {
 	if err := l.usable(); err != nil {
 		return err
@@ -289,7 +289,7 @@ func (l *Ledger) Idle() error {
 }
 
 // InlineProvisions returns how many times Write had to preallocate space itself, because the
-// provisioner was behind. It is safe for concurrent use.
+// provisioner goroutine had not kept up. It is safe for concurrent use.
 func (l *Ledger) InlineProvisions() uint64 { return l.sync.inline.Load() }
 
 func (s *syncerState) close() error {

@@ -5,14 +5,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Trim removes the segments before the one that holds entry keepFrom-1, and returns the new base
-// for raft.Core.Compacted. keepFrom must be at most one above the commit index. The segment with
-// the last durable entry is always kept. Trim returns false if there is no segment to remove, or if
-// the replica knows no Raft configuration at or before the new base.
+// Trim removes the segments before the one that holds entry keepFrom-1. It returns the log's new
+// base, which the caller reports to raft.Core.Compacted. keepFrom must be at most one above the
+// commit index. The segment with the last durable entry is always kept. Trim returns false if there
+// is no segment to remove, or if the replica knows no Raft configuration at or before the new base.
 //
-// The new base is made durable first. From then on, a read of a removed entry gets a
-// *CompactedError, unless the reader holds that entry's segment (HoldingReader). Provision later
-// deletes or recycles the files.
+// Trim first makes the new base durable. From then on, a read of a removed entry gets a
+// *CompactedError, unless the reader holds that entry's segment (see [Ledger.HoldingReader]).
+// Provision later deletes or recycles the files.
 //
 // An error that wraps ErrNoSpace leaves the log untrimmed. A *FailedError stops the ledger. Only
 // the syncer may call Trim.

@@ -6,9 +6,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Write writes whole pages to the preallocated space of the segment files, without making them
-// durable. The hard state is kept in memory until the next Flush. A write that truncates the log
-// first lowers the durable mark and flushes it. Only the syncer may call Write.
+// Write writes the records of w to the preallocated space of the segment files, in whole pages. It
+// does not make the records durable. Any hard state in w is kept in memory until the next Flush. If
+// w truncates the log, Write first lowers the durable mark and flushes the mark to disk. Only the
+// syncer may call Write.
 //
 // After an error that wraps ErrNoSpace, repeat the same Write once Provision has succeeded. A
 // partial write is harmless, because it is not considered durable and is overwritten. Any other

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// Conn is a TLS connection, or a plaintext one if Options.AcceptPlain allows that.
+// Conn is a TLS connection, or a plaintext connection if Options.AcceptPlain allows plaintext.
 type Conn struct {
 	raw *rawConn
 	// accept detects, on first use, whether an accepted connection uses TLS. It is nil for a dialed
@@ -212,7 +212,7 @@ type Port uint8
 const (
 	// ForPeers requires callers to present a node certificate.
 	ForPeers Port = iota
-	// ForClients requires a certificate, unless Options.OpenToClients is set.
+	// ForClients requires callers to present a certificate, unless Options.OpenToClients is set.
 	ForClients
 	// ForAnybody requires no certificate.
 	ForAnybody
@@ -233,9 +233,9 @@ var tls12Suites = []uint16{
 	tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 }
 
-// Listener wraps l so that its connections use TLS. If refused is not nil, a connection's Read
-// calls it when the handshake is rejected. The callback must not block. If the Identity is nil,
-// Listener returns l itself.
+// Listener wraps l so that its connections use TLS. If the callback refused is not nil, a
+// connection's Read calls the callback when the handshake is rejected. The callback must not block.
+// If the Identity is nil, Listener returns l itself.
 func (i *Identity) Listener(l net.Listener, p Port, refused func()) net.Listener {
 	if i == nil {
 		return l
@@ -307,7 +307,8 @@ func (i *Identity) serverConfig(m *material, p Port) *tls.Config {
 }
 
 // Dial connects to a node as a client. The node's certificate must be valid for the host in
-// address, or for the ServerName of Options.Config if that is set.
+// address. If Options.Config sets a ServerName, the certificate must be valid for that name
+// instead.
 func (i *Identity) Dial(ctx context.Context, address string) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {

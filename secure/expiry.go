@@ -19,9 +19,9 @@ func (m *material) findIssuer() {
 	}
 }
 
-// Expires returns the earliest expiry time among this identity's certificate, its intermediates,
-// and the authority in Options.CA that issued them. It returns the zero time if the identity has no
-// certificate, or gets it from a callback in Options.Config.
+// Expires returns the earliest expiry time among this identity's certificate, its intermediate
+// certificates, and the authority in Options.CA that issued them. It returns the zero time if the
+// identity has no certificate, or gets its certificate from a callback in Options.Config.
 func (i *Identity) Expires() time.Time {
 	m := i.current()
 	if m.issuer != nil && m.issuer.NotAfter.Before(m.expires) {
@@ -49,8 +49,8 @@ func warningPeriod(c *x509.Certificate) time.Duration {
 
 // Warnings describes what an operator has to fix: files that could not be reloaded, an expired
 // revocation list, the revocation of this identity's own certificate, and certificates that expire
-// soon. It checks the same certificates as Ending. A certificate expires soon if it is in the last
-// fifth of its lifetime and has at most 30 days left. A nil Identity has no warnings.
+// soon. Warnings checks the same certificates as Ending. A certificate expires soon if it is in the
+// last fifth of its lifetime and has at most 30 days left. A nil Identity has no warnings.
 func (i *Identity) Warnings() []string {
 	if i == nil {
 		return nil

@@ -12,24 +12,25 @@ import (
 	"time"
 )
 
-// Options name the PEM files of an identity, and select which callers it accepts.
+// Options name the PEM files of an identity, and select which callers the identity's listeners
+// accept.
 type Options struct {
-	// Cert is the file with the certificate, followed by its intermediates. Key is the file with
-	// the certificate's private key. A client can omit both if the nodes do not require client
-	// certificates.
+	// Cert is the file with the certificate, followed by its intermediate certificates. Key is the
+	// file with the certificate's private key. A client can omit Cert and Key if the nodes do not
+	// require client certificates.
 	Cert, Key string
 	// CA is the file with the certificate authorities that are trusted for nodes and clients. A
-	// client can omit it to use the system's authorities.
+	// client can omit CA to use the system's authorities.
 	CA string
 	// CRL is a file with certificate revocation lists: one in DER, or one or more in PEM. Each list
 	// must be signed by an authority in CA or an intermediate in Cert. A revoked certificate is
-	// refused. Each open Conn whose other side presented it is closed within a few seconds. An
-	// expired list still applies. CRL can't be used with Config. Default: none.
+	// refused. Each open Conn whose other side presented a revoked certificate is closed within a
+	// few seconds. An expired list still applies. CRL can't be used with Config. Default: none.
 	CRL string
 	// Config replaces Cert, Key and CA, for certificates that do not come from files. For a node,
 	// Config must have RootCAs, and either Certificates or both GetCertificate and
-	// GetClientCertificate. Config.ClientCAs verifies only clients, not other nodes, and defaults
-	// to RootCAs. Expiry is tracked only for Config.Certificates[0].
+	// GetClientCertificate. Config.ClientCAs is used only to verify clients, not other nodes, and
+	// defaults to RootCAs. Expiry is tracked only for Config.Certificates[0].
 	//
 	// Load copies Config, and fails if InsecureSkipVerify or GetConfigForClient is set. Connections
 	// use TLS 1.3 (except with ForHTTP2WithTLS12) and no session tickets. Each listener overrides
@@ -38,7 +39,7 @@ type Options struct {
 	Config *tls.Config `json:"-"`
 	// AcceptPlain makes listeners accept plaintext connections as well as TLS. It also makes
 	// DialPeer fall back to plaintext if the peer does not use TLS or disconnects during the
-	// handshake. Set it while you enable TLS on a running cluster.
+	// handshake. Set AcceptPlain while you enable TLS on a running cluster.
 	AcceptPlain bool
 	// OpenToClients makes client certificates optional. A certificate that is presented is still
 	// verified, and identifies the client.
@@ -257,8 +258,9 @@ func (i *Identity) reload(done chan struct{}) {
 	}
 }
 
-// Failure returns the error from reloading the files after a change, or nil. After such an error,
-// the identity keeps using the previous certificates or the previous revocation list.
+// Failure returns the error from reloading the identity's files after they changed, or nil if there
+// is no such error. After such an error, the identity keeps using the previous certificates or the
+// previous revocation list.
 func (i *Identity) Failure() error {
 	i.current()
 	i.mu.Lock()
@@ -274,7 +276,7 @@ func (i *Identity) TakesPlain() bool { return i == nil || i.opts.AcceptPlain }
 func (i *Identity) OpenToClients() bool { return i != nil && i.opts.OpenToClients }
 
 // Name returns the common name of the identity's certificate. It returns "" if the Identity is nil,
-// has no certificate, or gets it from a callback in Options.Config.
+// has no certificate, or gets its certificate from a callback in Options.Config.
 func (i *Identity) Name() string {
 	if i == nil {
 		return ""

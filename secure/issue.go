@@ -64,7 +64,7 @@ func (a *Authority) Node(id string, hosts []string, validFor time.Duration) (Pai
 }
 
 // JoiningNode is like Node, but the certificate also allows the node to add itself to the cluster,
-// even if the members do not set AllowJoin.
+// even if the cluster's members do not set node.Options.AllowJoin.
 func (a *Authority) JoiningNode(id string, hosts []string, validFor time.Duration) (Pair, error) {
 	c := a.nodeLeaf(id, hosts)
 	c.Subject.OrganizationalUnit = []string{joinUnit}

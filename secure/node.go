@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// CheckFiles returns an error if the identity lacks a certificate or explicit authorities, both of
-// which a node needs. The system's authorities would admit anyone with a web site certificate.
-// CheckFiles returns nil for a nil Identity.
+// CheckFiles returns an error if the identity lacks a certificate or explicitly configured
+// certificate authorities. A node needs both. It cannot use the system's authorities, because they
+// would admit anyone with a web site certificate. CheckFiles returns nil for a nil Identity.
 func (i *Identity) CheckFiles() error {
 	if i != nil && i.opts.Config != nil {
 		return checkNodeConfig(i.current().given)
@@ -25,7 +25,7 @@ func (i *Identity) CheckFiles() error {
 // CheckNode verifies that the other side of a connection is the given node of a cluster. The other
 // side's certificate must have the node's ID as its common name, as a DNS name, or as the first
 // label of a DNS name (n1 in "n1.ledgerkv.svc"). If the certificate lists organizations, they must
-// include the cluster's name. A plaintext connection (Options.AcceptPlain) always passes.
+// include the cluster's name. A plaintext connection (Options.AcceptPlain) always passes the check.
 func (i *Identity) CheckNode(conn net.Conn, node, cluster string) error {
 	c, ok := conn.(*Conn)
 	if !ok {
@@ -57,8 +57,8 @@ func checkNodeNames(shown *x509.Certificate, node, cluster string) error {
 const joinUnit = "ledgerkv-join"
 
 // MayJoin reports whether the other side of a connection presented a certificate with the
-// organizational unit "ledgerkv-join", which allows a node to add itself to a cluster. Call it only
-// after the first successful Read.
+// organizational unit "ledgerkv-join", which allows a node to add itself to a cluster. Call MayJoin
+// only after the first successful Read on conn.
 func MayJoin(conn net.Conn) bool {
 	c, ok := conn.(*Conn)
 	if !ok {
@@ -80,8 +80,9 @@ func nodeNames(c *x509.Certificate) []string {
 }
 
 // NameOf returns the common name in the certificate that the other side of a connection presented,
-// or "" if it presented none. It also reports whether the certificate is a node's, meaning that it
-// lists the extended key usage serverAuth. Call NameOf only after the first successful Read.
+// or "" if it presented none. It also reports whether the certificate is a node certificate,
+// meaning one that lists the extended key usage serverAuth. Call NameOf only after the first
+// successful Read.
 func NameOf(conn net.Conn) (name string, node bool) {
 	secured, ok := conn.(*Conn)
 	if !ok {

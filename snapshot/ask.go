@@ -5,8 +5,8 @@ import (
 )
 
 // Ask returns a frame that asks a peer for a snapshot. The argument least is the lowest index at
-// which the snapshot may end. The peer may respond with an offer. The frame is not retried
-// automatically, so resend it until a snapshot arrives.
+// which the snapshot may end. The peer may respond by offering a snapshot (see [Offer]). The frame
+// is not retried automatically, so resend it until a snapshot arrives.
 func Ask(to raft.NodeID, group raft.GroupID, least raft.Index) Frame {
 	return Frame{To: to, Head: appendFrame(nil, message{kind: frameAsk, group: group, least: least})}
 }

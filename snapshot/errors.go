@@ -10,8 +10,8 @@ import (
 
 var (
 	// ErrNoSpace means that the disk is full, or that a resource such as file descriptors is
-	// exhausted or denied. No snapshot is marked as damaged. A Writer must be aborted. A Receiver
-	// keeps its chunks, unless the error came from flushing them to disk.
+	// exhausted or denied. No snapshot is marked as damaged. After this error, a Writer must be
+	// aborted. A Receiver keeps its chunks, unless the error came from flushing them to disk.
 	ErrNoSpace = fs.ErrNoSpace
 	// ErrNotFound means that the store has no such snapshot, or only a damaged one.
 	ErrNotFound = errors.New("snapshot: not found")
@@ -27,7 +27,7 @@ var (
 	ErrBusy = errors.New("snapshot: too many transfers in progress, try again later")
 	// ErrClosed means that the writer, reader or receiver was already committed, closed or aborted.
 	ErrClosed = os.ErrClosed
-	// ErrFrame means that a frame, or a Meta or chunk taken from one, is invalid.
+	// ErrFrame means that a frame, or a Meta or chunk taken from a frame, is invalid.
 	ErrFrame = errors.New("snapshot: malformed frame")
 )
 

@@ -48,8 +48,8 @@ type Arrival struct {
 	From  raft.NodeID
 	Term  raft.Term
 	Meta  Meta
-	// LogBase is the sender's Offer.LogBase. If it is not nil, put it in the MsgSnapshot instead of
-	// Meta.Base.
+	// LogBase is the sender's Offer.LogBase. If it is not nil, use LogBase instead of Meta.Base in
+	// the MsgSnapshot.
 	LogBase *raft.Base
 }
 
@@ -119,9 +119,10 @@ func (f *Fetches) send(to raft.NodeID, m message) {
 }
 
 // Handle processes a frame of type "offer", "chunk", "sent" or "abort" from a peer. body is a
-// chunk's data, and is not retained. Except for offers, frames of unknown transfers are ignored.
-// Handle returns ErrFrame for a frame that is malformed or of another type. The next Turn returns
-// any replies and outcomes. Handle blocks on the disk.
+// chunk's data, and is not retained. Handle ignores a frame that belongs to an unknown transfer,
+// unless the frame is an offer. Handle returns ErrFrame for a frame that is malformed or of another
+// type. The next call of Turn returns any reply frames and the outcomes of finished transfers.
+// Handle blocks on the disk.
 func (f *Fetches) Handle(now raft.Monotonic, from raft.NodeID, head, body []byte) error {
 	m, err := decodeFrame(head)
 	if err != nil {
@@ -346,7 +347,7 @@ func (f *Fetches) Stop(group raft.GroupID) {
 }
 
 // Unreachable abandons the transfers from a peer whose connection broke. The received chunks are
-// kept for the next offer.
+// kept, so that a transfer can resume when its snapshot is offered again.
 func (f *Fetches) Unreachable(peer raft.NodeID) {
 	for i := len(f.active) - 1; i >= 0; i-- {
 		if f.active[i].from == peer {

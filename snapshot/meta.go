@@ -62,8 +62,8 @@ func (m Meta) clone() Meta {
 	return m
 }
 
-// BaseOnly returns a Meta with a base and no snapshot, for a group without a state machine. It
-// tells a lagging replica to replace its log with an empty one that begins at base.
+// BaseOnly returns a Meta with a base and no snapshot, for a group without a state machine. Such a
+// Meta tells a lagging replica to replace its log with an empty one that begins at base.
 func BaseOnly(id Identity, base raft.Base) Meta { return Meta{Identity: id, Base: base} }
 
 // HasImage reports whether m describes a snapshot, rather than only a base.

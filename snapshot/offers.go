@@ -20,8 +20,8 @@ var (
 	ErrPeerFailed = errors.New("snapshot: the peer failed to store it")
 	// ErrUnreachable means that the connection to the peer broke.
 	ErrUnreachable = errors.New("snapshot: the peer is unreachable")
-	// ErrSuperseded in Sent.Err means that an offer from another term replaced this one. In
-	// Failure.Err, it means that a different snapshot was offered for the group.
+	// ErrSuperseded in Sent.Err means that an offer from another term replaced the offer that Sent
+	// describes. In Failure.Err, it means that a different snapshot was offered for the group.
 	ErrSuperseded = errors.New("snapshot: superseded by an offer from another term")
 )
 
@@ -35,8 +35,8 @@ type ChunkReader interface {
 
 // OffersOptions are the settings for sending snapshots. Zero values mean the defaults.
 type OffersOptions struct {
-	// Boot determines the transfer numbers, which start at Boot+1. Choose it so that the numbers
-	// differ from those of earlier runs of this node.
+	// Boot determines the numbers that identify this node's transfers. The numbers start at Boot+1.
+	// Choose Boot so that the numbers differ from those of earlier runs of this node.
 	Boot uint64
 	// BytesPerSecond limits the sending rate over all peers. 0 means no limit.
 	BytesPerSecond uint64
@@ -51,10 +51,10 @@ type OffersOptions struct {
 	RetryAfter time.Duration
 	// QuietTimeout is how long a peer may be silent before the transfer fails. Default 20 s.
 	QuietTimeout time.Duration
-	// Busy reports whether the caller still has unsent frames queued for a peer. Leave it nil if
+	// Busy reports whether the caller still has unsent frames queued for a peer. Leave Busy nil if
 	// frames are sent immediately. While a peer is busy, it is sent no chunks, and its transfers do
-	// not time out. Offers to it are not repeated either, because it would then request the queued
-	// chunks again. Call Turn once the queued frames have been sent.
+	// not time out. Offers to a busy peer are not repeated either, because the peer would then
+	// request the queued chunks again. Call Turn once the queued frames have been sent.
 	Busy func(peer raft.NodeID) bool
 }
 
@@ -88,10 +88,10 @@ type Offer struct {
 	// Term is the leader's term, which is passed to the peer's Raft core with the snapshot.
 	Term raft.Term
 	Meta Meta
-	// LogBase, if not nil, is where the peer's log has to begin, because the snapshot's state
-	// refers to the log entries after LogBase (statemachine.Retainer). LogBase must be before the
-	// snapshot's last entry, and must not be modified. Only peers that support entry format 6
-	// accept an offer with a LogBase.
+	// LogBase, if not nil, is where the peer's log has to begin. The peer needs the log entries
+	// after LogBase because the snapshot's state refers to them (see statemachine.Retainer).
+	// LogBase must be before the snapshot's last entry, and must not be modified. Only peers that
+	// support entry format 6 accept an offer with a LogBase.
 	LogBase *raft.Base
 	// Source provides the chunks, and is closed by Offers. Leave it nil if Meta is from BaseOnly.
 	Source ChunkReader
@@ -102,7 +102,8 @@ type Sent struct {
 	Peer  raft.NodeID
 	Group raft.GroupID
 	ID    raft.EntryID
-	// Began is when the transfer left the queue, or 0 if it never did.
+	// Began is when the transfer left the queue of waiting offers and started, or 0 if it never
+	// started.
 	Began raft.Monotonic
 	// Err is nil if the peer has the whole snapshot. A *CorruptionError means that this node's
 	// snapshot is damaged.
@@ -153,13 +154,13 @@ func NewOffers(opts OffersOptions) *Offers {
 // SetRate changes OffersOptions.BytesPerSecond, from the next chunk on.
 func (o *Offers) SetRate(bytesPerSecond uint64) { o.pace.bytesPerSecond = bytesPerSecond }
 
-// Offer queues an offer, which Turn starts once the limits allow. Each call eventually produces one
-// Sent, unless Cancel or Close is called.
+// Offer queues an offer, and Turn starts the transfer once the limits in OffersOptions allow. Each
+// call of Offer eventually produces one [Sent] in Turn's output, unless Cancel or Close is called.
 //
 // If there is already an offer for the same peer, group and term, the new offer is not sent, and
-// shares the outcome of the existing one. This applies even to a newer snapshot, so that a transfer
-// can finish when snapshots are created faster than they are sent. An existing offer for the same
-// peer and group from another term fails with ErrSuperseded.
+// shares the outcome of the existing offer. The existing offer is kept even if the new offer has a
+// newer snapshot, so that a transfer can finish when snapshots are created faster than they are
+// sent. An existing offer for the same peer and group from another term fails with ErrSuperseded.
 func (o *Offers) Offer(offer Offer) {
 	for i, s := range o.queue {
 		if s.Peer != offer.Peer || s.group() != offer.Meta.Identity.Group {
@@ -217,7 +218,8 @@ func (o *Offers) send(s *sending, m message, body []byte) {
 	o.out.Frames = append(o.out.Frames, Frame{To: s.Peer, Head: appendFrame(nil, m), Body: body})
 }
 
-// Cancel abandons the offers of a group that this node no longer leads. They produce no Sent.
+// Cancel abandons the offers of a group that this node no longer leads. Turn returns no Sent for
+// those offers.
 func (o *Offers) Cancel(group raft.GroupID, reason string) {
 	for i := len(o.queue) - 1; i >= 0; i-- {
 		if s := o.queue[i]; s.group() == group {
@@ -230,7 +232,7 @@ func (o *Offers) Cancel(group raft.GroupID, reason string) {
 }
 
 // Unreachable fails the offers to a peer whose connection broke. The peer keeps the chunks that it
-// has received, for the next offer.
+// has received, so that a transfer can resume when its snapshot is offered again.
 func (o *Offers) Unreachable(peer raft.NodeID) {
 	for i := len(o.queue) - 1; i >= 0; i-- {
 		if o.queue[i].Peer == peer {
@@ -248,7 +250,8 @@ func (o *Offers) Close() {
 
 // Handle processes a frame of type "fetch" or "done" from a peer. If the transfer is unknown,
 // Handle answers a "fetch" with an "abort" and ignores a "done". It returns ErrFrame for a frame
-// that is malformed or of another type. The next Turn returns any replies and outcomes.
+// that is malformed or of another type. The next call of Turn returns any reply frames and the
+// outcomes of finished transfers.
 func (o *Offers) Handle(now raft.Monotonic, from raft.NodeID, head []byte) error {
 	m, err := decodeFrame(head)
 	if err != nil {

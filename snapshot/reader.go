@@ -65,8 +65,8 @@ func (r *Reader) open() (err error) {
 func (r *Reader) Meta() Meta { return r.layout.meta.clone() }
 
 // Chunk reads and verifies one chunk. The caller owns the data. Any error other than ErrNoSpace,
-// ErrClosed or an out-of-range number marks the snapshot as damaged; see Store.Problems. Chunk
-// blocks on the disk.
+// ErrClosed or an out-of-range chunk number marks the snapshot as damaged; see Store.Problems.
+// Chunk blocks on the disk.
 func (r *Reader) Chunk(number uint32) (Chunk, error) {
 	c, _, err := r.read(number, nil)
 	return c, err
@@ -98,7 +98,7 @@ func (r *Reader) read(number uint32, buf []byte) (Chunk, []byte, error) {
 
 // SkipDigest makes Next faster: Next then verifies each chunk's checksum, but not the snapshot's
 // digest. SkipDigest is for callers, such as image.Reader, that verify a hash of their own over all
-// chunks. It has no effect once Next has returned a chunk.
+// chunks. SkipDigest has no effect once Next has returned a chunk.
 func (r *Reader) SkipDigest() {
 	if r.next == 0 {
 		r.skipDigest = true

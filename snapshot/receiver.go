@@ -9,7 +9,7 @@ import (
 )
 
 // Receiver stores a snapshot from a peer, chunk by chunk, in a file that survives restarts. Finish
-// with Commit or Abort, or call Close to resume later. It is not safe for concurrent use.
+// with Commit or Abort, or call Close to resume later. A Receiver is not safe for concurrent use.
 type Receiver struct {
 	sink *sink
 	meta Meta
@@ -26,9 +26,9 @@ type leftover struct {
 }
 
 // Receive starts or resumes receiving a snapshot. When it resumes, it verifies the stored chunks.
-// It also rewrites them, because after a crash they may be only in the page cache. It returns
-// ErrBusy if another Receiver is receiving the same snapshot, and ErrIdentity for another group's
-// snapshot. It blocks on the disk.
+// It also rewrites those chunks, because after a crash they may be only in the page cache. It
+// returns ErrBusy if another Receiver is receiving the same snapshot, and ErrIdentity for another
+// group's snapshot. It blocks on the disk.
 func (s *Store) Receive(m Meta) (*Receiver, error) {
 	r, err := s.receive(m.clone())
 	for more := err == nil; more; {
@@ -222,10 +222,10 @@ func (r *Receiver) Meta() Meta { return r.meta.clone() }
 // Have returns the number of chunks received, which is also the number of the next chunk.
 func (r *Receiver) Have() uint32 { return uint32(len(r.sink.table)) }
 
-// Put stores the next chunk, and does not retain its data. It returns ErrOrder for the wrong chunk
-// and ErrChecksum for a damaged one. If the write fails with ErrNoSpace, the chunk can be put again
-// later. After a failed flush or any other error, call Close and then Receive again. Put blocks on
-// the disk.
+// Put stores the next chunk, and does not retain its data. It returns ErrOrder if c is not the next
+// chunk, and ErrChecksum if c is damaged. If the write fails with ErrNoSpace, the chunk can be put
+// again later. After a failed flush or any other error, call Close, and then call Store.Receive
+// again. Put blocks on the disk.
 func (r *Receiver) Put(c Chunk) error {
 	switch {
 	case r.done:
@@ -243,8 +243,9 @@ func (r *Receiver) Put(c Chunk) error {
 
 // Commit verifies the snapshot against its digest, makes it durable and adds it to the store. If
 // chunks are missing, Commit returns ErrOrder and changes nothing. If the digest does not match,
-// Commit removes the chunks and returns a *CorruptionError. It also removes them if flushing them
-// to disk fails. After any other error, call Receive to try again. Commit blocks on the disk.
+// Commit removes the chunks and returns a *CorruptionError. Commit also removes the chunks if
+// flushing them to disk fails. After any other error, call Store.Receive to try again. Commit
+// blocks on the disk.
 func (r *Receiver) Commit() error {
 	switch {
 	case r.done:
@@ -275,8 +276,8 @@ func (r *Receiver) removeAfterFailedFlush(err error) error {
 
 func (r *Receiver) store() *Store { return r.sink.store }
 
-// Close stops receiving. Unless a flush has failed, it keeps the chunks for another Receive, even
-// after a restart. It does nothing after Commit or Abort.
+// Close stops receiving. Unless flushing the chunks to disk has failed, Close keeps them, so that
+// Store.Receive can resume even after a restart. Close does nothing after Commit or Abort.
 func (r *Receiver) Close() error {
 	if r.done {
 		return nil

@@ -50,10 +50,10 @@ type image struct {
 }
 
 // Open opens a group's snapshot directory, and creates it if necessary. It removes partially
-// written snapshots, keeps partially received ones, and checks the header and trailer of the
-// complete ones. Chunks are checked when they are read, or by Verify. Snapshots that are damaged or
-// belong to another group are left in place and reported by Problems. Open returns ErrNoSpace if a
-// snapshot temporarily cannot be opened.
+// written snapshots, keeps partially received ones, and checks the header and trailer of each
+// complete snapshot. Chunks are checked when they are read, or by Verify. Snapshots that are
+// damaged or belong to another group are left in place and reported by Problems. Open returns
+// ErrNoSpace if a snapshot temporarily cannot be opened.
 func Open(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 	s := &Store{fsys: fsys, dir: dir, identity: id, receiving: map[string]bool{}}
 	if err := fsys.MkdirAll(dir); err != nil {
@@ -191,8 +191,8 @@ func (s *Store) List() []Meta {
 	return out
 }
 
-// End returns the highest index of any snapshot, damaged or not, or 0 if there is none. It does not
-// read the disk.
+// End returns the highest log index at which any snapshot ends, including damaged snapshots. It
+// returns 0 if the store has no snapshot. It does not read the disk.
 func (s *Store) End() raft.Index {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -261,14 +261,15 @@ func (s *Store) Verify(m Meta) error {
 	return r.drain()
 }
 
-// Retain keeps the newest count intact snapshots, and removes all older snapshots. A count below 1
-// is treated as 1. Retain also removes partially received snapshots that are no newer than the
-// newest intact one. A snapshot that is being read or received is left for a later call.
+// Retain keeps the newest intact snapshots, as many as count says, and removes all older snapshots.
+// A count below 1 is treated as 1. Retain also removes partially received snapshots that are no
+// newer than the newest intact one. A snapshot that is being read or received is left for a later
+// call.
 //
-// The count applies separately to the snapshots up to entry upTo and to those above it. Set upTo to
-// the index of the newest snapshot that the replica has made or installed. That snapshot is then
-// kept even if a later one has been received from a peer but is not installed yet. Retain blocks on
-// the disk.
+// The count applies separately to two sets of snapshots: those that end at or before index upTo,
+// and those that end after upTo. Set upTo to the index of the newest snapshot that the replica has
+// made or installed. That snapshot is then kept even if a later snapshot has been received from a
+// peer but is not installed yet. Retain blocks on the disk.
 func (s *Store) Retain(count int, upTo raft.Index) error {
 	s.names.Lock()
 	defer s.names.Unlock()

@@ -59,9 +59,9 @@ func (w *Writer) Chunk(data []byte) error {
 	return nil
 }
 
-// Commit makes the snapshot durable and adds it to the store, unless the store already has the same
-// one. After an error the snapshot has not been added, although the next Open may find it if only
-// the directory sync failed. Commit blocks on the disk.
+// Commit makes the snapshot durable and adds it to the store, unless the store already has an
+// identical snapshot. After an error the snapshot has not been added. However, if only the
+// directory sync failed, the next Open may find the snapshot. Commit blocks on the disk.
 func (w *Writer) Commit() (Meta, error) {
 	if w.done {
 		return Meta{}, fmt.Errorf("snapshot: committing: %w", ErrClosed)

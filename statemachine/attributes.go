@@ -1,8 +1,8 @@
 package statemachine
 
 // Attribute is a small piece of state, such as a lease, that an engine stores separately from its
-// items. Attributes are not versioned, so views do not show them. Keys and values are arbitrary
-// bytes.
+// versioned keys (see [Item]). Attributes are not versioned, so views do not show them. Keys and
+// values are arbitrary bytes.
 type Attribute struct {
 	Key   []byte
 	Value []byte
@@ -14,7 +14,7 @@ type AttributeEngine interface {
 	Engine
 	// Attributes calls fn for each attribute as of the last committed batch, in ascending key
 	// order, until fn returns false. An attribute is valid only until fn returns. Call Attributes
-	// on the writing goroutine, while no batch is open.
+	// on the goroutine that writes to the engine, while no batch is open.
 	Attributes(fn func(Attribute) bool) error
 }
 
@@ -22,7 +22,7 @@ type AttributeEngine interface {
 type AttributeBatch interface {
 	Batch
 	// SetAttribute sets an attribute when the batch commits, or removes it if value is nil. The
-	// engine may retain key and value, so do not modify them afterwards. The last call for a key
-	// wins.
+	// engine may retain key and value, so do not modify them afterwards. If a batch sets the same
+	// key more than once, the last call wins.
 	SetAttribute(key, value []byte) error
 }

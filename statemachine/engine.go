@@ -28,8 +28,8 @@ var (
 	ErrNoSpace        = errors.New("statemachine: no space left on device")
 )
 
-// ErrDamaged means that a file is damaged or missing. If that stops the engine, the error also
-// matches ErrFailed.
+// ErrDamaged means that a file is damaged or missing. If the damage stops the engine, the error
+// also matches ErrFailed.
 var ErrDamaged = errors.New("statemachine: a file is damaged")
 
 // Item is a key's value at a revision. A key is any byte string, including the empty one, and keys
@@ -60,13 +60,14 @@ type Event struct {
 type Engine interface {
 	// Begin starts a batch. Only one batch may be open at a time.
 	Begin() Batch
-	// View opens a view at a revision, or at the last committed revision for Latest. The view's
-	// revision, applied index and data are consistent with each other. View fails with ErrCompacted
-	// or ErrFutureRevision if the revision is not available. It is safe for concurrent use.
-	View(Revision) (View, error)
-	// Applied returns the applied index, Revision the newest revision, and Compacted the lowest
-	// revision that can be read. All three are as of the last committed batch, and are safe for
+	// View opens a view at a revision, or at the last committed revision if the argument is
+	// [Latest]. The view's revision, applied index and data are consistent with each other. View
+	// fails with ErrCompacted or ErrFutureRevision if the revision is not available. It is safe for
 	// concurrent use.
+	View(Revision) (View, error)
+	// Applied returns the applied index, which is the log index passed to Batch.Commit. Revision
+	// returns the newest revision, and Compacted returns the lowest revision that can be read. All
+	// three are as of the last committed batch, and are safe for concurrent use.
 	Applied() Index
 	Revision() Revision
 	Compacted() Revision
@@ -77,20 +78,21 @@ type Engine interface {
 	// in-memory engine.
 	Flush() error
 	// Image returns a consistent snapshot as of the last committed batch, in the encoding of
-	// package statemachine/image. Call it on the writing goroutine. Another goroutine can read the
-	// snapshot while writes continue.
+	// package statemachine/image. Call Image on the goroutine that writes to the engine. Another
+	// goroutine can read the snapshot while writes continue.
 	Image() (Image, error)
 	// Restore loads a snapshot into an empty engine, and fails if the engine is not empty. It
 	// returns ErrNoSpace instead of waiting for disk space. If loading fails, the engine must not
 	// be used.
 	Restore(ChunkSource) error
-	// Close releases the engine's resources. Afterwards, do not use its batches, and use its views
-	// and snapshots only to close them.
+	// Close releases the engine's resources. Afterwards, do not use the engine's batches, and call
+	// only Close on its views and snapshots.
 	Close() error
 }
 
-// Batch is a set of writes together with an applied index. The whole batch becomes visible
-// atomically when it commits. In an engine on disk, it later becomes durable, also atomically.
+// Batch is a set of writes together with an applied index, the index of the last log entry that the
+// resulting state includes. The whole batch becomes visible atomically when it commits. In an
+// engine on disk, the batch later becomes durable, also atomically.
 type Batch interface {
 	// Advance starts the next revision and returns it. Call it before Put and Delete. A batch can
 	// hold many revisions, typically one per transaction.
@@ -98,10 +100,10 @@ type Batch interface {
 	// Get returns a key's item, taking the writes of this batch into account. The item is valid
 	// until the next call of a method of the batch, and must not be modified.
 	Get(key []byte) (Item, bool, error)
-	// Put sets a key at the current revision and returns the new item. The engine copies key and
-	// value. The caller must put or delete a key at most once per revision.
+	// Put sets a key at the batch's current revision (see Advance) and returns the new item. The
+	// engine copies key and value. The caller must put or delete a key at most once per revision.
 	Put(key, value []byte, lease uint64) (Item, error)
-	// Delete removes a key at the current revision and reports whether it existed.
+	// Delete removes a key at the batch's current revision and reports whether the key existed.
 	Delete(key []byte) (bool, error)
 	// Range calls fn for the existing keys in [from, to) in ascending order, until fn returns
 	// false. It takes the writes of this batch into account. If to is nil, there is no upper bound.
@@ -112,7 +114,7 @@ type Batch interface {
 	// the batch's current revision. Space is reclaimed gradually, which has no effect on reads.
 	Compact(rev Revision) error
 	// Commit makes the batch visible and records the applied index, which must not be below
-	// Engine.Applied. It may wait for disk space. After an error the engine must not be used.
+	// Engine.Applied. Commit may wait for disk space. After an error the engine must not be used.
 	Commit(applied Index) error
 }
 
@@ -127,8 +129,9 @@ type RangeOptions struct {
 }
 
 // View reads an engine at one revision. Its items and events stay readable until the view is
-// closed, even if the engine is compacted meanwhile. An open view prevents the engine from
-// reclaiming the space of what is compacted meanwhile. A View is not safe for concurrent use.
+// closed, even if the engine is compacted meanwhile. If history is compacted while a view is open,
+// the engine cannot reclaim that history's space until the view is closed. A View is not safe for
+// concurrent use.
 type View interface {
 	// Revision returns the view's revision.
 	Revision() Revision
@@ -140,10 +143,10 @@ type View interface {
 	// Range calls fn for the keys that exist at the view's revision, in the range and order that
 	// opts selects, until fn returns false. An item is valid only until fn returns.
 	Range(opts RangeOptions, fn func(Item) bool) error
-	// Events calls fn for every change whose revision is at least from and at most the view's
-	// revision, until fn returns false. The changes are ordered by revision and then by Event.Sub.
-	// Events fails with ErrCompacted if from is at or below the value that Engine.Compacted had
-	// when the view was opened. An event is valid only until fn returns.
+	// Events calls fn for every change whose revision is between the argument from and the view's
+	// revision, inclusive, until fn returns false. The changes are ordered by revision and then by
+	// Event.Sub. Events fails with ErrCompacted if from is at or below the value that
+	// Engine.Compacted had when the view was opened. An event is valid only until fn returns.
 	Events(from Revision, fn func(Event) bool) error
 	// Close releases the view. It is idempotent.
 	Close() error

@@ -10,7 +10,7 @@ type Entry struct {
 	Index Index
 	Term  uint64
 	// Time is when the leader appended the entry, in nanoseconds since the Unix epoch. It never
-	// decreases from one entry to the next. A machine must use it instead of reading a clock.
+	// decreases from one entry to the next. A machine must use Time instead of reading a clock.
 	Time int64
 	// Format is the group's entry format version as of this entry; 0 means version 1. A machine
 	// must refuse commands that need a later format, so that replicas on different releases agree.
@@ -19,9 +19,9 @@ type Entry struct {
 	Body []byte
 	// Position is where Body begins in the log, in bytes. It is the same on every replica.
 	Position raft.Position
-	// If Unheard is true, no caller on this node waits for the entry's Result, as on followers and
-	// during a replay. In that case, leave Result.Data nil if it would need an allocation, because
-	// a batch can have thousands of entries.
+	// If Unheard is true, no caller on this node waits for the entry's Result, for example on
+	// followers and while the log is replayed. In that case, leave Result.Data nil if setting it
+	// would need an allocation, because a batch can have thousands of entries.
 	Unheard bool
 }
 
@@ -29,25 +29,25 @@ type Entry struct {
 type Result struct {
 	// Value is a number that the machine defines, such as a revision or a count.
 	Value uint64
-	// Data is any further result. The caller that proposed the entry owns it. Leave Data nil in the
-	// common case, to avoid an allocation.
+	// Data is any further result. The caller that proposed the entry owns Data. Leave Data nil in
+	// the common case, to avoid an allocation.
 	Data any
 }
 
 // Machine is a deterministic state machine: its state is a function of the entries alone (no clock,
 // random source, map order or environment). All methods but Durable and Flush are called from one
 // goroutine at a time. For state that is kept in memory, package kv/fsm builds a Machine from a
-// type with three methods.
+// type that implements the simpler interface fsm.Machine.
 type Machine interface {
 	// Apply applies entries in order and stores the outcome of entries[i] in results[i]. The two
 	// slices have the same length. Apply works in atomic steps of one or more entries, and each
-	// step advances the applied index. The last step sets the applied index to the argument
-	// applied. The node omits Raft's internal entries, so applied can exceed the last entry's
-	// index, and the entries slice can be empty.
+	// step advances the applied index (see Applied). The last step sets the applied index to the
+	// argument applied. The node omits Raft's internal entries, so that argument can exceed the
+	// last entry's index, and the entries slice can be empty.
 	//
-	// Return an error only if the machine's storage has failed. That stops the replica, unless the
-	// node can repair the damage (see Discarder). Report an invalid or impossible command in its
-	// Result, identically on every replica.
+	// Return an error only if the machine's storage has failed. An error stops the replica, unless
+	// the node can repair the damage (see Discarder). Report an invalid or impossible command in
+	// its Result, identically on every replica.
 	Apply(entries []Entry, applied Index, results []Result) error
 	// Applied returns the index of the last entry that the state includes. A machine that keeps its
 	// state across restarts must store this index atomically with the state, because the node
@@ -70,9 +70,9 @@ type Machine interface {
 	// machine is persistent. It returns ErrNoSpace instead of waiting for disk space. After an
 	// error the machine is unusable and its Place must be dropped.
 	//
-	// The chunks need not hold the applied index. If Applied is below the snapshot's index after
-	// Restore, the node calls Apply with the snapshot's index and no entries. If Applied is above
-	// the snapshot's index, the node refuses to use the machine.
+	// The machine need not encode its applied index in the chunks. If Applied is below the
+	// snapshot's index after Restore, the node calls Apply with the snapshot's index and no
+	// entries. If Applied is above the snapshot's index, the node refuses to use the machine.
 	Restore(chunks ChunkSource) error
 	// Close releases the machine's resources. It does not flush.
 	Close() error
@@ -90,15 +90,15 @@ type ResultCodec interface {
 
 // Retainer is a Machine whose state refers to log entries, which the machine's users read directly
 // from the log. The node keeps those entries, regardless of the retention options, until a
-// committed command releases them. A replica that catches up by snapshot fetches them before it
-// restores the snapshot. Fetching them requires entry format 6, so a machine must retain only
-// entries whose Format is at least 6.
+// committed command releases them. A replica that catches up by snapshot fetches the retained
+// entries before it restores the snapshot. Fetching them requires entry format 6 (see
+// Entry.Format), so a machine must retain only entries whose Format is at least 6.
 type Retainer interface {
 	// FirstRetained returns the lowest index that the state at Applied refers to, or 0 if there is
-	// none. That index must be a function of the entries alone. An applied entry is released once
-	// FirstRetained returns a higher index or 0, and the state must never refer to that entry
-	// again. The node calls FirstRetained after Apply and Restore, never concurrently with them. It
-	// must be fast.
+	// none. That index must depend only on the entries that were applied. An applied entry is
+	// released once FirstRetained returns 0 or an index above the entry's index. The state must
+	// never refer to a released entry again. The node calls FirstRetained after Apply and Restore,
+	// never concurrently with them. FirstRetained must be fast.
 	FirstRetained() Index
 }
 
@@ -109,17 +109,19 @@ type Releaser interface {
 	// release. The answer must depend on body alone. Releases may be called from any goroutine,
 	// even after Close.
 	Releases(body []byte) bool
-	// WouldRelease reports whether a command for which Releases is true would help to release
-	// entries in the current state. If not, a leader with a full disk refuses the command, so that
-	// the command does not use up the 4 KiB allowed for releasing entries. WouldRelease may be
-	// called from any goroutine, even after Close.
+	// WouldRelease reports whether a command would help to release entries in the current state.
+	// The command is one for which Releases returns true. If WouldRelease returns false, a leader
+	// with a full disk refuses the command. The refusal keeps the command from using up the 4 KiB
+	// allowed for releasing entries. WouldRelease may be called from any goroutine, even after
+	// Close.
 	WouldRelease(body []byte) bool
 }
 
-// Image is a snapshot of a machine's state, as a stream of chunks. Later entries must not affect
-// it, and its encoding must not depend on the storage engine. If the same state yields the same
-// chunks on every replica, an interrupted transfer can resume from any sender that has a snapshot
-// at the same index. Otherwise the transfer starts over when the sender changes.
+// Image is a snapshot of a machine's state, as a stream of chunks. Entries that are applied later
+// must not affect the snapshot, and the snapshot's encoding must not depend on the storage engine.
+// If the same state yields the same chunks on every replica, an interrupted transfer can resume
+// from any sender that has a snapshot at the same index. Otherwise the transfer starts over when
+// the sender changes.
 type Image interface {
 	// Applied returns the applied index of the snapshot's state.
 	Applied() Index
@@ -131,8 +133,8 @@ type Image interface {
 	Close() error
 }
 
-// ImageChunkBytes is the target size of a snapshot's chunks. Items are not split, so a chunk can be
-// larger.
+// ImageChunkBytes is the target size of a snapshot's chunks. An item of the state is never split
+// across chunks, so a chunk can be larger.
 const ImageChunkBytes = 256 << 10
 
 // ChunkSource provides the chunks of a snapshot in order.
@@ -143,13 +145,14 @@ type ChunkSource interface {
 }
 
 // Place is a location in which a machine may store its state. The node installs each snapshot from
-// the leader in an empty Place with a new Epoch. It records which epoch is active, and drops the
-// places of the other epochs.
+// the leader in an empty Place with a new Epoch. The node records which epoch is active, and drops
+// the places of the other epochs.
 type Place struct {
 	Group uint64
 	Epoch uint64
-	// Dir is a directory reserved for this group and epoch. It may not exist yet. A machine whose
-	// engine is shared by many groups can instead use a namespace derived from Group and Epoch.
+	// Dir is a directory reserved for this group and epoch. The directory might not exist yet. A
+	// machine whose engine is shared by many groups can instead use a namespace derived from Group
+	// and Epoch.
 	Dir string
 }
 
@@ -158,49 +161,50 @@ type Factory interface {
 	// Open opens the machine at a place, or an empty machine if the place holds none. It returns
 	// ErrIncomplete if the place holds only a partial state that can safely be dropped.
 	Open(Place) (Machine, error)
-	// Drop deletes the state at a place. It returns nil if there is none.
+	// Drop deletes the state at a place. It returns nil if the place holds no state.
 	Drop(Place) error
 	// Epochs returns the epochs of a group that hold any state, so that leftovers from a crash can
 	// be dropped. dir is the parent of the group's Place.Dir directories.
 	Epochs(group uint64, dir string) ([]uint64, error)
 }
 
-// Stopper is a Factory whose machines can block, for example while waiting for disk space. The node
-// calls Stop when it closes, possibly more than once.
+// Stopper is a Factory whose machines can block, for example while waiting for disk space. When the
+// node closes, it calls Stop, possibly more than once.
 type Stopper interface {
-	// Stop makes calls that wait for a resource, now or later, fail with ErrClosed. Other calls are
-	// unaffected. Stop does not block.
+	// Stop keeps machines from waiting for resources. Any current or future call that would wait
+	// for a resource fails with ErrClosed instead. Other calls are unaffected. Stop does not block.
 	Stop()
 }
 
 // Scrubber is a Factory whose machines have files that can be verified while in use. The node's
 // background scrubber verifies those files periodically.
 type Scrubber interface {
-	// Scrub starts a pass over the files of all machines. Each call of next checks one more piece,
-	// and returns roughly how many bytes it read. next returns 0 and nil at the end of the pass.
-	// After an error that wraps ErrNoSpace, the following call retries the same piece. Any other
-	// error reports damage, and the following call continues after the damage. The node may abandon
-	// a pass, so a pass must hold no resources between calls.
+	// Scrub starts a pass over the files of all machines. Each call of the returned function, next,
+	// checks one more piece of those files, and returns roughly how many bytes it read. next
+	// returns 0 and nil at the end of the pass. After an error that wraps ErrNoSpace, the following
+	// call retries the same piece. Any other error reports damage, and the following call continues
+	// after the damage. The node may abandon a pass, so a pass must hold no resources between
+	// calls.
 	Scrub() (next func() (n int, err error))
 }
 
-// Discarder is a Factory that can start over when its files are damaged (ErrDamaged). If each of
-// the factory's machines can be rebuilt from snapshots and logs, here or on a peer, the node
-// rebuilds them without a restart.
+// Discarder is a Factory that can start over when its files are damaged (ErrDamaged). The node
+// rebuilds the factory's machines without a restart, provided that every one of them can be rebuilt
+// from snapshots and logs. Those snapshots and logs may be on this node or on a peer.
 type Discarder interface {
 	// Discard durably sets the files of all machines aside, so that every place is empty. The node
 	// closes the factory's machines before it calls Discard. Discard may be called again after an
 	// error.
 	Discard() error
-	// RemoveDiscarded deletes what Discard has set aside. The node calls it once every machine has
-	// caught up.
+	// RemoveDiscarded deletes what Discard has set aside. The node calls RemoveDiscarded once every
+	// rebuilt machine has caught up.
 	RemoveDiscarded() error
 }
 
-// Waiter is a Factory that can report that its machines are waiting for disk space. After about a
-// second of waiting, the node tries to hand leadership to other nodes.
+// Waiter is a Factory that can report that its machines are waiting for disk space. Once the
+// machines have waited for about a second, the node tries to hand leadership to other nodes.
 type Waiter interface {
 	// Waits returns an error if Apply is waiting or would wait for a resource, such as disk space,
-	// and otherwise nil. The error names the resource. It does not block.
+	// and otherwise nil. The error names the resource. Waits does not block.
 	Waits() error
 }

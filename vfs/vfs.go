@@ -31,8 +31,8 @@ type FS interface {
 	Stat(name string) (size int64, err error)
 	// SyncDir makes creations, renames and removals in a directory durable.
 	SyncDir(dir string) error
-	// Space returns the free and total bytes of the device that holds dir. Both exclude unused
-	// space that is reserved, for example for root.
+	// Space returns the free and total bytes of the device that holds dir. Both numbers exclude
+	// unused space that the file system reserves, for example for the root user.
 	Space(dir string) (free, total uint64, err error)
 	// Lock takes an exclusive lock on a file, creating the file if necessary. It fails immediately
 	// if this or another process holds the lock. Close the returned Closer to release the lock.
@@ -49,7 +49,7 @@ type File interface {
 	// does not retain the buffers.
 	WritevAt(bufs [][]byte, off int64) (n int, err error)
 	// Datasync makes the file's contents and length durable. After an error, nothing that was
-	// written since the last successful call can be trusted, even if a retry succeeds.
+	// written since the last successful Datasync can be trusted, even if a retry succeeds.
 	Datasync() error
 	// Zero writes zeros to [off, off+n), growing the file if necessary. An implementation must not
 	// merely reserve the space.

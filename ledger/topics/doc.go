@@ -14,12 +14,13 @@
 //
 // Your program assigns each message an offset in its queue, and stores that offset in the message
 // so that offsets stay the same when the log is trimmed. A queue's offsets must increase along the
-// log, and may have gaps. A message whose offset does not exceed all earlier ones in its queue is
-// skipped, and counted in [Status].
+// log, and may have gaps. A message whose offset does not exceed all earlier offsets in its queue
+// is skipped, and counted in [Status].
 //
-// The index knows a queue only while the log holds one of its messages. Before retention removes
-// the last message of an idle queue, save the queue's next offset elsewhere, for example in a
-// key-value store. If your program starts the queue at 0 again, its consumers miss messages.
+// The index knows a queue only while the log holds at least one of the queue's messages. Before
+// retention removes the last message of an idle queue, save the queue's next offset elsewhere, for
+// example in a key-value store. If your program restarts the queue's offsets at 0, the queue's
+// consumers miss messages.
 //
 // A new leader must index the entries of earlier leaders before it assigns offsets; see
 // [Index.WaitIndexed].
@@ -29,14 +30,15 @@
 // The newest part of the index is in memory. Once that part covers Options.FileBytes of the log, or
 // holds about half a million messages or a million keys, it is written to an immutable file
 // (docs/format/log.md, "Topic index file"). At startup, only the part of the log that the files do
-// not cover is read. A file is deleted when the log has been trimmed past the entries that it
+// not cover is read. A file is deleted when the log has been trimmed past the entries that the file
 // covers.
 //
-// The index also caches up to 64 MiB of the newest files, loading each page on first use, and keeps
-// 24 bytes in memory for each queue in each file. A lookup by offset in an older file normally
-// reads one page from disk.
+// The index also caches up to 64 MiB of the newest files, loading each page on first use. In
+// addition, the index keeps 24 bytes in memory for each queue in each file. A lookup by offset in
+// an older file normally reads one page from disk.
 //
 // An index file that is missing, damaged or from another log is rebuilt from the log. While the
-// disk is full, indexing continues until the in-memory part reaches twice the size at which it is
-// normally written, and then pauses. Status and the logger report the pause.
+// disk is full, indexing continues in memory. Indexing pauses when the in-memory part reaches twice
+// the size at which that part is normally written to a file. Status and the logger report the
+// pause.
 package topics

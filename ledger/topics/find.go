@@ -188,9 +188,9 @@ func (x *Index) At(q Queue, offset int64) (p Place, err error) {
 	return p, err
 }
 
-// From appends to places the locations of up to limit messages of a queue, in order, starting with
-// the first message at or above offset. If there is no such message, it appends nothing. It can
-// fail with ErrRebuilding or ErrClosed.
+// From looks up a queue's messages in order, starting with the first message at or above offset. It
+// appends at most limit message locations to the slice places. If no message is at or above offset,
+// From appends nothing. It can fail with ErrRebuilding or ErrClosed.
 func (x *Index) From(q Queue, offset int64, limit int, places []Place) ([]Place, error) {
 	n := len(places)
 	err := x.withView(q, func(v *view) error {
@@ -221,14 +221,14 @@ func (x *Index) From(q Queue, offset int64, limit int, places []Place) ([]Place,
 }
 
 // Body returns the body of the entry at p, which must be a Place that this index returned. It
-// normally needs at most one disk read. The caller must not modify the body. The errors are those
-// of ledger.Ledger.ReadAt, such as a *ledger.CompactedError if the entry has been trimmed.
+// normally needs at most one disk read. The caller must not modify the body. Body returns the same
+// errors as ledger.Ledger.ReadAt, such as a *ledger.CompactedError if the entry has been trimmed.
 func (x *Index) Body(p Place) ([]byte, error) {
 	return x.log.Ledger().ReadBody(p.Position, p.Length, p.checksum)
 }
 
-// Range returns the offset of a queue's first message, and the offset after its last. Both are 0 if
-// the log holds no message of the queue. Range can fail with ErrRebuilding or ErrClosed.
+// Range returns the offset of a queue's first message, and the offset after its last message. Both
+// are 0 if the log holds no message of the queue. Range can fail with ErrRebuilding or ErrClosed.
 func (x *Index) Range(q Queue) (first, next int64, err error) {
 	err = x.withView(q, func(v *view) error {
 		s, err := v.begin()
@@ -243,7 +243,7 @@ func (x *Index) Range(q Queue) (first, next int64, err error) {
 }
 
 // Count returns how many of a queue's messages in the log are at or above offset. Gaps in the
-// offsets are not counted. It can fail with ErrRebuilding or ErrClosed.
+// offsets are not counted. Count can fail with ErrRebuilding or ErrClosed.
 func (x *Index) Count(q Queue, offset int64) (n int64, err error) {
 	err = x.withView(q, func(v *view) error {
 		begin, err := v.begin()
@@ -307,9 +307,9 @@ func nanoseconds(t time.Time) int64 {
 	return t.UnixNano()
 }
 
-// Queues returns the queues of a topic that have messages in the log, sorted by topic and number.
-// The topic "" selects all topics. Queues may read the disk, and can fail with ErrRebuilding or
-// ErrClosed.
+// Queues returns the queues of a topic that have messages in the log, sorted by topic and then by
+// Queue.ID. The topic "" selects all topics. Queues may read the disk, and can fail with
+// ErrRebuilding or ErrClosed.
 func (x *Index) Queues(topic string) ([]Queue, error) {
 	x.mu.RLock()
 	err := x.checkReady()

@@ -133,8 +133,8 @@ type Index struct {
 	closeErr error
 }
 
-// Open loads the index's existing files and starts following the log. It fails if the options are
-// invalid, another index is using the directory, or a file operation fails.
+// Open loads the index's existing files and starts indexing the log as it grows. It fails if the
+// options are invalid, another index is using the directory, or a file operation fails.
 func Open(o Options) (*Index, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -177,8 +177,8 @@ func (x *Index) open() (err error) {
 	return nil
 }
 
-// Close stops the index. It writes the in-memory part to a file if that part covers at least an
-// eighth of Options.FileBytes, so that the next Open has less of the log to read.
+// Close stops the index. It writes the in-memory part of the index to a file if that part covers at
+// least an eighth of Options.FileBytes. The next Open then has less of the log to read.
 func (x *Index) Close() error {
 	x.closing.Do(func() {
 		x.cancel()

@@ -16,8 +16,8 @@ import (
 type Log interface {
 	// Ledger returns this replica's log.
 	Ledger() *ledger.Ledger
-	// Applied returns the index up to which the log may be indexed. Those entries must be committed
-	// and durable on this replica.
+	// Applied returns the index up to which the log may be indexed. The entries up to that index
+	// must be committed and durable on this replica.
 	Applied() raft.Index
 	// WaitApplied blocks until Applied has reached index, or ctx is done. If the error matches
 	// ErrClosed, the Index stops. After any other error the Index calls WaitApplied again.
@@ -50,17 +50,18 @@ type Options struct {
 	// Required.
 	Parse func(body []byte, m *Message) bool
 	// Version is the version of Parse. Increase it when Parse's result changes for existing
-	// messages; files of another version are rebuilt.
+	// messages. Index files that were written with another Version are rebuilt.
 	Version uint32
 	// FileBytes is how many bytes of the log one index file normally covers. After a crash, up to
-	// about that many are read again. The default is 512 MiB, and the minimum is 64 KiB.
+	// about FileBytes of the log are read again. The default is 512 MiB, and the minimum is 64 KiB.
 	FileBytes uint64
 	// FS is the file system. Default: the operating system's.
 	FS vfs.FS
 	// Logger receives rare events, such as damage, a full disk and skipped messages. Default:
-	// slog.Default(). Unless Manual is set, a slow handler does not block indexing or lookups.
+	// slog.Default(). Unless Manual is set, a slow log handler does not block indexing or lookups.
 	Logger *slog.Logger
-	// Manual makes the index start no goroutines. A test harness then drives it with Index.Turn.
+	// Manual prevents the index from starting goroutines. A test harness then drives the index by
+	// calling Index.Turn.
 	Manual bool
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // Engine is an in-memory statemachine.Engine, with the concurrency rules of that interface. Its
-// methods block only briefly, except that Restore waits for its source.
+// methods block only briefly, except that Restore waits for its ChunkSource to supply chunks.
 type Engine struct {
 	// state is the last committed state. The writing goroutine stores it, and any goroutine may
 	// load it.
@@ -47,10 +47,11 @@ func New() *Engine {
 	return e
 }
 
-// ReuseMemory lets new versions, in any engine, reuse the memory that compaction frees in this
-// engine. That avoids most garbage. In exchange, items must not be used for longer than
-// statemachine.View and statemachine.Batch allow, and the item that Put returns is valid only until
-// the next call of a method of the batch. Call ReuseMemory from the writing goroutine.
+// ReuseMemory makes the memory that compaction frees in this engine available for new versions of
+// keys, in any engine of this package. Reusing the memory avoids most garbage. In exchange, items
+// must not be used for longer than statemachine.View and statemachine.Batch allow. Also, the item
+// that Batch.Put returns is valid only until the next call of a method of the batch. Call
+// ReuseMemory from the writing goroutine.
 func (e *Engine) ReuseMemory() { e.reuse = true }
 
 // Begin starts a batch. It panics if a batch is already open.

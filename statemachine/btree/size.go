@@ -5,9 +5,9 @@ import "math"
 // reclaimStep is how many versions one call of Reclaim frees at most.
 const reclaimStep = 1024
 
-// Size returns about how many bytes the versions and attributes take, including compacted versions
-// that are not freed yet. settled is true if all compacted versions have been freed. Call it from
-// the writing goroutine.
+// Size returns about how many bytes the engine's key versions and attributes take, including
+// compacted versions that are not freed yet. The result settled is true if all compacted versions
+// have been freed. Call Size from the writing goroutine.
 func (e *Engine) Size() (bytes uint64, settled bool) {
 	ev := e.events.front()
 	return e.bytes + e.attributes.bytes, ev == nil || ev.mod > e.Compacted()

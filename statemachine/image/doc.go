@@ -3,10 +3,11 @@
 // matter how much compacted history the engine has physically removed.
 //
 // Engines use this package. [New] turns an engine's [Cursor] into a statemachine.Image, and
-// [NewReader] decodes one for a restore. [Hash] hashes a state, to compare replicas. None of the
-// types is safe for concurrent use.
+// [NewReader] decodes a snapshot for a restore. [Hash] hashes a state, to compare replicas. None of
+// this package's types is safe for concurrent use.
 //
-// For each key, a snapshot holds all versions above the compacted revision, including deletes. It
-// also holds the latest version at or below the compacted revision, unless that version is a
-// delete. A restored engine therefore returns the same views and events as the original.
+// For each key, a snapshot holds all versions above the compacted revision (the lowest readable
+// revision), including deletes. The snapshot also holds the latest version at or below the
+// compacted revision, unless that version is a delete. A restored engine therefore returns the same
+// views and events as the original.
 package image

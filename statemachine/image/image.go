@@ -42,10 +42,10 @@ type Header struct {
 
 // Cursor iterates over the versions in an engine, in ascending order of key and then of revision. A
 // version is an Event: either a put with its complete item, or a delete. A cursor may also return
-// versions that do not belong in the snapshot: those above the header's revision, and those that
-// are compacted but not yet removed. This package skips them.
+// versions that do not belong in the snapshot: those above the snapshot's Header.Revision, and
+// those that are compacted but not yet removed. This package skips those versions.
 type Cursor interface {
-	// Next returns the next version, or io.EOF. Its slices are valid until the next call.
+	// Next returns the next version, or io.EOF. The version's slices are valid until the next call.
 	Next() (statemachine.Event, error)
 	// Close releases the cursor's resources.
 	Close() error
@@ -55,7 +55,7 @@ type Cursor interface {
 type AttributeCursor interface {
 	Cursor
 	// NextAttribute returns the next attribute in ascending key order, or io.EOF. It is called
-	// after Next has returned io.EOF. Its slices are valid until the next call.
+	// after Next has returned io.EOF. The attribute's slices are valid until the next call.
 	NextAttribute() (statemachine.Attribute, error)
 }
 

@@ -15,7 +15,7 @@ import (
 var ErrFormat = errors.New("image: unknown encoding")
 
 // CorruptError reports that a snapshot is damaged. Discard anything that was restored from it, and
-// fetch another one.
+// fetch another snapshot.
 type CorruptError struct {
 	// Chunk is the number of the chunk in which the damage was detected, starting at 0. Offset is
 	// the byte offset that the Reader had reached in that chunk.
@@ -55,8 +55,9 @@ type Reader struct {
 // NewReader reads a snapshot's header from the first chunk. It fails with ErrFormat, a
 // *CorruptError, or the source's error.
 //
-// If the source has a method SkipDigest(), as snapshot.Reader does, NewReader calls it first. The
-// Reader verifies a hash of all chunks, so the source need not compute a second one.
+// If the source has a method SkipDigest(), as snapshot.Reader does, NewReader calls that method
+// before reading. The Reader verifies a hash of all chunks, so the source need not compute a hash
+// of its own.
 func NewReader(src statemachine.ChunkSource) (*Reader, error) {
 	if s, ok := src.(interface{ SkipDigest() }); ok {
 		s.SkipDigest()
@@ -85,9 +86,9 @@ func NewReader(src statemachine.ChunkSource) (*Reader, error) {
 // Header returns the snapshot's header.
 func (r *Reader) Header() Header { return r.head }
 
-// OnAttribute makes Next call fn for each attribute, in ascending key order. Attributes follow the
-// last version, so fn runs during the final call of Next. An attribute's slices are valid only
-// until fn returns. If fn fails, Next returns its error.
+// OnAttribute makes Next call fn for each attribute, in ascending key order. In a snapshot, the
+// attributes are stored after all versions of keys, so fn runs during the final call of Next. An
+// attribute's slices are valid only until fn returns. If fn fails, Next returns its error.
 func (r *Reader) OnAttribute(fn func(statemachine.Attribute) error) { r.attribute = fn }
 
 // Next returns the next version, in ascending order of key and then of revision. After the last

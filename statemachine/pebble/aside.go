@@ -13,8 +13,8 @@ import (
 const asideSuffix = ".damaged-"
 
 // SetAside durably renames the directory of a damaged store to DIR.damaged-N, so that Open creates
-// an empty store. N is the lowest unused number from 1 on. The store must be closed. SetAside does
-// nothing if the directory does not exist.
+// an empty store. N is the lowest unused number, starting at 1. The store must be closed. SetAside
+// does nothing if the directory does not exist.
 func SetAside(dir string, opts Options) error {
 	fs := opts.withDefaults().FS
 	for n := 1; ; n++ {

@@ -1,13 +1,13 @@
 // Package pebble is the on-disk statemachine.Engine. All groups of a node share one Pebble store.
 //
-// Open a [Store] once per directory. [Store.Engine] returns the engine for a group and epoch, which
-// occupies a key prefix of the store, called a namespace. docs/adr/0001-pebble-layout.md explains
-// the layout.
+// Open a [Store] once per directory. [Store.Engine] returns the engine for a group and epoch (see
+// statemachine.Place). Each engine occupies a key prefix of the store, called a namespace.
+// docs/adr/0001-pebble-layout.md explains the layout.
 //
 // # Durability
 //
-// The store has no write-ahead log, because each group's Raft log (its ledger) serves as one. A
-// commit goes to a write buffer in memory. The buffer is sorted and flushed when it is full, when
+// The store has no write-ahead log, because each group's Raft log (its ledger) serves that purpose.
+// A commit goes to a write buffer in memory. The buffer is sorted and flushed when it is full, when
 // Engine.Flush is called, and when the store is closed. Whole commits are flushed in order. After a
 // crash, a namespace therefore holds the state of some commit, including that commit's applied
 // index. Engine.Durable is a lower bound for that index. Later entries must be replayed from the
@@ -16,21 +16,23 @@
 // # Failures
 //
 // A full disk (ErrNoSpace) is not fatal. Background flushes and compactions are retried, and Flush
-// returns the error. Commits continue until about three memtables are waiting for the disk. From
-// then on, Commit blocks and Restore fails. Reads continue, and everything resumes once space is
-// available. Store.Close does not wait for space, so unflushed commits are lost and must be
-// replayed.
+// returns the error. Commits continue until about three memtables (Pebble's in-memory tables) are
+// waiting to be written to disk. From then on, Commit blocks and Restore fails. Reads continue, and
+// everything resumes once space is available. Store.Close does not wait for space, so unflushed
+// commits are lost and must be replayed from the Raft log.
 //
 // Any other background failure, such as an I/O error or a damaged file, is fatal for the store but
-// does not exit the process. It is reported as statemachine.ErrFailed, with a [CorruptionError] for
-// damage. Commit and Flush fail from then on, and the directory is no longer modified. Close the
-// store. If you reopen it, everything that was durable is either present or reported as damaged.
+// does not exit the process. The failure is reported as statemachine.ErrFailed, with a
+// [CorruptionError] for damage. Commit and Flush fail from then on, and the directory is no longer
+// modified. After such a failure, close the store. If you reopen the store, everything that was
+// durable is either present or reported as damaged.
 //
 // # Space
 //
-// Compacted history is removed in the background. If that deletes half of an engine's records or
-// more, the store flushes and compacts the engine's tables a few seconds later, even if nothing
-// else is written. Engines smaller than Options.MemTableBytes are exempt.
+// Compacted history is removed in the background. If the removal deletes half of an engine's
+// records or more, the store flushes and compacts the engine's tables a few seconds later, even if
+// nothing else is written. Engines smaller than Options.MemTableBytes do not trigger this extra
+// flush and compaction.
 //
 // # Concurrency
 //
@@ -38,7 +40,7 @@
 // opened on any goroutine, and each may be used by one goroutine at a time. Store.Close stops the
 // background goroutines of the store and waits for them.
 //
-// Close every view and snapshot. While one is open, it may pin files and memtables, and history
-// that is compacted in the meantime is not removed. One that you do not close is released only when
-// its engine is closed.
+// Close every view and snapshot. While a view or snapshot is open, it may pin files and memtables,
+// and history that is compacted in the meantime is not removed. A view or snapshot that you do not
+// close is released only when its engine is closed.
 package pebble

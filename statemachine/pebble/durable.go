@@ -56,8 +56,8 @@ func (e *Engine) raiseDurable(to statemachine.Index) {
 	}
 }
 
-// Durable returns an applied index up to which the state would survive a crash now. It may lag
-// briefly after a background flush.
+// Durable returns an applied index up to which the state would survive a crash now. The result may
+// lag briefly after a background flush.
 func (e *Engine) Durable() statemachine.Index { return statemachine.Index(e.durable.Load()) }
 
 // Flush makes the state durable up to at least the current Applied, and updates Durable. It blocks

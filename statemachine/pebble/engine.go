@@ -161,9 +161,9 @@ func (e *Engine) publish(s state) {
 	e.mu.Unlock()
 }
 
-// Close releases the namespace, without flushing. It waits for running commits and for reads of
-// views and snapshots, and discards an open batch. Views and snapshots that are still open then
-// fail with statemachine.ErrClosed. Close is idempotent.
+// Close closes the engine and releases its namespace, without flushing. It waits for running
+// commits and for reads of views and snapshots, and discards an open batch. After Close, views and
+// snapshots that are still open fail with statemachine.ErrClosed. Close is idempotent.
 func (e *Engine) Close() error {
 	e.mu.Lock()
 	closed := e.closed

@@ -20,14 +20,15 @@ var (
 	ErrNoSpace = statemachine.ErrNoSpace
 	// ErrInUse means that an Engine has the namespace open. Close that engine first.
 	ErrInUse = errors.New("statemachine/pebble: the namespace is in use")
-	// ErrNotEmpty means that Restore was called on an engine that is not empty. Use a new epoch.
+	// ErrNotEmpty means that Restore was called on an engine that is not empty. Restore into the
+	// engine of a new epoch instead (see Store.Engine).
 	ErrNotEmpty = errors.New("statemachine/pebble: the namespace is not empty")
 )
 
 // CorruptionError reports that a file is damaged or a record in it does not decode. When the damage
 // stops the store, the returned error also wraps statemachine.ErrFailed.
 type CorruptionError struct {
-	// Path is the damaged file, or the store's directory when it is not known which file it is.
+	// Path is the damaged file, or the store's directory if the damaged file is unknown.
 	Path string
 	// Err says what was found.
 	Err error

@@ -160,10 +160,10 @@ func (c *cursor) closeIter() error {
 func (c *cursor) Close() error { return c.close() }
 
 // Restore loads a snapshot into an empty engine and makes it durable. If the process exits during
-// Restore, reopening the engine may fail with statemachine.ErrIncomplete. In that case, and after
-// any error other than ErrNotEmpty, call Store.Drop. For an invalid snapshot, Restore returns the
-// error of image.NewReader or image.Reader.Next. On a full disk, it returns ErrNoSpace instead of
-// waiting.
+// Restore, reopening the engine may fail with statemachine.ErrIncomplete. In that case, call
+// Store.Drop. Also call Store.Drop if Restore returns any error other than ErrNotEmpty. For an
+// invalid snapshot, Restore returns the error of image.NewReader or image.Reader.Next. On a full
+// disk, it returns ErrNoSpace instead of waiting.
 func (e *Engine) Restore(chunks statemachine.ChunkSource) error {
 	e.writer.Lock()
 	defer e.writer.Unlock()

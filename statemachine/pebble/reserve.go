@@ -27,10 +27,10 @@ const (
 	reserveInterval = time.Second
 )
 
-// MakeRoom frees space if the disk has less than 2 MiB available, by deleting the reserve file that
-// the store in dir keeps for that purpose. Call it at startup before the node writes any file,
-// because on a copy-on-write file system even overwriting a file needs free space. MakeRoom does
-// nothing if dir holds no store.
+// MakeRoom frees space if the disk has less than 2 MiB available. It does so by deleting a reserve
+// file, which the store in dir keeps for that purpose. Call MakeRoom at startup before the node
+// writes any file, because on a copy-on-write file system even overwriting a file needs free space.
+// MakeRoom does nothing if dir holds no store.
 func MakeRoom(dir string) {
 	if enough, _ := hasSpaceToStart(vfs.Default, dir); !enough {
 		_ = vfs.Default.Remove(vfs.Default.PathJoin(dir, reserveName)) // it may already be gone

@@ -14,8 +14,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Store is a Pebble database that holds the data of several engines. Its methods may be called from
-// any goroutine.
+// Store is a Pebble database that holds the data of several engines. A Store is safe for concurrent
+// use.
 type Store struct {
 	health *health
 	// flushLog waits, for a limited time, until the queued log lines are written.
@@ -281,19 +281,19 @@ func (s *Store) Epochs(group uint64) ([]uint64, error) {
 	return epochs, nil
 }
 
-// Stop makes every current and future commit that would wait for the disk return
-// statemachine.ErrClosed. Other commits are unaffected.
+// Stop keeps commits from waiting for the disk. Every current or future commit that would wait
+// returns statemachine.ErrClosed instead. Other commits are unaffected.
 func (s *Store) Stop() {
 	s.stop.Do(func() { close(s.health.stopping) })
 }
 
 // Close flushes and closes the store and its engines. Open views and snapshots then fail with
-// statemachine.ErrClosed, as does any Commit or Flush that is waiting for the disk. Apart from such
-// a Commit, no call on a batch may run concurrently with Close.
+// statemachine.ErrClosed, as does any Commit or Flush that is waiting for the disk. Apart from a
+// Commit that is waiting for the disk, no call on a batch may run concurrently with Close.
 //
 // If the last commits could not be flushed, Close returns the reason (ErrNoSpace or
 // statemachine.ErrFailed). The store is closed regardless, and the log entries after each engine's
-// Durable index must be replayed. A second call returns statemachine.ErrClosed.
+// Durable index must be replayed. A second call of Close returns statemachine.ErrClosed.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	if s.closed {

@@ -2,7 +2,7 @@ package pebble
 
 // Waits returns an error that wraps ErrNoSpace if commits are blocked, or would block, for lack of
 // disk space or another resource. Otherwise it returns nil, even if a slow disk is blocking
-// commits. It does not block.
+// commits. Waits itself does not block.
 func (s *Store) Waits() error {
 	h := s.health
 	behind := h.committed.Load()-h.flushed.Load() >= h.stopBytes || h.sublevels.Load() >= h.stopSublevels

@@ -1,12 +1,12 @@
 // Package smtest provides conformance tests for engines and state machines, and a reference engine.
 //
-// Call [RunEngine] from the tests of every statemachine.Engine, and [RunMachine] from those of
+// Call [RunEngine] from the tests of every statemachine.Engine, and [RunMachine] from the tests of
 // every statemachine.Machine.
 //
-// [Model] is the reference engine that other engines are compared with. It also simulates a disk.
-// The test decides which committed batches become durable, with Model.Flush and Model.Settle.
+// [Model] is the reference engine that other engines are compared with. Model also simulates a
+// disk. The test decides which committed batches become durable, with Model.Flush and Model.Settle.
 // Model.Crash reverts the model to a committed batch that is no older than the last durable one.
-// [Models] holds the models of one node. The simulator uses Models instead of Pebble.
+// [Models] holds the models of one node. LedgerKV's test simulator uses Models instead of Pebble.
 //
 // Randomized tests log their seed. Set LEDGERKV_SEED to repeat a run.
 package smtest

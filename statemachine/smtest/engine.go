@@ -17,8 +17,8 @@ import (
 
 // Opener opens engines of one kind.
 type Opener interface {
-	// Open returns a new, empty engine. The tests do not always close it, so use tb.Cleanup to
-	// release its resources.
+	// Open returns a new, empty engine. The tests do not always close the engine, so use tb.Cleanup
+	// to release its resources.
 	Open(tb testing.TB) statemachine.Engine
 }
 

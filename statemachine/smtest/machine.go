@@ -23,13 +23,14 @@ type MachineKit struct {
 	Command func(rng *rand.Rand) []byte
 	// Format is the statemachine.Entry.Format of the generated entries.
 	Format uint32
-	// Crash simulates a power failure of a persistent machine, and reopens it. It is nil for an
-	// in-memory machine.
+	// Crash simulates a power failure of a persistent machine, and reopens it. Leave Crash nil for
+	// an in-memory machine.
 	Crash func(tb testing.TB, m statemachine.Machine, rng *rand.Rand) statemachine.Machine
 }
 
 // RunMachine runs the conformance tests for machines. They check that the state depends only on the
-// entries, that snapshots preserve it, and that replaying entries after a crash restores it.
+// entries, that snapshots preserve the state, and that replaying entries after a crash restores the
+// state.
 func RunMachine(t *testing.T, kit MachineKit) {
 	for _, test := range machineTests {
 		t.Run(test.name, func(t *testing.T) { test.run(t, kit) })

@@ -12,7 +12,7 @@ import (
 
 // Model is the in-memory reference engine, which is simple rather than fast. A Model is a handle to
 // a simulated disk, whose data remains after the handle is closed. Crash and Reopen return a new
-// handle, and the old one then fails with ErrClosed.
+// handle, and calls on the old handle then fail with ErrClosed.
 type Model struct {
 	content    *content
 	generation uint64

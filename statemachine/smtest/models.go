@@ -9,8 +9,8 @@ import (
 )
 
 // Models simulates a node's disk, with one Model per statemachine.Place. A test's
-// statemachine.Factory can get its engines from Open. Their data remains after they are closed.
-// Models is safe for concurrent use. The zero value is empty and ready for use.
+// statemachine.Factory can get its engines from Models.Open. An engine's data remains after the
+// engine is closed. Models is safe for concurrent use. The zero value is empty and ready for use.
 type Models struct {
 	mu sync.Mutex
 	// models is guarded by mu. It is sorted by group and epoch, so that a crash visits the models in
@@ -45,7 +45,8 @@ func (s *Models) Open(p statemachine.Place) *Model {
 	return s.models[i].model
 }
 
-// Drop removes the model for p's group and epoch, if there is one. Its handle becomes unusable.
+// Drop removes the model for p's group and epoch, if there is one. The handle to that model becomes
+// unusable.
 func (s *Models) Drop(p statemachine.Place) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
