@@ -101,9 +101,10 @@ func backupVerifyVerb() cli.Verb {
 the ranges that "backup list" shows. It lists damaged or missing files, up to the limit in
 docs/limits.md. The command needs no cluster.
 
-With --identity, the command also checks that the key decrypts the files. If an archived log or
-snapshot is damaged, "backup create --full" writes a backup that does not need it. If both copies of
-the manifest, which lists the backups, are damaged, start a new archive.`,
+With --identity, the command also checks that your private key decrypts the archive's files. If an
+archived log or snapshot is damaged, "backup create --full" writes a backup that does not depend on
+the damaged file. An archive keeps two copies of its manifest, the file that lists the backups. If
+both copies are damaged, start a new archive.`,
 		Examples: [][2]string{
 			{"@ backup verify /mnt/backups/orders", "check an archive"},
 			{"@ backup verify s3://backups/orders --identity key.txt", "check an encrypted archive and its key"},
@@ -183,12 +184,12 @@ func backupPruneVerb() cli.Verb {
 	return cli.Verb{
 		Name: "backup prune", Args: "ARCHIVE", Min: 1, Max: 1,
 		Short: "remove old backups from an archive",
-		Long: `Removes old backups. It keeps the latest backup, and the files needed to restore to times up to
---keep before that backup. It also removes the files of interrupted backups, once they reach the age
-in docs/limits.md.
+		Long: `Removes old backups. The command keeps the latest backup, and the files needed to restore to times
+in the period before that backup. --keep sets the length of that period. Files left by interrupted
+backups are removed once they reach the age given in docs/limits.md.
 
 The command needs neither a cluster nor a decryption key, and may run during a backup. A concurrent
-restore or verification fails if a file that it still has to read is removed.`,
+restore or verification fails if it needs a file that this command has removed.`,
 		Examples: [][2]string{{"@ backup prune s3://backups/orders --keep 168h", "keep one week"}},
 		Exits:    map[int]string{cli.ExitNotFound: exitNoBackup},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {

@@ -15,15 +15,24 @@ import (
 
 const backupCreateHelp = "" +
 	`Backs up every store, stream and log of a running cluster, with revisions, leases, sessions, users
-and quotas. It requires the rule "admin *". A group's first backup in an archive is full, and so is
-its first after "backup restore" or "recover". Later ones are incremental, unless you pass --full,
-the recipients have changed, a majority is missing, or entries were trimmed before they were
-archived. An interrupted run damages no earlier backup. --timeout limits how long a failed request
+and quotas. The backups are kept in ARCHIVE. You need a role with the rule "admin *".
+
+A group's first backup in an archive is a full backup. Later backups are incremental: they add the
+log entries written since the previous backup. The command takes a full backup again in these
+cases:
+
+  - You pass --full.
+  - The backup is the first since "backup restore" or "recover".
+  - The encryption keys (--recipient) have changed.
+  - A group has lost the majority of its voters, and you pass --allow-unconfirmed.
+  - Log entries were trimmed before they were archived.
+
+Interrupting the command does not damage earlier backups. --timeout limits how long a failed request
 to the cluster is retried.
 
-If a group has lost its majority, the command fails. With --allow-unconfirmed, it instead copies the
-most up-to-date reachable replica, and marks the backup as taken without a majority. If
-authentication is enabled, the store that holds the users must still have a majority.
+If a group has lost the majority of its voters, the command fails. With --allow-unconfirmed, the
+command instead copies the most up-to-date reachable replica, and marks the backup as taken without
+a majority. If authentication is enabled, the store that holds the users must still have a majority.
 
 ARCHIVE is a directory or an S3 URL. In the URL, everything after BUCKET is optional:
 
@@ -31,8 +40,8 @@ ARCHIVE is a directory or an S3 URL. In the URL, everything after BUCKET is opti
 
 The endpoint defaults to $AWS_ENDPOINT_URL_S3, then $AWS_ENDPOINT_URL, then Amazon S3. The region
 defaults to $AWS_REGION, then $AWS_DEFAULT_REGION. Credentials come from $AWS_ACCESS_KEY_ID and
-$AWS_SECRET_ACCESS_KEY, or else from the profile $AWS_PROFILE in ~/.aws. With credentials=role they
-come from the IAM role of the instance or pod instead.`
+$AWS_SECRET_ACCESS_KEY, or else from the profile $AWS_PROFILE in ~/.aws. If the URL has
+credentials=role, the credentials come from the IAM role of the instance or pod instead.`
 
 func backupCreateVerb() cli.Verb {
 	return cli.Verb{
@@ -52,15 +61,17 @@ func backupCreateVerb() cli.Verb {
 			)
 			defineSome(flags, func(all *flag.FlagSet) { conn.define(all, "") }, false, "group")
 			out.define(flags)
-			flags.Var(&recipients, "recipient", "encrypt to this age public `key`; may be repeated")
+			flags.Var(&recipients, "recipient",
+				"public `key` with which to encrypt the backup, as created by age-keygen; may be repeated")
 			flags.BoolVar(&opts.Full, "full", false,
 				"copy everything again, for example if an archived log or snapshot is damaged")
 			flags.BoolVar(&opts.AllowUnconfirmed, "allow-unconfirmed", false,
-				"if a group has no majority, copy a surviving node's data")
+				"if a group has lost the majority of its voters, copy a surviving node's data")
 			flags.DurationVar(&opts.SnapshotEvery, "snapshot-every", 0,
-				"take a new snapshot of a changed group if its last snapshot is at least this old, so that\n"+
-					"\"backup prune\" can remove more (by default, an incremental backup takes one only after the\n"+
-					"log has grown by at least 64 MiB and at least the size of the last snapshot)")
+				"take a new snapshot of a changed group if its last snapshot is at least this old, so "+
+					"that\n\"backup prune\" can remove more old data (by default, an incremental backup takes a "+
+					"snapshot only after the\nlog has grown by at least 64 MiB and at least the size of the last "+
+					"snapshot)")
 			return func(ctx context.Context, call *cli.Call) error {
 				if opts.SnapshotEvery < 0 {
 					return cli.Misuse("--snapshot-every can't be %v: expected 0 or more", opts.SnapshotEvery)

@@ -27,11 +27,13 @@ func (f *archiveFlags) define(flags *flag.FlagSet) {
 }
 
 func (f *archiveFlags) defineIdentity(flags *flag.FlagSet) {
-	flags.StringVar(&f.identity, "identity", "", "`file` with the age private keys of an encrypted archive")
+	flags.StringVar(&f.identity, "identity", "",
+		"`file` with the private keys that decrypt the archive, as created by age-keygen")
 }
 
 func (f *archiveFlags) defineSalvage(flags *flag.FlagSet) {
-	flags.BoolVar(&f.salvage, "salvage", false, "if one copy of the archive's manifest is damaged, use the other")
+	flags.BoolVar(&f.salvage, "salvage", false,
+		"if one copy of the archive's manifest (its list of backups) is damaged, use the other copy")
 }
 
 // open returns the archive at a destination. progress may be nil.

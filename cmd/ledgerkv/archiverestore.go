@@ -21,19 +21,22 @@ import (
 
 const backupRestoreHelp = "" +
 	`Creates the data directory of a new node from an archive. All groups are restored as of the last
-backup, or as of --time or --revision. The new node forms a cluster by itself, which further nodes
-can join with empty directories. The archive's data is verified before it is written to --dir.
+backup, or as of --time or --revision. The new node forms a cluster by itself. Other nodes can then
+join that cluster, starting with empty data directories. The archive's data is verified before it is
+written to --dir.
 
 Log indexes and stream offsets are preserved. Each store's revision jumps to at least a value
 derived from this machine's clock. If the clock is correct, that value is above every revision of
-the lost cluster. Every lease restarts with its full TTL. "After a restore" in docs/coordination.md
-describes the effects on watches, locks and log readers.
+the original cluster. Every lease restarts with its full TTL. "After a restore" in
+docs/coordination.md describes the effects on watches, locks and log readers.
 
 The archive does not contain the nodes' settings, such as TLS and log retention. To keep those
 settings, put the old config.json into --dir first, or name it with --config. The command creates or
-updates that file, unless a group runs your own state machine. With --id or --peer, it drops the
-file's list of peers, including this node's addresses in that list. It refuses a directory that
-already holds a node's groups. If it is interrupted, run it again with a new directory.`
+updates the configuration file, unless an archived group runs your own state machine. With --id or
+--peer, the command removes the list "peers" from the file, including this node's entry.
+
+The command refuses a directory that already holds a node's groups. If the command is interrupted,
+run it again with a new directory.`
 
 func backupRestoreVerb() cli.Verb {
 	return cli.Verb{
@@ -59,7 +62,8 @@ func backupRestoreVerb() cli.Verb {
 			flags.StringVar(&r.store, "group", "",
 				"`name` of the store that --revision refers to (default the store with the lowest group ID)")
 			flags.Uint64Var(&r.minRevision, "min-revision", 0,
-				"lowest `revision` at which the stores continue; also skips the check of this machine's clock")
+				"raise each store to at least this `revision`, and proceed even if this machine's clock is "+
+					"behind the time of the data")
 			return r.run
 		},
 	}

@@ -22,14 +22,15 @@ func backupVerb() cli.Verb {
 		Name: "backup", Args: "[FILE]", Max: 1,
 		Short: "back up a store to a file",
 		Long: `Writes all keys and values of a running store, as of one revision, to FILE or standard output. The
-backup is JSON with a checksum; load it with "restore". It includes the keys' leases, unless the
-command warns that it can't list them. An administrator's backup also includes the store's users,
-roles, quotas and token hashes, except with --local. Streams are not included. For an incremental
-backup, or one of the whole cluster, use "backup create".
+backup is JSON with a checksum; load it with "restore". The backup includes the keys' leases, unless
+the command warns that it can't list them. If you have admin rights, the backup also includes the
+store's users, roles, quotas and token hashes, except with --local. Streams are not included. For an
+incremental backup, or a backup of the whole cluster, use "backup create".
 
 A backup to a regular file is written under a temporary name ending in .tmp, and renamed once it is
-complete and flushed. --timeout applies to each page of keys, not to the whole backup. The backup
-must finish before its revision is compacted (see the settings keep_history and keep_history_bytes).`,
+complete and flushed. The command reads the keys in pages, and --timeout applies to each page, not
+to the whole backup. The backup must finish before its revision is compacted (see the settings
+keep_history and keep_history_bytes).`,
 		Examples: [][2]string{
 			{"@ backup store.json", "back up the store"},
 			{"@ backup --local store.json", "back up one replica, which may be out of date; this can fail without a leader"},

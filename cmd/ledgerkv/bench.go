@@ -23,7 +23,7 @@ func benchVerb() cli.Verb {
 		Short: "benchmark a running cluster",
 		Long: `Puts a running cluster under load and reports throughput and latency as text, JSON and HTML.
 
-It writes keys with the prefix "` + load.KeyPrefix + `" and deletes every key with that prefix at the end, so
+The benchmark writes keys with the prefix "` + load.KeyPrefix + `" and deletes every key with that prefix at the end, so
 do not keep your own data there. Log workloads run only if you name them in --workloads, because the
 entries that they append stay in the log.
 

@@ -118,8 +118,8 @@ func certCAVerb() cli.Verb {
 		Name:  "cert ca",
 		Short: "create a certificate authority for a cluster",
 		Long: `Creates ca.crt and ca.key. Nodes and clients need ca.crt. The commands "cert node" and "cert client"
-sign certificates with ca.key. Anyone who has ca.key can impersonate any node or client, so keep it
-off the nodes.
+sign certificates with ca.key. Anyone who has ca.key can impersonate any node or client, so keep
+that file off the nodes.
 
 You can use your own certificate authority instead; see docs/security/tls.md.`,
 		Examples: [][2]string{
@@ -156,7 +156,8 @@ use to reach the node.`,
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var c certificates
 			c.define(flags, 365)
-			join := flags.Bool("join", false, "let the node join through --seeds, even if the members lack allow_join")
+			join := flags.Bool("join", false,
+				"let the node join through --seeds, even if the existing members do not set allow_join")
 			return func(_ context.Context, call *cli.Call) error {
 				return c.issue(call, func(a *secure.Authority, validFor time.Duration) (secure.Pair, error) {
 					if *join {

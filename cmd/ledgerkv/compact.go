@@ -22,8 +22,8 @@ values are not affected. Watches and reads that need an earlier revision fail fr
 Compaction can't be undone, and requires admin rights.
 
 With --older-than, the command discards only history that is older than that duration. At least one
-reachable replica must have been running for that long, because a restart loses the ages of
-revisions.`,
+reachable replica must have been running for that long, because a replica that restarts no longer
+knows how old its revisions are.`,
 		Examples: [][2]string{
 			{"@ compact 1500", "keep revision 1500 and later ones"},
 			{"@ compact --older-than 1h --dry-run", "preview a compaction by age"},

@@ -19,10 +19,11 @@ func compareVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "compare",
 		Short: "check that all replicas of a store hold the same state",
-		Long: `Compares the replicas of a running store. It compares their keys at one revision, and their leases,
-sessions, users, quotas and stream metadata. It does not read stream messages. It requires admin
-rights. Every replica reads all its keys, so raise --timeout for a large store. If a node's version
-is too old to report its metadata, only its keys are compared, and the output says so.`,
+		Long: `Compares the replicas of a running store. The comparison covers the keys as of one revision, and the
+leases, sessions, users, quotas and stream metadata. Stream messages are not read. The command
+requires admin rights. Every replica reads all its keys, so raise --timeout for a large store. If a
+node runs a version of LedgerKV that is too old to report anything but keys, only that node's keys
+are compared, and the output says so.`,
 		Examples: [][2]string{{"@ compare", "compare the replicas of the store kv"}},
 		Exits: map[int]string{
 			cli.ExitUnequal: "two replicas differ",

@@ -20,13 +20,13 @@ func deletesVerb() cli.Verb {
 		Short: "list recent large deletes, and the revisions to pass to undo",
 		Long: `Lists recent deletes of at least --min-keys keys, oldest first. Each line shows the revision and
 time of the delete, the number of keys, the revision to pass to "undo", and the keys' common prefix.
-Keys removed because their lease ended count as deleted. Smaller deletes are added up if they are at
-most a second apart and their keys have the same first path segment, such as topics/.
+Keys removed because their lease ended count as deleted. Several smaller deletes count as one delete
+if they are at most a second apart and their keys have the same first path segment, such as topics/.
 
-The command replays the log that the cluster retains, which needs the rule "admin *". With
---archive, it instead replays the archive's newest timeline (see "backup list"). $TMPDIR needs space
-for the whole store. For deletes that precede the snapshot at which the replay starts, the time is
-unknown and smaller deletes are not added up.`,
+To find the deletes, the command replays the store's Raft log, which requires a role with the rule
+"admin *". With --archive, the command instead replays the archive's newest timeline (see "backup
+list"). $TMPDIR needs space for the whole store. When the replay starts from a snapshot, deletes
+made before that snapshot have no known time, and small ones are not combined.`,
 		Examples: [][2]string{
 			{"@ deletes", "list recent deletes of ten or more keys"},
 			{`@ deletes --since "72h ago" --min-keys 1000 --archive /backups/prod`, "search an archive"},

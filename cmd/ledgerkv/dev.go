@@ -47,8 +47,8 @@ the data and ports in --dir.`,
 			flags.BoolVar(&l.secure, "secure", false,
 				"create the cluster with TLS and the user "+devUser+"; certificates go into --dir")
 			flags.BoolVar(&l.etcd, "etcd", false,
-				"also serve etcd clients on port 2379 (n1), 2389 (n2) and so on; the first run with\n"+
-					"this flag picks a free port for any that is in use, and later runs keep the ports")
+				"also serve etcd clients on port 2379 (n1), 2389 (n2) and so on; the first run with\nthis "+
+					"flag picks a free port in place of any port that is in use, and later runs keep the ports")
 			return func(ctx context.Context, call *cli.Call) error { return dev(ctx, l, call) }
 		},
 	}

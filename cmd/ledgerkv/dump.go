@@ -44,8 +44,8 @@ func ledgerDumpVerb() cli.Verb {
 		Short: "print the log entries of a stopped node",
 		Long: `Prints the entries of the logs under DIR, which is the directory of a group, of a node, or of
 several nodes. A line shows the entry's index, term, kind, byte position in the log, and append
-time. It then shows the length in bytes of the whole record and of its body, the body's CRC, and the
-chained checksum, which also covers all earlier entries.
+time. The next fields are the lengths in bytes of the whole stored entry and of its body, and the
+body's CRC. The last checksum is chained: it covers this entry and all earlier entries.
 
 The node must be stopped, unless you pass --live. The command changes no files. It reports the
 damage that it encounters, and then exits with an error; run "ledger verify" for details.`,
@@ -58,7 +58,8 @@ damage that it encounters, and then exits with an error; run "ledger verify" for
 			d.define(flags)
 			flags.Uint64Var(&d.from, "from", 0, "start at this `index`")
 			flags.Uint64Var(&d.to, "to", 0, "stop after this `index`; 0 means the end of the log")
-			flags.BoolVar(&d.bodies, "bodies", false, "also print the bodies; text output quotes unprintable ones")
+			flags.BoolVar(&d.bodies, "bodies", false,
+				"also print the bodies; in text output, an unprintable body is quoted")
 			return d.run
 		},
 	}

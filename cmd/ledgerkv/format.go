@@ -39,8 +39,8 @@ func formatVerb() cli.Verb {
 group as those nodes report it. The entry format determines what a group's log may contain.
 
 Upgrading LedgerKV does not change the active format. You can downgrade only to a version that
-supports the active format. "format raise" raises the format, and so do the features listed in
-docs/upgrading.md.`,
+supports the active format. "format raise" activates a newer format. Using one of the features
+listed in docs/upgrading.md also raises the active format.`,
 		Examples: [][2]string{
 			{"@ format", "print a table of nodes and a table of groups"},
 			{"@ format -o json",
@@ -113,10 +113,10 @@ func formatRaiseVerb() cli.Verb {
 		Short: "activate a newer entry format",
 		Long: `In each group, activates the highest entry format that the group's leader supports. --to selects
 another format, and --group limits the command to one group. Raising the format cannot be undone:
-from then on, a version of LedgerKV without that format can't open the group.
+from then on, a version of LedgerKV that does not support that format can't open the group.
 
 Start and upgrade all members first. If a member prevents the change, the command names that member
-and stops at that group.`,
+and does not go on to the remaining groups.`,
 		Examples: [][2]string{
 			{"@ format raise", "finish a rolling upgrade"},
 			{"@ format raise --to 2 --group log", `activate format 2 in the group named "log"`},

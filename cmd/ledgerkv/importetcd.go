@@ -24,28 +24,31 @@ func importEtcdVerb() cli.Verb {
 		Name: "import-etcd", Args: "SOURCE", Min: 1, Max: 1,
 		Short: "import data from a running etcd or an etcd snapshot",
 		Long: `Copies the keys, leases, users and roles of an etcd cluster into a store. SOURCE is a file written
-by "etcdctl snapshot save", or the host:port,... of a running etcd, which can keep serving its
-clients. The command first reads etcd's data into $TMPDIR and checks it against LedgerKV's size
-limits. Old revisions are not copied. The store must have no keys unless you pass --overwrite.
+by "etcdctl snapshot save", or the comma-separated addresses (host:port) of a running etcd. A
+running etcd can keep serving its clients during the import. The command first reads etcd's data
+into $TMPDIR and checks it against LedgerKV's size limits. Old revisions are not copied. The store
+must have no keys unless you pass --overwrite.
 
-Users and roles are copied last; with --follow, when you interrupt the command. If etcd requires
-authentication, the import tries to enable it in the store too, unless you pass --skip-users. When
-the import enables authentication, it prints a token for the user root. No passwords are copied,
-except the one given for --etcd-user. The command reports if it could not copy a user or role, or
-could not enable authentication.
+Users and roles are copied last. With --follow, they are copied when you interrupt the command. If
+etcd requires authentication, the import tries to enable authentication in the store too, unless you
+pass --skip-users. When the import enables authentication, it prints a token for the user root. No
+passwords are copied, except the one given for --etcd-user. The command reports if it could not copy
+a user or role, or could not enable authentication.
 
 Revisions are renumbered but keep their order. The store's revision is raised above etcd's, so a
 client that resumes a watch from one of etcd's revisions is told that the revision is compacted.
 Raising the revision needs admin rights and entry format 7, which the import tries to activate. If
-either is missing, the import skips that step with a warning.
+you lack the rights or format 7 can't be activated, the import prints a warning and does not raise
+the revision.
 
 With --follow, the command keeps running after the initial copy. It copies changes to keys and
-renews the copied leases until you interrupt it. To switch over, stop etcd's clients, wait until the
-output stops, and interrupt the command. Only then start the clients on LedgerKV. When interrupted,
-the command exits with an error if etcd has revisions that were not copied.
+renews the copied leases until you interrupt it. To switch over, stop etcd's clients, wait until
+this command stops printing output, and interrupt the command. Only then start the clients on
+LedgerKV. When interrupted, the command exits with an error if etcd has revisions that were not
+copied.
 
---timeout applies to individual requests, not to the whole import. After the initial copy, --follow
-waits indefinitely for an unreachable etcd.`,
+--timeout applies to individual requests, not to the whole import. After the initial copy, an import
+with --follow waits indefinitely if etcd becomes unreachable.`,
 		Examples: [][2]string{
 			{"@ import-etcd snapshot.db", "import a snapshot"},
 			{"@ import-etcd 127.0.0.1:2379", "import the current contents of a running etcd"},

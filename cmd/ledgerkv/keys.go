@@ -74,8 +74,9 @@ func getVerb() cli.Verb {
 		Name: "get", Args: "KEY", Min: 1, Max: 1,
 		Short: "print a key's value",
 		Long: `Prints the value of KEY. By default, a file or pipe gets the value byte for byte. On a terminal, the
-command escapes unsafe characters and adds a missing final newline. With -o json it also prints the
-key's version, and the revisions at which the key was created and last changed.
+command escapes unsafe characters and adds a final newline if the value has none. With -o json the
+command also prints the key's version, and the revisions at which the key was created and last
+changed.
 
 The read is linearizable by default: it sees every write that completed before it began.`,
 		Examples: [][2]string{
@@ -119,7 +120,8 @@ func delVerb() cli.Verb {
 		Name: "del", Args: "KEY", Max: 1,
 		Short: "delete keys",
 		Long: `Deletes KEY, or with --prefix every key that starts with KEY. Prints the number of deleted keys and
-the store's revision. A large delete takes several revisions and is not atomic; see docs/limits.md.
+the store's revision. A large delete is split over several revisions and is not atomic; see
+docs/limits.md.
 
 An empty KEY is an error, which guards against an unset shell variable. To delete every key, use
 --all.`,

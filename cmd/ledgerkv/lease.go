@@ -43,10 +43,11 @@ func leaseGrantVerb() cli.Verb {
 		Name: "lease grant", Args: "TTL", Min: 1, Max: 1,
 		Short: "create a lease",
 		Long: `Creates a lease and prints its ID. The lease expires about TTL after it was created or last renewed
-("lease keepalive"), or later if the store can't commit writes meanwhile. The keys attached to the
-lease ("put --lease") are then deleted.
+with "lease keepalive". Expiry is delayed while the store can't commit writes. When the lease
+expires, the store deletes the keys that were attached to it, for example with "put --lease".
 
-If the store's entry format is 1, a lease raises it permanently; see "ledgerkv format".`,
+If the store's entry format is 1, creating a lease raises the format permanently; see "ledgerkv
+format".`,
 		Examples: [][2]string{
 			{"@ lease grant 30s", "print the ID of a new lease"},
 			{"@ put workers/a up --lease $(@ lease grant 30s)", "attach a key to a new lease"},
@@ -173,9 +174,9 @@ func leaseListVerb() cli.Verb {
 		Name: "lease list", Args: "[LEASE]", Max: 1,
 		Short: "list leases, or one lease's keys",
 		Long: `Prints the store's leases, each with its TTL and remaining time. With authentication enabled, the
-command requires the right "lease". A user who may neither read all keys nor write all keys does not
-see leases that other users own. With LEASE, the command prints only that lease, and then its keys,
-one per line.`,
+command requires the right "lease". To see leases that other users own, you also need the right to
+read all keys or to write all keys. With LEASE, the command prints only that lease, and then its
+keys, one per line.`,
 		Examples: [][2]string{
 			{"@ lease list", "list all leases"},
 			{"@ lease list 5577006791947779410", "show one lease and its keys"},

@@ -25,13 +25,13 @@ func lockVerb() cli.Verb {
 $` + tokenVariable + `. The lock is released when COMMAND exits. Without COMMAND, the lock is held
 until ledgerkv is interrupted. --timeout does not limit the wait for the lock.
 
-On an interrupt, COMMAND gets SIGTERM and five seconds to exit; on Windows it is killed at once. If
-ledgerkv can't renew the lock's lease within --ttl of the last renewal, the lock is lost and COMMAND
-is killed. If ledgerkv crashes or gets SIGKILL, it does not stop COMMAND, and the next waiter gets
-the lock when the lease expires.
+If ledgerkv is interrupted, COMMAND gets SIGTERM and five seconds to exit; on Windows it is killed
+at once. If ledgerkv can't renew the lock's lease within --ttl of the last renewal, the lock is lost
+and COMMAND is killed. If ledgerkv crashes or gets SIGKILL, it does not stop COMMAND, and the next
+waiter gets the lock when the lease expires.
 
-The token increases with each holder. The protected resource should reject a token lower than the
-highest it has seen.`,
+The fencing token is a number that increases with each new holder of the lock. The resource that the
+lock protects should reject a token lower than the highest it has seen.`,
 		Examples: [][2]string{
 			{"@ lock jobs/billing", "hold the lock until Ctrl-C"},
 			{"@ lock jobs/billing -- ./bill.sh --all", "run bill.sh while holding the lock"},

@@ -109,11 +109,11 @@ func logTailVerb() cli.Verb {
 		Name:  "log tail",
 		Short: "print and follow a log",
 		Long: `Prints the entries of a log and waits for new ones until interrupted. It starts at --from, or by
-default with the last ten entries. Internal entries, such as membership changes, count toward the
-ten but are printed only with --all. A data entry is printed as its index, a tab and its body. The
-body is quoted as a Go string if it is empty, is unprintable or starts with a double quote. With -o
-json each line is a JSON object. When following, the command continues on another node if one fails,
-and --timeout does not limit the wait for new entries.
+default with the last ten entries. Internal entries, such as membership changes, count toward those
+ten entries but are printed only with --all. A data entry is printed as its index, a tab and its
+body. The body is quoted as a Go string if it is empty, is unprintable or starts with a double
+quote. With -o json each line is a JSON object. While following the log, the command switches to
+another node if its current node fails. --timeout does not limit the wait for new entries.
 
 With --follow=false, the command exits at the end of the log, which includes every entry committed
 before the command started. This mode requires a leader, and --timeout applies to the wait for each

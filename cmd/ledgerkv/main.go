@@ -34,10 +34,10 @@ func program() *cli.Program {
 server and its client. To get started, run "ledgerkv dev".`,
 		Epilogue: `Client commands connect to --endpoints, or else to $LEDGERKV_ENDPOINTS, or else to the default ports
 of "ledgerkv dev". In JSON output, a key, value or body that is not UTF-8 is base64-encoded by
-default, in a field whose name ends in _base64. If a VALUE, BODY or DATA argument is -, it is read
-from standard input. Put -- before an argument that starts with a dash.
+default. The name of such a field ends in _base64. If a VALUE, BODY or DATA argument is -, it is
+read from standard input. Put -- before an argument that starts with a dash.
 
-Where a command requires rights, that applies only if authentication is enabled.
+The rights that a command's help names are required only if authentication is enabled.
 
 Exit status: 0 success, 1 failure, 2 usage error. Some commands also use 3 for "not found" and 4 for
 a failed comparison or a conflict.`,

@@ -52,7 +52,7 @@ func (c *memberCommand) define(flags *flag.FlagSet) {
 func (c *memberCommand) defineForce(flags *flag.FlagSet) {
 	c.changesVoters = true
 	flags.BoolVar(&c.force, "force", false,
-		"skip the check that a majority of the resulting voters responds; without that majority, the group stalls")
+		"skip the check that a majority of the new set of voters responds; without that majority, the group stalls")
 }
 
 // changedJSON is the outcome in one group, as it is printed.

@@ -15,24 +15,24 @@ import (
 // repeatable is part of the help of every verb that changes members.
 const repeatable = `
 
-The command changes each group in turn, or only the one named by --group. If it is interrupted, run
-it again to finish.`
+The command changes each group in turn, or only the group named by --group. If the command is
+interrupted, run it again to finish.`
 
 // checksMajority is part of the help of every verb that may change the voters.
 const checksMajority = `
 
-Without --force, the leader changes the voters only after checking that a majority of the resulting
-voters responds.`
+Before changing the set of voters, the leader checks that a majority of the new set responds.
+--force skips this check.`
 
 func memberAddVerb() cli.Verb {
 	return cli.Verb{
 		Name: "member add", Args: "NODE=HOST:PORT", Min: 1, Max: 1,
 		Short: "add a node",
 		Long: `Adds the node whose peer port is HOST:PORT. Start the node first with "ledgerkv server --join". By
-default it joins as a learner, and becomes a voter automatically once it has caught up.
+default the node joins as a learner, and becomes a voter automatically once it has caught up.
 
-With --voter, the leader first checks that a majority of the resulting voters responds, unless you
-pass --force.` + repeatable,
+With --voter, the leader first checks that a majority of the voters responds, counting the new node
+as a voter. --force skips this check.` + repeatable,
 		Examples: [][2]string{
 			{"@ member add n4=host-d:7412", "add a voter, which starts as a learner"},
 			{"@ member add n4=host-d:7412 --no-promote", "add a permanent learner, such as a read replica"},
@@ -88,8 +88,8 @@ server --join", under an ID that was never used. Once NEW has caught up, it beco
 is removed, in one step. If OLD is a learner, it is removed at once, and NEW takes its place as a
 learner.
 
-If NEW is a voter already, the command only removes OLD. If OLD is a voter too, a majority of the
-remaining voters must respond. --force skips this check.` + repeatable,
+If NEW is a voter already, the command only removes OLD. If both nodes are voters, the leader first
+checks that a majority of the remaining voters responds. --force skips this check.` + repeatable,
 		Examples: [][2]string{{"@ member replace n2 n4=host-b:7412", "replace n2 with n4"}},
 		Exits:    map[int]string{cli.ExitNotFound: "a group has neither OLD nor NEW as a member"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
@@ -146,9 +146,9 @@ func memberRemoveVerb() cli.Verb {
 	return voterVerb(cli.Verb{
 		Name: "member remove", Args: "NODE", Max: 1,
 		Short: "remove a node",
-		Long: `Removes a node. You can remove a node that is down, but the group needs a working majority. If the
-node leads a group, it hands over leadership once its removal is committed. Stop the node's process
-afterwards. Do not reuse its ID for a node with another data directory.`,
+		Long: `Removes a node. You can remove a node that is down, but a majority of the group's voters must be
+working. If the node leads a group, it hands over leadership once its removal is committed. Stop the
+node's process afterwards. Do not reuse its ID for a node with another data directory.`,
 		Examples: [][2]string{{"@ member remove n3", "remove n3 from all groups"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is not a member of any selected group"},
 	}, func(args []string) (goal, error) { return removeNode(args[0]), nil })
@@ -159,8 +159,8 @@ func memberPromoteVerb() cli.Verb {
 		Name: "member promote", Args: "NODE", Max: 1,
 		Short: "make a learner a voter",
 		Long: `Makes a learner a voter without waiting for it to catch up. If the learner was added to replace
-another member, that member is removed. A store that holds stream messages refuses a learner that is
-behind, unless you pass --force.`,
+another member, that member is removed. A store that holds stream messages refuses to promote a
+learner that has not caught up, unless you pass --force.`,
 		Examples: [][2]string{{"@ member promote n4", "make n4 a voter"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is missing from a selected group"},
 	}, func(args []string) (goal, error) {
@@ -187,8 +187,8 @@ func memberAddressVerb() cli.Verb {
 		Name: "member address", Args: "NODE=HOST:PORT", Max: 1,
 		Short: "change a node's peer address",
 		Long: `Changes the peer address of a node that has moved with its directory. Start the node with --peer
-HOST:PORT and with its new addresses in --client and --admin, or set all three in its config.json.
-The node itself announces its new client address to the other nodes.`,
+HOST:PORT and with its new addresses in --client and --admin, or set all three addresses in its
+config.json. The node itself announces its new client address to the other nodes.`,
 		Examples: [][2]string{{"@ member address n3=host-e:7412", "n3 has moved to host-e"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is missing from a selected group"},
 	}, func(args []string) (goal, error) {
@@ -229,9 +229,9 @@ func priorityVerb() cli.Verb {
 		Name: "priority", Args: "NODE=N...", Max: -1,
 		Short: "set the preferred leaders",
 		Long: `Sets the leader priority of nodes, from 0 (the default) to 255. A leader transfers leadership to a
-voter with a higher priority once that voter has been up to date for a few seconds, unless it is
-drained or out of disk space. The leader waits longer if its previous transfer failed, or if
-leadership soon returned to it.`,
+voter with a higher priority once that voter has been up to date for a few seconds. A voter that is
+drained or out of disk space is skipped. The leader waits longer before transferring if its previous
+transfer failed, or if it became leader again soon after that transfer.`,
 		Examples: [][2]string{{"@ priority n1=10 n2=5", "prefer n1 as leader, then n2"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is missing from a selected group"},
 	}, func(args []string) (goal, error) {

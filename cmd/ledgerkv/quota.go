@@ -192,7 +192,7 @@ func quotaListVerb() cli.Verb {
 		Name:  "quota list",
 		Short: "list quotas and their usage",
 		Long: `Prints a store's quotas, and the usage of each prefix that has a limit on bytes or keys. With -o
-json, the quotas of users are in "user_quotas". The command requires admin rights.`,
+json, the quotas of users are in the field "user_quotas". The command requires admin rights.`,
 		Examples: [][2]string{
 			{"@ quota list", "print a table"},
 			{"@ quota list -o json", `prints {"quotas":[{"prefix","bytes","max_bytes","keys","max_keys","rate"}]}`},
@@ -221,7 +221,8 @@ func (l *quotaLimits) define(flags *flag.FlagSet) {
 	flags.Uint64Var(&l.rate, "rate", 0, "maximum `number` of requests per second, for each user on each node")
 	flags.Uint64Var(&l.leases, "leases", 0, "maximum `number` of the user's leases and sessions in each store")
 	flags.Uint64Var(&l.watches, "watches", 0, "maximum `number` of the user's watches on each node")
-	flags.Var(&l.writeRate, "write-rate", "maximum `size` in bytes of the user's writes per second on each node")
+	flags.Var(&l.writeRate, "write-rate",
+		"maximum total `size`, in bytes, that the user may write per second on each node")
 }
 
 func (l *quotaLimits) validate(call *cli.Call, forUser bool) error {
@@ -258,10 +259,10 @@ counts the network requests that read or write keys with the prefix, separately 
 each node. Without authentication, all clients count as one user. Streams whose names start with
 PREFIX count toward all three limits, and each stream counts as one key.
 
-For a user, you can set --leases, --watches and --write-rate. Set them in the store that holds the
-users. They apply while authentication is enabled. If the store's entry format is below 5, a user
-quota raises it permanently; see "ledgerkv format". Clients that exceed --rate or --write-rate are
-told to retry.`,
+For a user, you can set --leases, --watches and --write-rate. Set these limits in the store that
+holds the users. The limits apply while authentication is enabled. If the store's entry format is
+below 5, setting a user quota raises the format permanently; see "ledgerkv format". Clients that
+exceed --rate or --write-rate are told to retry.`,
 		Examples: [][2]string{
 			{"@ quota set tenants/a/ --bytes 2GiB --keys 100000", "limit one tenant's data"},
 			{"@ quota set --all --bytes 50GiB", "limit the whole store"},

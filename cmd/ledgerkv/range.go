@@ -32,7 +32,7 @@ func rangeVerb() cli.Verb {
 		Long: `Prints the keys that start with PREFIX, in byte order. By default, each line has a key, a tab and
 the key's value. A key or value is quoted as a Go string if it is empty, has an unprintable
 character or starts with a double quote. Without PREFIX, the command prints the keys from --from up
-to, but not including, --to. With no PREFIX and neither flag, it prints all keys.
+to, but not including, --to. Without PREFIX, --from and --to, the command prints all keys.
 
 All results come from one revision. An empty result is not an error. --msgpack does not decode a
 value that is a single printable ASCII character or is not MessagePack.`,

@@ -17,7 +17,8 @@ type readFlags struct {
 
 func (r *readFlags) define(flags *flag.FlagSet, conn *connection) {
 	flags.BoolVar(&r.local, "local", false,
-		"read the contacted node's state, however old; may need a leader after a crash or with authentication")
+		"read the contacted node's state, even if it is stale; the read may still need a leader after "+
+			"the node has crashed, or if authentication is enabled")
 	flags.BoolVar(&r.lease, "lease", false,
 		"let the leader answer without contacting a quorum, if the nodes have lease reads enabled")
 	flags.Uint64Var(&r.atLeast, "at-least", 0, "read from any node once it has reached this `revision`")

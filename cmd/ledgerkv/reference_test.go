@@ -119,7 +119,7 @@ func TestCommandReferenceIsCurrent(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, files, len(commandPages), "docs/commands has a page that is not in commandPages")
 
-	fmt.Fprintf(&index, "\n%s\n\n## Shared flags\n\nEach command links to the sets that it accepts.\n",
+	fmt.Fprintf(&index, "\n%s\n\n## Shared flags\n\nEach command links to the sets of flags that it accepts.\n",
 		escapeMarkdown(p.Epilogue))
 	for _, set := range shared {
 		fmt.Fprintf(&index, "\n### %s\n", set.title)

@@ -21,12 +21,15 @@ These files do not include streams.
 The input's syntax and any checksum are checked before anything is written, so piped input is
 buffered in $TMPDIR. --timeout applies to each batch of writes.
 
-The store's revision is raised first, to keep revisions and fencing tokens from going back. This
-step ends all watches, discards the history, and needs admin rights. It also raises an older entry
-format to 7, which requires every member to be reachable and to support that format. If these
-conditions are not met, the restore skips the step with a warning, or fails if --min-revision is
-set. With --overwrite and without --min-revision, the output of "range" raises the revision only if
-the store is behind that output.
+The command first raises the store's revision, so that revisions and the fencing tokens of locks do
+not go backwards. This step ends all watches, discards the history, and needs admin rights. If the
+store's entry format (see "ledgerkv format") is below 7, the step also activates format 7, which
+requires every member to be reachable and to support that format. If you lack the rights or format 7
+can't be activated, the command skips the step with a warning. With --min-revision, the command
+fails instead.
+
+If you restore the output of "range" with --overwrite, the store's revision is raised only if it is
+below the revision recorded in that output. This exception does not apply with --min-revision.
 
 Every restored lease restarts with its full TTL. Keys are restored without their leases if the file
 has no TTLs, as in the output of "range", or if the cluster does not let you grant leases.
@@ -34,11 +37,11 @@ has no TTLs, as in the output of "range", or if the cluster does not let you gra
 The store must have no keys unless you pass --overwrite, which overwrites the keys that the backup
 contains and keeps all others. Use --overwrite to repeat a restore that failed or was interrupted.
 
-Users, roles, tokens and quotas are restored last, and are added to the existing ones. If one exists
-already and differs from the backup, the restore needs --overwrite. This last step requires admin
-rights. It enables authentication if the backup has users and the original store had it enabled.
-Users and tokens that were removed after the backup was taken are recreated. --keys-only skips this
-step.`
+Users, roles, tokens and quotas are restored last, and are added to the existing ones. If a user,
+role, token or quota already exists and differs from the backup, the restore needs --overwrite. This
+last step requires admin rights. The step enables authentication if the backup has users and the
+original store required authentication. Users and tokens that were removed after the backup was
+taken are recreated. --keys-only skips this step.`
 
 const streamsNotRestored = "the original store had streams, which the backup does not include; " +
 	`"stream consumers" lists the consumers that were restored without them`
@@ -62,7 +65,7 @@ func restoreVerb() cli.Verb {
 			skipChecksum := flags.Bool("skip-checksum", false,
 				`accept a file written by "backup" even if it does not match its checksum`)
 			minRevision := flags.Uint64("min-revision", 0,
-				"continue from at least this `revision`, and fail if the revision can't be raised")
+				"raise the store to at least this `revision`, and fail if the revision can't be raised")
 			return func(ctx context.Context, call *cli.Call) error {
 				c, _, cancel, err := conn.open(ctx)
 				if err != nil {

@@ -68,7 +68,7 @@ func roleListVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "role list",
 		Short: "list roles and their rules",
-		Long:  `Prints the roles with their rules, in the syntax of "role set". It requires admin rights.`,
+		Long:  `Prints the roles with their rules, in the syntax of "role set". The command requires admin rights.`,
 		Examples: [][2]string{
 			{"@ role list", "print a table"},
 			{"@ role list -o json", `prints {"roles":[{"name","rules":[{"rule","rights","group","from","to"}]}]}`},
@@ -82,9 +82,11 @@ func roleSetVerb() cli.Verb {
 		Name: "role set", Args: "ROLE RULE...", Min: 2, Max: -1,
 		Short: "create or change a role",
 		Long: `Creates ROLE or replaces its rules. With --add, the RULEs are added to an existing role instead.
-With --drop, they are removed from it. The change also affects clients that are already connected.
+With --drop, the RULEs are removed from the role. The change also affects clients that are already
+connected.
 
-A RULE names rights and a group, optionally followed by a colon and keys. Quote it for the shell.
+A RULE names rights and a group, optionally followed by a colon and keys. Quote each RULE for the
+shell.
 
   'read kv:topics/orders'        one key
   'read,write kv:topics/*'       all keys that start with topics/
@@ -100,9 +102,10 @@ The rights are:
   members   change the membership, transfer leadership
   admin     all of the above, and administer the group, including any users that it holds
 
-A rule's keys limit which keys and streams of a store a user can read or write. They do not limit
-access to logs. A rule with keys must grant read or write, and cannot grant members or admin. A
-transaction needs the rights for its conditions and both branches. The role admin is built in.`,
+In a store, a rule that names keys lets the user read or write only the matching keys and streams.
+In a log, the keys in a rule do not limit access. A rule with keys must grant read or write, and
+cannot grant members or admin. To run a transaction, a user needs the rights for its conditions and
+for the operations in both of its branches. The role admin is built in.`,
 		Examples: [][2]string{
 			{"@ role set orders 'read,write kv:topics/*'", "create a role with one rule"},
 			{"@ role set orders --add 'write log'", "add a rule"},
@@ -199,7 +202,8 @@ func roleRemoveVerb() cli.Verb {
 	return cli.Verb{
 		Name: "role remove", Args: "ROLE...", Min: 1, Max: -1,
 		Short: "remove roles",
-		Long:  `Removes roles. A role that a user still has cannot be removed; revoke it first with "user withdraw".`,
+		Long: `Removes roles. A role that a user still has cannot be removed; first take the role from its users
+with "user withdraw".`,
 		Examples: [][2]string{
 			{"@ role remove orders", "remove a role"},
 		},

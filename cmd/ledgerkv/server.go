@@ -20,12 +20,13 @@ changes to the log level, retention and some limits. It logs which changes need 
 
 Settings come from the configuration file, and flags override them. A flag's default applies only if
 the file omits that setting. The file is config.json in the data directory, unless --config names
-another. With --init, the command writes the settings to the file, which must not exist yet, and
-exits. The node's ID and the cluster's name cannot be changed after the first start. To form a new
-cluster, start all its initial members. Once they have accepted each other, a majority is enough.
+another file. With --init, the command writes the settings to the configuration file and exits; the
+file must not exist yet. The node's ID and the cluster's name cannot be changed after the first
+start. To form a new cluster, start all its initial members. Once they have all connected and
+accepted each other, the cluster needs only a majority of them to run.
 
-Some default ports are the peer port plus an offset. If that sum exceeds 65535, the offset is
-subtracted instead.
+Some default ports, such as those in --clients, are computed by adding an offset to the peer port.
+If that sum exceeds 65535, the offset is subtracted instead.
 
 The node prints its addresses to standard output once it has started, and logs to standard error.
 docs/deploy.md explains how to run a cluster.`
@@ -44,7 +45,7 @@ func serverVerb() cli.Verb {
 			{"@ server --join --dir data/n4 --id n4 --peer host-d:7412 --client host-d:7411",
 				"start a node for an existing cluster; the node prints the command to add it"},
 			{"@ server --rejoin --dir data/n2 --id n2 --peers n1=host-a:7412,n2=host-b:7412,n3=host-c:7412",
-				"start a node that may have lost its disk; if it has, it rejoins the cluster"},
+				"start a node that may have lost its disk; if its data is gone, the node rejoins the cluster"},
 			{"@ server --init --dir data/n1 --id n1 --peers ... --client host-a:7411 --admin 127.0.0.1:7413",
 				"write config.json, so that later starts need only --dir"},
 			{"@ server --check --dir data/n1",

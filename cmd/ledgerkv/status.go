@@ -29,8 +29,9 @@ func statusVerb() cli.Verb {
 		Short: "show the state of all nodes and groups",
 		Long: `Prints one line per replica on the reachable nodes. Each line shows the replica's role and its
 commit, applied and synced (flushed) indexes. It also shows the range of entries in the replica's
-log, and the byte position and chained checksum at the end of that log. To check that the replicas
-of an idle group agree, compare LAST, POSITION and CHECKSUM. Unreachable nodes are listed too.`,
+log, the byte position of the log's end, and a checksum that covers all entries up to that end. To
+check that the replicas of an idle group agree, compare the columns LAST, POSITION and CHECKSUM.
+Unreachable nodes are listed too.`,
 		Examples: [][2]string{
 			{"@ status", "print a table"},
 			{"@ status -o json",
@@ -154,7 +155,8 @@ func transferVerb() cli.Verb {
 		Short: "transfer leadership to a node",
 		Long: `Makes NODE the leader of every group, or only of the group that --group names, and returns when NODE
 leads. NODE must be a reachable voter that can catch up within an election timeout. A drained node
-declines to take over. A node with a full disk is refused while a majority of the voters has space.`,
+(see "ledgerkv drain") declines to take over. The transfer is also refused if NODE's disk is full
+and a majority of the voters still has disk space.`,
 		Examples: [][2]string{
 			{"@ transfer --to n2", "make n2 the leader of all groups"},
 			{"@ transfer --to n2 --group log", "make n2 the leader of the group log"},

@@ -47,7 +47,7 @@ func streamAppendVerb() cli.Verb {
 		Name: "stream append", Args: "NAME BODY...", Min: 2, Max: -1,
 		Short: "append messages to a stream",
 		Long: `Appends each BODY to the stream NAME as one message, all in one transaction, and prints the offset
-and the revision of each. A missing stream is created.
+and the revision of each message. The stream is created if it does not exist.
 
 To write keys in the same transaction, or to make the append conditional, use "txn".`,
 		Examples: [][2]string{

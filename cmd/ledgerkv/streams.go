@@ -99,9 +99,9 @@ func streamListVerb() cli.Verb {
 	return cli.Verb{
 		Name: "stream list", Args: "[PREFIX]", Max: 1,
 		Short: "list streams",
-		Long: `Prints the streams whose names begin with PREFIX, or all streams. Each stream holds the offsets from
-the column FIRST up to, but not including, the column NEXT. You need read access to all keys that
-begin with PREFIX.`,
+		Long: `Prints the streams whose names begin with PREFIX, or all streams. A stream holds the messages from
+the offset in the column FIRST up to, but not including, the offset in the column NEXT. You need
+read access to all keys that begin with PREFIX.`,
 		Examples: [][2]string{
 			{"@ stream list", "print all streams"},
 			{"@ stream list orders/ -o json", "print the streams whose names begin with orders/, as JSON"},
@@ -135,8 +135,8 @@ func streamInfoVerb() cli.Verb {
 	return cli.Verb{
 		Name: "stream info", Args: "NAME", Min: 1, Max: 1,
 		Short: "describe a stream",
-		Long: `Prints the offsets, size and retention of the stream NAME. With -o json it also prints the
-generation, which changes when the stream is deleted and created again.`,
+		Long: `Prints the offsets, size and retention of the stream NAME. With -o json the command also prints the
+stream's generation, a number that changes when the stream is deleted and created again.`,
 		Examples: [][2]string{{"@ stream info orders", "describe a stream"}},
 		Exits:    map[int]string{cli.ExitNotFound: "the stream does not exist"},
 		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out format) error {
@@ -187,15 +187,16 @@ func streamRetentionVerb() cli.Verb {
 	return cli.Verb{
 		Name: "stream retention", Args: "[NAME]", Max: 1,
 		Short: "show or set how long a stream keeps messages",
-		Long: `Prints the retention of the stream NAME. With --keep-for, --keep-bytes or --unlimited, the command
-first replaces both the age limit and the size limit, so a limit that you omit is removed. Setting
-the retention creates the stream if necessary. Messages beyond either limit are removed in batches,
-oldest first, so the stream can hold more than the limit. A user who may write only some keys cannot
-set a retention that exceeds the default.
+		Long: `Prints the retention of the stream NAME: the limits on the age and total size of its messages. With
+--keep-for, --keep-bytes or --unlimited, the command first replaces both the age limit and the size
+limit, so a limit that you omit is removed. Setting the retention creates the stream if necessary.
+Messages beyond either limit are removed in batches, oldest first, so the stream can hold more than
+the limit. A user who may write only some keys cannot set a retention that exceeds the store's
+default retention.
 
-With --default instead of NAME, the command shows or sets the retention of streams that are created
-later. Existing streams keep their own retention. Initially the default is unlimited. Setting it
-requires admin rights.`,
+With --default instead of NAME, the command shows or sets the default retention, which applies to
+streams that are created later. Existing streams keep their own retention. Initially the default is
+unlimited. Setting the default requires admin rights.`,
 		Examples: [][2]string{
 			{"@ stream retention orders --keep-for 7d --keep-bytes 10GiB", "keep a week, up to about 10 GiB"},
 			{"@ stream retention --default --keep-for 30d", "set the retention of new streams"},

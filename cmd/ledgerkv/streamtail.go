@@ -91,17 +91,17 @@ func streamTailVerb() cli.Verb {
 		Name: "stream tail", Args: "NAME", Min: 1, Max: 1,
 		Short: "print and follow a stream",
 		Long: `Prints the messages of the stream NAME and waits for new ones until interrupted. By default it
-starts with the last ten messages. Use --from, --since or --all to start elsewhere. When following,
-the command waits for a stream that does not exist yet.
+starts with the last ten messages. Use --from, --since or --all to start elsewhere. If the stream
+does not exist yet, the command waits for it, unless you pass --follow=false.
 
-Each line has the offset, a tab and the body. A body that is empty, unprintable or starts with " is
-quoted as a Go string. With -o json each line is a JSON object that also has the revision, the time,
-and any key and headers. If a node fails, the command continues on another node. The command fails
-if a restore loses messages that it has already printed. --timeout does not limit the wait for new
-messages.
+Each line has the offset, a tab and the body. A body that is empty, unprintable or starts with a
+double quote is quoted as a Go string. With -o json each line is a JSON object that also has the
+revision, the time, and any key and headers. If a node fails, the command continues on another node.
+The command fails if the store is restored to a state that lacks messages that were already printed.
+--timeout does not limit the wait for new messages.
 
 With --follow=false, the command stops at the end of the stream, and --timeout applies to each
-request. The end is determined once, at the start, with a linearizable read.`,
+request. The command finds the end of the stream once, when it starts, with a linearizable read.`,
 		Examples: [][2]string{
 			{"@ stream tail orders", "print the last messages and wait for more"},
 			{"@ stream tail orders --all --follow=false", "print the whole stream and exit"},

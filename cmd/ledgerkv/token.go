@@ -184,11 +184,11 @@ func tokenRevokeVerb() cli.Verb {
 	return cli.Verb{
 		Name: "token revoke", Args: "ID...", Min: 1, Max: -1,
 		Short: "revoke tokens",
-		Long: `Revokes tokens, given by the ID from "token list" or by the token itself. With authentication
-enabled, a node denies new requests with the token once it has applied the revocation. Within about
-a second, it also ends the watches and log reads that use the token. While authentication is
-enabled, the command refuses to leave the administrators without any unexpired token or password,
-unless you connect with a client certificate.`,
+		Long: `Revokes tokens. Each argument is either an ID from "token list" or the token itself. With
+authentication enabled, a node denies new requests with the token once it has applied the
+revocation. Within about a second, the node also ends the watches and log reads that use the token.
+While authentication is enabled, the command fails if no administrator would be left with an
+unexpired token or a password. This check is skipped if you connect with a client certificate.`,
 		Examples: [][2]string{
 			{"@ token revoke 3f9a01c4", "revoke a token by its ID"},
 		},

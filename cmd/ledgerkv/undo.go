@@ -18,12 +18,12 @@ import (
 
 const undoHelp = `In a running store, restores the keys that start with PREFIX to their state at --revision or --time.
 It recreates deleted keys, reverts changed keys, and deletes keys that were created since then. The
-"deletes" command lists large deletes, each with the revision to restore.
+"deletes" command lists large deletes, each with the revision to pass to --revision.
 
-The past state comes from the first of these sources that has it: the store's history, --archive,
-and the log that the cluster retains. Reading that log needs the rule "admin *". An archive or the
-log is replayed in $TMPDIR, which needs space for the whole store. The history has no timestamps, so
---time always uses an archive or the log.
+The command looks for the past state first in the store's history, then in --archive, and then in
+the store's Raft log. To read the Raft log, you need a role with the rule "admin *". When using an
+archive or the log, the command rebuilds the past state in $TMPDIR, which needs space for the whole
+store. The history has no timestamps, so --time always uses an archive or the log.
 
 The changes are ordinary writes with new revisions. A large undo takes several transactions, so it
 is not atomic. An interrupted undo can be repeated. The command skips and reports keys for these
@@ -47,7 +47,7 @@ func undoVerb() cli.Verb {
 			{`@ undo topics/ --time "3h ago" --archive /backups/prod`, "read the past state from an archive"},
 		},
 		Exits: map[int]string{
-			cli.ExitNotFound: "no source has the state at that past revision or time",
+			cli.ExitNotFound: "the state at --revision or --time is not in the history, the archive or the log",
 			cli.ExitUnequal:  "keys were skipped because of conflicts",
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
@@ -58,7 +58,7 @@ func undoVerb() cli.Verb {
 			flags.BoolVar(&u.opts.DryRun, "dry-run", false, "print the differences, and change nothing")
 			flags.BoolVar(&u.opts.OnlyMissing, "only-missing", false, "only create the keys that are missing now")
 			flags.BoolVar(&u.opts.DetachEnded, "detach-ended", false,
-				"restore keys whose lease has ended, without a lease")
+				"if a key's lease has ended, restore the key without a lease")
 			return u.run
 		},
 	}

@@ -29,8 +29,8 @@ func userListVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "user list",
 		Short: "list users",
-		Long: `Prints each user's name, roles and number of tokens, counting a password as a token. This requires
-admin rights.`,
+		Long: `Prints each user's name, roles and number of tokens, counting a password as a token. The command
+requires admin rights.`,
 		Examples: [][2]string{
 			{"@ user list", "print a table"},
 			{"@ user list -o json", `prints {"users":[{"name","roles","tokens"}]}`},
@@ -63,11 +63,12 @@ func userAddVerb() cli.Verb {
 		Name: "user add", Args: "NAME[=ROLE,...]...", Min: 1, Max: -1,
 		Short: "add users",
 		Long: `Adds users, each with the roles listed after its name. A user can authenticate with a certificate
-for NAME ("cert client") or with a token ("token create").
+from "cert client NAME", or with a token from "token create".
 
 Adding the first user enables authentication, so add a user for every active client in the same
 command. One of the first users must have the role admin. The command prints a token for that
-administrator, unless the cluster can authenticate you by that administrator's certificate.`,
+administrator, unless you connect with a certificate that the cluster accepts as that
+administrator's.`,
 		Examples: [][2]string{
 			{"(umask 077; @ user add root=admin > root.token)",
 				"add the first user; then pass --token-file root.token"},
@@ -202,8 +203,8 @@ func userRemoveVerb() cli.Verb {
 	return cli.Verb{
 		Name: "user remove", Args: "NAME...", Min: 1, Max: -1,
 		Short: "remove users",
-		Long: `Removes users with their tokens and quotas. If authentication remains enabled, their watches and log
-reads end. Their certificates are not revoked.
+		Long: `Removes users with their tokens and quotas. If authentication remains enabled, the nodes end those
+users' watches and log reads. The users' certificates are not revoked.
 
 While authentication is enabled, at least one user with the role admin must remain, unless you
 remove all users. Removing all users disables authentication and requires --open.`,
@@ -260,8 +261,8 @@ func userGrantVerb() cli.Verb {
 
 func userWithdrawVerb() cli.Verb {
 	return userRolesVerb("user withdraw", "revoke roles from a user",
-		`Removes roles from the user NAME. With authentication enabled, watches and log reads that are no
-longer allowed end.`, "withdraw alice orders",
+		`Removes roles from the user NAME. With authentication enabled, the nodes end any watches and log
+reads that the user's remaining roles do not allow.`, "withdraw alice orders",
 		"the user does not exist, or lacks one of the roles",
 		func(roles []string, _ *access.State, args []string) ([]string, error) {
 			for _, role := range args {
@@ -304,11 +305,12 @@ func userRecoverVerb() cli.Verb {
 		Name: "user recover", Args: "NAME --dir DIR", Min: 1, Max: 1,
 		Short: "regain administrator access from a node's machine",
 		Long: `Gives the user NAME the role admin, creating the user if necessary, and prints a new token for that
-user. Use it when no administrator can log in; it fails if authentication is disabled.
+user. Use this command when no administrator can log in. The command fails if authentication is
+disabled.
 
-Run it as root or as the system user that runs the node; you need no rights in the cluster. The
-command writes a request into DIR, and the node applies the request and logs a warning. The store
-that holds the users must have a quorum.`,
+Run the command as root or as the system user that runs the node; you need no rights in the cluster.
+The command writes a request into DIR, and the node applies the request and logs a warning. The
+store that holds the users must have a quorum.`,
 		Examples: [][2]string{
 			{"(umask 077; @ user recover root --dir /var/lib/ledgerkv/n1 > root.token)",
 				"run this on the machine of n1"},

@@ -16,7 +16,8 @@ import (
 type valueFormat struct{ msgpack bool }
 
 func (f *valueFormat) define(flags *flag.FlagSet) {
-	flags.BoolVar(&f.msgpack, "msgpack", false, "print MessagePack values, such as the rows of a table, as JSON")
+	flags.BoolVar(&f.msgpack, "msgpack", false,
+		"decode values that are in the MessagePack format, and print them as JSON")
 }
 
 // itemJSON is an item as -o json prints it. With --msgpack, Decoded replaces the value.

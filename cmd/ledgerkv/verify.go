@@ -126,12 +126,12 @@ func ledgerVerifyVerb() cli.Verb {
 several nodes. For each group, the command checks the log records and their checksum chain, the
 GROUP file, the base file (which records where the log begins), the segment indexes and the
 snapshots. For a node, it checks the NODE file, the journal, the syntax of config.json, and Pebble's
-files if it uses that engine.
+files if the node uses that engine.
 
-The command prints each fault; docs/recovery.md explains the repairs. For a damaged log record, it
-prints the file, the byte offset in that file and the entry's index. Nonzero bytes past the end of a
-log are reported, but do not count as damage, because power failures, truncations and reused files
-leave such bytes. Stop the nodes first, or pass --live.`,
+The command prints each problem that it finds; docs/recovery.md explains the repairs. For a damaged
+log record, it prints the file, the byte offset in that file and the entry's index. Nonzero bytes
+past the end of a log are reported, but do not count as damage, because power failures, truncations
+and reused files leave such bytes. Stop the nodes first, or pass --live.`,
 		Examples: [][2]string{
 			{"@ ledger verify ledgerkv-dev/n1", "check one node"},
 			{"@ ledger verify ledgerkv-dev", "check all nodes"},

@@ -28,9 +28,9 @@ put, the value. A key or value is quoted as a Go string if it is empty, has an u
 or starts with a double quote. With -o json each line is a JSON object.
 
 If a node fails, the watch continues on another node without missing a change. The command fails if
-the next revision that it needs, such as the one given by --from, has been compacted. --timeout
-limits the initial read of the store's revision, which needs a leader. It does not limit the
-duration of the watch.`,
+the next revision that it needs, such as the one given by --from, has been compacted. Before
+watching, the command reads the store's current revision, which requires a leader. --timeout limits
+that read, not the duration of the watch.`,
 		Examples: [][2]string{
 			{"@ watch topics/", "watch the keys that start with topics/"},
 			{"@ watch topics/ --from 7 -o json", "start at revision 7 and print JSON"},

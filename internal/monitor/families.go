@@ -20,7 +20,8 @@ var families = []family{
 	ofNode("node_start_time_seconds", "Start time of the node, in seconds since the Unix epoch.",
 		func(m *Monitor) float64 { return float64(m.start.UnixMilli()) / 1000 }),
 	metric("loop_stalled_seconds", "loop",
-		"How long an internal loop or hook has been stuck; 0 until its timeout is exceeded.", stalledLoops),
+		"How long one of the node's internal loops or callbacks has made no progress; 0 until the "+
+			"stall exceeds the timeout of that loop or callback.", stalledLoops),
 	ofNode("log_lines_dropped_total", "Log lines dropped because the output was too slow or failed.",
 		func(*Monitor) float64 { return float64(logqueue.Dropped()) }),
 	ofNode("node_admitted",
@@ -43,23 +44,28 @@ var families = []family{
 	ofNode("archive_active", "1 while this node runs the continuous backups.",
 		func(m *Monitor) float64 { return float64(oneIf(m.Archive.Active.Load())) }),
 	ofNode("archive_last_backup_time_seconds",
-		"Start time of the newest complete backup that this node's archiver has seen, in Unix seconds; 0 if none. "+
-			"Backups of an earlier timeline, or taken without a majority, do not count.",
+		"Start time of the newest complete backup that continuous archiving on this node has seen, in "+
+			"Unix seconds; 0 if none. A backup does not count if it predates the cluster's last restore "+
+			"from an archive or recovery, or was taken without a majority of voters.",
 		func(m *Monitor) float64 { return time.Duration(m.Archive.Last.Load()).Seconds() }),
-	ofNode("archive_written_bytes_total", "Bytes of snapshot, log and index files that this node's archiver wrote.",
+	ofNode("archive_written_bytes_total",
+		"Bytes of snapshot, log and index files that continuous archiving on this node wrote.",
 		func(m *Monitor) float64 { return float64(m.Archive.Bytes.Load()) }),
 	ofNode("archive_failures_total",
-		"Failed attempts of this node's archiver to take a backup, or to read or prune the archive.",
+		"Times that continuous archiving on this node failed to take a backup, or to read or prune the archive.",
 		func(m *Monitor) float64 { return float64(m.Archive.Failures.Load()) }),
-	ofNode("archive_gaps_total", "Times that this node's archiver found entries trimmed before they were archived.",
+	ofNode("archive_gaps_total",
+		"Times that continuous archiving on this node found that log entries had been trimmed before "+
+			"they were archived.",
 		func(m *Monitor) float64 { return float64(m.Archive.Gaps.Load()) }),
 
 	metric("replica_role", "group role",
 		"1 for the replica's current role, 0 for the other roles. All are 0 unless the replica is running.",
 		replicaRoles),
 	metric("replica_up", "group",
-		"0 if the replica has stopped, failed to open, or lost its state. "+
-			"1 while it runs, or fetches the log up to a snapshot that it has received.",
+		"0 if the replica has stopped, failed to open, or lost its state machine's data. 1 while the "+
+			"replica runs, including while it fetches the log entries that precede a snapshot that it has "+
+			"received.",
 		replicasUp),
 	ofReplicas("replica_has_leader", "1 while the replica knows a leader.",
 		func(s *Status) int { return oneIf(s.Role.Leader != "") }),
@@ -92,7 +98,8 @@ var families = []family{
 		func(s *kvmachine.Stats) uint64 { return s.Bytes }),
 	ofStores("store_revision", "Latest revision applied.",
 		func(s *kvmachine.Stats) uint64 { return uint64(s.Revision) }),
-	ofStores("store_compacted_revision", "Revision before which the history was discarded; 0 if none was.",
+	ofStores("store_compacted_revision",
+		"Revision before which the history was discarded; 0 if no history was discarded.",
 		func(s *kvmachine.Stats) uint64 { return uint64(s.Compacted) }),
 	ofStores("store_history_written_bytes_total",
 		"Bytes counted toward keep_history_bytes since the replica's state was loaded.",
@@ -106,7 +113,9 @@ var families = []family{
 	ofStreams("streams", "Streams in the store.", func(s kvmachine.StreamSummary) uint64 { return s.Streams }),
 	ofStreams("stream_messages", "Messages that the store's streams retain.",
 		func(s kvmachine.StreamSummary) uint64 { return s.Messages }),
-	ofStreams("stream_bytes", "Size of the messages that the store's streams retain, with a fixed overhead for each.",
+	ofStreams("stream_bytes",
+		"Size of the messages that the store's streams retain, including a fixed overhead per "+
+			"message.",
 		func(s kvmachine.StreamSummary) uint64 { return s.Bytes }),
 	ofStreams("stream_unindexed_messages",
 		"Messages not yet recorded in their stream's on-disk index; appends wait if there are too many.",
@@ -114,15 +123,17 @@ var families = []family{
 	ofStreams("stream_first_index",
 		"Lowest log index that any stream still needs, or 0 if none does. The log is kept from this index on.",
 		func(s kvmachine.StreamSummary) uint64 { return uint64(s.FirstRetained) }),
-	ofConsumers("stream_consumers", "Stream consumers that have an offset record in the store, running or not.",
+	ofConsumers("stream_consumers",
+		"Stream consumers that have a saved offset in the store, whether or not they are running.",
 		func(s *ConsumerSummary) uint64 { return s.Count }),
 	ofConsumers("stream_consumer_max_lag_messages", "Messages that the consumer with the largest lag has yet to handle.",
 		func(s *ConsumerSummary) uint64 { return s.MaxLag }),
 	ofConsumers("stream_consumers_failing",
-		"Consumers with a recorded error or an invalid offset record, or whose stream or next message was removed.",
+		"Consumers with a recorded error or an invalid saved offset, or whose stream or next message was removed.",
 		func(s *ConsumerSummary) uint64 { return s.Failing }),
 	ofConsumers("stream_consumers_truncated",
-		"1 if the scrape reached its limit before it had read all the consumers' keys.",
+		"1 if the scrape reached its limit on reading consumer state, so the other consumer gauges "+
+			"may omit some consumers.",
 		func(s *ConsumerSummary) uint64 { return uint64(oneIf(s.Truncated)) }),
 
 	ofFollowers("peer_match_index", "On a leader: highest index known to be durable on the peer.",
@@ -136,7 +147,7 @@ var families = []family{
 		"Duration of each round of writing and flushing a group's log, including rounds with nothing to write.",
 		flushSeconds),
 	ofGroups("flush_batches_total",
-		"Batches of log writes flushed to disk, including empty ones. One flush can cover several batches.",
+		"Batches of log writes flushed to disk, including empty batches. One flush can cover several batches.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.batches }),
 	ofGroups("role_changes_total", "Changes in the replica's role, term, known leader, or readiness to serve as leader.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.roleChanges }),
@@ -152,7 +163,9 @@ var families = []family{
 		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotMade] }),
 	ofGroups("snapshots_sent_total", "Snapshots sent completely to a peer.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotSent] }),
-	ofGroups("snapshots_installed_total", "Snapshots installed. A repair may install one of the replica's own.",
+	ofGroups("snapshots_installed_total",
+		"Snapshots installed on the replica, including any of its own snapshots that it installed to "+
+			"repair damage.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotInstalled] }),
 	ofGroups("images_made_total", "Deprecated name of ledgerkv_snapshots_made_total.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotMade] }),
@@ -176,8 +189,9 @@ var families = []family{
 	ofNode("client_connections_refused_total", "Connections refused because the client port was at its limit.",
 		func(m *Monitor) float64 { return float64(m.clientsRefused.Load()) }),
 	metric("port_refusals_total", "port",
-		"Refusals, such as of a connection over the client port's limit or of an unauthenticated request. "+
-			"For the peer port: connections that either node refused.",
+		"Refused connections and requests, such as a connection over the client port's limit or an "+
+			"unauthenticated request. On the peer port, connections refused by this node or by its peer "+
+			"count.",
 		portRefusals),
 	metric("memory_budget_bytes", "pool", "Size of each pool in the memory budget for serving clients.",
 		func(at *scrape) { byPool(at, at.budgetStats().Size) }),
@@ -193,7 +207,8 @@ var families = []family{
 			"On the etcd and admin ports, a request can count as several operations or as none.",
 		portRequests),
 	metric("port_errors_total", "port code",
-		"Operations in ledgerkv_port_requests_total whose code is not ok, including an embedded Get of a missing key.",
+		"Operations in ledgerkv_port_requests_total whose code is not ok. A Get of a missing key by a "+
+			"program that embeds the node counts as an error.",
 		portErrors),
 	metric("requests_total", "verb code",
 		"Requests answered on the client port, by operation and result.", clientRequests),

@@ -68,7 +68,7 @@ func (f *archiveFlags) define(flags *flag.FlagSet) {
 	flags.DurationVar((*time.Duration)(&f.Keep), "archive-keep", 0,
 		"remove backups that are not needed to restore this far back (default: keep all)")
 	flags.StringVar(&f.recipients, "archive-recipients", "",
-		"encrypt archived snapshots and logs to these age public `keys`, age1...,...")
+		"comma-separated public `keys` from age-keygen, with which to encrypt archived snapshots and logs")
 }
 
 func (f *archiveFlags) apply(a *Archive) (err error) {

@@ -28,17 +28,17 @@ type Config struct {
 	Client string `json:"client"`
 	// The address to listen on for other nodes. Default: see [default addresses](#default-addresses).
 	Peer string `json:"peer"`
-	// The address to listen on for health checks, metrics and the cluster page. Default: see [default
-	// addresses](#default-addresses).
+	// The address to listen on for health checks, metrics and the web page that shows the cluster's
+	// status. Default: see [default addresses](#default-addresses).
 	Admin string `json:"admin"`
 	// The address to listen on for etcd clients. Default: off.
 	Etcd string `json:"etcd,omitempty"`
-	// The address that etcd's member list shows for this node. Requires `etcd`. Default: `etcd`, with
-	// the host of the client address in place of a wildcard such as `0.0.0.0`.
+	// The address that etcd's member list shows for this node. Requires `etcd`. Default: the value of
+	// `etcd`; a wildcard host such as `0.0.0.0` is replaced by the host of the client address.
 	EtcdAdvertise string `json:"etcd_advertise,omitempty"`
 	// If set, adding the first user through the etcd port does not enable
-	// [authentication](etcd.md#users); `etcdctl auth enable` does. Also allows `etcdctl auth disable`.
-	// Requires `etcd`. Default: `false`.
+	// [authentication](etcd.md#users); you enable it with `etcdctl auth enable`. The setting also
+	// allows `etcdctl auth disable`. Requires `etcd`. Default: `false`.
 	EtcdExplicitAuth bool `json:"etcd_explicit_auth,omitempty"`
 	// Accepts TLS 1.2 as well as 1.3 at the etcd port. Requires `tls` and `etcd`. Default: `false`.
 	EtcdTLS12 bool `json:"etcd_tls12,omitempty"`
@@ -46,8 +46,8 @@ type Config struct {
 	// branch, like etcd's `--max-txn-ops`. It can be 1 to 16,384. Default: 128.
 	EtcdMaxTxnOps int64 `json:"etcd_max_txn_ops,omitempty"`
 	// The maximum size of a put or a transaction at the etcd port, like etcd's `--max-request-bytes`.
-	// It can be 1,024 to 4,186,112 bytes, but no more than (the store's `segment_size` / 4) − 8 KiB.
-	// Default: 1.5 MiB.
+	// The value can be 1,024 to 4,186,112 bytes. It must also be at least 8 KiB below a quarter of the
+	// store's `segment_size`. Default: 1.5 MiB.
 	EtcdMaxRequestBytes int64 `json:"etcd_max_request_bytes,omitempty"`
 	// The initial members, including this node unless it joins through `seeds`. Leave the list as it
 	// is when members are added or removed. Default: this node alone.
@@ -55,15 +55,15 @@ type Config struct {
 	// Marks a new node that will be added to an existing cluster. Set `cluster` and `groups` as on
 	// the existing members; `peers` is not needed. Default: `false`.
 	Join bool `json:"join,omitempty"`
-	// The peer addresses of one or more existing members. A new node that is not listed in `peers`
-	// asks these members to add it to every group. A voter can leave `seeds` set afterwards. Default:
-	// none.
+	// The peer addresses of one or more existing members. A new node that is not listed in `peers` asks
+	// these members to add it to every group. You can leave `seeds` set once the node is a voter.
+	// Default: none.
 	Seeds []string `json:"seeds,omitempty"`
 	// The ID of a lost member that this node replaces when it joins through `seeds`. Default: none.
 	Replace string `json:"replace,omitempty"`
-	// Lets the node [return under its ID](membership.md#rejoin-with-an-empty-disk) after it has lost
-	// its directory. Requires `seeds`, or other nodes in `peers`. You can leave `rejoin` set. Default:
-	// `false`.
+	// Lets the node [rejoin the cluster with the same ID](membership.md#rejoin-with-an-empty-disk)
+	// after it has lost its directory. Requires `seeds`, or other nodes in `peers`. You can leave
+	// `rejoin` set. Default: `false`.
 	Rejoin bool `json:"rejoin,omitempty"`
 	// Lets new nodes join through `seeds` without a certificate from `cert node --join`. Set it on
 	// every member. Default: `false`.
@@ -71,9 +71,9 @@ type Config struct {
 	// The storage engine of this node's stores: `pebble` (on disk) or `btree` (in memory).
 	// Default: `pebble`.
 	Engine kv.EngineKind `json:"engine"`
-	// The cluster's groups, the same on every node. You can [add a group](membership.md#add-a-group).
-	// A node refuses to start if the list omits a group in its directory. Default: the store `kv` with
-	// ID 1 and the log `log` with ID 2.
+	// The cluster's groups, the same on every node. You can [add a group](membership.md#add-a-group). A
+	// node refuses to start if the list omits a group that exists in its data directory. Default: the
+	// store `kv` with ID 1 and the log `log` with ID 2.
 	Groups []Group `json:"groups"`
 	// Raft's timers.
 	Timings Timings `json:"timings,omitzero"`
@@ -81,8 +81,8 @@ type Config struct {
 	Limits Limits `json:"limits,omitzero"`
 	// Continuous backups of all groups. Use the same settings on every node. Default: off.
 	Archive Archive `json:"archive,omitzero"`
-	// Enables TLS on all ports. Relative paths in the configuration file start at its directory.
-	// Default: no TLS.
+	// Enables TLS on all ports. Relative paths in this object are resolved from the configuration
+	// file's directory. Default: no TLS.
 	TLS *TLS `json:"tls,omitempty"`
 	// Who can see [the admin pages](security/ports.md#the-admin-port): an object with the keys
 	// `profiles`, `metrics`, `status` and `data` (the [console](console.md)). Each value is `open`,
@@ -96,8 +96,8 @@ type Config struct {
 	// The threshold for [logging a request as slow](logging.md#slow-requests). `"0s"` disables this
 	// logging. Default: `"500ms"`.
 	SlowRequest *Duration `json:"slow_request,omitempty"`
-	// The [audit log](logging.md#audit-log) file. A relative path in the configuration file starts at
-	// the data directory. Default: off.
+	// The [audit log](logging.md#audit-log) file. A relative path in the configuration file is resolved
+	// from the data directory. Default: off.
 	AuditLog string `json:"audit_log,omitempty"`
 }
 
@@ -109,15 +109,15 @@ type Archive struct {
 	// The time between the starts of backups, at least 100 ms. A slow backup delays the next one.
 	// Default: `"5s"`.
 	Interval Duration `json:"interval,omitempty"`
-	// Archives a new snapshot of a changed store once its last one is this old, or
-	// [sooner](#archived-snapshots). Default: `"24h"`.
+	// Archives a new snapshot of a changed store once the store's last archived snapshot is this old,
+	// or [sooner](#archived-snapshots). Default: `"24h"`.
 	SnapshotEvery Duration `json:"snapshot_every,omitempty"`
-	// Enables hourly pruning, which keeps the backups needed to restore this far back, such as
-	// `"168h"`. It also applies to backups that `backup create` wrote to this archive.
-	// Default: no pruning.
+	// How far back you want to be able to restore, such as `"168h"`. Every hour, backups that are not
+	// needed for this period are pruned. Pruning also applies to backups that `backup create` wrote to
+	// this archive. Default: no pruning.
 	Keep Duration `json:"keep,omitempty"`
-	// Encrypts snapshots and logs to these age public keys. The node needs no private key. Default: no
-	// encryption.
+	// Public keys from `age-keygen`, with which to encrypt snapshots and logs. The node needs no
+	// private key. Default: no encryption.
 	Recipients []string `json:"recipients,omitempty"`
 }
 
@@ -165,14 +165,14 @@ func (t TLS) in(dir string) TLS {
 type Peer struct {
 	// The member's node ID. Required.
 	ID string `json:"id"`
-	// The address at which other nodes reach the member, until the Raft configuration records
-	// another. Required.
+	// The address at which other nodes reach the member, unless the group's membership records a
+	// different address. Required.
 	Peer string `json:"peer"`
-	// The address at which clients reach the member, until it announces its own. Default: see [default
-	// addresses](#default-addresses).
+	// The address at which clients reach the member. An address that the member announces itself takes
+	// precedence. Default: see [default addresses](#default-addresses).
 	Client string `json:"client,omitempty"`
-	// The address of the member's admin port, until it reports its own. Default: see [default
-	// addresses](#default-addresses).
+	// The address of the member's admin port. An address that the member reports itself takes
+	// precedence. Default: see [default addresses](#default-addresses).
 	Admin string `json:"admin,omitempty"`
 }
 
@@ -193,11 +193,11 @@ type Group struct {
 	// The size of each segment (log file) in bytes: a power of two from 64 KiB to 1 TiB. It must be
 	// the same on every node and cannot be changed. Default: 16 MiB for a store, 64 MiB for a log.
 	SegmentSize uint64 `json:"segment_size,omitempty"`
-	// How many bytes of log [automatic trimming](#retention) keeps. For a store, they are counted
-	// back from its latest snapshot. Default: 64 MiB for a store, or less
-	// [after a large delete](disk-space.md#after-a-large-delete); off for a log.
+	// How many bytes of log [automatic trimming](#retention) keeps. A store keeps this many bytes
+	// before its latest snapshot, and all of the log after that snapshot. Default: 64 MiB for a store,
+	// or less [after a large delete](disk-space.md#after-a-large-delete); off for a log.
 	KeepBytes uint64 `json:"keep_bytes,omitempty"`
-	// Logs only. The age from which entries [can be trimmed](#retention), such as `"24h"`. Default:
+	// Logs only. The age after which entries [can be trimmed](#retention), such as `"24h"`. Default:
 	// off.
 	KeepFor Duration `json:"keep_for,omitempty"`
 	// Logs only. The hours (0 to 23, in the leader's local time) in which `keep_for` trims the log.
@@ -206,8 +206,8 @@ type Group struct {
 	// Logs only. Ignores `trim_hours` while more than this fraction of the leader's disk is in
 	// use. Default: off.
 	TrimAnyHourFrom float64 `json:"trim_any_hour_from,omitempty"`
-	// Logs only. The fraction of the leader's disk in use, such as `0.85`, above which entries are
-	// [trimmed regardless of age](#retention). Default: off.
+	// Logs only. A fraction, such as `0.85`. While more than this fraction of the leader's disk is in
+	// use, entries are [trimmed regardless of age](#retention). Default: off.
 	TrimAnyAgeFrom float64 `json:"trim_any_age_from,omitempty"`
 	// Stores only. Takes a snapshot when the log has grown since the last snapshot by this many bytes
 	// or by that snapshot's size, whichever is larger. Default: 256 MiB.
@@ -219,11 +219,11 @@ type Group struct {
 	ImageBytes uint64 `json:"image_every_bytes,omitempty"`
 	// Deprecated name of `snapshot_every_entries`.
 	ImageCount uint64 `json:"image_every_entries,omitempty"`
-	// Stores only. The time after which a superseded revision becomes due for
+	// Stores only. How long a revision is kept once a newer revision exists, before it becomes due for
 	// [compaction](#retention). Default: `"10m"`, or `"1h"` on a node with `etcd` set.
 	KeepHistory Duration `json:"keep_history,omitempty"`
-	// Stores only. The [size limit](#retention) of the history. Half the size of the latest snapshot
-	// applies if that is larger. Default: 128 MiB.
+	// Stores only. The [size limit](#retention) of the history. The effective limit is this value or
+	// half the size of the latest snapshot, whichever is larger. Default: 128 MiB.
 	HistoryBytes uint64 `json:"keep_history_bytes,omitempty"`
 }
 

@@ -81,8 +81,8 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 	flags.Var(&f.rejoin, "rejoin", "if the data directory was lost, rejoin the cluster under the same ID")
 	flags.Var(&f.allowJoin, "allow-join", "accept new nodes that ask to join with --seeds")
 	flags.StringVar(&f.clients, "clients", "",
-		"client addresses of the `members`, in the syntax of --peers\n"+
-			"(default each member's peer port + 10000, but --client for this node if that is set)")
+		"client addresses of the `members`, in the syntax of --peers\n(default each member's peer "+
+			"port + 10000; this node uses --client if that flag is set)")
 	flags.StringVar(&f.engine, "engine", "", "storage `engine` of the stores: pebble or btree (default pebble)")
 	flags.StringVar(&f.groups, "groups", "", "the cluster's `groups`, as id:name:kind,... (default 1:kv:kv,2:log:log)")
 	flags.StringVar(&f.level, "log-level", "", "log `level`: debug, info, warn or error (default info)")
