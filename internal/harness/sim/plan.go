@@ -88,7 +88,7 @@ type Plan struct {
 	// Damage: nodes whose disks have lost data come back and repair themselves; see DrawWithDamage.
 	Damage bool `json:",omitempty"`
 	// Profile holds the rates of background faults, and Faults the scheduled ones.
-	Profile FaultProfile
+	Profile FaultProfile `json:"Weather"` // the key in saved plans
 	Faults  []Fault
 }
 
