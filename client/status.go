@@ -124,8 +124,9 @@ func (c *Client) Transfer(ctx context.Context, group, to string) error {
 }
 
 // RaiseFormat permanently raises a group's entry format (docs/upgrading.md), and returns the new
-// format once the change is committed. The argument to is the new format, or 0 for the highest that
-// the leader supports. The call is idempotent, and waits for any membership change in progress.
+// format once the change is committed. The argument "to" is the new format, or 0 for the highest
+// that the leader supports. The call is idempotent, and waits for any membership change in
+// progress.
 //
 // RaiseFormat returns an *InvalidError if the format would be lowered. It also returns an
 // *InvalidError if the format can't be raised because a member is unreachable or runs too old a

@@ -134,8 +134,8 @@ type Status struct {
 }
 
 // Status returns the state of this replica, leader or not. It fails with ErrClosed or ctx's error.
-// On a new node, Status fails with node.ErrNotAdmitted until all initial members have recognized
-// the node's data directory.
+// On an initial member with a new data directory, Status fails with node.ErrNotAdmitted until the
+// node is admitted; see node.Node.Admitted.
 func (s *Store) Status(ctx context.Context) (Status, error) {
 	group, err := s.group.Status(ctx)
 	if err != nil {

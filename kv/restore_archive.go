@@ -71,8 +71,8 @@ func (o RestoreArchiveOptions) Validate() error {
 type RestoredNode struct {
 	Node    NodeID `json:"node"`
 	Cluster string `json:"cluster"`
-	// Unconfirmed means that the backup was taken from a node that could not reach a majority of
-	// the voters. Such a backup may lack acknowledged writes.
+	// Unconfirmed means that the backup was taken from a replica that no majority of the voters had
+	// confirmed as up to date. Such a backup may lack acknowledged writes.
 	Unconfirmed bool `json:"unconfirmed"`
 	// RevisionFloor is a lower bound: every store continues at this revision or a higher one.
 	RevisionFloor Revision `json:"revision_floor"`

@@ -171,8 +171,8 @@ func SetUserQuota(q UserQuota) Change {
 }
 
 // DisableAuth returns a change that disables authentication even if there are users. EnableAuth
-// undoes the change. A store without users does not keep this setting, so apply the change together
-// with the first SetUser, or later.
+// undoes the change. A store without users does not keep this setting, so apply DisableAuth
+// together with the first SetUser, or later.
 func DisableAuth() Change { return Change{Kind: KindAuthDisabled, Record: []byte{recordVersion, 0}} }
 
 // EnableAuth returns a change that undoes DisableAuth. If there are users, at least one of them

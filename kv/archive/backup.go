@@ -25,7 +25,7 @@ type BackupOptions struct {
 	// snapshot. By default, the backup archives log records only before and after it copies the
 	// snapshot.
 	Interval time.Duration
-	// AllowUnconfirmed accepts the data of a node that can't reach a majority of a group's voters;
+	// AllowUnconfirmed accepts the data of a replica that no majority of the voters has confirmed;
 	// see Cluster.Unconfirmed. A backup of such data is always a full backup. By default, Backup
 	// rejects such data with ErrNoMajority.
 	AllowUnconfirmed bool

@@ -25,8 +25,8 @@ type Catalog struct {
 // Cluster.Unconfirmed). A new timeline begins each time that the cluster is restored or recovered.
 type Series struct {
 	Timeline uint64 `json:"timeline"`
-	// Unconfirmed means that the backup was taken from a node that could not reach a majority of a
-	// group's voters.
+	// Unconfirmed means that the backup was taken from a replica that no majority of the voters had
+	// confirmed; see Cluster.Unconfirmed.
 	Unconfirmed bool `json:"unconfirmed"`
 	// Until is the time of the last backup that included all groups.
 	Until  time.Time     `json:"until"`

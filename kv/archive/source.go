@@ -30,8 +30,9 @@ type Cluster struct {
 	// Timeline is 0 in a new cluster, and rises with each restore or recovery. Its value is normally
 	// the time of the last restore or recovery, in microseconds since the Unix epoch.
 	Timeline uint64
-	// Unconfirmed means that the data comes from a node that can't reach a majority of a group's
-	// voters. The data may lack acknowledged writes, and include entries that were never committed.
+	// Unconfirmed means that a group's data comes from a replica that no majority of the voters has
+	// confirmed as up to date, for example because the group has no leader. The data may lack
+	// acknowledged writes, and include entries that were never committed.
 	Unconfirmed bool
 	Groups      []GroupState
 }

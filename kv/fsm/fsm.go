@@ -12,8 +12,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// Machine is a deterministic state machine whose state is in memory. Apply and Restore never run at
-// the same time as another method of the machine, or as a read through Replica.Read or
+// Machine is a deterministic state machine whose state is in memory. While Apply or Restore runs,
+// no other method of the machine runs, and neither does a function passed to Replica.Read or
 // Replica.ReadLocal. Snapshot may run at the same time as reads.
 //
 // If a method panics, or returns an error other than those described below, the replica stops. The

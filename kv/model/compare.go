@@ -139,8 +139,8 @@ func (c Compare) ForPrefix() Compare {
 	return c
 }
 
-// ForRange returns a copy of c that applies to the keys in [c.Key, to). An empty to means no upper
-// bound.
+// ForRange returns a copy of c that applies to the keys in [c.Key, to). If the argument "to" is
+// empty, there is no upper bound.
 func (c Compare) ForRange(to []byte) Compare {
 	c.Interval, c.To = true, to
 	return c

@@ -10,10 +10,10 @@ import (
 // *coord.Session implement it, so code that takes a DB works with all three. All methods are safe
 // for concurrent use, and block until they have a result or ctx ends.
 //
-// The implementations report the same errors: errors.Is(err, kv.ErrUncertain) and errors.Is(err,
-// client.ErrUncertain) are equivalent, and so are the other errors that both packages declare.
-// ErrUncertain means that a write may have happened. After any other error, the write has not
-// happened. An invalid request fails with an *InvalidError.
+// The implementations report the same errors: errors.Is(err, kv.ErrUncertain) and
+// errors.Is(err, client.ErrUncertain) are equivalent, and so are the other errors that both
+// packages declare. ErrUncertain means that a write may have happened. After any other error, the
+// write has not happened. An invalid request fails with an *InvalidError.
 //
 // A DB does not keep the slices that it is passed. Slices in results belong to the caller.
 //

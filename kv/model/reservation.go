@@ -31,7 +31,7 @@ const (
 // ends. To end a reservation early, execute an empty transaction with its ID in the same session.
 //
 // Reservations never affect safety, so the store may ignore them. The store ignores spans that the
-// user has no right to write. It ignores the whole reservation in each of these cases:
+// user has no right to write. It adds no reservation to the queue in any of these cases:
 //
 //   - The entry format (docs/upgrading.md) is below 5.
 //   - The queue is full.

@@ -106,8 +106,9 @@ func PutWith(key, value []byte, opts PutOptions) Op {
 // Delete removes key. Deleting a missing key is not an error.
 func Delete(key []byte) Op { return Op{Kind: OpDelete, Key: key} }
 
-// DeleteRange removes the keys in [from, to), without an upper bound if to is empty. The keys count
-// towards MaxTxnVisits in the same way as the keys of a Range with CountOnly; see Range.
+// DeleteRange removes the keys in [from, to), without an upper bound if the argument "to" is empty.
+// The keys count towards MaxTxnVisits in the same way as the keys of a Range with CountOnly; see
+// Range.
 func DeleteRange(from, to []byte) Op {
 	return Op{Kind: OpDeleteRange, Range: RangeOptions{From: from, To: to}}
 }

@@ -34,9 +34,9 @@ const maxBatchTime = 100 * time.Millisecond
 // longer exists ([GapError]). To move past a failing message, set Options.OnFailure. To move past
 // missing messages, set Options.OnGap.
 //
-// Among all callers with the same stream and name, one is active at a time, and only the active
-// caller handles messages. The context of tx ends when this caller stops being active. Once the
-// next caller has become active, the previous caller can commit nothing.
+// Among all callers with the same stream and name, one is active at a time, and the others wait.
+// The context of tx ends when this caller stops being active. Once the next caller has become
+// active, the previous caller can commit nothing, even if its handler is still running.
 //
 // Consume blocks until ctx ends or a permanent error occurs, such as an invalid argument, a closed
 // or failed store, or missing rights. It logs other errors and retries. If db is a session, the end

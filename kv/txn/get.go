@@ -10,9 +10,10 @@ import (
 // maxCachedBytes limits the values that a Tx keeps in order to answer a repeated Get.
 const maxCachedBytes = 4 << 20
 
-// Get reads key, and fails with ErrNotFound if it does not exist. If the key is created, changed or
-// deleted before Update commits the transaction's writes, the transaction conflicts and is retried.
-// Reading back the transaction's own put or delete causes no conflict.
+// Get reads key, and fails with ErrNotFound if it does not exist. When Update commits the
+// transaction's writes, a key that Get found must be unchanged, and a missing key must be missing.
+// Otherwise the transaction conflicts and is retried. Reading back the transaction's own put or
+// delete causes no conflict.
 func (tx *Tx) Get(key []byte) (model.Item, error) {
 	if err := tx.readable(model.ValidateKey(key)); err != nil {
 		return model.Item{}, err

@@ -51,8 +51,8 @@ func (tx *Tx) Range(opts model.RangeOptions) iter.Seq2[model.Item, error] {
 }
 
 // Count returns the number of keys that opts select, up to opts.Limit if that is set. If that
-// number changes before Update commits the transaction's writes, the transaction conflicts. It may
-// also conflict if one of the counted keys changes.
+// number is different when Update commits the transaction's writes, the transaction conflicts. It
+// may also conflict if one of the counted keys changes.
 func (tx *Tx) Count(opts model.RangeOptions) (count int, err error) {
 	keys := intervalOf(opts)
 	if err := tx.readable(model.Range(opts).Validate()); err != nil || keys.empty() {

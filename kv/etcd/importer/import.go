@@ -27,8 +27,8 @@ type Store interface {
 // Options are the settings of an import. The callbacks are optional. They are called one at a time,
 // and block the import.
 type Options struct {
-	// Overwrite allows importing into a store that has keys. The import first deletes all existing
-	// keys.
+	// Overwrite allows importing into a store that has keys. The import deletes all existing keys
+	// before it writes etcd's keys.
 	Overwrite bool
 	// SkipUsers leaves out etcd's users and roles. The import then never enables authentication. Set
 	// SkipUsers if the destination is an embedded store and the cluster keeps its users in a
@@ -77,8 +77,8 @@ func FromSnapshot(ctx context.Context, path string, to Store, opts Options) (rev
 }
 
 // FromEtcd copies the latest revision of a running etcd into a store, and returns that revision. No
-// key was written if the error is ErrSameStore or ErrNotEmpty. Oversized keys and values cause
-// model.ErrTooLarge before any key is written.
+// key was written if the error is ErrSameStore or ErrNotEmpty. A key or value above the limits of
+// package model causes model.ErrTooLarge before any key is written.
 func FromEtcd(ctx context.Context, from *Etcd, to Store, opts Options) (revision int64, err error) {
 	err = withWriter(ctx, to, opts, func(ctx context.Context, w *writer) error {
 		c, err := readOther(ctx, from, w)
