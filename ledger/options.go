@@ -124,8 +124,8 @@ type DamageObserver interface {
 
 // Progress receives reports on the progress of Open.
 type Progress interface {
-	// Recovered reports how many bytes of the segment files Open has processed (done), out of how
-	// many (total). If Recovered returns an error, Open returns that error and writes nothing.
+	// Recovered reports Open's progress through the segment files. The arguments done and total are
+	// in bytes. If Recovered returns an error, Open returns that error and writes nothing.
 	Recovered(done, total uint64) error
 }
 

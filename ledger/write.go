@@ -8,8 +8,8 @@ import (
 
 // Write writes the records of w to the preallocated space of the segment files, in whole pages. It
 // does not make the records durable. Any hard state in w is kept in memory until the next Flush. If
-// w truncates the log, Write first lowers the durable mark and flushes the mark to disk. Only the
-// syncer may call Write.
+// w truncates the log, Write first writes and flushes a durable mark that is at or before the
+// truncation point. Only the syncer may call Write.
 //
 // After an error that wraps ErrNoSpace, repeat the same Write once Provision has succeeded. A
 // partial write is harmless, because it is not considered durable and is overwritten. Any other

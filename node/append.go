@@ -18,7 +18,8 @@ type AppendOptions struct {
 	// Except with AckLeader, Append then returns once the follower has applied the entries too. While
 	// no leader can be reached, a synchronous Append waits. Such an Append fails with *NotLeaderError
 	// in only three cases: if ctx is done during that wait, if the leader's release is too old to
-	// accept forwarded writes, or if the group's machine does not implement statemachine.ResultCodec.
+	// accept the forwarded entry or batch, or if the group's machine does not implement
+	// statemachine.ResultCodec.
 	Forward bool
 	// Async makes Append return as soon as the entries are queued; Receipt.Wait returns the outcome.
 	// Entries get their indexes in the order of the calls. If an entry is refused after it was

@@ -9,7 +9,7 @@
 // Write with [Group.Append]. Read entries with [Group.Record] or [Group.Ledger]. To read a state
 // machine, call [Group.Read] and then [Group.Machine]. Watch leadership with [Group.AwaitRole],
 // move it with [Group.Transfer], and change the members with [ChangeMembers]. [Salvage] reads a
-// group's state from a stopped node's directory when a majority of the group's voters is lost.
+// group's state from a stopped node's directory when the group has permanently lost its quorum.
 //
 // After [ErrUncertain] a write may or may not have been committed. After any other error the write
 // was not committed.

@@ -290,8 +290,8 @@ type GroupOptions struct {
 	UnsyncedBytes uint64
 	// Lease enables leader leases, with which the leader serves linearizable reads without first
 	// confirming its leadership by heartbeats (see Group.LeaseRead). With each heartbeat, followers
-	// promise not to vote for another node for the duration Lease. Leases have two costs: a restarted
-	// node does not vote until Lease has passed, and a broken connection to the leader no longer
+	// promise not to vote for another node until Lease has passed. In exchange, a restarted node
+	// does not vote until Lease has passed, and a broken connection to the leader no longer
 	// triggers an early election.
 	//
 	// Lease must be the same on every node and at most ElectionTimeout. To allow for clock drift,

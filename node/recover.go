@@ -114,17 +114,16 @@ type RecoveredGroup struct {
 	Lost []string
 }
 
-// Recover restarts a cluster that has lost a majority of its voters. It converts the directory of
-// one stopped, surviving node, in place, into a single-node cluster with all groups. Each group
+// Recover restarts a cluster that has permanently lost its quorum. It converts the directory of one
+// stopped, surviving node, in place, into a single-node cluster with all groups. Each group
 // continues from the most advanced usable log among the survivors, and damaged entries in that log
 // are copied from the other survivors. You can then start the node with its old options. Other
 // nodes join the new cluster with empty directories, under any names. Members of the lost cluster
 // are refused, and stop permanently when they contact the recovered node (ErrSuperseded).
 //
-// Writes that only the lost nodes held are gone. Make sure that those nodes stay down. A member of
-// the old cluster that restarts does not know about the recovery. If a majority of the old members
-// runs and cannot contact the recovered node, those members elect a leader, and you have two
-// separate clusters.
+// Writes that only the lost nodes held are gone. Make sure that those nodes stay down. Recover does
+// not notify them. If a majority of the old members runs and cannot contact the recovered node,
+// those members elect a leader, and you have two separate clusters.
 //
 // Recover reads all the survivors' logs in full. It changes nothing if a directory is in use or
 // belongs to another cluster. Unless TrustClock is set, it also changes nothing if the clock is

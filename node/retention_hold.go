@@ -14,10 +14,10 @@ const maxHeldBytes = 1 << 30
 // LogHold delays the trims of one replica for a reader that is behind, such as a backup. Other
 // replicas trim as usual, and a restart ends the hold.
 //
-// The replica overrides a hold, and trims anyway, when the held part of the log exceeds 1 GiB or
-// half of the free disk space. A full disk overrides a hold too. On the leader,
-// GroupOptions.TrimAnyAgeFrom also overrides a hold. Reading a removed entry fails with a
-// *ledger.CompactedError. A LogHold is safe for concurrent use.
+// The replica overrides a hold, and trims anyway, when the part of the log that is kept only
+// because of the hold exceeds 1 GiB or half of the free disk space. A full disk overrides a hold
+// too. On the leader, GroupOptions.TrimAnyAgeFrom also overrides a hold. Reading a removed entry
+// fails with a *ledger.CompactedError. A LogHold is safe for concurrent use.
 type LogHold struct {
 	r *replica
 	// after is the last entry that may be removed, and limit the most bytes that the hold keeps.

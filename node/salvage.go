@@ -34,11 +34,11 @@ type Salvaged struct {
 	format   uint32
 }
 
-// Salvage recovers a group's state from one node's directory after a majority of the group's voters
-// is lost. It loads the latest readable snapshot into a state machine, and applies the log entries
-// that follow the snapshot, up to the first damaged entry. Unlike a restart, Salvage applies
-// entries that are not known to be committed, so the last entries that it applies may never have
-// been committed. Salvage modifies nothing in the directory.
+// Salvage recovers a group's state from one node's directory after the group has permanently lost
+// its quorum. It loads the latest readable snapshot into a state machine, and applies the log
+// entries that follow the snapshot, up to the first damaged entry. Unlike a restart, Salvage
+// applies entries that are not known to be committed, so the last entries that it applies may never
+// have been committed. Salvage modifies nothing in the directory.
 //
 // The argument named "in" must be the result of ledger.Inspect for the same directory. The factory
 // should create in-memory machines. A nil fsys selects the operating system's file system. Salvage

@@ -11,7 +11,8 @@ package raft
 //
 // If seen is not nil, the change is a compare-and-swap. The configuration that was active at the
 // entry *seen must still be active, or the call fails with a *ConfigurationChangedError. To keep a
-// request from taking effect twice, set seen to the entry ID that Core.Configuration returns.
+// request from taking effect twice, take seen from Core.Configuration before the first attempt, and
+// pass the same ID with every retry.
 //
 // After an error, nothing was done. The error is a *NotLeaderError, ErrConfigurationPending, a
 // *ConfigurationChangedError, a *ChangeError, ErrNoVoterLeft, ErrUnchanged if the changes have no

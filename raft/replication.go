@@ -50,8 +50,9 @@ func (c *Core) propose(batch []Entry, reserved bool) error {
 
 // ProposeAsync is like Propose, but is meant for entries that no caller is waiting to see
 // committed. The leader may delay sending these entries to a peer. The delay ends when the peer has
-// acknowledged all earlier appends, when the delayed entries fill a message, or when Propose adds a
-// later entry. The delay lets more entries share one message and one flush.
+// acknowledged all earlier appends, when the delayed entries fill a message, when an entry is
+// appended other than by ProposeAsync, or when a leadership transfer starts. The delay lets more
+// entries share one message and one flush.
 func (c *Core) ProposeAsync(batch []Entry) error {
 	from := c.asyncFrom
 	if from == 0 {

@@ -261,10 +261,9 @@ func (s *Store) Verify(m Meta) error {
 	return r.drain()
 }
 
-// Retain keeps the newest intact snapshots, as many as count says, and removes all older snapshots.
-// A count below 1 is treated as 1. Retain also removes partially received snapshots that are no
-// newer than the newest intact one. A snapshot that is being read or received is left for a later
-// call.
+// Retain keeps the given number of the newest intact snapshots, and removes all older snapshots. A
+// count below 1 is treated as 1. Retain also removes partially received snapshots that are no newer
+// than the newest intact one. A snapshot that is being read or received is left for a later call.
 //
 // The count applies separately to two sets of snapshots: those that end at or before index upTo,
 // and those that end after upTo. Set upTo to the index of the newest snapshot that the replica has

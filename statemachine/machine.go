@@ -133,8 +133,8 @@ type Image interface {
 	Close() error
 }
 
-// ImageChunkBytes is the target size of a snapshot's chunks. An item of the state is never split
-// across chunks, so a chunk can be larger.
+// ImageChunkBytes is the target size of a snapshot's chunks. A chunk can be larger: package
+// statemachine/image, for example, does not split a key's version across chunks.
 const ImageChunkBytes = 256 << 10
 
 // ChunkSource provides the chunks of a snapshot in order.

@@ -1,5 +1,5 @@
-// Package transport carries frames, which are units of data, between the nodes of a cluster.
-// Package node uses it; most programs do not need it directly.
+// Package transport carries frames (see [Frame]) between the nodes of a cluster. Package node uses
+// it; most programs do not need it directly.
 //
 // A [Transport] has one outgoing connection, called a link, to each peer for each [Class] of
 // traffic, so heartbeats do not queue behind large appends. A link is one-directional: a peer sends

@@ -15,8 +15,8 @@
 //
 // Compaction makes old revisions unreadable immediately, but frees their memory gradually. Once all
 // views from before the compaction are closed, each commit frees a bounded number of versions. In
-// an idle engine, [Engine.Reclaim] frees the versions instead. An open snapshot collects the
-// versions that it needs before its reader asks for them. The snapshot delays the freeing only
+// an idle engine, each call of [Engine.Reclaim] frees a bounded number. An open snapshot collects
+// the versions that it needs before its reader asks for them. The snapshot delays the freeing only
 // until it has collected them all. From then on, the snapshot retains only the collected versions.
 // Freed memory goes to the garbage collector, or is reused for new versions; see
 // [Engine.ReuseMemory].
