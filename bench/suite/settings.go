@@ -111,7 +111,8 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 	flags.Var(words{&s.Workloads}, "workloads", "comma-separated `names` of workloads; -list shows them")
 	flags.Var(numbers[int]{&s.Workers}, "workers", "`numbers` of concurrent callers (default depends on the workload)")
 	flags.Var(numbers[float64]{&s.Rates}, "rates",
-		"`rates` per second for open-loop workloads (default depends on the workload)")
+		"`rates` per second for open-loop workloads, which schedule requests at a fixed rate\n"+
+			"instead of waiting for each response (default depends on the workload)")
 	flags.DurationVar(&s.Window, "window", s.Window, "how long to measure each load level")
 	flags.DurationVar(&s.WarmUp, "warm-up", s.WarmUp, "how long to run each load level before measuring")
 	flags.IntVar(&s.Runs, "runs", s.Runs, "`number` of rounds; the report shows medians")
@@ -121,7 +122,8 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 	flags.StringVar(&s.Out, "out", s.Out, "base `name` of the .json and .html reports")
 	flags.StringVar(&s.From, "from", "", "show the report in this JSON `file` instead of measuring")
 	flags.Uint64Var(&s.Seed, "seed", 1, "random seed")
-	flags.BoolVar(&s.List, "list", false, "show the systems, workloads and shapes")
+	flags.BoolVar(&s.List, "list", false,
+		"show the systems, workloads and shapes (a shape says where the nodes run and how they are called)")
 	flags.BoolVar(&s.Quick, "quick", false, "run a sample of the workloads in under five minutes")
 	if running {
 		return s

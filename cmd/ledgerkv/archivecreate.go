@@ -69,9 +69,8 @@ func backupCreateVerb() cli.Verb {
 				"if a group has lost the majority of its voters, copy a surviving node's data")
 			flags.DurationVar(&opts.SnapshotEvery, "snapshot-every", 0,
 				"take a new snapshot of a changed group if its last snapshot is at least this old, so "+
-					"that\n\"backup prune\" can remove more old data (by default, an incremental backup takes a "+
-					"snapshot only after the\nlog has grown by at least 64 MiB and at least the size of the last "+
-					"snapshot)")
+					"that\n\"backup prune\" can remove more old data (log growth also triggers snapshots;\n"+
+					"see \"Archived snapshots\" in docs/configuration.md)")
 			return func(ctx context.Context, call *cli.Call) error {
 				if opts.SnapshotEvery < 0 {
 					return cli.Misuse("--snapshot-every can't be %v: expected 0 or more", opts.SnapshotEvery)

@@ -22,8 +22,8 @@ func compareVerb() cli.Verb {
 		Long: `Compares the replicas of a running store. The comparison covers the keys as of one revision, and the
 leases, sessions, users, quotas and stream metadata. Stream messages are not read. The command
 requires admin rights. Every replica reads all its keys, so raise --timeout for a large store. If a
-node runs a version of LedgerKV that is too old to report anything but keys, only that node's keys
-are compared, and the output says so.`,
+node runs a version of LedgerKV that is too old to report anything but keys, the comparison with
+that node covers only the keys, and the output says so.`,
 		Examples: [][2]string{{"@ compare", "compare the replicas of the store kv"}},
 		Exits: map[int]string{
 			cli.ExitUnequal: "two replicas differ",

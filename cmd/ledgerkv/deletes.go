@@ -23,12 +23,13 @@ time of the delete, the number of keys, the revision to pass to "undo", and the 
 Keys removed because their lease ended count as deleted. Several smaller deletes count as one delete
 if they are at most a second apart and their keys have the same first path segment, such as topics/.
 
-To find the deletes, the command replays the store's Raft log, which requires a role with the rule
-"admin *". With --archive, the command instead replays the archive's newest timeline (see "backup
-list"). $TMPDIR needs space for the whole store. When the replay starts from a snapshot, deletes
-made before that snapshot have no known time, and small ones are not combined.`,
+To find the deletes, the command replays the part of the store's Raft log that the cluster retains.
+Reading the log requires a role with the rule "admin *". With --archive, the command instead replays
+the archive's newest timeline (see "backup list"). $TMPDIR needs space for the whole store. When the
+replay starts from a snapshot, earlier deletes are found only if they are still in the snapshot's
+history. Those deletes have no known time, and small ones are not combined.`,
 		Examples: [][2]string{
-			{"@ deletes", "list recent deletes of ten or more keys"},
+			{"@ deletes", "list recent large deletes"},
 			{`@ deletes --since "72h ago" --min-keys 1000 --archive /backups/prod`, "search an archive"},
 		},
 		Exits: map[int]string{cli.ExitNotFound: exitNoBackup},

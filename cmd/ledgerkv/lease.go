@@ -255,7 +255,8 @@ type leaseFlags struct {
 }
 
 func (l *leaseFlags) define(flags *flag.FlagSet) {
-	flags.DurationVar(&l.ttl, "ttl", 0, "attach the key to a new lease with this `TTL`, at least 1s")
+	flags.DurationVar(&l.ttl, "ttl", 0,
+		"attach the key to a new lease with this `TTL`; docs/limits.md gives the valid range")
 	flags.Uint64Var(&l.lease, "lease", 0, "attach the key to this `lease`; the key is deleted when the lease ends")
 }
 

@@ -230,8 +230,9 @@ func priorityVerb() cli.Verb {
 		Short: "set the preferred leaders",
 		Long: `Sets the leader priority of nodes, from 0 (the default) to 255. A leader transfers leadership to a
 voter with a higher priority once that voter has been up to date for a few seconds. A voter that is
-drained or out of disk space is skipped. The leader waits longer before transferring if its previous
-transfer failed, or if it became leader again soon after that transfer.`,
+out of disk space is skipped, and a drained voter declines the transfer. The leader waits longer
+before transferring if its previous transfer of this kind failed, or if it became leader again soon
+after that transfer.`,
 		Examples: [][2]string{{"@ priority n1=10 n2=5", "prefer n1 as leader, then n2"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is missing from a selected group"},
 	}, func(args []string) (goal, error) {

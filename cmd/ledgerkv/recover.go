@@ -29,8 +29,8 @@ and time of each group's last recovered entry. Later writes that only the lost n
 
 Use this command only if a majority of the voters is permanently lost. Keep the other old members
 stopped; the recovered node refuses their connections. Old members that restart and cannot reach the
-recovered node do not learn of the recovery. If they form a majority of the old cluster, they elect
-a leader and continue as a second cluster.
+recovered node do not learn of the recovery. If they form a majority of the old cluster, they can
+elect a leader and continue as a second cluster.
 
 Afterwards, start the recovered node with --allow-join, and let other nodes join it with empty
 directories. If this machine's clock is correct, each store's new revisions are higher than any

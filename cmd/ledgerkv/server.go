@@ -25,8 +25,8 @@ file must not exist yet. The node's ID and the cluster's name cannot be changed 
 start. To form a new cluster, start all its initial members. Once they have all connected and
 accepted each other, the cluster needs only a majority of them to run.
 
-Some default ports, such as those in --clients, are computed by adding an offset to the peer port.
-If that sum exceeds 65535, the offset is subtracted instead.
+Some default ports, such as those in --clients, are computed from the peer port; see "Default
+addresses" in docs/configuration.md.
 
 The node prints its addresses to standard output once it has started, and logs to standard error.
 docs/deploy.md explains how to run a cluster.`

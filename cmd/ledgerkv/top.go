@@ -31,7 +31,7 @@ A redirected request counts on each node that it reaches. Long keys are truncate
 given in docs/limits.md. With many different keys or clients, counts can be too low; the output then
 shows the maximum error.`,
 		Examples: [][2]string{
-			{"@ top", "count for five seconds"},
+			{"@ top", "show the busiest keys and clients"},
 			{"@ top --for 1m --limit 30", "count for a minute, and print longer lists"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {

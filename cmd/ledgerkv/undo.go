@@ -21,9 +21,10 @@ It recreates deleted keys, reverts changed keys, and deletes keys that were crea
 "deletes" command lists large deletes, each with the revision to pass to --revision.
 
 The command looks for the past state first in the store's history, then in --archive, and then in
-the store's Raft log. To read the Raft log, you need a role with the rule "admin *". When using an
-archive or the log, the command rebuilds the past state in $TMPDIR, which needs space for the whole
-store. The history has no timestamps, so --time always uses an archive or the log.
+the retained part of the store's Raft log. To read the Raft log, you need a role with the rule
+"admin *". When using an archive or the log, the command rebuilds the past state in $TMPDIR, which
+needs space for the whole store. The history has no timestamps, so --time always uses an archive or
+the log.
 
 The changes are ordinary writes with new revisions. A large undo takes several transactions, so it
 is not atomic. An interrupted undo can be repeated. The command skips and reports keys for these

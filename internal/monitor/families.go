@@ -45,8 +45,8 @@ var families = []family{
 		func(m *Monitor) float64 { return float64(oneIf(m.Archive.Active.Load())) }),
 	ofNode("archive_last_backup_time_seconds",
 		"Start time of the newest complete backup that continuous archiving on this node has seen, in "+
-			"Unix seconds; 0 if none. A backup does not count if it predates the cluster's last restore "+
-			"from an archive or recovery, or was taken without a majority of voters.",
+			"Unix seconds; 0 if none. A backup does not count if it was taken without a majority of voters, "+
+			"or before the cluster was last recovered or restored from an archive.",
 		func(m *Monitor) float64 { return time.Duration(m.Archive.Last.Load()).Seconds() }),
 	ofNode("archive_written_bytes_total",
 		"Bytes of snapshot, log and index files that continuous archiving on this node wrote.",

@@ -43,11 +43,13 @@ type Config struct {
 	// Accepts TLS 1.2 as well as 1.3 at the etcd port. Requires `tls` and `etcd`. Default: `false`.
 	EtcdTLS12 bool `json:"etcd_tls12,omitempty"`
 	// The maximum number of comparisons in a transaction at the etcd port, and of operations in each
-	// branch, like etcd's `--max-txn-ops`. It can be 1 to 16,384. Default: 128.
+	// branch, like etcd's `--max-txn-ops`. The value can be from 1 up to the
+	// [limit on operations in a branch](limits.md#data-and-requests). Default: 128.
 	EtcdMaxTxnOps int64 `json:"etcd_max_txn_ops,omitempty"`
 	// The maximum size of a put or a transaction at the etcd port, like etcd's `--max-request-bytes`.
-	// The value can be 1,024 to 4,186,112 bytes. It must also be at least 8 KiB below a quarter of the
-	// store's `segment_size`. Default: 1.5 MiB.
+	// The setting can be from 1 KiB up to the [size limit of a value](limits.md#data-and-requests).
+	// It must also be at least 8 KiB below a quarter of the store's `segment_size`.
+	// Default: 1.5 MiB.
 	EtcdMaxRequestBytes int64 `json:"etcd_max_request_bytes,omitempty"`
 	// The initial members, including this node unless it joins through `seeds`. Leave the list as it
 	// is when members are added or removed. Default: this node alone.
