@@ -10,8 +10,8 @@ import (
 
 // Invite connects to a node that you intend to add to groups, and blocks until that node responds
 // or ctx is done. The invited node must have been started with Options.Join, or already be a
-// member. If the node is not added, the invitation expires after 60,000 ticks (10 minutes by
-// default).
+// member. If the invited node is not added, the invitation expires after 60,000 ticks (10 minutes
+// by default).
 //
 // Invite returns the UUID of the invited node's data directory. ChangeMembers on the inviting node
 // uses that UUID automatically. If you call ChangeMembers on another node, pass the UUID in
@@ -82,7 +82,9 @@ func (m *knownNodes) needsRedial(id raft.NodeID) bool {
 	return true
 }
 
-// StartInvite is like Invite, but does not wait. Call Met to learn whether the node has responded.
+// StartInvite starts connecting to a node that you intend to add to groups. Unlike [Node.Invite],
+// it does not wait for a response. Call [Node.Met] with the same id to learn whether the invited
+// node has responded.
 func (n *Node) StartInvite(id NodeID, address string) error {
 	if err := id.Validate(); err != nil {
 		return err

@@ -43,9 +43,9 @@ type Receipt struct {
 	batch  *batch
 }
 
-// Wait blocks until the outcome of an asynchronous Append is known, or ctx is done. Its errors are
-// those of Append. After a synchronous Append Wait returns nil at once. Only one goroutine may call
-// Wait.
+// Wait blocks until the outcome of an asynchronous [Group.Append] is known, or ctx is done. Its
+// errors are those of Append. After a synchronous Append Wait returns nil at once. Only one
+// goroutine may call Wait.
 func (r *Receipt) Wait(ctx context.Context) (err error) {
 	if r.Pending != nil {
 		r.Proposed, err = r.Pending.Wait(ctx)
@@ -53,8 +53,8 @@ func (r *Receipt) Wait(ctx context.Context) (err error) {
 	return err
 }
 
-// Entry describes the entry that holds the i-th body passed to Append, counting from 0. Call it
-// only after the append has succeeded.
+// Entry describes the entry that holds the i-th body passed to [Group.Append], counting from 0.
+// Call it only after the append has succeeded.
 func (r Receipt) Entry(i int) Proposed {
 	if r.batch == nil && i == 0 {
 		return r.Proposed
@@ -77,7 +77,7 @@ func (r Receipt) Entry(i int) Proposed {
 //
 // ErrUncertain means that the outcome is unknown. Check for it first, because it can wrap one of
 // the other errors. After any other error nothing was done. Those errors include ErrBusy,
-// *NotLeaderError, ErrTooLarge (see MaxBody and MaxBatchBytes), ErrLogOnly, ErrDiskFull,
+// *NotLeaderError, ErrTooLarge (see [Group.MaxBody] and MaxBatchBytes), ErrLogOnly, ErrDiskFull,
 // ErrNotAdmitted, ErrStateLost, ErrBehind, ErrClosed, *FailedError and ctx's error.
 func (g *Group) Append(ctx context.Context, o AppendOptions, bodies ...[]byte) (Receipt, error) {
 	if err := ctx.Err(); err != nil {

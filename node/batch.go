@@ -10,7 +10,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// MaxBatchBytes limits the total size of a batch's records in the log, including their headers.
+// MaxBatchBytes limits the total size of the log records in a batch, including their headers. A
+// batch is the entries of one [Group.Append] call with several bodies.
 const MaxBatchBytes = 16 << 20
 
 // batch is the part of a proposal that has several entries.

@@ -140,11 +140,12 @@ func (r *replica) committedRecords(after EntryID, maxBytes int) ([]byte, error) 
 	return r.copyRecords(after, last, maxBytes)
 }
 
-// ReadAt is like ledger.Ledger.ReadAt, but can fall back to other replicas. The requested byte
-// range must lie within committed entries. If this replica's copy is damaged, ReadAt requests the
-// bytes from the other members, one after the other, for up to 5 s each or until ctx is done. If
-// every member fails, ReadAt returns the *ledger.CorruptionError, joined with the members' errors.
-// The node also tries to repair the damage in the background.
+// ReadAt reads length bytes of the group's log at the byte offset pos. Unlike
+// [ledger.Ledger.ReadAt], it can fall back to other replicas. The requested byte range must lie
+// within committed entries. If this replica's copy is damaged, ReadAt requests the bytes from the
+// other members, one after the other, for up to 5 s each or until ctx is done. If every member
+// fails, ReadAt returns the *ledger.CorruptionError, joined with the members' errors. The node also
+// tries to repair the damage in the background.
 func (g *Group) ReadAt(ctx context.Context, pos Position, length int) ([]byte, error) {
 	b, err := g.r.ledger.ReadAt(pos, length)
 	if !errors.As(err, new(*ledger.CorruptionError)) {

@@ -14,31 +14,31 @@ const (
 	//
 	// Deprecated: use HighestFormat for the highest format that this version supports.
 	FormatVersion = 1
-	// ImageMade is SnapshotMade.
+	// ImageMade is the former name of SnapshotMade.
 	//
 	// Deprecated: use SnapshotMade.
 	ImageMade = SnapshotMade
-	// ImageSent is SnapshotSent.
+	// ImageSent is the former name of SnapshotSent.
 	//
 	// Deprecated: use SnapshotSent.
 	ImageSent = SnapshotSent
-	// ImageInstalled is SnapshotInstalled.
+	// ImageInstalled is the former name of SnapshotInstalled.
 	//
 	// Deprecated: use SnapshotInstalled.
 	ImageInstalled = SnapshotInstalled
 )
 
-// ImageEvent is SnapshotEvent.
+// ImageEvent is the former name of SnapshotEvent.
 //
 // Deprecated: use SnapshotEvent.
 type ImageEvent = SnapshotEvent
 
-// ImageBytes is SnapshotBytes.
+// ImageBytes is the former name of [Group.SnapshotBytes].
 //
 // Deprecated: use SnapshotBytes.
 func (g *Group) ImageBytes() uint64 { return g.SnapshotBytes() }
 
-// Checksum returns the checksum of a body for Submit.
+// Checksum returns the checksum of an entry's body, for the argument crc of [Group.Submit].
 //
 // Deprecated: Group.Append computes it.
 func Checksum(body []byte) uint64 { return ledger.BodyChecksum(body) }
@@ -66,7 +66,8 @@ func (g *Group) ProposeAnywhere(ctx context.Context, body []byte) (Proposed, err
 	return g.ProposeWith(ctx, body, ProposeOptions{Anywhere: true})
 }
 
-// ProposeWith appends one entry.
+// ProposeWith appends one entry to the group's log, and waits for the acknowledgement that o
+// selects.
 //
 // Deprecated: use Append.
 func (g *Group) ProposeWith(ctx context.Context, body []byte, o ProposeOptions) (Proposed, error) {
@@ -100,28 +101,28 @@ func entriesOf(r Receipt, n int, err error) (all []Proposed, _ error) {
 	return all, err
 }
 
-// Submit is like Propose, but does not wait for the outcome. crc is the body's Checksum.
+// Submit is like [Group.Propose], but does not wait for the outcome. crc is the body's Checksum.
 //
 // Deprecated: use Append with Async.
 func (g *Group) Submit(body []byte, crc uint64) (*Pending, error) {
 	return g.start(AppendOptions{}, body, crc, nil)
 }
 
-// SubmitAnywhere is like ProposeAnywhere, but does not wait for the outcome.
+// SubmitAnywhere is like [Group.ProposeAnywhere], but does not wait for the outcome.
 //
 // Deprecated: use Append with Forward and Async.
 func (g *Group) SubmitAnywhere(body []byte, crc uint64) (*Pending, error) {
 	return g.start(AppendOptions{Forward: true}, body, crc, nil)
 }
 
-// SubmitWith is like ProposeWith, but does not wait for the outcome.
+// SubmitWith is like [Group.ProposeWith], but does not wait for the outcome.
 //
 // Deprecated: use Append with Async.
 func (g *Group) SubmitWith(body []byte, crc uint64, o ProposeOptions) (*Pending, error) {
 	return g.start(AppendOptions{Ack: o.Ack, Forward: o.Anywhere}, body, crc, nil)
 }
 
-// SubmitBatch is like ProposeBatch, but does not wait for the outcome.
+// SubmitBatch is like [Group.ProposeBatch], but does not wait for the outcome.
 //
 // Deprecated: use Append with Async.
 func (g *Group) SubmitBatch(bodies [][]byte, o ProposeOptions) (*PendingBatch, error) {
@@ -150,7 +151,8 @@ func (p *PendingBatch) Wait(ctx context.Context) ([]Proposed, error) {
 	return entriesOf(Receipt{Proposed: last, batch: p.batch}, len(p.batch.crcs), err)
 }
 
-// Poll returns the outcome if it is known. It never blocks.
+// Poll returns the outcome of appending the batch. The result known is false while the append is in
+// progress. Poll never blocks.
 func (p *PendingBatch) Poll() (out []Proposed, known bool, err error) {
 	if _, known, _ = p.pending.Poll(); known {
 		out, err = p.Wait(context.Background())

@@ -14,8 +14,8 @@ import (
 var (
 	// ErrBusy means that too many requests are in progress. Nothing was done; retry later.
 	ErrBusy = raft.ErrBusy
-	// ErrUncertain means that the entry may have been committed, or may still be. Retry only if the
-	// write is idempotent.
+	// ErrUncertain means that a write's log entry may have been committed, or may still be. Retry
+	// only if the write is idempotent.
 	ErrUncertain = fault.New(fault.Uncertain,
 		"node: the outcome is unknown; the entry may have been committed or may yet be")
 	// ErrClosed means that the node or group is closed, or the node is draining. Nothing was done.
@@ -77,12 +77,12 @@ type FailedError struct {
 	Err   error
 }
 
-// Error names the group and the cause.
+// Error names the group whose replica has stopped, and says why it stopped.
 func (e *FailedError) Error() string {
 	return fmt.Sprintf("node: the replica of group %q has stopped: %v", e.Group, e.Err)
 }
 
-// Unwrap returns the cause.
+// Unwrap returns Err, the error that stopped the replica.
 func (e *FailedError) Unwrap() error { return e.Err }
 
 // Is marks the error as permanent, so that packages such as kv/mirror and kv/coord stop retrying.
@@ -91,8 +91,10 @@ func (e *FailedError) Is(target error) bool { return target == fault.ErrPermanen
 // uncertain is ErrUncertain with its reason.
 func uncertain(reason error) error { return fmt.Errorf("%w: %w", ErrUncertain, fault.Reason(reason)) }
 
-// ErrNotCommitted means that the entry is not committed yet, as far as this replica knows.
+// ErrNotCommitted means that the requested log entry is not committed yet, as far as this replica
+// knows.
 var ErrNotCommitted = errors.New("node: the entry is not committed yet")
 
-// ErrNotTransferred means that leadership did not move, or moved to a node other than the target.
+// ErrNotTransferred means that [Group.Transfer] did not move the leadership, or that a node other
+// than the requested one became the leader.
 var ErrNotTransferred = errors.New("node: leadership was not transferred")

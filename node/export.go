@@ -19,8 +19,9 @@ type Export struct {
 	hold *LogHold
 }
 
-// Export begins an export, which the caller must close. If the log is being trimmed, Export blocks
-// until the trim has ended or ctx is done. It also works on a replica that has stopped.
+// Export returns an [Export], which reads this replica's snapshots and log records for a backup.
+// The caller must close the result. If the log is being trimmed, Export blocks until the trim has
+// ended or ctx is done. It also works on a replica that has stopped.
 func (g *Group) Export(ctx context.Context) (*Export, error) {
 	e := &Export{g: g, hold: g.HoldLog(g.r.ledger.BaseID().Index)}
 	for {
@@ -142,5 +143,5 @@ func (n *Node) appliedBytes() (sum uint64) {
 	return sum
 }
 
-// Close ends the export, so that it no longer delays trims.
+// Close ends the export, so that it no longer delays the trimming of the replica's log.
 func (e *Export) Close() { e.hold.Release() }

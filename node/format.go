@@ -26,7 +26,8 @@ type Laggard struct {
 	Knows uint32
 }
 
-// FormatRefusedError reports that the entry format was not raised. Nothing was done.
+// FormatRefusedError reports that a group's entry format was not raised (see [Group.RaiseFormat]).
+// Nothing was done.
 type FormatRefusedError struct {
 	// Asked is the requested format, and InForce is the active one.
 	Asked, InForce uint32
@@ -35,7 +36,7 @@ type FormatRefusedError struct {
 	Laggards []Laggard
 }
 
-// Error describes the obstacle and what to do.
+// Error says why the entry format was not raised, and names any members that prevent raising it.
 func (e *FormatRefusedError) Error() string {
 	if len(e.Laggards) == 0 {
 		return fmt.Sprintf("node: entry format %d is active, and the lower format %d was requested; "+

@@ -14,8 +14,10 @@ import (
 // Group is this node's replica of a group. It is safe for concurrent use.
 type Group struct{ r *replica }
 
-// ID and Name return the group's ID and name.
-func (g *Group) ID() GroupID  { return g.r.opts.ID }
+// ID returns the number that identifies the group in its cluster (GroupOptions.ID).
+func (g *Group) ID() GroupID { return g.r.opts.ID }
+
+// Name returns the name with which the group was opened (GroupOptions.Name).
 func (g *Group) Name() string { return g.r.opts.Name }
 
 // maxEntryBytes bounds an entry whatever the size of the segments: one has to fit a frame.
@@ -62,7 +64,7 @@ func (g *Group) usable() error {
 
 // Serving returns an error that wraps ErrStateLost while this replica's state is damaged or
 // incomplete, and nil otherwise. Call Serving before you read directly from the state machine (see
-// Machine). Serving does not block.
+// [Group.Machine]). Serving does not block.
 func (g *Group) Serving() error {
 	if l := g.r.snapshots.lostState.Load(); l != nil {
 		return l.err
@@ -136,9 +138,10 @@ func (g *Group) WaitApplied(ctx context.Context, index Index) error {
 	return err
 }
 
-// Applied returns the last index that this replica has applied. Committed returns the last index
-// that it knows to be committed.
-func (g *Group) Applied() Index   { return Index(g.r.progress.applied.load()) }
+// Applied returns the index of the last log entry that this replica has applied.
+func (g *Group) Applied() Index { return Index(g.r.progress.applied.load()) }
+
+// Committed returns the index of the last log entry that this replica knows to be committed.
 func (g *Group) Committed() Index { return Index(g.r.progress.commit.load()) }
 
 // Synced returns the last index that is durable on this replica. It can decrease when an
@@ -158,7 +161,8 @@ func (g *Group) Machine() statemachine.Machine {
 	return nil
 }
 
-// Role returns this replica's current role. AwaitRole waits for the role to change.
+// Role returns this replica's current Raft role and term, and the leader that it knows.
+// [Group.AwaitRole] waits for the role to change.
 func (g *Group) Role() RoleState { return g.r.roles.load() }
 
 // AwaitRole blocks until this replica's RoleState.Seq is greater than the argument after, or ctx is
@@ -172,12 +176,12 @@ func (g *Group) AwaitRole(ctx context.Context, after uint64) (RoleState, error) 
 	return g.r.roles.await(ctx, g.r.node.stop, after)
 }
 
-// Ledger returns the replica's log, for reading. Entries with an index above Committed may still be
-// replaced.
+// Ledger returns the replica's log, for reading. Entries with an index above [Group.Committed] may
+// still be replaced.
 func (g *Group) Ledger() *ledger.Ledger { return g.r.ledger }
 
-// Record returns a committed entry. Its errors include *ledger.CompactedError, ErrNotCommitted and
-// *ledger.CorruptionError.
+// Record returns the committed entry at the given index of this replica's log. Its errors include
+// *ledger.CompactedError, ErrNotCommitted and *ledger.CorruptionError.
 func (g *Group) Record(index Index) (ledger.Record, error) {
 	// A snapshot that is being installed moves the log's base before the commit index.
 	if last := max(g.Committed(), g.r.ledger.BaseID().Index); index > last || index == 0 {
@@ -300,11 +304,12 @@ type Status struct {
 	DiskFull bool
 	// Format is the active entry format as of the last committed entry.
 	Format uint32
-	// StateLost is the result of Group.Serving.
+	// StateLost is non-nil while the replica's state is damaged or incomplete; see [Group.Serving].
 	StateLost error
-	// RetainedFrom is the result of Group.RetainedFrom. FetchingTo is 0 unless the replica is
-	// fetching the log entries that its snapshot refers to. During that fetch, the replica serves no
-	// reads until its last entry (Last) has reached the index FetchingTo.
+	// RetainedFrom is the lowest log index that the state machine needs; see [Group.RetainedFrom].
+	// FetchingTo is 0 unless the replica is fetching the log entries that its snapshot refers to.
+	// During that fetch, the replica serves no reads until its last entry (Last) has reached the
+	// index FetchingTo.
 	RetainedFrom, FetchingTo Index
 	// Damaged is the number of damaged locations in the replica's files, as found by reads or by the
 	// scrubber, which checks the files in the background. Damage in a shared file counts for every
@@ -317,8 +322,8 @@ type Status struct {
 	Now   raft.Monotonic
 }
 
-// Status returns the replica's state. It blocks until the goroutine that runs the group's Raft core
-// has answered, or ctx is done.
+// Status returns the replica's role, log indexes and other state, for monitoring. It blocks until
+// the goroutine that runs the group's Raft core has answered, or ctx is done.
 func (g *Group) Status(ctx context.Context) (Status, error) {
 	r, s := g.r, Status{}
 	var core raft.Status

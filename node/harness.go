@@ -9,11 +9,12 @@ import (
 // These methods are for a harness that runs nodes with Options.Manual on one goroutine. It calls
 // Node.Tick and turns Node.Loops. As it must not block, it starts work and polls the outcome.
 
-// Woken returns the number of loops that have been woken since their last call of Turn. The count
-// includes the loops that served former peers, although Loops no longer returns those loops.
+// Woken returns the number of the node's event loops that have been woken since their last call of
+// [Loop.Turn]. The count includes the loops that served former peers, although [Node.Loops] no
+// longer returns those loops.
 func (n *Node) Woken() int { return int(n.woken.Load()) }
 
-// Ready reports whether the loop has been woken since the last call of Turn.
+// Ready reports whether the loop has been woken since the last call of [Loop.Turn].
 func (l *Loop) Ready() bool { return len(l.wake) > 0 }
 
 // Turn does a bounded amount of the loop's pending work, and reports whether work remains. Turn is
@@ -31,8 +32,9 @@ func (l *Loop) Turn() bool {
 	return more
 }
 
-// Met returns the directory UUID of the given node, if known, and reports whether this node has an
-// open connection to that node.
+// Met returns the UUID of the data directory of the peer with the given id, if known. The second
+// result reports whether this node has an open connection to that peer, for example after
+// [Node.StartInvite].
 func (n *Node) Met(id NodeID) (UUID, bool) {
 	n.knownNodes.mu.Lock()
 	defer n.knownNodes.mu.Unlock()
@@ -40,8 +42,9 @@ func (n *Node) Met(id NodeID) (UUID, bool) {
 	return x.directory, ok && (x.answered || id == n.ID())
 }
 
-// StartTransfer is like Transfer, but does not wait, and accepts only the target's ID, not its
-// name. Use Role to see whether leadership has moved.
+// StartTransfer starts transferring the group's leadership to another voter. Unlike
+// [Group.Transfer], it does not wait, and accepts only the target's ID, not its name. Use
+// [Group.Role] to see whether leadership has moved.
 func (g *Group) StartTransfer(to NodeID) error {
 	if err := g.usable(); err != nil {
 		return err
@@ -54,8 +57,8 @@ func (g *Group) StartTransfer(to NodeID) error {
 	return nil
 }
 
-// Poll returns the outcome if it is known. Do not call it again once it has returned the outcome.
-// It never blocks.
+// Poll returns the outcome of the membership change. The result known is false while the change is
+// in progress. Do not call Poll again once it has returned the outcome. It never blocks.
 func (p *PendingChange) Poll() (entry raft.ConfigurationEntry, known bool, err error) {
 	if p.forwarded != nil {
 		out, known, err := p.forwarded.Poll()
@@ -71,21 +74,22 @@ func (p *PendingChange) Poll() (entry raft.ConfigurationEntry, known bool, err e
 }
 
 // JoinRound makes one attempt to join the cluster through Options.Seeds and known members. A test
-// harness calls it instead of StartJoin. It does nothing if the node has already joined.
+// harness calls it instead of [Node.StartJoin]. It does nothing if the node has already joined.
 func (n *Node) JoinRound() {
 	if j := n.join.joiner; j != nil && (!j.begin() || j.round(context.Background())) {
 		n.join.joiner = nil
 	}
 }
 
-// SubmitChangeAnywhere is like SubmitChange, but works on any member. It makes a single attempt,
-// with the currently known leader.
+// SubmitChangeAnywhere starts a change of the group's membership without waiting. Unlike
+// [Group.SubmitChange], it works on any member. It makes a single attempt, with the currently known
+// leader.
 func (g *Group) SubmitChangeAnywhere(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
 	return g.submitChangeAnywhere(changeRequest{changes: changes, seen: cloneID(seen)}, 0)
 }
 
-// SubmitFormat is like RaiseFormat, but works only on the leader, needs a nonzero format, and does
-// not wait.
+// SubmitFormat starts raising the group's entry format. Unlike [Group.RaiseFormat], it works only
+// on the leader, needs a nonzero format, and does not wait.
 func (g *Group) SubmitFormat(to uint32) (*Pending, error) {
 	if err := g.usable(); err != nil {
 		return nil, err

@@ -108,7 +108,7 @@ func (g HeldGroup) fingerprint() uint16 {
 	return uint16(sum ^ sum>>16)
 }
 
-// String describes all fields.
+// String returns the group's ID, name, kind (log-only or with a state machine) and segment size.
 func (g HeldGroup) String() string {
 	kind := "log-only"
 	if g.Machine {
@@ -117,8 +117,9 @@ func (g HeldGroup) String() string {
 	return fmt.Sprintf("group %d %q, %s, segments of %d bytes", uint64(g.ID), g.Name, kind, g.SegmentSize)
 }
 
-// ReadIdentity reads the node file in dir, and modifies nothing. A nil fsys selects the operating
-// system's file system. If the file does not exist, the error wraps fs.ErrNotExist.
+// ReadIdentity reads the file that stores a node's [Identity] in the data directory dir, and
+// modifies nothing. A nil fsys selects the operating system's file system. If the file does not
+// exist, the error wraps fs.ErrNotExist.
 func ReadIdentity(fsys vfs.FS, dir string) (*Identity, error) {
 	fsys = cmp.Or(fsys, fs.OS)
 	name := nodeFile(dir)
@@ -211,12 +212,12 @@ func (id *Identity) withGroup(g HeldGroup) *Identity {
 // GroupMismatchError reports that a group was opened with settings that differ from the settings
 // stored in the data directory. Nothing was changed.
 type GroupMismatchError struct {
-	// Path is the path of the node file.
+	// Path is the path of the node file, which stores the group's settings (see [Identity]).
 	Path        string
 	Held, Asked HeldGroup
 }
 
-// Error lists the stored and the requested settings, and says what to do.
+// Error lists the group's stored and requested settings, and says what to do.
 func (e *GroupMismatchError) Error() string {
 	return fmt.Sprintf("node: %s: this directory holds %v; the configuration says %v. "+
 		"A group's id, name, kind and segment size never change: fix the configuration",
@@ -231,7 +232,7 @@ type MembersMismatchError struct {
 	Made, Asked []NodeID
 }
 
-// Error shows both member lists, and says what to do.
+// Error lists the group's original members and those in Options.Peers, and says what to do.
 func (e *MembersMismatchError) Error() string {
 	return fmt.Sprintf("node: the group was created with the members %q; the configuration says %q. "+
 		"Nodes with different member lists could commit independently of each other: "+

@@ -189,7 +189,7 @@ func (r *replica) missesEntriesForSpace() bool {
 // for writes for about a second, or if a storage engine on this node is waiting for space. The
 // result behind is true if the lack of space keeps the replica from storing its leader's entries.
 // The replica's linearizable reads then stall too. To detect a replica that is behind for other
-// reasons as well, use KeepingUp.
+// reasons as well, use [Group.KeepingUp].
 func (g *Group) NoSpace() (full, behind bool) { return g.r.noSpace(), g.r.missesEntriesForSpace() }
 
 // reportDisk tells the core whether another node should lead instead: this replica's disk stalls or

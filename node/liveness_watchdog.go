@@ -41,8 +41,8 @@ type LoopState struct {
 	Stalled time.Duration
 }
 
-// LoopStates returns the state of the node's loops and hooks, except Hooks.Opening. It does not
-// wait for a stalled loop or hook. With Options.Manual, the result is empty.
+// LoopStates returns the state of the node's event loops and hooks, except Hooks.Opening. It does
+// not wait for a stalled loop or hook. With Options.Manual, the result is empty.
 func (n *Node) LoopStates() []LoopState {
 	var all []LoopState
 	for _, t := range n.watchdog.Tasks() {

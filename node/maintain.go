@@ -72,12 +72,12 @@ type maintenance struct {
 	proposed *Pending
 }
 
-// Maintain sets this replica's Maintainer, unless the replica already has one. Maintain returns the
-// Maintainer that is in use.
+// Maintain sets this replica's [Maintainer], which does periodic work for the state machine, unless
+// the replica already has one. Maintain returns the Maintainer that is in use.
 func (g *Group) Maintain(m Maintainer) Maintainer { return g.r.setMaintainer(0, m) }
 
-// MaintainAlso is like Maintain, but sets a second Maintainer. Each Maintainer has its own schedule
-// and its own entry in flight, so a busy one does not starve the other.
+// MaintainAlso is like [Group.Maintain], but sets a second Maintainer. Each Maintainer has its own
+// schedule and its own entry in flight, so a busy one does not starve the other.
 func (g *Group) MaintainAlso(m Maintainer) Maintainer { return g.r.setMaintainer(1, m) }
 
 func (r *replica) setMaintainer(i int, m Maintainer) Maintainer {
@@ -87,7 +87,8 @@ func (r *replica) setMaintainer(i int, m Maintainer) Maintainer {
 	return *r.maintainers[i].Load()
 }
 
-// MaintainNow schedules a call of the replica's Maintainers. Call it when their settings have changed.
+// MaintainNow schedules a call of each [Maintainer] that was set with [Group.Maintain] or
+// [Group.MaintainAlso]. Call it when a Maintainer's settings have changed.
 func (g *Group) MaintainNow() { g.r.maintainSoon() }
 
 // maintainSoon has the owner call the Maintainers. Any goroutine.

@@ -9,8 +9,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Members returns a copy of this replica's current configuration, committed or not, and the ID of
-// the entry that contains it.
+// Members returns a copy of this replica's current configuration (the group's membership),
+// committed or not, and the ID of the entry that contains it.
 func (g *Group) Members() raft.ConfigurationEntry { return cloneEntry(*g.r.configuration.Load()) }
 
 func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
@@ -18,12 +18,13 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 	return e
 }
 
-// ChangeMembers applies all the changes atomically. It blocks until the final configuration is
-// committed or ctx is done, and returns that configuration. An intermediate, joint configuration
-// (raft.Configuration.Joint) is not final. If the changes have already been made, ChangeMembers
-// returns the active configuration. AddLearner with Promote is complete when the learner is added;
-// the learner becomes a voter later, when it has caught up. This method changes only this group;
-// the package-level function ChangeMembers changes several groups.
+// ChangeMembers applies all the given changes to the group's membership atomically. It blocks until
+// the final configuration is committed or ctx is done, and returns that configuration. An
+// intermediate, joint configuration (raft.Configuration.Joint) is not final. If the changes have
+// already been made, ChangeMembers returns the active configuration. AddLearner with Promote is
+// complete when the learner is added; the learner becomes a voter later, when it has caught up.
+// This method changes only this group; the package-level function ChangeMembers changes several
+// groups.
 //
 // You can call ChangeMembers on any member of the cluster; a member that is not the leader forwards
 // the changes to the leader. The call waits while there is no leader or another change is under
@@ -33,8 +34,8 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 // under a new ID (docs/adr/0005). A change may identify a rejoined member by its name (NodeID.Name)
 // instead of its new ID.
 //
-// The argument seen, if not nil, is the entry ID of a configuration, as returned by Members or
-// Status. The changes are then made only if that configuration is still active.
+// The argument seen, if not nil, is the entry ID of a configuration, as returned by [Group.Members]
+// or [Group.Status]. The changes are then made only if that configuration is still active.
 //
 // If the voters change, the leader first checks that a majority of the new voters answers and can
 // store entries. The check takes one round trip. If there is no such majority within two
@@ -53,10 +54,10 @@ func (g *Group) ChangeMembers(
 	return g.requestChange(ctx, changeRequest{changes: changes, seen: cloneID(seen)})
 }
 
-// CheckMemberChanges returns the error with which ChangeMembers would refuse the changes now, or
-// nil. It waits as ChangeMembers does, and leaves the members as they are. The leader may contact
-// the nodes that would be added, as Node.Invite does, and send heartbeats to the nodes that would
-// be voters.
+// CheckMemberChanges returns the error with which [Group.ChangeMembers] would refuse the changes
+// now, or nil. It waits as ChangeMembers does, and leaves the members as they are. The leader may
+// contact the nodes that would be added, as Node.Invite does, and send heartbeats to the nodes that
+// would be voters.
 func (g *Group) CheckMemberChanges(ctx context.Context, changes []MemberChange) error {
 	_, err := g.requestChange(ctx, changeRequest{changes: changes, checkOnly: true})
 	return err
@@ -70,10 +71,11 @@ type PendingChange struct {
 	forwarded *Pending
 }
 
-// SubmitChange is like ChangeMembers, but works only on the leader and does not wait. It copies its
-// arguments. To add a node, first call Node.Invite or set MemberChange.Directory, so that this node
-// knows the new node's directory UUID. PendingChange.Wait can also return *NotLeaderError or
-// raft.ErrConfigurationPending. After either error nothing was done, and you can retry.
+// SubmitChange starts a change of the group's membership. Unlike [Group.ChangeMembers], it works
+// only on the leader and does not wait. It copies its arguments. To add a node, first call
+// Node.Invite or set MemberChange.Directory, so that this node knows the new node's directory UUID.
+// PendingChange.Wait can also return *NotLeaderError or raft.ErrConfigurationPending. After either
+// error nothing was done, and you can retry.
 func (g *Group) SubmitChange(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
 	return g.submitChange(changeRequest{changes: slices.Clone(changes), seen: cloneID(seen)})
 }
@@ -105,7 +107,8 @@ func (r *replica) startChange(request *changeRequest) {
 	})
 }
 
-// Wait blocks until the outcome is known. If ctx is done first, it returns ErrUncertain.
+// Wait blocks until the outcome of the membership change is known. If ctx is done first, it returns
+// ErrUncertain.
 func (p *PendingChange) Wait(ctx context.Context) (raft.ConfigurationEntry, error) {
 	if p.forwarded != nil {
 		out, err := p.forwarded.Wait(ctx)

@@ -343,8 +343,8 @@ const admissionTicks = 100
 // retryTicks is the interval at which loops retry work that ran out of space.
 const retryTicks = 16
 
-// Tick wakes every loop whose timer is due. A running node wakes its loops itself, so call Tick
-// only with Options.Manual.
+// Tick wakes each of the node's event loops (see [Loop]) whose timer is due. A running node wakes
+// its loops itself, so call Tick only with Options.Manual.
 func (n *Node) Tick() { n.runTicks(1) }
 
 // runTicks does the work of the ticks that have passed since the last call. Ticker.
@@ -398,21 +398,21 @@ func (n *Node) admit() {
 	}
 }
 
-// Loops returns the node's current loops, for use with Options.Manual. The set changes when peers
-// are added or removed.
+// Loops returns the node's current event loops, for use with Options.Manual. The set changes when
+// peers are added or removed.
 func (n *Node) Loops() []*Loop {
 	return append(slices.Clone(n.loops), n.peers.table.Load().loops...)
 }
 
 // ID returns the ID under which the node is a member of its groups. That ID is Options.ID, unless
 // the node has rejoined with a new directory (see NodeID.Name). The ID does not change once
-// Admitted is true.
+// [Node.Admitted] is true.
 func (n *Node) ID() NodeID { return *n.id.Load() }
 
 // Directory returns the UUID of the node's directory.
 func (n *Node) Directory() UUID { return n.directory }
 
-// Format returns the highest entry format that the node supports.
+// Format returns the highest entry format that the node supports; see [Group.Format].
 func (n *Node) Format() uint32 { return n.opts.Format }
 
 // Space returns the free and total bytes of the device that holds the node's directory. It may
@@ -473,7 +473,8 @@ func (n *Node) Groups() []*Group {
 	return all
 }
 
-// WaitAdmitted blocks until Admitted is true, the node is closed, or ctx is done.
+// WaitAdmitted blocks until this node takes part in its groups (see [Node.Admitted]), the node is
+// closed, or ctx is done.
 func (n *Node) WaitAdmitted(ctx context.Context) error {
 	t := time.NewTicker(n.opts.TickInterval)
 	defer t.Stop()
@@ -491,8 +492,8 @@ func (n *Node) WaitAdmitted(ctx context.Context) error {
 
 // Close stops the node and waits for all its goroutines. It flushes the logs and state machines,
 // and unlocks the directory. Calls that are still waiting fail with ErrClosed, or with ErrUncertain
-// if their entry has already been assigned a log index. An OpenGroup in progress soon fails with
-// ErrClosed. All log lines have been written when Close returns, unless the handler of
+// if their entry has already been assigned a log index. An [Node.OpenGroup] in progress soon fails
+// with ErrClosed. All log lines have been written when Close returns, unless the handler of
 // Options.Logger blocks.
 //
 // Further calls of Close wait for the first call and return the same result. Do not call Close from

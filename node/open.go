@@ -24,7 +24,7 @@ import (
 //
 // If the replica is damaged and can be repaired from its peers, the error is a *RepairingError
 // whose Err describes the damage. The node then repairs the replica in the background; see
-// AwaitRepair.
+// [Node.AwaitRepair].
 func (n *Node) OpenGroup(opts GroupOptions) (*Group, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err

@@ -20,26 +20,34 @@ import (
 
 // Aliases of package raft's types, so that users of this package need not import it.
 type (
-	Index    = raft.Index
-	Term     = raft.Term
+	// Index numbers the entries of a group's log, starting at 1.
+	Index = raft.Index
+	// Term numbers a group's Raft elections, starting at 1.
+	Term = raft.Term
+	// Position is a byte offset in a group's log.
 	Position = raft.Position
-	NodeID   = raft.NodeID
-	GroupID  = raft.GroupID
-	Role     = raft.Role
+	// NodeID identifies a node within its cluster.
+	NodeID = raft.NodeID
+	// GroupID identifies a group within its cluster. 0 is not a valid ID.
+	GroupID = raft.GroupID
+	// Role is a replica's Raft role in its group, such as leader or follower.
+	Role = raft.Role
 	// Monotonic is a reading of a Clock, in nanoseconds.
 	Monotonic = raft.Monotonic
 	// MemberChange is one requested change of a group's membership (Group.ChangeMembers);
 	// raft.ChangeKind lists the kinds.
 	MemberChange = raft.MemberChange
-	// Configuration is a group's membership. ConfigurationEntry adds the EntryID of the log entry
-	// that contains it.
-	Configuration      = raft.Configuration
+	// Configuration is a group's membership.
+	Configuration = raft.Configuration
+	// ConfigurationEntry is a group's membership, with the ID of the log entry that contains it.
 	ConfigurationEntry = raft.ConfigurationEntry
-	Member             = raft.Member
-	EntryID            = raft.EntryID
+	// Member describes one replica in a group's [Configuration].
+	Member = raft.Member
+	// EntryID identifies a log entry by its index and term.
+	EntryID = raft.EntryID
 )
 
-// The kinds of changes; see raft.ChangeKind.
+// The kinds of membership changes, for [MemberChange]; see raft.ChangeKind.
 const (
 	AddLearner    = raft.AddLearner
 	AddVoter      = raft.AddVoter
@@ -204,7 +212,7 @@ type Hooks struct {
 	Opening func(group GroupID, name string, o Opening)
 }
 
-// Opening is the progress of OpenGroup.
+// Opening is the progress of a [Node.OpenGroup] call, as reported to Hooks.Opening.
 type Opening struct {
 	// Step describes the current step, such as "reading the log". It is empty at the start.
 	Step string
@@ -345,8 +353,8 @@ func (o *Options) setDefaults() {
 	}
 }
 
-// Validate returns the problems that it finds as one error. Zero values are valid, except that Dir
-// is required.
+// Validate checks the options. It returns the problems that it finds as one error, or nil if it
+// finds none. Zero values are valid, except that Dir is required.
 func (o Options) Validate() error {
 	var faults []error
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("node: "+format, args...)) }
@@ -428,7 +436,8 @@ func (o *GroupOptions) setDefaults() {
 	o.UnsyncedBytes = cmp.Or(o.UnsyncedBytes, 64<<20)
 }
 
-// Validate returns the problems that it finds as one error.
+// Validate checks the options. It returns the problems that it finds as one error, or nil if it
+// finds none.
 func (o GroupOptions) Validate() error {
 	var faults []error
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("node: "+format, args...)) }

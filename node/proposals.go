@@ -95,10 +95,10 @@ func failAll(proposals []*Pending, err error) {
 	}
 }
 
-// Wait blocks until the outcome is known or ctx is done. If ctx is done first, a proposal fails
-// with ErrUncertain, which wraps ctx's error. A read, or a forwarded proposal that has not been
-// sent to the leader yet, fails with ctx's error alone. On the leader, an AckAll proposal that is
-// already committed succeeds with AckQuorum.
+// Wait blocks until the outcome of the proposal or read is known or ctx is done. If ctx is done
+// first, a proposal fails with ErrUncertain, which wraps ctx's error. A read, or a forwarded
+// proposal that has not been sent to the leader yet, fails with ctx's error alone. On the leader,
+// an AckAll proposal that is already committed succeeds with AckQuorum.
 func (p *Pending) Wait(ctx context.Context) (Proposed, error) {
 	if !p.finished {
 		select {
@@ -147,7 +147,8 @@ func (p *Pending) GiveUp() bool {
 	return p.kind == 0
 }
 
-// Poll returns the outcome if it is known. It never blocks.
+// Poll returns the outcome of the proposal or read. The result known is false while the request is
+// in progress. Poll never blocks.
 func (p *Pending) Poll() (out Proposed, known bool, err error) {
 	if !p.finished {
 		select {

@@ -34,9 +34,9 @@ func (g *Group) Read(ctx context.Context) (Index, error) {
 	return read.wait(ctx)
 }
 
-// Barrier is like Read, except that it waits while no leader is known and retries when the leader
-// changes. It returns *NotLeaderError or ErrNotAdmitted only once ctx is done, and the error then
-// also wraps ctx's error.
+// Barrier makes the next read of this replica linearizable. Unlike [Group.Read], it waits while no
+// leader is known and retries when the leader changes. It returns *NotLeaderError or ErrNotAdmitted
+// only once ctx is done, and the error then also wraps ctx's error.
 func (g *Group) Barrier(ctx context.Context) (Index, error) {
 	for role := (RoleState{}); ; {
 		index, err := g.Read(ctx)
@@ -49,8 +49,8 @@ func (g *Group) Barrier(ctx context.Context) (Index, error) {
 	}
 }
 
-// SubmitRead is like Read, but does not wait. Pending.Wait returns the read index in
-// Proposed.Index.
+// SubmitRead starts a linearizable read as [Group.Read] does, but does not wait. Pending.Wait
+// returns the read index in Proposed.Index.
 func (g *Group) SubmitRead() (*Pending, error) {
 	if index, ok := g.readAlone(); ok {
 		return &Pending{finished: true, out: Proposed{Index: index}}, nil
@@ -92,11 +92,11 @@ func (g *Group) queueRead() (joined, error) {
 	return read, err
 }
 
-// LeaseRead returns a read index (see Read) without any communication, if this replica is the
-// leader and holds a lease (GroupOptions.Lease). Once that index is applied (WaitApplied), the
-// replica can serve a linearizable read for any request that arrived before LeaseRead was called.
-// LeaseRead returns false on other replicas, without a lease, and during a leadership transfer. Use
-// Read in those cases. LeaseRead does not block.
+// LeaseRead returns a read index (see [Group.Read]) without any communication, if this replica is
+// the leader and holds a lease (GroupOptions.Lease). Once that index is applied
+// ([Group.WaitApplied]), the replica can serve a linearizable read for any request that arrived
+// before LeaseRead was called. LeaseRead returns false on other replicas, without a lease, and
+// during a leadership transfer. Use Read in those cases. LeaseRead does not block.
 func (g *Group) LeaseRead() (Index, bool) {
 	r := g.r
 	until := raft.Monotonic(r.lease.until.Load())
@@ -110,9 +110,9 @@ func (g *Group) LeaseRead() (Index, bool) {
 
 // Fresh blocks until this replica has applied every entry that was committed at least d ago. The
 // returned index is at least the index of the last such entry. Fresh needs no communication while
-// this replica holds a leader lease, or if a successful Read on this replica began at most d ago.
-// Otherwise Fresh costs as much as Read. The duration d must not be negative. The errors are those
-// of Read.
+// this replica holds a leader lease, or if a successful [Group.Read] on this replica began at most
+// d ago. Otherwise Fresh costs as much as Read. The duration d must not be negative. The errors are
+// those of Read.
 func (g *Group) Fresh(ctx context.Context, d time.Duration) (Index, error) {
 	index, ok := g.FreshIndex(d)
 	if !ok {
@@ -121,9 +121,9 @@ func (g *Group) Fresh(ctx context.Context, d time.Duration) (Index, error) {
 	return index, g.WaitApplied(ctx, index)
 }
 
-// FreshIndex returns the index that Fresh would wait for, if that index is known without any
-// communication. That index is at or above every entry that was committed at least d before the
-// call. If FreshIndex returns false, use Read. FreshIndex does not block.
+// FreshIndex returns the index that [Group.Fresh] would wait for, if that index is known without
+// any communication. That index is at or above every entry that was committed at least d before the
+// call. If FreshIndex returns false, use [Group.Read]. FreshIndex does not block.
 func (g *Group) FreshIndex(d time.Duration) (Index, bool) {
 	if index, ok := g.LeaseRead(); ok {
 		return index, true

@@ -18,7 +18,8 @@ import (
 
 // This file writes the files of a stopped node, for Restore and Recover.
 
-// ReplicaData is the content of a replica: a log, and for a group with a state machine a snapshot.
+// ReplicaData is the content of a replica that [Restore] builds: a log, and for a group with a
+// state machine a snapshot.
 type ReplicaData struct {
 	Group HeldGroup
 	// Base is where the log begins. Base.Configuration is not used.
@@ -42,9 +43,9 @@ type FirstCommand struct {
 	Body []byte
 }
 
-// BeginFunc returns a group's FirstCommand. The argument now is the time of the restore or
-// recovery. The argument written is the time of the group's last entry, or zero if the group has no
-// entries.
+// BeginFunc is a callback of [Restore] and [Recover]. It returns the first command that the state
+// machine of group g applies afterward. The argument now is the time of the restore or recovery.
+// The argument written is the time of the group's last entry, or zero if the group has no entries.
 type BeginFunc func(g HeldGroup, now, written time.Time) (FirstCommand, error)
 
 const (

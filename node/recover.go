@@ -67,7 +67,8 @@ type RecoverOptions struct {
 	Applied func(ctx context.Context, dir string, places []statemachine.Place) ([]Index, error)
 }
 
-// Validate returns the problems that it finds as one error.
+// Validate checks the options. It returns the problems that it finds as one error, or nil if it
+// finds none.
 func (o RecoverOptions) Validate() error {
 	var faults []error
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("node: "+format, args...)) }
@@ -85,7 +86,7 @@ func (o RecoverOptions) Validate() error {
 	return errors.Join(faults...)
 }
 
-// Recovery is the report of Recover.
+// Recovery describes the cluster that [Recover] creates, and the data that may have been lost.
 type Recovery struct {
 	// Node is the only member of the new cluster. Timeline is the term in which that cluster begins.
 	Node     NodeID

@@ -24,7 +24,7 @@ import (
 //   - A snapshot is replaced by a new one.
 //   - An engine is set aside (repair_engine.go), and its machines are rebuilt (repair_state.go).
 
-// RepairKind says what was repaired.
+// RepairKind tells Hooks.Repaired which part of a replica was repaired.
 type RepairKind uint8
 
 const (
@@ -54,7 +54,7 @@ type RepairingError struct {
 	Missing string
 }
 
-// Error says what is damaged or missing.
+// Error describes the replica's damage, or what its repair waits for.
 func (e *RepairingError) Error() string {
 	if e.Missing != "" {
 		return fmt.Sprintf(`node: the repair of this replica waits: %s; see "A file is damaged" in docs/recovery.md`,
@@ -157,8 +157,9 @@ func (n *Node) Repairing(group GroupID) error {
 	return found
 }
 
-// AwaitRepair blocks until Repairing returns nil. If ctx is done first, it returns ctx's error joined
-// with the *RepairingError. It returns ErrClosed if the node is closed.
+// AwaitRepair waits for the repair of this node's replica of the group: it blocks until
+// [Node.Repairing] returns nil. If ctx is done first, it returns ctx's error joined with the
+// *RepairingError. It returns ErrClosed if the node is closed.
 func (n *Node) AwaitRepair(ctx context.Context, group GroupID) error {
 	t := time.NewTicker(n.opts.TickInterval)
 	defer t.Stop()

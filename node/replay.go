@@ -59,11 +59,12 @@ func (p *replay) limit(index raft.Index) {
 }
 
 // WaitReplayed returns nil once this replica's state machine is at least as up to date as it was
-// before the node was last stopped. If you read from Machine without calling Read first, call
-// WaitReplayed and Serving beforehand. WaitReplayed normally returns at once in a new group, in a
-// group without a machine, and after an earlier call has succeeded. However, a state machine that
-// implements statemachine.Retainer can be so far behind that its state refers to entries that have
-// been removed from the log. WaitReplayed then waits until the state no longer refers to them.
+// before the node was last stopped. If you read from [Group.Machine] without calling [Group.Read]
+// first, call WaitReplayed and [Group.Serving] beforehand. WaitReplayed normally returns at once in
+// a new group, in a group without a machine, and after an earlier call has succeeded. However, a
+// state machine that implements statemachine.Retainer can be so far behind that its state refers to
+// entries that have been removed from the log. WaitReplayed then waits until the state no longer
+// refers to them.
 //
 // WaitReplayed blocks while the log is being replayed. After a crash the replay needs a leader.
 // WaitReplayed returns ErrNotReady if the replay needs a leader and the other voters have elected

@@ -34,7 +34,8 @@ type RestoreOptions struct {
 	TrustClock bool
 }
 
-// Validate returns the problems that it finds as one error.
+// Validate checks the options. It returns the problems that it finds as one error, or nil if it
+// finds none.
 func (o RestoreOptions) Validate() error {
 	faults := []error{cmp.Or(o.ID, "n1").Validate()}
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("node: "+format, args...)) }

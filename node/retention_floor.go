@@ -34,8 +34,8 @@ func (p *progress) noteFloor(machine statemachine.Machine, applied raft.Index) {
 }
 
 // RetainedFrom returns the lowest index that the state machine needs the log to keep
-// (statemachine.Retainer). It returns 0 if the machine needs no entries, or if Serving returns an
-// error. It does not block.
+// (statemachine.Retainer). It returns 0 if the machine needs no entries, or if [Group.Serving]
+// returns an error. It does not block.
 func (g *Group) RetainedFrom() Index {
 	applied := g.Applied() // first: the floor is published before it
 	if floor := Index(g.r.progress.floor.load()); floor <= applied && g.Serving() == nil {

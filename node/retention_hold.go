@@ -24,8 +24,9 @@ type LogHold struct {
 	after, limit atomic.Uint64
 }
 
-// HoldLog asks this replica to keep the entries that follow the given index, until Release is
-// called. It does not stop a trim that has already begun. It may block on the disk.
+// HoldLog asks this replica to keep the entries that follow the given index, until
+// [LogHold.Release] is called on the result. It does not stop a trim that has already begun. It may
+// block on the disk.
 func (g *Group) HoldLog(after Index) *LogHold {
 	h := &LogHold{r: g.r}
 	h.Move(after)
@@ -44,7 +45,8 @@ func (h *LogHold) Move(after Index) {
 	h.after.Store(uint64(after))
 }
 
-// Release ends the hold. Calling it more than once is harmless.
+// Release ends the hold, so that it no longer delays the trimming of the replica's log. Calling it
+// more than once is harmless.
 func (h *LogHold) Release() { h.r.holds.Delete(h) }
 
 // logHolds has a replica's holds as its keys. Any goroutine.

@@ -125,9 +125,9 @@ func (r *roles) await(ctx context.Context, stop <-chan struct{}, after uint64) (
 
 // WaitReady blocks until this replica is the leader and RoleState.Ready is true, and returns that
 // RoleState. A message broker that embeds the node can then act as the master (see RoleState). The
-// broker stops being the master when AwaitRole returns an error, a state that is not Ready, or a
-// state with a higher Term. The broker can use Term as its epoch, because each new master has a
-// higher Term than all earlier ones. The errors are those of AwaitRole.
+// broker stops being the master when [Group.AwaitRole] returns an error, a state that is not Ready,
+// or a state with a higher Term. The broker can use Term as its epoch, because each new master has
+// a higher Term than all earlier ones. The errors are those of AwaitRole.
 func (g *Group) WaitReady(ctx context.Context) (RoleState, error) {
 	s := g.Role()
 	for !s.Ready {

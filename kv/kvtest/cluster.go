@@ -57,7 +57,7 @@ func New(t testing.TB, nodes int) *Cluster {
 	return NewWith(t, nodes, Options{})
 }
 
-// NewWith is New with options.
+// NewWith starts a cluster of 1 or more nodes as [New] does, with the settings in opts.
 func NewWith(t testing.TB, nodes int, opts Options) *Cluster {
 	t.Helper()
 	if nodes < 1 || opts.Latency < 0 {
@@ -115,18 +115,18 @@ func (c *Cluster) ID(i int) kv.NodeID { return nodeID(c.member(i).index) }
 
 func nodeID(i int) kv.NodeID { return kv.NodeID(fmt.Sprintf("n%d", i+1)) }
 
-// Address returns the address of the client port of node i. Only a Link can dial it. Safe for
-// concurrent use.
+// Address returns the address of the client port of node i. The address is on the cluster's
+// in-memory network, so connect to it with [Link.Dial]. Safe for concurrent use.
 func (c *Cluster) Address(i int) string { return address(c.member(i).index, clientPort) }
 
 // Host returns the kv.Host of node i. While the node is down, that host is closed. A restart
 // creates a new host, so don't keep the result. Safe for concurrent use.
 func (c *Cluster) Host(i int) *kv.Host { return c.member(i).host.Load() }
 
-// Store returns the store "kv" of node i. Call Store again after the node restarts.
+// Store returns the store named "kv" on node i. Call Store again after the node restarts.
 func (c *Cluster) Store(i int) *kv.Store { return c.Host(i).Store(storeName) }
 
-// Log returns the log "log" of node i. Call Log again after the node restarts.
+// Log returns the log named "log" on node i. Call Log again after the node restarts.
 func (c *Cluster) Log(i int) *kv.Log { return c.Host(i).Log(logName) }
 
 // Client opens a remote client with all nodes as its endpoints. The client is closed with the
@@ -136,9 +136,9 @@ func (c *Cluster) Client() *client.Client {
 	return c.ClientWith(client.Options{})
 }
 
-// ClientWith is Client with options. By default the client connects to all nodes through a new
-// Link. To inject faults into the client's connections, set opts.Dial to the Dial method of your
-// own Link.
+// ClientWith opens a remote client as [Cluster.Client] does, with the settings in opts. By default
+// the client connects to all nodes through a new [Link]. To inject faults into the client's
+// connections, set opts.Dial to the Dial method of your own Link.
 func (c *Cluster) ClientWith(opts client.Options) *client.Client {
 	c.t.Helper()
 	if opts.Dial == nil {
@@ -177,7 +177,8 @@ func (c *Cluster) Add() int {
 	return m.index
 }
 
-// Isolate cuts node i off from its peers, until Heal is called. Clients can still reach the node.
+// Isolate cuts node i off from its peers, until [Cluster.Heal] is called. Clients can still reach
+// the node.
 func (c *Cluster) Isolate(i int) {
 	for peer := range c.Size() {
 		if peer != i {
@@ -187,11 +188,12 @@ func (c *Cluster) Isolate(i int) {
 	}
 }
 
-// Cut blocks the messages from one node to another, until Heal is called. The other direction still
-// works.
+// Cut blocks the messages from one node to another, until [Cluster.Heal] is called. The other
+// direction still works.
 func (c *Cluster) Cut(from, to int) { c.member(from).link.Block(c.member(to).index) }
 
-// Heal undoes every Isolate and Cut. Safe for concurrent use.
+// Heal restores the network between the nodes: it undoes every [Cluster.Isolate] and [Cluster.Cut].
+// Safe for concurrent use.
 func (c *Cluster) Heal() {
 	c.mu.Lock()
 	members := slices.Clone(c.members)

@@ -37,7 +37,8 @@ func await(t testing.TB, what string, attempt func(context.Context) error) {
 	}
 }
 
-// Leader returns the node that leads the first group, by default the store "kv"; see LeaderOf.
+// Leader returns the number of the node that leads the cluster's first group, by default the store
+// "kv"; see [Cluster.LeaderOf].
 func (c *Cluster) Leader() int {
 	c.t.Helper()
 	return c.LeaderOf(c.Host(0).Groups()[0].Name)

@@ -9,7 +9,8 @@ import (
 	"syscall"
 )
 
-// Link is the network between one client and the nodes. It is safe for concurrent use.
+// Link is the simulated network between one client and the nodes of a [Cluster]; see
+// [Cluster.Link]. It is safe for concurrent use.
 type Link struct {
 	network *network
 
@@ -21,7 +22,9 @@ type Link struct {
 	dead bool
 }
 
-// Link returns a new link. Safe for concurrent use.
+// Link creates a simulated network path from one client to the cluster's nodes, on which a test can
+// stall or break connections. To use the link, pass [Link.Dial] as opts.Dial to
+// [Cluster.ClientWith]. Safe for concurrent use.
 func (c *Cluster) Link() *Link {
 	return &Link{network: c.network, blocked: map[int]chan struct{}{}}
 }
@@ -38,8 +41,9 @@ func (c *Cluster) Listen(i, port int) net.Listener {
 	return l
 }
 
-// Dial connects to a port of a node. If Block has made the node unreachable, Dial first waits until
-// Heal is called or ctx is done. It fails if the port is closed.
+// Dial connects over this link to a node's port, such as the address that [Cluster.Address]
+// returns. If [Link.Block] has made the node unreachable, Dial first waits until [Link.Heal] is
+// called or ctx is done. It fails if the port is closed.
 func (l *Link) Dial(ctx context.Context, address string) (net.Conn, error) {
 	for {
 		conn, healed, err := l.tryDial(address)
@@ -86,17 +90,18 @@ func (l *Link) each(f func(*connection)) {
 	}
 }
 
-// StallRequests holds back the bytes that the open connections send to the nodes. Heal delivers the
-// held bytes, and Break drops them. New connections are not affected.
+// StallRequests holds back the bytes that this link's open connections send to the nodes.
+// [Link.Heal] delivers the held bytes, and [Link.Break] drops them. New connections are not
+// affected.
 func (l *Link) StallRequests() { l.each(func(c *connection) { c.stall(requests) }) }
 
-// StallAnswers is like StallRequests, but holds back the bytes that the nodes send. To make a
-// committed write fail with ErrUncertain, connect the client, call StallAnswers, start the write,
-// and call Break after the commit.
+// StallAnswers holds back the bytes that the nodes send over this link's open connections, and
+// otherwise works like [Link.StallRequests]. To make a committed write fail with ErrUncertain,
+// connect the client, call StallAnswers, start the write, and call [Link.Break] after the commit.
 func (l *Link) StallAnswers() { l.each(func(c *connection) { c.stall(answers) }) }
 
-// Block makes node i unreachable over this link until Heal is called. Open connections to the node
-// stall, and attempts to connect wait.
+// Block makes node i unreachable over this link until [Link.Heal] is called. Open connections to
+// the node stall, and attempts to connect wait.
 func (l *Link) Block(i int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -111,7 +116,8 @@ func (l *Link) Block(i int) {
 	}
 }
 
-// Heal undoes StallRequests, StallAnswers and Block.
+// Heal lets traffic flow over this link again: it undoes [Link.StallRequests], [Link.StallAnswers]
+// and [Link.Block].
 func (l *Link) Heal() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -124,5 +130,6 @@ func (l *Link) Heal() {
 	}
 }
 
-// Break closes the open connections. Bytes in flight are lost.
+// Break closes the open connections that were made with this link's [Link.Dial]. Bytes in flight
+// are lost.
 func (l *Link) Break() { l.each((*connection).close) }

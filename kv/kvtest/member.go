@@ -146,8 +146,8 @@ func (c *Cluster) Crash(i int) {
 	_ = m.host.Load().Stop() // It fails, as the disk has no power.
 }
 
-// Wipe crashes node i, if it is running, and gives it an empty disk. After Restart the other nodes
-// refuse the wiped node, unless Options.Configure sets Node.Rejoin.
+// Wipe crashes node i, if it is running, and gives it an empty disk. After [Cluster.Restart] the
+// other nodes refuse the wiped node, unless Options.Configure sets Node.Rejoin.
 func (c *Cluster) Wipe(i int) {
 	c.Crash(i)
 	m := c.member(i)
@@ -155,11 +155,11 @@ func (c *Cluster) Wipe(i int) {
 }
 
 // FillDisk makes every write to the logs and snapshots of node i fail for lack of space, until
-// FreeDisk is called. After a restart the disk is full again as soon as the node has opened. The
-// files of the Pebble engine are not affected.
+// [Cluster.FreeDisk] is called. After a restart the disk is full again as soon as the node has
+// opened. The files of the Pebble engine are not affected.
 func (c *Cluster) FillDisk(i int) { c.member(i).disk.fill() }
 
-// FreeDisk undoes FillDisk.
+// FreeDisk makes space available again on the disk of node i, after [Cluster.FillDisk].
 func (c *Cluster) FreeDisk(i int) { c.member(i).disk.free() }
 
 // clock is a node.Clock that follows package time, and so the virtual time of a synctest bubble. A

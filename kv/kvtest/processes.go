@@ -24,7 +24,8 @@ import (
 
 // ProcessOptions configure Processes. Zero values mean the defaults.
 type ProcessOptions struct {
-	// Engine and Seed work like the fields of the same names in Options.
+	// Engine selects the store's engine, and Seed determines the faults of [Processes.RunFaults].
+	// Their defaults are as in [Options].
 	Engine kv.EngineKind
 	Seed   uint64
 	// Command returns the command that runs a node, such as your own service. Command is called each
@@ -33,7 +34,8 @@ type ProcessOptions struct {
 	Command func(ProcessConfig) *exec.Cmd
 }
 
-// ProcessConfig describes the node that a process has to run.
+// ProcessConfig describes the node that a process has to run. It is passed to
+// ProcessOptions.Command.
 type ProcessConfig struct {
 	ID kv.NodeID
 	// Dir is the node's directory, the same at each start.
@@ -127,7 +129,7 @@ func (p *Processes) close() {
 // Size returns the number of nodes, running or not. Safe for concurrent use.
 func (p *Processes) Size() int { return len(p.nodes) }
 
-// ID returns the name of node i. Safe for concurrent use.
+// ID returns the name of node i: "n1" for node 0, and so on. Safe for concurrent use.
 func (p *Processes) ID(i int) kv.NodeID { return p.nodes[i].config.ID }
 
 // Address returns the address of the client port of node i. Safe for concurrent use.
@@ -149,8 +151,8 @@ func (p *Processes) Client() *client.Client {
 	return remote
 }
 
-// Leader waits until a majority of the nodes follows one leader of the store "kv", and returns that
-// node. The test fails if there is no such leader within a minute.
+// Leader waits until a majority of the nodes follows one leader of the store "kv", and returns the
+// leader's node number. The test fails if there is no such leader within a minute.
 func (p *Processes) Leader() (leader int) {
 	p.t.Helper()
 	await(p.t, "waiting for a leader", func(ctx context.Context) error {
@@ -268,17 +270,19 @@ func (n *process) signal(s syscall.Signal) {
 	}
 }
 
-// Pause suspends node i with SIGSTOP, until Heal is called. The node's connections stay open.
+// Pause suspends node i with SIGSTOP, until [Processes.Heal] is called. The node's connections stay
+// open.
 func (p *Processes) Pause(i int) { p.nodes[i].signal(syscall.SIGSTOP) }
 
-// Heal resumes every paused node.
+// Heal resumes every node that [Processes.Pause] has suspended.
 func (p *Processes) Heal() {
 	for _, n := range p.nodes {
 		n.signal(syscall.SIGCONT)
 	}
 }
 
-// RunFaults is like Cluster.RunFaults, but its faults are Crash, Stop and Pause.
+// RunFaults injects random faults while the workloads run, as [Cluster.RunFaults] does, but its
+// faults are [Processes.Crash], [Processes.Stop] and [Processes.Pause].
 func (p *Processes) RunFaults(d time.Duration, workloads ...func(ctx context.Context)) {
 	p.t.Helper()
 	faults := append(processFaults(p), fault{"pause", p.Pause, func(int) { p.Heal() }})

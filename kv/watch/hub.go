@@ -9,11 +9,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// History provides the past changes of the state machine that publishes to a hub. It must be safe
+// History provides the past changes of the state machine that publishes to a [Hub]. It must be safe
 // for concurrent use.
 type History interface {
-	// Revision returns the latest revision. A revision must be readable from the History before it
-	// is passed to Hub.Publish.
+	// Revision returns the state machine's latest revision. A revision must be readable from the
+	// History before it is passed to Hub.Publish.
 	Revision() model.Revision
 	// Oldest returns the first revision whose changes are still available.
 	Oldest() model.Revision
@@ -44,7 +44,8 @@ type Hub struct {
 	window   window
 }
 
-// NewHub returns a new hub for the state machine with the given history.
+// NewHub returns a [Hub] to which one state machine publishes its changes. The hub's watchers read
+// older changes from history, which must belong to the same state machine.
 func NewHub(history History) *Hub {
 	return &Hub{history: history, window: window{maxBytes: windowBytes}}
 }
@@ -52,8 +53,8 @@ func NewHub(history History) *Hub {
 // Changes collects a state machine's changes until they are passed to Hub.Publish.
 type Changes struct{ events []model.Event }
 
-// Put records that a key was set. key and value must not be modified until Publish returns. Put
-// does nothing if the receiver is nil.
+// Put records that a key was set. key and value must not be modified until [Hub.Publish] returns.
+// Put does nothing if the receiver is nil.
 func (c *Changes) Put(key, value []byte, item statemachine.Item) {
 	if c != nil {
 		c.events = append(c.events, model.Event{Item: model.Item{
@@ -63,8 +64,8 @@ func (c *Changes) Put(key, value []byte, item statemachine.Item) {
 	}
 }
 
-// Delete records that a key was deleted. key must not be modified until Publish returns. Delete
-// does nothing if the receiver is nil.
+// Delete records that a key was deleted. key must not be modified until [Hub.Publish] returns.
+// Delete does nothing if the receiver is nil.
 func (c *Changes) Delete(key []byte, revision statemachine.Revision) {
 	if c != nil {
 		c.events = append(c.events,
@@ -72,7 +73,8 @@ func (c *Changes) Delete(key []byte, revision statemachine.Revision) {
 	}
 }
 
-// Collect returns the Changes in which to record the next changes, or nil if there are no watchers.
+// Collect returns the buffer in which the state machine records its changes for the next call of
+// [Hub.Publish]. It returns nil if the hub has no watchers.
 func (h *Hub) Collect() *Changes {
 	if !h.watched.Load() {
 		return nil
@@ -81,9 +83,9 @@ func (h *Hub) Collect() *Changes {
 }
 
 // Publish delivers to the affected watchers the changes recorded since the previous Publish. Call
-// Publish once the History is readable up to the given revision. The argument changes must be the
-// result of Collect, even if that result is nil. Collect must have been called before the first of
-// these changes was made.
+// Publish once the [History] that was passed to [NewHub] is readable up to the given revision. The
+// argument changes must be the result of [Hub.Collect], even if that result is nil. Collect must
+// have been called before the first of these changes was made.
 func (h *Hub) Publish(changes *Changes, revision statemachine.Revision) {
 	if changes == nil && !h.watched.Load() {
 		return
@@ -151,8 +153,8 @@ func (s *subject) wakeIdle(first, last model.Revision, told []*Watcher) []*Watch
 	return told
 }
 
-// Close notifies all watchers that the state machine is about to be closed, because a snapshot
-// replaces the machine or the node is closing. Close is idempotent.
+// Close notifies the hub's watchers that the state machine they watch is about to be closed,
+// because a snapshot replaces the machine or the node is closing. Close is idempotent.
 func (h *Hub) Close() {
 	var told []*Watcher
 	h.mu.Lock()

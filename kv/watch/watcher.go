@@ -12,7 +12,8 @@ const (
 	batchBytes  = 1 << 20
 )
 
-// Watcher is a cursor over the changes to a key range. It is not safe for concurrent use.
+// Watcher is a cursor over the changes to a key range, created by [Hub.Watch]. It is not safe for
+// concurrent use.
 type Watcher struct {
 	hub      *Hub
 	wake     func()
@@ -28,13 +29,14 @@ type Watcher struct {
 	place int
 }
 
-// Watch starts a watch at opts.Revision. opts must be valid, and its Revision must not be 0. Watch
-// retains no slice of opts. It returns a *model.RevisionError if the revision has been compacted,
-// and statemachine.ErrClosed if the hub is closed.
+// Watch returns a [Watcher] for the changes to the keys that opts selects, starting at
+// opts.Revision. opts must be valid, and its Revision must not be 0. Watch retains no slice of
+// opts. It returns a *model.RevisionError if the revision has been compacted, and
+// statemachine.ErrClosed if the hub is closed.
 //
-// After a call of Next has found no changes, wake is called once, as soon as there may be new
-// changes. wake is called by Publish or Hub.Close, and must not block. It may be called once more
-// after Watcher.Close.
+// After a call of [Watcher.Next] has found no changes, wake is called once, as soon as there may be
+// new changes. wake is called by [Hub.Publish] or Hub.Close, and must not block. It may be called
+// once more after Watcher.Close.
 func (h *Hub) Watch(opts model.WatchOptions, wake func()) (*Watcher, error) {
 	from, to := opts.Bounds()
 	w := &Watcher{hub: h, wake: wake, previous: opts.Previous, next: opts.Revision}
@@ -60,14 +62,15 @@ func (h *Hub) Watch(opts model.WatchOptions, wake func()) (*Watcher, error) {
 	return w, nil
 }
 
-// Next returns the next changes. If there are none yet, ok is false, and batch.Revision is the
-// revision up to which all changes have been delivered. Next does not wait for changes, but may
-// read the history. Keys and values are shared and must not be modified.
+// Next returns the next batch of changes to the watched keys. If there are none yet, ok is false,
+// and batch.Revision is the revision up to which all changes have been delivered. Next does not
+// wait for changes, but may read older changes from the state machine's [History]. The returned
+// keys and values are shared and must not be modified.
 //
-// Next returns statemachine.ErrClosed once the hub is closed, and a *model.RevisionError if the
-// next revision has been compacted. It returns model.ErrTooLarge if the previous items
-// (Event.Previous) in that revision's events exceed model.MaxWatchPreviousBytes. Other errors come
-// from the History.
+// Next returns statemachine.ErrClosed once the [Hub] that created the watcher is closed, and a
+// *model.RevisionError if the next revision to deliver has been compacted. It returns
+// model.ErrTooLarge if the previous items (Event.Previous) in that revision's events exceed
+// model.MaxWatchPreviousBytes. Other errors come from the History.
 func (w *Watcher) Next() (batch model.WatchBatch, ok bool, err error) {
 	for {
 		at, err := w.locateNext()
@@ -148,9 +151,9 @@ func (w *Watcher) advance(next model.Revision) {
 	w.next = next
 }
 
-// Cursor returns the first revision that may not have been delivered. Use that revision to resume
-// the watch on another instance of the group's state machine, for example after a snapshot has
-// replaced the machine.
+// Cursor returns the first revision whose changes [Watcher.Next] may not have delivered yet. Use
+// that revision to resume the watch on another instance of the group's state machine, for example
+// after a snapshot has replaced the machine.
 func (w *Watcher) Cursor() model.Revision {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
@@ -160,7 +163,7 @@ func (w *Watcher) Cursor() model.Revision {
 	return w.next
 }
 
-// Close ends the watch. It is idempotent.
+// Close ends the watch, and removes the watcher from the [Hub] that created it. It is idempotent.
 func (w *Watcher) Close() {
 	h, s := w.hub, w.subject
 	h.mu.Lock()
