@@ -56,7 +56,7 @@ const minArchiveInterval = 100 * time.Millisecond
 // archiveFlags are the flags for Archive.
 type archiveFlags struct {
 	Archive
-	recipients string
+	keep, recipients string
 }
 
 func (f *archiveFlags) define(flags *flag.FlagSet) {
@@ -65,14 +65,20 @@ func (f *archiveFlags) define(flags *flag.FlagSet) {
 	flags.DurationVar((*time.Duration)(&f.Interval), "archive-interval", 0, "backup interval (default 5s)")
 	flags.DurationVar((*time.Duration)(&f.SnapshotEvery), "archive-snapshot-every", 0,
 		"archive a new snapshot of a changed group when its last one is this old (default 24h)")
-	flags.DurationVar((*time.Duration)(&f.Keep), "archive-keep", 0,
-		"remove backups that are not needed to restore this far back (default: keep all)")
+	flags.StringVar(&f.keep, "archive-keep", "",
+		"remove backups that are not needed to restore to a time within the last `duration`;\n"+
+			"0 keeps all (default 0)")
 	flags.StringVar(&f.recipients, "archive-recipients", "",
 		"comma-separated public `keys` from age-keygen, with which to encrypt archived snapshots and logs")
 }
 
 func (f *archiveFlags) apply(a *Archive) (err error) {
-	a.Interval, a.Keep = cmp.Or(f.Interval, a.Interval), cmp.Or(f.Keep, a.Keep)
+	if f.keep != "" {
+		if err := a.Keep.UnmarshalText([]byte(f.keep)); err != nil {
+			return fmt.Errorf("--archive-keep: %w", err)
+		}
+	}
+	a.Interval = cmp.Or(f.Interval, a.Interval)
 	a.SnapshotEvery = cmp.Or(f.SnapshotEvery, a.SnapshotEvery)
 	if f.recipients != "" {
 		a.Recipients = strings.Split(strings.ReplaceAll(f.recipients, " ", ""), ",")

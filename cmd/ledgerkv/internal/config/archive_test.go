@@ -30,6 +30,18 @@ func TestArchiveFlagsOverrideTheFile(t *testing.T) {
 		[]time.Duration{opts.Interval, opts.SnapshotEvery, opts.Keep})
 }
 
+func TestArchiveKeepZeroStopsPruning(t *testing.T) {
+	var settings config.Flags
+	flags := flag.NewFlagSet("", flag.ContinueOnError)
+	settings.Define(flags)
+	c := config.Config{Archive: config.Archive{To: t.TempDir(), Keep: config.Duration(time.Hour)}}
+	require.NoError(t, settings.Apply(&c))
+	require.Equal(t, config.Duration(time.Hour), c.Archive.Keep, "without the flag, the file applies")
+	require.NoError(t, flags.Parse([]string{"--archive-keep", "0"}))
+	require.NoError(t, settings.Apply(&c))
+	require.Zero(t, c.Archive.Keep)
+}
+
 func TestWrongArchiveSettingsAreNamed(t *testing.T) {
 	to := t.TempDir()
 	for problem, archive := range map[string]config.Archive{
