@@ -85,7 +85,7 @@ type RestoreOptions struct {
 //   - The store has already reached the revision of that output.
 //   - opts.Overwrite is set, and opts.MinRevision is not.
 //
-// Leases are restored with their IDs and their full TTLs, counted from the end of the restore.
+// Leases are restored with their IDs and recorded TTLs, counted from the end of the restore.
 // Older releases wrote backups without a checksum and without leases. Keys restored from such a
 // backup never expire.
 //

@@ -31,7 +31,8 @@ fails instead.
 If you restore the output of "range" with --overwrite, the store's revision is raised only if it is
 below the revision recorded in that output. This exception does not apply with --min-revision.
 
-Every restored lease restarts with its full TTL. Keys are restored without their leases if the file
+Each restored lease restarts with the TTL that the backup has recorded for it.
+Keys are restored without their leases if the file
 has no TTLs, as in the output of "range", or if the cluster does not let you grant leases.
 
 The store must have no keys unless you pass --overwrite, which overwrites the keys that the backup
