@@ -31,9 +31,9 @@ fails instead.
 If you restore the output of "range" with --overwrite, the store's revision is raised only if it is
 below the revision recorded in that output. This exception does not apply with --min-revision.
 
-Each restored lease restarts with the TTL that the backup has recorded for it.
-Keys are restored without their leases if the file
-has no TTLs, as in the output of "range", or if the cluster does not let you grant leases.
+Each restored lease restarts with the TTL that the backup has recorded for it. Keys are restored
+without their leases if the file has no TTLs, as in the output of "range", or if the cluster does
+not let you grant leases.
 
 The store must have no keys unless you pass --overwrite, which overwrites the keys that the backup
 contains and keeps all others. Use --overwrite to repeat a restore that failed or was interrupted.
