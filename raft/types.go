@@ -152,8 +152,8 @@ type Restart struct {
 	// IDs are in ascending order.
 	Terms []EntryID
 	// Waypoints holds the end positions of some entries, in ascending order, about one per 64 KiB of
-	// log. It should include the entry Last, because entries after the last waypoint are assumed to
-	// have no body. Waypoints may be empty.
+	// log. Include a waypoint for the log's last entry. Otherwise the core underestimates the log's
+	// size, because it counts the entries after the final waypoint as empty. Waypoints may be empty.
 	Waypoints []Waypoint
 	// Configurations holds the configuration entries after Base, in ascending order.
 	Configurations []ConfigurationEntry

@@ -30,9 +30,9 @@
 // # Space
 //
 // Compacted history is removed in the background. If the removal deletes half of an engine's
-// records or more, the store flushes and compacts the engine's tables a few seconds later, even if
-// nothing else is written. Engines smaller than Options.MemTableBytes do not trigger this extra
-// flush and compaction.
+// records or more, the store reclaims their disk space a few seconds later, even if nothing else is
+// written. To do so, it flushes Pebble's memtable and compacts the engine's SSTables. Engines
+// smaller than Options.MemTableBytes do not trigger this extra flush and compaction.
 //
 // # Concurrency
 //
