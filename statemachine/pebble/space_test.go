@@ -23,6 +23,8 @@ type idleStore struct {
 	t    *testing.T
 	fs   *vfs.MemFS
 	full atomic.Bool
+	// sweeperOnly disables the compactions that Pebble starts by itself, from the next open on.
+	sweeperOnly bool
 }
 
 const (
@@ -53,9 +55,11 @@ func (s *idleStore) open() {
 		}
 		return nil
 	})
-	store, err := Open("store", Options{FS: errorfs.Wrap(s.fs, disk), MemTableBytes: 1 << 20})
+	opts := Options{FS: errorfs.Wrap(s.fs, disk), MemTableBytes: 1 << 20, NoCompactions: s.sweeperOnly}
+	store, err := Open("store", opts)
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = store.Close() })
+	store.noCompactions = false
 	s.Engine, err = store.Engine(1, 1)
 	require.NoError(s.t, err)
 	synctest.Wait()
@@ -157,15 +161,20 @@ func TestSpaceIsReturnedAfterAFullDisk(t *testing.T) {
 	})
 }
 
-// The deletes are on disk, so the next process has nothing to sweep.
+// The deletes are on disk, so the next process has nothing to sweep. Pebble's own compactions could
+// shrink the engine to less than a write buffer, which the sweeper leaves alone.
 func TestSpaceIsReturnedAfterACrash(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newIdleStore(t)
+		require.NoError(t, s.store.Close())
+		s.sweeperOnly = true
+		s.open()
 		s.deleteKeys(idleKeys)
 		require.NoError(t, s.Flush())
 		s.fs = s.fs.CrashClone(vfs.CrashCloneCfg{})
 		s.open()
+		require.Greater(t, s.tableBytes(), int64(idleBytes/2))
 		s.requireEmptyAfter(2 * settleInterval)
 	})
 }
