@@ -3,10 +3,12 @@ package kv
 import (
 	"cmp"
 	"errors"
+	"reflect"
 	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/fields"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
 // Reload applies some settings of opts, listed below, to the host. All other settings keep their
@@ -21,7 +23,8 @@ import (
 //
 // Reload applies Node.ImageBytesPerSecond, Node.ScrubBytesPerSecond, Archive.Keep and the
 // MemoryBudget of server.PortOptions. For each group, it applies KeepHistory, HistoryBytes and the
-// settings that node.Group.SetRetention changes.
+// settings that node.Group.SetRetention changes. Archive.Keep is applied only if Archive.Storage
+// equals (==) the storage that the host is using.
 func (h *Host) Reload(opts HostOptions) (restart []string, err error) {
 	h.reloading.Lock()
 	defer h.reloading.Unlock()
@@ -46,7 +49,7 @@ func (h *Host) Reload(opts HostOptions) (restart []string, err error) {
 // takeReloadable copies the settings that a running host can change. o must own its lists.
 func (o *HostOptions) takeReloadable(from *HostOptions) {
 	o.Node.ImageBytesPerSecond, o.Node.ScrubBytesPerSecond = from.Node.ImageBytesPerSecond, from.Node.ScrubBytesPerSecond
-	if o.Archive.Storage != nil && from.Archive.Storage != nil {
+	if sameStorage(o.Archive.Storage, from.Archive.Storage) { // Never prune by the rule for another archive.
 		o.Archive.Keep = from.Archive.Keep
 	}
 	for i := range o.Groups {
@@ -67,6 +70,11 @@ func (o *HostOptions) takeReloadable(from *HostOptions) {
 			}
 		}
 	}
+}
+
+// sameStorage reports whether a and b are known to be the same storage.
+func sameStorage(a, b archive.Storage) bool {
+	return a != nil && reflect.ValueOf(a).Comparable() && a == b
 }
 
 func (f Frontend) hasEndpoint(e Endpoint) bool {

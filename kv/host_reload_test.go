@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -110,4 +111,31 @@ func TestReloadNamesWhatNeedsARestart(t *testing.T) {
 		_, err = h.Reload(h.Options())
 		require.ErrorIs(t, err, kv.ErrClosed)
 	})
+}
+
+func TestReloadDoesNotPruneByTheRuleForAnotherArchive(t *testing.T) {
+	t.Parallel()
+	type incomparable struct {
+		archive.Storage
+		_ func()
+	}
+	a, b := archive.Dir(t.TempDir()), archive.Dir(t.TempDir())
+	for name, c := range map[string]struct {
+		running, next archive.Storage
+		keep          time.Duration
+		restart       []string
+	}{
+		"same":         {a, a, time.Minute, nil},
+		"other":        {a, b, time.Hour, []string{"Archive.Keep"}},
+		"incomparable": {incomparable{Storage: a}, incomparable{Storage: b}, time.Hour, []string{"Archive.Keep"}},
+	} {
+		opts := inMemory(disk.New(1))
+		opts.Archive = kv.ArchiveOptions{Storage: c.running, Keep: time.Hour}
+		h, err := kv.NewHost(opts)
+		require.NoError(t, err)
+		restart := reload(t, h, func(o *kv.HostOptions) { o.Archive.Storage, o.Archive.Keep = c.next, time.Minute })
+		require.Equal(t, c.restart, restart, name)
+		require.Equal(t, c.keep, h.Options().Archive.Keep, name)
+		require.NoError(t, h.Close())
+	}
 }

@@ -52,13 +52,14 @@ func (r *reloader) reload(ctx context.Context) error {
 		return err
 	}
 	// The running identity reloads its own files, and a fault in them must not block this reload.
-	current, plain := r.host.Options().Node, next
+	current, plain := r.host.Options(), next
 	plain.TLS = nil
-	opts, err := hostOptions(current.Dir, &plain, r.log)
+	opts, err := hostOptions(current.Node.Dir, &plain, r.log)
 	if err != nil {
 		return err
 	}
-	opts.Node.TLS = current.TLS
+	opts.Node.TLS = current.Node.TLS
+	opts.Archive.Storage = current.Archive.Storage // next has the running destination
 	if _, err := r.host.Reload(opts); err != nil {
 		return err
 	}
