@@ -305,3 +305,13 @@ func TestCheckRefusesTheLimitsThatAStartRefuses(t *testing.T) {
 		require.Contains(t, r.err, reason)
 	}
 }
+
+func TestStandardInputCannotBeAppendedTwice(t *testing.T) {
+	t.Parallel()
+	s := oneNode(t)
+	for _, command := range [][]string{{"log", "append"}, {"stream", "append", "orders"}} {
+		r := run(append(command, "-", "x", "-", "--endpoints", s.endpoints)...)
+		require.Equal(t, cli.ExitMisuse, r.status, command)
+		require.Contains(t, r.err, "at most one - for standard input")
+	}
+}

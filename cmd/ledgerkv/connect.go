@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -218,4 +219,19 @@ func argument(ctx context.Context, call *cli.Call, text string, is inputLimit) (
 		return nil, is.tooLarge()
 	}
 	return b, nil
+}
+
+// arguments calls argument for each text. Standard input can be read only once.
+func arguments(ctx context.Context, call *cli.Call, texts []string, is inputLimit) (values [][]byte, err error) {
+	if i := slices.Index(texts, "-"); i >= 0 && slices.Contains(texts[i+1:], "-") {
+		return nil, cli.Misuse("expected at most one - for standard input, found several")
+	}
+	for _, text := range texts {
+		value, err := argument(ctx, call, text, is)
+		if err != nil {
+			return nil, err
+		}
+		values = append(values, value)
+	}
+	return values, nil
 }

@@ -61,7 +61,7 @@ prints "ack quorum".`,
 			out.define(flags)
 			flags.Var(&ack, "ack", "acknowledgement `level`: leader, quorum or all")
 			return func(ctx context.Context, call *cli.Call) error {
-				bodies, err := entries(ctx, call)
+				bodies, err := arguments(ctx, call, call.Args, entryLimit)
 				if err != nil {
 					return err
 				}
@@ -76,18 +76,6 @@ prints "ack quorum".`,
 			}
 		},
 	}
-}
-
-// entries returns the bodies to append.
-func entries(ctx context.Context, call *cli.Call) (bodies [][]byte, err error) {
-	for _, data := range call.Args {
-		body, err := argument(ctx, call, data, entryLimit)
-		if err != nil {
-			return nil, err
-		}
-		bodies = append(bodies, body)
-	}
-	return bodies, nil
 }
 
 func appendAll(

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/client"
@@ -67,15 +66,12 @@ To write keys in the same transaction, or to make the append conditional, use "t
 }
 
 func (a *streamAppend) run(ctx context.Context, call *cli.Call) error {
-	if i := slices.Index(call.Args[1:], "-"); i >= 0 && slices.Contains(call.Args[i+2:], "-") {
-		return cli.Misuse("expected at most one - for standard input, found several")
+	bodies, err := arguments(ctx, call, call.Args[1:], bodyLimit)
+	if err != nil {
+		return err
 	}
 	var ops []client.Op
-	for _, arg := range call.Args[1:] {
-		body, err := argument(ctx, call, arg, bodyLimit)
-		if err != nil {
-			return err
-		}
+	for _, body := range bodies {
 		message := client.Message{Key: []byte(a.key), Headers: a.headers, Body: body}
 		ops = append(ops, client.AppendMessage(call.Args[0], message))
 	}
