@@ -256,6 +256,21 @@ func TestARestoreUnderANewNameDropsTheSettingsForJoining(t *testing.T) {
 	require.Empty(t, saved.Seeds)
 }
 
+func TestARestoreKeepsTheAddressesOfTheNamedMember(t *testing.T) {
+	t.Parallel()
+	s, backups, source := oneNode(t), t.TempDir(), config.Source{Dir: t.TempDir()}
+	s.good("put", "k", "v")
+	require.Zero(t, s.createBackup(backups).status)
+	old := `{"id": "n1", "peers": [{"id": "n1", "peer": "127.0.0.1:9012"},
+		{"id": "n2", "peer": "127.0.0.1:9022", "client": "127.0.0.1:9021"}]}`
+	require.NoError(t, os.WriteFile(source.Path(), []byte(old), 0o600))
+	succeed(t, "backup", "restore", backups, "--dir", source.Dir, "--id", "n2")
+	c, err := source.Load()
+	require.NoError(t, err)
+	require.Empty(t, c.Peers)
+	require.Equal(t, []string{"127.0.0.1:9022", "127.0.0.1:9021", "127.0.0.1:29022"}, []string{c.Peer, c.Client, c.Admin})
+}
+
 // TestAFileMayBeNamedLikeAnArchiveCommand runs the released "backup FILE".
 func TestAFileMayBeNamedLikeAnArchiveCommand(t *testing.T) {
 	t.Parallel()

@@ -33,7 +33,8 @@ docs/coordination.md describes the effects on watches, locks and log readers.
 The archive does not contain the nodes' settings, such as TLS and log retention. To keep those
 settings, put the old config.json into --dir first, or name it with --config. The command creates or
 updates the configuration file, unless an archived group runs your own state machine. With --id or
---peer, the command removes the list "peers" from the file, including this node's entry.
+--peer, the command removes the list "peers" from the file. If that list has an entry for the new
+node's ID and peer address, the node takes its default addresses from that entry.
 
 The command refuses a directory that already holds a node's groups. If the command is interrupted,
 run it again with a new directory.`
@@ -164,6 +165,9 @@ func (r *archiveRestore) configure(catalog *archive.Catalog, moved bool) (c conf
 	if err := r.settings.Apply(&c); err != nil {
 		return c, false, cli.Misuse("%v", err)
 	}
+	if moved {
+		keepAddresses(&c, saved)
+	}
 	c.Cluster = cmp.Or(c.Cluster, catalog.Cluster)
 	for _, s := range catalog.Series {
 		for _, g := range s.Groups {
@@ -183,6 +187,16 @@ func (r *archiveRestore) configure(catalog *archive.Catalog, moved bool) (c conf
 		return c, false, fmt.Errorf("the settings can't be used:\n%w", err)
 	}
 	return c, missing || !reflect.DeepEqual(c, saved), nil
+}
+
+// keepAddresses fills in the addresses that the node had through its entry in the old list of
+// members, unless it has moved to another peer address.
+func keepAddresses(c *config.Config, old config.Config) {
+	old = config.Config{ID: c.ID, Peers: slices.Clone(old.Peers)}
+	old.SetDefaults()
+	if c.Peer == "" || c.Peer == old.Peer {
+		c.Peer, c.Client, c.Admin = old.Peer, cmp.Or(c.Client, old.Client), cmp.Or(c.Admin, old.Admin)
+	}
 }
 
 // defaultSegmentSizes are the sizes that a configuration need not name, by the kind of group.
