@@ -8,11 +8,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
-// Backup backs up all groups of the cluster to an archive. The first backup copies a snapshot.
-// Later backups normally copy only the new log records. Backup reads this node's replicas, whether
-// they lead or not. The backup includes every write that was acknowledged before the call, and does
-// not block writers. For a store from Open, call store.Host().Backup. HostOptions.Archive takes
-// backups continuously.
+// Backup backs up all groups of the cluster to an archive. The first backup is a full copy. Later
+// backups normally copy only the new Raft log entries. Backup reads this node's replicas, whether
+// they are leaders or followers. The backup includes every write that was acknowledged before the
+// call, and does not block writers. To back up a store that [Open] returned, call
+// store.Host().Backup. For continuous backups, set HostOptions.Archive.
 //
 // If a group has no leader for 5 s, Backup fails with archive.ErrNoMajority. With
 // opts.AllowUnconfirmed, Backup instead copies this node's replica of that group, including

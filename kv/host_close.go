@@ -22,23 +22,23 @@ const (
 	drainTimeout    = 2 * time.Second
 )
 
-// Close shuts the host down gracefully. It cancels the running calls of Store.WhileOpen, hands over
-// the leadership of its groups, lets the requests at its ports and the writes in flight finish,
-// stops its jobs, and closes the node. Later reads and writes fail with ErrClosed. Close waits a
-// limited time for each of these: the WhileOpen calls, the leadership hand-over, the requests and
-// the writes (docs/hosting.md). If no wait times out and each group keeps a working majority, no
-// write on any node ends with ErrUncertain because of Close.
+// Close shuts the host down gracefully. It cancels the running calls of [Store.WhileOpen], and
+// transfers leadership to other nodes ([Host.HandOver]). It then lets client requests and writes in
+// flight finish, stops the background jobs ([Host.Go]), and closes the node. Later reads and writes
+// fail with ErrClosed. Close waits a limited time for each of these: the WhileOpen calls, the
+// leadership transfers, the requests and the writes (docs/hosting.md). If no wait times out and
+// each group keeps a quorum, no write on any node ends with ErrUncertain because of Close.
 //
-// Close interrupts a running Open. Further calls of Close wait for the first call and return the
-// same error.
+// Close interrupts a running [Host.Open]. Further calls of Close wait for the first call and return
+// the same error.
 func (h *Host) Close() error {
 	h.closeOnce.Do(func() { h.closeErr = h.close() })
 	return h.closeErr
 }
 
-// Stop is like Close, but does not hand over leadership and may interrupt requests, so writes in
-// flight may end with ErrUncertain. No acknowledged write is lost. Use Stop when the whole cluster
-// stops, or to cut a running Close short.
+// Stop shuts the host down like [Host.Close], but does not transfer leadership and may interrupt
+// requests, so writes in flight may end with ErrUncertain. No acknowledged write is lost. Use Stop
+// when the whole cluster stops, or to cut a running Close short.
 func (h *Host) Stop() error {
 	h.graceful.end()
 	return h.Close()
@@ -85,13 +85,14 @@ func (h *Host) close() error {
 }
 
 // WhileOpen calls the function do with a context that is canceled when the store's host begins to
-// close. Host.Close waits up to two seconds for do to return. The store still works during that
-// wait, so do can release what it holds in the store, such as a lock. coord.WhileLeader uses
-// WhileOpen to resign from its election before the store closes.
+// close. Host.Close waits up to two seconds for the function to return. The store still works
+// during that wait, so the function can release what it holds in the store, such as a lock.
+// coord.WhileLeader uses WhileOpen to resign from its election before the store closes.
 //
-// WhileOpen returns the error of do. If do fails because the host is closing, any error other than
-// ErrUncertain is replaced by ErrClosed. If the host is already closing, WhileOpen returns
-// ErrClosed without calling do. On a store from Attach, WhileOpen just calls do.
+// WhileOpen returns the function's error. If the function fails because the host is closing, any
+// error other than ErrUncertain is replaced by ErrClosed. If the host is already closing, WhileOpen
+// returns ErrClosed without calling the function. A store that [Attach] returned has no host, so
+// its WhileOpen just calls do(ctx).
 func (s *Store) WhileOpen(ctx context.Context, do func(context.Context) error) error {
 	h := s.host
 	if h == nil {

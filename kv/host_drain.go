@@ -15,15 +15,17 @@ import (
 // drainPoll is how often Drain checks whether the node still leads.
 const drainPoll = 50 * time.Millisecond
 
-// Drain prepares the node for maintenance. The node hands over the leadership of its groups. Until
-// Undrain or a restart, the node declines leadership and Host.Ready returns an error. The node
-// keeps voting, replicating and serving, and it still leads a group if no other node can.
+// Drain prepares the node for maintenance. The node transfers the leadership of its groups to other
+// nodes. Until [Host.Undrain] or a restart, the node avoids becoming a leader, and [Host.Ready]
+// returns an error. The node keeps voting, replicating and serving, and it still leads a group if
+// no other node can.
 //
 // Drain blocks until the node leads no group. If ctx ends during that wait, Drain returns ctx's
 // error and the node stays drained. Drain fails with ErrNotReady and changes nothing if the node is
-// not open, or if the node is a voter in a group and is connected to no other voter of that group.
-// Drain fails with ErrBusy while the audit log's queue is full. Drain does not check that the other
-// nodes have a quorum without this node; the command "ledgerkv drain" makes that check.
+// not open. Drain fails in the same way if a group in which the node votes has no other voter
+// connected to the node. Drain fails with ErrBusy while the audit log's queue is full (see
+// [ObserveOptions]). Drain does not check that the other nodes have a quorum without this node; the
+// command "ledgerkv drain" makes that check.
 func (h *Host) Drain(ctx context.Context) error {
 	n := h.Node()
 	if n == nil {
@@ -61,8 +63,8 @@ func (h *Host) Drain(ctx context.Context) error {
 	}
 }
 
-// Undrain reverses Drain or "ledgerkv drain", so that the node accepts leadership again. It does
-// not block, and starts no leadership transfer.
+// Undrain reverses [Host.Drain] or the command "ledgerkv drain", so that the node accepts
+// leadership again. It does not block, and starts no leadership transfer.
 func (h *Host) Undrain() {
 	n := h.Node()
 	if n == nil || !n.DeclinesLeadership() {

@@ -16,16 +16,16 @@ import (
 type Frontend struct {
 	// Endpoints are the ports that the host binds for the frontend.
 	Endpoints []Endpoint
-	// Validate, if set, reports every problem with the frontend's settings on a host with these
-	// options.
+	// Validate, if set, reports every problem with the frontend's settings. Its argument is the
+	// options of the host that is to run the frontend.
 	Validate func(HostOptions) error
 	// Start creates the server, and is required. The host calls Start after binding the ports of
 	// all frontends and before opening any group. The server must secure its ports with the node's
-	// TLS identity, if the node has one (node.Options.TLS).
+	// TLS configuration, if the node has one (node.Options.TLS).
 	Start func(*Host) (FrontendServer, error)
-	// Reload, if set, applies this Frontend's settings to a running server. Host.Reload calls the
-	// function if this Frontend is in the new options and shares an endpoint name with a running
-	// frontend. The function must not block.
+	// Reload, if set, applies this Frontend's settings to a running server. [Host.Reload] matches
+	// each Frontend in its new options to a running frontend by endpoint name, and calls the new
+	// Frontend's Reload function. The function must not block.
 	Reload func(*Host)
 }
 
@@ -46,11 +46,12 @@ type Endpoint struct {
 
 // FrontendServer is a running Frontend. Only the Host calls its methods.
 type FrontendServer interface {
-	// Serve serves the named endpoint. It blocks until Shutdown or Close, or until l fails.
+	// Serve accepts connections on l, the listener of the named endpoint. It blocks until Shutdown
+	// or Close is called, or until l fails.
 	Serve(endpoint string, l net.Listener) error
 	// Update is called whenever the result of Host.Node or Host.Groups has changed: during
-	// Host.Open, and later when a repaired group is opened. If Update returns an error during
-	// Host.Open, Host.Open fails.
+	// Host.Open, and later when a damaged group has been repaired and is opened. If Update returns
+	// an error during Host.Open, Host.Open fails.
 	Update() error
 	// Shutdown refuses new requests and waits for the running ones, until ctx is done. The groups
 	// are still open during the call. Host.Stop does not call Shutdown.
@@ -72,16 +73,17 @@ func (e *ListenError) Error() string {
 
 func (e *ListenError) Unwrap() error { return e.Err }
 
-// Addr returns the advertised address of an endpoint such as "client", "admin" or "etcd". It
-// returns "" if the host has no such endpoint.
+// Addr returns the advertised address (see [Endpoint]) of the named endpoint, such as "client",
+// "admin" or "etcd". It returns "" if the host has no such endpoint.
 func (h *Host) Addr(endpoint string) string { return h.addrs[endpoint] }
 
 // Servers returns the servers of the frontends that have been started, in the order of
 // HostOptions.Frontends.
 func (h *Host) Servers() []FrontendServer { return slices.Clone(h.servers) }
 
-// Failed returns a channel that receives the error of the first port that fails. The host logs the
-// error and keeps running; a program that is useless without its ports should close the host.
+// Failed returns a channel that receives the first error with which a [Frontend] stops serving a
+// port. The host logs the error and keeps running; a program that is useless without its ports
+// should close the host.
 func (h *Host) Failed() <-chan error { return h.failed }
 
 // startFrontends binds all ports before it starts any server, so that each knows every address.

@@ -14,7 +14,8 @@ import (
 
 // Collector returns the host's metrics (docs/metrics.md), for the program's own Prometheus
 // registry. To add several hosts to one registry, label each host's collector with
-// prometheus.WrapRegistererWith. A scrape waits at most a second for stalled replicas.
+// prometheus.WrapRegistererWith. A scrape waits at most a second for replicas to report their
+// status.
 func (h *Host) Collector() prometheus.Collector {
 	h.monitor.Expose()
 	return h.monitor
@@ -25,13 +26,14 @@ func (h *Host) Collector() prometheus.Collector {
 // Go runtime and process metrics.
 func (h *Host) Handler() http.Handler { return h.monitor.Handler() }
 
-// Ready returns nil if the node can serve all its groups, and otherwise the reasons that /readyz
-// lists, one per line. It does not block. A node is also unready while it starts, stops or is drained.
+// Ready returns nil if the node can serve all its groups, and otherwise an error that lists the
+// problems, one per line. It runs the checks of the /readyz probe, and does not block. Ready also
+// returns an error while the node is starting, stopping or drained ([Host.Drain]).
 func (h *Host) Ready() error { return h.problems(monitor.Unready) }
 
-// Healthy is like Ready, but reports only the serious problems that /healthz lists: stalled
-// internal event loops, a data directory that was cloned or lost, and replicas that have stopped,
-// could not be opened or have lost their state.
+// Healthy is like [Host.Ready], but reports only the serious problems that fail the /healthz probe:
+// stalled internal event loops, a data directory that was cloned or lost, and replicas that have
+// stopped, could not be opened or have lost their state.
 func (h *Host) Healthy() error { return h.problems(monitor.Unhealthy) }
 
 func (h *Host) problems(level monitor.Level) error {

@@ -16,13 +16,14 @@ import (
 // ObserveOptions select what a host records about requests, both those that arrive at its ports and
 // the program's own calls. See docs/logging.md.
 type ObserveOptions struct {
-	// SlowRequest is the duration after which a request counts as slow and is logged. This slow log
-	// shows how long each phase of a slow request took. Default 500 ms. A negative value disables
-	// the slow log.
+	// SlowRequest is the duration after which a request counts as slow and is logged. The log
+	// message shows how long each phase of the request took. Default 500 ms. A negative value
+	// disables the logging of slow requests.
 	SlowRequest time.Duration
-	// AuditLog is the file to which changes are appended as JSON lines. A relative path is relative
-	// to the node's directory. While 4 MiB of lines are waiting to be written, further audited
-	// changes fail with ErrBusy. Default: no audit log.
+	// AuditLog is the path of the audit log, a file that records changes such as puts and
+	// administrative operations as JSON lines. A relative path is relative to the node's data
+	// directory. While 4 MiB of lines are waiting to be written, further audited changes fail with
+	// ErrBusy. Default: no audit log.
 	AuditLog string
 	// Tracer, if set, traces requests, except for streaming ones such as watches.
 	Tracer Tracer
@@ -39,16 +40,19 @@ type Tracer func(ctx context.Context, op string, start time.Time) (end func(Trac
 
 // Trace describes a request that has ended. It contains no keys, values or user names.
 type Trace struct {
-	// Port is "client", "etcd", "admin" or "embedded".
+	// Port is where the request arrived: "client", "etcd" or "admin", or "embedded" for a call in
+	// the host's own process. Group is the name of the request's group, if any.
 	Port, Group string
-	// Outcome is "ok", or the kind of error as the metrics name it, such as "uncertain" or "not found".
+	// Outcome is "ok", or the kind of error as it appears in metric labels, such as "uncertain" or
+	// "not found".
 	Outcome string
 	End     time.Time
 	// Phases, if there are any, cover the request from its start to End without gaps.
 	Phases []TracePhase
 }
 
-// TracePhase is a part of a request, such as "queue", "flush", "quorum" or "apply".
+// TracePhase is a timed stage in the handling of a request, such as "queue", "flush", "quorum" or
+// "apply".
 type TracePhase struct {
 	Name       string
 	Start, End time.Time

@@ -15,22 +15,22 @@ import (
 
 // HostOptions configure a Host. Zero values mean the defaults.
 type HostOptions struct {
-	// Node has the directory, the node's name, its peers, the logger and the timeouts. Node.Dir is
-	// required, and a cluster of several nodes also requires Node.ID. Node.TLS also applies to the
-	// ports of Frontends.
+	// Node sets the data directory, the node's name, its peers, the logger and the timeouts.
+	// Node.Dir is required, and a cluster of several nodes also requires Node.ID. Node.TLS also
+	// applies to the ports of Frontends.
 	Node node.Options
 	// Groups are opened in this order. At least one is required. All nodes of a cluster must list
 	// groups with the same IDs, names and kinds.
 	Groups []GroupOptions
-	// Engine is BTree (the default) or Pebble, for all stores. Nodes of one cluster may use
-	// different engines. Pebble uses the operating system's files even if Node.FS is set, except in
-	// package kvtest.
+	// Engine is the storage engine of all the host's stores: [BTree] (the default) or [Pebble].
+	// Nodes of one cluster may use different engines. Pebble uses the operating system's files even
+	// if Node.FS is set, except in package kvtest.
 	Engine EngineKind
 	// CacheBytes is the memory for Pebble's caches; see pebble.Options. Default 80 MiB; at least 1 MiB.
 	CacheBytes int64
 	// Frontends serve the groups to other processes. Default: none.
 	Frontends []Frontend
-	// Archive backs up all groups continuously. Default: off.
+	// Archive configures continuous backups of all groups. Default: off.
 	Archive ArchiveOptions
 	// Observe configures the log of slow requests, the audit log and traces. By default only slow
 	// requests are logged.
@@ -48,10 +48,11 @@ type GroupOptions struct {
 	node.GroupOptions
 	// Store makes the group a key-value store. Leave Factory nil, because the host provides one.
 	Store bool
-	// AttachOptions may be set only for a store.
+	// AttachOptions are a store's settings, such as how much history it keeps. Leave them zero for
+	// other kinds of group.
 	AttachOptions
-	// Required makes Host.Open fail if the replica is damaged and can't be repaired. By default the
-	// host runs without that group.
+	// Required makes Host.Open fail if this node's replica of the group is damaged and can't be
+	// repaired. By default the host runs without that group.
 	Required bool
 }
 
@@ -60,7 +61,7 @@ func StoreGroup(id node.GroupID, name string) GroupOptions {
 	return GroupOptions{GroupOptions: node.GroupOptions{ID: id, Name: name}, Store: true}
 }
 
-// LogGroup returns the default options of a log, which has no state machine.
+// LogGroup returns the default options of a group that is an append-only log; see [Log].
 func LogGroup(id node.GroupID, name string) GroupOptions { return MachineGroup(id, name, nil) }
 
 // MachineGroup returns the default options of a group with the program's own state machine.

@@ -11,11 +11,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
-// Reload applies some settings of opts, listed below, to the host. All other settings keep their
-// values. It returns the names of changed settings that need a restart, such as
-// "Node.ElectionTimeout". A setting that holds a function, interface, logger or TLS identity counts
-// as changed only if it changes to or from nil. If opts is invalid, nothing changes. Reload does
-// not block, and may be called before or during Open.
+// Reload changes the settings listed below to their values in opts, without a restart. All other
+// settings keep their values. Reload returns the names of changed settings that need a restart,
+// such as "Node.ElectionTimeout". A setting that holds a function, interface, logger or TLS
+// configuration is reported only if it changes to or from nil. If opts is invalid, nothing changes.
+// Reload does not block, and may be called before or during [Host.Open].
 //
 //	opts := host.Options()
 //	opts.Groups[0].KeepFor = 48 * time.Hour
@@ -23,8 +23,8 @@ import (
 //
 // Reload applies Node.ImageBytesPerSecond, Node.ScrubBytesPerSecond, Archive.Keep and the
 // MemoryBudget of server.PortOptions. For each group, it applies KeepHistory, HistoryBytes and the
-// settings that node.Group.SetRetention changes. Archive.Keep is applied only if Archive.Storage
-// equals (==) the storage that the host is using.
+// retention and snapshot settings that node.Group.SetRetention changes. Archive.Keep is applied
+// only if Archive.Storage equals (==) the storage that the host is using.
 func (h *Host) Reload(opts HostOptions) (restart []string, err error) {
 	h.reloading.Lock()
 	defer h.reloading.Unlock()

@@ -20,8 +20,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// PutWith is Put with options. It fails with an *InvalidError that wraps ErrLeaseNotFound if
-// opts.Lease does not exist.
+// PutWith is like [Store.Put], but takes options, such as a lease to attach the key to. It fails
+// with an *InvalidError that wraps ErrLeaseNotFound if opts.Lease does not exist.
 func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions) (_ Revision, err error) {
 	if opts == (PutOptions{}) {
 		return s.Put(ctx, key, value)
@@ -47,12 +47,12 @@ func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions)
 	return Revision(result.Value), err
 }
 
-// Grant creates a lease and returns its ID. The lease expires ttl after its last renewal
-// (KeepAlive), and its keys are then deleted. ttl must be at least one second. A lease expires at
-// most a few milliseconds early. It normally expires less than a second late. Any time during which
-// the store cannot commit writes adds to that delay.
+// Grant creates a lease and returns its ID. The lease expires if it is not renewed
+// ([Store.KeepAlive]) within ttl, and the keys attached to it are then deleted. ttl must be at
+// least one second. A lease expires at most a few milliseconds early. It normally expires less than
+// a second late. Any time during which the store cannot commit writes adds to that delay.
 //
-// Leases need entry format 2 (docs/upgrading.md), so Grant raises the store's format if it is
+// Leases need entry format 2 (see [Store.RaiseFormat]), so Grant raises the store's format if it is
 // lower. If raising the format fails because a member is unreachable or runs too old a release,
 // Grant returns a *node.FormatRefusedError that names the member.
 func (s *Store) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
@@ -73,8 +73,8 @@ func (s *Store) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 	}
 }
 
-// GrantID is like Grant, but uses the given ID, which must not be 0. It fails with an *InvalidError
-// that wraps ErrLeaseExists if the ID is in use.
+// GrantID creates a lease like [Store.Grant], but uses the given ID, which must not be 0. It fails
+// with an *InvalidError that wraps ErrLeaseExists if the ID is in use.
 func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) (err error) {
 	var c call
 	s.beginWrite(ctx, &c, rpc.VerbGrant)
@@ -116,8 +116,8 @@ func (s *Store) KeepAlive(ctx context.Context, id LeaseID) error {
 	return err
 }
 
-// KeepAliveAll renews up to model.MaxRenewals leases in one step, and returns the IDs for which no
-// lease exists.
+// KeepAliveAll renews up to model.MaxRenewals leases in a single write, and returns the IDs for
+// which no lease exists.
 func (s *Store) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []LeaseID, err error) {
 	var c call
 	s.beginWrite(ctx, &c, rpc.VerbRenew)
@@ -137,8 +137,8 @@ func (s *Store) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []Lea
 	return missing, err
 }
 
-// Revoke ends a lease and deletes its keys, at one revision. If the lease does not exist, Revoke
-// fails with an *InvalidError that wraps ErrLeaseNotFound.
+// Revoke ends a lease and deletes the keys attached to it, all in a single revision. If the lease
+// does not exist, Revoke fails with an *InvalidError that wraps ErrLeaseNotFound.
 func (s *Store) Revoke(ctx context.Context, id LeaseID) (err error) {
 	var c call
 	effects := s.beginChange(ctx, &c, rpc.VerbRevoke)
@@ -156,8 +156,9 @@ func (s *Store) Revoke(ctx context.Context, id LeaseID) (err error) {
 	return err
 }
 
-// LeaseStatus returns a lease with its remaining TTL and its keys. If the lease does not exist,
-// LeaseStatus fails with an *InvalidError that wraps ErrLeaseNotFound.
+// LeaseStatus returns the state of a lease, including its remaining TTL and the keys attached to
+// it. If the lease does not exist, LeaseStatus fails with an *InvalidError that wraps
+// ErrLeaseNotFound.
 func (s *Store) LeaseStatus(ctx context.Context, id LeaseID) (_ LeaseStatus, err error) {
 	var c call
 	s.beginRead(ctx, &c, rpc.VerbLeases)
@@ -197,9 +198,10 @@ const (
 	connectTimeout = 5 * time.Second
 )
 
-// RaiseFormat activates an entry format (docs/upgrading.md), unless that format or a higher one is
-// already active. It returns a *node.FormatRefusedError if it can't activate the format because a
-// member is unreachable or runs too old a release.
+// RaiseFormat raises the store's entry format, the version number that determines which kinds of
+// entries its Raft log may hold (docs/upgrading.md). It does nothing if the given format or a
+// higher one is already active. It returns a *node.FormatRefusedError if it can't activate the
+// format because a member is unreachable or runs too old a release.
 func (s *Store) RaiseFormat(ctx context.Context, format uint32) error {
 	if s.group.Format() >= format {
 		return nil

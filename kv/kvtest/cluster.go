@@ -22,19 +22,20 @@ const (
 
 // Options configure a Cluster. Zero values mean the defaults.
 type Options struct {
-	// Engine is the engine of all stores. Default kv.BTree.
+	// Engine is the storage engine of all stores. Default kv.BTree.
 	Engine kv.EngineKind
-	// Seed determines the faults of RunFaults, the election timeouts, and which unflushed writes
-	// survive a crash. Default: the environment variable KVTEST_SEED, or else a random seed. If
-	// Seed is 0 and the test fails, the seed that was used is logged.
+	// Seed determines the faults that [Cluster.RunFaults] injects, the election timeouts, and which
+	// unflushed writes survive a crash. Default: the environment variable KVTEST_SEED, or else a
+	// random seed. If Seed is 0 and the test fails, the seed that was used is logged.
 	Seed uint64
-	// Latency is the delay of a connection, in each direction. Default 1 ms.
+	// Latency is the one-way delay of the simulated network. Default 1 ms.
 	Latency time.Duration
 	// Configure, if set, is called each time that node i starts, and may change that node's options:
 	// groups, timeouts, hooks and the logger, for example. By default the logger's output is
 	// discarded. The default groups are the store "kv" (Groups[0], ID 1) and the log "log"
 	// (Groups[1], ID 2). Both groups have a SegmentSize of 1 MiB, which also limits the size of a
-	// write. Node.FS, Node.Transport and Node.Clock may be wrapped, but not replaced.
+	// write. If Configure changes Node.FS, Node.Transport or Node.Clock, the new value must
+	// delegate to the original.
 	Configure func(i int, opts *kv.HostOptions)
 }
 
@@ -129,8 +130,8 @@ func (c *Cluster) Store(i int) *kv.Store { return c.Host(i).Store(storeName) }
 // Log returns the log named "log" on node i. Call Log again after the node restarts.
 func (c *Cluster) Log(i int) *kv.Log { return c.Host(i).Log(logName) }
 
-// Client opens a remote client with all nodes as its endpoints. The client is closed with the
-// cluster.
+// Client opens a remote client with all nodes as its endpoints. The client is closed when the test
+// ends.
 func (c *Cluster) Client() *client.Client {
 	c.t.Helper()
 	return c.ClientWith(client.Options{})

@@ -50,7 +50,7 @@ func chooseSeed(t testing.TB, seed uint64) uint64 {
 // called repeatedly on a goroutine of its own, with a context that ends after five seconds. A
 // workload must tolerate errors from the cluster.
 //
-// RunFaults returns when the last fault is repaired, the workloads have returned and every group
+// RunFaults returns when it has undone the last fault, the workloads have returned and every group
 // has a leader. It ends early if the test has failed. It logs the seed and each fault. The same
 // seed reproduces the kinds and durations of the faults, but not the goroutine schedule. All nodes
 // must be running when RunFaults is called.

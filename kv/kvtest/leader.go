@@ -45,8 +45,8 @@ func (c *Cluster) Leader() int {
 }
 
 // LeaderOf waits until a majority of the group's voters confirms a leader, and returns the leader's
-// node number. So if the leader was isolated, LeaderOf returns its successor. The test fails if no
-// leader is confirmed within a minute.
+// node number. After [Cluster.Isolate] has cut off a leader, LeaderOf therefore waits for a new
+// leader. The test fails if no leader is confirmed within a minute.
 func (c *Cluster) LeaderOf(group string) (leader int) {
 	c.t.Helper()
 	if c.Host(0).Group(group) == nil {

@@ -51,8 +51,8 @@ func (m *member) peer() node.Peer {
 	return node.Peer{ID: nodeID(m.index), Address: address(m.index, peerPort)}
 }
 
-// Restart starts node i from its disk. If the node is running, it is stopped first. Restart does
-// not wait for the node to catch up.
+// Restart starts node i with the data on its simulated disk. If the node is running, it is stopped
+// first. Restart does not wait for the node to catch up.
 func (c *Cluster) Restart(i int) {
 	c.t.Helper()
 	c.Stop(i)
@@ -147,7 +147,8 @@ func (c *Cluster) Crash(i int) {
 }
 
 // Wipe crashes node i, if it is running, and gives it an empty disk. After [Cluster.Restart] the
-// other nodes refuse the wiped node, unless Options.Configure sets Node.Rejoin.
+// other nodes refuse the wiped node, unless Options.Configure sets Node.Rejoin, which lets a node
+// that has lost its data join the cluster again.
 func (c *Cluster) Wipe(i int) {
 	c.Crash(i)
 	m := c.member(i)
@@ -155,8 +156,8 @@ func (c *Cluster) Wipe(i int) {
 }
 
 // FillDisk makes every write to the logs and snapshots of node i fail for lack of space, until
-// [Cluster.FreeDisk] is called. After a restart the disk is full again as soon as the node has
-// opened. The files of the Pebble engine are not affected.
+// [Cluster.FreeDisk] is called. [Cluster.Restart] frees the disk while the node starts, and then
+// fills it again. The files of the Pebble engine are not affected.
 func (c *Cluster) FillDisk(i int) { c.member(i).disk.fill() }
 
 // FreeDisk makes space available again on the disk of node i, after [Cluster.FillDisk].

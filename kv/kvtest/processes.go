@@ -38,7 +38,7 @@ type ProcessOptions struct {
 // ProcessOptions.Command.
 type ProcessConfig struct {
 	ID kv.NodeID
-	// Dir is the node's directory, the same at each start.
+	// Dir is the node's data directory, which is kept across restarts.
 	Dir string
 	// Peers lists all nodes, including this one. Client is the address of this node's client port.
 	Peers  []kv.Peer
@@ -46,9 +46,9 @@ type ProcessConfig struct {
 	Engine kv.EngineKind
 }
 
-// Processes is a cluster whose nodes are processes, on loopback ports and in a temporary directory.
-// It needs a Unix system, and does not work inside testing/synctest. If the test fails, the end of
-// each node's output is logged.
+// Processes is a cluster whose nodes are operating system processes. They listen on loopback ports
+// and keep their data in a temporary directory. The cluster needs a Unix system, and does not work
+// inside testing/synctest. If the test fails, the end of each node's output is logged.
 type Processes struct {
 	t     testing.TB
 	opts  ProcessOptions
@@ -182,8 +182,8 @@ func (p *Processes) agreedLeader(ctx context.Context) int {
 	return -1
 }
 
-// Restart starts node i from its directory. If the node is running, it is stopped first. Restart
-// waits until the node has opened its store.
+// Restart starts node i with its existing data directory. If the node is running, it is stopped
+// first. Restart waits until the node has opened its store.
 func (p *Processes) Restart(i int) {
 	p.t.Helper()
 	p.Stop(i)
