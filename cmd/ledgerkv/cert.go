@@ -157,7 +157,7 @@ use to reach the node.`,
 			var c certificates
 			c.define(flags, 365)
 			join := flags.Bool("join", false,
-				"let the node join through --seeds, even if the existing members do not set allow_join")
+				`let the node join with "ledgerkv server --seeds", even if the existing members do not set allow_join`)
 			return func(_ context.Context, call *cli.Call) error {
 				return c.issue(call, func(a *secure.Authority, validFor time.Duration) (secure.Pair, error) {
 					if *join {

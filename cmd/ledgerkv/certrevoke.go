@@ -23,7 +23,8 @@ func certRevokeVerb() cli.Verb {
 With no FILE and no --serial, the command creates an empty list if none exists.
 
 On every node, copy the list to the file that the setting tls.crl names. Within a few seconds, the
-nodes refuse those certificates and close the connections that use them. See docs/security/tls.md.`,
+nodes refuse the revoked certificates and close the connections that use them. A node that was
+started without tls.crl must be restarted with that setting. See docs/security/tls.md.`,
 		Examples: [][2]string{
 			{"@ cert revoke", "create an empty list in certs/ca.crl"},
 			{"@ cert revoke certs/alice.crt", "revoke a certificate"},

@@ -16,7 +16,7 @@ import (
 func compactVerb() cli.Verb {
 	return cli.Verb{
 		Name: "compact", Args: "[REVISION]", Max: 1,
-		Short: "discard a store's history before a revision or an age",
+		Short: "discard a store's old history, by revision or age",
 		Long: `Makes the revisions before REVISION unreadable, and frees their space in the background. Current
 values are not affected. Watches and reads that need an earlier revision fail from then on.
 Compaction can't be undone, and requires admin rights.

@@ -67,7 +67,8 @@ func (c *connection) define(flags *flag.FlagSet, group string) {
 	flags.StringVar(&c.tokenFile, "token-file", "",
 		"`file` containing a user's token (or set $"+userTokenVariable+" to the token)")
 	flags.StringVar(&c.token, "token", "", "a user's `token`; visible in the process list, so prefer --token-file")
-	flags.DurationVar(&c.timeout, "timeout", 10*time.Second, "how long to wait for the cluster, including retries")
+	flags.DurationVar(&c.timeout, "timeout", 10*time.Second, "how long to wait for the cluster, including retries; "+
+		`once running, "watch", "tail --follow" and "lease keepalive" retry without limit`)
 }
 
 // named reports whether the endpoints were set explicitly, by the flag or the variable.

@@ -35,9 +35,10 @@ server and its client. To get started, run "ledgerkv dev".`,
 		Epilogue: `Client commands connect to --endpoints, or else to $LEDGERKV_ENDPOINTS, or else to the default ports
 of "ledgerkv dev". In JSON output, a key, value or body that is not UTF-8 is base64-encoded by
 default. The name of such a field ends in _base64. If a VALUE, BODY or DATA argument is -, it is
-read from standard input. Put -- before an argument that starts with a dash.
+read from standard input. If an argument starts with a dash, put the flags first, then --, then the
+arguments.
 
-The rights that a command's help names are required only if authentication is enabled.
+If a command's help says that it needs a right, that applies only when authentication is enabled.
 
 Exit status: 0 success, 1 failure, 2 usage error. Some commands also use 3 for "not found" and 4 for
 a failed comparison or a conflict.`,

@@ -20,7 +20,7 @@ func (r *readFlags) define(flags *flag.FlagSet, conn *connection) {
 		"read the contacted node's state, even if it is stale; the read may still need a leader after "+
 			"the node has crashed, or if authentication is enabled")
 	flags.BoolVar(&r.lease, "lease", false,
-		"let the leader answer without contacting a quorum, if the nodes have lease reads enabled")
+		"let the leader answer without contacting a quorum while it holds a leader lease; see docs/configuration.md")
 	flags.Uint64Var(&r.atLeast, "at-least", 0, "read from any node once it has reached this `revision`")
 	flags.DurationVar(&r.staleness, "max-staleness", 0,
 		"read from any node; the result is stale by at most this `duration`")

@@ -40,7 +40,7 @@ With -o json, the command prints one line for each change or skipped key, and th
 func undoVerb() cli.Verb {
 	return cli.Verb{
 		Name: "undo", Args: "[PREFIX]", Max: 1,
-		Short: "restore a prefix as it was at a revision or time",
+		Short: "revert the keys under a prefix to an earlier revision or time",
 		Long:  undoHelp,
 		Examples: [][2]string{
 			{"@ undo topics/ --revision 41 --dry-run", "show how topics/ differs from revision 41"},
