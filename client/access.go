@@ -7,8 +7,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
-// Access returns the users, roles, tokens and quotas of the store, and the usage of the quotas that
-// limit bytes or keys.
+// Access returns the store's access state: its users, roles, tokens and quotas. It also returns the
+// current usage of each quota that limits bytes or keys.
 func (c *Client) Access(ctx context.Context) (*access.State, []access.Use, error) {
 	var result rpc.AccessResult
 	if err := c.do(ctx, c.newRead(Linearizable, rpc.VerbAccess, &rpc.AccessArgs{}, &result)); err != nil {
@@ -34,10 +34,10 @@ func (c *Client) Access(ctx context.Context) (*access.State, []access.Use, error
 }
 
 // ChangeAccess atomically changes users, roles, tokens and quotas, and returns the new version of
-// the access state, which consists of those four kinds of records. To make the change conditional,
-// set seen to the version that you last read; otherwise set seen to 0. If seen is neither 0 nor the
-// current version, ChangeAccess does nothing and returns ErrAccessChanged. One store, normally
-// "kv", holds the users, roles and tokens for all groups.
+// the access state (see [Client.Access]). To make the change conditional, set seen to the Version
+// of the state that you last read; otherwise set seen to 0. If seen is neither 0 nor the current
+// version, ChangeAccess does nothing and returns ErrAccessChanged. One store, normally "kv", holds
+// the users, roles and tokens for all groups.
 func (c *Client) ChangeAccess(ctx context.Context, seen uint64, changes ...access.Change) (version uint64, err error) {
 	args := &rpc.ChangeAccessArgs{Seen: seen, Changes: make([]rpc.AccessRecord, len(changes))}
 	for i, change := range changes {

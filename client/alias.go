@@ -48,25 +48,27 @@ type (
 // Latest, as the revision of a read, selects the newest revision.
 const Latest = model.Latest
 
-// Read levels that take no argument; see package kv/model.
+// Read levels that take no argument. A read level selects the consistency of a read; see
+// [model.ReadLevel].
 var (
 	Linearizable = model.Linearizable
 	Local        = model.Local
 	Lease        = model.Lease
 )
 
-// AtLeastIndex returns a read level at which a read waits until the replica has applied all entries
-// up to index.
+// AtLeastIndex returns a read level at which a read waits until the replica has applied the Raft
+// log up to and including index.
 func AtLeastIndex(index Index) ReadLevel { return model.AtLeastIndex(index) }
 
-// AtLeastRevision returns a read level at which a read waits until the replica has reached
-// revision, such as the revision of your last write.
+// AtLeastRevision returns a read level at which a read waits until the replica has reached the
+// given revision, such as the revision of your last write.
 func AtLeastRevision(revision Revision) ReadLevel { return model.AtLeastRevision(revision) }
 
 // MaxStaleness returns a read level at which a read accepts a state that was current at most d ago.
 func MaxStaleness(d time.Duration) ReadLevel { return model.MaxStaleness(d) }
 
-// If begins a transaction whose success branch runs if all comparisons hold.
+// If begins a conditional transaction. The operations passed to [model.Txn.Then] run if all
+// comparisons hold. Otherwise the operations passed to [model.Txn.Else] run.
 func If(compares ...Compare) Txn { return model.If(compares...) }
 
 // Do returns a transaction that runs ops unconditionally.
@@ -78,8 +80,8 @@ func Put(key, value []byte) Op { return model.Put(key, value) }
 // Delete is the operation that removes key.
 func Delete(key []byte) Op { return model.Delete(key) }
 
-// DeleteRange is the operation that removes the keys in [from, to). An empty to means no upper
-// bound.
+// DeleteRange is the operation that removes the keys in [from, to). If "to" is empty, the range has
+// no upper bound.
 func DeleteRange(from, to []byte) Op { return model.DeleteRange(from, to) }
 
 // DeletePrefix is the operation that removes the keys that begin with prefix. An empty prefix
@@ -92,7 +94,7 @@ func Get(key []byte) Op { return model.Get(key) }
 // Range is the operation that reads the keys that opts select.
 func Range(opts RangeOptions) Op { return model.Range(opts) }
 
-// Nested is the operation that executes another transaction.
+// Nested is the operation that executes t as part of the enclosing transaction.
 func Nested(t Txn) Op { return model.Nested(t) }
 
 // KeyLease begins a comparison of a key's lease ID. The ID is 0 if the key has no lease or does not
@@ -111,14 +113,14 @@ func ModRevision(key []byte) model.RevisionOf { return model.ModRevision(key) }
 // Value begins a comparison of a key's value. If the key is missing, the comparison is false.
 func Value(key []byte) model.ValueOf { return model.Value(key) }
 
-// Count begins a comparison of the number of keys in [from, to), without an upper bound if to is
-// empty.
+// Count begins a comparison of the number of keys in [from, to). If "to" is empty, the range has no
+// upper bound.
 func Count(from, to []byte) model.CountOf { return model.Count(from, to) }
 
-// Add is the operation that adds delta to the decimal integer at key; see model.Add.
+// Add is the operation that adds delta to the decimal integer at key; see [model.Add].
 func Add(key []byte, delta int64) Op { return model.Add(key, delta) }
 
-// Append is the operation that appends a message to a stream; see model.Append.
+// Append is the operation that appends a message to a stream; see [model.Append].
 func Append(stream string, body []byte) Op { return model.Append(stream, body) }
 
 // AppendMessage is like Append, but appends a message with the key, headers and body of m.
@@ -137,5 +139,7 @@ func DeleteStream(stream string) Op { return model.DeleteStream(stream) }
 // stream.
 func NextOffset(stream string) model.StreamOf { return model.NextOffset(stream) }
 
-// StreamGeneration begins a comparison of StreamInfo.Generation, which is 0 for a missing stream.
+// StreamGeneration begins a comparison of a stream's generation, which distinguishes the stream
+// from deleted streams of the same name; see [model.StreamInfo]. The generation of a missing stream
+// is 0.
 func StreamGeneration(stream string) model.StreamOf { return model.StreamGeneration(stream) }

@@ -64,12 +64,14 @@ func Open(opts Options) (*Client, error) {
 	return c, nil
 }
 
-// Group returns Options.Group, or "kv" if that option is empty.
+// Group returns the name of the store that the client uses: Options.Group, or "kv" if that option
+// is empty.
 func (c *Client) Group() string { return c.opts.Group }
 
 // Close closes all connections. A running write that has already been sent fails with ErrUncertain.
 // All other running calls fail with ErrClosed. Before closing the connections, Close spends up to a
-// second finishing the commits of running Update calls and ending the session that Update uses.
+// second finishing the commits of running [Update] calls, and ending the session that deduplicates
+// those commits.
 func (c *Client) Close() error {
 	c.implicit.Close(c.ctx)
 	c.stop()

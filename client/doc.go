@@ -11,16 +11,16 @@
 //
 // # Retries
 //
-// The client retries with exponential backoff until the call's context ends or the limit described
-// at Options.RetryTimeout is reached. It retries a read after any temporary failure. It retries a
-// write after a temporary failure that is known to have had no effect, for example if the node was
-// not the leader, was busy or was unreachable.
+// The client retries with exponential backoff until the call's context ends or the retry timeout
+// expires; see RetryTimeout in [Options]. The client retries a read after any temporary failure. It
+// retries a write after a temporary failure that is known to have had no effect, for example if the
+// node was not the leader, was busy or was unreachable.
 //
 // If the connection breaks or time runs out after a write was sent, the write's outcome is unknown.
-// The client retries such a write only if the write belongs to a session (package kv/coord) or is
-// idempotent. Compact, Log.Trim and KeepAlive are examples of idempotent writes. If the outcome
-// remains unknown, the write fails with [ErrUncertain]. After any other error, a write had no
-// effect.
+// The client retries such a write only if the write is idempotent, or belongs to a session (package
+// kv/coord), which lets the store detect duplicates. [Client.Compact], [Log.Trim] and
+// [Client.KeepAlive] are examples of idempotent writes. If the outcome remains unknown, the write
+// fails with [ErrUncertain]. After any other error, a write had no effect.
 //
 // # Concurrency
 //

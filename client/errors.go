@@ -29,8 +29,9 @@ var (
 	ErrRestored       = model.ErrRestored
 )
 
-// The client's errors; see docs/errors.md. Check for ErrUncertain first, because it can wrap one of
-// the others. After any other error, nothing was done.
+// The client's errors; see docs/errors.md. Check for ErrUncertain first, because it can wrap
+// another of these errors. After an error that does not match ErrUncertain, the request had no
+// effect.
 var (
 	// ErrUncertain means that the write may have been committed, or may be committed later. Before
 	// you retry, read the data to find out whether the write took effect.
@@ -39,8 +40,9 @@ var (
 	// ran out. If the call's context ends the retries, the error matches the context's error
 	// instead.
 	ErrUnavailable = errors.New("client: no node could serve the request; nothing was done")
-	// ErrDiskFull means that the leader, or too many of the other voters, lack disk space or a
-	// similar resource. Reads continue, and writes resume once the resource is available.
+	// ErrDiskFull means that the leader, or too many of the other voters, lack disk space or
+	// another resource, such as file descriptors. Reads continue, and writes resume once the
+	// resource is available.
 	ErrDiskFull = fault.New(fault.DiskFull, "client: the disk of the node is full; nothing was written")
 	// ErrCorrupt means that the requested data is damaged on one node's disk, and that no other
 	// node could serve it.

@@ -14,7 +14,7 @@ import (
 // Records follows the log: it yields the committed entries that opts select, in order, and then
 // waits for new ones. Records continues on another node after a failure, without gaps or
 // duplicates. Each loop over the result begins at opts.From. The iteration ends after it yields an
-// error; see Follower.Next.
+// error; see [Follower.Next].
 func (l *Log) Records(ctx context.Context, opts FollowOptions) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		f := l.Follow(opts)
@@ -50,19 +50,20 @@ type Follower struct {
 }
 
 // Follow returns a Follower of the log. The Follower connects at the first call of Next. Close the
-// Follower when done. Use Follow instead of Records if each call of Next needs its own deadline.
+// Follower when done. Use Follow instead of [Log.Records] if the wait for each entry needs its own
+// deadline.
 func (l *Log) Follow(opts FollowOptions) *Follower {
 	r := newRequest(l.group, rpc.VerbLogFollow, nil, nil)
 	r.AnyReplica, r.PreferNearest = true, l.client.opts.ReadFrom == Any
 	return &Follower{log: l, opts: opts, next: max(opts.From, 1), term: opts.Term, call: retry.Call{Request: r.Request}}
 }
 
-// Next returns the next committed entry, and waits for it if necessary. If ctx ends the wait, Next
-// can be called again.
+// Next returns the next committed entry, and waits for it if necessary. If ctx is done before an
+// entry arrives, Next returns an error, and can be called again.
 //
 // Any error other than ctx's error ends the Follower. A *CompactedError means that the next entry
 // was trimmed; start a new follower at the error's FirstIndex. ErrRestored means that the cluster
-// was restored from a backup that ends before the follower's position.
+// was restored from a backup that lacks entries which the Follower has already passed.
 func (f *Follower) Next(ctx context.Context) (Record, error) {
 	for f.ended == nil {
 		if len(f.part) > 0 {

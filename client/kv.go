@@ -61,11 +61,11 @@ func (c *Client) Delete(ctx context.Context, key []byte) (DeleteResult, error) {
 	return c.delete(ctx, &rpc.DeleteArgs{Key: key})
 }
 
-// DeleteRange removes the keys in [from, to). An empty from or to means no bound on that side. Up
-// to model.MaxDeleteKeys keys are deleted at one revision. A larger range is deleted in several
-// steps, in ascending key order. Each step has its own revision, and the result has the revision of
-// the last step. Other clients can read and write between the steps. After ErrUncertain, the range
-// may be partly deleted.
+// DeleteRange removes the keys in [from, to). If "from" or "to" is empty, the range is unbounded on
+// that side. A range of up to [model.MaxDeleteKeys] keys is deleted atomically, at one revision. A
+// larger range is deleted in several steps, in ascending key order. Each step has its own revision,
+// and the result has the revision of the last step. Other clients can read and write between the
+// steps. After ErrUncertain, the range may be partly deleted.
 func (c *Client) DeleteRange(ctx context.Context, from, to []byte) (DeleteResult, error) {
 	return c.delete(ctx, &rpc.DeleteArgs{Range: &RangeOptions{From: from, To: to}})
 }
@@ -84,8 +84,8 @@ func (c *Client) delete(ctx context.Context, args *rpc.DeleteArgs) (DeleteResult
 // Range reads the keys that opts select. If opts.Revision is not available, Range fails with a
 // *RevisionError that wraps ErrCompacted or ErrFutureRevision. If opts.MaxBytes is 0 and the
 // response would exceed 8 MiB, Range fails with an *InvalidError that wraps ErrTooLarge. To read a
-// large range, use coord.All, or set MaxBytes or Limit and continue after the last key while More
-// is true.
+// large range, use the iterator All in package kv/coord. To paginate yourself, set opts.MaxBytes or
+// opts.Limit, and continue after the last returned key while the result's More field is true.
 func (c *Client) Range(ctx context.Context, opts RangeOptions) (RangeResult, error) {
 	if err := opts.Validate(); err != nil {
 		return RangeResult{}, err
@@ -99,9 +99,9 @@ func (c *Client) Range(ctx context.Context, opts RangeOptions) (RangeResult, err
 }
 
 // Txn executes a transaction atomically. A failed comparison is not an error: the result reports
-// whether the comparisons held. A read-only transaction is served as a read at txn.Level. Txn fails
-// with ErrUnsupported if the node that serves the transaction runs a release that is too old for a
-// comparison or operation, such as Count, Add or Append.
+// whether the comparisons held. A read-only transaction is served as a read, with the consistency
+// that txn.Level selects. Txn fails with ErrUnsupported if the node that serves the transaction
+// runs a release that is too old for a comparison or operation, such as Count, Add or Append.
 func (c *Client) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 	if err := txn.Validate(); err != nil {
 		return TxnResult{}, err
@@ -156,9 +156,9 @@ func unknownToNode(err error) error {
 	return err
 }
 
-// CompareAndSwap sets key to value if the key's mod revision equals expected. Pass 0 to require
-// that the key does not exist. If the comparison fails, the result has the key's current item, if
-// any.
+// CompareAndSwap sets key to value if the key's mod revision equals expected. Set expected to 0 to
+// require that the key does not exist. If the comparison fails, the result has the key's current
+// item, if any.
 func (c *Client) CompareAndSwap(ctx context.Context, key []byte, expected Revision, value []byte) (SwapResult, error) {
 	if err := model.ValidateKey(key); err != nil {
 		return SwapResult{}, err
@@ -174,9 +174,10 @@ func (c *Client) CompareAndSwap(ctx context.Context, key []byte, expected Revisi
 	return SwapResult(result), nil
 }
 
-// Compact makes the revisions below revision unreadable, so that their space can be reclaimed.
-// Compact is idempotent, so the client retries the request if the outcome is unknown. A revision
-// above the newest fails with a *RevisionError that wraps ErrFutureRevision.
+// Compact makes all revisions before the given revision unreadable, so that their space can be
+// reclaimed. Compact is idempotent, so the client retries the request if the outcome is unknown. If
+// the store has not reached the given revision, Compact fails with a *RevisionError that wraps
+// ErrFutureRevision.
 func (c *Client) Compact(ctx context.Context, revision Revision) error {
 	if revision == 0 {
 		return &InvalidError{Field: "revision", Problem: "expected 1 or more, found 0"}
@@ -186,10 +187,10 @@ func (c *Client) Compact(ctx context.Context, revision Revision) error {
 	return c.do(ctx, r)
 }
 
-// RaiseRevision advances the store's revision, and returns the new one. The new revision is at
-// least the server's time in microseconds since 1970, and at least the argument minimum. Restores
-// and imports call RaiseRevision, so that revisions and the fencing tokens of locks
-// (docs/coordination.md) never go back.
+// RaiseRevision advances the store's revision, and returns the new revision. The new revision is at
+// least the server's time in microseconds since 1970, and at least the given minimum. Restores and
+// imports call RaiseRevision, so that revisions and the fencing tokens of locks
+// (docs/coordination.md) never decrease.
 //
 // The call changes no key. All earlier revisions are compacted, so running watches end with
 // ErrCompacted. Every lease is renewed. The call needs the admin right, and the client retries it
@@ -213,10 +214,10 @@ type StateHash struct {
 	Revision Revision
 	Applied  Index
 	// Metadata is a hash of the leases, sessions, users, roles, tokens, quotas and the state of
-	// streams. The hash reflects their state at log index MetadataApplied, whichever revision was
-	// requested. Healthy replicas return the same Metadata for that index. Metadata is nil if the
-	// node's release is too old to compute it, or if HashAt found the replica's state machine
-	// stalled.
+	// streams. The hash is computed as of log index MetadataApplied, regardless of the revision
+	// passed to [Client.HashAt]. Healthy replicas return the same Metadata for that index. Metadata
+	// is nil if the node's release is too old to compute it, or if HashAt found the replica's state
+	// machine stalled.
 	Metadata        []byte
 	MetadataApplied Index
 }

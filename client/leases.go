@@ -28,10 +28,11 @@ func (c *Client) PutWith(ctx context.Context, key, value []byte, opts PutOptions
 	return Revision(result.Revision), err
 }
 
-// Grant creates a lease and returns its ID. The lease expires ttl after its last renewal
-// (KeepAlive), and its keys are then deleted. ttl must be at least one second. A lease expires at
-// most a few milliseconds early. It normally expires less than a second late. Any time during which
-// the store cannot commit writes adds to that delay.
+// Grant creates a lease and returns its ID. The lease expires if it is not renewed with
+// [Client.KeepAlive] for the duration ttl. The keys attached to the lease are then deleted. ttl
+// must be at least one second. A lease expires at most a few milliseconds early. It normally
+// expires less than a second late. Any time during which the store cannot commit writes adds to
+// that delay.
 func (c *Client) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 	id := once.NewLeaseID()
 	// With ErrLeaseExists, only an earlier attempt of this call can have granted the lease.
@@ -119,8 +120,8 @@ func (c *Client) Leases(ctx context.Context) ([]LeaseStatus, error) {
 	return c.leases(ctx, 0, Linearizable)
 }
 
-// LeasesAt is like Leases, but reads at the given level. Nodes of older releases ignore the level,
-// and answer only while the group has a leader.
+// LeasesAt is like Leases, but reads at the given [ReadLevel]. Nodes of older releases ignore the
+// level, and answer only while the group has a leader.
 func (c *Client) LeasesAt(ctx context.Context, level ReadLevel) ([]LeaseStatus, error) {
 	if err := level.Validate(); err != nil {
 		return nil, err

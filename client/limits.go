@@ -7,7 +7,7 @@ import (
 )
 
 // MaxRequestBytes limits the total size of a request. A log entry is also limited to a quarter of
-// its group's segment size; see model.MaxValueBytes.
+// the size of its group's segments (log files); see [model.MaxValueBytes].
 const MaxRequestBytes = rpc.DefaultMaxFrame
 
 // maxGroupBytes is the maximum length of a group's name. maxClusterBytes is the longest cluster

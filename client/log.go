@@ -51,7 +51,8 @@ func (l *Log) Append(ctx context.Context, body []byte) (Appended, error) {
 	return l.AppendWith(ctx, body, AppendOptions{})
 }
 
-// AppendWith is Append with options. Appended.Ack reports which acknowledgement level was reached.
+// AppendWith is Append with options. The result's Ack field reports the acknowledgement level that
+// the entry reached: on disk at the leader, at a quorum or at all voters.
 func (l *Log) AppendWith(ctx context.Context, body []byte, opts AppendOptions) (Appended, error) {
 	if err := checkSize("entry", MaxRequestBytes, len(body)); err != nil {
 		return Appended{}, err
@@ -70,7 +71,7 @@ func (l *Log) AppendWith(ctx context.Context, body []byte, opts AppendOptions) (
 	}, nil
 }
 
-// MaxBatchEntries is how many entries a batch may have.
+// MaxBatchEntries is the maximum number of entries in a call of [Log.AppendBatch].
 const MaxBatchEntries = rpc.MaxList
 
 // entryOverhead is the size of a batch entry's header and padding.
@@ -80,7 +81,7 @@ const entryOverhead = 72
 // The entries' total size is limited to MaxRequestBytes, counting 72 bytes of overhead per entry.
 // The batch is not atomic: after ErrUncertain, the log may contain only the first entries of the
 // batch. If the node's release is too old for batches, the client sends the entries one at a time,
-// so they may not be consecutive.
+// so other entries can appear between them.
 func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptions) ([]Appended, error) {
 	if len(bodies) == 0 || len(bodies) > MaxBatchEntries {
 		return nil, &InvalidError{
@@ -147,11 +148,11 @@ func (l *Log) Get(ctx context.Context, index Index) (Record, error) {
 	return recordFrom(result), nil
 }
 
-// Trim removes the entries whose index is below first, on all replicas. Reading them fails with
-// ErrCompacted on each replica that has caught up. Disk space is freed in whole segments. Trim
-// needs the admin right.
+// Trim removes the entries before the index "first", on all replicas. Once a replica has applied
+// the trim, reading those entries from it fails with ErrCompacted. Disk space is freed in whole
+// segments (log files). Trim needs the admin right.
 //
-// Trim fails with ErrNoEntry if first is more than one above the commit index. Trimming what is
+// Trim fails with ErrNoEntry if "first" is greater than the commit index plus 1. Trimming what is
 // already trimmed does nothing, so the call can be repeated after ErrUncertain.
 func (l *Log) Trim(ctx context.Context, first Index) error {
 	r := newRequest(l.group, rpc.VerbTrim, &rpc.TrimArgs{First: uint64(first)}, &rpc.Empty{})

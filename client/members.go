@@ -8,7 +8,8 @@ import (
 )
 
 // ErrConfigurationChanged means that a conditional membership change was refused, because the
-// configuration has changed since the caller read it. Read the members and decide again.
+// group's configuration (its membership) has changed since the caller read it. Read the members and
+// decide again.
 var ErrConfigurationChanged = errors.New(
 	"client: the members of the group have changed; nothing was done, read them and decide again")
 
@@ -33,7 +34,8 @@ const (
 	DemoteMember  ChangeKind = 5
 	// SetAddress changes a node's peer address.
 	SetAddress ChangeKind = 6
-	// SetPriority changes how much a node is preferred as leader.
+	// SetPriority changes a node's leader priority. A voter with a higher priority is preferred as
+	// leader.
 	SetPriority ChangeKind = 7
 )
 
@@ -52,9 +54,9 @@ type MemberChange struct {
 	// is set, Replaces can name a member that is removed in the same step as the promotion.
 	Promote  bool
 	Replaces string
-	// Force skips the check that a majority of the new voters is reachable. Without such a
-	// majority, the group stalls until enough voters return. If Force is set on any change, it
-	// applies to all changes of the call.
+	// Force skips the check that a majority of the resulting set of voters is reachable. Without
+	// such a majority, the group stalls until enough voters return. If Force is set on any change,
+	// it applies to all changes of the call.
 	Force bool
 }
 
@@ -95,12 +97,14 @@ func (c *Client) members(ctx context.Context, group string, leader bool) (Member
 
 // ChangeMembers applies all the changes to a group's members atomically, and returns once the
 // changes are in effect. A learner that is added with Promote becomes a voter later, once it has
-// caught up. A node that is added must be running, and must have been started with --join. If
-// another change is in progress, ChangeMembers waits for that change to finish.
+// caught up. A node that is added must be running, and must have been started in join mode
+// ("ledgerkv server --join"). If another change is in progress, ChangeMembers waits for that change
+// to finish.
 //
-// If seen is not nil, it identifies a configuration that LeaderMembers returned, and the changes
-// are made only if that configuration is still active. Setting seen makes the request idempotent,
-// so the client resends the request if no response arrives.
+// To make the changes conditional, point seen to the Configuration field of a result of
+// [Client.LeaderMembers]; otherwise pass nil. Conditional changes are made only if that
+// configuration is still active. Setting seen makes the request idempotent, so the client resends
+// the request if no response arrives.
 //
 // ChangeMembers returns ErrConfigurationChanged if seen is no longer the active configuration. It
 // returns an *InvalidError for an impossible change, such as removing the last voter or leaving no

@@ -34,9 +34,8 @@ type Options struct {
 	// client also tries other nodes. Default 5 s.
 	AttemptTimeout time.Duration
 	// RetryTimeout limits the duration of a request, including retries. It does not end a running
-	// watch or Follower. If RetryTimeout is unset, the limit is 30 s. With that default, a call
-	// whose context has a later deadline continues until that deadline, as long as some node
-	// responds.
+	// watch or Follower. Default 30 s. If RetryTimeout is left unset, a later deadline on the
+	// call's context extends the limit, as long as some node keeps responding.
 	RetryTimeout time.Duration
 	// MinPause (default 10 ms) is the first backoff between attempts. The backoff doubles up to
 	// MaxPause (default 500 ms). Each actual pause is a random time between half of the backoff and
@@ -60,10 +59,10 @@ const (
 	// Leader sends linearizable reads to the leader, which serves them in one round trip to a
 	// quorum.
 	Leader ReadFrom = 0
-	// Any sends reads of keys and streams to the first of Options.Endpoints that serves them, so
-	// list the nearest node first. If that node fails, the client uses the next endpoint for a
-	// while. Reading from followers takes load off the leader. A linearizable read on a follower
-	// needs an extra round trip to the leader.
+	// Any lets followers serve reads of keys and streams. The client tries Options.Endpoints in
+	// order, so list the nearest node first. If that node fails, the client uses the next endpoint
+	// for a while. Reading from followers takes load off the leader. A linearizable read on a
+	// follower needs an extra round trip to the leader.
 	Any ReadFrom = 1
 )
 

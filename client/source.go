@@ -14,10 +14,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Source reads the cluster's snapshots and log records. It implements archive.Source, and needs the
-// admin right. Most programs call Client.Backup instead. Call Describe before you read from a
-// Source. Each node that Describe queries postpones trimming its logs until the Source is closed,
-// within the limits described at node.LogHold. A Source is not safe for concurrent use.
+// Source reads the cluster's snapshots and log records. It implements [archive.Source]. The
+// client's user needs the admin right. Most programs call [Client.Backup] instead. Call Describe
+// before you read from a Source. Each node that Describe queries postpones trimming its logs until
+// the Source is closed, within the limits described at node.LogHold. A Source is not safe for
+// concurrent use.
 type Source struct {
 	client           *Client
 	allowUnconfirmed bool
@@ -35,10 +36,11 @@ type provider struct {
 	*rpc.ExportedCluster
 }
 
-// Source returns a source for the whole cluster. The caller must close it.
+// Source returns a [Source] that reads all groups of the cluster, for a backup. The caller must
+// close the Source.
 func (c *Client) Source() *Source { return &Source{client: c} }
 
-// Close lets the nodes trim their logs again.
+// Close lets the nodes resume the log trimming that [Source.Describe] postponed.
 func (s *Source) Close() {
 	for _, p := range s.open {
 		p.stream.Close()
@@ -46,9 +48,9 @@ func (s *Source) Close() {
 	s.open, s.providers = nil, nil
 }
 
-// Describe implements archive.Source. It queries the nodes one by one, and stops once it has found
-// an up-to-date replica of each group. One node may not be enough: while a group is being added,
-// for example, only some nodes have that group.
+// Describe returns the cluster's groups and the commit index of each group. It queries the nodes
+// one by one, and stops once it has found an up-to-date replica of each group. One node may not be
+// enough: while a group is being added, for example, only some nodes have that group.
 func (s *Source) Describe(ctx context.Context) (archive.Cluster, error) {
 	previous := Source{open: s.open}
 	defer previous.Close() // release the old holds only after the new ones are in place

@@ -19,15 +19,16 @@ const maxChunkBytes = 64 << 20
 // errSnapshotInterrupted can't be hidden from the caller: another node has a different snapshot.
 var errSnapshotInterrupted = errors.New("client: the node failed while it sent a snapshot")
 
-// Snapshot implements archive.Source. If the node that sends the snapshot fails before the last
-// chunk, the snapshot's Chunks.Next returns an error.
+// Snapshot returns a snapshot of a group; see [archive.Source]. If the node that sends the snapshot
+// fails before the last chunk, the snapshot's Chunks.Next returns an error.
 func (s *Source) Snapshot(ctx context.Context, group string) (*archive.Snapshot, error) {
 	return s.snapshot(ctx, group, rpc.ExportNewSnapshot)
 }
 
-// OldestSnapshot returns the earliest state from which a node's retained log can be replayed. The
-// snapshot's LogBase is the entry just before the first retained one. Chunks is nil if the group
-// has no state machine, or if its log still begins at index 1.
+// OldestSnapshot returns a group's earliest snapshot onto which a node's remaining log entries can
+// be replayed. The snapshot's LogBase identifies the entry just before the first entry that the
+// node still has. Chunks is nil if the group has no state machine, or if its log still begins at
+// index 1.
 func (s *Source) OldestSnapshot(ctx context.Context, group string) (*archive.Snapshot, error) {
 	return s.snapshot(ctx, group, rpc.ExportOldestSnapshot)
 }
@@ -106,7 +107,8 @@ func completeChunk(ctx context.Context, stream *rpc.Stream, part rpc.ExportPart)
 	return chunk, nil
 }
 
-// Records implements archive.Source.
+// Records returns about maxBytes of a group's encoded log records, starting with the entry that
+// follows "after"; see [archive.Source].
 func (s *Source) Records(ctx context.Context, group string, after raft.EntryID, maxBytes int) ([]byte, error) {
 	args := &rpc.ExportArgs{
 		Kind: rpc.ExportRecords, AfterIndex: uint64(after.Index), AfterTerm: uint64(after.Term),

@@ -26,7 +26,7 @@ type Members struct {
 	Members []Member
 	// Configuration identifies the log entry that holds this membership. Committed is true if the
 	// responding node knows that this entry is committed. Joint is true during a transition between
-	// two sets of voters.
+	// two sets of voters (Raft's joint consensus).
 	Configuration    ConfigurationID
 	Joint, Committed bool
 	// Last is the index of the last entry in the group's log on the responding node.
@@ -44,8 +44,9 @@ func membersFrom(members []model.Member) []Member {
 	return out
 }
 
-// Member returns the member with the given ID. A member that has rejoined with an empty data
-// directory can be found by its name, such as "n2", or by its full ID, such as "n2~5f0c91ab".
+// Member returns the member with the given ID. A node that rejoins with an empty data directory
+// gets a suffix on its ID, as in "n2~5f0c91ab". Member finds such a node with or without the
+// suffix.
 func (m Members) Member(id string) (Member, bool) {
 	i := slices.IndexFunc(m.Members, func(x Member) bool {
 		return x.ID == id || len(x.Directory) > 4 && fmt.Sprintf("%s~%x", x.ID, x.Directory[:4]) == id
@@ -73,12 +74,13 @@ type NodeStatus struct {
 	Dir     string
 	// Format is the highest entry format (docs/upgrading.md) that the node supports.
 	Format uint32
-	// Unready lists why the node as a whole is not ready, one reason per line. Reasons that concern
-	// one group are in GroupStatus.Unready. A node whose release is too old to report reasons
-	// leaves both Unready fields empty.
+	// Unready lists why the node as a whole fails its readiness check, one reason per line. Reasons
+	// that concern one group are in GroupStatus.Unready. A node whose release is too old to report
+	// reasons leaves both Unready fields empty.
 	Unready string
 	Groups  []GroupStatus
-	// Report is the node's full response, the same as its /status page.
+	// Report is the node's full response, which has the same content as the /status page of the
+	// node's admin port.
 	Report model.NodeStatus
 }
 
@@ -95,8 +97,8 @@ type GroupStatus struct {
 	Applied Index
 	Synced  Index
 	// First and Last are the indexes of the first and last entry in the replica's log. Position is
-	// the byte position at which the log ends. Checksum is the log's chained checksum at that
-	// position: it covers the last entry and all earlier entries.
+	// the byte position at which the log ends. Checksum is a cumulative checksum of all entries up
+	// to that position.
 	First    Index
 	Last     Index
 	Position uint64
@@ -113,19 +115,21 @@ type GroupStatus struct {
 	Compacted Revision
 	// Format is the group's active entry format (docs/upgrading.md).
 	Format uint32
-	// Unready is why the replica is not ready, as on the node's /readyz page, or empty.
+	// Unready is why the replica fails the node's readiness check (/readyz), or empty. It is not
+	// the opposite of Ready, which is true only on a leader.
 	Unready string
 	Members []Member
 }
 
-// Transfer transfers a group's leadership to a node, and returns once that node leads.
+// Transfer transfers a group's leadership to the node whose ID is "to", and returns once that node
+// leads.
 func (c *Client) Transfer(ctx context.Context, group, to string) error {
 	return c.do(ctx, newRequest(group, rpc.VerbTransfer, &rpc.TransferArgs{To: to}, &rpc.Empty{}))
 }
 
 // RaiseFormat permanently raises a group's entry format (docs/upgrading.md), and returns the new
 // format once the change is committed. The argument "to" is the new format, or 0 for the highest
-// that the leader supports. The call is idempotent, and waits for any membership change in
+// format that the leader supports. The call is idempotent, and waits for any membership change in
 // progress.
 //
 // RaiseFormat returns an *InvalidError if the format would be lowered. It also returns an
@@ -139,8 +143,8 @@ func (c *Client) RaiseFormat(ctx context.Context, group string, to uint32) (uint
 	return result.Format, err
 }
 
-// Status queries all known nodes in parallel, and any further nodes that their responses name. The
-// result includes the endpoints that did not respond. Status fails only if no node returns its
+// Status queries all known nodes in parallel, and then any other members that those nodes report.
+// The result includes the endpoints that did not respond. Status fails only if no node returns its
 // status. The result is sorted by ID and then by endpoint.
 func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
 	var nodes []NodeStatus
