@@ -10,7 +10,8 @@
 // [Open] starts a node with one store. With [Options] you can add peers, more stores, logs, and
 // network ports for clients (packages kv/server and kv/etcd). [Store.Host] returns the node's
 // [Host], which provides the node's metrics, health checks, membership changes and background jobs.
-// To start a node without the default store "kv", use [OpenHost]. docs/embedding.md is the guide.
+// To start a node without the default store "kv", use [OpenHost]. For a guide, see
+// docs/embedding.md.
 //
 // [Options.Groups] adds a [Log] (docs/logs.md) or your own state machine (package kv/fsm).
 //
@@ -20,10 +21,10 @@
 //     linearizable by default; a [ReadLevel] selects a weaker level.
 //   - Write with [Store.Put], [Store.Delete] and [Store.CompareAndSwap], on any node.
 //   - Build a transaction with [If] or [Do], and run it with [Store.Txn].
-//   - Follow changes with [Store.Watch]. By default, old revisions are kept for ten minutes or
-//     128 MiB of writes; see [Store.KeepHistory].
-//   - Let keys expire with [Store.Grant] and [Store.KeepAlive]. Package kv/coord adds locks, elections
-//     and exactly-once writes.
+//   - Follow changes with [Store.Watch]. By default, old revisions are compacted by age and size;
+//     see [DefaultKeepHistory] and [Store.KeepHistory].
+//   - Make keys expire by attaching them to a lease; see [Store.Grant] and [Store.KeepAlive].
+//     Package kv/coord adds locks, elections and exactly-once writes.
 //   - Copy all keys with [Store.Backup] and [Restore].
 //
 // After [ErrUncertain] a write may or may not have happened. [Store] lists the other errors.
@@ -34,7 +35,7 @@
 //
 // # Names that most programs don't need
 //
-// [NewFactory] and [Attach] put a store on a node that was opened with package node. [Frontend] and
+// [NewFactory] and [Attach] run a store on a node that was opened with package node. [Frontend] and
 // [Port] are for serving a protocol of your own. [Machine], [Watcher], [Demand] and the functions
 // that encode log entries, such as [AppendPut], are deprecated.
 package kv

@@ -67,8 +67,9 @@ var (
 	_ statemachine.Discarder = (*Factory)(nil)
 )
 
-// NewFactory returns a factory. It opens no file. With Pebble on a nearly full disk, it deletes the
-// file that reserves space for Pebble, so that the node can start.
+// NewFactory returns a [Factory] for the given kind of engine. It does not open the engine yet. The
+// Pebble engine reserves disk space with a placeholder file. If the disk is nearly full, NewFactory
+// deletes that file so that the node can start.
 func NewFactory(kind EngineKind, opts EngineOptions) (*Factory, error) {
 	if err := kind.Validate(); err != nil {
 		return nil, err
@@ -114,8 +115,9 @@ func (f *Factory) Drop(at statemachine.Place) error {
 	return store.Drop(at.Group, at.Epoch)
 }
 
-// Epochs lists the epochs for which a group has data; see statemachine.Factory. A new epoch begins
-// whenever the node installs a snapshot from the leader.
+// Epochs lists the epochs for which a group has data; see [statemachine.Factory]. An epoch is the
+// generation number of a replica's state machine. It increases whenever the node installs a
+// snapshot from the leader.
 func (f *Factory) Epochs(group uint64, _ string) ([]uint64, error) {
 	if f.kind == BTree {
 		return nil, nil
@@ -152,7 +154,8 @@ func (f *Factory) pebbleOptions() pebble.Options {
 	return opts
 }
 
-// Discard closes the Pebble database and renames its directory; see statemachine.Discarder.
+// Discard closes the Pebble database and renames its directory, so that the node can rebuild
+// damaged stores in an empty database; see [statemachine.Discarder].
 func (f *Factory) Discard() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -174,8 +177,8 @@ func (f *Factory) RemoveDiscarded() error {
 	return pebble.RemoveAside(f.opts.Dir, f.pebbleOptions())
 }
 
-// Stop makes Pebble's commits fail with statemachine.ErrClosed instead of waiting for the disk; see
-// statemachine.Stopper.
+// Stop makes writes to Pebble fail with [statemachine.ErrClosed] if they would otherwise wait for a
+// resource such as disk space; see [statemachine.Stopper].
 func (f *Factory) Stop() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -197,7 +200,8 @@ func (f *Factory) Waits() error {
 	return f.store.Waits()
 }
 
-// Scrub returns a function that verifies Pebble's files in steps; see statemachine.Scrubber.
+// Scrub returns a function that checks Pebble's files for corruption, one piece per call; see
+// [statemachine.Scrubber].
 func (f *Factory) Scrub() (next func() (int, error)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

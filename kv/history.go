@@ -32,17 +32,18 @@ const (
 )
 
 // KeepHistory compacts the store periodically. An overwritten or deleted value stays readable for
-// the duration keep, or up to about a tenth longer. The value is compacted sooner if the keys and
+// the duration keep, or up to about 10% longer. The value is compacted sooner if the keys and
 // values written since it was replaced exceed a size limit. That limit is the argument bytes or
 // half the size of the store's latest snapshot, whichever is larger. A zero keep means
 // DefaultKeepHistory, and a zero bytes means DefaultHistoryBytes. A negative keep disables
-// compaction. If a snapshot is being written, the space of compacted values is freed later.
+// compaction. A snapshot that is being written delays freeing the space of compacted values.
 //
 // While KeepHistory is running, this node uses keep and bytes as its history limits. The node
 // ignores the limits in Options or AttachOptions, and the limits that other members have set. If
-// several calls run at once, the strictest limits apply. On a store that was attached without
-// limits (see Attach), the first call turns the default limits off. From then on, this node
-// compacts only while KeepHistory is running.
+// several calls run at once, the strictest limits apply. If the store has no [Host] and was
+// attached without history limits (see [Attach]), the first call of KeepHistory turns the default
+// limits off. From then on, this node compacts such a store automatically only while KeepHistory is
+// running.
 //
 // Call KeepHistory on every replica, because only the current leader proposes compactions.
 // KeepHistory blocks until ctx is done or the replica closes or fails, and returns the

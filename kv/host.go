@@ -16,9 +16,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// Host runs one node of a cluster: its groups, its ports and its background jobs. NewHost binds the
-// ports, Open loads the groups, and Close hands over leadership and shuts everything down. All
-// methods are safe for concurrent use. See docs/hosting.md.
+// Host runs one node of a cluster: its groups, its ports and its background jobs. [NewHost] binds
+// the ports, [Host.Open] loads the groups, and [Host.Close] transfers leadership and shuts
+// everything down. All methods are safe for concurrent use. See docs/hosting.md.
 type Host struct {
 	opts     HostOptions // with defaults; fixed once NewHost returns
 	log      *slog.Logger
@@ -80,7 +80,7 @@ type HostedGroup struct {
 	// group.
 	Group *node.Group
 	Store *Store
-	// Engine is empty unless the group is a store.
+	// Engine is the store's storage engine, or empty for another kind of group.
 	Engine EngineKind
 	// Err is set if the replica is damaged and was not opened. Err is a *node.RepairingError if the
 	// host will open the group after a repair. Otherwise Err normally wraps a
@@ -101,11 +101,11 @@ func OpenHost(ctx context.Context, opts HostOptions) (*Host, error) {
 }
 
 // NewHost validates opts, binds the ports of opts.Frontends and starts to serve those ports. Health
-// probes work at once, but a group's clients are turned away until Open has loaded the group.
+// probes work at once, but requests for a group are refused until [Host.Open] has loaded the group.
 // NewHost does not modify the node's data directory. A port that can't be bound is reported as a
 // *ListenError.
 //
-// The caller must call Close or Stop, unless Open fails.
+// The caller must call [Host.Close] or [Host.Stop], unless [Host.Open] fails.
 func NewHost(opts HostOptions) (*Host, error) {
 	if err := opts.Validate(); err != nil {
 		closeListeners(opts.Frontends)
@@ -160,8 +160,8 @@ func (h *Host) Groups() []HostedGroup {
 }
 
 // Store returns the named store. It returns nil if there is no such store, or if the store is
-// damaged or not open yet. Use Host.Groups to tell these cases apart. Closing the store does
-// nothing, unless it is the store that kv.Open returned.
+// damaged or not open yet. Use Host.Groups to tell these cases apart. Calling [Store.Close] on the
+// result does nothing, except on the store that [Open] returned, where it closes the host.
 func (h *Host) Store(name string) *Store { return h.hosted(name).Store }
 
 // Group returns the named group, of any kind. It returns nil if there is no such group, or if the

@@ -16,13 +16,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// ArchiveOptions configure continuous archiving. Set the same options on every node. The node that
-// leads the group with the lowest ID backs up all groups. After a failover, that group's new leader
-// takes over.
+// ArchiveOptions configure continuous archiving: periodic incremental backups of a cluster (see
+// package [archive]). Set the same options on every node. The node that leads the group with the
+// lowest ID backs up all groups. After a failover, that group's new leader takes over.
 //
-// Writes continue if archiving fails. The failure is logged, counted in the metrics and shown as a
-// warning in the node's status. While archiving fails, each replica keeps up to 1 GiB of log that
-// it would otherwise trim.
+// The cluster keeps accepting writes if archiving fails. The failure is logged, counted in the
+// metrics and shown as a warning in the node's status. While archiving fails, each replica keeps up
+// to 1 GiB of log that it would otherwise trim.
 type ArchiveOptions struct {
 	// Storage is the destination, which all nodes must share. Default: no archiving.
 	Storage archive.Storage
@@ -33,8 +33,8 @@ type ArchiveOptions struct {
 	// Interval is the time from the start of one backup to the start of the next. Default 5 s; at
 	// least 100 ms.
 	Interval time.Duration
-	// SnapshotEvery controls how often a backup copies a new snapshot; see
-	// archive.BackupOptions.SnapshotEvery. Default 24 hours.
+	// SnapshotEvery controls how often a backup copies a new snapshot of a group's state in
+	// addition to its log entries; see archive.BackupOptions.SnapshotEvery. Default 24 hours.
 	SnapshotEvery time.Duration
 	// Keep is how long backups are retained; see archive.Archive.Prune. Keep also applies to manual
 	// backups in the same archive. Default: nothing is removed.

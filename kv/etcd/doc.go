@@ -7,7 +7,8 @@
 //
 // Most programs need only [Frontend]. [New] creates a [Server] that the caller runs and closes.
 //
-// etcd's clients read and write the store's own keys. The revisions that these clients see are one
-// higher than the store's, because etcd's revisions start at 1. docs/etcd-compatibility.md lists
-// the supported methods. The package is a separate Go module because it depends on gRPC.
+// etcd's clients read and write the same keys as the store's other clients. The revisions that
+// etcd's clients see are one higher than the store's, because etcd's revisions start at 1.
+// docs/etcd-compatibility.md lists the supported methods. The package is a separate Go module
+// because it depends on gRPC.
 package etcd

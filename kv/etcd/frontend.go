@@ -24,7 +24,8 @@ type PortOptions struct {
 	Address string
 	// Listener is an open listener to use instead of Address. The host closes the listener.
 	Listener net.Listener
-	// Advertise is where clients reach the port, host:port. Default: the listener's address.
+	// Advertise is the address that etcd's member list reports for this port, host:port. Default:
+	// the listener's address.
 	Advertise string
 	// Store names the store to serve. Default: the store with the lowest group ID.
 	Store string
@@ -40,9 +41,10 @@ type PortOptions struct {
 //
 //	Frontends: []kv.Frontend{etcd.Frontend(etcd.PortOptions{Address: ":2379"})}
 //
-// The port uses the node's TLS identity. If the host has a client port, the two ports share users,
-// quotas and metrics. Until the host has opened the store, the port closes each connection at once,
-// so that clients try another member. The port's kv.Endpoint is named "etcd".
+// The port uses the node's TLS certificate, if the node has one. If the host also has a port for
+// LedgerKV's own clients (see [server.Frontend]), the two ports share users, quotas and metrics.
+// Until the host has opened the store, the port closes each connection at once, so that clients try
+// another member. The port's kv.Endpoint is named "etcd".
 func Frontend(port PortOptions) kv.Frontend {
 	return kv.Frontend{
 		Endpoints: []kv.Endpoint{

@@ -41,20 +41,23 @@ type Options struct {
 	TLS *secure.Identity
 	// TLS12 makes the port accept TLS 1.2 as well, for clients without TLS 1.3.
 	TLS12 bool
-	// ExplicitAuth makes the port enable authentication as etcd does: adding the first user through
-	// this port does not enable authentication. A client enables authentication with AuthEnable, and
-	// an administrator can disable it with AuthDisable. Enabling or disabling authentication is a
-	// replicated change, and applies to all ports. ExplicitAuth needs entry format 7.
+	// ExplicitAuth keeps authentication disabled when the first user is added through this port, as
+	// etcd does. A client then enables authentication with etcd's AuthEnable RPC, and an
+	// administrator can disable it with AuthDisable. Enabling or disabling authentication is a
+	// replicated change, and applies to all ports. ExplicitAuth needs the store's log to use entry
+	// format 7; see docs/upgrading.md.
 	ExplicitAuth bool
-	// Server authenticates clients and checks their rights; see package kv/access. If Server is nil,
-	// all clients are anonymous, and can access keys only while authentication is disabled in Store.
+	// Server is the node's server for LedgerKV's own protocol. The etcd port uses it to
+	// authenticate clients and check their rights; see package kv/access. If Server is nil, all
+	// clients are anonymous, and can access keys only while authentication is disabled in Store.
 	// Without a Server, users that are kept in other stores are ignored.
 	Server *server.Server
 	// Members returns the members of the cluster and their addresses. By default only this node is
 	// listed.
 	Members func(ctx context.Context) []Member
 	// MaxConns limits the connections of each listener. Default: about half of the file descriptors
-	// that the node does not need for its disk and its peers, at most 16,384.
+	// that remain after the node has reserved some for its data files and peer connections, but at
+	// most 16,384.
 	MaxConns int
 	// Limits bound the size of requests.
 	Limits Limits

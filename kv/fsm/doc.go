@@ -9,7 +9,7 @@
 //	func (c *Counter) Snapshot(w io.Writer) error { return json.NewEncoder(w).Encode(c) }
 //	func (c *Counter) Restore(r io.Reader) error  { return json.NewDecoder(r).Decode(c) }
 //
-// Open the machine as a group on every node. You can then use the machine on any node:
+// On every node, open a Raft group that runs the machine. You can then use the machine on any node:
 //
 //	group := kv.MachineGroup(2, "counter", fsm.Factory(func() *Counter { return new(Counter) }))
 //	store, err := kv.Open(kv.Options{Dir: dir, Groups: []kv.GroupOptions{group}})
@@ -21,7 +21,8 @@
 // receives the entries after that snapshot. The machine needs no locks of its own.
 //
 // An error or a panic in a method of the machine stops the group's replica on that node. To refuse
-// an entry instead, return [ErrRejected]. docs/state-machines.md is the guide.
+// an entry without stopping the replica, return [ErrRejected] from Apply. For a guide, see
+// docs/state-machines.md.
 //
 // To run a machine without package kv, put the result of [Factory] in node.GroupOptions.
 package fsm

@@ -20,9 +20,9 @@ import (
 // methods of Replica then fail with a *kv.FailedError that wraps the cause. The node's other groups
 // keep running.
 type Machine interface {
-	// Apply applies a committed entry. Each machine gets each entry at most once, in the order of the
-	// log. The result can have at most MaxResultBytes bytes. Replica.Propose returns a copy of the
-	// result.
+	// Apply applies a committed entry. It is called at most once per entry on each Machine value,
+	// in log order. The result can have at most MaxResultBytes bytes. Replica.Propose returns a
+	// copy of the result.
 	//
 	// Apply must depend only on the state and the entry, and not on a clock, random numbers, map
 	// iteration order or I/O. Apply must not block, because one goroutine applies the entries of all
@@ -41,18 +41,19 @@ type Machine interface {
 }
 
 // Freezer is a Machine that keeps applying entries while a snapshot is written. Implement Freezer
-// if proposals can't wait for Snapshot to finish.
+// if Snapshot would delay [Replica.Propose] for too long.
 type Freezer interface {
 	Machine
-	// Freeze is called in place of Snapshot, between two entries. It must quickly capture the state,
-	// for example by copying a map. The returned function writes that state as Snapshot would, while
-	// Apply continues.
+	// Freeze is called in place of Snapshot, while Apply is not running. It must quickly capture
+	// the state, for example by copying a map. The returned function writes that state as Snapshot
+	// would, while Apply continues.
 	Freeze() (write func(w io.Writer) error)
 }
 
-// Entry is a committed proposal.
+// Entry is a committed log entry, created by [Replica.Propose].
 type Entry struct {
-	// Index is the entry's index in the log. Indexes increase, with gaps.
+	// Index is the entry's index in the log. Indexes increase, but are not always consecutive,
+	// because Raft's internal entries take indexes too.
 	Index model.Index
 	// Time is when the leader appended the entry, in UTC. It is the same on every replica and never
 	// goes back. Use it instead of time.Now.
@@ -65,10 +66,10 @@ type Entry struct {
 // wraps ErrRejected.
 const MaxResultBytes = 4 << 20
 
-// ErrRejected refuses an entry without stopping the replica. If Machine.Apply returns an error that
-// wraps ErrRejected, Replica.Propose returns an error with the same text. The error from Propose
-// wraps only ErrRejected, not any other error that Apply wrapped. When Apply rejects an entry, it
-// should leave the state unchanged, because nothing is rolled back.
+// ErrRejected lets a [Machine] refuse an entry without stopping the replica. If Machine.Apply
+// returns an error that wraps ErrRejected, Replica.Propose returns an error with the same text. The
+// error from Propose wraps only ErrRejected, not any other error that Apply wrapped. When Apply
+// rejects an entry, it should leave the state unchanged, because nothing is rolled back.
 var ErrRejected = errors.New("rejected")
 
 // rejection is an error of Apply that wraps ErrRejected, as the proposer sees it.
@@ -82,8 +83,9 @@ func (r rejection) Unwrap() error { return ErrRejected }
 // have the same meanings as the errors of kv.Store.
 type Replica[M Machine] struct{ group *node.Group }
 
-// Attach returns the Replica for group, which must have been opened with Factory. On a kv.Host,
-// pass host.Group(name). Attach fails if group is nil or its machine is not an M.
+// Attach returns the Replica for group, which must have been opened with a factory from [Factory].
+// To get the group from a kv.Host, call host.Group(name). Attach fails if group is nil or its
+// machine is not an M.
 func Attach[M Machine](group *node.Group) (*Replica[M], error) {
 	if group == nil {
 		return nil, fmt.Errorf("fsm: %w, or it is damaged; Host.Groups lists the groups", model.ErrNoGroup)
@@ -146,8 +148,9 @@ func (r *Replica[M]) Read(ctx context.Context, read func(M) error) error {
 
 // ReadLocal is like Read, but does not contact other nodes, so the state may be out of date. After
 // a restart, ReadLocal waits until the replica has replayed its log, so that the state is not older
-// than it was before the restart. After a crash, the replay may need a leader. If the replay needs
-// a leader and the group has none, ReadLocal fails with kv.ErrNotReady.
+// than it was before the restart. After a crash, the replica may need a leader to tell it which
+// entries are committed. If the group has no leader in that case, ReadLocal fails with
+// kv.ErrNotReady.
 func (r *Replica[M]) ReadLocal(ctx context.Context, read func(M) error) error {
 	if err := r.group.WaitApplied(ctx, 0); err != nil && !errors.Is(err, node.ErrNotAdmitted) {
 		return err // the replica has stopped or has lost its state

@@ -60,8 +60,8 @@ func sizeOf(events []*mvccpb.Event) (bytes int64) {
 // model.ErrLeaseNotFound if a copied lease has expired because the store was unreachable for longer
 // than the lease's TTL.
 //
-// Users and roles are read from etcd and copied at the end, when ctx is done, provided that the
-// initial copy is complete.
+// When ctx is done, Follow copies etcd's users and roles before it returns. It skips them if the
+// initial copy is incomplete.
 //
 // Stop Follow before clients move to the store. Otherwise their leases expire in etcd, and Follow
 // copies the resulting deletes.

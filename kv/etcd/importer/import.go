@@ -32,12 +32,13 @@ type Options struct {
 	Overwrite bool
 	// SkipUsers leaves out etcd's users and roles. The import then never enables authentication. Set
 	// SkipUsers if the destination is an embedded store and the cluster keeps its users in a
-	// different store. The import can't detect this case, and the imported users would have no effect
-	// on access control.
+	// different store. The import can't detect that the users belong in a different store, and the
+	// imported users would have no effect on access control.
 	SkipUsers bool
 	// Users is called at the end of the import with a summary of the copied users and roles. If the
 	// import has enabled authentication, the summary has the new token of the user root. That token
-	// is not reported anywhere else. So if Users is nil, users and roles are skipped with a warning.
+	// is not reported anywhere else. If Users is nil, the import skips users and roles with a
+	// warning, to avoid locking you out.
 	Users func(Users)
 	// Progress is called after each batch of keys is written, with the completed fraction of the
 	// copy, up to 1. Follow calls it only during the initial copy.
@@ -57,13 +58,15 @@ type Options struct {
 var (
 	// ErrNotEmpty means that the store holds keys and Options.Overwrite is not set.
 	ErrNotEmpty = errors.New("the store is not empty")
-	// ErrSameStore means that the source is an etcd port of the destination store.
+	// ErrSameStore means that the source is the destination store itself, served through package
+	// kv/etcd.
 	ErrSameStore = errors.New("the source is the store itself")
 )
 
 // FromSnapshot copies a file from "etcdctl snapshot save" into a store, and returns the snapshot's
 // revision. No key was written if the error is ErrNotSnapshot, ErrDamaged or ErrNotEmpty. A key or
-// value above the limits of package model causes model.ErrTooLarge, also before any key is written.
+// value larger than [model.MaxKeyBytes] or [model.MaxValueBytes] causes [model.ErrTooLarge] before
+// any key is written.
 func FromSnapshot(ctx context.Context, path string, to Store, opts Options) (revision int64, err error) {
 	c, err := newContent()
 	if err != nil {
@@ -77,8 +80,9 @@ func FromSnapshot(ctx context.Context, path string, to Store, opts Options) (rev
 }
 
 // FromEtcd copies the latest revision of a running etcd into a store, and returns that revision. No
-// key was written if the error is ErrSameStore or ErrNotEmpty. A key or value above the limits of
-// package model causes model.ErrTooLarge before any key is written.
+// key was written if the error is ErrSameStore or ErrNotEmpty. A key or value larger than
+// [model.MaxKeyBytes] or [model.MaxValueBytes] causes [model.ErrTooLarge] before any key is
+// written.
 func FromEtcd(ctx context.Context, from *Etcd, to Store, opts Options) (revision int64, err error) {
 	err = withWriter(ctx, to, opts, func(ctx context.Context, w *writer) error {
 		c, err := readOther(ctx, from, w)
