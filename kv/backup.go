@@ -18,12 +18,12 @@ var ErrNotEmpty = backup.ErrNotEmpty
 // the same format as the output of "ledgerkv backup". The backup contains a checksum, which Restore
 // and "ledgerkv restore" verify. After an error, w holds an incomplete backup.
 //
-// The backup also includes users, roles, quotas, the hashes of tokens, and the leases that the keys
-// are attached to. It does not include streams: if the store has streams, Backup and Restore log a
-// warning. Package kv/archive also backs up streams.
+// The backup also includes users, roles, quotas, the hashes of authentication tokens, and the
+// leases that the keys are attached to. It does not include streams: if the store has any, Backup
+// logs a warning, and so does a later Restore. To back up streams too, use package kv/archive.
 //
 // Backup can fail with ErrCompacted if it takes longer than the store keeps its history
-// (Options.KeepHistory, HistoryBytes).
+// (Options.KeepHistory and Options.HistoryBytes).
 func (s *Store) Backup(ctx context.Context, w io.Writer) error {
 	state, err := s.Access(ctx)
 	if err != nil {
@@ -65,19 +65,19 @@ type RestoreOptions struct {
 	Name string
 	// SkipChecksum accepts a backup that does not match its checksum, such as one that was edited.
 	SkipChecksum bool
-	// MinRevision is a lower bound for the revision to which Restore raises the store. If
-	// MinRevision is set and the revision can't be raised, Restore fails instead of logging a
-	// warning.
+	// MinRevision makes Restore raise the store's revision to at least this value. If MinRevision is
+	// set and the revision can't be raised, Restore fails instead of logging a warning.
 	MinRevision Revision
 }
 
-// Restore loads into a store a backup that Store.Backup or "ledgerkv backup" wrote. See also
-// ErrNotEmpty.
+// Restore loads a backup from [Store.Backup] or "ledgerkv backup" into a store. It fails with
+// [ErrNotEmpty] if the store has keys, unless opts.Overwrite is set.
 //
-// Before it writes keys, Restore calls RaiseRevision, which ends running watches with ErrCompacted.
-// If the system clock is correct, the restored keys get higher revisions than any in the original
-// store. An unreachable member, or one whose release is too old, can prevent RaiseRevision. In that
-// case Restore logs a warning and continues, unless opts.MinRevision is set.
+// Before it writes keys, Restore calls [Store.RaiseRevision], which discards the store's history
+// and ends running watches with ErrCompacted. If the system clock is correct, the restored keys get
+// higher revisions than any in the original store. RaiseRevision can be refused if a member is
+// unreachable or runs a release that is too old. In that case Restore logs a warning and continues,
+// unless opts.MinRevision is set.
 //
 // Restore skips RaiseRevision if all of these conditions hold:
 //
@@ -85,9 +85,9 @@ type RestoreOptions struct {
 //   - The store has already reached the revision of that output.
 //   - opts.Overwrite is set, and opts.MinRevision is not.
 //
-// Leases are restored with their IDs and recorded TTLs, counted from the end of the restore.
-// Older releases wrote backups without a checksum and without leases. Keys restored from such a
-// backup never expire.
+// Leases are restored with their IDs and the TTLs that the backup records. Each TTL counts from the
+// end of the restore. Older releases wrote backups without a checksum and without leases. Keys
+// restored from such a backup never expire.
 //
 // Restore validates the whole backup before it writes anything. If r is not seekable, it is
 // buffered in a temporary file. The keys are written in many transactions, so an error can leave

@@ -20,9 +20,9 @@ const keepUpInterval = time.Second
 // until the replica recovers. The replica is checked once a second, beginning one second after the
 // call.
 //
-// WhileKeepingUp returns the error of do. If do fails after a check has canceled do's context,
-// WhileKeepingUp returns the cause of the cancellation instead: ErrBehind, ErrStateLost, ErrClosed
-// or *FailedError. If do's error matched ErrUncertain, so does the returned error.
+// WhileKeepingUp returns the error of do. If do fails after one of these checks has canceled its
+// context, WhileKeepingUp returns the cause of the cancellation instead: ErrBehind, ErrStateLost,
+// ErrClosed or *FailedError. If do's error matched ErrUncertain, so does the returned error.
 func (s *Store) WhileKeepingUp(ctx context.Context, do func(context.Context) error) error {
 	return fault.Guard(ctx, keepUpInterval, s.group.KeepingUp, do)
 }

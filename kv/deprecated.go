@@ -30,7 +30,7 @@ type DeletedPart = kvmachine.DeletedPart
 // Deprecated: Use Store.KeepAliveAll.
 type MissingLeases = kvmachine.MissingLeases
 
-// AccessVersion is the result of a change to the access state.
+// AccessVersion is the result of a change to users, roles, tokens or quotas.
 //
 // Deprecated: Use Store.ChangeAccess.
 type AccessVersion = kvmachine.AccessVersion
@@ -60,12 +60,12 @@ const FormatAccess = kvmachine.FormatAccess
 // Deprecated: Use NewFactory.
 func NewMachine(engine statemachine.Engine) *Machine { return kvmachine.NewMachine(engine) }
 
-// AppendPut appends the entry of a put to dst.
+// AppendPut encodes a put as a log entry, and appends the entry to dst.
 //
 // Deprecated: Use Store.Put.
 func AppendPut(dst, key, value []byte) []byte { return kvmachine.AppendPut(dst, key, value) }
 
-// AppendDelete appends the entry of a delete to dst.
+// AppendDelete encodes a delete as a log entry, and appends the entry to dst.
 //
 // Deprecated: Use Store.Delete.
 func AppendDelete(dst, key []byte) []byte { return kvmachine.AppendDelete(dst, key) }
@@ -77,14 +77,14 @@ func AppendDeleteRange(dst, from, to []byte) []byte {
 	return kvmachine.AppendDeleteRange(dst, from, to)
 }
 
-// AppendCompact appends the entry of a compaction to dst.
+// AppendCompact encodes a compaction as a log entry, and appends the entry to dst.
 //
 // Deprecated: Use Store.Compact.
 func AppendCompact(dst []byte, revision Revision) []byte {
 	return kvmachine.AppendCompact(dst, revision)
 }
 
-// AppendTxn appends the entry of a valid transaction to dst.
+// AppendTxn encodes a valid transaction as a log entry, and appends the entry to dst.
 //
 // Deprecated: Use Store.Txn.
 func AppendTxn(dst []byte, txn Txn) []byte { return kvmachine.AppendTxn(dst, txn) }
@@ -107,12 +107,12 @@ func AppendRenew(dst []byte, ids ...LeaseID) []byte { return kvmachine.AppendRen
 func AppendRevoke(dst []byte, id LeaseID) []byte { return kvmachine.AppendRevoke(dst, id) }
 
 // AppendClock appends to dst the entry that advances the clock by which leases expire. The argument
-// reading is the clock's new value, in milliseconds.
+// "reading" is the clock's new value, in milliseconds.
 //
 // Deprecated: Use a Store, which advances the lease clock by itself.
 func AppendClock(dst []byte, reading uint64) []byte { return kvmachine.AppendClock(dst, reading) }
 
-// AppendAccess appends to dst the entry that changes the access state.
+// AppendAccess appends to dst the entry that changes users, roles, tokens or quotas.
 //
 // Deprecated: Use Store.ChangeAccess.
 func AppendAccess(dst []byte, seen uint64, changes ...access.Change) []byte {
@@ -127,26 +127,27 @@ func InSession(body []byte, id LeaseID, sequence, acknowledged uint64) []byte {
 	return kvmachine.InSession(body, id, sequence, acknowledged)
 }
 
-// AllowedBy returns a copy of the entry body. The copy takes effect only if the access state has
-// the given version.
+// AllowedBy returns a copy of the entry body. The copy takes effect only if the store's
+// [access.State] has the given version.
 //
 // Deprecated: Use package kv/server, which checks the rights of clients.
 func AllowedBy(body []byte, version uint64) []byte { return kvmachine.AllowedBy(body, version) }
 
-// Reach blocks until the group's state machine has applied enough entries for a read at level.
+// Reach blocks until the group's state machine has applied enough entries for a read at the given
+// level.
 //
 // Deprecated: Use the read methods of Store, with a ReadLevel in their options.
 func Reach(ctx context.Context, group *node.Group, level ReadLevel) error {
 	return kvmachine.WaitForReadLevel(ctx, group, level)
 }
 
-// DemandOf returns what a read at level has to wait for.
+// DemandOf returns the state that the replica must reach to serve a read at the given level.
 //
 // Deprecated: Use the read methods of Store, with a ReadLevel in their options.
 func DemandOf(group *node.Group, level ReadLevel) Demand { return kvmachine.DemandOf(group, level) }
 
-// AccessOf returns the access state that the replica has applied. The caller must not modify the
-// result.
+// AccessOf returns the replica's current users, roles, tokens and quotas. The caller must not
+// modify the result.
 //
 // Deprecated: Use Store.Access.
 func AccessOf(group *node.Group) *access.State { return kvmachine.AccessOf(group) }

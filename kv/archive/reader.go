@@ -13,19 +13,20 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Reader reads what is needed to restore one group to a target: a snapshot, and the log after
-// LogBase. Its methods verify checksums, and report a damaged file as a *DamageError. The methods
-// can be called more than once.
+// Reader reads what is needed to restore one group to a [Target]: a snapshot, and the log entries
+// after LogBase. Reader's methods verify checksums, and report a damaged file as a *DamageError.
+// The methods can be called more than once.
 type Reader struct {
 	Group
-	// Base and LogBase have the same meaning as in Snapshot. Revision is the store's revision at Base.
+	// Base is the last entry that the snapshot includes, and LogBase is the entry after which
+	// Records starts; see [Snapshot]. Revision is the store's revision at Base.
 	Base, LogBase raft.Base
 	Revision      int64
 	// HasSnapshot is false for a group of kind Log. It is also false if Base is entry 0, where the
 	// state is empty.
 	HasSnapshot bool
-	// Last is the group's last archived entry in the Series that is being read, whatever the target.
-	// LastRevision is a lower bound for the store's revision at that entry.
+	// Last is the group's last archived entry in the Series that is being read, even if the target
+	// is earlier. LastRevision is a lower bound for the store's revision at that entry.
 	Last         ledger.Tip
 	LastRevision int64
 
@@ -83,7 +84,7 @@ func (r *Reader) newMeter(total int64) *meter {
 	return m
 }
 
-// Chunks returns the chunks of the snapshot. Close the result.
+// Chunks returns a reader of the snapshot's data. The caller must close it.
 func (r *Reader) Chunks(ctx context.Context) *Chunks {
 	var total int64
 	for _, f := range r.chunks {
@@ -114,7 +115,7 @@ func (c *Chunks) Next() (chunk []byte, err error) {
 	return c.file.cutChunk()
 }
 
-// Close stops reading ahead.
+// Close stops prefetching the snapshot's files.
 func (c *Chunks) Close() { c.stop() }
 
 // cutChunk removes the first chunk from the content of a snapshot's file.
@@ -130,10 +131,10 @@ func (c *content) cutChunk() (chunk []byte, err error) {
 	return chunk, nil
 }
 
-// Records yields the log records after LogBase in order, and stops after an error. If the target is
-// a time, Records stops at that time, but always yields the records up to Base. If the target is a
-// revision, Records does not stop there. The caller must apply the records after Base until the
-// store has reached the target revision. The caller may keep the records.
+// Records yields the log records after LogBase in order, and stops after an error. If the [Target]
+// is a time, Records stops at that time or at Base, whichever is later. If the target is a
+// revision, Records continues past it: the caller must apply the records after Base, and stop when
+// the store reaches that revision. The caller may keep the records.
 func (r *Reader) Records(ctx context.Context) iter.Seq2[ledger.Record, error] {
 	return func(yield func(ledger.Record, error) bool) {
 		end, meter := baseOf(r.LogBase).tip, r.newMeter(r.logBytes)

@@ -8,7 +8,7 @@ const MaxFileBytes = 128 << 20
 
 // Storage holds the files of one archive. File names are relative and slash-separated. The methods
 // must be safe for concurrent use, and a call must see the effect of every call that returned
-// before it began. Package archivetest checks an implementation.
+// before it began. Package archivetest has conformance tests for implementations.
 type Storage interface {
 	// Put creates or replaces a file, atomically and durably. It must not retain the data slice.
 	Put(ctx context.Context, name string, data []byte) error

@@ -11,9 +11,10 @@ const maxFaults = 1000
 
 // Verification is the result of Verify.
 type Verification struct {
-	// Catalog is nil if no copy of the manifest is intact.
+	// Catalog describes the archive's backups. It is nil if there are none, or if the manifest (the
+	// file that lists them) can't be read.
 	Catalog *Catalog `json:"catalog"`
-	// Files is the number of snapshot and log files that were read, and Bytes their size.
+	// Files is the number of snapshot and log files that were read, and Bytes is their total size.
 	Files int   `json:"files"`
 	Bytes int64 `json:"bytes"`
 	// Undecrypted is the number of encrypted files that were not decrypted because Options.Decrypt is

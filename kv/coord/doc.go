@@ -1,5 +1,5 @@
-// Package coord provides leader election, locks, sessions and sequence keys. It works on an embedded
-// store (*kv.Store), a remote one (*client.Client) and a [Session].
+// Package coord provides leader election, locks, sessions and sequentially numbered keys. It works
+// on an embedded store (*kv.Store), a remote one (*client.Client) and a [Session].
 //
 // [WhileLeader] runs a function in one instance of your program at a time:
 //

@@ -13,8 +13,8 @@ import (
 // store. When the leader resigns or its session ends, the next candidate in line takes over.
 type Election struct{ queue queue }
 
-// NewElection returns the election with the given name. The election uses the same keys in the
-// store as a Mutex of that name.
+// NewElection returns the election with the given name. An election and a [Mutex] with the same
+// name share one queue of waiters.
 func NewElection(s *Session, name string) *Election { return &Election{newQueue(s, name)} }
 
 // Leader describes the current leader of an election.
@@ -32,8 +32,8 @@ type Leadership struct {
 	place place
 }
 
-// Campaign enters the election with the given value, and blocks until the caller is elected. It
-// returns the same errors as Mutex.Lock.
+// Campaign enters the election and blocks until the caller is elected. Observers then see value as
+// Leader.Value. The wait can fail with the same errors as [Mutex.Lock].
 func (e *Election) Campaign(ctx context.Context, value []byte) (*Leadership, error) {
 	p, err := e.queue.enter(ctx, value)
 	if err != nil {
@@ -49,8 +49,8 @@ func (l *Leadership) Token() Token { return l.place.created }
 // deleted; see Mutex.Held.
 func (l *Leadership) Held() model.Compare { return l.place.held() }
 
-// Proclaim changes the leader's value. It returns model.ErrSessionEnded if the leadership has
-// ended.
+// Proclaim changes the value that the leader publishes (Leader.Value). It returns
+// model.ErrSessionEnded if the leadership has ended.
 func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
 	r, err := l.queue.session.Txn(ctx,
 		model.If(l.Held()).Then(model.PutWith(l.place.key, value, model.PutOptions{Lease: l.queue.session.id})))

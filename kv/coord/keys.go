@@ -71,8 +71,8 @@ func first(r model.RangeResult, err error) (model.Item, error) {
 // writer changes the key first, Update calls the function again, so the function must have no side
 // effects. If change returns an error, Update returns that error and writes nothing.
 //
-// ErrUncertain means that the write may or may not have been applied. A Session retries such a
-// write without applying it twice; see Session.Txn.
+// An error that matches kv.ErrUncertain means that the write may or may not have been applied. If
+// store is a [Session], it retries such a write without applying it twice; see [Session.Txn].
 func Update(
 	ctx context.Context, store Store, key []byte, change func(model.Item) ([]byte, error),
 ) (model.Revision, error) {
@@ -103,8 +103,8 @@ func Update(
 const sequenceDigits = 20
 
 // PutNext stores value under a new key, and returns that key. The key is prefix followed by the
-// next sequence number, as 20 decimal digits. The last number used is stored under a separate key,
-// which is prefix itself, so deleting numbered keys does not cause numbers to be reused.
+// next sequence number, as 20 decimal digits. PutNext keeps its counter in the key that equals
+// prefix, so deleting numbered keys does not cause numbers to be reused.
 func PutNext(ctx context.Context, store Store, prefix, value []byte, opts model.PutOptions) (key []byte, err error) {
 	read, err := store.Txn(ctx, model.Do(model.Get(prefix)))
 	if err != nil {

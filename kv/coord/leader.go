@@ -45,12 +45,12 @@ type LeaderOptions struct {
 // a time. WhileLeader blocks until ctx ends or a permanent error occurs.
 //
 // The context passed to lead is canceled when the leadership is lost or can't be confirmed for a
-// TTL (LeaderOptions.TTL). The function must then return promptly. Normally, the next leader starts
-// once lead has returned. If the next leader can't confirm that lead has returned, it waits a
-// little longer than the TTL. By the end of that wait, lead's context has been canceled. A paused
-// process can resume after the next leader has started, so make sure that a former leader's writes
-// are refused. For writes to this store, use [Fence]. For other resources, use the token passed to
-// lead, which is higher for each new leader.
+// TTL (LeaderOptions.TTL). lead must then return promptly. Normally, the next leader starts once
+// lead has returned. If the next leader can't confirm that lead has returned, it starts after
+// waiting a little longer than the previous leader's TTL. By the end of that wait, lead's context
+// has been canceled. A paused process can resume after the next leader has started, so make sure
+// that a former leader's writes are refused. For writes to this store, use [Fence]. For other
+// resources, use the token passed to lead, which is higher for each new leader.
 //
 // When lead returns, WhileLeader resigns and campaigns again, after a pause of up to a second. When
 // lead panics, WhileLeader resigns and the panic continues. When ctx ends or an embedded store
@@ -58,8 +58,8 @@ type LeaderOptions struct {
 // that the next leader starts at once.
 //
 // WhileLeader returns the error of ctx, or a permanent error, such as an invalid argument, a closed
-// or failed store, or missing rights. It logs other errors and retries. It opens its own sessions,
-// even if store is a Session.
+// or failed store, or missing access rights. WhileLeader logs other errors and retries. It opens
+// its own sessions, even if store is a Session.
 func WhileLeader(ctx context.Context, store Store, name string, lead func(ctx context.Context, token Token)) error {
 	return WhileLeaderWith(ctx, store, name, LeaderOptions{}, lead)
 }
@@ -89,8 +89,8 @@ func WhileLeaderWith(
 }
 
 // Fence returns a comparison that is true while the caller is still the leader. ctx must be the
-// context that WhileLeader passed to lead, or be derived from it. A transaction that requires the
-// comparison commits nothing after another leader has started:
+// context that WhileLeader passed to its callback, or be derived from that context. A transaction
+// that requires the comparison commits nothing after another leader has started:
 //
 //	tx.Require(coord.Fence(ctx))
 //

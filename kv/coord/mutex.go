@@ -9,8 +9,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Token is a fencing token: the revision at which the token's holder joined the queue of waiters
-// for a lock or election. Each later holder of the lock has a higher token.
+// Token is a fencing token, a number that is higher for each new holder of a lock or winner of an
+// election. Its value is the revision at which the holder joined the queue of waiters.
 type Token = model.Revision
 
 // Mutex is a distributed lock, shared by all mutexes with the same name on the same store. Waiters
@@ -48,8 +48,8 @@ func (m *Mutex) set(p place) {
 var ErrNotLocked = errors.New("coord: the mutex is not locked")
 
 // NewMutex returns the mutex with the given name. Each waiter has a key in the store. The key
-// consists of the mutex's name, a slash, the waiter's session ID, a hyphen and a number. A mutex
-// with a longer name, such as "name/7", is independent of this one.
+// consists of the mutex's name, a slash, the waiter's session ID, a hyphen and a number. Mutexes
+// with nested names, such as "jobs" and "jobs/7", are independent.
 func NewMutex(s *Session, name string) *Mutex { return &Mutex{queue: newQueue(s, name)} }
 
 // Lock waits for the lock and returns its fencing token. The wait can fail with ctx's error, with

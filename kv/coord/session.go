@@ -27,7 +27,7 @@ type SessionOptions struct {
 
 // Session keeps a lease alive. It is also a model.DB whose writes happen exactly once. The session
 // repeats a write until it learns the outcome, and the store executes the write only once. To have
-// a key deleted when the session ends, put the key with the lease that [Session.ID] returns.
+// a key deleted when the session ends, attach the key to the lease that [Session.ID] returns.
 //
 // A Session is safe for concurrent use. Call Close when you no longer need the session.
 type Session struct {
@@ -91,9 +91,9 @@ func (s *Session) ID() model.LeaseID { return s.id }
 func (s *Session) Done() <-chan struct{} { return s.done }
 
 // Err returns nil while the session is alive. Once the session has ended, Err always returns the
-// reason: ErrLost, model.ErrLeaseNotFound, or an error that matches ErrClosed of packages kv and
-// client. Err checks the clock, so its result is accurate even immediately after the computer
-// resumes from a suspend.
+// reason: ErrLost, model.ErrLeaseNotFound or, if Close ended the session, an error that matches
+// kv.ErrClosed and client.ErrClosed. Err checks the clock, so its result is accurate even
+// immediately after the computer resumes from a suspend.
 //
 // If the store is restored to a state without some of the session's writes, locks that the session
 // holds may be gone, and locks that the session has released may be held again. After such a

@@ -54,8 +54,8 @@ func (s *Session) PutWith(ctx context.Context, key, value []byte, opts model.Put
 // Txn executes a transaction, exactly once. A transaction that has a write operation may read at
 // most model.MaxSessionReadBytes.
 //
-// Txn retries while the outcome is unknown. It fails with ErrUncertain only if it has to give up:
-// ctx or the session ends, the store is closed or has failed, or a node refuses the retry.
+// Txn retries while the outcome is unknown. It fails with kv.ErrUncertain only if it has to give
+// up: ctx or the session ends, the store is closed or has failed, or a node refuses the retry.
 func (s *Session) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
 	if txn.ReadOnly() {
 		return s.Store.Txn(ctx, txn)
@@ -70,9 +70,9 @@ func (s *Session) Delete(ctx context.Context, key []byte) (model.DeleteResult, e
 
 // DeleteRange removes the keys in [from, to), without an upper bound if the argument "to" is empty.
 // Up to model.MaxTxnVisits keys are removed at one revision. A larger range is removed in several
-// steps, in ascending key order. Removing such a range requires the right to read the keys. Each
-// step happens exactly once. If a step fails after earlier steps have removed keys, the error is
-// ErrUncertain.
+// steps, in ascending key order. Each step happens exactly once, and also requires permission to
+// read the keys. If a step fails after earlier steps have removed keys, the error matches
+// kv.ErrUncertain.
 func (s *Session) DeleteRange(ctx context.Context, from, to []byte) (model.DeleteResult, error) {
 	return s.deleteRange(ctx, model.DeleteRange(from, to))
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Stream returns the named stream. Its appends use Session.Txn, so they happen exactly once.
+// Stream returns the named stream. Appends through the returned Stream use [Session.Txn], so they
+// happen exactly once.
 func (s *Session) Stream(name string) *model.Stream { return model.NewStream(s, name) }
 
 // ReadStream returns a page of a stream's messages; see model.DB. It fails with model.ErrUnsupported
