@@ -26,7 +26,8 @@ type (
 	CompactedError = model.CompactedError
 )
 
-// The acknowledgement levels of an append, and the kind of an appended entry; see package kv/model.
+// The Ack constants select which replicas an append waits for; see [model.Ack]. KindData marks the
+// entries that applications append, as opposed to Raft's internal entries.
 const (
 	AckQuorum = model.AckQuorum
 	AckLeader = model.AckLeader
@@ -45,8 +46,8 @@ var (
 //
 // A replica that is not the leader forwards appends and trims to the leader. The methods are safe
 // for concurrent use and block until they have a result or ctx is done. Don't modify slices passed
-// in until the call returns; slices in results belong to the caller. See Store for the common
-// errors.
+// in until the call returns; slices in results belong to the caller. [Store] describes the errors
+// that logs and stores have in common.
 type Log struct {
 	host *Host
 	// group is nil if err is set.
@@ -75,7 +76,8 @@ func (h *Host) Log(name string) *Log {
 	}
 }
 
-// CommitLog returns the named log of the store's host; see Options.Groups and Host.Log.
+// CommitLog returns the named log on the node that runs this store. Declare the log in
+// Options.Groups. [Host.Log] describes the errors.
 func (s *Store) CommitLog(name string) *Log {
 	if s.host == nil {
 		return &Log{err: fmt.Errorf("kv: %w: %q; a store from Attach has no logs", ErrNoGroup, name)}
@@ -83,10 +85,10 @@ func (s *Store) CommitLog(name string) *Log {
 	return s.host.Log(name)
 }
 
-// Append appends an entry, and returns its location once a majority of the voters has flushed the
-// entry to disk. Indexes increase with gaps, because Raft's internal entries also take indexes. A
-// body of more than min(SegmentSize/4, 16 MiB) - 64 bytes fails with ErrTooLarge, where SegmentSize
-// is the log's setting.
+// Append appends an entry, and returns its index and position once a majority of the voters has
+// flushed the entry to disk. The indexes of your entries are not always consecutive, because Raft's
+// internal entries also take indexes. A body of more than min(SegmentSize/4, 16 MiB) - 64 bytes
+// fails with ErrTooLarge, where SegmentSize is the size of the log's segment files.
 func (l *Log) Append(ctx context.Context, body []byte) (Appended, error) {
 	return l.AppendWith(ctx, body, AppendOptions{})
 }
@@ -102,9 +104,9 @@ func (l *Log) AppendWith(ctx context.Context, body []byte, opts AppendOptions) (
 	return commitlog.Append(ctx, l.group, opts.Ack, body, c.BeginWrite())
 }
 
-// AppendBatch appends consecutive entries and returns their locations. A batch has 1 to 32,768
-// entries. A batch's size is limited to 16 MiB, including up to 72 bytes of overhead per entry. A
-// batch is not atomic: after ErrUncertain the log may have only the batch's first entries.
+// AppendBatch appends consecutive entries and returns their indexes and positions. A batch has 1 to
+// 32,768 entries. A batch's size is limited to 16 MiB, including up to 72 bytes of overhead per
+// entry. A batch is not atomic: after ErrUncertain the log may have only the batch's first entries.
 func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptions) (_ []Appended, err error) {
 	if l.err != nil {
 		return nil, l.err
@@ -115,9 +117,10 @@ func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptio
 	return commitlog.AppendBatch(ctx, l.group, opts.Ack, bodies, c.BeginWrite())
 }
 
-// Get returns the committed entry at index, whatever its Kind. Get needs a leader only if this
-// replica does not know yet that the entry is committed. It fails with ErrNoEntry if index is
-// beyond the end of the log, and with ErrCompacted (*CompactedError) if the entry was removed.
+// Get returns the committed entry at index, even if it is one of Raft's internal entries. Get needs
+// a leader only if this replica does not know yet that the entry is committed. It fails with
+// ErrNoEntry if index is beyond the end of the log, and with ErrCompacted (*CompactedError) if the
+// entry was removed.
 func (l *Log) Get(ctx context.Context, index Index) (_ Record, err error) {
 	if l.err != nil {
 		return Record{}, l.err
@@ -149,10 +152,10 @@ func (l *Log) check(ctx context.Context) error {
 // Records follows the log: it yields the committed entries that opts select, in order and each
 // exactly once, and then waits for new ones. Each loop over the result begins at opts.From.
 //
-// The iterator stops after it has yielded an error, such as ctx's error, ErrClosed, *FailedError,
-// ErrRestored (see opts.Term), or ErrCompacted (*CompactedError) if the next entry was removed.
-// While this replica is cut off from the other replicas, the loop waits. A slow loop delays neither
-// appends nor trims.
+// The iterator stops after it has yielded an error, such as ctx's error, ErrClosed or *FailedError.
+// If the next entry was trimmed, the error is a *CompactedError. For ErrRestored, see the Term
+// field of [model.FollowOptions]. While this replica is cut off from the other replicas, the loop
+// waits. A slow loop delays neither appends nor trims.
 func (l *Log) Records(ctx context.Context, opts FollowOptions) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		err := l.err
@@ -206,7 +209,7 @@ func (l *Log) follow(ctx context.Context, opts FollowOptions, yield func(Record,
 // caught up. Disk space is freed in whole segments. If the leader's disk is full, Trim fails unless
 // it frees a segment.
 //
-// Trim fails with ErrNoEntry if first is more than one above the last committed index. Trimming
+// Trim fails with ErrNoEntry if first is greater than the last committed index plus 1. Trimming
 // what is already trimmed does nothing, so the call can be repeated after ErrUncertain.
 func (l *Log) Trim(ctx context.Context, first Index) (err error) {
 	if l.err != nil {

@@ -20,7 +20,7 @@ type (
 	EntryID            = node.EntryID
 )
 
-// The kinds of changes; see raft.ChangeKind.
+// The kinds of membership changes; see [raft.ChangeKind].
 const (
 	AddLearner    = node.AddLearner
 	AddVoter      = node.AddVoter
@@ -31,13 +31,14 @@ const (
 	SetPriority   = node.SetPriority
 )
 
-// Members returns a copy of the group's configuration as this replica knows it.
+// Members returns a copy of the store's Raft configuration (its list of members), as this replica
+// knows it.
 func (s *Store) Members() ConfigurationEntry { return s.group.Members() }
 
-// ChangeMembers applies the changes, atomically within each group, and blocks until they are
-// committed. On the store that Open returns, it changes every group of the node, as
-// Host.ChangeMembers does. On any other store it changes that store's group alone. In both cases,
-// the argument seen (described below) and the result refer to the store's own group.
+// ChangeMembers applies membership changes, atomically within each Raft group, and blocks until
+// they are committed. If s was returned by [Open], the call changes every group of the node, as
+// Host.ChangeMembers does. Otherwise it changes only the store's own group. In both cases, the
+// argument seen (described below) and the result refer to the store's own group.
 //
 // To make the change conditional, set seen to the entry ID of a configuration that Members
 // returned. The call then fails unless that configuration is still active, so that concurrent
@@ -63,8 +64,8 @@ func (s *Store) ChangeMembers(ctx context.Context, changes []MemberChange, seen 
 
 // ChangeMembers applies the changes to every group of the host, and blocks until they are committed
 // or ctx is done. You can call it on any member. It waits for each group to have a leader and to
-// finish earlier changes. A change that is already made is skipped, so a call may be repeated. A
-// node that is added has to run with Options.Join.
+// finish earlier changes. Changes that are already in effect are skipped, so you can repeat a call.
+// Start a new node with Options.Join before you add it.
 //
 // ChangeMembers checks the changes against all groups before it changes any group. A change of the
 // voters fails with ErrNoMajority unless a majority of the resulting voters responds and can store
@@ -93,16 +94,16 @@ func (h *Host) changeMembers(ctx context.Context, changes []MemberChange, seen *
 	return entry, err
 }
 
-// ErrJoinRefused is wrapped by the error of Host.WaitJoined if waiting can't help, for example
-// because joining is not permitted, the ID is taken or the node was removed.
+// ErrJoinRefused is wrapped by the error of Host.WaitJoined if the cluster refuses the node, for
+// example because joining is not permitted, the ID is taken or the node was removed.
 var ErrJoinRefused = node.ErrJoinRefused
 
 // WaitJoined blocks until a node that joins through Options.Seeds is a voter in every group. On a
-// node with Options.Rejoin and an empty directory, it blocks until the node has replaced the member
-// that it was before it lost its directory, or has started a new cluster with the other initial
-// members. On any other node, or on a node that has already joined, WaitJoined returns at once. Its
-// errors match ErrJoinRefused, ErrClosed or ctx's error. After an error the node keeps trying to
-// join, unless it was removed from the cluster. Call WaitJoined after Open.
+// node with Options.Rejoin and an empty directory, it blocks until the node has rejoined its
+// cluster, or has started a new cluster with the other initial members. On any other node, or on a
+// node that has already joined, WaitJoined returns at once. Its errors match ErrJoinRefused,
+// ErrClosed or ctx's error. After an error the node keeps trying to join, unless it was removed
+// from the cluster. Call WaitJoined after Open.
 func (h *Host) WaitJoined(ctx context.Context) error {
 	n := h.Node()
 	if n == nil {

@@ -46,17 +46,17 @@ type Codec[K, V any] struct {
 	// EncodeKey converts a mirror's key to the full key in the store, including the prefix. Readers
 	// call it concurrently.
 	EncodeKey func(K) ([]byte, error)
-	// Decode is called on the mirror's goroutine for each new item, and may keep the item's slices.
-	// An error does not stop the mirror: the error is stored in Entry.Err. If possible, return the
-	// decoded key along with the error.
+	// Decode is called on the mirror's goroutine for each item that is loaded or changed, and may
+	// keep the item's slices. An error does not stop the mirror: the error is stored in Entry.Err.
+	// If possible, return the decoded key along with the error.
 	Decode func(model.Item) (K, V, error)
 }
 
 // Mirror is a local copy of a range of keys. Its methods are safe for concurrent use.
 //
 // A mirror retries after every failure except a permanent one, such as invalid options, a store
-// that is closed or has failed, missing rights, or a store whose revision has decreased. After a
-// permanent failure the mirror stops, and its reads return that error. The mirror also stops when
+// that is closed or has failed, a denied permission, or a store whose revision has decreased. After
+// a permanent failure the mirror stops, and its reads return that error. The mirror also stops when
 // it is closed or its context ends.
 type Mirror[K, V any] struct {
 	db    model.DB
@@ -140,9 +140,9 @@ func (m *Mirror[K, V]) Get(ctx context.Context, key K) (V, error) {
 // mirror has stopped.
 func (m *Mirror[K, V]) Snapshot(ctx context.Context) (*Snapshot[K, V], error) { return m.Wait(ctx, 0) }
 
-// Wait returns a snapshot at the given revision or a later one. The revision may be that of a write
-// outside the mirrored range. Wait blocks until there is such a snapshot, ctx ends or the mirror
-// stops.
+// Wait returns a snapshot at the given revision or a later one. You can pass the revision of any
+// write to the store, even a write outside the mirrored range. Wait blocks until there is such a
+// snapshot, ctx ends or the mirror stops.
 func (m *Mirror[K, V]) Wait(ctx context.Context, revision model.Revision) (*Snapshot[K, V], error) {
 	var p poller
 	for {

@@ -12,7 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 )
 
-// ErrStale is matched by every error that Mirror.Stale returns.
+// ErrStale means that a mirror may be out of date. Every error from [Mirror.Stale] wraps it.
 var ErrStale = errors.New("mirror: stale")
 
 // Stale returns nil if the newest snapshot is known to include every write that completed more than

@@ -15,7 +15,7 @@ type Update[K, V any] struct {
 	Changes []Change[K, V]
 }
 
-// Change is the difference of one key between two snapshots.
+// Change describes how one key differs between two snapshots.
 type Change[K, V any] struct {
 	Key K
 	// Old is nil if the key was added, and New is nil if it was deleted. Don't modify them.

@@ -28,8 +28,8 @@ const (
 	// TargetGeneration is StreamInfo.Generation of the stream that Compare.Key names, 0 for a
 	// missing stream.
 	TargetGeneration Target = 8
-	// TargetSeen is the target of StreamSeen. It evaluates to the revision in Compare.Number, or to
-	// 0 if a restore has lost that revision.
+	// TargetSeen detects data that was lost when the cluster was restored; see [StreamSeen]. It
+	// evaluates to the revision in Compare.Number, or to 0 if that revision was lost.
 	TargetSeen Target = 9
 )
 
@@ -89,7 +89,7 @@ func (o Operator) String() string {
 
 // Compare is a condition on one key, or on all keys in a range. Build one with Version,
 // CreateRevision, ModRevision, Value, KeyLease or Count, as in Version(key).Equals(1). NextOffset
-// and StreamGeneration create conditions on a stream, whose name is in Key.
+// and StreamGeneration create conditions on a stream; Key then holds the stream's name.
 type Compare struct {
 	Target   Target
 	Operator Operator
@@ -100,9 +100,9 @@ type Compare struct {
 	// compared instead.
 	Interval bool
 	To       []byte
-	// Number is the operand of every target except TargetValue. With TargetValue it must be 0.
+	// Number is the number to compare with. It must be 0 if Target is TargetValue.
 	Number uint64
-	// Value is the operand of TargetValue, and nil for every other target.
+	// Value is the value to compare with if Target is TargetValue. Otherwise it must be empty.
 	Value []byte
 }
 
@@ -130,7 +130,7 @@ func KeyLease(key []byte) LeaseOf { return LeaseOf{key} }
 //	ModRevision(from).Less(r + 1).ForRange(to), Count(from, to).Equals(n)
 //
 // If a Count directly follows a ForRange or ForPrefix comparison of the same interval, the keys
-// count only once towards MaxTxnVisits.
+// count only once towards [MaxTxnVisits], the limit on the keys that a transaction visits.
 func Count(from, to []byte) CountOf { return CountOf{from, to} }
 
 // ForPrefix returns a copy of c that applies to all keys that begin with c.Key.
@@ -278,8 +278,8 @@ func (c Compare) validateKeys() error {
 	return ValidateKey(c.Key)
 }
 
-// Bounds returns the interval [from, to) of a comparison that has Interval set. A nil to means no
-// upper bound.
+// Bounds returns the interval [from, to) of a comparison that has Interval set. The result "to" is
+// nil if there is no upper bound.
 func (c Compare) Bounds() (from, to []byte) { return RangeOptions{From: c.Key, To: c.To}.Bounds() }
 
 // Holds reports whether the comparison holds for one key. Set found if the key exists. If found is

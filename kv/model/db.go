@@ -10,10 +10,10 @@ import (
 // *coord.Session implement it, so code that takes a DB works with all three. All methods are safe
 // for concurrent use, and block until they have a result or ctx ends.
 //
-// The implementations report the same errors: errors.Is(err, kv.ErrUncertain) and
-// errors.Is(err, client.ErrUncertain) are equivalent, and so are the other errors that both
-// packages declare. ErrUncertain means that a write may have happened. After any other error, the
-// write has not happened. An invalid request fails with an *InvalidError.
+// If packages kv and client both declare an error that a DB method returns, errors.Is matches it
+// under either name, such as kv.ErrUncertain or client.ErrUncertain. ErrUncertain means that a
+// write may have happened. After any other error, the write has not happened. An invalid request
+// fails with an *InvalidError.
 //
 // A DB does not keep the slices that it is passed. Slices in results belong to the caller.
 //
@@ -23,9 +23,10 @@ type DB interface {
 	// Get reads the newest value of key, linearizably. It fails with ErrNotFound if the key does
 	// not exist.
 	Get(ctx context.Context, key []byte) (Item, error)
-	// GetWith is like Get, but reads at the revision or read level in opts. The result has the
-	// revision that was read, even with ErrNotFound. If the requested revision is not available,
-	// GetWith fails with a *RevisionError that wraps ErrCompacted or ErrFutureRevision.
+	// GetWith is like Get, but reads at the revision or read level in opts. GetResult.Revision is
+	// the revision that was read, and is set even if the error is ErrNotFound. If the requested
+	// revision is not available, GetWith fails with a *RevisionError that wraps ErrCompacted or
+	// ErrFutureRevision.
 	GetWith(ctx context.Context, key []byte, opts GetOptions) (GetResult, error)
 	// Range reads the keys that opts select. If the requested revision is not available, Range
 	// fails with ErrCompacted or ErrFutureRevision.

@@ -15,13 +15,14 @@ var (
 	ErrFutureRevision = errors.New("the revision has not been reached yet")
 	// ErrTooLarge means that a key, value, transaction or result exceeds a limit. See InvalidError.
 	ErrTooLarge = errors.New("over the limit")
-	// ErrDuplicateWrite means that two writes in a transaction's branch overlap. See InvalidError.
+	// ErrDuplicateWrite means that two writes of a transaction cover the same key in one revision.
+	// See InvalidError.
 	ErrDuplicateWrite = errors.New("written twice in one transaction")
 	// ErrUnsupported means that the request uses a feature that is not available, for example
-	// because a node's release or the active entry format (docs/upgrading.md) is too old. See
-	// InvalidError.
+	// because a node runs an older release, or the store's Raft log uses an older entry format
+	// (docs/upgrading.md). See InvalidError.
 	ErrUnsupported = errors.New("not supported in this format")
-	// ErrQuota means that the write would exceed a quota or MaxStreams. See InvalidError.
+	// ErrQuota means that the request would exceed a quota or MaxStreams. See InvalidError.
 	ErrQuota = errors.New("over the quota")
 	// ErrAccessChanged means that users, roles, tokens or quotas have changed since the caller read
 	// them. See InvalidError.

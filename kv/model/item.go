@@ -2,9 +2,9 @@ package model
 
 import "github.com/ledgerkv/ledgerkv/statemachine"
 
-// Revision is a version of the store. A new store is at revision 0. A write that changes keys or
-// streams normally adds 1 to the revision. NextRevision, a very large range delete or a restore can
-// add more.
+// Revision is a counter that numbers the successive states of a store. A new store is at revision
+// 0. A write that changes keys or streams normally adds 1 to the revision. A transaction with
+// [NextRevision], a very large range delete or a restore can add more.
 type Revision = statemachine.Revision
 
 // Latest selects the newest revision when it is passed as the revision to read.
