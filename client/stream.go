@@ -14,7 +14,7 @@ func (c *Client) Stream(name string) *Stream { return model.NewStream(c, name) }
 
 // ReadStream returns a page of a stream's messages; see [model.DB]. While waiting for a message,
 // the client moves to another node if the current node fails or falls behind. Options.RetryTimeout
-// limits only the time during which no node serves the request, so it does not cut opts.Wait short.
+// limits the retries after a failure, not the wait for a message (opts.Wait).
 //
 // ReadStream's errors include ErrNoStream, ErrStreamDeleted, ErrRestored and *OffsetError. It fails
 // with ErrUnsupported if the nodes run a version without streams.
@@ -44,8 +44,8 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 }
 
 // Streams returns a page of the store's streams, sorted by name. The client's user needs the right
-// to read all keys that begin with opts.Prefix. Streams fails with ErrUnsupported if the nodes run
-// a version without streams.
+// to read all keys that begin with opts.Prefix, because rights on keys also apply to stream names.
+// Streams fails with ErrUnsupported if the nodes run a version without streams.
 func (c *Client) Streams(ctx context.Context, opts StreamListOptions) (StreamList, error) {
 	if err := opts.Validate(); err != nil {
 		return StreamList{}, err

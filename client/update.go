@@ -7,15 +7,18 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-// DB is implemented by *kv.Store, *client.Client and *coord.Session; see [model.DB].
+// DB is the interface for reading and writing a store. It is implemented by *kv.Store,
+// *client.Client and *coord.Session; see [model.DB].
 type DB = model.DB
 
 var _ DB = (*Client)(nil)
 
-// Tx is a transaction of Update or Read; see [txn.Tx] for its methods.
+// Tx is the transaction that [Update] and [Read] pass to their callback; see [txn.Tx] for its
+// methods.
 type Tx = txn.Tx
 
-// ErrConditionFailed means that a condition of Tx.Require does not hold. Nothing was written.
+// ErrConditionFailed means that a condition passed to [txn.Tx.Require] does not hold. Nothing was
+// written.
 var ErrConditionFailed = txn.ErrConditionFailed
 
 // Update runs fn in a strictly serializable transaction. If fn returns nil, Update tries to commit.

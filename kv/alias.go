@@ -41,18 +41,20 @@ var (
 	Lease        = model.Lease
 )
 
-// AtLeastIndex returns a read level at which a read waits until the replica has applied all entries
-// up to index.
+// AtLeastIndex returns a read level at which a read waits until the replica has applied all Raft
+// log entries up to index.
 func AtLeastIndex(index Index) ReadLevel { return model.AtLeastIndex(index) }
 
 // AtLeastRevision returns a read level at which a read waits until the replica has reached
-// revision, such as the revision of your last write.
+// the given revision, such as the revision of your last write.
 func AtLeastRevision(revision Revision) ReadLevel { return model.AtLeastRevision(revision) }
 
-// MaxStaleness returns a read level at which a read accepts a state that was current at most d ago.
+// MaxStaleness returns a read level at which a read may return data that is out of date by at most
+// d.
 func MaxStaleness(d time.Duration) ReadLevel { return model.MaxStaleness(d) }
 
-// If begins a transaction whose success branch runs if all comparisons hold.
+// If begins a transaction that runs the operations passed to [model.Txn.Then] if all comparisons
+// hold.
 func If(compares ...Compare) Txn { return model.If(compares...) }
 
 // Do returns a transaction without a condition.
@@ -107,7 +109,7 @@ func Count(from, to []byte) model.CountOf { return model.Count(from, to) }
 // Add is the operation that adds delta to the decimal integer at key; see model.Add.
 func Add(key []byte, delta int64) Op { return model.Add(key, delta) }
 
-// Aliases of the types of streams in package kv/model, which documents them.
+// Aliases of the stream types in package kv/model, which documents them.
 type (
 	Stream            = model.Stream
 	Message           = model.Message
@@ -125,7 +127,7 @@ type (
 // seen; see package kv/model.
 var ErrRestored = model.ErrRestored
 
-// Errors of streams; see package kv/model.
+// Errors that stream operations return; see package kv/model.
 var (
 	ErrNoStream      = model.ErrNoStream
 	ErrStreamDeleted = model.ErrStreamDeleted
@@ -137,7 +139,8 @@ func Append(stream string, body []byte) Op { return model.Append(stream, body) }
 // AppendMessage is like Append, but appends a message with the key, headers and body of m.
 func AppendMessage(stream string, m Message) Op { return model.AppendMessage(stream, m) }
 
-// SetRetention is the operation that sets a stream's retention; see model.SetRetention.
+// SetRetention is the operation that sets the limits beyond which a stream's oldest messages are
+// removed; see [model.SetRetention].
 func SetRetention(stream string, r Retention) Op { return model.SetRetention(stream, r) }
 
 // SetDefaultRetention is the operation that sets the retention of new streams.
@@ -150,5 +153,6 @@ func DeleteStream(stream string) Op { return model.DeleteStream(stream) }
 // for a missing stream.
 func NextOffset(stream string) model.StreamOf { return model.NextOffset(stream) }
 
-// StreamGeneration begins a comparison of StreamInfo.Generation, which is 0 for a missing stream.
+// StreamGeneration begins a comparison of a stream's generation, a number that distinguishes the
+// stream from deleted streams of the same name. The generation of a missing stream is 0.
 func StreamGeneration(stream string) model.StreamOf { return model.StreamGeneration(stream) }

@@ -88,8 +88,9 @@ func (c Change) salted() bool {
 }
 
 // String describes the change for log messages. If the record is damaged, String shows the part
-// that can be decoded. If the change sets a password, String shows only the user. For a change from
-// RemoveToken it shows TokenHash.ID, even if the hash belongs to a password.
+// that can be decoded. If the change sets a password, String shows the user's name, but not the
+// hash. For a change from [RemoveToken], String shows the start of the hash ([TokenHash.ID]), even
+// if the hash belongs to a password.
 func (c Change) String() string {
 	name, content := c.Name, ""
 	switch c.Kind {
@@ -145,7 +146,7 @@ func SetRole(r Role) Change {
 	return Change{KindRole, r.Name, b}
 }
 
-// SetToken returns a change that creates or replaces a token.
+// SetToken returns a change that creates or replaces the record of a token or a password.
 func SetToken(t Token) Change {
 	b := binary.LittleEndian.AppendUint64([]byte{recordVersion, 0}, seconds(t.Created))
 	b = appendText(binary.LittleEndian.AppendUint64(b, seconds(t.Expires)), t.User)
@@ -156,7 +157,7 @@ func SetToken(t Token) Change {
 	return Change{KindToken, string(t.Hash[:]), b}
 }
 
-// SetQuota returns a change that creates or replaces a quota.
+// SetQuota returns a change that creates or replaces the quota of a key prefix.
 func SetQuota(q Quota) Change {
 	b := binary.LittleEndian.AppendUint32([]byte{recordVersion, 0}, q.Rate)
 	b = binary.LittleEndian.AppendUint64(b, q.MaxBytes)
@@ -188,13 +189,14 @@ func RemoveRole(name string) Change { return Change{Kind: KindRole, Name: name} 
 // RemoveToken returns a change that removes a token.
 func RemoveToken(hash TokenHash) Change { return Change{Kind: KindToken, Name: string(hash[:])} }
 
-// RemoveQuota returns a change that removes a quota.
+// RemoveQuota returns a change that removes the quota of a key prefix.
 func RemoveQuota(prefix []byte) Change { return Change{Kind: KindQuota, Name: string(prefix)} }
 
 // RemoveUserQuota returns a change that removes a user's quota.
 func RemoveUserQuota(user string) Change { return Change{Kind: KindUserQuota, Name: user} }
 
-// Records returns the changes that build the state from an empty one.
+// Records returns the changes that recreate the records of s when they are applied to an empty
+// State.
 func (s *State) Records() []Change {
 	var all []Change
 	for _, r := range s.Roles() {

@@ -20,8 +20,8 @@ const (
 	Lease
 	// Members allows changing a group's members and transferring its leadership.
 	Members
-	// Admin includes the other rights, and also allows managing users, raising formats, compacting
-	// and trimming.
+	// Admin includes the other rights, and also allows administration, such as managing users,
+	// raising a group's entry format, compacting a store's history and trimming a log.
 	Admin
 
 	allRights = Read | Write | Lease | Members | Admin

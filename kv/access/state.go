@@ -51,7 +51,8 @@ type TokenHash [sha256.Size]byte
 // HashToken returns a token's hash.
 func HashToken(token string) TokenHash { return sha256.Sum256([]byte(token)) }
 
-// ID returns a short name for a token. If the hash may belong to a password, use Token.ID instead.
+// ID returns the start of the hash in hexadecimal, as a short name for a token. If the hash may
+// belong to a password, use [Token.ID], which does not reveal a password's hash.
 func (h TokenHash) ID() string { return fmt.Sprintf("%x", h[:4]) }
 
 // Token is the record of a token or a password. Each node decides by its own clock whether a token
@@ -71,15 +72,16 @@ type Token struct {
 // accept and preserve.
 const passwordCreated = 1
 
-// Password returns the record of a password. The argument hash is the hash of the key that is
-// derived from the password (docs/format/state.md, "Passwords").
+// Password returns the record of a password. To compute the hash argument, derive a key from the
+// password and the salt, and then hash that key, as docs/format/state.md describes under
+// "Passwords".
 func Password(user string, hash TokenHash, salt [16]byte) Token {
 	return Token{Hash: hash, User: user, Created: time.Unix(passwordCreated, 0).UTC(), Salt: salt}
 }
 
-// IsPassword reports whether the record is that of a password. The field Created is meaningless for
-// a password. Don't show a password's Hash, because it would let an attacker test guessed
-// passwords.
+// IsPassword reports whether t describes a password rather than a token. The field Created is
+// meaningless for a password. Don't show a password's Hash, because it would let an attacker test
+// guessed passwords.
 func (t Token) IsPassword() bool { return t.Created.Unix() == passwordCreated }
 
 // ID returns a short name for logs and listings. It reveals nothing about a password.
@@ -150,7 +152,7 @@ func (s *State) Closed() bool { return s.AuthEnabled() }
 // User returns the user with this name, or nil. The result is shared and must not be modified.
 func (s *State) User(name string) *Subject { return s.users[name] }
 
-// Token returns the record of a token.
+// Token returns the token or password record with the given hash, and reports whether it exists.
 func (s *State) Token(hash TokenHash) (Token, bool) {
 	t, ok := s.tokens[hash]
 	return t, ok
@@ -166,7 +168,7 @@ func (s *State) Users() []User {
 	return list
 }
 
-// Role returns a copy of a role.
+// Role returns a copy of the named role, and reports whether the role exists.
 func (s *State) Role(name string) (Role, bool) {
 	r, ok := s.sharedRole(name)
 	r.Rules = slices.Clone(r.Rules)

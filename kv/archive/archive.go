@@ -18,9 +18,9 @@ type Archive struct {
 
 // Options are the settings of an Archive. All are optional.
 type Options struct {
-	// Encrypt encrypts each file of snapshot chunks or log records. The archive's metadata files hold
-	// no keys or values and are not encrypted, so Backup and Prune never need Decrypt. Once an
-	// archive has encrypted files, Backup requires Encrypt.
+	// Encrypt encrypts each data file, that is, each file that holds part of a snapshot or of a
+	// log. The archive's metadata files hold no keys or values and are not encrypted, so Backup and
+	// Prune never need Decrypt. Once an archive has encrypted files, Backup requires Encrypt.
 	Encrypt func(plain []byte) ([]byte, error)
 	// KeyID names the key that Encrypt uses, and is stored unencrypted. When KeyID changes, or
 	// encryption is turned on, the next backup is a full one, so that this backup can be restored
@@ -60,17 +60,17 @@ func New(storage Storage, opts Options) *Archive {
 var (
 	// ErrEmpty means that the storage holds no finished backup.
 	ErrEmpty = errors.New("archive: there is no backup at this location")
-	// ErrOtherCluster means that the history of Backup's source is not a continuation of the history
-	// in the archive. For example, the source is a different cluster, or has a lower
-	// Cluster.Timeline.
+	// ErrOtherCluster means that the [Source] passed to Backup does not continue the history in the
+	// archive. For example, the source is a different cluster, or the archive already holds backups
+	// of a restored or recovered cluster that replaced the source.
 	ErrOtherCluster = errors.New("archive: it holds the backups of another cluster")
 	// ErrOutOfRange means that the archive does not cover the requested time or revision.
 	ErrOutOfRange = errors.New("archive: no backup covers that point")
 	// ErrEncrypted means that the archive is encrypted, and the call needs Options.Decrypt or
 	// Options.Encrypt.
 	ErrEncrypted = errors.New("archive: it is encrypted, and no key was given")
-	// ErrNoMajority means that a group has no leader, so the source may lack acknowledged writes. See
-	// BackupOptions.AllowUnconfirmed.
+	// ErrNoMajority means that a group has no leader, so the replica to be backed up may lack
+	// acknowledged writes. See BackupOptions.AllowUnconfirmed.
 	ErrNoMajority = errors.New("archive: no majority has confirmed the state; start more nodes, or allow an " +
 		`unconfirmed backup of a survivor (docs/recovery.md, "The majority is lost")`)
 	// ErrConflict means that Backup or Prune gave up after repeated conflicts with other writers of

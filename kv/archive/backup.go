@@ -17,17 +17,17 @@ type BackupOptions struct {
 	Full bool
 	// SnapshotEvery makes Backup take a new snapshot of a group that has changed, if the group's last
 	// snapshot is at least this old. More frequent snapshots let Prune remove old data sooner.
-	// Regardless of this option, a snapshot is due once the log has grown enough since the last
-	// snapshot: by at least 64 MiB, and by at least that snapshot's size. If the log has grown by
-	// less than 1 GiB, the last snapshot must also be at least an hour old.
+	// Regardless of this option, Backup takes a snapshot once the log written since the last
+	// snapshot reaches both that snapshot's size and a threshold. The threshold is 1 GiB in the
+	// first hour after the last snapshot, and 64 MiB afterwards.
 	SnapshotEvery time.Duration
-	// Interval is roughly how often an incremental backup archives new log records while it copies a
-	// snapshot. By default, the backup archives log records only before and after it copies the
-	// snapshot.
+	// Interval keeps the archived logs up to date while an incremental backup copies a large
+	// snapshot: the backup archives new log entries at roughly this interval. By default, the
+	// backup archives log entries only before and after it copies the snapshot.
 	Interval time.Duration
-	// AllowUnconfirmed accepts the data of a replica that no majority of the voters has confirmed;
-	// see Cluster.Unconfirmed. A backup of such data is always a full backup. By default, Backup
-	// rejects such data with ErrNoMajority.
+	// AllowUnconfirmed lets Backup copy a replica's data even if a majority of the voters cannot
+	// confirm that the data is up to date; see Cluster.Unconfirmed. A backup of such data is always
+	// a full backup. By default, Backup rejects such data with ErrNoMajority.
 	AllowUnconfirmed bool
 }
 
@@ -40,8 +40,8 @@ type Result struct {
 	// Bytes is the size of the data files that the run wrote.
 	Bytes  int64         `json:"bytes"`
 	Groups []GroupResult `json:"groups"`
-	// Repaired is set if the run has replaced a damaged copy of the manifest. It describes the
-	// damage.
+	// Repaired describes the damage if Backup replaced a damaged copy of the manifest, the file
+	// that lists the archive's contents. Otherwise Repaired is empty.
 	Repaired string `json:"repaired,omitempty"`
 }
 
@@ -53,7 +53,7 @@ type GroupResult struct {
 	// revision at that entry.
 	Index    raft.Index `json:"index"`
 	Revision int64      `json:"revision,omitempty"`
-	// Full means that the backup needs no file of an earlier run.
+	// Full means that the backup is a full one: it needs no file of an earlier backup.
 	Full bool `json:"full"`
 	// Gap means that entries were trimmed from the group's log before Backup could copy them.
 	Gap bool `json:"gap"`
@@ -62,8 +62,8 @@ type GroupResult struct {
 // maxRun is how long a run may take. Prune keeps unreferenced files for twice as long.
 const maxRun = 24 * time.Hour
 
-// Backup copies the new data of all groups of a cluster to the archive. A copy that takes more than
-// 24 hours is discarded.
+// Backup copies the data that is not archived yet from all groups of a cluster to the archive. A
+// copy that takes more than 24 hours is discarded.
 //
 // If copying a group fails, Backup still backs up the other groups, and returns those groups'
 // results together with the error. However, the first backup of a new, restored or recovered

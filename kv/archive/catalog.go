@@ -25,8 +25,8 @@ type Catalog struct {
 // Cluster.Unconfirmed). A new timeline begins each time that the cluster is restored or recovered.
 type Series struct {
 	Timeline uint64 `json:"timeline"`
-	// Unconfirmed means that the backup was taken from a replica that no majority of the voters had
-	// confirmed; see Cluster.Unconfirmed.
+	// Unconfirmed means that the backup was taken without a majority of the voters confirming that
+	// the data was up to date; see Cluster.Unconfirmed.
 	Unconfirmed bool `json:"unconfirmed"`
 	// Until is the time of the last backup that included all groups.
 	Until  time.Time     `json:"until"`
@@ -58,7 +58,8 @@ type Range struct {
 }
 
 // Open returns the archive's catalog without reading data files. It fails with ErrEmpty if there is
-// no backup, and with a *DamageError if the manifest is damaged; see Options.Salvage.
+// no backup, and with a *DamageError if the manifest (the file that lists the archive's contents)
+// is damaged; see Options.Salvage.
 func (a *Archive) Open(ctx context.Context) (*Catalog, error) {
 	l, err := a.load(ctx)
 	switch {
@@ -130,10 +131,10 @@ func (t Target) String() string {
 	return "the latest state"
 }
 
-// Find returns the newest series that covers a target. If the target is a time, Find prefers the
-// timelines that had begun by that time. The reason is that a later timeline begins with a restore
-// or recovery, which may have lost entries. If only later timelines cover the time, Find chooses
-// the earliest of them. If no series covers the target, the error wraps ErrOutOfRange.
+// Find returns the newest series that covers a target. If the target is a time, Find prefers a
+// [Series] whose timeline had begun by that time. The reason is that a later timeline begins with a
+// restore or recovery, which may have lost entries. If only later timelines cover the time, Find
+// chooses the earliest of them. If no series covers the target, the error wraps ErrOutOfRange.
 func (c *Catalog) Find(target Target) (*Series, error) {
 	var later *Series
 	var reasons []string
