@@ -15,14 +15,15 @@ import (
 // families are the metrics of a node, without the prefix "ledgerkv_". Counters for alerts exist from
 // the start, because rate() misses the event that creates a series.
 var families = []family{
-	metric("node_info", "node cluster version", "Identity and version of this node; always 1.",
+	metric("node_info", "node cluster version",
+		"Identity and version of this node; always 1. The version can be empty on an embedded node.",
 		func(at *scrape) { at.add(1, string(at.opts.ID), at.opts.Cluster, at.clientPort.Load().version) }),
 	ofNode("node_start_time_seconds", "Start time of the node, in seconds since the Unix epoch.",
 		func(m *Monitor) float64 { return float64(m.start.UnixMilli()) / 1000 }),
 	metric("loop_stalled_seconds", "loop",
 		"How long one of the node's internal loops or callbacks has made no progress; 0 until the "+
 			"stall exceeds the timeout of that loop or callback.", stalledLoops),
-	ofNode("log_lines_dropped_total", "Log lines dropped because the output was too slow or failed.",
+	ofNode("log_lines_dropped_total", "Diagnostic log lines dropped because the output was too slow or failed.",
 		func(*Monitor) float64 { return float64(logqueue.Dropped()) }),
 	ofNode("node_admitted",
 		"1 once the node may take part in groups. An initial member must first be accepted by all other "+
@@ -39,9 +40,9 @@ var families = []family{
 	ofDisk("disk_size_bytes", "Size of the disk that holds the data directory, excluding space reserved for root.",
 		func(s *space) uint64 { return s.total }),
 
-	ofNode("archive_enabled", "1 if continuous archiving is configured on this node.",
+	ofNode("archive_enabled", "1 once this node has started with continuous archiving configured.",
 		func(m *Monitor) float64 { return float64(oneIf(m.Archive.maxAge.Load() > 0)) }),
-	ofNode("archive_active", "1 while this node runs the continuous backups.",
+	ofNode("archive_active", "1 while this node is the one that takes the cluster's continuous backups.",
 		func(m *Monitor) float64 { return float64(oneIf(m.Archive.Active.Load())) }),
 	ofNode("archive_last_backup_time_seconds",
 		"Start time of the newest complete backup that continuous archiving on this node has seen, in "+
@@ -126,7 +127,9 @@ var families = []family{
 	ofConsumers("stream_consumers",
 		"Stream consumers that have a saved offset in the store, whether or not they are running.",
 		func(s *ConsumerSummary) uint64 { return s.Count }),
-	ofConsumers("stream_consumer_max_lag_messages", "Messages that the consumer with the largest lag has yet to handle.",
+	ofConsumers("stream_consumer_max_lag_messages",
+		"Largest number of messages between a consumer's saved offset and the end of its stream, "+
+			"including messages that retention has removed. An invalid offset counts as 0.",
 		func(s *ConsumerSummary) uint64 { return s.MaxLag }),
 	ofConsumers("stream_consumers_failing",
 		"Consumers with a recorded error or an invalid saved offset, or whose stream or next message was removed.",
@@ -155,7 +158,7 @@ var families = []family{
 		func(g *groupCounters) *atomic.Uint64 { return &g.failures }),
 	ofGroups("log_repairs_total", "Repairs of the replica's log files.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.repairs[node.RepairedLog] }),
-	ofGroups("snapshot_repairs_total", "Times that damaged snapshots were replaced by an intact one.",
+	ofGroups("snapshot_repairs_total", "Times that an intact snapshot replaced the replica's damaged snapshots.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.repairs[node.RepairedSnapshot] }),
 	ofGroups("engine_repairs_total", "Times that the replica's state was rebuilt after damage to its storage engine.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.repairs[node.RepairedEngine] }),
@@ -189,9 +192,8 @@ var families = []family{
 	ofNode("client_connections_refused_total", "Connections refused because the client port was at its limit.",
 		func(m *Monitor) float64 { return float64(m.clientsRefused.Load()) }),
 	metric("port_refusals_total", "port",
-		"Refused connections and requests, such as a connection over the client port's limit or an "+
-			"unauthenticated request. On the peer port, connections refused by this node or by its peer "+
-			"count.",
+		"Connections and requests refused for reasons such as a connection limit or failed "+
+			"authentication. For the peer port, includes connections that a peer refused.",
 		portRefusals),
 	metric("memory_budget_bytes", "pool", "Size of each pool in the memory budget for serving clients.",
 		func(at *scrape) { byPool(at, at.budgetStats().Size) }),
@@ -217,7 +219,7 @@ var families = []family{
 			"ledgerkv top, and stream reads that wait for messages.",
 		clientSeconds),
 	metric("etcd_request_seconds", "verb",
-		"Latency of store operations on the etcd port, excluding watches and waits for a lock or an election.",
+		"Latency of operations on the etcd port, excluding watches and waits for a lock or an election.",
 		etcdSeconds),
 }
 
