@@ -15,15 +15,16 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// Open opens a Host with the store "kv" and any other groups that opts list, and returns the store
-// "kv". It blocks while the logs are recovered. Closing the store closes the host.
+// Open starts an embedded node (a [Host]) with the store "kv" and any other groups listed in opts,
+// and returns the store "kv". It blocks while the groups' logs are recovered from disk. Closing the
+// store closes the host.
 //
-// A new cluster elects a leader once every initial member has been started; until then, writes and
-// linearizable reads wait. Open fails if the directory is in use or belongs to another node or
-// cluster, or if a port can't be bound. It also fails if the store "kv" is damaged and can't be
-// repaired from the peers; see Host.Open. Any other damaged group stays closed until it is
-// repaired; Host.Groups reports its error. A group that is in the directory but not in opts stays
-// closed, and Open logs a warning.
+// A new cluster elects a leader once every initial member (Options.Peers) has been started; until
+// then, writes and linearizable reads wait. Open fails if the directory is in use or belongs to
+// another node or cluster, or if a port can't be bound. It also fails if the store "kv" is damaged
+// and can't be repaired from the peers; see Host.Open. Any other damaged group stays closed until
+// it is repaired; Host.Groups reports its error. A group that is in the directory but not in opts
+// stays closed, and Open logs a warning.
 func Open(opts Options) (*Store, error) {
 	if err := opts.Validate(); err != nil {
 		closeListeners(opts.Frontends)
@@ -65,9 +66,9 @@ func Open(opts Options) (*Store, error) {
 // Host returns the host that runs the store, or nil for a store from Attach.
 func (s *Store) Host() *Host { return s.host }
 
-// Other returns the named store of Options.Stores, or nil if there is none or it is damaged. Call
-// Other on the store that Open returned. Closing the result of Other does nothing: that store
-// closes when s closes.
+// Other returns the additional store with the given name (see Options.Stores), or nil if there is
+// no such store or it is damaged. Call Other on the store that Open returned. Closing the result of
+// Other does nothing: that store closes when s closes.
 func (s *Store) Other(name string) *Store {
 	if !s.ownsHost || name == groupName {
 		return nil
@@ -75,10 +76,10 @@ func (s *Store) Other(name string) *Store {
 	return s.host.Store(name)
 }
 
-// Log returns the replica of a log that Options.Logs names, or nil if there is none or it is
-// damaged. Call Log on the store that Open returned. Use the result to inspect the replica's Raft
-// role or its on-disk log (package ledger). The replica is closed when s is closed. To append and
-// read, use CommitLog.
+// Log returns this node's replica of the log with the given name (see Options.Logs), or nil if
+// there is no such log or it is damaged. Call Log on the store that Open returned. Use the result
+// to inspect the replica's Raft role or its on-disk log (package ledger). The replica is closed
+// when s is closed. To append and read, use CommitLog.
 func (s *Store) Log(name string) *node.Group {
 	if !s.ownsHost || s.host.Store(name) != nil {
 		return nil
@@ -88,17 +89,17 @@ func (s *Store) Log(name string) *node.Group {
 
 // AttachOptions configure a store on an existing node. Zero values mean the defaults.
 type AttachOptions struct {
-	// KeepHistory and HistoryBytes work like the fields of the same names in Options. They apply to
-	// all Stores of the group on this node. A call of AttachWith that sets either field replaces
-	// the earlier values of both fields.
+	// KeepHistory and HistoryBytes work like the fields of the same names in Options. They are
+	// shared by every [Store] attached to the group on this node. A call of AttachWith that sets
+	// either field replaces the earlier values of both fields.
 	KeepHistory  time.Duration
 	HistoryBytes uint64
-	// LeaderOnly works like Options.LeaderOnly, and applies only to this Store.
+	// LeaderOnly works like Options.LeaderOnly, and applies only to the Store being attached.
 	LeaderOnly bool
 }
 
-// Attach returns the store of a group that was opened with a Factory. Closing the store does not
-// close the node. Old revisions are compacted automatically; see AttachOptions.
+// Attach returns the store of a group that was opened with this package's [Factory]. Closing the
+// store does not close the node. Old revisions are compacted automatically; see AttachOptions.
 func Attach(group *node.Group) (*Store, error) { return AttachWith(group, AttachOptions{}) }
 
 // AttachWith is Attach with settings.
@@ -134,8 +135,8 @@ type Status struct {
 }
 
 // Status returns the state of this replica, leader or not. It fails with ErrClosed or ctx's error.
-// On an initial member with a new data directory, Status fails with node.ErrNotAdmitted until the
-// node is admitted; see node.Node.Admitted.
+// On an initial member with a new data directory, Status fails with node.ErrNotAdmitted until all
+// other initial members have accepted the node; see [node.Node.Admitted].
 func (s *Store) Status(ctx context.Context) (Status, error) {
 	group, err := s.group.Status(ctx)
 	if err != nil {

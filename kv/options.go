@@ -27,36 +27,38 @@ type Options struct {
 	// Dir is the node's directory, created if necessary. Required.
 	Dir string
 	// Node names this node in its cluster. Default "n1", which is meant for a single node. In a
-	// cluster, leaving Node empty logs a warning. An empty Node in a cluster is an error if Seeds,
-	// AllowJoin, Rejoin or Frontends is set.
+	// cluster of several nodes, an empty Node is an error if Seeds, AllowJoin, Rejoin or Frontends
+	// is set. Otherwise Open only logs a warning about it.
 	Node NodeID
 	// Cluster names the cluster; nodes of different clusters refuse each other. Default "ledgerkv".
 	Cluster string
-	// Peers are the initial members, including this node. They must be the same on every node.
-	// Without Peers, Join and Seeds, the node forms a cluster of one, and opens a peer port only if
-	// Listen is set.
+	// Peers are the initial members, including this node. They must be the same on every node. If
+	// none of Peers, Join and Seeds is set, the node forms a one-node cluster, and listens for
+	// other nodes only if Listen is set.
 	Peers []Peer
 	// Join makes a new node wait until it is added to a running cluster, by Store.ChangeMembers on
 	// any member. With Join, Peers may be empty if Listen is set.
 	Join bool
-	// Seeds are the peer addresses of some members. A new node that is not listed in Peers asks
-	// these members to add the node to every group and to promote it to a voter; see
-	// Host.WaitJoined. Such a node must set Node and Listen. Seeds can stay set after the node has
-	// joined.
+	// Seeds are the peer port addresses (see Listen) of some members of a running cluster. A new
+	// node that is not listed in Peers asks these members to add the node to every group and to
+	// promote it to a voter; see Host.WaitJoined. Such a node must set Node and Listen. Seeds can
+	// stay set after the node has joined.
 	Seeds []string
 	// Replace names a lost member for this node to replace when it joins through Seeds. That member
 	// is removed when this node becomes a voter. The join waits while that member is reachable.
 	Replace NodeID
 	// Rejoin lets the node return to the cluster under the same name after losing its directory.
-	// The node catches up as a learner with a new ID, and then replaces the member with its old ID.
-	// Rejoin can stay set afterwards, and the other nodes don't need to set Rejoin. To rejoin, the
-	// node contacts the nodes in Peers and Seeds; see node.Options.Rejoin and Host.WaitJoined.
+	// The node catches up as a learner with a new ID, and then replaces its old ID in the
+	// membership. Rejoin can stay set afterwards, and the other nodes don't need to set Rejoin. To
+	// rejoin, the node contacts the nodes in Peers and Seeds; see node.Options.Rejoin and
+	// Host.WaitJoined.
 	Rejoin bool
 	// AllowJoin lets new nodes join through Seeds. Set it on every member. Without AllowJoin, a
 	// node can join through Seeds only if its certificate permits joining; see
 	// docs/security/tls.md.
 	AllowJoin bool
-	// Listen is the peer port's address, host:port. Default: this node's address in Peers.
+	// Listen is the address (host:port) of the peer port, to which the other nodes connect.
+	// Default: this node's address in Peers.
 	Listen string
 	// Engine is BTree (the default) or Pebble. The nodes of one cluster may use different engines.
 	Engine EngineKind
@@ -87,11 +89,11 @@ type Options struct {
 	GroupOptions node.GroupOptions
 	// Groups are further groups on the same node, made with LogGroup, MachineGroup or StoreGroup.
 	// Each group needs a name, and an ID of at least 2. The name and ID must be the same on every
-	// node. Get a log with Store.CommitLog, and any other group from Store.Host.
+	// node. Access a log through [Store.CommitLog], and any other group through [Store.Host].
 	Groups []GroupOptions
-	// Stores and Logs are additional groups on the same node; see Store.Other and Store.Log. Their
-	// names and IDs follow the rules for Groups. The stores use the same Engine and history limits
-	// as the store "kv".
+	// Stores and Logs list additional key-value stores and logs on the same node; see Store.Other
+	// and Store.Log. Their names and IDs follow the rules for Groups. The stores use the same
+	// Engine and history limits as the store "kv".
 	Stores, Logs []node.GroupOptions
 	// Frontends, such as server.Frontend and etcd.Frontend, serve the node's groups to other
 	// processes. Default: none.

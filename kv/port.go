@@ -8,13 +8,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// Port is a port at which other processes reach the groups of a node. See Options.Serve. Open calls
-// Port.Serve once, after opening the groups. A group that is damaged or still under repair at that
-// time is never served. The ports of package kv/server run as a Frontend, so these rules don't
-// apply to them.
+// Port is a network server that serves a node's groups to other processes; see Options.Serve. Open
+// calls Port.Serve once, after opening the groups. A group that is damaged or still under repair at
+// that time is never served. A Port from package kv/server is an exception: Open runs it as a
+// [Frontend] and does not call its Serve method.
 type Port interface {
 	// Address returns the port's address, host:port. It is advertised to peers, unless
-	// NodeOptions.Client is set.
+	// Options.NodeOptions.Client is set.
 	Address() string
 	// Serve starts serving the groups, and does not block. groups[0] is the store that Open
 	// returns.

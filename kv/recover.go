@@ -29,8 +29,9 @@ type RecoverOptions struct {
 	Others []string
 	// DryRun makes Recover change nothing, and return a report of what it would do.
 	DryRun bool
-	// AcceptDamage lets a group continue without entries that damage has made unreadable on all
-	// survivors. Without AcceptDamage, such damage makes Recover return node.ErrDamageNotAccepted.
+	// AcceptDamage lets Recover discard log entries that damage has made unreadable on all
+	// surviving nodes. Without AcceptDamage, such damage makes Recover return
+	// node.ErrDamageNotAccepted.
 	AcceptDamage bool
 	// Machines names the groups that run your own state machine (MachineGroup). All other groups
 	// with a state machine are assumed to be stores.
@@ -42,8 +43,8 @@ type RecoverOptions struct {
 	MinRevision Revision
 }
 
-// Recover is for a cluster that has lost a majority of its voters. It converts the directory of a
-// surviving node, in place, into a working one-node cluster. That node must be stopped. After
+// Recover brings back a cluster that has lost a majority of its voters. It converts the directory
+// of a surviving node, in place, into a working one-node cluster. That node must be stopped. After
 // Recover, open the directory as usual. Other nodes can then join with empty directories. Each
 // store's new revisions are higher than every revision of the lost cluster, so a watch that resumes
 // from an old revision gets ErrCompacted. Each lease restarts with its full TTL.

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Limits of the pages of DB.ReadStream and DB.Streams. Larger values in the options are reduced to
-// the maximum.
+// Default and maximum sizes of the pages that DB.ReadStream and DB.Streams return. A Limit or
+// MaxBytes option above its maximum is reduced to that maximum.
 const (
 	DefaultPageBytes = 1 << 20
 	MaxPageBytes     = 4 << 20
@@ -20,18 +20,19 @@ const (
 type StreamReadOptions struct {
 	// Offset is the offset of the first message to read. It may be beyond the end of the stream.
 	Offset uint64
-	// SkipRemoved applies if Offset is below StreamInfo.First. The read then starts at
-	// StreamInfo.First instead of failing.
+	// SkipRemoved applies if the message at Offset has been removed. The read then starts at the
+	// oldest retained message (StreamInfo.First) instead of failing.
 	SkipRemoved bool
 	// Time, unless it is zero, skips the messages before that time. It implies SkipRemoved.
 	Time time.Time
 	// Generation, unless it is 0, makes the read fail with ErrStreamDeleted if the stream is
-	// missing or has another generation. A replica that lags may not have the stream yet, so set
-	// Level to Linearizable, or to AtLeastIndex with the Applied field of an earlier page.
+	// missing or has a different StreamInfo.Generation, as it does after being deleted and
+	// recreated. A replica that lags may not have the stream yet, so set Level to Linearizable, or
+	// to AtLeastIndex with the Applied field of an earlier page.
 	Generation uint64
-	// Seen, unless it is 0, makes the read fail with ErrRestored if a restore has lost the revision
-	// in Seen. After such a restore, Offset could refer to a different message. Pass the Revision
-	// of the last message or page that you have read.
+	// Seen is the Revision of the last message or page that you have read, or 0. The read fails
+	// with ErrRestored if that revision was lost when the cluster was restored or recovered,
+	// because Offset could then refer to a different message.
 	Seen Revision
 	// Limit is the most messages to return; 0 means MaxPageMessages.
 	Limit int
@@ -41,7 +42,7 @@ type StreamReadOptions struct {
 	// Wait is how long to wait for a message if there is none yet, even if the stream does not
 	// exist yet. The page is empty if no message arrives in that time.
 	Wait time.Duration
-	// Level selects how up to date the state must be when the read begins.
+	// Level selects how up to date the replica must be when the read begins.
 	Level ReadLevel
 }
 

@@ -13,15 +13,15 @@ const (
 	OpPut OpKind = 1
 	// OpDelete removes a key.
 	OpDelete OpKind = 2
-	// OpDeleteRange removes the keys of an interval.
+	// OpDeleteRange removes a range of keys.
 	OpDeleteRange OpKind = 3
 	// OpGet reads a key.
 	OpGet OpKind = 4
-	// OpRange reads the keys of an interval.
+	// OpRange reads a range of keys.
 	OpRange OpKind = 5
-	// OpTxn executes another transaction.
+	// OpTxn executes a nested transaction; see [Nested].
 	OpTxn OpKind = 6
-	// OpAdd adds to a counter.
+	// OpAdd adds a number to the counter stored in a key; see [Add].
 	OpAdd OpKind = 7
 	// OpAppend appends a message to a stream.
 	OpAppend OpKind = 16
@@ -81,7 +81,7 @@ type Op struct {
 	// which OpPut attaches the key.
 	Value []byte
 	Lease LeaseID
-	// Range is the interval of OpDeleteRange, or the options of OpRange.
+	// Range selects the keys that OpDeleteRange removes or OpRange reads.
 	Range RangeOptions
 	// Txn is the transaction that OpTxn executes.
 	Txn *Txn
@@ -106,9 +106,8 @@ func PutWith(key, value []byte, opts PutOptions) Op {
 // Delete removes key. Deleting a missing key is not an error.
 func Delete(key []byte) Op { return Op{Kind: OpDelete, Key: key} }
 
-// DeleteRange removes the keys in [from, to), without an upper bound if the argument "to" is empty.
-// The keys count towards MaxTxnVisits in the same way as the keys of a Range with CountOnly; see
-// Range.
+// DeleteRange removes the keys in [from, to). An empty "to" means no upper bound. The operation
+// counts towards [MaxTxnVisits] in the same way as a [Range] with CountOnly.
 func DeleteRange(from, to []byte) Op {
 	return Op{Kind: OpDeleteRange, Range: RangeOptions{From: from, To: to}}
 }
@@ -121,8 +120,8 @@ func DeletePrefix(prefix []byte) Op {
 // Get reads key.
 func Get(key []byte) Op { return Op{Kind: OpGet, Key: key} }
 
-// Range reads the keys that opts select, including the transaction's earlier writes. Revision,
-// Level and MaxBytes must be zero.
+// Range reads the keys that opts select, including the transaction's earlier writes. In opts,
+// Revision, Level and MaxBytes must be zero.
 //
 // With CountOnly or Reverse, the store may have to scan the whole range. In a transaction that
 // writes, such a Range counts towards MaxTxnVisits. The amount counted is the number of keys in the
@@ -204,8 +203,8 @@ type Txn struct {
 	Failure  []Op
 	// Level is the read level of a read-only transaction. In any other transaction it must be zero.
 	Level ReadLevel
-	// Reservation keeps faster transactions from starving one that is retried after conflicts. The
-	// zero value means no reservation.
+	// Reservation reserves keys for a transaction that is retried after conflicts, so that faster
+	// transactions don't starve it; see [Reservation]. The zero value means no reservation.
 	Reservation Reservation
 }
 
@@ -348,12 +347,12 @@ type TxnResult struct {
 	Succeeded bool
 	// Results has an element for each operation of the executed branch.
 	Results []OpResult
-	// Applied is the replica's applied index at the time of a read-only transaction. It is 0 if the
-	// transaction writes.
+	// Applied is the index of the last log entry that the replica had applied when it executed a
+	// read-only transaction. It is 0 if the transaction writes.
 	Applied Index
-	// Ahead is the number of earlier reservations that conflict with the writes of the success
-	// branch; see Reservation. If Ahead is not 0, the failure branch was executed regardless of the
-	// comparisons.
+	// Ahead is the number of reservations that are ahead of this transaction in the store's queue
+	// and conflict with the writes of its success branch; see [Reservation]. If Ahead is not 0, the
+	// failure branch was executed regardless of the comparisons.
 	Ahead int
 }
 

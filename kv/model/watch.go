@@ -2,8 +2,8 @@ package model
 
 import "fmt"
 
-// MaxWatchPreviousBytes limits the total size of the Event.Previous items of one revision in a
-// watch. An item's size is the length of its key and value, plus ItemOverheadBytes.
+// MaxWatchPreviousBytes limits the total size of the Event.Previous items that a watch delivers for
+// one revision. An item's size is the length of its key and value, plus ItemOverheadBytes.
 const MaxWatchPreviousBytes = 64 << 20
 
 // WatchOptions select the keys to watch and the revision to start at. The zero value watches all
@@ -23,17 +23,17 @@ type WatchOptions struct {
 	// without Previous.
 	Previous bool
 	// Progress adds periodic batches without events, so that WatchBatch.Revision advances even if
-	// only other keys change. A new watch with nothing to deliver normally gets such a batch at
+	// only unwatched keys change. A new watch with nothing to deliver normally gets such a batch at
 	// once.
 	Progress bool
-	// FailIfBehind ends a watch on an embedded store with kv.ErrBehind when its replica stops
+	// FailIfBehind ends a watch on an embedded store with kv.ErrBehind when the local replica stops
 	// keeping up with the group. By default the watch waits until the replica catches up. A remote
 	// watch ignores FailIfBehind: if its node falls behind, the watch continues at another node.
 	FailIfBehind bool
 	// Initial begins the watch with the current values. The first batch has one event for each
 	// selected key, in key order, and is delivered even if it is empty. That batch is read at a
-	// single revision when the loop over the watch begins, and is held in memory as a whole. With
-	// Initial, Revision must be 0.
+	// single revision when you start iterating over the watch, and is held in memory as a whole.
+	// With Initial, Revision must be 0.
 	Initial bool
 }
 
@@ -63,8 +63,8 @@ type Event struct {
 }
 
 // WatchBatch is one delivery of a watch, with changes in revision order. A revision is never split
-// across batches. Once a batch reaches 1 MiB, previous items included, no further revision is added
-// to it. With WatchOptions.Initial, the first batch has no size limit.
+// across batches. Once a batch reaches 1 MiB, including its Event.Previous items, no further
+// revision is added to it. With WatchOptions.Initial, the first batch has no size limit.
 type WatchBatch struct {
 	// Revision is the revision up to which all changes have been delivered, including this batch.
 	Revision Revision
