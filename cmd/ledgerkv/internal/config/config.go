@@ -28,8 +28,8 @@ type Config struct {
 	Client string `json:"client"`
 	// The address to listen on for other nodes. Default: see [default addresses](#default-addresses).
 	Peer string `json:"peer"`
-	// The address to listen on for health checks, metrics and the web page that shows the cluster's
-	// status. Default: see [default addresses](#default-addresses).
+	// The address to listen on for [the admin pages](security/ports.md#the-admin-port), such as
+	// health checks and metrics. Default: see [default addresses](#default-addresses).
 	Admin string `json:"admin"`
 	// The address to listen on for etcd clients. Default: off.
 	Etcd string `json:"etcd,omitempty"`
@@ -46,10 +46,10 @@ type Config struct {
 	// branch, like etcd's `--max-txn-ops`. The value can be from 1 up to the
 	// [limit on operations in a branch](limits.md#data-and-requests). Default: 128.
 	EtcdMaxTxnOps int64 `json:"etcd_max_txn_ops,omitempty"`
-	// The maximum size of a put or a transaction at the etcd port, like etcd's `--max-request-bytes`.
-	// The setting can be from 1 KiB up to the [size limit of a value](limits.md#data-and-requests).
-	// It must also be at least 8 KiB below a quarter of the store's `segment_size`.
-	// Default: 1.5 MiB.
+	// The maximum size of a put or a transaction at the etcd port, like etcd's
+	// `--max-request-bytes`. If set, it must be between 1 KiB and the
+	// [size limit of a value](limits.md#data-and-requests), and at least 8 KiB below a quarter of
+	// the store's `segment_size`. Default: 1.5 MiB.
 	EtcdMaxRequestBytes int64 `json:"etcd_max_request_bytes,omitempty"`
 	// The initial members, including this node unless it joins through `seeds`. Leave the list as it
 	// is when members are added or removed. Default: this node alone.
@@ -93,7 +93,8 @@ type Config struct {
 	AdminAccess server.AdminAccess `json:"admin_access,omitzero"`
 	// The log level: `debug`, `info`, `warn` or `error`. Default: `info`.
 	LogLevel string `json:"log_level,omitempty"`
-	// The format of [the log](logging.md#the-log): `text` or `json`. Default: `text`.
+	// The format of [the node's log messages](logging.md#the-log): `text` or `json`. Default:
+	// `text`.
 	LogFormat string `json:"log_format,omitempty"`
 	// The threshold for [logging a request as slow](logging.md#slow-requests). `"0s"` disables this
 	// logging. Default: `"500ms"`.
@@ -114,9 +115,9 @@ type Archive struct {
 	// Archives a new snapshot of a changed store once the store's last archived snapshot is this old,
 	// or [sooner](#archived-snapshots). Default: `"24h"`.
 	SnapshotEvery Duration `json:"snapshot_every,omitempty"`
-	// How far back you want to be able to restore, such as `"168h"`. Every hour, backups that are not
-	// needed for this period are pruned. Pruning also applies to backups that `backup create` wrote to
-	// this archive. Default: no pruning.
+	// How far back you want to be able to restore, such as `"168h"`. Backups that are not needed
+	// for this period are pruned hourly, after a successful backup. Pruning also applies to backups
+	// that `backup create` wrote to this archive. Default: no pruning.
 	Keep Duration `json:"keep,omitempty"`
 	// Public keys from `age-keygen`, with which to encrypt snapshots and logs. The node needs no
 	// private key. Default: no encryption.
@@ -135,8 +136,8 @@ type TLS struct {
 	// The [certificate revocation lists](security/tls.md#revoke-a-certificate), a PEM or DER file. Default:
 	// none.
 	CRL string `json:"crl,omitempty"`
-	// Also accepts connections without TLS. Set it while a running cluster migrates to TLS. Default:
-	// `false`.
+	// Also accepts connections without TLS, and connects to peers that have no TLS. Set it while a
+	// running cluster migrates to TLS. Default: `false`.
 	AcceptPlain bool `json:"accept_plain,omitempty"`
 	// Accepts clients without a certificate, such as those that use tokens. Default: `false`.
 	OpenToClients bool `json:"open_to_clients,omitempty"`
@@ -167,8 +168,8 @@ func (t TLS) in(dir string) TLS {
 type Peer struct {
 	// The member's node ID. Required.
 	ID string `json:"id"`
-	// The address at which other nodes reach the member, unless the group's membership records a
-	// different address. Required.
+	// The address at which other nodes reach the member. After its first membership change, a group
+	// uses the address recorded in its membership instead. Required.
 	Peer string `json:"peer"`
 	// The address at which clients reach the member. An address that the member announces itself takes
 	// precedence. Default: see [default addresses](#default-addresses).
@@ -205,11 +206,12 @@ type Group struct {
 	// Logs only. The hours (0 to 23, in the leader's local time) in which `keep_for` trims the log.
 	// `[4]` means 04:00 to 04:59. Default: any hour.
 	TrimHours []int `json:"trim_hours,omitempty"`
-	// Logs only. Ignores `trim_hours` while more than this fraction of the leader's disk is in
-	// use. Default: off.
+	// Logs only. A fraction from 0 to 1. While more than this fraction of the leader's disk is in
+	// use, `trim_hours` is ignored. Default: off.
 	TrimAnyHourFrom float64 `json:"trim_any_hour_from,omitempty"`
-	// Logs only. A fraction, such as `0.85`. While more than this fraction of the leader's disk is in
-	// use, entries are [trimmed regardless of age](#retention). Default: off.
+	// Logs only. A fraction, such as `0.85`. While more than this fraction of the leader's disk is
+	// in use, entries are [trimmed](#retention) regardless of `keep_for`, `keep_bytes` and
+	// `trim_hours`. Default: off.
 	TrimAnyAgeFrom float64 `json:"trim_any_age_from,omitempty"`
 	// Stores only. Takes a snapshot when the log has grown since the last snapshot by this many bytes
 	// or by that snapshot's size, whichever is larger. Default: 256 MiB.
