@@ -18,11 +18,12 @@ const (
 	MaxLeaseKeys = 1 << 17
 	// MaxRenewals is how many leases can be renewed in one call.
 	MaxRenewals = 1 << 14
-	// MaxSessionWrites limits the concurrent writes of a session.
+	// MaxSessionWrites limits the concurrent writes of a session (coord.Session). Further writes
+	// wait.
 	MaxSessionWrites = 1 << 10
-	// MaxSessionReadBytes applies instead of MaxTxnReadBytes to a writing transaction in a session,
-	// even if the transaction has only one get. The limit is lower because the store keeps the
-	// result, in case the session resends the transaction.
+	// MaxSessionReadBytes replaces [MaxTxnReadBytes] for a session's transactions that write. It
+	// applies even if the transaction has only one get. The limit is lower because the store keeps
+	// the result, in case the session resends the transaction.
 	MaxSessionReadBytes = 64 << 10
 )
 
@@ -32,7 +33,7 @@ var (
 	// ErrLeaseExists means that a lease with this ID already exists.
 	ErrLeaseExists = errors.New("the lease exists already")
 	// ErrSessionEnded means that the caller's session has ended. Package coord also returns this
-	// error if the caller's key in a lock or an election was deleted.
+	// error if the key that represents the caller in a lock or an election was deleted.
 	ErrSessionEnded = errors.New("the session has ended")
 )
 
@@ -60,7 +61,7 @@ type PutOptions struct {
 	Lease LeaseID
 }
 
-// ValidateTTL returns an *InvalidError if a lease's TTL is out of range.
+// ValidateTTL returns an *InvalidError if ttl is below [MinLeaseTTL] or above [MaxLeaseTTL].
 func ValidateTTL(ttl time.Duration) error {
 	if ttl < MinLeaseTTL || ttl > MaxLeaseTTL {
 		return &InvalidError{

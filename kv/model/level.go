@@ -36,20 +36,21 @@ var (
 	// follower also costs a round trip to the leader. Linearizable reads need a leader.
 	Linearizable = ReadLevel{Kind: LevelLinearizable}
 	// Local reads see whatever the replica has applied, however old. They work on a partitioned
-	// replica, unless they come from a remote client and authentication is enabled. After a crash,
-	// Local reads may fail with node.ErrNotReady until the group has a leader.
+	// replica, except for remote clients when authentication is enabled. After a crash, Local reads
+	// may fail with node.ErrNotReady until the group has a leader.
 	Local = ReadLevel{Kind: LevelLocal}
 	// Lease reads are like Linearizable ones, but the leader serves them without contacting other
-	// nodes while it holds a leader lease. Lease reads require that the rates of the nodes'
-	// monotonic clocks differ by less than 10%. On followers, and in groups without
-	// node.GroupOptions.Lease, Lease reads run as Linearizable reads.
+	// nodes while it holds a leader lease: a quorum's time-limited promise to elect no other
+	// leader. Lease reads require that the rates of the nodes' monotonic clocks differ by less than
+	// 10%. On followers, and in groups without node.GroupOptions.Lease, Lease reads run as
+	// Linearizable reads.
 	Lease = ReadLevel{Kind: LevelLease}
 )
 
-// AtLeastIndex returns a level that waits until the replica has applied index, such as the Applied
-// field of an earlier result. The read may wait indefinitely on a partitioned replica. In a
-// restored store, the read fails with ErrRestored if the leader confirms that the entry at index is
-// not committed.
+// AtLeastIndex returns a level that waits until the replica has applied the log up to index. For
+// example, pass [GetResult.Applied] from an earlier read. The read may wait indefinitely on a
+// partitioned replica. In a store that was restored to an earlier state, the read fails with
+// [ErrRestored] if the leader confirms that index is beyond the last committed entry.
 func AtLeastIndex(index Index) ReadLevel {
 	return ReadLevel{Kind: LevelAtLeastIndex, Bound: uint64(index)}
 }
@@ -89,7 +90,8 @@ func (l ReadLevel) String() string {
 // Staleness returns the duration of a MaxStaleness level.
 func (l ReadLevel) Staleness() time.Duration { return time.Duration(l.Bound) }
 
-// OfReplica reports whether the level is neither Linearizable nor Lease.
+// OfReplica reports whether the level allows stale reads, that is, whether it is neither
+// [Linearizable] nor [Lease].
 func (l ReadLevel) OfReplica() bool { return l.Kind != LevelLinearizable && l.Kind != LevelLease }
 
 // Validate fails with an *InvalidError if the level is unknown or its bound is invalid.

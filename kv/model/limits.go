@@ -8,8 +8,8 @@ import "fmt"
 const (
 	// MaxKeyBytes is the maximum length of a key. The minimum is 1.
 	MaxKeyBytes = 4 << 10
-	// MaxBoundBytes is the maximum length of a range's bound. It exceeds MaxKeyBytes by 1, so that
-	// a range can begin just after any key.
+	// MaxBoundBytes is the maximum length of a range's start, end or prefix. It exceeds MaxKeyBytes
+	// by 1, so that a range can begin just after any key.
 	MaxBoundBytes = MaxKeyBytes + 1
 	// MaxOps limits the number of comparisons in a transaction, and the number of operations in
 	// each of its branches. A nested transaction's comparisons and operations count as operations
@@ -18,17 +18,17 @@ const (
 	// MaxTxnDepth limits how deeply transactions can be nested.
 	MaxTxnDepth = 8
 	// MaxTxnReadBytes limits the total size of the items that a transaction's gets return; see
-	// ItemOverheadBytes. The limit applies separately to the items that the transaction's ranges
-	// return. A transaction with several gets is refused if together they exceed the limit. Ranges
-	// that exceed the limit are truncated instead, and set RangeResult.More.
+	// ItemOverheadBytes. A transaction with several gets is refused if together they exceed the
+	// limit. The transaction's [Range] operations share a separate limit of the same size. A range
+	// that exceeds it is truncated, and sets [RangeResult.More].
 	MaxTxnReadBytes = 4 << 20
-	// MaxTxnVisits limits the number of keys that a writing transaction scans for range deletes,
-	// counts and descending ranges; see Range. The same limit applies separately to the range
-	// comparisons of any transaction. Longer scans are refused, as they could stall the replicas.
+	// MaxTxnVisits limits the number of keys that a writing transaction scans for range deletes and
+	// for [Range] operations with CountOnly or Reverse. In any transaction, comparisons over key
+	// ranges share a separate limit of the same size. Longer scans are refused, as they could stall
+	// the replicas.
 	MaxTxnVisits = 1 << 17
-	// MaxDeleteKeys is the most keys that a range delete removes at one revision, outside a
-	// transaction or session. The remaining keys are removed in further steps, so that no replica
-	// stalls.
+	// MaxDeleteKeys is the most keys that a range delete outside a transaction or session removes
+	// at one revision. A larger delete takes several revisions, so that no replica stalls.
 	MaxDeleteKeys = 1 << 14
 	// ItemOverheadBytes is added to the length of an item's key and value when the item is counted
 	// against MaxTxnReadBytes or RangeOptions.MaxBytes.

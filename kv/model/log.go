@@ -18,7 +18,8 @@ type Log interface {
 	Append(ctx context.Context, body []byte) (Appended, error)
 	// AppendWith is Append with options.
 	AppendWith(ctx context.Context, body []byte, opts AppendOptions) (Appended, error)
-	// AppendBatch appends consecutive entries. It is not atomic.
+	// AppendBatch appends consecutive entries. It is not atomic: after ErrUncertain, the log may
+	// have only the batch's first entries.
 	AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptions) ([]Appended, error)
 	// Get returns a committed entry. It fails with ErrNoEntry if index is beyond the end of the
 	// log, and with *CompactedError if the entry was removed.
@@ -32,7 +33,8 @@ type Log interface {
 // Kind is the type of a log entry. Its values are stored in the log (docs/format/log.md).
 type Kind uint8
 
-// The kinds of entries. Appended entries are KindData; the group writes the others itself.
+// The kinds of entries. The entries that you append are KindData. The other kinds are internal to
+// Raft.
 const (
 	KindEmpty         Kind = 1
 	KindData          Kind = 2
@@ -48,7 +50,8 @@ type Record struct {
 	Kind  Kind
 	// Position is where the record begins in the log, in bytes. It is the same on every replica.
 	Position uint64
-	// Time is the leader's time at the append, or the previous entry's Time if that is later.
+	// Time is when the entry was appended, by the leader's clock. If that clock was behind the
+	// previous entry's Time, the entry has that Time instead.
 	Time time.Time
 	Body []byte
 }
@@ -104,9 +107,9 @@ type FollowOptions struct {
 	// AllKinds selects entries of every Kind, not only KindData.
 	AllKinds bool
 	// Term, unless it is 0, is the Raft term of the entry before From. When you resume reading,
-	// pass the term of the last record that you received. If a restore has lost that entry, reading
-	// fails with ErrRestored. If Term is 0, reading fails with ErrRestored only if the restored log
-	// ends before index From-1.
+	// pass the term of the last record that you received. If that entry was lost when the cluster
+	// was restored to an earlier state, reading fails with ErrRestored. If Term is 0, reading fails
+	// with ErrRestored only if the restored log ends before index From-1.
 	Term uint64
 }
 

@@ -38,7 +38,7 @@ type RangeOptions struct {
 	// limit. The first item is returned whatever its size. MaxBytes must be 0 in a transaction,
 	// where MaxTxnReadBytes applies instead.
 	MaxBytes int
-	// Reverse reads in descending order: a limit keeps the greatest keys.
+	// Reverse reads in descending order: with a limit, the read returns the greatest keys.
 	Reverse bool
 	// KeysOnly leaves Item.Value nil.
 	KeysOnly bool
@@ -107,7 +107,7 @@ func (o RangeOptions) validateInTxn() error {
 	return o.Validate()
 }
 
-// RangeResult is the result of a range.
+// RangeResult is the result of a range read.
 type RangeResult struct {
 	// Items are in the requested order. They share no memory with each other.
 	Items []Item

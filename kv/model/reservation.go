@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// Limits of reservations. They are part of the log's entry format.
+// Limits of reservations. They are part of the format of log entries, so they cannot be configured.
 const (
 	// MaxReservationTTL is the longest Reservation.TTL.
 	MaxReservationTTL = 10 * time.Second
 	// MaxReservationSpans limits the number of a reservation's spans, and MaxReservationBytes the
-	// total size of their bounds.
+	// total length of their From and To keys.
 	MaxReservationSpans = 1 << 10
 	MaxReservationBytes = 64 << 10
 )
@@ -20,18 +20,21 @@ const (
 // retry loop of your own.
 //
 // The store keeps reservations in a queue. A transaction with a reservation ID yields if its
-// success branch could write a key that is reserved earlier in the queue. To yield means to execute
-// the failure branch and to set TxnResult.Ahead. Writes without a reservation ID never yield.
+// success branch could write a key that is reserved ahead of it. A transaction that is not in the
+// queue counts as last. A transaction that yields executes its failure branch and sets
+// [TxnResult.Ahead]. Writes without a reservation ID never yield.
 //
-// If a transaction of a session executes its failure branch and TTL is set, the transaction
-// reserves Spans. If a later attempt with the same ID also executes its failure branch, that
-// attempt's spans replace the reserved ones. The reservation keeps its place in the queue. However,
-// after its fourth failed attempt at the head of the queue, the reservation moves to the back. The
-// reservation ends when a transaction with its ID succeeds, when TTL expires, or when the session
-// ends. To end a reservation early, execute an empty transaction with its ID in the same session.
+// Only a transaction in a session (coord.Session) can reserve keys. If TTL is set, the transaction
+// reserves Spans when it executes its failure branch. If a later attempt with the same ID also
+// executes its failure branch, that attempt's spans replace the reserved ones. The reservation
+// keeps its place in the queue. However, once four attempts have failed while the reservation is at
+// the head of the queue, it moves to the back. The reservation ends when a transaction with its ID
+// succeeds, when TTL expires, or when the session ends. To end a reservation early, execute an
+// empty transaction with its ID in the same session.
 //
-// Reservations never affect safety, so the store may ignore them. The store ignores spans that the
-// user has no right to write. It adds no reservation to the queue in any of these cases:
+// A transaction's correctness never depends on reservations, so the store may ignore them. The
+// store ignores spans that the user has no right to write. It adds no reservation to the queue in
+// any of these cases:
 //
 //   - The entry format (docs/upgrading.md) is below 5.
 //   - The queue is full.

@@ -4,10 +4,11 @@ import "fmt"
 
 // NextRevision is an operation that starts a new revision for the writes after it in a transaction.
 // A bulk load can thus give its writes increasing revisions without a disk flush for each write.
-// The other operations of the branch must be puts and deletes of single keys, without KeepValue or
-// KeepLease. Those operations may write each key at most once per revision. The transaction is
-// still executed entirely or not at all, but watches and reads at a revision see the intermediate
-// states. The quota check counts each put as if it were the transaction's only write to that key.
+// The other operations of the branch must be puts and deletes of single keys, without
+// [Op.KeepValue] or [Op.KeepLease]. Those operations may write each key at most once per revision.
+// The transaction is still executed entirely or not at all, but watches and reads at a revision see
+// the intermediate states. Each put is checked against the store's quotas as if it were the
+// transaction's only write to that key.
 //
 // NextRevision needs the admin right, and raises the entry format (docs/upgrading.md) to 7 if
 // necessary.

@@ -20,9 +20,9 @@ type NodeStatus struct {
 	// GroupStatus.Unready.
 	Unready string `json:"unready,omitempty"`
 	// DiskFree and DiskTotal are the free and total bytes of the device that holds the node's
-	// directory. Requests counts the client, etcd and embedded requests answered since the node
-	// started, except status and metrics requests. UptimeSeconds is the time since the node
-	// started.
+	// directory. Requests counts the requests answered since the node started, through the client
+	// port, the etcd port or the embedded API. It excludes status and metrics requests.
+	// UptimeSeconds is the time since the node started.
 	DiskFree      uint64 `json:"disk_free,omitempty"`
 	DiskTotal     uint64 `json:"disk_total,omitempty"`
 	Requests      uint64 `json:"requests,omitempty"`
@@ -47,8 +47,8 @@ type GroupStatus struct {
 	Applied uint64 `json:"applied"`
 	Synced  uint64 `json:"synced"`
 	// First and Last are the indexes of the log's first and last entries. Position is the byte
-	// position at which the log ends, and Checksum is the chained checksum at that position: it
-	// covers the last entry and all earlier entries.
+	// position at which the log ends, and Checksum is a running checksum of all entries up to that
+	// position.
 	First    uint64 `json:"first"`
 	Last     uint64 `json:"last"`
 	Position uint64 `json:"position"`
@@ -58,8 +58,8 @@ type GroupStatus struct {
 	DiskFull bool `json:"disk_full,omitempty"`
 	// Problem, if set, is why the replica is stopped, stalled or not yet in service.
 	Problem string `json:"problem,omitempty"`
-	// Engine, Revision and Compacted are set only for a key-value group. Engine names its storage
-	// engine, Revision is its latest applied revision, and Compacted is its oldest readable one (0
+	// Engine, Revision and Compacted are set only for a store. Engine names its storage engine,
+	// Revision is its latest applied revision, and Compacted is its oldest readable revision (0
 	// before the first compaction).
 	Engine    string   `json:"engine,omitempty"`
 	Revision  uint64   `json:"revision,omitempty"`
@@ -67,8 +67,9 @@ type GroupStatus struct {
 	Members   []Member `json:"-"`
 	// Format is the group's active entry format (docs/upgrading.md).
 	Format uint32 `json:"format,omitempty"`
-	// Unready lists why the replica fails the /readyz check. That check differs from the field
-	// Ready. Warning lists problems that do not fail that check.
+	// Unready lists why the replica fails the admin port's /readyz check. Unlike the field Ready,
+	// that check does not require the replica to be the leader. Warning lists problems that do not
+	// fail /readyz.
 	Unready string `json:"unready,omitempty"`
 	Warning string `json:"warning,omitempty"`
 	// LogBytes is the size of the replica's retained log.
@@ -94,8 +95,9 @@ type Member struct {
 	// configuration records the UUID.
 	Directory []byte
 	// Known is true if Match and Heard are set. Only the leader reports those two fields. Match is
-	// the last index that the leader knows to be on the member's disk. Heard is normally the time
-	// since the member last answered the leader. Heard is 0 for the leader itself.
+	// the last index that the leader knows to be on the member's disk. Heard is the time since the
+	// member last answered the leader, and 0 for the leader itself. Heard also restarts from 0 when
+	// the leader changes or an idle group becomes active.
 	Known bool
 	Match Index
 	Heard time.Duration

@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// Limits of streams. They are part of the log's entry format. A message's body is limited by the
-// maximum size of a log entry.
+// Limits of streams. They are part of the format of log entries, so they cannot be configured. A
+// message's body is limited by the maximum size of a log entry.
 const (
 	// MaxStreams is how many streams a store can have.
 	MaxStreams = 1 << 20
@@ -65,8 +65,9 @@ func headerBytes(headers []Header) (n int) {
 }
 
 // Retention determines when the oldest messages of a stream are removed. A message is kept until it
-// is older than KeepFor or outside the newest KeepBytes. The zero value keeps all messages.
-// Messages are removed in batches, so a stream can hold somewhat more than its limits allow.
+// is older than KeepFor or is no longer within the stream's newest KeepBytes bytes. The zero value
+// keeps all messages. Messages are removed in batches, so a stream can hold somewhat more than its
+// limits allow.
 type Retention struct {
 	// KeepFor is how long a message is kept; 0 means no limit. A message ages only while the store
 	// has a leader, and changes of the wall clock have no effect.
@@ -105,8 +106,9 @@ func (e *OffsetError) Error() string {
 // Is matches ErrCompacted.
 func (e *OffsetError) Is(target error) bool { return target == ErrCompacted }
 
-// Append appends a message to a stream, and creates the stream if it does not exist. A
-// transaction's branch may append to a stream many times. OpResult.Offset has the message's offset.
+// Append returns an operation that appends a message to a stream, and creates the stream if it does
+// not exist. A transaction's branch may append to a stream many times. OpResult.Offset has the
+// message's offset.
 func Append(stream string, body []byte) Op { return Op{Kind: OpAppend, Stream: stream, Value: body} }
 
 // AppendMessage is like Append, but takes the key, headers and body from m.
@@ -114,18 +116,19 @@ func AppendMessage(stream string, m Message) Op {
 	return Op{Kind: OpAppend, Stream: stream, Key: m.Key, Headers: m.Headers, Value: m.Body}
 }
 
-// SetRetention sets the retention of a stream, and creates the stream if it does not exist.
+// SetRetention returns an operation that sets the retention of a stream, and creates the stream if
+// it does not exist.
 func SetRetention(stream string, r Retention) Op {
 	return Op{Kind: OpSetRetention, Stream: stream, Retention: r}
 }
 
-// SetDefaultRetention sets the retention that streams get when an append creates them. Existing
-// streams keep their retention. Initially the default keeps all messages.
+// SetDefaultRetention returns an operation that sets the retention that streams get when an append
+// creates them. Existing streams keep their retention. Initially the default keeps all messages.
 func SetDefaultRetention(r Retention) Op { return Op{Kind: OpSetDefaultRetention, Retention: r} }
 
-// DeleteStream removes a stream with its messages and its retention. Deleting a missing stream is not
-// an error; OpResult.Deleted is then 0 instead of 1. A later append creates a new generation of the
-// stream, which starts at offset 0.
+// DeleteStream returns an operation that removes a stream, its messages and its retention settings.
+// Deleting a missing stream is not an error; OpResult.Deleted is then 0 instead of 1. A later
+// append creates the stream again, starting at offset 0 and with a higher [StreamInfo.Generation].
 func DeleteStream(stream string) Op { return Op{Kind: OpDeleteStream, Stream: stream} }
 
 // OnStreams reports whether operations of this kind change streams instead of keys.
@@ -141,9 +144,9 @@ func NextOffset(stream string) StreamOf { return StreamOf{TargetNextOffset, stre
 // StreamGeneration begins a comparison of StreamInfo.Generation, which is 0 for a missing stream.
 func StreamGeneration(stream string) StreamOf { return StreamOf{TargetGeneration, stream} }
 
-// StreamSeen returns a comparison that holds unless a restore has lost the given revision. Pass the
-// revision at which you read the stream. Use the comparison to avoid committing results computed
-// from lost messages.
+// StreamSeen returns a comparison that holds unless revision was lost when the cluster was restored
+// to an earlier state; see [ErrRestored]. Pass the revision at which you read the stream. Use the
+// comparison to avoid committing results computed from lost messages.
 func StreamSeen(stream string, revision Revision) Compare {
 	return StreamOf{TargetSeen, stream}.Equals(uint64(revision))
 }

@@ -44,8 +44,8 @@ func (s *Stream) SetRetention(ctx context.Context, r Retention) error {
 	return err
 }
 
-// Delete removes the stream with its messages and its retention. Deleting a missing stream is not an
-// error.
+// Delete removes the stream with its messages and its retention settings. Deleting a missing stream
+// is not an error.
 func (s *Stream) Delete(ctx context.Context) error {
 	_, err := s.db.Txn(ctx, Do(DeleteStream(s.name)))
 	return err
@@ -86,8 +86,9 @@ func (s *Stream) Follow(ctx context.Context, offset uint64) iter.Seq2[Message, e
 
 // FollowWith is Follow with options. Offset, SkipRemoved and Time select the first message, and
 // Level applies to the first read. Limit, MaxBytes and Wait apply to each page. To resume after a
-// restart, set Generation and Seen along with Offset. FollowWith then fails if the stream was
-// deleted in the meantime, or if a restore has lost the revision in opts.Seen.
+// restart, set [StreamReadOptions.Generation] and [StreamReadOptions.Seen] along with Offset.
+// FollowWith then fails if the stream was deleted in the meantime, or if revision opts.Seen was
+// lost when the cluster was restored to an earlier state.
 func (s *Stream) FollowWith(ctx context.Context, opts StreamReadOptions) iter.Seq2[Message, error] {
 	opts.Wait = cmp.Or(opts.Wait, followWait)
 	return func(yield func(Message, error) bool) {
