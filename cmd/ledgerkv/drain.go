@@ -33,7 +33,7 @@ You need a role with the rule "members *" or "admin *".`,
 		Examples: [][2]string{{"@ drain n2", "prepare n2 for a reboot"}},
 		Exits:    map[int]string{cli.ExitNotFound: "there is no such node"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
-			force := flags.Bool("force", false, "drain even if the other ready voters are only a minority")
+			force := flags.Bool("force", false, "drain even if the other ready voters are not a majority")
 			return defineDrain(flags, func(ctx context.Context, d *drainer) (string, error) {
 				return "%s is drained and leads no group\n", d.drain(ctx, *force)
 			})

@@ -39,8 +39,8 @@ func formatVerb() cli.Verb {
 group as those nodes report it. The entry format determines what a group's log may contain.
 
 Upgrading LedgerKV does not change the active format. You can downgrade only to a version that
-supports the active format. "format raise" activates a newer format. Using one of the features
-listed in docs/upgrading.md also raises the active format.`,
+supports the active format. "format raise" activates a newer format. A store also tries to raise its
+format when a request needs a higher one; see docs/upgrading.md.`,
 		Examples: [][2]string{
 			{"@ format", "print a table of nodes and a table of groups"},
 			{"@ format -o json",

@@ -45,8 +45,8 @@ func memberListVerb() cli.Verb {
 		Short: "list the members of each group",
 		Long: `Lists the members of each group, as reported by the group's leader. Each line shows a member's role,
 its leader priority, how many entries it is behind the leader, how long ago the leader last heard
-from it, and the UUID of its data directory. The UUID is shown as a dash until the group has
-recorded it in its membership.
+from it, and the UUID of its data directory. The UUID is shown as a dash until it is recorded in the
+group's membership.
 
 While a change of voters is in progress (Raft's joint configuration), a voter that is being removed
 is shown as "leaving". A voter that is becoming a learner is shown as "voter until demoted".`,

@@ -88,8 +88,8 @@ server --join", under an ID that was never used. Once NEW has caught up, it beco
 is removed, in one step. If OLD is a learner, it is removed at once, and NEW takes its place as a
 learner.
 
-If NEW is a voter already, the command only removes OLD. If both nodes are voters, the leader first
-checks that a majority of the remaining voters responds. --force skips this check.` + repeatable,
+If NEW is a voter already, the command only removes OLD. If both OLD and NEW are voters, the leader
+first checks that a majority of the remaining voters responds. --force skips this check.` + repeatable,
 		Examples: [][2]string{{"@ member replace n2 n4=host-b:7412", "replace n2 with n4"}},
 		Exits:    map[int]string{cli.ExitNotFound: "a group has neither OLD nor NEW as a member"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
@@ -158,8 +158,8 @@ func memberPromoteVerb() cli.Verb {
 	return voterVerb(cli.Verb{
 		Name: "member promote", Args: "NODE", Max: 1,
 		Short: "make a learner a voter",
-		Long: `Makes a learner a voter without waiting for it to catch up. If the learner was added to replace
-another member, that member is removed. A store that holds stream messages refuses to promote a
+		Long: `Makes a learner a voter without waiting for it to catch up. If "member replace" added the learner to
+replace a voter, that voter is removed. A store that holds stream messages refuses to promote a
 learner that has not caught up, unless you pass --force.`,
 		Examples: [][2]string{{"@ member promote n4", "make n4 a voter"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is missing from a selected group"},
@@ -186,9 +186,9 @@ func memberAddressVerb() cli.Verb {
 	return memberVerb(cli.Verb{
 		Name: "member address", Args: "NODE=HOST:PORT", Max: 1,
 		Short: "change a node's peer address",
-		Long: `Changes the peer address of a node that has moved with its directory. Start the node with --peer
-HOST:PORT and with its new addresses in --client and --admin, or set all three addresses in its
-config.json. The node itself announces its new client address to the other nodes.`,
+		Long: `Changes the peer address of a node that has moved with its directory. Start the node with --peer,
+--client and --admin set to its new addresses, or set those addresses in its config.json. The node
+itself announces its new client address to the other nodes.`,
 		Examples: [][2]string{{"@ member address n3=host-e:7412", "n3 has moved to host-e"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is missing from a selected group"},
 	}, func(args []string) (goal, error) {
@@ -230,9 +230,8 @@ func priorityVerb() cli.Verb {
 		Short: "set the preferred leaders",
 		Long: `Sets the leader priority of nodes, from 0 (the default) to 255. A leader transfers leadership to a
 voter with a higher priority once that voter has been up to date for a few seconds. A voter that is
-out of disk space is skipped, and a drained voter declines the transfer. The leader waits longer
-before transferring if its previous transfer of this kind failed, or if it became leader again soon
-after that transfer.`,
+out of disk space is skipped, and a drained voter declines the transfer. If the transfer fails, or
+leadership soon returns to the old leader, that leader waits longer before it tries again.`,
 		Examples: [][2]string{{"@ priority n1=10 n2=5", "prefer n1 as leader, then n2"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is missing from a selected group"},
 	}, func(args []string) (goal, error) {

@@ -154,10 +154,9 @@ func transferVerb() cli.Verb {
 		Name: "transfer", Args: "--to NODE",
 		Short: "transfer leadership to a node",
 		Long: `Makes NODE the leader of every group, or only of the group that --group names, and returns when NODE
-leads. NODE must be a reachable voter that can catch up before the leader abandons the transfer;
-docs/safety.md gives that time limit. A drained node (see "ledgerkv drain") declines to take over.
-The transfer is also refused if NODE's disk is full and a majority of the voters still has disk
-space.`,
+leads. NODE must be a reachable voter that can catch up with the leader within one election timeout.
+A drained node (see "ledgerkv drain") declines to take over. The transfer is also refused if NODE's
+disk is full and a majority of the voters still has disk space.`,
 		Examples: [][2]string{
 			{"@ transfer --to n2", "make n2 the leader of all groups"},
 			{"@ transfer --to n2 --group log", "make n2 the leader of the group log"},

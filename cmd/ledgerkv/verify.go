@@ -126,7 +126,7 @@ func ledgerVerifyVerb() cli.Verb {
 several nodes. For each group, the command checks the log records and their checksum chain, the
 GROUP file, the base file (which records where the log begins), the segment indexes and the
 snapshots. For a node, it checks the NODE file, the journal, the syntax of config.json, and Pebble's
-files if the node uses that engine.
+files if the node uses that engine. docs/format.md describes the directory's files.
 
 The command prints each problem that it finds; docs/recovery.md explains the repairs. For a damaged
 log record, it prints the file, the byte offset in that file and the entry's index. Nonzero bytes
