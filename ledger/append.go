@@ -45,15 +45,15 @@ type Placed struct {
 	Length uint32
 }
 
-// Append appends a leader's entry in memory and returns its location. The entry must directly
-// follow the last one in the log. Append copies the entry's body. The argument now is the current
-// time in nanoseconds since the Unix epoch. The entry's time is now, or the previous entry's time
-// if that is later. bodyCRC must be BodyChecksum(e.Body).
+// Append appends a new entry to the leader's log, in memory, and returns the entry's location. The
+// entry must directly follow the last one in the log. Append copies the entry's body. The argument
+// now is the current time in nanoseconds since the Unix epoch. The entry's timestamp is the later
+// of that argument and the previous entry's timestamp. bodyCRC must be BodyChecksum(e.Body).
 //
 // After an error the log is unchanged. The error wraps ErrTooLarge if the record is too large,
 // ErrMismatch if its index or term does not follow the last entry's, or ErrNoSpace if a data entry
-// is refused for lack of space (see Room). Only the owner goroutine may call Append. It does not
-// block.
+// is refused for lack of space (see Room). Only the owner goroutine (see [Ledger]) may call Append.
+// It does not block.
 func (l *Ledger) Append(e raft.Entry, bodyCRC uint64, now int64) (Placed, error) {
 	if err := checkBodyLen(e.Kind, len(e.Body)); err != nil {
 		return Placed{}, fmt.Errorf("ledger: append %v: %w", e.ID, err)
@@ -165,11 +165,11 @@ func (o *ownerState) extend(pos raft.Position, n int, segmentSize uint64) *run {
 	return r
 }
 
-// Room returns how many bytes of data records Append and AppendRecord are guaranteed to accept,
-// even if the disk fills up after the call. Call Room before passing entries to the Raft core. The
-// argument largest is the size in bytes of the largest record to be appended. Room returns
-// math.MaxInt64 while Shortage returns nil, and 0 while a failed write or flush has to be retried.
-// Only the owner goroutine may call it.
+// Room returns the total size in bytes of the raft.KindData records that Append and AppendRecord
+// are guaranteed to accept, even if the disk fills up after the call. Call Room before passing
+// entries to the Raft core. The argument largest is the size in bytes of the largest record to be
+// appended. Room returns math.MaxInt64 while no resource is short (see [Ledger.Shortage]), and 0
+// while a failed write or flush has to be retried. Only the owner goroutine may call it.
 func (l *Ledger) Room(largest uint32) uint64 {
 	l.mu.Lock()
 	tip := l.ownerTip()
@@ -189,7 +189,7 @@ func (l *Ledger) Room(largest uint32) uint64 {
 // ReservedRoom is like Room, but is meant for data entries that the application must append before
 // the log can be trimmed. On a full disk, the ledger reserves 8 KiB for entries other than data
 // entries. ReservedRoom lets data entries use half of that reserve. Only the owner goroutine may
-// call it.
+// call ReservedRoom.
 func (l *Ledger) ReservedRoom(largest uint32) uint64 {
 	if free := l.Room(largest); l.owner.limit == 0 {
 		return free

@@ -14,8 +14,8 @@ const firstEpoch = 1
 
 // Create creates an empty ledger in o.Dir, with boot as the group's first Raft configuration. If
 // the replica is to learn the members from the leader, pass a configuration without members. The
-// group file is written last, so an interrupted Create can be repeated as long as Exists returns
-// false.
+// last file that Create writes is the group file, which holds the replica's identity and Raft vote.
+// An interrupted Create can therefore be repeated as long as [Exists] returns false.
 //
 // Create returns ErrExists if o.Dir already holds a group file. It returns a *CorruptionError if
 // the directory holds a used ledger whose group file is missing. Creating a new group file there
@@ -63,8 +63,8 @@ func Create(o Options, boot raft.Configuration) error {
 	return nil
 }
 
-// Exists reports whether o.Dir holds a group file, which Open requires. Of the options, Exists uses
-// only o.FS and o.Dir.
+// Exists reports whether o.Dir holds a group file (see [Create]), which Open requires. Of the
+// options, Exists uses only o.FS and o.Dir.
 func Exists(o Options) (bool, error) {
 	_, err := o.withFS().FS.Stat(layout{o.Dir}.group())
 	if errors.Is(err, fs.ErrNotExist) {

@@ -2,9 +2,9 @@ package ledger
 
 import "github.com/ledgerkv/ledgerkv/raft"
 
-// Write is a unit of work for the syncer goroutine. It holds the changes made to the log between
-// two calls of Cut, and optionally a Raft hard state. A Write refers to the log's bytes in memory
-// without copying them.
+// Write is a unit of work for the syncer, the goroutine that writes the log to disk. It holds the
+// changes made to the log between two calls of [Ledger.Cut], and optionally a Raft hard state. A
+// Write refers to the log's bytes in memory without copying them.
 type Write struct {
 	epoch uint32
 	// truncatedTo, when not nil: first truncate to this tip.
@@ -30,7 +30,7 @@ func (w *Write) Bytes() int {
 func (w *Write) Tip() Tip { return w.tip }
 
 // Cut collects all appends and truncations since the last Cut into one [Write] for the syncer
-// goroutine. If hs is not nil, the Write also carries that hard state. ok is false if there is
+// goroutine. If hs is not nil, the Write also carries that Raft hard state. ok is false if there is
 // nothing to write. Pass the Writes to Ledger.Write in the order in which Cut returned them. Only
 // the owner goroutine may call Cut. It does not block.
 func (l *Ledger) Cut(hs *raft.HardState) (w Write, ok bool) {
@@ -81,9 +81,9 @@ func (l *Ledger) PrepareTruncate(records []Record) error {
 }
 
 // Truncate removes the entries with index >= from. They are removed from memory immediately, and
-// from disk with the next Write. The argument from must be above the index of the log's base (see
-// [Ledger.Base]). If from is above the last entry's index, Truncate does nothing. Only the owner
-// goroutine may call Truncate.
+// from disk when the result of the next [Ledger.Cut] is written. The argument from must be above
+// the index of the log's base (see [Ledger.Base]). If from is above the last entry's index,
+// Truncate does nothing. Only the owner goroutine may call Truncate.
 //
 // Truncate reads the disk only if the last remaining entry is no longer in memory and
 // PrepareTruncate has not already found where that entry ends. That read can fail with a

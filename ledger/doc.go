@@ -1,16 +1,17 @@
 // Package ledger stores a replica's log on disk. It implements records, segments, recovery and
 // readers; docs/format/log.md specifies the files.
 //
-// A log is stored in segment files of a fixed size. A record that does not fit into the rest of a
-// segment starts the next segment, and a filler marks the unused space. A segment that is full or
-// ends with a filler is sealed, and gets an index file called its sidecar. The durable mark, stored
-// in the segment files, names an entry up to which the log is known to be durable. The base
-// describes the entry just before the log's first entry. Each record's header includes the previous
-// header's checksum, so the records form a checksum chain.
+// Each entry is stored as a [Record], in segment files of a fixed size. A record that does not fit
+// into the rest of a segment starts the next segment, and a filler marks the unused space. A
+// segment that is full or ends with a filler is sealed, and gets an index file called its sidecar.
+// The durable mark, stored in the segment files, names an entry up to which the log is known to be
+// durable. The log's base is a description of the entry just before its first entry. Each record's
+// header includes the previous header's checksum, so the records form a checksum chain. Trimming
+// removes the log's oldest entries, and truncation removes its newest.
 //
 // The group file holds the replica's identity, its Raft hard state (such as the term and vote), and
 // three numbers called epochs. The log, the base and the state machine's data each have an epoch,
-// which says which copy of that data is active.
+// which identifies the copy on disk that is in use.
 //
 // Most programs get a [Ledger] from node.Group.Ledger and only read it, with [Ledger.Reader],
 // [Ledger.Record] or [Ledger.ReadAt].
@@ -33,8 +34,9 @@
 // These goroutines share an in-memory index, which holds the bounds of the log, the locations of
 // its entries, and the tail. The tail is the newest part of the log, cached in memory. The index's
 // mutex is never held during file operations. The provisioner holds a separate lock during its file
-// operations. When the syncer runs out of preallocated space or resets the ledger, it waits for the
-// provisioner's lock. On a full disk, Trim and PrepareReset also wait for that lock.
+// operations. When the syncer runs out of preallocated space or replaces the whole log
+// (CommitReset), it waits for the provisioner's lock. On a full disk, Trim and PrepareReset also
+// wait for that lock.
 //
 // # Durability
 //

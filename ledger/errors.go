@@ -13,7 +13,8 @@ var (
 	// ErrNoSpace means that the disk is full, or that another resource such as file descriptors is
 	// exhausted. Nothing is lost, and the call can be repeated later.
 	ErrNoSpace = fs.ErrNoSpace
-	// ErrMismatch means that an entry, index or position does not match the current log.
+	// ErrMismatch means that an entry, index or position is inconsistent with the log. For example,
+	// an appended entry does not follow the last entry, or an index is past the log's end.
 	ErrMismatch = errors.New("ledger: the entry does not fit the log")
 	// ErrTooLarge means that a record is larger than Ledger.MaxRecordSize.
 	ErrTooLarge = errors.New("ledger: the record is larger than a quarter of a segment")
@@ -69,7 +70,7 @@ func (e *CompactedError) Error() string {
 	return fmt.Sprintf("ledger: removed; the log begins at index %d, position %d", e.FirstIndex, e.FirstPosition)
 }
 
-// IdentityError reports that a directory's identity or segment size differs from the one that was
+// IdentityError reports that a directory's [Identity] or segment size differs from the one that was
 // passed to Open. Nothing was written.
 type IdentityError struct {
 	Path string

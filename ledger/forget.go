@@ -7,10 +7,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// ForgetMembers durably removes the configuration that was passed to Create, so that the replica
-// learns the group's members from a leader. ForgetMembers does nothing if the log's last index is
-// above 0. After an error it can be called again. No other method that writes may run at the same
-// time.
+// ForgetMembers durably removes the Raft configuration that was passed to Create, so that the
+// replica learns the group's members from a leader. ForgetMembers does nothing if the log's last
+// index is above 0. After an error, ForgetMembers can be called again. No other method that writes
+// may run at the same time.
 func (l *Ledger) ForgetMembers() error {
 	b := l.Base()
 	if l.Last().Index > 0 || len(b.Configuration.Members) == 0 {

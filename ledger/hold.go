@@ -12,10 +12,10 @@ type hold struct {
 	trimmed *index
 }
 
-// HoldingReader is like Reader, but the reader can finish reading its current segment even if that
-// segment is trimmed. The reader holds one segment at a time, which keeps that segment's file
-// readable. A new reader holds the segment of the entry at which it starts. Later, the reader holds
-// the segment of the entry that was most recently read or passed to Seek. A read returns a
+// HoldingReader is like [Ledger.Reader], but the reader can finish reading its current segment even
+// if that segment is trimmed. The reader holds one segment at a time, which keeps that segment's
+// file readable. A new reader holds the segment of the entry at which it starts. Later, the reader
+// holds the segment of the entry that was most recently read or passed to Seek. A read returns a
 // *CompactedError only if it needs another segment that has been removed, or if a snapshot has
 // replaced the whole log (CommitReset).
 //

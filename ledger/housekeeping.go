@@ -92,7 +92,7 @@ type DiskSpace struct {
 	// Free is the space available to an unprivileged user. Total is Free plus the space in use.
 	Free, Total uint64
 	// Leaving is the approximate size of the trimmed segment files that are about to be removed or
-	// are held by a reader.
+	// that a reader is still using.
 	Leaving uint64
 }
 

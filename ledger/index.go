@@ -13,7 +13,8 @@ type formatEntry struct {
 	format uint32
 }
 
-// TrimEntry is an entry of raft.KindTrim. Once the trim entry is committed, the entries with an
+// TrimEntry describes a raft.KindTrim entry, which requests the removal of the log's oldest
+// entries. At is the trim entry's own index. Once the trim entry is committed, the entries with an
 // index below KeepFrom may be removed.
 type TrimEntry struct {
 	At       raft.Index

@@ -18,19 +18,19 @@ import (
 type Inspection struct {
 	Identity    Identity
 	SegmentSize uint64
-	// State is the hard state that the group file holds.
+	// State is the replica's stored Raft hard state, such as its term and vote.
 	State                               raft.HardState
 	LedgerEpoch, BaseEpoch, EngineEpoch uint32
-	// Base is where the ledger begins. If the base file is damaged, Base is a placeholder with
-	// index 0, and Faults reports the damage.
+	// Base describes the entry just before the log's first entry. If the file that stores the base
+	// is damaged, Base is a placeholder with index 0, and Faults reports the damage.
 	Base raft.Base
-	// Durable is the entry up to which the log is known to be durable, according to the durable
-	// mark in the segment files. An intact log reaches at least that entry. DurableEnd is the
-	// position at which that entry ends. If the mark is before the base, Durable and DurableEnd
-	// describe the base.
+	// Durable is the entry up to which the log is known to be durable, according to a marker in the
+	// segment files, called the durable mark. An intact log reaches at least that entry. DurableEnd
+	// is the position at which that entry ends. If the mark is before the base, Durable and
+	// DurableEnd describe the base.
 	Durable    raft.EntryID
 	DurableEnd raft.Position
-	// Truncations is the number of truncations that the durable mark records.
+	// Truncations is the log's truncation counter, as stored in the durable mark.
 	Truncations uint64
 	// Segments are the segment files, in ascending order.
 	Segments []SegmentFile
@@ -57,8 +57,8 @@ type SegmentFile struct {
 }
 
 // Inspect opens a group's directory for inspection. A nil fsys selects the operating system's file
-// system. Inspect fails only if the group file is missing, damaged, unreadable or in an unknown
-// format, or if any file temporarily cannot be read (ErrNoSpace).
+// system. Inspect fails only if the group file (see [Create]) is missing, damaged, unreadable or in
+// an unknown format, or if any file temporarily cannot be read (ErrNoSpace).
 func Inspect(fsys vfs.FS, dir string) (*Inspection, error) {
 	fsys = cmp.Or(fsys, fs.OS)
 	names := layout{dir}
@@ -148,14 +148,15 @@ type Leftover struct {
 	Offset, Bytes int64
 }
 
-// Walk reads every record from the base to the end of the log, verifies the record and the checksum
-// chain, and passes the record to visit. The record is valid only until visit returns. After
-// damage, Walk continues at the next intact record.
+// Walk reads every record of the log, verifies the record and the checksum chain, and passes the
+// record to visit. The record is valid only until visit returns. After damage, Walk continues at
+// the next intact record.
 //
-// The result faults holds Inspection.Faults, plus damaged records and missing segments
-// (*CorruptionError), and records of an unknown format (*FormatError). It is not a fault if the log
-// ends anywhere at or after the durable mark (Inspection.Durable). If visit returns an error, Walk
-// stops and returns that error as err. If a file temporarily cannot be read, err wraps ErrNoSpace.
+// The returned faults start with Inspection.Faults. Walk adds a *CorruptionError for damaged
+// records and missing segments, and a *FormatError for records of an unknown format. It is not a
+// fault if the log ends anywhere at or after the durable mark (Inspection.Durable). If visit
+// returns an error, Walk stops and returns that error as err. If a file temporarily cannot be read,
+// err wraps ErrNoSpace.
 func (in *Inspection) Walk(visit func(Record) error) (d Digest, faults []error, err error) {
 	w := &walk{in: in, visit: visit, tip: baseTip(in.Base), faults: slices.Clone(in.Faults), digest: in.baseDigest()}
 	w.lost = !in.baseKnown
@@ -174,10 +175,11 @@ func (in *Inspection) Walk(visit func(Record) error) (d Digest, faults []error, 
 	return w.digest, w.faults, err
 }
 
-// DigestAt returns the digest of the log up to the index last, or of the whole log if last is 0. If
-// Inspection.Faults is not empty or the log is damaged up to that entry, DigestAt returns the first
-// fault as its error. If the log ends before that entry, the error wraps ErrMismatch. If last is
-// below the base, the error is a *CompactedError.
+// DigestAt returns the digest of the log up to and including the entry whose index is last. If last
+// is 0, the digest covers the whole log. If Inspection.Faults is not empty or the log is damaged up
+// to that entry, DigestAt returns the first fault as its error. If the log ends before that entry,
+// the error wraps ErrMismatch. If last is below the index of Inspection.Base, the error is a
+// *CompactedError.
 func (in *Inspection) DigestAt(last raft.Index) (Digest, error) {
 	if last != 0 && last < in.Base.ID.Index {
 		return Digest{}, &CompactedError{FirstIndex: in.Base.ID.Index + 1, FirstPosition: in.Base.Position}

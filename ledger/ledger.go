@@ -68,7 +68,7 @@ func (l *Ledger) Restart() raft.Restart {
 }
 
 // Configurations returns the log's Raft configurations. The first element holds the configuration
-// and entry ID of the log's base. The other elements are the configuration entries in the log,
+// and entry ID of [Ledger.Base]. The other elements are the configuration entries in the log,
 // whether committed or not. The results are copies. Configurations is safe for concurrent use and
 // never reads the disk.
 func (l *Ledger) Configurations() []raft.ConfigurationEntry {
@@ -82,8 +82,8 @@ func (l *Ledger) Configurations() []raft.ConfigurationEntry {
 	return all
 }
 
-// Trims returns the trim entries in the log, in order, whether committed or not. It is safe for
-// concurrent use.
+// Trims returns the entries that request a trim of the log (see [TrimEntry]), in order, whether
+// committed or not. It is safe for concurrent use.
 func (l *Ledger) Trims() []TrimEntry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -136,9 +136,9 @@ func (l *Ledger) Last() raft.EntryID { return l.Tip().ID }
 // End returns the position at which the last entry ends. It is safe for concurrent use.
 func (l *Ledger) End() raft.Position { return l.Tip().End }
 
-// ChecksumAt returns the header checksum of an entry, if the entry is the base, is the last entry,
-// or is cached in memory. Otherwise ok is false. ChecksumAt is safe for concurrent use and never
-// reads the disk.
+// ChecksumAt returns the header checksum of an entry, if the entry is the log's base (see
+// [Ledger.Base]), is the last entry, or is cached in memory. Otherwise ok is false. ChecksumAt is
+// safe for concurrent use and never reads the disk.
 func (l *Ledger) ChecksumAt(id raft.EntryID) (checksum uint32, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -168,7 +168,8 @@ func (l *Ledger) UnsyncedBytes() uint64 {
 	return l.idx.tail.appended - l.idx.tail.synced
 }
 
-// Failed returns the error that stopped the ledger, or nil. It is safe for concurrent use.
+// Failed returns the [FailedError] that has permanently stopped writes to the ledger, or nil. It is
+// safe for concurrent use.
 func (l *Ledger) Failed() error {
 	if err := l.latched.Load(); err != nil {
 		return err
@@ -205,9 +206,9 @@ func (l *Ledger) failUnlessNoSpace(op, path string, err error) error {
 	return l.fail(op, path, err)
 }
 
-// Close closes the files, without writing or flushing. The owner, the syncer and the provisioner
-// must have stopped. Readers may still be active. They get ErrClosed when they need to open a
-// segment file.
+// Close closes the files, without writing or flushing. The owner, syncer and provisioner goroutines
+// (see [Ledger]) must have stopped. Readers may still be active. They get ErrClosed when they need
+// to open a segment file.
 func (l *Ledger) Close() error {
 	if l.closed.Swap(true) {
 		return nil

@@ -23,8 +23,8 @@ func (l *Ledger) TermAt(i raft.Index) (raft.Term, error) {
 
 // FormatAt returns the entry format that is active after entry i, whether or not entry i is
 // committed. The active format is the value of the last raft.KindFormat entry up to i. If the log
-// holds no such entry, the format of the log's base applies. FormatAt is safe for concurrent use
-// and never reads the disk.
+// holds no such entry, FormatAt returns the format recorded in [Ledger.Base]. FormatAt is safe for
+// concurrent use and never reads the disk.
 func (l *Ledger) FormatAt(i raft.Index) uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

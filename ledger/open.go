@@ -8,10 +8,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Open recovers the ledger in o.Dir. It verifies the directory's identity, and reads the log. For
-// the segments before the durable mark, Open reads the sidecars (index files). For the rest of the
-// log, it reads the records. Open then rewrites and flushes the records after the mark, and removes
-// leftovers from a crash. It writes nothing until everything has been read and verified.
+// Open recovers the ledger in o.Dir. It verifies the directory's identity, and reads the log. The
+// durable mark is the point up to which the log is known to be durable. For the segments before
+// that mark, Open reads their index files. For the rest of the log, it reads the records. Open then
+// rewrites and flushes the records after the mark, and removes leftovers from a crash. It writes
+// nothing until everything has been read and verified.
 //
 // Open returns an *IdentityError if the directory belongs to another replica, a *FormatError if its
 // format is not supported, a *CorruptionError if it is damaged, or the file system's error. The

@@ -129,7 +129,7 @@ type Progress interface {
 	Recovered(done, total uint64) error
 }
 
-// Validate reports all problems at once.
+// Validate checks the options, and returns one error that lists all problems, or nil.
 func (o Options) Validate() error {
 	var errs []error
 	fault := func(format string, args ...any) { errs = append(errs, fmt.Errorf("ledger: options: "+format, args...)) }
