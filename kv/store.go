@@ -19,15 +19,16 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Store is a node's replica of a key-value group. Its methods are safe for concurrent use and block
-// until they have a result or ctx is done.
+// Store is a node's replica of a key-value store, which is one Raft group. Its methods are safe for
+// concurrent use and block until they have a result or ctx is done.
 //
 // Keys have 1 to model.MaxKeyBytes bytes. Don't modify slices passed in until the call returns;
 // slices in results belong to the caller.
 //
 // Every replica accepts writes, and forwards them to the leader. When a write returns, every read
-// on the same node sees that write. Every replica serves reads, at the requested level (ReadLevel).
-// Calls that need a leader wait until the group has one. The methods share these errors:
+// on the same node sees that write. Every replica serves reads, at the consistency level that the
+// caller requests ([ReadLevel]). Calls that need a leader wait until the group has one. The methods
+// share these errors:
 //
 //   - ErrUncertain: a write may have happened or may still happen. Test for it first, as it can
 //     wrap one of the errors below.
@@ -194,9 +195,9 @@ func (s *Store) deleteInSteps(ctx context.Context, c *call, op model.Op) (Delete
 	}
 }
 
-// CompareAndSwap sets key to value if the key's mod revision equals expected. Pass 0 to require
-// that the key does not exist. If the comparison fails, the result has the key's current item, if
-// any.
+// CompareAndSwap sets key to value if the key's mod revision (the revision of its last change)
+// equals expected. Set expected to 0 to require that the key does not exist. If the comparison
+// fails, the result's Swapped is false, and its Current is the key's item if the key exists.
 func (s *Store) CompareAndSwap(ctx context.Context, key []byte, expected Revision, value []byte) (SwapResult, error) {
 	txn := model.If(model.ModRevision(key).Equals(expected)).Then(model.Put(key, value)).Else(model.Get(key))
 	if s.sampling() {
@@ -217,8 +218,8 @@ func (s *Store) CompareAndSwap(ctx context.Context, key []byte, expected Revisio
 }
 
 // Compact discards the history below revision, which must be positive. It does nothing if the store
-// is already compacted up to that revision or beyond. If revision is above the newest one, Compact
-// fails with a *RevisionError that wraps ErrFutureRevision.
+// is already compacted up to that revision or beyond. If revision is above the store's current
+// revision, Compact fails with a *RevisionError that wraps ErrFutureRevision.
 func (s *Store) Compact(ctx context.Context, revision Revision) (err error) {
 	var c call
 	effects := s.beginChange(ctx, &c, rpc.VerbCompact)
@@ -277,8 +278,8 @@ func (s *Store) Get(ctx context.Context, key []byte) (Item, error) {
 }
 
 // GetWith is like Get, but opts can select a past revision and a read level. The result's Revision
-// and Applied are set even with ErrNotFound. If opts.Revision is not available, GetWith fails with
-// a *RevisionError that wraps ErrCompacted or ErrFutureRevision.
+// and Applied fields are set even if the error is ErrNotFound. If opts.Revision is not available,
+// GetWith fails with a *RevisionError that wraps ErrCompacted or ErrFutureRevision.
 func (s *Store) GetWith(ctx context.Context, key []byte, opts GetOptions) (GetResult, error) {
 	return s.GetInto(ctx, nil, key, opts)
 }
@@ -350,9 +351,9 @@ func (s *Store) waitForReadLevel(ctx context.Context, level ReadLevel) error {
 	return s.replica.waitForReadLevel(ctx, level)
 }
 
-// Close calls Host.Close if Open returned this store. On a store from Attach, Close leaves the node
-// running, but later calls of Update that write fail with ErrClosed. On any other store, Close does
-// nothing.
+// Close calls [Host.Close] if [Open] returned this store. On a store from [Attach], Close leaves
+// the node running; afterwards, [Update] fails with ErrClosed if its transaction writes to this
+// store. On any other store, Close does nothing.
 func (s *Store) Close() error {
 	if s.host == nil && s.implicit != nil {
 		s.implicit.Close(context.Background())

@@ -12,19 +12,19 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// RaiseRevision advances the store's revision and returns the new revision. The result is at least
-// the current time in microseconds since 1970, and at least the argument minimum. Restores and
-// imports call RaiseRevision, so that revisions and the fencing tokens of locks
-// (docs/coordination.md) do not go back when a store is replaced. If you copy data into a
-// replacement store with your own code, call RaiseRevision before you copy.
+// RaiseRevision advances the store's revision and returns the new revision. The new revision is no
+// lower than minimum, and no lower than the current Unix time in microseconds. Restores and imports
+// call RaiseRevision, so that revisions and the fencing tokens of locks (docs/coordination.md) do
+// not decrease when a store is replaced. If you copy data into a replacement store with your own
+// code, call RaiseRevision before you copy.
 //
 // The call changes no key. All earlier revisions are compacted, so running watches end with
 // ErrCompacted. Every lease is renewed. After ErrUncertain the call can be repeated.
 //
-// RaiseRevision first raises the group's entry format (docs/upgrading.md) to 7, if the format is
-// lower. If an unreachable or outdated member prevents the format change, RaiseRevision returns an
-// *InvalidError that wraps ErrUnsupported. It also returns an *InvalidError if minimum is above
-// 8.9e15.
+// RaiseRevision first raises the store's entry format (the version of its Raft log entries; see
+// docs/upgrading.md) to 7, if the format is lower. If an unreachable or outdated member prevents
+// the format change, RaiseRevision returns an *InvalidError that wraps ErrUnsupported. It also
+// returns an *InvalidError if minimum is above 8.9e15.
 func (s *Store) RaiseRevision(ctx context.Context, minimum Revision) (_ Revision, err error) {
 	var c call
 	effects := s.beginChange(ctx, &c, rpc.VerbRaiseRevision)

@@ -17,18 +17,21 @@ import (
 )
 
 // Txn executes a transaction atomically. A failed comparison is not an error: the result reports
-// whether the comparisons held. A read-only transaction runs as a read at txn.Level.
+// whether the comparisons held. A read-only transaction is served like any other read, at the
+// [ReadLevel] in txn.Level.
 //
-// A transaction that writes raises the store's entry format (docs/upgrading.md) if necessary, and
-// returns a *node.FormatRefusedError if a member does not support the format. The transaction needs
-// format 3 if it contains a nested transaction or compares a key's lease or a range of keys. It
-// needs format 5 for a Count or an Add, and format 6 if it involves a stream. It needs format 7 for
-// model.StreamSeen, model.NextRevision, Op.KeepValue and Op.KeepLease.
+// The store's entry format is the version of its Raft log entries (docs/upgrading.md). For a
+// transaction that writes, Txn raises the format if necessary, and returns a
+// *node.FormatRefusedError if a member of the group does not support the new format. The
+// transaction needs format 3 if it contains a nested transaction or compares a key's lease or a
+// range of keys. It needs format 5 for [model.Count] or [model.Add], and format 6 if it involves a
+// stream. It needs format 7 for model.StreamSeen, model.NextRevision, Op.KeepValue and
+// Op.KeepLease.
 //
-// The store limits how many transactions with many stream appends run at once; such transactions
-// wait if the limit is reached. If the store falls behind in indexing appended messages, it delays
-// each transaction that appends by up to a second. If indexing falls further behind, appends fail
-// with ErrBusy.
+// A transaction that appends many messages to streams may have to wait, because the store limits
+// how many such transactions run at once. If the store falls behind in indexing appended messages,
+// it delays each transaction that appends by up to a second. If indexing falls further behind,
+// appends fail with ErrBusy.
 func (s *Store) Txn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
 	if once.Requested(ctx) && !txn.ReadOnly() {
 		return s.implicit.Txn(ctx, txn)

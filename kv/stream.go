@@ -14,7 +14,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Stream returns the named stream, which need not exist. It does not block. See docs/streams.md.
+// Stream returns a handle to the named stream, a sequence of messages in the store. The stream need
+// not exist. The call does not block. See docs/streams.md.
 func (s *Store) Stream(name string) *Stream { return model.NewStream(s, name) }
 
 // ReadStream reads a page of a stream's messages from this replica. It fails with ErrNoStream if
@@ -35,8 +36,8 @@ func (s *Store) ReadStream(ctx context.Context, name string, opts StreamReadOpti
 type StreamBuffer struct{ buffer streamread.Buffer }
 
 // ReadStreamInto is like ReadStream, but avoids allocating and copying the messages. The returned
-// messages are valid until buf is used again. A page may be shorter than opts allow, even if the
-// stream has more messages. With a nil buf, ReadStreamInto behaves like ReadStream.
+// messages are valid until buf is used again. The page may hold fewer messages than opts allow,
+// even if the stream has more messages. With a nil buf, ReadStreamInto behaves like ReadStream.
 func (s *Store) ReadStreamInto(
 	ctx context.Context, buf *StreamBuffer, name string, opts StreamReadOptions,
 ) (_ StreamPage, err error) {

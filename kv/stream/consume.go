@@ -26,21 +26,22 @@ const maxBatchTime = 100 * time.Millisecond
 //
 // Consecutive messages share a transaction. If the transaction does not commit, handle is called
 // for those messages again. As with txn.Update, handle should therefore have no effects outside tx.
-// handle owns the slices of msg.
+// handle may keep or modify the slices in msg.
 //
-// If handle returns an error, panics or fails the transaction for a message, the messages before
-// the failing message are committed. The consumer records the error, and retries the message after
-// a pause that grows from 100 ms to 5 s. The consumer also stops advancing if its next message no
-// longer exists ([GapError]). To move past a failing message, set Options.OnFailure. To move past
-// missing messages, set Options.OnGap.
+// A message fails if handle returns an error, panics or makes tx fail (see [txn.Tx.Fail]). The
+// consumer still commits the handler's work for the earlier messages. It records the error in
+// [ConsumerInfo.Error], and retries the failing message after a pause that grows from 100 ms to 5
+// s. The consumer also stops advancing if its next message no longer exists ([GapError]). To move
+// past a failing message, set Options.OnFailure. To move past missing messages, set Options.OnGap.
 //
-// Among all callers with the same stream and name, one is active at a time, and the others wait.
-// The context of tx ends when this caller stops being active. Once the next caller has become
-// active, the previous caller can commit nothing, even if its handler is still running.
+// Each call of Consume with the same stream and name is an instance of the same consumer. One
+// instance is active at a time, and the others wait. tx.Context() is canceled when the instance
+// stops being active. Once the next instance has become active, the previous instance can commit
+// nothing, even if its handler is still running.
 //
 // Consume blocks until ctx ends or a permanent error occurs, such as an invalid argument, a closed
-// or failed store, or missing rights. It logs other errors and retries. If db is a session, the end
-// of that session is a permanent error.
+// or failed store, or missing permissions. It logs other errors and retries. If db is a
+// [coord.Session], the end of that session is a permanent error.
 func Consume(ctx context.Context, db model.DB, stream, name string, handle func(tx *txn.Tx, msg Message) error) error {
 	return ConsumeWith(ctx, db, stream, name, Options{}, handle)
 }
@@ -67,9 +68,9 @@ func ConsumeWith(
 	return consume(ctx, db, consumerID{stream, name}, opts, each)
 }
 
-// ConsumeBatches is like ConsumeWith, but the handler takes all messages of a transaction at once.
-// A batch is never empty. If the handler fails or the transaction exceeds a limit, the batch is
-// split until the parts commit or a single message fails.
+// ConsumeBatches is like ConsumeWith, but passes handle a batch of messages to process in one
+// transaction. A batch is never empty. If the handler fails or the transaction exceeds a limit, the
+// batch is split until the parts commit or a single message fails.
 func ConsumeBatches(
 	ctx context.Context, db model.DB, stream, name string, opts Options, handle func(tx *txn.Tx, batch []Message) error,
 ) error {

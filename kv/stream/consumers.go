@@ -29,8 +29,8 @@ type ConsumerInfo struct {
 	Stream, Name string
 	// Offset is the offset of the next message to handle.
 	Offset uint64
-	// Lag is the number of messages from Offset on. If the stream was deleted and created again,
-	// Lag counts all messages of the new stream.
+	// Lag is the number of messages from Offset to the end of the stream. If the stream was deleted
+	// and created again, Lag counts all messages of the new stream.
 	Lag uint64
 	// Skipped counts the messages that were skipped through Options.OnFailure or Options.OnGap,
 	// except those lost when the stream was deleted.
@@ -49,8 +49,8 @@ type ConsumerInfo struct {
 	FailingSince time.Time
 }
 
-// Consumers yields the consumers of a stream, or of all streams if stream is "". They are grouped
-// by stream. Consumers of deleted streams are included. An error ends the sequence.
+// Consumers yields the consumers of a stream, or of all streams if stream is "". The consumers are
+// grouped by stream. Consumers of deleted streams are included. An error ends the sequence.
 func Consumers(ctx context.Context, db model.DB, stream string) iter.Seq2[ConsumerInfo, error] {
 	return func(yield func(ConsumerInfo, error) bool) {
 		prefix := keyPrefix
@@ -128,11 +128,11 @@ func describe(item model.Item, running instances, info model.StreamInfo) Consume
 
 // ResetConsumer makes a consumer continue at offset, and clears the consumer's error. It creates
 // the consumer if necessary. The offset must lie between the stream's current StreamInfo.First and
-// StreamInfo.Next, inclusive. If the stream does not exist, the offset must be 0. An offset below
-// the consumer's current offset repeats messages, and a higher offset skips messages.
+// StreamInfo.Next, inclusive. If the stream does not exist, the offset must be 0. Moving the
+// consumer back makes it handle messages again, and moving it forward skips messages.
 //
-// A running consumer normally notices the reset within about five seconds. Its next commit starts
-// at offset.
+// A running consumer normally notices the reset within about five seconds. The first batch that it
+// commits after the reset starts at offset.
 func ResetConsumer(ctx context.Context, db model.DB, stream, name string, offset uint64) error {
 	id := consumerID{stream, name}
 	if err := id.validate(); err != nil {

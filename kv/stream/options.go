@@ -21,7 +21,8 @@ const (
 	maxInstanceBytes = 256
 )
 
-// Options configure an instance of a consumer. Zero values mean the defaults.
+// Options configure an instance of a consumer, that is, one call of [ConsumeWith] or
+// [ConsumeBatches]. Zero values mean the defaults.
 type Options struct {
 	// MaxBatch is the maximum number of messages that one transaction handles. The default is
 	// 1,024, and it can be set to at most model.MaxOps. The consumer does not wait for a batch to
@@ -32,18 +33,18 @@ type Options struct {
 	// use ResetConsumer.
 	StartAtEnd bool
 
-	// OnFailure is called for a message whose handling has failed MaxAttempts times; cause is the
-	// last error. OnFailure runs in a new transaction, which has none of the handler's writes. If
-	// OnFailure returns nil, that transaction also moves the consumer past the message. See Skip and
-	// DeadLetter. By default the consumer retries the message forever.
+	// OnFailure is called for a message whose handling has failed MaxAttempts times; cause is the last
+	// error. OnFailure runs in a new transaction, which has none of the handler's writes. If OnFailure
+	// returns nil, that transaction also moves the consumer past the message. See Skip and DeadLetter.
+	// If OnFailure is nil, the consumer retries the message forever.
 	OnFailure func(tx *txn.Tx, msg Message, cause error) error
 	// MaxAttempts is how many times the handling of a message must fail before OnFailure is called.
-	// Attempts that fail because of the store don't count. The default is 10 attempts, which take
-	// about 20 seconds. Setting MaxAttempts requires OnFailure.
+	// Attempts that fail because of the store, for example during an outage, don't count. The default
+	// is 10 attempts, which take about 20 seconds. Setting MaxAttempts requires OnFailure.
 	MaxAttempts int
-	// OnGap is called if the consumer's next message no longer exists. If OnGap returns nil, the
-	// transaction tx also moves the consumer past the missing messages. By default the consumer waits
-	// for ResetConsumer.
+	// OnGap is called if the consumer's next message no longer exists; see [GapError]. If OnGap
+	// returns nil, the transaction tx also moves the consumer past the missing messages. If OnGap is
+	// not set, the consumer does not advance until you call [ResetConsumer].
 	OnGap func(tx *txn.Tx, gap *GapError) error
 
 	// TTL is how long the active instance stays active while it can't reach the store. If that
@@ -89,14 +90,15 @@ func invalid(field, format string, args ...any) error {
 	return &model.InvalidError{Field: field, Problem: fmt.Sprintf(format, args...)}
 }
 
-// Skip is an Options.OnFailure that drops the message. The consumer logs the skipped message, and
-// counts it in ConsumerInfo.Skipped.
+// Skip is a function for [Options.OnFailure] that skips the failing message. The consumer logs the
+// skipped message, and counts it in ConsumerInfo.Skipped.
 func Skip(*txn.Tx, Message, error) error { return nil }
 
-// DeadLetter returns an Options.OnFailure that appends the message to the named stream. It adds the
-// headers "dead-letter-stream", "dead-letter-offset" (decimal) and "dead-letter-error". If these
-// headers make the message exceed a limit, the consumer reports the error and does not move past
-// the message.
+// DeadLetter returns a function for [Options.OnFailure] that appends the failing message to the
+// named stream, which must not be the stream being consumed. The function adds the headers
+// "dead-letter-stream" (the original stream), "dead-letter-offset" (the original offset, in
+// decimal) and "dead-letter-error" (the error's text). If these headers make the message exceed a
+// limit, the consumer reports the error and does not move past the message.
 func DeadLetter(stream string) func(tx *txn.Tx, msg Message, cause error) error {
 	return func(tx *txn.Tx, msg Message, cause error) error {
 		if msg.Stream == stream {

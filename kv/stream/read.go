@@ -19,11 +19,12 @@ const (
 	idleWait = time.Second
 )
 
-// GapError reports that the next message of a consumer no longer exists. It matches
+// GapError reports that the next message of a consumer no longer exists. It wraps
 // model.ErrStreamDeleted if Deleted is set, and model.ErrCompacted otherwise.
 type GapError struct {
 	Stream string
-	// Retention removed the messages at offsets [From, To) before the consumer handled them.
+	// From and To delimit the offsets [From, To) of the messages that were removed, for example by
+	// retention, before the consumer handled them.
 	From, To uint64
 	// Deleted means that the stream was deleted while the consumer was at offset From. In that case
 	// the field To equals From, because the number of lost messages is unknown. A consumer that moves

@@ -19,18 +19,18 @@ const (
 
 // BuildOptions configure the build of an index.
 type BuildOptions struct {
-	// BatchRows is the maximum number of rows in one transaction. The default is 256, and it can be
-	// set to at most 4,096. A batch that exceeds the store's limits is split.
+	// BatchRows is the maximum number of rows that the build indexes in one transaction. The default
+	// is 256, and it can be set to at most 4,096. A batch that exceeds the store's limits is split.
 	BatchRows int
-	// Progress, if set, is called after each batch with the number of rows scanned so far. That
+	// Progress, if set, is called after each batch with the number of rows scanned so far. The number
 	// includes the rows scanned by concurrent and earlier calls of Build.
 	Progress func(rows int)
 }
 
-// Build indexes the rows that were written before the index was declared, while writes continue. It
-// returns when the index is ready. If the index has already been built, Build returns at once. The
-// progress is kept in the store, so a later call resumes an interrupted build. All instances of
-// your program may call Build at the same time.
+// Build adds the table's existing rows to the index. The table accepts writes during the build.
+// Build returns when the index is ready for queries. If the index has already been built, Build
+// returns at once. The progress is kept in the store, so a later call resumes an interrupted build.
+// All instances of your program may call Build at the same time.
 //
 // From the start of the build, programs that don't declare the index get ErrIndexMismatch when they
 // put a row. In a rolling deployment, update all writers before you call Build.
@@ -266,9 +266,10 @@ func purge(ctx context.Context, db model.DB, keys indexKeys) error {
 	}
 }
 
-// Verify compares the index with every row at one revision. It fails with ErrIndexMismatch if an
-// index entry is missing, wrong or left over, for example because the index function has changed or
-// the table's keys were written directly. Rebuild repairs the index.
+// Verify compares the index with the table's rows, reading both at the same store revision. It
+// fails with ErrIndexMismatch if an index entry is missing, wrong or left over, for example because
+// the index function has changed or the table's keys were written without using this package.
+// Rebuild repairs the index.
 func (x *Secondary[I, K, V]) Verify(ctx context.Context, db model.DB) error {
 	s, from := x.table.space, &snapshot{ctx: ctx, db: db}
 	keys, err := x.index.readable(s, from)

@@ -1,5 +1,5 @@
 // Package table stores Go values under typed keys, with secondary indexes and TTLs. It works on an
-// embedded store, a remote client and a session alike.
+// embedded store, a remote client and a session (see package kv/coord) alike.
 //
 //	var (
 //		jobs    = table.New[string, Job]("jobs")
@@ -22,18 +22,18 @@
 //
 // Keys and index values can be strings, byte slices, byte arrays, integers, booleans, times, named
 // types based on these types, and tuples. A tuple is a struct whose fields are all exported and
-// have one of these types. Values sort in their natural order, and tuples sort field by field.
-// Times must be in the years 0 to 9999 and are read back in UTC.
+// have one of these types. Keys and index values sort in their natural order, and tuples sort field
+// by field. Times must be in the years 0 to 9999 and are read back in UTC.
 //
 // # Indexes
 //
 // A write updates the row and its index entries in one transaction. The indexes of a new table are
-// ready at once. An index that is added to a table with rows needs [Secondary.Build]. The store
-// records a table's indexes. A program can put rows only if it declares every index that is ready
-// or being built.
+// ready for queries at once. An index that is added to a table with rows needs [Secondary.Build].
+// The store records a table's indexes. A program can put rows only if it declares every index that
+// is ready or being built.
 //
-// A table owns all keys that start with the table's name and a slash. Write these keys only through
-// the table.
+// A table owns all keys in the store that start with the table's name and a slash. Write these keys
+// only through the table.
 //
 // docs/tables.md is the guide, and docs/format/keys.md describes the keys.
 package table

@@ -14,9 +14,9 @@ var (
 	ErrDuplicate = errors.New("duplicate value in a unique index")
 	// ErrNotBuilt means that an index cannot be queried until Secondary.Build has completed.
 	ErrNotBuilt = errors.New("the index is not built")
-	// ErrIndexMismatch means that the program and the store disagree about an index. For example,
-	// the program does not declare the index, or the index's type, uniqueness or function has
-	// changed.
+	// ErrIndexMismatch means that an index in the store does not match this program's declarations or
+	// the table's rows. For example, the program does not declare the index, or the index's type,
+	// uniqueness or function has changed.
 	ErrIndexMismatch = errors.New("the index does not match this program")
 )
 

@@ -18,8 +18,9 @@ const (
 	maxValues = 1024
 )
 
-// Secondary is an index that finds the rows of a Table[K, V] by values of type I. It is safe for
-// concurrent use.
+// Secondary is a secondary index, which finds the rows of a Table[K, V] by index values of type I.
+// Declare it with [Index] or one of that function's variants. A Secondary is safe for concurrent
+// use.
 type Secondary[I, K, V any] struct {
 	table *Table[K, V]
 	index *index[V]
@@ -36,13 +37,13 @@ type index[V any] struct {
 	decode func(encoded string) any
 }
 
-// Index declares an index of t. The argument value is a function that computes a row's index value.
-// Declare the index next to the table, before the first write. If the table already has rows, call
-// Build.
+// Index declares an index of t. The argument value is a function that computes a row's index value,
+// by which queries find the row. Declare the index next to the table, before the first write. If
+// the table already has rows, call [Secondary.Build].
 //
-// The function must depend only on its argument, which is the row's value after it has been encoded
-// and decoded again. To change what the function returns for existing rows, declare an index with a
-// new name, or call Rebuild.
+// The function must depend only on its argument, which is the row's value after the table's [Codec]
+// has encoded and decoded it. To change what the function returns for existing rows, declare an
+// index with a new name, or call Rebuild.
 //
 // The name must be valid as a table name (see New), and I must be a valid key type. Index panics if
 // the name or I is invalid, if t already has an index with this name, or if t already has 64
@@ -63,8 +64,9 @@ func MultiIndex[I, K, V any](t *Table[K, V], name string, values func(V) []I) *S
 	return declare(t, name, false, values)
 }
 
-// UniqueMultiIndex is like MultiIndex, but no two rows may share an index value. It also suits a
-// unique field that is optional: return no values for a row in which the field is unset.
+// UniqueMultiIndex is like MultiIndex, but no two rows may share an index value. You can also use
+// it for an optional unique field: make the function values return nil for a row in which the field
+// is unset.
 func UniqueMultiIndex[I, K, V any](t *Table[K, V], name string, values func(V) []I) *Secondary[I, K, V] {
 	return declare(t, name, true, values)
 }
@@ -135,12 +137,13 @@ func (x *index[V]) matches(s *keyspace, r indexRecord) error {
 	return nil
 }
 
-// All yields the values of the rows that have this index value, in key order. See Query.Rows.
+// All yields the values of the rows that have the given index value, in key order. For consistency
+// and errors, see [Query.Rows].
 func (x *Secondary[I, K, V]) All(ctx context.Context, db model.DB, value I) iter.Seq2[V, error] {
 	return valuesOf(x.Where(value).Rows(ctx, db))
 }
 
-// Where returns a query for the rows that have this index value, in key order.
+// Where returns a query for the rows that have the given index value, in key order.
 func (x *Secondary[I, K, V]) Where(value I) Query[I, K, V] {
 	prefix, err := x.keys.encode(lowest, value)
 	return x.Query().narrow("value", prefix, model.PrefixEnd(prefix), err)

@@ -37,9 +37,9 @@ type Query[S, K, V any] struct {
 // All positions are in [lowest, highest).
 const lowest, highest = "/", "0"
 
-// Cursor marks where a page ended. It needs no escaping in a URL, and does not expire. It contains
-// the last row's key and index value, encoded but not encrypted. Even a forged cursor cannot make a
-// query return rows that the query does not select.
+// Cursor marks the end of a page that [Query.Page] returned. A cursor needs no escaping in a URL,
+// and does not expire. It contains the last row's key and index value, encoded but not encrypted.
+// Even a forged cursor cannot make a query return rows that the query does not select.
 type Cursor string
 
 // Query returns a query for all rows in key order.
@@ -69,7 +69,8 @@ func (q Query[S, K, V]) To(high S) Query[S, K, V] {
 }
 
 // Prefix selects the rows whose key (or index value, in an index query) begins with the given
-// fields. S must be a tuple, that is, a struct of key fields; see the package's documentation.
+// fields. S must be a tuple, that is, a struct, with at least two fields. Pass the values of its
+// leading fields as separate arguments.
 func (q Query[S, K, V]) Prefix(fields ...any) Query[S, K, V] {
 	prefix, count, err := q.order.encodeLeading(lowest, fields)
 	if err == nil && len(q.order.fields) == 1 {
@@ -137,7 +138,8 @@ func (q Query[S, K, V]) First(ctx context.Context, db model.DB) (Row[K, V], erro
 // FirstIn is like First, but runs in a transaction.
 func (q Query[S, K, V]) FirstIn(tx *txn.Tx) (Row[K, V], error) { return q.first(inTx{tx}) }
 
-// Count returns the number of selected rows, without reading their values.
+// Count returns the number of selected rows, without reading their values. In an index query, a row
+// counts once for each of its distinct index values that the query selects.
 func (q Query[S, K, V]) Count(ctx context.Context, db model.DB) (int, error) {
 	return q.count(&snapshot{ctx: ctx, db: db})
 }
@@ -146,7 +148,7 @@ func (q Query[S, K, V]) Count(ctx context.Context, db model.DB) (int, error) {
 func (q Query[S, K, V]) CountIn(tx *txn.Tx) (int, error) { return q.count(inTx{tx}) }
 
 // Page returns up to size rows, and a cursor to pass to After for the next page. size must be
-// positive. The cursor is empty after the last page. Different pages may be read at different
+// positive. The cursor is empty if no rows follow. Different pages may be read at different
 // revisions.
 //
 // Rows that cannot be decoded or do not match their index entry are left out and reported in the
