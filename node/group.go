@@ -11,7 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Group is this node's replica of a group. It is safe for concurrent use.
+// Group is this node's replica of one Raft group. It is safe for concurrent use.
 type Group struct{ r *replica }
 
 // ID returns the number that identifies the group in its cluster (GroupOptions.ID).
@@ -73,8 +73,8 @@ func (g *Group) Serving() error {
 }
 
 // AppendError returns an error while this replica refuses the leader's entries for one of two
-// reasons: the entries contradict the replica's log, or they need a newer entry format than this
-// node supports. AppendError does not block.
+// reasons: the entries contradict the replica's log, or they need a newer entry format (see
+// [Group.Format]) than this node supports. AppendError does not block.
 func (g *Group) AppendError() error {
 	if refused := g.r.status.refusedBecause.Load(); refused != nil {
 		return *refused
@@ -93,8 +93,8 @@ func (g *Group) MismatchedPeers() (peers []NodeID) {
 	return peers
 }
 
-// Self returns this node's member record in the replica's current configuration. The second result
-// is false if that configuration does not list this node. Self does not block.
+// Self returns this node's record in the group's current membership (see [Group.Members]). The
+// second result is false if this node is not listed there. Self does not block.
 func (g *Group) Self() (Member, bool) {
 	return g.r.configuration.Load().Configuration.Member(g.r.node.ID())
 }
@@ -144,8 +144,8 @@ func (g *Group) Applied() Index { return Index(g.r.progress.applied.load()) }
 // Committed returns the index of the last log entry that this replica knows to be committed.
 func (g *Group) Committed() Index { return Index(g.r.progress.commit.load()) }
 
-// Synced returns the last index that is durable on this replica. It can decrease when an
-// uncommitted entry is replaced.
+// Synced returns the index of the last log entry that is durable on this replica. The index can
+// decrease when an uncommitted entry is replaced.
 func (g *Group) Synced() Index { return Index(g.r.progress.synced.Load()) }
 
 // SnapshotBytes returns the size in bytes of this replica's latest usable snapshot, or 0 if it has
@@ -165,8 +165,9 @@ func (g *Group) Machine() statemachine.Machine {
 // [Group.AwaitRole] waits for the role to change.
 func (g *Group) Role() RoleState { return g.r.roles.load() }
 
-// AwaitRole blocks until this replica's RoleState.Seq is greater than the argument after, or ctx is
-// done. Pass the last Seq you saw to get the latest state; intermediate states may be skipped.
+// AwaitRole waits for this replica's [RoleState] to change. It blocks until RoleState.Seq is
+// greater than the argument after, or ctx is done, so pass the last Seq that you saw. AwaitRole
+// returns the latest state, and may skip intermediate states.
 //
 // AwaitRole returns ErrClosed if the node is closed. If the replica has stopped, AwaitRole returns
 // the final state, whose Err field is set. If you call AwaitRole again with the final state's Seq,
@@ -222,11 +223,11 @@ func (r *replica) askOwner(f func(*driver) error) <-chan error {
 	return answer
 }
 
-// Transfer transfers leadership to another voter, given by ID or name, and blocks until this
-// replica sees a new leader or ctx is done. The leader refuses writes in the meantime. Transfer
-// fails with a *NotLeaderError if this replica is not the leader, with ErrNotTransferred if the
-// transfer is abandoned or another node is elected, or with an error that says why the target
-// cannot take over.
+// Transfer transfers leadership to another voter, given by ID or name (see [Node.ID]), and blocks
+// until this replica sees a new leader or ctx is done. The leader refuses writes in the meantime.
+// Transfer fails with a *NotLeaderError if this replica is not the leader, with ErrNotTransferred
+// if the transfer is abandoned or another node is elected, or with an error that says why the
+// target cannot take over.
 func (g *Group) Transfer(ctx context.Context, to NodeID) error {
 	before := g.Role()
 	if m, member := g.r.configuration.Load().Configuration.Find(to); member {
@@ -277,8 +278,8 @@ func (g *Group) awaitTransfer(ctx context.Context, after uint64) (RoleState, err
 	}
 }
 
-// Shortage describes the resource that this replica lacks for writes, and what to do about the
-// shortage. It returns "" if nothing is lacking. It does not block.
+// Shortage describes the resource that this replica lacks for writes, such as disk space, and what
+// to do about the shortage. It returns "" if nothing is lacking. It does not block.
 func (g *Group) Shortage() string {
 	if lack := g.r.ledger.Shortage(); lack != nil {
 		return fs.Shortage(lack)
@@ -302,7 +303,7 @@ type Status struct {
 	Position Position
 	Checksum uint32
 	DiskFull bool
-	// Format is the active entry format as of the last committed entry.
+	// Format is the active entry format as of the last committed entry; see [Group.Format].
 	Format uint32
 	// StateLost is non-nil while the replica's state is damaged or incomplete; see [Group.Serving].
 	StateLost error
@@ -316,14 +317,14 @@ type Status struct {
 	// replica that uses the file.
 	Damaged int
 	Members raft.ConfigurationEntry
-	// Peers is nil unless the replica is the leader. Now is the time at which the status was taken,
-	// on the same clock as PeerStatus.Heard.
+	// Peers is the leader's view of the other members; it is nil unless the replica is the leader.
+	// Now is the time at which the status was taken, on the same clock as PeerStatus.Heard.
 	Peers []raft.PeerStatus
 	Now   raft.Monotonic
 }
 
 // Status returns the replica's role, log indexes and other state, for monitoring. It blocks until
-// the goroutine that runs the group's Raft core has answered, or ctx is done.
+// the goroutine that runs Raft for the group has answered, or ctx is done.
 func (g *Group) Status(ctx context.Context) (Status, error) {
 	r, s := g.r, Status{}
 	var core raft.Status

@@ -10,8 +10,8 @@ import (
 // Node.Tick and turns Node.Loops. As it must not block, it starts work and polls the outcome.
 
 // Woken returns the number of the node's event loops that have been woken since their last call of
-// [Loop.Turn]. The count includes the loops that served former peers, although [Node.Loops] no
-// longer returns those loops.
+// [Loop.Turn]. Woken counts only with Options.Manual. The count includes the loops that served
+// former peers, although [Node.Loops] no longer returns those loops.
 func (n *Node) Woken() int { return int(n.woken.Load()) }
 
 // Ready reports whether the loop has been woken since the last call of [Loop.Turn].
@@ -57,8 +57,8 @@ func (g *Group) StartTransfer(to NodeID) error {
 	return nil
 }
 
-// Poll returns the outcome of the membership change. The result known is false while the change is
-// in progress. Do not call Poll again once it has returned the outcome. It never blocks.
+// Poll returns the outcome of the membership change. The second result, known, is false while the
+// change is in progress. Do not call Poll again once it has returned the outcome. It never blocks.
 func (p *PendingChange) Poll() (entry raft.ConfigurationEntry, known bool, err error) {
 	if p.forwarded != nil {
 		out, known, err := p.forwarded.Poll()

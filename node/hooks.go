@@ -2,7 +2,7 @@ package node
 
 import "github.com/ledgerkv/ledgerkv/internal/watchdog"
 
-// SnapshotEvent tells Hooks.Image what happened to a snapshot.
+// SnapshotEvent says what happened to a snapshot. It is passed to the Image callback in [Hooks].
 type SnapshotEvent uint8
 
 const (

@@ -32,18 +32,20 @@ func ClusterID(name string) [16]byte {
 	return [16]byte(sum[:16])
 }
 
-// Identity is the content of the node file in a data directory (docs/format/directory.md, "Node file").
+// Identity records which node and cluster a data directory belongs to. It is stored in the
+// directory's node file (docs/format/directory.md, "Node file").
 type Identity struct {
 	// Cluster is the ClusterID of the cluster's name.
 	Cluster [16]byte
-	// Node is the node's name (Options.ID); see MemberID.
+	// Node is the node's name (Options.ID), which can differ from [Identity.MemberID].
 	Node      NodeID
 	Directory UUID
 	// Rejoined is set if this directory replaces the lost directory of a node with the same name. If
 	// Rejoined is set, Joined is set too.
 	Rejoined bool
-	// Admitted is set once every other initial member has recorded this directory's UUID in a Pin.
-	// A node takes part in its groups only if Admitted or Joined is set.
+	// Admitted is set once every other initial member (see Options.Peers) has recorded this
+	// directory's UUID in a [Pin]. A node takes part in its groups only if Admitted or Joined is
+	// set.
 	Admitted bool
 	// Joined is set if the directory was created to join a running cluster. Such a node is never an
 	// initial member, whatever its ID.
@@ -57,8 +59,8 @@ type Identity struct {
 	// only once its replica is durable. If a listed group has no replica in the directory, the
 	// replica has therefore been lost.
 	Groups []HeldGroup
-	// Timeline is the term in which the cluster was last restored or recovered (see Restore and
-	// Recover), or 0 if it never was.
+	// Timeline is the Raft term in which the cluster was last restored or recovered (see Restore
+	// and Recover), or 0 if it never was.
 	Timeline Term
 	// SupersededBy is the term in which the cluster was later restored or recovered without this
 	// node, or 0 if the node knows of no such event. See ErrSuperseded.
@@ -85,7 +87,7 @@ type Pin struct {
 	Directory UUID
 }
 
-// HeldGroup holds the settings that are fixed when a group is created.
+// HeldGroup describes a group in a data directory. Its fields are fixed when the group is created.
 type HeldGroup struct {
 	ID   GroupID
 	Name string

@@ -28,8 +28,9 @@ import (
 // The only state is in the groups' configurations, so a crash of any node just repeats a step. Once
 // the node votes in every group it writes the join file, and never asks again.
 
-// ErrJoinRefused means that this node cannot join the cluster, at least until its settings or the
-// cluster's are changed. The returned error wraps ErrJoinRefused and names the cause.
+// ErrJoinRefused means that this node cannot join the cluster, at least until you change the
+// settings of this node or of the members. The returned error wraps ErrJoinRefused and names the
+// cause.
 var ErrJoinRefused = errors.New("node: the cluster refuses this node")
 
 var errNotAsked = errors.New("node: joining: the other nodes have not been asked yet")
@@ -210,10 +211,10 @@ func (n *Node) Joining() error {
 }
 
 // WaitJoined waits for this node to join its cluster: it blocks until [Node.Joining] returns nil.
-// If ctx is done first, it returns an error that wraps both ctx's error and Joining's. WaitJoined
-// returns ErrJoinRefused as soon as Joining returns that error, and ErrClosed if the node is
-// closed. After a timeout or a refusal, the node keeps trying to join, unless the cluster has
-// removed it.
+// If ctx is done first, it returns an error that wraps both ctx's error and the error from Joining.
+// WaitJoined returns ErrJoinRefused as soon as Joining returns that error, and ErrClosed if the
+// node is closed. After a timeout or a refusal, the node keeps trying to join, unless the cluster
+// has removed it.
 func (n *Node) WaitJoined(ctx context.Context) error {
 	t := time.NewTicker(n.opts.TickInterval)
 	defer t.Stop()

@@ -137,8 +137,8 @@ func (w *lagWatch) obstacle() *error {
 // Readiness probes, and callers that wait for changes, use KeepingUp to decide when to switch to
 // another replica. KeepingUp does not block.
 //
-// The error wraps ErrBehind if the node is not admitted (Node.Admitted), or if for about 3 s the
-// replica has:
+// The error wraps ErrBehind if the node does not take part in its groups yet (see [Node.Admitted]),
+// or if for about 3 s the replica has:
 //   - lacked an entry that the leader has committed,
 //   - had no leader, not been a member, or been unable to accept the leader's entries, or
 //   - applied nothing although it holds committed entries to apply.

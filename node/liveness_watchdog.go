@@ -31,7 +31,8 @@ func (n *Node) waitsForSpace(t *watchdog.Task) bool {
 	return t.Timeout > promptStep && n.engines.waiting.Load()
 }
 
-// LoopState reports whether one of a node's loops or hooks is making progress.
+// LoopState reports whether one of a node's event loops (see [Loop]) or callbacks (see [Hooks]) is
+// making progress.
 type LoopState struct {
 	// Name is the loop's name, such as owner-0, syncer or ticker. For a hook, Name is "hook "
 	// followed by the field's name in Hooks.

@@ -9,8 +9,8 @@ import (
 )
 
 // Maintainer does periodic work for a group's state machine, such as compacting a store's history.
-// The node's loops call the Maintainer, so it needs no goroutine of its own. The calls end when the
-// replica stops. A Maintainer's methods must not block.
+// The node's event loops (see [Loop]) call the Maintainer, which therefore needs no goroutine of
+// its own. The calls end when the replica stops. A Maintainer's methods must not block.
 type Maintainer interface {
 	// Urgent reports whether Maintain should be called immediately. The loop that applies entries
 	// calls Urgent after each batch.
@@ -18,13 +18,13 @@ type Maintainer interface {
 	// Maintain returns the body of an entry to propose, or nil to propose nothing. It also returns
 	// the delay until the node should call Maintain again. With a delay of 0, the next call comes
 	// after more entries have been committed. Maintain is also called when this replica becomes a
-	// ready leader (RoleState.Ready). Maintain runs on the group's owner loop, the goroutine that
-	// runs Raft for the group. The argument clock is the node's clock.
+	// ready leader (RoleState.Ready). Maintain runs on the goroutine that runs Raft for the group.
+	// The argument clock is the node's clock.
 	//
 	// The argument leads is true only on a ready leader. The returned entry is dropped if leads is
-	// false or if this Maintainer's previous entry is still in flight. The Maintainer never learns
-	// the outcome of an entry. Maintain must therefore keep returning an entry for as long as that
-	// entry is needed.
+	// false, if this Maintainer's previous entry is still in flight, or if the node cannot queue
+	// the entry promptly. The Maintainer never learns the outcome of an entry. Maintain must
+	// therefore keep returning an entry for as long as that entry is needed.
 	Maintain(clock Clock, leads bool) (entry []byte, wait time.Duration)
 }
 
@@ -77,7 +77,7 @@ type maintenance struct {
 func (g *Group) Maintain(m Maintainer) Maintainer { return g.r.setMaintainer(0, m) }
 
 // MaintainAlso is like [Group.Maintain], but sets a second Maintainer. Each Maintainer has its own
-// schedule and its own entry in flight, so a busy one does not starve the other.
+// schedule and its own entry in flight, so a busy Maintainer does not starve the other.
 func (g *Group) MaintainAlso(m Maintainer) Maintainer { return g.r.setMaintainer(1, m) }
 
 func (r *replica) setMaintainer(i int, m Maintainer) Maintainer {

@@ -19,12 +19,12 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 }
 
 // ChangeMembers applies all the given changes to the group's membership atomically. It blocks until
-// the final configuration is committed or ctx is done, and returns that configuration. An
-// intermediate, joint configuration (raft.Configuration.Joint) is not final. If the changes have
-// already been made, ChangeMembers returns the active configuration. AddLearner with Promote is
-// complete when the learner is added; the learner becomes a voter later, when it has caught up.
-// This method changes only this group; the package-level function ChangeMembers changes several
-// groups.
+// the resulting configuration (list of members) is committed or ctx is done, and returns that
+// configuration. If the change uses Raft's joint consensus, the call waits for both phases. If the
+// changes have already been made, ChangeMembers returns the active configuration. An [AddLearner]
+// change with Promote set is complete when the learner is added; the learner becomes a voter later,
+// when it has caught up. This method changes only this group; the package-level function
+// ChangeMembers changes several groups.
 //
 // You can call ChangeMembers on any member of the cluster; a member that is not the leader forwards
 // the changes to the leader. The call waits while there is no leader or another change is under
@@ -37,8 +37,8 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 // The argument seen, if not nil, is the entry ID of a configuration, as returned by [Group.Members]
 // or [Group.Status]. The changes are then made only if that configuration is still active.
 //
-// If the voters change, the leader first checks that a majority of the new voters answers and can
-// store entries. The check takes one round trip. If there is no such majority within two
+// If the voters change, the leader first checks that a majority of the resulting voters answers and
+// can store entries. The check takes one round trip. If there is no such majority within two
 // ElectionTimeouts, the call fails with ErrNoMajority. The check is skipped if any of the changes
 // has Force set.
 //
@@ -46,8 +46,8 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 // After any other error nothing was done. Those errors include *raft.ChangeError,
 // *raft.ConfigurationChangedError, raft.ErrNoVoterLeft, ErrNoMajority, ErrBusy, ErrClosed and
 // *FailedError. If ctx is done while the call waits, the error wraps both ctx's error and the
-// reason for the wait. If ctx did not end the wait, a *NotLeaderError means that this node was
-// removed, or that the leader's release is too old to accept forwarded changes.
+// reason for the wait. A *NotLeaderError that does not come with ctx's error means that this node
+// was removed, or that the leader's release is too old to accept forwarded changes.
 func (g *Group) ChangeMembers(
 	ctx context.Context, changes []MemberChange, seen *raft.EntryID,
 ) (raft.ConfigurationEntry, error) {
@@ -74,8 +74,8 @@ type PendingChange struct {
 // SubmitChange starts a change of the group's membership. Unlike [Group.ChangeMembers], it works
 // only on the leader and does not wait. It copies its arguments. To add a node, first call
 // Node.Invite or set MemberChange.Directory, so that this node knows the new node's directory UUID.
-// PendingChange.Wait can also return *NotLeaderError or raft.ErrConfigurationPending. After either
-// error nothing was done, and you can retry.
+// Besides the errors of ChangeMembers, [PendingChange.Wait] can return *NotLeaderError or
+// raft.ErrConfigurationPending. After either error nothing was done, and you can retry.
 func (g *Group) SubmitChange(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
 	return g.submitChange(changeRequest{changes: slices.Clone(changes), seen: cloneID(seen)})
 }

@@ -16,9 +16,10 @@ import (
 // in one group. It first checks the changes in every group. If any group refuses them during that
 // check, no group is changed.
 //
-// The argument seen and the returned configuration refer to groups[0]. If groups[0] already has the
-// changes but another group does not, seen is ignored. You can therefore repeat an interrupted call
-// with the same arguments.
+// The argument seen, if not nil, identifies the configuration (membership) that you expect
+// groups[0] to have; see [Group.ChangeMembers]. The returned configuration is also that of
+// groups[0]. If groups[0] already has the changes but another group does not, seen is ignored. You
+// can therefore repeat an interrupted call with the same arguments.
 //
 // If the call fails after it has changed a group, the error is ErrUncertain and names the groups
 // that were changed. Repeat the call to change the remaining groups. After any other error nothing

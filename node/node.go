@@ -25,8 +25,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// HighestFormat is the highest entry format that this version supports. Each group's log records
-// which format is active (docs/format.md, "Format entries").
+// HighestFormat is the highest entry format that this release supports. An entry format is a
+// version number that determines which kinds of entries a Raft log can contain. Each group's log
+// records which format is active (docs/format.md, "Format entries").
 const HighestFormat = 7
 
 // ProtocolVersion is the lowest version of the peer protocol that this release speaks. Nodes can
@@ -492,12 +493,12 @@ func (n *Node) WaitAdmitted(ctx context.Context) error {
 
 // Close stops the node and waits for all its goroutines. It flushes the logs and state machines,
 // and unlocks the directory. Calls that are still waiting fail with ErrClosed, or with ErrUncertain
-// if their entry has already been assigned a log index. An [Node.OpenGroup] in progress soon fails
-// with ErrClosed. All log lines have been written when Close returns, unless the handler of
-// Options.Logger blocks.
+// if their entry has already been assigned a log index. A concurrent call of [Node.OpenGroup] is
+// interrupted and fails with ErrClosed. All diagnostic log messages have been written when Close
+// returns, unless the handler of Options.Logger blocks.
 //
 // Further calls of Close wait for the first call and return the same result. Do not call Close from
-// a hook.
+// a callback in [Hooks].
 func (n *Node) Close() error {
 	defer n.flushLog()
 	n.closeBegun.Store(true)
