@@ -21,10 +21,9 @@ func authEnableVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "auth enable",
 		Short: "enable authentication in a cluster that already has users",
-		Long: `Enables authentication in a cluster that has users but does not require clients to authenticate. A
-cluster is in that state if its first users were imported or restored from a cluster with
-authentication disabled. Adding the first users through an etcd port also leaves authentication
-disabled if the node has the setting etcd_explicit_auth.
+		Long: `Enables authentication in a cluster that already has users. Authentication stays disabled when the
+first users are imported or restored from a cluster that had it disabled. It also stays disabled
+when they are added through the etcd port of a node that sets etcd_explicit_auth.
 
 To prevent a lockout, the command fails unless an administrator has an unexpired token or a
 password, or you connect with an administrator's certificate.`,

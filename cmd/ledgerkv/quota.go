@@ -222,7 +222,7 @@ func (l *quotaLimits) define(flags *flag.FlagSet) {
 	flags.Uint64Var(&l.leases, "leases", 0, "maximum `number` of the user's leases and sessions in each store")
 	flags.Uint64Var(&l.watches, "watches", 0, "maximum `number` of the user's watches on each node")
 	flags.Var(&l.writeRate, "write-rate",
-		"maximum total `size`, in bytes, that the user may write per second on each node")
+		"average `size` that the user may write per second on each node, including overhead")
 }
 
 func (l *quotaLimits) validate(call *cli.Call, forUser bool) error {
@@ -253,16 +253,18 @@ func quotaSetVerb() cli.Verb {
 (--user). Limits that you omit are unchanged, and 0 removes a limit. To remove a quota's last limit,
 use "quota remove".
 
-For a prefix, you can set --bytes, --keys and --rate. A write is refused if it would increase the
-usage beyond --bytes or --keys. These two limits do not refuse a request that only deletes. --rate
-counts the network requests that read or write keys with the prefix, separately for each user and
-each node. Without authentication, all clients count as one user. Streams whose names start with
-PREFIX count toward all three limits, and each stream counts as one key.
+For a prefix or the whole store, you can set --bytes, --keys and --rate. A write is refused if it
+would increase the usage beyond --bytes or --keys. A request that only deletes is exempt from these
+two limits. The --rate limit counts network requests that name a key with the prefix, or a range
+that overlaps the prefix. Without authentication, all clients count as one user for --rate. Streams
+whose names start with PREFIX count toward all three limits, and each stream counts as one key.
 
 For a user, you can set --leases, --watches and --write-rate. Set these limits in the store that
 holds the users. The limits apply while authentication is enabled. If the store's entry format is
-below 5, setting a user quota raises the format permanently; see "ledgerkv format". Clients that
-exceed --rate or --write-rate are told to retry.`,
+below 5, setting a user quota raises the format permanently; see "ledgerkv format".
+
+A request that is refused because of --rate or --write-rate can be retried. See
+docs/security/quotas.md for how each limit is counted.`,
 		Examples: [][2]string{
 			{"@ quota set tenants/a/ --bytes 2GiB --keys 100000", "limit one tenant's data"},
 			{"@ quota set --all --bytes 50GiB", "limit the whole store"},

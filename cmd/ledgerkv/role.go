@@ -85,8 +85,7 @@ func roleSetVerb() cli.Verb {
 With --drop, the RULEs are removed from the role. The change also affects clients that are already
 connected.
 
-A RULE names rights and a group, optionally followed by a colon and keys. Quote each RULE for the
-shell.
+A RULE has the form 'RIGHTS GROUP' or 'RIGHTS GROUP:KEYS'. Quote each RULE for the shell.
 
   'read kv:topics/orders'        one key
   'read,write kv:topics/*'       all keys that start with topics/
@@ -100,12 +99,12 @@ The rights are:
   write     put and delete keys; append to streams and logs; delete streams and set their retention
   lease     use leases and sessions, which locks and elections need
   members   change the membership, transfer leadership
-  admin     all of the above, and administer the group, including any users that it holds
+  admin     all of the above, and administer the group, including any users stored in it
 
-In a store, a rule that names keys lets the user read or write only the matching keys and streams.
-In a log, the keys in a rule do not limit access. A rule with keys must grant read or write, and
-cannot grant members or admin. To run a transaction, a user needs the rights for its conditions and
-for the operations in both of its branches. The role admin is built in.`,
+In a store, KEYS restricts the rule's read and write rights to the matching keys and stream names.
+In a log, KEYS is ignored. A rule with KEYS must grant read or write, and cannot grant members or
+admin. To run a transaction, a user needs the right to read what it compares, and the rights for
+the operations in both of its branches. The role admin is built in and cannot be changed.`,
 		Examples: [][2]string{
 			{"@ role set orders 'read,write kv:topics/*'", "create a role with one rule"},
 			{"@ role set orders --add 'write log'", "add a rule"},

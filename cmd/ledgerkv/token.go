@@ -185,8 +185,9 @@ func tokenRevokeVerb() cli.Verb {
 		Name: "token revoke", Args: "ID...", Min: 1, Max: -1,
 		Short: "revoke tokens",
 		Long: `Revokes tokens. Each argument is either an ID from "token list" or the token itself. With
-authentication enabled, a node denies new requests with the token once it has applied the
-revocation. Within about a second, the node also ends the watches and log reads that use the token.
+authentication enabled, each node rejects the token as soon as that node has applied the revocation.
+Within about a second after that, the node ends the watches and log reads that use the token.
+
 While authentication is enabled, the command fails if no administrator would be left with an
 unexpired token or a password. This check is skipped if you connect with a client certificate.`,
 		Examples: [][2]string{

@@ -62,13 +62,13 @@ func userAddVerb() cli.Verb {
 	return cli.Verb{
 		Name: "user add", Args: "NAME[=ROLE,...]...", Min: 1, Max: -1,
 		Short: "add users",
-		Long: `Adds users, each with the roles listed after its name. A user can authenticate with a certificate
-from "cert client NAME", or with a token from "token create".
+		Long: `Adds users, each with the roles listed after its name. A user can authenticate with a token from
+"token create". If the cluster asks for client certificates, a user can instead present a
+certificate from "cert client NAME".
 
 Adding the first user enables authentication, so add a user for every active client in the same
-command. One of the first users must have the role admin. The command prints a token for that
-administrator, unless you connect with a certificate that the cluster accepts as that
-administrator's.`,
+command. One of the first users must have the role admin. The command prints a token for the first
+administrator listed, unless your client certificate authenticates you as one of the administrators.`,
 		Examples: [][2]string{
 			{"(umask 077; @ user add root=admin > root.token)",
 				"add the first user; then pass --token-file root.token"},
