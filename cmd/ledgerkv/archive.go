@@ -24,8 +24,8 @@ func backupListVerb() cli.Verb {
 		Name: "backup list", Args: "ARCHIVE", Min: 1, Max: 1,
 		Short: "show the times and revisions that an archive covers",
 		Long: `Prints the ranges of time and revisions that the archive covers for each group. Log entries between
-two ranges may be missing from the archive. Each "backup restore" or "recover" starts a new history
-of the cluster, called a timeline. The command needs neither a cluster nor a decryption key.`,
+two ranges may be missing from the archive. The ranges are listed by timeline: each "backup restore"
+or "recover" starts a new timeline. The command needs neither a cluster nor a decryption key.`,
 		Examples: [][2]string{{"@ backup list s3://backups/orders", "list an archive in S3"}},
 		Exits:    map[int]string{cli.ExitNotFound: exitNoBackup},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
@@ -184,9 +184,9 @@ func backupPruneVerb() cli.Verb {
 	return cli.Verb{
 		Name: "backup prune", Args: "ARCHIVE", Min: 1, Max: 1,
 		Short: "remove old backups from an archive",
-		Long: `Removes old backups. The command keeps the latest backup, and the files needed to restore to times
-in the period before that backup. --keep sets the length of that period. Files left by interrupted
-backups are removed once they reach the age given in docs/limits.md.
+		Long: `Removes old backups. The command keeps the latest backup, and the files needed to restore earlier
+states, as far back as --keep before that backup. Files left by interrupted backups are removed once
+they reach the age given in docs/limits.md.
 
 The command needs neither a cluster nor a decryption key, and may run during a backup. A concurrent
 restore or verification fails if it needs a file that this command has removed.`,

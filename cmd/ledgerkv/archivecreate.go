@@ -68,7 +68,7 @@ func backupCreateVerb() cli.Verb {
 			flags.BoolVar(&opts.AllowUnconfirmed, "allow-unconfirmed", false,
 				"if a group has lost the majority of its voters, copy a surviving node's data")
 			flags.DurationVar(&opts.SnapshotEvery, "snapshot-every", 0,
-				"take a new snapshot of a changed group if its last snapshot is at least this old, so "+
+				"archive a new snapshot of a changed group if its last snapshot is at least this old, so "+
 					"that\n\"backup prune\" can remove more old data (log growth also triggers snapshots;\n"+
 					"see \"Archived snapshots\" in docs/configuration.md)")
 			return func(ctx context.Context, call *cli.Call) error {

@@ -21,9 +21,10 @@ import (
 
 const backupRestoreHelp = "" +
 	`Creates the data directory of a new node from an archive. All groups are restored as of the last
-backup, or as of --time or --revision. The new node forms a cluster by itself. Other nodes can then
-join that cluster, starting with empty data directories. The archive's data is verified before it is
-written to --dir.
+backup, or as of --time. With --revision, one store is restored to that revision, and the other
+groups to about the time of that revision. The new node forms a cluster by itself. Other nodes can
+then join that cluster, starting with empty data directories. The archive's data is verified before
+it is written to --dir.
 
 Log indexes and stream offsets are preserved. Each store's revision jumps to at least a value
 derived from this machine's clock. If the clock is correct, that value is above every revision of
@@ -33,8 +34,8 @@ docs/coordination.md describes the effects on watches, locks and log readers.
 The archive does not contain the nodes' settings, such as TLS and log retention. To keep those
 settings, put the old config.json into --dir first, or name it with --config. The command creates or
 updates the configuration file, unless an archived group runs your own state machine. With --id or
---peer, the command removes the list "peers" from the file. If that list has an entry for the new
-node's ID and peer address, the node takes its default addresses from that entry.
+--peer, the command removes the list "peers" from the file. The node's addresses still default to
+those of its entry in the list, unless you change its peer address.
 
 The command refuses a directory that already holds a node's groups. If the command is interrupted,
 run it again with a new directory.`
@@ -64,7 +65,7 @@ func backupRestoreVerb() cli.Verb {
 				"`name` of the store that --revision refers to (default the store with the lowest group ID)")
 			flags.Uint64Var(&r.minRevision, "min-revision", 0,
 				"raise each store to at least this `revision`, and proceed even if this machine's clock is "+
-					"behind the time of the data")
+					"behind the timestamps in the archive")
 			return r.run
 		},
 	}

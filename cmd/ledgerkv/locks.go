@@ -23,8 +23,8 @@ func locksVerb() cli.Verb {
 		Long: `Lists the locks and elections whose names begin with PREFIX, including those of etcd's clients. The
 command prints the host, process, user and lease of each lock's holder and waiters. docs/limits.md
 gives the maximum number of waiters shown. The column SINCE shows when the holder acquired the lock.
-For a waiter, or if that time is unknown, SINCE shows when the client asked for the lock. A dash
-marks an unknown or empty field. Only locks whose keys you may read are listed.
+For a waiter, and for a holder whose acquisition time is unknown, SINCE shows when the client asked
+for the lock. A dash marks an unknown or empty field. Only locks whose keys you may read are listed.
 
 To release a lock whose holder hangs, revoke the holder's lease with "ledgerkv lease revoke".`,
 		Examples: [][2]string{

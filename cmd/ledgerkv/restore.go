@@ -15,8 +15,9 @@ import (
 )
 
 const restoreHelp = `Loads keys, values and leases from FILE or standard input into a store. It accepts the output of
-"backup", of a plain "range [PREFIX] -o json", and of "etcdctl snapshot save" run against LedgerKV.
-These files do not include streams.
+"backup", of "range -o json", and of "etcdctl snapshot save" run against LedgerKV. The output of
+"range" must include the values, and must not be cut short by --limit. None of these files includes
+streams.
 
 The input's syntax and any checksum are checked before anything is written, so piped input is
 buffered in $TMPDIR. --timeout applies to each batch of writes.
@@ -25,24 +26,24 @@ The command first raises the store's revision, so that revisions and the fencing
 not go backwards. This step ends all watches, discards the history, and needs admin rights. If the
 store's entry format (see "ledgerkv format") is below 7, the step also activates format 7, which
 requires every member to be reachable and to support that format. If you lack the rights or format 7
-can't be activated, the command skips the step with a warning. With --min-revision, the command
-fails instead.
+can't be activated, the command skips the step with a warning. With --min-revision, it fails rather
+than skip the step.
 
-If you restore the output of "range" with --overwrite, the store's revision is raised only if it is
-below the revision recorded in that output. This exception does not apply with --min-revision.
+If you restore the output of "range" with --overwrite and without --min-revision, the store's
+revision is raised only if it is below the revision recorded in that output.
 
-Each restored lease restarts with the TTL that the backup has recorded for it. Keys are restored
-without their leases if the file has no TTLs, as in the output of "range", or if the cluster does
-not let you grant leases.
+Leases are created with the TTLs in the file; a lease that already exists is renewed instead. Keys
+are restored without their leases if the file has no TTLs, as in the output of "range", if you lack
+the right "lease", or if the cluster does not support leases.
 
 The store must have no keys unless you pass --overwrite, which overwrites the keys that the backup
 contains and keeps all others. Use --overwrite to repeat a restore that failed or was interrupted.
 
 Users, roles, tokens and quotas are restored last, and are added to the existing ones. If a user,
-role, token or quota already exists and differs from the backup, the restore needs --overwrite. This
-last step requires admin rights. The step enables authentication if the backup has users and the
+role, token or quota already exists and differs from the backup, the restore needs --overwrite.
+Restoring them requires admin rights, and enables authentication if the backup has users and the
 original store required authentication. Users and tokens that were removed after the backup was
-taken are recreated. --keys-only skips this step.`
+taken are recreated. To skip users, roles, tokens and quotas, pass --keys-only.`
 
 const streamsNotRestored = "the original store had streams, which the backup does not include; " +
 	`"stream consumers" lists the consumers that were restored without them`
