@@ -12,7 +12,8 @@ type DB = model.DB
 
 var _ DB = (*Store)(nil)
 
-// Tx is a transaction of Update or Read; see [txn.Tx] for its methods.
+// Tx is the transaction that [Update] and [Read] pass to their function; see [txn.Tx] for its
+// methods.
 type Tx = txn.Tx
 
 // ErrConditionFailed means that a condition of Tx.Require does not hold. Nothing was written.

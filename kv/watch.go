@@ -22,8 +22,8 @@ const progressInterval = time.Second
 //
 // Revisions arrive in order, without gaps or duplicates, and all changes of a revision arrive
 // together. Unless opts set Revision or Initial, Watch first blocks until this replica has applied
-// every completed write. The watch then includes every write made after Watch has returned, even if
-// the loop starts later. Slices in the batches belong to the caller.
+// every completed write. In that case, the watch includes every write made after Watch has
+// returned, even if the loop starts later. Slices in the batches belong to the caller.
 //
 // An error ends the sequence. Errors include ctx's error, *InvalidError, ErrStateLost, ErrClosed,
 // *FailedError, and ErrTooLarge if opts.Previous is set and the Event.Previous items of one

@@ -14,7 +14,7 @@ import (
 
 // Table is the declaration of a table with keys of type K and values of type V. It is safe for
 // concurrent use, with any number of stores. Its row operations take a transaction. To run these
-// operations directly on a store, use On.
+// operations directly on a store, use [Table.On].
 type Table[K, V any] struct {
 	space *keyspace
 	keys  keyCodec[K]
@@ -27,13 +27,13 @@ type Table[K, V any] struct {
 
 // Options configure a table.
 type Options struct {
-	// Codec encodes the values. The default is MessagePack with field names, so a struct can gain
-	// and lose fields. Don't change the codec of a table that has rows.
+	// Codec encodes the values. The default is MessagePack, with struct fields encoded by name, so
+	// you can add and remove fields later. Don't change the codec of a table that has rows.
 	Codec Codec
 }
 
-// PutOptions control when a row expires, together with its index entries. Set at most one field.
-// By default the row does not expire, even if it had a TTL before.
+// PutOptions control when a row and its index entries expire. Set at most one field. By default the
+// row does not expire, even if it had a TTL before.
 type PutOptions struct {
 	// TTL is the time after which the row expires. It must be at least one second. The row gets a
 	// lease of its own. Deleting the row, or replacing it without KeepTTL, revokes that lease.
@@ -121,12 +121,13 @@ func (t *Table[K, V]) Delete(tx *txn.Tx, key K) {
 	}
 }
 
-// All yields all values in key order. See Query.Rows.
+// All yields the values of all the table's rows, in key order. See [Query.Rows].
 func (t *Table[K, V]) All(ctx context.Context, db model.DB) iter.Seq2[V, error] {
 	return valuesOf(t.Query().Rows(ctx, db))
 }
 
-// On binds the table to db, which is a store, a client or a session.
+// On returns a [Bound], which reads and writes the table's rows in db without an explicit
+// transaction. db is a *kv.Store, a *client.Client or a *coord.Session.
 func (t *Table[K, V]) On(db model.DB) Bound[K, V] { return Bound[K, V]{t, db} }
 
 // Bound is a table that Table.On has bound to one store. Each write is a transaction of its own,

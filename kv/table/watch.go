@@ -20,7 +20,9 @@ type WatchOptions struct {
 	Previous bool
 }
 
-// Batch holds the changes of one or more whole revisions, in order.
+// Batch holds changes to a table's rows. The changes of one revision are never split across
+// batches. Events are in revision order, except in the batch of current rows that
+// WatchOptions.Initial requests.
 type Batch[K, V any] struct {
 	// Revision is the revision up to which every change has been delivered.
 	Revision model.Revision
@@ -36,13 +38,13 @@ type Event[K, V any] struct {
 	// Previous is the value before the change, if WatchOptions.Previous is set. It is nil if the row
 	// did not exist or could not be decoded.
 	Previous *V
-	// Err is a *DecodeError if Row could not be decoded. The watch continues.
+	// Err is a *DecodeError if Row could not be decoded. Such an error does not end the watch.
 	Err error
 }
 
 // Watch yields the changes of the table's rows until ctx ends. An error ends the sequence. Watch
 // yields the same errors as a watch on keys, such as kv.ErrCompacted. To recover from
-// kv.ErrCompacted automatically, use Mirror instead.
+// kv.ErrCompacted automatically, use [Table.Mirror] instead.
 func (t *Table[K, V]) Watch(ctx context.Context, db model.DB, opts WatchOptions) iter.Seq2[Batch[K, V], error] {
 	changes := db.Watch(ctx, model.WatchOptions{
 		Prefix: []byte(t.space.rows), Initial: opts.Initial, Revision: opts.Revision, Previous: opts.Previous,
@@ -75,9 +77,9 @@ func (t *Table[K, V]) decodeEvent(raw model.Event) (e Event[K, V]) {
 	return e
 }
 
-// Mirror starts a local copy of the table's rows, which follows the store until ctx ends, the
-// mirror is closed, or a permanent error occurs. Mirror does not block: the first read waits until
-// the rows are loaded.
+// Mirror returns an in-memory copy of the table's rows, which is kept up to date until ctx ends,
+// the mirror is closed, or a permanent error occurs. Mirror does not block: the first read waits
+// until the rows are loaded.
 func (t *Table[K, V]) Mirror(ctx context.Context, db model.DB) *mirror.Mirror[K, V] {
 	return mirror.NewTyped(ctx, db, mirror.Options{Prefix: []byte(t.space.rows)}, mirror.Codec[K, V]{
 		EncodeKey: t.storeKey,

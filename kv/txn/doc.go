@@ -12,7 +12,7 @@
 //	})
 //
 // The function passed to Update reads the store at one revision, and its writes are buffered. The
-// writes are committed together if nothing that the function has read has changed. Otherwise the
-// function is called again, so it must have no side effects outside the transaction. Use
+// writes are committed together if the data that the function read is still unchanged. Otherwise
+// the function is called again, so it must have no side effects outside the transaction. Use
 // [Tx.OnCommit] for side effects. The guide is docs/transactions.md.
 package txn

@@ -11,9 +11,9 @@ import (
 const maxCachedBytes = 4 << 20
 
 // Get reads key, and fails with ErrNotFound if it does not exist. When Update commits the
-// transaction's writes, a key that Get found must be unchanged, and a missing key must be missing.
-// Otherwise the transaction conflicts and is retried. Reading back the transaction's own put or
-// delete causes no conflict.
+// transaction's writes, a key that Get found must be unchanged, and a key that Get did not find
+// must still be missing. Otherwise the transaction conflicts and is retried. Reading back the
+// transaction's own put or delete causes no conflict.
 func (tx *Tx) Get(key []byte) (model.Item, error) {
 	if err := tx.readable(model.ValidateKey(key)); err != nil {
 		return model.Item{}, err

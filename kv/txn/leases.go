@@ -21,9 +21,9 @@ type grant struct {
 	taken bool
 }
 
-// Grant returns a lease to use with PutWith. Unless it is renewed, the lease expires after ttl. If
-// the transaction is known not to have committed, Update tries to revoke the lease. If the commit
-// fails because the lease has expired, the transaction is retried.
+// Grant returns the ID of a new lease, to use with [Tx.PutWith]. Unless it is renewed, the lease
+// expires after ttl. If the transaction is known not to have committed, Update tries to revoke the
+// lease. If the commit fails because the lease has expired, the transaction is retried.
 func (tx *Tx) Grant(ttl time.Duration) (model.LeaseID, error) {
 	if tx.Err() != nil || !tx.writable(model.ValidateTTL(ttl)) {
 		return 0, tx.Err()

@@ -27,9 +27,9 @@ type span struct {
 // Range yields the items that opts select, reading them from the store in pages. The iteration ends
 // after Range yields an error. opts may set the bounds, Limit, Reverse and KeysOnly.
 //
-// When Update commits writes, the part of the range that the loop has covered must be unchanged;
-// otherwise the transaction conflicts. The loop covers the whole range, unless Limit or a break
-// ends it early.
+// When Update commits writes, the range must be unchanged; otherwise the transaction conflicts and
+// is retried. If Limit or a break ends the caller's loop early, only the part of the range up to
+// the last yielded key is checked.
 //
 // The loop's body may write to the transaction. The loop sees the writes that the transaction made
 // before the loop began, and no later ones.

@@ -19,16 +19,16 @@ import (
 // Update was called.
 //
 // An Update that keeps conflicting reserves the keys that it reads. Other Updates that write those
-// keys, in any process, then wait for their turn. Plain writes, such as Put and Txn, do not wait,
-// so they can make an Update conflict forever. In some cases the store ignores a reservation; see
-// model.Reservation.
+// keys, in any process, then queue behind it. Plain writes, such as Put and Txn, do not wait, so
+// they can make an Update conflict forever. In some cases the store ignores a reservation; see
+// [model.Reservation].
 //
 // The writes are applied exactly once. If the response to a commit is lost, Update resends the
 // commit until the outcome is known. The commit is sent in a session, which keeps the store from
 // applying it twice. Update returns ErrUncertain (of package kv or client) only if it has to stop
 // before it knows the outcome. Update has to stop when ctx ends, when db is closed or fails, when
-// db refuses the retry, or when the session expires or is revoked. After any other error nothing
-// was written. A remote user needs the right to use leases.
+// db refuses the resent commit, or when the session expires or is revoked. If Update returns an
+// error other than ErrUncertain, nothing was written. A remote user needs the right to use leases.
 func Update(ctx context.Context, db model.DB, fn func(*Tx) error) error {
 	return run(&Tx{ctx: ctx, db: db}, fn)
 }

@@ -29,12 +29,12 @@ var (
 // assigns these fields. A Tx copies the slices that it is passed, and slices in results belong to
 // the caller.
 //
-// Writes are buffered and return nothing. The first error other than ErrNotFound fails the
-// transaction: later reads return that error, and later writes do nothing. Update or Read returns
-// the error even if the function ignores it. The exception is ErrCompacted from a read, which
-// causes a retry. Once the function has returned, methods with an error result return ErrDone, and
-// buffered writes such as Put panic with ErrDone, because those writes would otherwise be lost
-// unnoticed.
+// Write methods such as Put buffer the write and return no error. The first error in a read or
+// write, other than ErrNotFound, fails the transaction: later reads return that error, and later
+// writes do nothing. Update or Read returns the error even if the function ignores it. The
+// exception is ErrCompacted from a read, which causes a retry. Once the function has returned,
+// methods with an error result return ErrDone, and buffered writes such as Put panic with ErrDone,
+// because those writes would otherwise be lost unnoticed.
 type Tx struct {
 	ctx      context.Context
 	db       model.DB
@@ -133,9 +133,9 @@ func (tx *Tx) Delete(key []byte) {
 	}
 }
 
-// DeleteRange removes the keys that are in [from, to) when the transaction commits. If the argument
-// "to" is empty, there is no upper bound. DeleteRange does not read the keys, so it causes no
-// conflict.
+// DeleteRange removes the keys that are in [from, to) at commit time, including keys created since
+// the transaction began. If the argument "to" is empty, there is no upper bound. DeleteRange does
+// not read the keys, so it causes no conflict.
 func (tx *Tx) DeleteRange(from, to []byte) { tx.deleteRange(model.DeleteRange(from, to)) }
 
 // DeletePrefix is DeleteRange for the keys that start with prefix. An empty prefix removes all keys.
@@ -147,10 +147,10 @@ func (tx *Tx) deleteRange(op model.Op) {
 	}
 }
 
-// Add adds delta to the counter at key, whose value is a decimal int64. A missing key counts as 0,
-// and the key keeps its lease. Add normally does not read the key, so transactions that only add to
-// it don't conflict. If the value is not a counter or the sum overflows, the transaction fails with
-// model.ErrBadCounter.
+// Add adds delta to the counter at key, whose value is a decimal int64. A missing key counts as 0.
+// An existing key keeps its lease. Add normally does not read the key, so transactions that only
+// add to it don't conflict. If the value is not a counter or the sum overflows, the transaction
+// fails with model.ErrBadCounter.
 func (tx *Tx) Add(key []byte, delta int64) {
 	if !tx.writable(model.ValidateKey(key)) {
 		return
@@ -193,9 +193,9 @@ func (tx *Tx) AppendMessage(stream string, m model.Message) {
 
 // Require makes the commit depend on conditions, such as coord.Leadership.Held. The conditions are
 // checked atomically with the commit, before the transaction's writes are applied. If a condition
-// does not hold, the transaction fails with ErrConditionFailed. However, if data that Update has
-// read has also changed, Update retries instead. A transaction that writes nothing checks the
-// conditions after its function has returned nil.
+// does not hold, the transaction fails with ErrConditionFailed. However, if the transaction also
+// conflicts with another write, Update retries it instead. A transaction that writes nothing checks
+// the conditions after its function has returned nil.
 func (tx *Tx) Require(conditions ...model.Compare) {
 	for i := 0; tx.active() && i < len(conditions); i++ {
 		c := conditions[i]

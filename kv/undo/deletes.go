@@ -23,11 +23,11 @@ type DeletesOptions struct {
 	// Limit is the largest number of deletes to return. If there are more, the newest deletes are
 	// returned. Default 100.
 	Limit int
-	// Archive, if set, is searched instead of the log that the cluster retains.
+	// Archive, if set, is searched instead of the store's Raft log.
 	Archive *archive.Archive
 }
 
-// LargeDelete is one delete of many keys, or a burst of small deletes.
+// LargeDelete is one delete of many keys, or a series of small deletes that [Deletes] has combined.
 type LargeDelete struct {
 	// Revision and LastRevision are the delete's first and last revisions. To undo the delete, call
 	// the function Prefix with Options.Revision set to Revision - 1.
@@ -53,13 +53,14 @@ type Found struct {
 
 // Deletes lists recent large deletes, including those caused by the end of a lease. It replays the
 // part of the store's Raft log that the cluster retains. A client needs the admin right to read
-// that log. With opts.Archive, Deletes replays the archive's newest timeline instead; see
-// archive.Cluster.Timeline.
+// that log. With opts.Archive, Deletes replays the backups of the archive's newest timeline
+// instead. A new timeline begins each time the cluster is restored from an archive or recovered.
 //
-// A range delete that was applied in several steps is normally listed as one delete. Deletes of
-// fewer than opts.MinKeys keys can be combined and listed as one burst. To be combined, they must
-// be at most a second apart in the log. Their keys must also be the same up to the first slash
-// (ignoring a leading slash).
+// A range delete that was applied over several revisions is normally listed as one delete. Deletes
+// of fewer than opts.MinKeys keys can be combined and listed as one [LargeDelete]. To be combined,
+// each must follow the previous delete within a second. Their keys must also share the first path
+// segment, such as "jobs/" or "/jobs/". Deletes whose own keys share no such segment are combined
+// with each other.
 func Deletes[S Store](ctx context.Context, store S, opts DeletesOptions) (Found, error) {
 	if opts.Limit < 0 {
 		return Found{}, &model.InvalidError{

@@ -6,9 +6,9 @@
 //	last := found.Deletes[len(found.Deletes)-1]
 //	result, err := undo.Prefix(ctx, store, undo.Options{Prefix: last.Prefix, Revision: last.Revision - 1})
 //
-// The past state comes from the store's history, from an archive, or from the Raft log that the
-// cluster retains. An archive or a log is replayed in a temporary directory below os.TempDir, which
-// needs space for the whole store. The keys are then changed by ordinary transactions, so they get
-// new revisions, watchers see the changes, and rights and quotas apply. Streams, users and keys
-// outside the prefix are not touched.
+// The past state comes from the store's history, from a backup archive, or from the part of the
+// store's Raft log that has not been trimmed. An archive or a log is replayed in a temporary
+// directory below os.TempDir, which needs space for the whole store. The keys are then changed by
+// ordinary transactions, so they get new revisions, watchers see the changes, and rights and quotas
+// apply. Streams, users and keys outside the prefix are not touched.
 package undo

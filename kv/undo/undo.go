@@ -11,12 +11,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// ErrUnavailable means that the requested past state is not in the store's history, the archive or
-// the retained log. Nothing was written.
+// ErrUnavailable means that the requested past state is not in the store's history, the backup
+// archive or the store's Raft log. Nothing was written.
 var ErrUnavailable = errors.New("undo: that state is not available")
 
-// Options are the settings of the function Prefix. Set exactly one of Prefix and All, and exactly
-// one of Revision and Time.
+// Options are the settings of the function Prefix. Set exactly one of the fields Prefix and All,
+// and exactly one of Revision and Time.
 type Options struct {
 	// Prefix selects the keys to restore, and All selects every key.
 	Prefix []byte
@@ -25,21 +25,22 @@ type Options struct {
 	Revision model.Revision
 	// Time selects the last revision appended by that time, according to the leader's clock.
 	Time time.Time
-	// Archive, if set, is searched for the past state first, and the retained log second. The archive
-	// is not used if Revision is still in the store's history.
+	// Archive, if set, is a backup archive that is searched for the past state before the store's
+	// Raft log. The archive is not used if Revision is still in the store's history.
 	Archive *archive.Archive
 	// DryRun reports the changes without making them.
 	DryRun bool
-	// OnlyMissing only creates the keys that are missing now. By default, changed keys are also
-	// reverted, and keys that were created after the selected revision or time are deleted.
+	// OnlyMissing limits the undo to recreating the keys that no longer exist. By default, changed
+	// keys are also reverted, and keys that were created after the selected revision or time are
+	// deleted.
 	OnlyMissing bool
 	// DetachEnded also restores keys whose lease has ended, and attaches them to no lease. By default
 	// such keys are skipped.
 	DetachEnded bool
 	// OnChange, if set, is called once for each key that differs from its past state. With
 	// OnlyMissing, it is called only for missing keys. In a dry run the calls are in key order.
-	// Otherwise each call is made when the key's outcome is known. If OnChange returns an error,
-	// Prefix stops.
+	// Otherwise each call is made once the key has been changed or skipped. If OnChange returns an
+	// error, the undo stops.
 	OnChange func(Change) error
 }
 
@@ -61,7 +62,7 @@ func (o Options) Validate() error {
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 
-// Action is what happens to a key that differs from its past state.
+// Action is what [Prefix] does with a key that differs from its past state.
 type Action string
 
 // The actions that change a key.
@@ -75,7 +76,8 @@ const (
 const (
 	// SkipConflict means that the key changed after Prefix had read it.
 	SkipConflict Action = "conflict"
-	// SkipLeaseEnded means that the key had a lease, which has ended; see Options.DetachEnded.
+	// SkipLeaseEnded means that the key's lease in the past state has since expired or been revoked;
+	// see Options.DetachEnded.
 	SkipLeaseEnded Action = "lease-ended"
 	// SkipLock means that the key represents a holder or waiter of a lock or election. Restoring or
 	// deleting the key could block the lock, or give the lock two holders.
@@ -91,10 +93,11 @@ type Change struct {
 	Past, Current *model.Item
 }
 
-// Origin identifies where the past state came from.
+// Origin identifies where [Prefix] read the past state of the keys from.
 type Origin string
 
-// The origins, in the order in which they are tried.
+// The origins, in the order in which [Prefix] tries them: the store's revision history (only with
+// Options.Revision), Options.Archive, and the store's Raft log.
 const (
 	FromHistory Origin = "history"
 	FromArchive Origin = "archive"
@@ -128,8 +131,8 @@ type Result struct {
 // result counts the changes that are known to have been made, and the call can be repeated.
 //
 // A client needs the right to read and write the keys, and the lease right if the keys had leases.
-// Reading the past state from the retained log needs the admin right. The errors of Prefix include
-// ErrUnavailable, *archive.DamageError, and those of Range, Txn and opts.OnChange.
+// Reading the past state from the store's Raft log needs the admin right. The errors of Prefix
+// include ErrUnavailable, *archive.DamageError, and those of Range, Txn and opts.OnChange.
 func Prefix[S Store](ctx context.Context, store S, opts Options) (Result, error) {
 	if err := opts.Validate(); err != nil {
 		return Result{}, err

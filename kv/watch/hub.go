@@ -18,9 +18,9 @@ type History interface {
 	// Oldest returns the first revision whose changes are still available.
 	Oldest() model.Revision
 	// Since returns the changes of one or more whole revisions, starting at the revision given by the
-	// argument "since". It omits the keys for which wanted returns false. The machine must have
-	// reached the starting revision. Since returns a *model.RevisionError if that revision has been
-	// compacted.
+	// argument "since". It omits the keys for which wanted returns false. The starting revision must
+	// not be above the state machine's latest revision. Since returns a *model.RevisionError if that
+	// revision has been compacted.
 	Since(since model.Revision, wanted func(key []byte) bool) (model.WatchBatch, error)
 	// Previous sets the Previous field of each event whose key existed before the change. It returns
 	// the same errors as Since.
@@ -85,7 +85,7 @@ func (h *Hub) Collect() *Changes {
 // Publish delivers to the affected watchers the changes recorded since the previous Publish. Call
 // Publish once the [History] that was passed to [NewHub] is readable up to the given revision. The
 // argument changes must be the result of [Hub.Collect], even if that result is nil. Collect must
-// have been called before the first of these changes was made.
+// have been called before the state machine made the first change that this call publishes.
 func (h *Hub) Publish(changes *Changes, revision statemachine.Revision) {
 	if changes == nil && !h.watched.Load() {
 		return

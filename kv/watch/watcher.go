@@ -30,13 +30,13 @@ type Watcher struct {
 }
 
 // Watch returns a [Watcher] for the changes to the keys that opts selects, starting at
-// opts.Revision. opts must be valid, and its Revision must not be 0. Watch retains no slice of
-// opts. It returns a *model.RevisionError if the revision has been compacted, and
+// opts.Revision. opts must be valid, and its Revision must not be 0. Watch keeps no reference to
+// the slices in opts. It returns a *model.RevisionError if the revision has been compacted, and
 // statemachine.ErrClosed if the hub is closed.
 //
 // After a call of [Watcher.Next] has found no changes, wake is called once, as soon as there may be
-// new changes. wake is called by [Hub.Publish] or Hub.Close, and must not block. It may be called
-// once more after Watcher.Close.
+// new changes. wake is called by [Hub.Publish] or Hub.Close, and must not block. One last call of
+// wake may arrive after [Watcher.Close].
 func (h *Hub) Watch(opts model.WatchOptions, wake func()) (*Watcher, error) {
 	from, to := opts.Bounds()
 	w := &Watcher{hub: h, wake: wake, previous: opts.Previous, next: opts.Revision}
