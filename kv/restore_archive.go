@@ -24,7 +24,7 @@ type RestoreArchiveOptions struct {
 	// Dir is the new node's directory. It is created if necessary, and must not already hold a
 	// node's data. Required.
 	Dir string
-	// Node is the new node's name, which need not be the name of a node in the lost cluster.
+	// Node is the new node's name, which need not be the name of a node in the archived cluster.
 	// Default "n1".
 	Node NodeID
 	// Cluster is the new cluster's name. Default: the name in the archive.
@@ -32,15 +32,16 @@ type RestoreArchiveOptions struct {
 	// Time limits the restore to the entries appended up to that time, by the clock of the leader
 	// that appended them. Default: the latest state.
 	Time time.Time
-	// Revision is an alternative to Time. The store that the field Store names is restored to this
-	// revision. The other groups are restored to about the time of that revision. To find that
-	// time, RestoreArchive replays the store in a temporary directory below os.TempDir.
+	// Revision is an alternative to Time. One store, selected by the Store field, is restored to this
+	// revision. The other groups are restored to about the time of that revision. To find that time,
+	// RestoreArchive replays the store in a temporary directory below os.TempDir.
 	Revision Revision
 	// Store names the store that Revision refers to. Default: the store with the lowest ID.
 	Store string
-	// MinRevision is a lower bound for the revisions of the new cluster. By default the revisions
-	// are derived from the system clock. RestoreArchive fails if that clock is more than a minute
-	// behind the archive's latest time. Setting MinRevision skips that check.
+	// MinRevision is a lower bound for the revisions of the new cluster. By default, the starting
+	// revision is derived from the system clock, so that it exceeds the archived cluster's revisions.
+	// RestoreArchive fails if that clock is more than a minute behind the latest time that the
+	// archive covers. Setting MinRevision skips that check.
 	MinRevision Revision
 	// Step, if set, is called as each step begins: "locating" (only with Revision), "verifying" and
 	// "restoring". For progress in bytes, use archive.Options.Progress.
@@ -49,7 +50,7 @@ type RestoreArchiveOptions struct {
 	FS vfs.FS
 }
 
-// Validate reports every problem at once.
+// Validate checks the options, and returns an error that lists all problems found.
 func (o RestoreArchiveOptions) Validate() error {
 	p := problems{cmp.Or(o.Node, defaultNode).Validate()}
 	if o.Dir == "" {
@@ -71,8 +72,8 @@ func (o RestoreArchiveOptions) Validate() error {
 type RestoredNode struct {
 	Node    NodeID `json:"node"`
 	Cluster string `json:"cluster"`
-	// Unconfirmed means that the backup was taken from a replica that no majority of the voters had
-	// confirmed as up to date. Such a backup may lack acknowledged writes.
+	// Unconfirmed means that the backup was taken from a replica without a quorum confirming that the
+	// replica was up to date. Such a backup may lack acknowledged writes.
 	Unconfirmed bool `json:"unconfirmed"`
 	// RevisionFloor is a lower bound: every store continues at this revision or a higher one.
 	RevisionFloor Revision `json:"revision_floor"`
@@ -89,11 +90,12 @@ type RestoredGroup struct {
 	Time  time.Time  `json:"time,omitzero"`
 }
 
-// RestoreArchive creates a node's directory from an archive, with all groups. Once opened, that node
-// is a working cluster. Further nodes join it with empty directories, under any names.
+// RestoreArchive restores all groups from a backup archive into the data directory of a new node.
+// Once opened, that node is a single-node cluster. Further nodes can join the cluster with empty
+// data directories, and need not reuse the old node names.
 //
 // Log indexes, positions and stream offsets are preserved. New revisions are higher than any that
-// the lost cluster can have reached, so a watch that resumes from an old revision gets
+// the archived cluster can have reached, so a watch that resumes from an old revision gets
 // ErrCompacted. Each lease restarts with its full TTL.
 //
 // RestoreArchive verifies the data before it writes to Dir, and so reads the data at least twice.

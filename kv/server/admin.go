@@ -10,9 +10,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
-// Admin returns the handler of the admin port. Options.AdminAccess restricts the port's pages. If
-// you don't set AdminAccess, bind the port to an address that only operators can reach. All pages
-// work while the node is being opened.
+// Admin returns the HTTP handler of the admin port. [Options.AdminAccess] restricts the port's
+// pages. If you don't set AdminAccess, bind the port to an address that only operators can reach.
+// The handler can be used while the node is still being opened. It serves these paths:
 //
 //	/          a view of the whole cluster
 //	/console/  keys, changes, streams, logs, leases, locks and backups; see AdminAccess.Data

@@ -17,7 +17,7 @@ type Access string
 
 const (
 	// AccessOpen allows anyone who can reach the port, and is the default. Different rules apply to
-	// the console's pages; see AdminAccess.Data.
+	// the pages under /console/; see [AdminAccess.Data].
 	AccessOpen Access = "open"
 	// AccessIdentity allows callers that Options.Identify authenticates.
 	AccessIdentity Access = "identity"
@@ -35,14 +35,15 @@ type AdminAccess struct {
 	// Status applies to three pages: / (the cluster page), /cluster and /status.
 	Status Access `json:"status,omitempty"`
 	// Data applies to the console's pages under /console/, which show keys, values and messages.
-	// Unlike the other fields, Data defaults to AccessOff. Once the cluster has users, a viewer must
-	// authenticate as a user, even with AccessOpen. The viewer sees only what that user may read. See
-	// docs/console.md.
+	// Unlike the other fields, Data defaults to AccessOff. While the cluster has authentication
+	// enabled, a viewer must log in as a user, even with AccessOpen. The viewer sees only what that
+	// user may read. See docs/console.md.
 	Data Access `json:"data,omitempty"`
 }
 
-// Validate reports all problems at once, using the key names of the configuration file.
-// AccessIdentity is valid only if canIdentify is true. Pass true if TLS or Options.Identify is set.
+// Validate returns an error that lists all invalid fields, named as in the server's configuration
+// file. AccessIdentity is valid only if canIdentify is true. Pass true if [Options.TLS] or
+// [Options.Identify] is set.
 func (a AdminAccess) Validate(canIdentify bool) error {
 	var faults []error
 	for _, part := range []struct {

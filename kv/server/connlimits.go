@@ -57,7 +57,7 @@ func (s *Server) clientPort() rpc.ServerOptions {
 }
 
 // EtcdLimits returns the connection limit of the etcd port, which is 0 unless Options.Etcd is set.
-// Call the returned function to count a refusal on the etcd port in the metrics.
+// Call the returned function to count a refused etcd connection in the node's metrics.
 func (s *Server) EtcdLimits() (conns int, refused func()) {
 	return s.limits.etcd, func() { s.monitor.Refused(monitor.Etcd) }
 }

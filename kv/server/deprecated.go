@@ -67,8 +67,8 @@ func (s *Server) Status(ctx context.Context) NodeStatus {
 	return out
 }
 
-// Foreign is a request that arrived over another protocol, translated into a request of the client
-// port.
+// Foreign is a request that arrived over another protocol, such as etcd's, translated into
+// LedgerKV's client protocol.
 //
 // Deprecated: it exposes internal types, and package kv/etcd no longer needs it.
 type Foreign struct {
@@ -107,7 +107,8 @@ func (s *Server) Allow(ctx context.Context, f Foreign, do func(ctx context.Conte
 	return err
 }
 
-// AllowStream returns a checker for the later parts of a response that Allow has allowed.
+// AllowStream returns a value that rechecks the caller's rights during a streaming response, after
+// [Server.Allow] has accepted the request.
 //
 // Deprecated: see Foreign.
 func (s *Server) AllowStream(f Foreign) *rights.Stream {

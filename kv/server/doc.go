@@ -5,10 +5,11 @@
 //		server.Frontend(server.PortOptions{Client: ":7411", Admin: "127.0.0.1:7413"}),
 //	}})
 //
-// Most programs need only [Frontend]. It opens a client port and, optionally, an admin port. These
-// ports answer health probes while the node loads, and serve each group as soon as it is open. [Of]
-// returns the [Server] that serves the ports. [ClientPort] and [Ports] provide the same ports in
-// the form that kv.Options.Serve takes. [New] is for a node that was opened with package node.
+// Most programs need only [Frontend]. It opens a client port and, optionally, an admin port. The
+// admin port answers health probes while the node starts, and the client port serves each group as
+// soon as that group is open. [Of] returns the [Server] that serves the ports. [ClientPort] and
+// [Ports] provide the same ports in the form that kv.Options.Serve takes. Use [New] if you open the
+// node yourself, with [node.Open].
 //
 // A request that needs the leader waits only briefly if there is no leader, so that a client of a
 // partitioned node soon tries another node. A node's client, admin and etcd ports share the node's

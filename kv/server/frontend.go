@@ -30,10 +30,11 @@ type PortOptions struct {
 	// Admin. The host closes these listeners.
 	ClientListener, AdminListener net.Listener
 	// Serving, if set, is called once with the server, after the host has tried to open every group.
-	// At that time, a group without kv.GroupOptions.Required may still be damaged or under repair.
-	// See also Of.
+	// At that time, a group that does not set [kv.GroupOptions.Required] may still be damaged or
+	// under repair. See also Of.
 	Serving func(*Server)
-	// Users names the store that holds the users. Default: the store "kv", or else the first store.
+	// Users names the store that holds the cluster's user accounts. Default: the store "kv", or else
+	// the first store.
 	Users string
 	// Members lists the client and admin addresses of the nodes, where they are known in advance.
 	// It is optional, as peers announce their client addresses when they connect.
@@ -55,7 +56,8 @@ type PortOptions struct {
 //
 //	Frontends: []kv.Frontend{server.Frontend(server.PortOptions{Client: ":7411", Admin: ":7413"})}
 //
-// The kv.Endpoint values of the two ports are named "client" and "admin".
+// The two ports are named "client" and "admin". Pass a name to [kv.Host.Addr] to get that port's
+// address.
 func Frontend(ports PortOptions) kv.Frontend {
 	return kv.Frontend{
 		Endpoints: ports.endpoints(),

@@ -12,7 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// Metrics counts the events of a node that a program opens itself, with node.Open. Set
+// Metrics holds the event counters of a node that you open directly with [node.Open]. Set
 // node.Options.Hooks to the result of Metrics.Hooks, and pass the Metrics to New in
 // Options.Metrics. A node that a kv.Host or kv.Open has opened needs no Metrics.
 type Metrics struct{ counters monitor.Counters }
@@ -20,7 +20,7 @@ type Metrics struct{ counters monitor.Counters }
 // NewMetrics returns counters that are all zero.
 func NewMetrics() *Metrics { return new(Metrics) }
 
-// Hooks returns the hooks for node.Options.
+// Hooks returns the callbacks that update the counters. Assign them to [node.Options.Hooks].
 func (m *Metrics) Hooks() node.Hooks { return m.counters.Hooks(node.Hooks{}) }
 
 // startMonitor adopts the monitor of the host that runs the groups. Without a host it starts one.
@@ -73,15 +73,16 @@ func (s *Server) restrictMetrics() {
 // add several servers to one registry, label each with prometheus.WrapRegistererWith.
 func (s *Server) Describe(out chan<- *prometheus.Desc) { s.monitor.Describe(out) }
 
-// Collect implements prometheus.Collector. It waits at most a second for stalled replicas.
+// Collect implements prometheus.Collector. It waits at most a second for the replicas to report
+// their status.
 func (s *Server) Collect(out chan<- prometheus.Metric) { s.monitor.Collect(out) }
 
 // Unready returns the reasons why the node should get no requests at the moment, or nil.
 func (s *Server) Unready() []string { return s.monitor.Problems(monitor.Unready) }
 
 // Unhealthy returns the problems that usually need an operator, or nil. The problems are: a stalled
-// internal event loop; a lost data directory; a node that has been cloned; and a replica that has
-// stopped, could not be opened or has lost its state.
+// internal event loop; a lost data directory ([node.Node.DirectoryLost]); a cloned node
+// ([node.Node.Cloned]); and a replica that has stopped, could not be opened or has lost its state.
 func (s *Server) Unhealthy() []string { return s.monitor.Problems(monitor.Unhealthy) }
 
 // NeedsRestart returns the problems that a restart may fix, or nil: stalled internal event loops

@@ -37,8 +37,7 @@ type Group struct {
 	Err   error
 	// Store is the group's key-value store, or nil for another kind of group.
 	Store *kv.Store
-	// Engine is the name of the store's engine, as shown in the status. It is empty for a log
-	// group.
+	// Engine is the name of the store's engine, for [Server.Report]. It is empty for a log group.
 	Engine string
 }
 
@@ -62,51 +61,53 @@ type Options struct {
 	ClientOf func(peer string) string
 	// TLS secures the ports. If TLS is nil, the ports accept unencrypted connections from anyone.
 	TLS *secure.Identity
-	// AdminAccess restricts the pages of Admin. By default all pages are open, except the console's
-	// pages under /console/.
+	// AdminAccess restricts the pages of [Server.Admin]. By default all pages are open, except the
+	// console's pages under /console/.
 	AdminAccess AdminAccess
 	// Identify authenticates a request for a page that is restricted to AccessIdentity. It returns
 	// the user's name, or an error that says why authentication failed. It must be safe for
 	// concurrent use. By default, the user is the owner of the request's token ("Authorization:
 	// Bearer TOKEN"). If the request has no token, the user is the result of CertifiedUser.
 	Identify func(r *http.Request) (user string, err error)
-	// Users names the store that holds the users of all groups; see package kv/access. Default: the
-	// first of Groups that has a Store when the server is created.
+	// Users names the store that holds the user accounts, which apply to all groups; see package
+	// kv/access. Default: the first of Groups that has a Store when the server is created.
 	Users string
-	// Etcd is the address of the node's etcd port, as shown in the status. It is empty if the node
-	// has no etcd port.
+	// Etcd is the address of the node's etcd port, as returned by [Server.Report]. It is empty if the
+	// node has no etcd port.
 	Etcd string
-	// Dir is the node's directory and Version is the program's version. Both appear in the status.
-	// The server also records in Dir whether authentication is enabled, and looks there for the
-	// request file that Recover writes.
+	// Dir is the node's directory and Version is the program's version. Both appear in
+	// [Server.Report]. The server also records in Dir whether authentication is enabled, and looks
+	// there for the request file that Recover writes.
 	Dir     string
 	Version string
 	// LeaderWait is how long a request waits for a leader. Default 1 s, which normally covers an
 	// election.
 	LeaderWait time.Duration
-	// MemoryBudget is the memory for the requests and responses of all clients, in bytes. It is
-	// shared by the client, etcd and admin ports (docs/memory.md). Default 192 MiB; at least
-	// 64 MiB.
+	// MemoryBudget limits the memory for the requests and responses of all clients, in bytes. The
+	// budget is shared by the client, etcd and admin ports (docs/memory.md). Default 192 MiB; at
+	// least 64 MiB.
 	MemoryBudget int64
-	// QuietInterval is how often a client that follows an idle log gets a keep-alive message.
-	// Default 2 s. Keep it well below 6 s, the shortest timeout that such a client can have.
+	// QuietInterval is how often a client that follows an idle log gets a keep-alive message. It is
+	// also the interval between progress notifications for idle watches. Default 2 s. Keep it well
+	// below 6 s, the shortest timeout that such a client can have.
 	QuietInterval time.Duration
 	// Tables returns additional tables for the cluster page, which is "/" on the admin port. It is
 	// called every second while the page is being viewed, and must return soon after ctx is done.
 	// Default: none.
 	Tables func(ctx context.Context) []overview.Table
-	// Metrics must be the Metrics whose Hooks were passed to the node. It is ignored if the stores
-	// of Groups belong to a kv.Host, which collects its own metrics.
+	// Metrics holds the node's event counters. Pass the value whose [Metrics.Hooks] you assigned to
+	// node.Options.Hooks. The field is ignored if the stores of Groups belong to a kv.Host, which
+	// collects its own metrics.
 	Metrics *Metrics
-	// Logger receives connection events. Default: slog.Default(). A slow log handler never blocks the
-	// server; see node.Options.Logger.
+	// Logger receives the server's log messages. Default: slog.Default(). A slow log handler never
+	// blocks the server; see node.Options.Logger.
 	Logger *slog.Logger
 
 	// host is set for the server of a Frontend.
 	host *kv.Host
 }
 
-// Validate reports all problems at once.
+// Validate checks the options, and returns an error that lists all problems found.
 func (o Options) Validate() error {
 	var faults []error
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("server: "+format, args...)) }

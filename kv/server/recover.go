@@ -36,12 +36,12 @@ const maxRecoverBytes = 4096
 var ErrNoNode = errors.New("server: no node is running in the directory")
 
 // Recover restores administrative access to a cluster. It asks the node that runs in dir to give
-// the user the admin role and a token. The argument token is that token's hash. The user is created
-// if necessary. Recover blocks until the node has made the change. If ctx is done first, Recover
-// withdraws the request, but the node may already have started the change. Recover returns
-// ErrNoNode if no node is running, and an error if the cluster has no users. On Unix, the caller
-// must run as root or as the system user that runs the node. The caller needs no rights in the
-// cluster.
+// the named user the admin role and a new token. The caller generates the token and passes its
+// hash; see [access.HashToken]. The user is created if necessary. Recover blocks until the node has
+// made the change. If ctx is done first, Recover withdraws the request, but the node may already
+// have started the change. Recover returns ErrNoNode if no node is running, and an error if
+// authentication is disabled. On Unix, the caller must run as root or as the system user that runs
+// the node. The caller needs no rights in the cluster.
 func Recover(ctx context.Context, dir, user string, token access.TokenHash) error {
 	if _, _, err := new(access.State).Apply([]access.Change{
 		access.SetUser(access.User{Name: user, Roles: []string{access.AdminRole}}),

@@ -22,7 +22,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// Server serves the client port of a node. It is safe for concurrent use.
+// Server serves the client port and the admin port of a node. It is safe for concurrent use.
 type Server struct {
 	opts Options
 	// flushLog waits a limited time for queued log messages to be written.
@@ -141,8 +141,8 @@ func (s *Server) SetNode(n *node.Node) {
 // SetGroup tells the server that a group has opened (g.Group is set) or has failed to open (g.Err
 // is set). Options.Groups must have listed the group with Group and Err both nil. The group is
 // served immediately, even if other groups are still being opened. If g.Err is a
-// *node.RepairingError, call SetGroup again with the final result. Call SetNode before the first
-// SetGroup.
+// *node.RepairingError, call SetGroup again once the repair has ended and the group has opened or
+// failed to open. Call SetNode before the first SetGroup.
 func (s *Server) SetGroup(g Group) error {
 	place, named := s.groupIndex[g.Name]
 	switch {

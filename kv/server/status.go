@@ -22,8 +22,8 @@ const (
 	RoleOpening = "opening"
 )
 
-// Report returns the status of the node and its groups. It waits at most a second for stalled
-// replicas.
+// Report returns the status of the node and its groups. It waits at most a second for the replicas
+// to report their status.
 func (s *Server) Report(ctx context.Context) model.NodeStatus {
 	self := s.opts.member(s.opts.ID)
 	out := model.NodeStatus{ID: string(self.ID), PID: int64(os.Getpid()), Version: s.opts.Version,
@@ -89,6 +89,6 @@ func (s *Server) groupStatus(r *monitor.Status) model.GroupStatus {
 	return out
 }
 
-// Look returns the state of the whole cluster, as shown on the cluster page. It may block briefly;
-// see [overview.Watcher.Look].
+// Look returns the state of the whole cluster, as shown on the admin port's page "/". It may block
+// briefly; see [overview.Watcher.Look].
 func (s *Server) Look(ctx context.Context) *overview.Cluster { return s.overview.Look(ctx) }

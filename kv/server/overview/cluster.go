@@ -14,11 +14,12 @@ type Cluster struct {
 	Time time.Time `json:"time"`
 	// Problems lists the most severe problems first.
 	Problems []Problem `json:"problems"`
-	// Nodes are the members of all groups, sorted by ID.
+	// Nodes are the cluster's nodes, sorted by ID.
 	Nodes  []Node  `json:"nodes"`
 	Groups []Group `json:"groups"`
 	// EntriesPerSecond and BytesPerSecond are the rates at which the logs grow, summed over all
-	// groups. RequestsPerSecond is summed over the client ports of all nodes.
+	// groups. RequestsPerSecond is summed over all nodes. It counts requests on the client and etcd
+	// ports and calls to embedded stores, except requests for status or metrics.
 	EntriesPerSecond  float64 `json:"entries_per_second"`
 	BytesPerSecond    float64 `json:"bytes_per_second"`
 	RequestsPerSecond float64 `json:"requests_per_second"`
@@ -56,8 +57,8 @@ type Node struct {
 	// Behind is the highest Replica.Behind of the node's replicas.
 	Behind            uint64  `json:"behind"`
 	RequestsPerSecond float64 `json:"requests_per_second"`
-	// Answered is when the node last reported its Status. Before that node's first report, Status
-	// holds only its ID and any addresses that the polling node knows for it.
+	// Answered is when the node last reported its Status. Until the first report, Status holds only
+	// the node's ID and any known addresses.
 	Answered time.Time        `json:"answered,omitzero"`
 	Status   model.NodeStatus `json:"status"`
 
@@ -89,7 +90,8 @@ type Group struct {
 // Replica is one node's replica of a group.
 type Replica struct {
 	Node string `json:"node"`
-	// Role is the last known role. Up is true if the node responds.
+	// Role is the replica's last known role, such as leader or follower. Up is true if the node
+	// responds.
 	Role string `json:"role"`
 	Up   bool   `json:"up"`
 	// Behind is the number of entries in the leader's log that are not durable on this replica. If

@@ -20,15 +20,15 @@ const (
 	idleAfter = 10 * time.Second
 )
 
-// Member is a node of the cluster, as seen by the watching node, which is the node that runs the
-// Watcher.
+// Member is a node of the cluster, as seen by the local node, which runs the [Watcher].
 type Member struct {
 	ID string
 	// The addresses are empty if they are not known.
 	Client, Peer, Admin string
-	// Linked is true if this member is a peer of the watching node. The fields below apply only to
-	// peers. Connected reports whether the connection between the two nodes is up. Silent is the
-	// time since the member's last message. Problem is why there is no connection.
+	// Linked is true if the local node has or is trying to establish a Raft connection to this
+	// member. Connected, Silent and Problem apply only if Linked is true. Connected reports whether
+	// the connection between the two nodes is up. Silent is the time since the member's last message.
+	// Problem is why there is no connection.
 	Linked, Connected bool
 	Silent            time.Duration
 	Problem           string
@@ -36,14 +36,14 @@ type Member struct {
 
 // Options are the settings of a Watcher. Cluster, Node, Members and Status are required.
 type Options struct {
-	// Cluster is the cluster's name. Node is the ID of the watching node, which runs the Watcher.
+	// Cluster is the cluster's name. Node is the ID of the local node, which runs the Watcher.
 	Cluster, Node string
-	// Console makes the cluster page link to the console's pages under /console/.
+	// Console makes the cluster page link to the data browser under /console/.
 	Console bool
-	// Members returns the nodes of the cluster. It does not block.
+	// Members returns the nodes of the cluster. It must not block.
 	Members func() []Member
-	// Status returns the status of the watching node. Status and Tables must return soon after ctx
-	// is done.
+	// Status returns the status of the local node. Status and Tables must return soon after ctx is
+	// done.
 	Status func(ctx context.Context) model.NodeStatus
 	// Tables returns additional tables to show on the cluster page. It may be nil.
 	Tables func(ctx context.Context) []Table
