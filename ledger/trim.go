@@ -6,16 +6,17 @@ import (
 )
 
 // Trim removes the segments before the one that holds entry keepFrom-1. It returns the log's new
-// base, which the caller reports to raft.Core.Compacted. keepFrom must be at most one above the
-// commit index. The segment with the last durable entry is always kept. Trim returns false if there
-// is no segment to remove, or if the replica knows no Raft configuration at or before the new base.
+// base, which describes the last removed entry. Pass the base to [raft.Core.Compacted]. keepFrom
+// must be at most one above the commit index. The segment with the last durable entry is always
+// kept. Trim returns false if there is no segment to remove, or if the replica does not know the
+// group's members as of the new base.
 //
 // Trim first makes the new base durable. From then on, a read of a removed entry gets a
 // *CompactedError, unless the reader holds that entry's segment (see [Ledger.HoldingReader]).
-// Provision later deletes or recycles the files.
+// [Ledger.Provision] later deletes or recycles the files of the removed segments.
 //
 // An error that wraps ErrNoSpace leaves the log untrimmed. A *FailedError stops the ledger. Only
-// the syncer may call Trim.
+// the syncer, the goroutine that calls [Ledger.Flush], may call Trim.
 func (l *Ledger) Trim(keepFrom raft.Index) (raft.Base, bool, error) {
 	if err := l.usable(); err != nil {
 		return raft.Base{}, false, err
@@ -138,7 +139,8 @@ func (l *Ledger) retryAfterFreeing(segments []uint64, write func() error) error 
 }
 
 // RemoveSpares deletes the segment files that are kept for recycling, to free their space. It
-// reports whether it deleted any. Only the provisioner may call it.
+// reports whether it deleted any. Only the provisioner, the goroutine that calls
+// [Ledger.Provision], may call RemoveSpares.
 func (l *Ledger) RemoveSpares() bool {
 	l.space.mu.Lock()
 	defer l.space.mu.Unlock()

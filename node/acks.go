@@ -16,14 +16,14 @@ type Ack uint8
 const (
 	// AckQuorum waits until a quorum has flushed the entry and the entry is committed.
 	AckQuorum Ack = iota
-	// AckLeader waits only for the leader, while replication continues in the background. If the
-	// leader changes before the entry is committed, the entry may be lost without notice. Readers see
-	// the entry only once it is committed.
+	// AckLeader waits only until the leader has flushed the entry, while replication continues in the
+	// background. If the leader changes before the entry is committed, the entry may be lost without
+	// notice. Readers see the entry only once it is committed.
 	AckLeader
-	// AckAll waits for all voters of the active configuration; learners do not count. Once the entry
-	// is committed, the wait for the remaining voters can end early: for example, if ctx is done, the
-	// leader steps down, or a voter lags for an ElectionTimeout. If the wait ends early, the append
-	// still succeeds, and reports AckQuorum.
+	// AckAll waits until all of the group's current voters have flushed the entry; learners do not
+	// count. Once the entry is committed, the wait for the remaining voters can end early: for
+	// example, if ctx is done, the leader steps down, or a voter lags for an ElectionTimeout. If the
+	// wait ends early, the append still succeeds, and reports AckQuorum.
 	AckAll
 )
 

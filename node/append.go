@@ -16,10 +16,10 @@ type AppendOptions struct {
 	Ack Ack
 	// Forward lets Append be called on any replica. A follower sends the entries to the leader.
 	// Except with AckLeader, Append then returns once the follower has applied the entries too. While
-	// no leader can be reached, a synchronous Append waits. Such an Append fails with *NotLeaderError
-	// in only three cases: if ctx is done during that wait, if the leader's release is too old to
-	// accept the forwarded entry or batch, or if the group's machine does not implement
-	// statemachine.ResultCodec.
+	// no leader can be reached, a synchronous Append waits. With Forward, a synchronous Append fails
+	// with *NotLeaderError in only three cases: if ctx is done during that wait, if the leader's
+	// release is too old to accept the forwarded entry or batch, or if the group's state machine does
+	// not implement statemachine.ResultCodec.
 	Forward bool
 	// Async makes Append return as soon as the entries are queued; Receipt.Wait returns the outcome.
 	// Entries get their indexes in the order of the calls. If an entry is refused after it was
@@ -35,7 +35,8 @@ type Receipt struct {
 	// Proposed describes the last entry that the call appended. After an asynchronous Append, Wait
 	// sets this field.
 	Proposed
-	// Pending is set by an asynchronous Append. Use its Poll method to avoid blocking.
+	// Pending is set by an asynchronous Append. Call [Pending.Poll] to check the outcome without
+	// blocking.
 	Pending *Pending
 	// Timing splits the duration of a synchronous Append into phases. It is set even if Append fails
 	// while waiting.
@@ -44,7 +45,7 @@ type Receipt struct {
 }
 
 // Wait blocks until the outcome of an asynchronous [Group.Append] is known, or ctx is done. Its
-// errors are those of Append. After a synchronous Append Wait returns nil at once. Only one
+// errors are those of Append. After a synchronous Append, Wait returns nil at once. Only one
 // goroutine may call Wait.
 func (r *Receipt) Wait(ctx context.Context) (err error) {
 	if r.Pending != nil {
@@ -66,17 +67,17 @@ func (r Receipt) Entry(i int) Proposed {
 }
 
 // Append adds one entry for each body to the group's log. By default it blocks until the entries
-// are applied (committed, in a log-only group) or ctx is done, and does not retain the bodies. If
-// the group has no quorum, Append can wait until ctx is done, so set a deadline. With AckAll on the
-// leader, if ctx is done after the entries are committed, Append succeeds and the receipt reports
-// AckQuorum.
+// are applied or ctx is done, and does not retain the bodies. In a group without a state machine,
+// committed entries count as applied. If the group has no quorum, Append can wait until ctx is
+// done, so set a deadline. With AckAll on the leader, if ctx is done after the entries are
+// committed, Append succeeds and the receipt reports AckQuorum.
 //
-// Several bodies form a batch, which only log-only groups accept. The entries of a batch are
-// consecutive, and Append reports one outcome for all of them. A batch is not atomic: a crash may
-// keep only its first entries, and the error is then ErrUncertain.
+// Several bodies form a batch, which only groups without a state machine accept. The entries of a
+// batch are consecutive, and Append reports one outcome for all of them. A batch is not atomic: a
+// crash may keep only its first entries, and the error is then ErrUncertain.
 //
-// ErrUncertain means that the outcome is unknown. Check for it first, because it can wrap one of
-// the other errors. After any other error nothing was done. Those errors include ErrBusy,
+// ErrUncertain means that the outcome is unknown. Check for ErrUncertain first, because it can wrap
+// one of the other errors. After any other error nothing was done. Those errors include ErrBusy,
 // *NotLeaderError, ErrTooLarge (see [Group.MaxBody] and MaxBatchBytes), ErrLogOnly, ErrDiskFull,
 // ErrNotAdmitted, ErrStateLost, ErrBehind, ErrClosed, *FailedError and ctx's error.
 func (g *Group) Append(ctx context.Context, o AppendOptions, bodies ...[]byte) (Receipt, error) {

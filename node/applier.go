@@ -88,7 +88,8 @@ const applyBytes = 1 << 20
 // kv/fsm. The applier serves all groups, so it must not block on one machine.
 type gate interface {
 	// TryEnter tries to lock the machine until Leave is called, and reports whether it succeeded.
-	// If not, the machine calls wake when the applier should try again. An error stops the replica.
+	// If TryEnter returns false, the machine later calls wake to make the node try again. An error
+	// from TryEnter stops the replica.
 	TryEnter(wake func()) (bool, error)
 	Leave()
 }

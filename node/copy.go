@@ -28,10 +28,10 @@ const (
 )
 
 // CopyLog fetches committed entries from a peer's replica, starting with the entry that follows
-// after.ID. It also returns a ledger.Tip that marks the end of the fetched records. To continue,
-// pass that tip as the argument after in the next call. The records total at most maxBytes and at
-// most 1 MiB, unless a single record is larger. CopyLog returns no records if the peer knows of no
-// later committed entry. The records are verified with ledger.VerifyCopy, and belong to the caller.
+// after.ID. It also returns a ledger.Tip that marks the end of the fetched records. To fetch the
+// following entries, pass that tip to the next call. The records total at most maxBytes and at most
+// 1 MiB, unless a single record is larger. CopyLog returns no records if the peer knows of no later
+// committed entry. The records are verified with ledger.VerifyCopy, and belong to the caller.
 // CopyLog blocks until the peer has answered or ctx is done, and changes neither replica.
 //
 // CopyLog returns a *ledger.CompactedError if the peer has trimmed the entries, and
@@ -144,8 +144,8 @@ func (r *replica) committedRecords(after EntryID, maxBytes int) ([]byte, error) 
 // [ledger.Ledger.ReadAt], it can fall back to other replicas. The requested byte range must lie
 // within committed entries. If this replica's copy is damaged, ReadAt requests the bytes from the
 // other members, one after the other, for up to 5 s each or until ctx is done. If every member
-// fails, ReadAt returns the *ledger.CorruptionError, joined with the members' errors. The node also
-// tries to repair the damage in the background.
+// fails, ReadAt returns this replica's *ledger.CorruptionError, joined with the members' errors.
+// The node also tries to repair the damage in the background.
 func (g *Group) ReadAt(ctx context.Context, pos Position, length int) ([]byte, error) {
 	b, err := g.r.ledger.ReadAt(pos, length)
 	if !errors.As(err, new(*ledger.CorruptionError)) {

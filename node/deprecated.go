@@ -10,7 +10,8 @@ import (
 
 // Deprecated names.
 const (
-	// FormatVersion is the entry format of the first release. Every version supports it.
+	// FormatVersion is the entry format of the first release. Every release of LedgerKV supports this
+	// format.
 	//
 	// Deprecated: use HighestFormat for the highest format that this version supports.
 	FormatVersion = 1
@@ -137,7 +138,8 @@ func (g *Group) SubmitBatch(bodies [][]byte, o ProposeOptions) (*PendingBatch, e
 	return &PendingBatch{p, b}, nil
 }
 
-// PendingBatch is a batch that is under way. Only one goroutine may wait for it.
+// PendingBatch is a batch of entries submitted with [Group.SubmitBatch]. Only one goroutine may
+// wait for its outcome.
 //
 // Deprecated: use Receipt.
 type PendingBatch struct {
@@ -151,8 +153,8 @@ func (p *PendingBatch) Wait(ctx context.Context) ([]Proposed, error) {
 	return entriesOf(Receipt{Proposed: last, batch: p.batch}, len(p.batch.crcs), err)
 }
 
-// Poll returns the outcome of appending the batch. The result known is false while the append is in
-// progress. Poll never blocks.
+// Poll returns the outcome of appending the batch. While the append is in progress, Poll returns
+// known == false. Poll never blocks.
 func (p *PendingBatch) Poll() (out []Proposed, known bool, err error) {
 	if _, known, _ = p.pending.Poll(); known {
 		out, err = p.Wait(context.Background())
@@ -160,13 +162,14 @@ func (p *PendingBatch) Poll() (out []Proposed, known bool, err error) {
 	return out, known, err
 }
 
-// Furthest returns the most widely reachable of one or more addresses.
+// Furthest returns the most widely reachable of one or more addresses. For example, it prefers a
+// public address to a loopback address.
 //
 // Deprecated: it is an implementation detail of the server.
 func Furthest(addresses ...string) string { return listen.MostReachable(addresses...) }
 
-// SpareFiles returns how many files the process may open in addition to those that a node needs,
-// and the process's limit on open files.
+// SpareFiles returns how many files the process may open in addition to those that a node with the
+// given numbers of peers and groups needs. It also returns the process's limit on open files.
 //
 // Deprecated: it is an implementation detail of the server.
 func SpareFiles(peers, groups int) (spare, limit int) { return fs.SpareFiles(peers, groups) }

@@ -31,10 +31,10 @@ func (n *Node) DeclineLeadership(decline bool) {
 func (n *Node) DeclinesLeadership() bool { return n.declines.Load() }
 
 // Drain prepares the node for [Node.Close], so that closing it does not make any write in the
-// cluster fail with ErrUncertain. After the call, this node declines leadership and refuses new
-// writes. Writes that are made on this node fail with ErrClosed, and other nodes send their
-// forwarded writes to the next leader. The node keeps replicating and serving reads. Drain can't be
-// undone.
+// cluster fail with ErrUncertain. After the call, this node avoids being a leader (see
+// [Node.DeclineLeadership]) and refuses new writes. Writes that are made on this node fail with
+// ErrClosed, and other nodes send their forwarded writes to the next leader. The node keeps
+// replicating and serving reads. Drain can't be undone.
 //
 // Drain blocks until the writes that this node has accepted or forwarded have finished. It also
 // waits, for a limited time, until other nodes have the responses to their forwarded writes. Drain

@@ -14,11 +14,12 @@ import (
 var (
 	// ErrBusy means that too many requests are in progress. Nothing was done; retry later.
 	ErrBusy = raft.ErrBusy
-	// ErrUncertain means that a write's log entry may have been committed, or may still be. Retry
-	// only if the write is idempotent.
+	// ErrUncertain means that a write's log entry may have been committed, or may be committed later.
+	// Retry only if the write is idempotent.
 	ErrUncertain = fault.New(fault.Uncertain,
 		"node: the outcome is unknown; the entry may have been committed or may yet be")
-	// ErrClosed means that the node or group is closed, or the node is draining. Nothing was done.
+	// ErrClosed means that the node or group is closed, or that [Node.Drain] was called. Nothing was
+	// done.
 	ErrClosed = ledger.ErrClosed
 	// ErrTooLarge means that the request is too large: for example, a body exceeds the group's
 	// MaxBody, or a batch exceeds MaxBatchBytes. Nothing was done.
@@ -28,7 +29,8 @@ var (
 	// resume once the resource is available.
 	ErrDiskFull = fault.New(fault.DiskFull,
 		"node: the disk is full; nothing was written, free some space and try again")
-	// ErrAlone means that the node has no peer port. Set Options.Listen.
+	// ErrAlone means that the node does not listen for connections from other nodes. Set
+	// Options.Listen.
 	ErrAlone = errors.New("node: this node has no peer port; give it a Listen address")
 	// ErrStateLost means that this replica's state is damaged, and has not been rebuilt yet from its
 	// own files or the leader's snapshot. ErrStateLost is also returned while the replica is fetching
@@ -39,8 +41,8 @@ var (
 	// ErrNoMajority means that a membership change would leave the group without a reachable majority
 	// of voters. Nothing was done. See Group.ChangeMembers.
 	ErrNoMajority = raft.ErrNoMajority
-	// ErrNotAdmitted means that this node has a new data directory, and takes part in no group yet
-	// (see Node.Admitted). Retry later.
+	// ErrNotAdmitted means that this node has a new data directory, and is waiting for the cluster to
+	// accept it. Meanwhile, the node takes part in no group (see [Node.Admitted]). Retry later.
 	ErrNotAdmitted = errors.New("node: waiting for every initial member to recognise this new directory")
 )
 

@@ -21,7 +21,7 @@ type Export struct {
 
 // Export returns an [Export], which reads this replica's snapshots and log records for a backup.
 // The caller must close the result. If the log is being trimmed, Export blocks until the trim has
-// ended or ctx is done. It also works on a replica that has stopped.
+// ended or ctx is done. Export also works on a replica that has stopped.
 func (g *Group) Export(ctx context.Context) (*Export, error) {
 	e := &Export{g: g, hold: g.HoldLog(g.r.ledger.BaseID().Index)}
 	for {
@@ -53,10 +53,10 @@ func (e *Export) pause(ctx context.Context) error {
 	}
 }
 
-// Records returns consecutive records from the start of the interval (after, last], encoded for
-// ledger.VerifyCopy. The result may end before the entry last. The records total at most maxBytes,
+// Records returns consecutive records of the log, starting at index after.Index+1 and ending at or
+// before last.Index. Decode them with [ledger.VerifyCopy]. The records total at most maxBytes,
 // unless a single record is larger. The caller owns the result. Records does not check that the
-// entry last is committed. Once Records is called, the export no longer delays the trimming of
+// entries are committed. Once Records is called, the export no longer delays the trimming of
 // entries up to and including after.Index. The errors are those of ledger.Ledger.Records.
 func (e *Export) Records(after, last EntryID, maxBytes int) ([]byte, error) {
 	e.hold.after.Store(uint64(after.Index))
@@ -71,10 +71,9 @@ func (r *replica) copyRecords(after, last EntryID, maxBytes int) ([]byte, error)
 	return bytes.Join(runs, nil), err
 }
 
-// OldestSnapshot opens the oldest stored snapshot whose last entry has an index greater than or
-// equal to the argument from. That entry must also be in this replica's log, or directly precede
-// the log's first entry. OldestSnapshot returns nil if there is no such snapshot. The caller must
-// close the reader.
+// OldestSnapshot opens the oldest stored snapshot whose last entry has an index >= from. That entry
+// must also be in this replica's log, or directly precede the log's first entry. OldestSnapshot
+// returns nil if there is no such snapshot. The caller must close the reader.
 func (e *Export) OldestSnapshot(from Index) (*snapshot.Reader, error) {
 	r := e.g.r
 	if r.snapshots.store == nil {

@@ -61,12 +61,12 @@ func (e *FormatRefusedError) Error() string {
 // Format does not block.
 func (g *Group) Format() uint32 { return g.r.committedFormat() }
 
-// RaiseFormat activates a higher entry format, and blocks until the change is committed or ctx is
-// done. It works on the leader, and on any replica that can forward writes (see
-// AppendOptions.Forward). If the argument to is 0, RaiseFormat selects the highest format that this
-// node supports, and works only on the leader. RaiseFormat returns the requested format, and does
-// nothing if that format is already active. Raising the format is permanent: members cannot be
-// downgraded to a version that does not support the format.
+// RaiseFormat activates a higher entry format (see [Group.Format]), and blocks until the change is
+// committed or ctx is done. It works on the leader, and on any replica that can forward writes (see
+// AppendOptions.Forward). If the requested format is 0, RaiseFormat selects the highest format that
+// this node supports, and works only on the leader. RaiseFormat returns the requested or selected
+// format, and does nothing if that format is already active. Raising the format is permanent:
+// members cannot be downgraded to a version that does not support the format.
 //
 // After ErrUncertain the call can be repeated. After these errors nothing was done:
 // *NotLeaderError, *FormatRefusedError, ErrNotAdmitted, ErrClosed, *FailedError, and

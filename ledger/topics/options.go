@@ -12,28 +12,29 @@ import (
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
-// Log is a replica of a log group. *node.Group implements it.
+// Log is the replicated log that an [Index] reads. *node.Group implements Log.
 type Log interface {
 	// Ledger returns this replica's log.
 	Ledger() *ledger.Ledger
-	// Applied returns the index up to which the log may be indexed. The entries up to that index
-	// must be committed and durable on this replica.
+	// Applied returns the Raft index of the last entry that the Index may read. The entries up to
+	// that entry must be committed and durable on this replica.
 	Applied() raft.Index
-	// WaitApplied blocks until Applied has reached index, or ctx is done. If the error matches
-	// ErrClosed, the Index stops. After any other error the Index calls WaitApplied again.
+	// WaitApplied blocks until Applied has reached index, or ctx is done. If WaitApplied returns an
+	// error that matches ErrClosed, the Index stops. After any other error the Index calls
+	// WaitApplied again.
 	WaitApplied(ctx context.Context, index raft.Index) error
 }
 
 // Message is the metadata that Options.Parse extracts from an entry.
 type Message struct {
-	// Topic has 1 to 255 bytes.
+	// Topic is the name of the message's topic, 1 to 255 bytes long.
 	Topic []byte
 	// Queue is the number of the queue within the topic. It must not be negative.
 	Queue int32
 	// Offset is the message's number in its queue. It must be at least 0, and greater than the
 	// offsets of all earlier messages in the queue.
 	Offset int64
-	// Keys are the search keys for ByKey. Optional.
+	// Keys are the keys by which [Index.ByKey] finds the message. Optional.
 	Keys [][]byte
 }
 
@@ -44,10 +45,10 @@ type Options struct {
 	Dir string
 	// Log is the log to index. Close the index before you close the node. Required.
 	Log Log
-	// Parse fills m from the body of a data entry, or returns false if the body is not a message.
-	// The result must depend only on the body. Parse receives an empty m, and may append to m.Keys.
-	// The slices that Parse stores in m may point into body. Parse is never called concurrently.
-	// Required.
+	// Parse fills m from the body of an entry that the application appended, or returns false if the
+	// body is not a message. The result must depend only on the body. Parse receives an empty m, and
+	// may append to m.Keys. The slices that Parse stores in m may point into body. Parse is never
+	// called concurrently. Required.
 	Parse func(body []byte, m *Message) bool
 	// Version is the version of Parse. Increase it when Parse's result changes for existing
 	// messages. Index files that were written with another Version are rebuilt.
@@ -70,7 +71,7 @@ const (
 	minFileBytes     = 64 << 10
 )
 
-// Validate reports all problems at once.
+// Validate returns an error that lists every missing or invalid option, or nil if there is none.
 func (o Options) Validate() error {
 	var errs []error
 	fault := func(format string, args ...any) { errs = append(errs, fmt.Errorf("topics: options: "+format, args...)) }

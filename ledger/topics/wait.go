@@ -47,9 +47,10 @@ func (x *Index) WaitMessage(ctx context.Context, q Queue, offset int64) error {
 }
 
 // WaitIndexed blocks until entry i is indexed, or ctx is done. Call it before you look up a message
-// that you have just appended. Before a new leader assigns offsets, it should append an entry and
-// wait until that entry is indexed. WaitIndexed can fail with ErrClosed, or with an error that
-// matches ctx's error. In the second case, the error also wraps Status.Err if that field is set.
+// that you have just appended. Before a new leader assigns queue offsets to messages, it should
+// append an entry and wait until that entry is indexed, so that the index includes the messages of
+// earlier leaders. WaitIndexed can fail with ErrClosed, or with an error that matches ctx's error.
+// An error that matches ctx's error also wraps the index's [Status.Err], if that field is set.
 func (x *Index) WaitIndexed(ctx context.Context, i raft.Index) error {
 	for {
 		x.mu.Lock()
