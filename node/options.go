@@ -32,7 +32,7 @@ type (
 	GroupID = raft.GroupID
 	// Role is a replica's Raft role in its group, such as leader or follower.
 	Role = raft.Role
-	// Monotonic is a reading of a Clock, in nanoseconds.
+	// Monotonic is a reading of a [Clock]'s monotonic time, in nanoseconds.
 	Monotonic = raft.Monotonic
 	// MemberChange is one requested change of a group's membership (Group.ChangeMembers);
 	// raft.ChangeKind lists the kinds.
@@ -61,7 +61,7 @@ const (
 // Peer is an initial member of the cluster.
 type Peer struct {
 	ID NodeID
-	// Address is the member's peer address, host:port.
+	// Address is the member's peer address: the host:port at which other nodes connect to it.
 	Address string
 }
 
@@ -79,24 +79,25 @@ type Options struct {
 	Peers []Peer
 	// Join starts a new node that is to be added to a running cluster; see Node.Invite and
 	// Group.ChangeMembers. The node takes part in no group until it is added. With Join, Peers may be
-	// empty. Any addresses in Peers are used as additional addresses of the members. Join has no
-	// effect on a directory that has taken part in a cluster.
+	// empty. If Peers lists members, the node also tries to reach those members at the listed
+	// addresses. Join has no effect on a directory that has taken part in a cluster.
 	Join bool
-	// Seeds are the peer addresses of some members, at most 64. A new node uses Seeds if Join is set
-	// or if Peers does not list the node. The node asks the members at those addresses to add it to
-	// every group and make it a voter; see Node.StartJoin. Initial members and nodes that have
-	// already joined ignore Seeds.
+	// Seeds are the peer addresses of up to 64 members of the cluster to join. A new node joins
+	// through Seeds if Join is set or if Peers does not list the node. The node asks the members at
+	// those addresses to add it to every group and make it a voter; see Node.StartJoin. Seeds can
+	// stay set after the node has joined.
 	Seeds []string
 	// Replace names a lost member that this node replaces when it joins through Seeds. The lost
-	// member is removed from each group when this node becomes a voter in that group. This node waits
-	// to join as long as any reachable member has heard from the lost member within the last ten
-	// ElectionTimeouts.
+	// member is removed from each group when this node becomes a voter in that group. This node
+	// joins only after every reachable member has gone ten ElectionTimeouts without hearing from the
+	// lost member.
 	Replace NodeID
-	// Rejoin lets the node rejoin the cluster under its old name after it has lost its directory. A
-	// rejoin happens if the node starts with an empty directory and a running member knows the node's
-	// name. The node takes a new ID (NodeID.WithDirectory), catches up as a learner, and replaces the
-	// member that has its old ID; see Node.StartJoin. The other members need no setting to allow a
-	// rejoin. The node contacts the addresses in Peers and Seeds, so at least one of those lists must
+	// Rejoin lets the node rejoin the cluster under its old name (Options.ID) after it has lost its
+	// directory. A rejoin happens if the node starts with an empty directory and a running member
+	// knows the node's name. The node takes a new member ID, which is its name with a suffix
+	// ([raft.NodeID.WithDirectory]). The node then catches up as a learner, and replaces the member
+	// that has its old ID; see Node.StartJoin. The other members need no setting to allow a rejoin.
+	// The node contacts the addresses in Peers and Seeds, so at least one of those lists must
 	// include another node. With Rejoin, ID may have at most 55 bytes.
 	//
 	// Rejoin can stay set, because a member that still has its directory keeps its ID. When a new
@@ -112,8 +113,9 @@ type Options struct {
 	// loopback address, and put the external address in Peers. The node then advertises the external
 	// address.
 	Listen string
-	// Client is the client address that the node advertises to its peers (Node.ClientOf): host:port,
-	// at most 255 bytes. The node does not listen on this address. Optional.
+	// Client is the address at which the program serves its clients: host:port, at most 255 bytes.
+	// The node advertises this address to its peers ([Node.ClientOf]), but does not listen on it.
+	// Optional.
 	Client string
 	// TLS secures the default Transport's connections. If TLS is nil, anyone who can reach the peer
 	// port can connect.
@@ -128,8 +130,8 @@ type Options struct {
 	Clock Clock
 	// Seed seeds the randomization of election timeouts. Default: random.
 	Seed uint64
-	// Owners is the number of owner loops, the goroutines that run the groups' Raft cores, from 1
-	// to 64. Default: GOMAXPROCS, but at most 64.
+	// Owners is the number of owner loops, the goroutines that run the Raft protocol for the groups,
+	// from 1 to 64. Default: GOMAXPROCS, but at most 64.
 	Owners int
 	// TickInterval is the resolution of the node's timers. Default 10 ms.
 	TickInterval time.Duration
@@ -157,12 +159,13 @@ type Options struct {
 	// ScrubInterval is the minimum time between the starts of two scrubbing passes over a group's
 	// files. The first pass starts when the group is opened. Default 24 h.
 	ScrubInterval time.Duration
-	// Format is the highest entry format that this node supports. The node announces this format to
-	// its peers, and refuses a log with a higher active format. Default HighestFormat. Set Format
-	// only in tests, to simulate another version.
+	// Format is the highest entry format that this node supports. An entry format is a version
+	// number that determines the kinds of entries in a log. The node announces Format to its
+	// peers, and refuses a log with a higher active format. Default HighestFormat. Set Format only
+	// in tests, to simulate another version.
 	Format uint32
-	// Manual makes the node start no goroutines for its loops. A test harness then calls Node.Tick
-	// and each Loop's Turn method itself.
+	// Manual makes the node start no goroutines for its background loops (see [Loop]). A test
+	// harness then calls Node.Tick and each Loop's Turn method itself.
 	Manual bool
 	// Logger receives messages for operators. Default: slog.Default(). Lines are queued and passed to
 	// the logger's handler in order, so a slow handler never blocks the node. As the 4 MiB queue
@@ -178,13 +181,14 @@ type Options struct {
 // goroutine, and must not block. If a hook other than Opening blocks, Node.LoopStates and
 // Options.Logger report that hook.
 type Hooks struct {
-	// RoleChanged is called when a replica's role, term, leader or readiness changes, and when the
-	// replica fails.
+	// RoleChanged is called when a replica's role, term, leader or readiness (RoleState.Ready)
+	// changes, and when the replica fails.
 	RoleChanged func(group GroupID, name string, s RoleState)
 	// Failed is called when a replica has stopped because of an error.
 	Failed func(group GroupID, name string, err error)
-	// Damaged is called when the scrubber or a read of the log finds damage in one of the replica's
-	// files. Each pass of the scrubber reports the damage again.
+	// Damaged is called when the scrubber (see Options.ScrubBytesPerSecond) or a read of the log
+	// finds damage in one of the replica's files. Each pass of the scrubber reports the damage
+	// again.
 	Damaged func(group GroupID, name string, err error)
 	// Repaired is called when damage in a replica's files has been repaired.
 	Repaired func(group GroupID, name string, kind RepairKind)
@@ -204,8 +208,8 @@ type Hooks struct {
 	// broken connection or a full queue.
 	Dropped func(peer NodeID, n int)
 	// Image is called when a snapshot has been created, sent or installed. index is the last entry
-	// that the snapshot covers. A log-only group's snapshot has no state, and only says where the log
-	// begins.
+	// that the snapshot covers. In a group without a state machine, a snapshot only says where the
+	// log begins.
 	Image func(group GroupID, event SnapshotEvent, index Index)
 	// Opening is called when OpenGroup starts or makes progress. It runs on the goroutine that
 	// called OpenGroup.
@@ -223,10 +227,11 @@ type Opening struct {
 
 // Clock is a node's source of time.
 type Clock interface {
-	// Monotonic never decreases. It must keep advancing while the computer is suspended, or else a
-	// leader would trust an expired lease (GroupOptions.Lease) after the computer resumes.
+	// Monotonic returns a time that never decreases. That time must keep advancing while the
+	// computer is suspended, or else a leader would trust an expired lease (GroupOptions.Lease)
+	// after the computer resumes.
 	Monotonic() Monotonic
-	// Wall is the time of day in nanoseconds since the Unix epoch; it may jump.
+	// Wall returns the wall-clock time in nanoseconds since the Unix epoch. That time may jump.
 	Wall() int64
 }
 
@@ -244,9 +249,10 @@ type GroupOptions struct {
 	// must be the same on every node, and is fixed when the group is created. Default 64 MiB for a
 	// log-only group, and 16 MiB for one with a state machine.
 	SegmentSize uint64
-	// ImageEveryBytes triggers a snapshot when the log has grown by this many bytes, and by at
-	// least the size of the last snapshot. The second condition limits write amplification when the
-	// state is large. The setting applies only to groups with a state machine. Default 256 MiB.
+	// ImageEveryBytes triggers a snapshot when the log's growth since the last snapshot reaches both
+	// this many bytes and the size of that snapshot. The second threshold limits write
+	// amplification when the state is large. The setting applies only to groups with a state
+	// machine. Default 256 MiB.
 	ImageEveryBytes uint64
 	// ImageEveryEntries also triggers a snapshot when the log has grown by this many entries,
 	// regardless of their size. It applies only to groups with a state machine. Default: off.
@@ -270,12 +276,12 @@ type GroupOptions struct {
 	// removes entries older than KeepFor. Only the leader's setting counts. TrimHours[4] is 4:00 to
 	// 4:59. If no element is true, any hour is allowed.
 	TrimHours [24]bool
-	// TrimAnyHourFrom and TrimAnyAgeFrom are fractions of the disk's capacity, from 0 to 1, for
-	// log-only groups. A value of 0 disables that threshold. While the leader's disk usage exceeds
-	// TrimAnyHourFrom, TrimHours is ignored. While that usage exceeds TrimAnyAgeFrom, the oldest
-	// segments are removed regardless of KeepBytes, KeepFor and TrimHours, even if other files filled
-	// the disk. The last segment is always kept. A follower removes only what its leader allows, even
-	// if the follower's disk is full.
+	// TrimAnyHourFrom and TrimAnyAgeFrom are disk usage thresholds for log-only groups. Each is a
+	// fraction of the disk's capacity, from 0 to 1. A threshold of 0 is disabled. While the leader's
+	// disk usage exceeds TrimAnyHourFrom, TrimHours is ignored. While that usage exceeds
+	// TrimAnyAgeFrom, the oldest segments are removed regardless of KeepBytes, KeepFor and
+	// TrimHours, even if other files filled the disk. The last segment is always kept. A follower
+	// removes only what its leader allows, even if the follower's disk is full.
 	TrimAnyHourFrom, TrimAnyAgeFrom float64
 	// QueueBytes limits the size of the queued proposals, the entries that wait to be appended to the
 	// log. Beyond the limit, proposals fail with ErrBusy. Default 16 MiB.
@@ -298,18 +304,18 @@ type GroupOptions struct {
 	UnsyncedBytes uint64
 	// Lease enables leader leases, with which the leader serves linearizable reads without first
 	// confirming its leadership by heartbeats (see Group.LeaseRead). With each heartbeat, followers
-	// promise not to vote for another node until Lease has passed. In exchange, a restarted node
-	// does not vote until Lease has passed, and a broken connection to the leader no longer
-	// triggers an early election.
+	// promise not to vote for another node until Lease has passed. Leases can delay failover: a node
+	// does not vote for the duration of Lease after a restart, and a broken connection to the leader
+	// no longer triggers an early election.
 	//
 	// Lease must be the same on every node and at most ElectionTimeout. To allow for clock drift,
 	// 90% of Lease must exceed HeartbeatInterval. Default 0: off.
 	Lease time.Duration
-	// NewestFormat makes a new group raise its entry format, which starts at 1, as soon as the group
-	// has a leader. In a new cluster, the group gets the highest format that all initial members
-	// support. In an existing cluster, the group gets the highest format that is active in the other
-	// groups on the leader's node, provided that all members of the new group support that format.
-	// NewestFormat has no effect if the group already has entries when it is opened.
+	// NewestFormat makes a new group raise its entry format (see Options.Format) from 1 as soon as
+	// the group has a leader. In a new cluster, the group gets the highest format that all initial
+	// members support. In an existing cluster, the group gets the highest format that is active in
+	// the other groups on the leader's node, provided that all members of the new group support that
+	// format. NewestFormat has no effect if the group already has entries when it is opened.
 	NewestFormat bool
 
 	// defaultKeepImages and defaultKeepBytes are set by setDefaults if those fields were 0.

@@ -13,8 +13,8 @@ type PeerState struct {
 	ID NodeID
 	// Addresses are the peer's known addresses, starting with the one that is most likely to work.
 	Addresses []string
-	// Recognised is true if the peer has accepted a connection from this process, which shows that
-	// the peer knows this node.
+	// Recognised is true if the peer has accepted a connection from this node since this node was
+	// opened, even if that connection has since broken.
 	Recognised bool
 	// Connected is true if this node's connection to the peer is up. Heard is false while the peer
 	// has been silent for longer than ElectionTimeout.

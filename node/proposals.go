@@ -25,8 +25,8 @@ type Proposed struct {
 	Result statemachine.Result
 }
 
-// Pending is a read or a proposal (a request to append to the log) that is in progress. Only one
-// goroutine may wait for it.
+// Pending is a request in progress: a linearizable read, or a proposal to append to the log. Only
+// one goroutine may wait for it.
 type Pending struct {
 	// kind is that of the proposed entry; 0 for a read, WaitApplied and CopyLog.
 	kind raft.Kind
@@ -96,9 +96,10 @@ func failAll(proposals []*Pending, err error) {
 }
 
 // Wait blocks until the outcome of the proposal or read is known or ctx is done. If ctx is done
-// first, a proposal fails with ErrUncertain, which wraps ctx's error. A read, or a forwarded
-// proposal that has not been sent to the leader yet, fails with ctx's error alone. On the leader,
-// an AckAll proposal that is already committed succeeds with AckQuorum.
+// first, a proposal fails with ErrUncertain, which wraps ctx's error. The following requests end
+// differently when ctx is done. A read fails with ctx's error alone, and so does a proposal that is
+// still waiting to be forwarded to the leader. On the leader, an [AckAll] proposal that is already
+// committed succeeds, with Proposed.Ack set to AckQuorum.
 func (p *Pending) Wait(ctx context.Context) (Proposed, error) {
 	if !p.finished {
 		select {
@@ -147,8 +148,8 @@ func (p *Pending) GiveUp() bool {
 	return p.kind == 0
 }
 
-// Poll returns the outcome of the proposal or read. The result known is false while the request is
-// in progress. Poll never blocks.
+// Poll returns the outcome of the proposal or read. While the request is in progress, Poll returns
+// known == false. Poll never blocks.
 func (p *Pending) Poll() (out Proposed, known bool, err error) {
 	if !p.finished {
 		select {

@@ -11,13 +11,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Read makes the next read of this replica linearizable. It blocks until the replica has applied
-// every entry that was committed when Read was called. The returned index, called the read index,
-// is at least the index of the last such entry. Read works on leaders, followers and learners.
+// Read is a read barrier: after it succeeds, the caller's next read of this replica's data is
+// linearizable. Read blocks until the replica has applied every entry that was committed when Read
+// was called. The returned index, called the read index, is at least the index of the last such
+// entry. Read works on leaders, followers and learners.
 //
 // Read costs one heartbeat round, in which a quorum confirms that the leader still leads.
 // Concurrent reads share a round. On a replica that is not the leader, Read also costs a round trip
-// to the leader. A leader that is the group's only voter usually needs no heartbeat round.
+// to the leader. A leader that is the group's only voter needs no confirmation from other nodes.
 //
 // Read returns a *NotLeaderError if no leader is known, if a change of leader interrupts the call,
 // or if this node cannot store or apply the committed entries. Other errors are ErrBusy,
@@ -34,9 +35,9 @@ func (g *Group) Read(ctx context.Context) (Index, error) {
 	return read.wait(ctx)
 }
 
-// Barrier makes the next read of this replica linearizable. Unlike [Group.Read], it waits while no
-// leader is known and retries when the leader changes. It returns *NotLeaderError or ErrNotAdmitted
-// only once ctx is done, and the error then also wraps ctx's error.
+// Barrier is a read barrier like [Group.Read], but it waits while no leader is known and retries
+// when the leader changes. It returns *NotLeaderError or ErrNotAdmitted only once ctx is done, and
+// the error then also wraps ctx's error.
 func (g *Group) Barrier(ctx context.Context) (Index, error) {
 	for role := (RoleState{}); ; {
 		index, err := g.Read(ctx)
@@ -49,7 +50,7 @@ func (g *Group) Barrier(ctx context.Context) (Index, error) {
 	}
 }
 
-// SubmitRead starts a linearizable read as [Group.Read] does, but does not wait. Pending.Wait
+// SubmitRead starts a linearizable read as [Group.Read] does, but does not wait. [Pending.Wait]
 // returns the read index in Proposed.Index.
 func (g *Group) SubmitRead() (*Pending, error) {
 	if index, ok := g.readAlone(); ok {
@@ -92,8 +93,8 @@ func (g *Group) queueRead() (joined, error) {
 	return read, err
 }
 
-// LeaseRead returns a read index (see [Group.Read]) without any communication, if this replica is
-// the leader and holds a lease (GroupOptions.Lease). Once that index is applied
+// LeaseRead returns a read index (see [Group.Read]) without contacting other nodes, if this replica
+// is the leader and holds a lease (GroupOptions.Lease). Once that index is applied
 // ([Group.WaitApplied]), the replica can serve a linearizable read for any request that arrived
 // before LeaseRead was called. LeaseRead returns false on other replicas, without a lease, and
 // during a leadership transfer. Use Read in those cases. LeaseRead does not block.
@@ -109,10 +110,10 @@ func (g *Group) LeaseRead() (Index, bool) {
 }
 
 // Fresh blocks until this replica has applied every entry that was committed at least d ago. The
-// returned index is at least the index of the last such entry. Fresh needs no communication while
-// this replica holds a leader lease, or if a successful [Group.Read] on this replica began at most
-// d ago. Otherwise Fresh costs as much as Read. The duration d must not be negative. The errors are
-// those of Read.
+// returned index is at least the index of the last such entry. Fresh contacts no other node while
+// this replica holds a leader lease (GroupOptions.Lease), or if a successful [Group.Read] on this
+// replica began at most d ago. Otherwise Fresh costs as much as Read. The duration d must not be
+// negative. The errors are those of Read.
 func (g *Group) Fresh(ctx context.Context, d time.Duration) (Index, error) {
 	index, ok := g.FreshIndex(d)
 	if !ok {
@@ -122,8 +123,8 @@ func (g *Group) Fresh(ctx context.Context, d time.Duration) (Index, error) {
 }
 
 // FreshIndex returns the index that [Group.Fresh] would wait for, if that index is known without
-// any communication. That index is at or above every entry that was committed at least d before the
-// call. If FreshIndex returns false, use [Group.Read]. FreshIndex does not block.
+// contacting other nodes. That index is at or above every entry that was committed at least d
+// before the call. If FreshIndex returns false, use [Group.Read]. FreshIndex does not block.
 func (g *Group) FreshIndex(d time.Duration) (Index, bool) {
 	if index, ok := g.LeaseRead(); ok {
 		return index, true

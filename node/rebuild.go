@@ -18,14 +18,14 @@ import (
 
 // This file writes the files of a stopped node, for Restore and Recover.
 
-// ReplicaData is the content of a replica that [Restore] builds: a log, and for a group with a
-// state machine a snapshot.
+// ReplicaData is the content of a replica that [Restore] builds: a log and, optionally, a snapshot
+// of the group's state machine.
 type ReplicaData struct {
 	Group HeldGroup
 	// Base is where the log begins. Base.Configuration is not used.
 	Base raft.Base
-	// Records yields the records after Base. Each chunk holds whole records, without the fillers
-	// that pad the end of a segment. Records is nil if the log has no records.
+	// Records yields the records (encoded log entries) after Base. Each chunk holds whole records,
+	// without the fillers that pad the end of a segment. Records is nil if the log has no records.
 	Records statemachine.ChunkSource
 	// Snapshot yields the chunks of a snapshot of the state as of the entry SnapshotAt. SnapshotAt
 	// must be Base.ID or the ID of one of the records. Records is read first, and then Snapshot. A
@@ -36,10 +36,11 @@ type ReplicaData struct {
 
 // FirstCommand is the first command that a group's state machine applies after Restore or Recover.
 type FirstCommand struct {
-	// Format is the entry format that Body needs. If the group's format is lower, it is raised to
-	// Format.
+	// Format is the entry format (see Options.Format) that Body needs. If the group's format is
+	// lower, it is raised to Format.
 	Format uint32
-	// Body is the entry's body. If it is nil, no first command is appended.
+	// Body is the command, which becomes the body of a log entry. If Body is nil, no first command
+	// is appended.
 	Body []byte
 }
 

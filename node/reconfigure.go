@@ -5,8 +5,8 @@ import "fmt"
 // SetRetention changes when this replica takes snapshots and how much of its log it keeps. It uses
 // KeepBytes, KeepFor, TrimHours, TrimAnyHourFrom, TrimAnyAgeFrom, ImageEveryBytes and
 // ImageEveryEntries of opts, and ignores the other fields. Zero values mean the defaults. If
-// KeepFor was 0 before, the age of the existing entries is counted from this call. The leader's
-// settings decide what is removed.
+// KeepFor was 0 before, the age of the existing entries is counted from this call. Which entries
+// are trimmed depends on the leader's settings, so call SetRetention on every replica.
 //
 // SetRetention does not block, and changes nothing if the values are invalid.
 func (g *Group) SetRetention(opts GroupOptions) error {

@@ -55,15 +55,16 @@ type RecoverOptions struct {
 	// AcceptDamage lets a group continue without entries that damage has made unreadable on all
 	// survivors. A group with no readable data starts empty.
 	AcceptDamage bool
-	// FS, Clock, Begin and TrustClock are as in RestoreOptions.
+	// FS, Clock, Begin and TrustClock are as in [RestoreOptions].
 	FS         vfs.FS
 	Clock      Clock
 	Begin      BeginFunc
 	TrustClock bool
 	// Applied, if not nil, reads the state machines that are stored in the survivor's directory dir.
-	// For each element of places, it returns the applied index, or 0 if there is no state. Applied
-	// must not modify anything. Recover keeps a stored state only if its applied index lies within
-	// the recovered log. Any other state is rebuilt from a snapshot and the log when the node starts.
+	// Each element of places locates one state machine. For each place, Applied returns the index of
+	// the last applied entry, or 0 if the place holds no state. Applied must not modify anything.
+	// Recover keeps a stored state only if its applied index lies within the recovered log. Any
+	// other state is rebuilt from a snapshot and the log when the node starts.
 	Applied func(ctx context.Context, dir string, places []statemachine.Place) ([]Index, error)
 }
 
@@ -88,7 +89,8 @@ func (o RecoverOptions) Validate() error {
 
 // Recovery describes the cluster that [Recover] creates, and the data that may have been lost.
 type Recovery struct {
-	// Node is the only member of the new cluster. Timeline is the term in which that cluster begins.
+	// Node is the only member of the new cluster. Timeline is the Raft term in which that cluster
+	// begins; see [Node.Timeline].
 	Node     NodeID
 	Timeline Term
 	// Groups describes each recovered group, sorted by group ID.
@@ -119,8 +121,9 @@ type RecoveredGroup struct {
 // stopped, surviving node, in place, into a single-node cluster with all groups. Each group
 // continues from the most advanced usable log among the survivors, and damaged entries in that log
 // are copied from the other survivors. You can then start the node with its old options. Other
-// nodes join the new cluster with empty directories, under any names. Members of the lost cluster
-// are refused, and stop permanently when they contact the recovered node (ErrSuperseded).
+// nodes join the new cluster with empty directories, under any names. The recovered node refuses
+// members that still use their old directories. If such a member dials the recovered node and
+// recognizes it as a fellow member, the dialing member stops permanently with [ErrSuperseded].
 //
 // Writes that only the lost nodes held are gone. Make sure that those nodes stay down. Recover does
 // not notify them. If a majority of the old members runs and cannot contact the recovered node,
