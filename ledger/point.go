@@ -75,9 +75,9 @@ func (x *index) bytesTo(i raft.Index) uint64 {
 	return uint64(to.pos-from.pos) * uint64(i+1-from.index) / uint64(to.index-from.index)
 }
 
-// Record returns entry i. The caller must not modify the record. Record returns a *CompactedError
-// if the entry has been trimmed, a *CorruptionError if it is damaged, and ErrMismatch if the log
-// ends before i. It is safe for concurrent use, and may read the disk.
+// Record returns the record with index i. The caller must not modify the record. Record returns a
+// *CompactedError if the entry has been trimmed, a *CorruptionError if it is damaged, and
+// ErrMismatch if the log ends before i. It is safe for concurrent use, and may read the disk.
 func (l *Ledger) Record(i raft.Index) (Record, error) {
 	l.mu.Lock()
 	size := l.idx.bytesTo(i)
@@ -94,9 +94,9 @@ func (l *Ledger) Record(i raft.Index) (Record, error) {
 	return rec, err
 }
 
-// RecordAt returns a copy of the record that begins at pos. It returns the same errors as
-// [Ledger.Record], and ErrMismatch if no record begins at pos. It is safe for concurrent use, and
-// may read the disk.
+// RecordAt returns a copy of the record that begins at byte position pos of the log. It returns the
+// same errors as [Ledger.Record], and ErrMismatch if no record begins at pos. It is safe for
+// concurrent use, and may read the disk.
 func (l *Ledger) RecordAt(pos raft.Position) (Record, error) {
 	recs, err := l.recordsOver(pos, 1)
 	if err != nil {

@@ -56,14 +56,14 @@ func (p *space) closeFile() error {
 }
 
 // Provision does one piece of background work: it preallocates the next chunk of a segment (see
-// Options.ChunkBytes), creates or recycles the next segment file, writes a sidecar, or removes
-// trimmed files. The result more reports whether further work is pending. Only the provisioner
-// goroutine may call Provision.
+// Options.ChunkBytes), creates or recycles the next segment file, writes a sidecar (a segment's
+// index file), or removes trimmed files. It reports whether more work is pending. Only one
+// goroutine, the provisioner, may call Provision.
 //
-// An error that wraps ErrNoSpace means that no space can be preallocated for now (see Room). After
-// that error, call Provision periodically until it succeeds. A *FailedError means that the ledger
-// has stopped. A failure to write a sidecar or to remove a file does not stop the ledger, and a
-// later call retries that work.
+// An error that wraps ErrNoSpace means that no space can be preallocated for now (see
+// [Ledger.Room]). After that error, call Provision periodically until it succeeds. A *FailedError
+// means that the ledger has stopped. A failure to write a sidecar or to remove a file does not stop
+// the ledger, and a later call retries that work.
 func (l *Ledger) Provision() (more bool, err error) {
 	if err := l.usable(); err != nil {
 		return false, err
@@ -93,8 +93,9 @@ func (l *Ledger) Provision() (more bool, err error) {
 }
 
 // NeedsProvision reports whether Provision needs to preallocate space, write the newest sidecar (a
-// segment's index file), or remove files. Call NeedsProvision after a flush, to avoid waking the
-// provisioner needlessly. It is safe for concurrent use and does not block.
+// segment's index file), or remove files. Call NeedsProvision after a flush, to decide whether to
+// wake the goroutine that calls [Ledger.Provision]. It is safe for concurrent use and does not
+// block.
 func (l *Ledger) NeedsProvision() bool {
 	if l.shortage.space.Load() != nil || l.preallocationTarget() > l.space.end.Load() {
 		return true

@@ -10,8 +10,9 @@ import (
 
 // Reader reads the log in order. Each read takes a limit, which is the highest index that it may
 // return. If the next entry is above the limit, the read returns io.EOF. A later read with a higher
-// limit continues at that entry. A read fails if the next entry has been trimmed;
-// [Ledger.HoldingReader] describes the exception. A Reader is not safe for concurrent use.
+// limit continues at that entry. A read fails if the next entry has been trimmed, unless the reader
+// still holds that entry's segment (see [Ledger.HoldingReader]). A Reader is not safe for
+// concurrent use.
 type Reader struct {
 	l    *Ledger
 	next raft.Index
@@ -172,10 +173,11 @@ func (c *diskCursor) unread(r *Record) {
 	c.at.tip = Tip{ID: raft.EntryID{Index: r.ID.Index - 1}, End: r.Position, Checksum: r.PrevChecksum, Time: minTime}
 }
 
-// BaseAt returns the base that the log would have if it began after entry i. Entry i may be the
-// current base. The result holds entry i's ID, end position, checksum and time, and the format and
-// configuration that are active after entry i. BaseAt returns the same errors as [Ledger.Record].
-// It is safe for concurrent use, and may read the disk.
+// BaseAt returns what [Ledger.Base] would return if the log began after entry i. Entry i may be in
+// the log, or just before the log's first entry. The result holds entry i's ID, end position,
+// checksum and time, and the entry format and Raft configuration that are active after entry i.
+// BaseAt returns the same errors as [Ledger.Record]. It is safe for concurrent use, and may read
+// the disk.
 func (l *Ledger) BaseAt(i raft.Index) (raft.Base, error) {
 	for {
 		t, err := l.tipAt(i)

@@ -60,7 +60,8 @@ var ErrUnrepairable = errors.New("ledger: this damage can't be repaired")
 // Step does the next piece of the repair's disk work, and reports whether the repair is complete.
 // Step makes no progress while the repair needs an answer from another replica (see Request). After
 // an error other than ErrUnrepairable, Step may be called again. For an open ledger, only the
-// syncer may call Step, and only after the syncer has flushed all its writes.
+// syncer (the goroutine that calls [Ledger.Write]) may call Step, and only after flushing all its
+// writes.
 func (r *Repair) Step() (done bool, err error) {
 	if r.l != nil {
 		if err := r.l.usable(); err != nil {
@@ -176,7 +177,8 @@ func (r *Repair) ask(q repairRequest) {
 	r.request, r.answers = &q, map[raft.NodeID]repairAnswer{}
 }
 
-// Request returns the request for which the repair needs an answer, or nil if Step can proceed.
+// Request returns the encoded request to send to the other replicas (see [AnswerRepair]), or nil if
+// Step can proceed without an answer.
 func (r *Repair) Request() []byte {
 	if r.request == nil {
 		return nil
@@ -209,13 +211,13 @@ func (r *Repair) Receive(from raft.NodeID, answer []byte) error {
 
 func (r *Repair) proceed(action func() error) { r.request, r.action = nil, action }
 
-// EndRound ends the wait for answers when no replica has supplied what is missing. The repair
-// proceeds with the answers so far if possible. Otherwise Request returns a request again, now or
-// after some calls of Step. The returned string, missing, describes the data that is needed, and
-// says why each replica in peers did not supply it.
+// EndRound ends the wait for answers to [Repair.Request]. Call it when no replica has supplied the
+// requested data. The repair proceeds with the answers so far if possible. Otherwise Request
+// returns a request again, now or after some calls of Step. The returned string describes the data
+// that is needed, and says why each replica in peers did not supply it.
 //
-// If the ledger is open, the result trimmed is either nil or the log base of a peer that has
-// already trimmed the damaged entry. Pass a non-nil base to Ledger.TrimTo. EndRound does not block.
+// If the ledger is open, EndRound may also return the [Ledger.Base] of a peer that has already
+// trimmed the damaged entry. Pass that base to [Ledger.TrimTo]. EndRound does not block.
 func (r *Repair) EndRound(peers []raft.NodeID) (missing string, trimmed *raft.Base) {
 	if r.request == nil {
 		return "", nil

@@ -32,11 +32,11 @@ type RepairOptions struct {
 	// Applied is the last index that the replica's state machine has applied. The repaired log must
 	// reach that index.
 	Applied raft.Index
-	// EngineEpoch is the epoch of the state machine's data. It is used if the group file must be
-	// recreated. Default 1.
+	// EngineEpoch is the value to give [Ledger.EngineEpoch] if the file that stores that value must
+	// be recreated. Default 1.
 	EngineEpoch uint32
-	// Joined is set if the replica was created without a list of the group's members. The base of
-	// such a replica's log may have an empty Raft configuration.
+	// Joined is set if the replica was created without a list of the group's members. Such a
+	// replica's [Ledger.Base] may have an empty Raft configuration.
 	Joined bool
 }
 
@@ -401,8 +401,8 @@ func (r *Repair) uncommitted() bool {
 }
 
 // Members returns the newest Raft configuration that it finds in a closed ledger, or an empty
-// configuration if it finds none. In the part of the log after the first damage, Members searches
-// only the last 16 segments. Do not call Members when repairing an open ledger.
+// configuration if it finds none. It searches the log up to the first damage, and also the last 16
+// segments. Do not call Members when repairing an open ledger.
 func (r *Repair) Members() raft.ConfigurationEntry {
 	rec := r.closed.rec
 	newest := raft.ConfigurationEntry{ID: rec.idx.base.ID, Configuration: rec.idx.base.Configuration}

@@ -13,9 +13,10 @@ import (
 
 // An open ledger knows its log from the index, so its repair only restores bytes.
 
-// BeginRepair starts repairing a file of an open ledger. Pass the Path of a *CorruptionError as
-// file. BeginRepair returns nil unless that file is a segment, the base file or the group file. It
-// is safe for concurrent use and does not block.
+// BeginRepair starts repairing a file of an open ledger. The file argument is the Path of a
+// [*CorruptionError]. BeginRepair returns nil unless that file is a segment, the base file (which
+// stores [Ledger.Base]) or the group file (which stores the Raft hard state). BeginRepair is safe
+// for concurrent use and does not block.
 func (l *Ledger) BeginRepair(file string) *Repair {
 	dir, name := path.Split(file)
 	isSegment := path.Dir(path.Clean(dir)) == path.Clean(l.names.dir) && scanName(name, "%016x.seg", new(uint64))
@@ -155,10 +156,10 @@ func (s *syncerState) patchPage(pos raft.Position, b []byte) {
 	}
 }
 
-// TrimTo is like Trim, but makes the log begin exactly at b, the base of another replica. Use it to
-// remove damaged entries that the other replicas have trimmed. The entry b.ID must be committed.
-// TrimTo returns false and does nothing if it cannot begin the log at b, for example because entry
-// b.ID is not durable in this log or is not above the current base.
+// TrimTo is like [Ledger.Trim], but sets [Ledger.Base] to exactly b, the base of another replica.
+// Use it to remove damaged entries that the other replicas have trimmed. The entry b.ID must be
+// committed. TrimTo returns false and does nothing if it cannot begin the log at b, for example
+// because entry b.ID is not durable in this log or has already been trimmed.
 func (l *Ledger) TrimTo(b raft.Base) (bool, error) {
 	if err := l.usable(); err != nil {
 		return false, err

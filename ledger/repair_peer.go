@@ -98,7 +98,8 @@ func decodeRepairAnswer(b []byte) (a repairAnswer, err error) {
 	return a, nil
 }
 
-// RepairSource is a replica that helps to repair another one.
+// RepairSource describes the local replica, from which [AnswerRepair] reads the data that another
+// replica needs.
 type RepairSource struct {
 	// FS and Dir locate the replica's files. The files may be damaged or in use.
 	FS  vfs.FS
@@ -115,8 +116,8 @@ type RepairSource struct {
 
 // RepairTerm returns the Raft term of the replica that sent a request (Repair.Request). It returns
 // 0 if that replica's ledger is open or the request is malformed. A leader whose term is below the
-// returned term must step down, because the sender does not let that leader decide where the
-// repaired log ends.
+// returned term must step down: the repair may need a leader to say where the log ends, and does
+// not accept that answer from an older term.
 func RepairTerm(request []byte) raft.Term {
 	q, err := decodeRepairRequest(request)
 	if err != nil {

@@ -7,21 +7,21 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Reset is an empty ledger that begins at a snapshot's base. It exists on disk, but is not active
-// until Ledger.CommitReset.
+// Reset is an empty ledger that replaces the current ledger, for example to install a snapshot.
+// [Ledger.PrepareReset] creates it on disk, and [Ledger.CommitReset] activates it.
 type Reset struct {
 	base        raft.Base
 	ledgerEpoch uint32
 	baseEpoch   uint32
 }
 
-// Base returns where the ledger will begin.
+// Base describes the entry after which the new ledger begins.
 func (r *Reset) Base() raft.Base { return r.base }
 
-// PrepareReset durably creates an empty ledger that begins at b. The old ledger stays active until
-// CommitReset, even after a crash. On a full disk, PrepareReset deletes sidecars of the old log to
-// free space. PrepareReset can be retried after an error that wraps ErrNoSpace. It may be called
-// from any goroutine.
+// PrepareReset durably creates an empty ledger that begins after entry b.ID. The old ledger stays
+// active until CommitReset, even after a crash. On a full disk, PrepareReset deletes sidecars
+// (segment index files) of the old log to free space. PrepareReset can be retried after an error
+// that wraps ErrNoSpace. It may be called from any goroutine.
 func (l *Ledger) PrepareReset(b raft.Base) (*Reset, error) {
 	if err := checkBase(b); err != nil {
 		return nil, fmt.Errorf("ledger: reset to %v: %w", b.ID, err)
@@ -59,14 +59,14 @@ func (l *Ledger) DropReset(r *Reset) {
 }
 
 // CommitReset durably activates a prepared reset, and sets [Ledger.EngineEpoch] to engineEpoch.
-// Both changes take effect when the group file is flushed. Afterwards the ledger is empty, and a
-// read at or below the new base gets a *CompactedError. A Write that Cut returned before the reset
-// may still be passed to Ledger.Write, which ignores its records and keeps only its hard state.
+// Both changes take effect atomically. Afterwards the ledger is empty, and a read at or below the
+// new base gets a *CompactedError. A [Write] that [Ledger.Cut] returned before the reset may still
+// be passed to [Ledger.Write], which then ignores the records and keeps only the Raft hard state.
 //
-// While the owner waits for the syncer to run CommitReset, the owner may call Cut, but not Append,
-// AppendRecord or Truncate. CommitReset fails if engineEpoch does not fit in 32 bits, and can also
-// return the errors of Flush. Only the syncer may call CommitReset. The call waits for the
-// provisioner to finish its current piece of work.
+// Only the syncer (the goroutine that calls [Ledger.Write]) may call CommitReset. While the
+// goroutine that appends entries waits for the reset, it may call Cut, but not Append, AppendRecord
+// or Truncate. CommitReset fails if engineEpoch does not fit in 32 bits, and can also return the
+// errors of Flush. It waits for any running [Ledger.Provision] call.
 func (l *Ledger) CommitReset(r *Reset, engineEpoch uint64) error {
 	if err := l.usable(); err != nil {
 		return err
@@ -89,9 +89,9 @@ func (l *Ledger) CommitReset(r *Reset, engineEpoch uint64) error {
 	return nil
 }
 
-// CommitEngineEpoch durably sets the value of EngineEpoch, and leaves the log as it is. It fails if
-// epoch does not fit in 32 bits, and can also return the errors of Flush. Only the syncer may call
-// CommitEngineEpoch.
+// CommitEngineEpoch durably sets the value of [Ledger.EngineEpoch], and leaves the log as it is. It
+// fails if epoch does not fit in 32 bits, and can also return the errors of Flush. Only the syncer
+// (the goroutine that calls [Ledger.Write]) may call CommitEngineEpoch.
 func (l *Ledger) CommitEngineEpoch(epoch uint64) error {
 	if err := l.usable(); err != nil {
 		return err

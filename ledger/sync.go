@@ -81,10 +81,11 @@ func (l *Ledger) datasync(f fs.File, path string) error {
 	return l.Failed()
 }
 
-// Flush ensures that everything that was passed to Write is durable. It calls datasync once for
-// each segment file that was written, normally one or two, and once for the group file if the hard
-// state changed. If the durable mark is due for an update, Flush first writes the mark. The new
-// mark records what earlier flushes made durable. Only the syncer may call Flush.
+// Flush ensures that everything that was passed to Write is durable. It syncs each segment file
+// that was written, normally one or two. If the Raft hard state changed, Flush also syncs the file
+// that stores that state. Before syncing, Flush may update the durable mark, which records on disk
+// how much of the log earlier flushes made durable. Only the syncer (the goroutine that calls
+// [Ledger.Write]) may call Flush.
 //
 // After an error, nothing that was written since the last Flush may be considered durable. If the
 // error wraps ErrNoSpace, Flush can be retried. Any other error is ErrClosed, or a *FailedError
@@ -114,7 +115,8 @@ func (l *Ledger) Flush() (Synced, error) {
 // BeginFlush writes the same data as Flush, but does not sync the files. Instead it appends each
 // file that needs a sync to the given slice, and returns the extended slice. Sync all of those
 // files, and then call EndFlush. If syncing fails, call Flush to learn whether this ledger is
-// affected. BeginFlush returns the same errors as Flush. Only the syncer may call BeginFlush.
+// affected. BeginFlush returns the same errors as Flush. Only the syncer (the goroutine that calls
+// [Ledger.Write]) may call BeginFlush.
 func (l *Ledger) BeginFlush(files []vfs.File) ([]vfs.File, error) {
 	files, err := l.beginFlush(files)
 	l.noteShortage(&l.shortage.flush, err)
@@ -150,7 +152,8 @@ func (l *Ledger) beginFlush(files []fs.File) ([]fs.File, error) {
 
 // EndFlush is the second half of a Flush. Call it once the files from BeginFlush are durable. Do
 // not call Write between BeginFlush and EndFlush. EndFlush returns a *FailedError if the ledger has
-// stopped meanwhile. Only the syncer may call it. It does not block.
+// stopped meanwhile. Only the goroutine that called BeginFlush may call EndFlush, which does not
+// block.
 func (l *Ledger) EndFlush() error {
 	if err := l.Failed(); err != nil {
 		return err
@@ -256,9 +259,10 @@ func (l *Ledger) adoptGroup() {
 	s.hard, s.nextGroup = nil, nil
 }
 
-// Idle updates the durable mark, and releases memory and files that an idle ledger does not need.
-// It does nothing if anything was written since the last Flush. It syncs at most one file. Idle
-// returns the same errors as Flush. Only the syncer may call Idle.
+// Idle records on disk how much of the log is durable, and releases memory and files that an idle
+// ledger does not need. It does nothing if anything was written since the last Flush. It syncs at
+// most one file. Idle returns the same errors as Flush. Only the syncer (the goroutine that calls
+// [Ledger.Write]) may call Idle.
 func (l *Ledger) Idle() error {
 	if err := l.usable(); err != nil {
 		return err
@@ -288,8 +292,8 @@ func (l *Ledger) Idle() error {
 	return nil
 }
 
-// InlineProvisions returns how many times Write had to preallocate space itself, because the
-// provisioner goroutine had not kept up. It is safe for concurrent use.
+// InlineProvisions returns how many times Write had to preallocate space itself, because the calls
+// of [Ledger.Provision] had not kept up. It is safe for concurrent use.
 func (l *Ledger) InlineProvisions() uint64 { return l.sync.inline.Load() }
 
 func (s *syncerState) close() error {

@@ -1,14 +1,15 @@
 // Package topics indexes a log that carries the messages of many topics, like a broker's commit
-// log. It finds messages by topic, queue and offset, by time, and by key.
+// log. A topic is divided into numbered queues (partitions). The index finds messages by their
+// offset in a queue, by time, and by key.
 //
 //	index, err := topics.Open(topics.Options{Dir: dir, Log: group, Parse: parse}) // group: a *node.Group
 //	places, err := index.From(topics.Queue{Topic: "orders", ID: 3}, offset, 32, nil)
 //	body, err := index.Body(places[0])
 //
 // The index is not replicated: each replica derives it from its own log. The index reads the log as
-// it grows, and passes each committed entry to Options.Parse to learn which message the entry
-// holds. It stores only the locations of messages, not their contents. Lookups see only the entries
-// that have been indexed. An [Index] is safe for concurrent use.
+// it grows, and passes each committed data entry to Options.Parse to learn which message the entry
+// holds. The index stores only the locations of messages, not their contents. Lookups see only the
+// entries that have been indexed. An [Index] is safe for concurrent use.
 //
 // # Offsets
 //
@@ -34,11 +35,11 @@
 // covers.
 //
 // The index also caches up to 64 MiB of the newest files, loading each page on first use. In
-// addition, the index keeps 24 bytes in memory for each queue in each file. A lookup by offset in
-// an older file normally reads one page from disk.
+// addition, the index keeps 24 bytes in memory for each queue in each file. A lookup by offset in a
+// file that is not cached normally reads one page from disk.
 //
 // An index file that is missing, damaged or from another log is rebuilt from the log. While the
 // disk is full, indexing continues in memory. Indexing pauses when the in-memory part reaches twice
-// the size at which that part is normally written to a file. Status and the logger report the
-// pause.
+// the size at which that part is normally written to a file. [Index.Status] and Options.Logger
+// report the pause.
 package topics

@@ -164,8 +164,8 @@ func (v *view) begin() (spot, error) {
 // holds reports whether the log still holds a message.
 func (v *view) holds(r *row) bool { return r.position > v.base.Position }
 
-// At returns the location of a message. It returns ErrNotFound if the message is not indexed or was
-// trimmed, and can also fail with ErrRebuilding or ErrClosed.
+// At returns the location of the message at offset in queue q. It returns ErrNotFound if the
+// message is not indexed or was trimmed, and can also fail with ErrRebuilding or ErrClosed.
 func (x *Index) At(q Queue, offset int64) (p Place, err error) {
 	err = x.withView(q, func(v *view) error {
 		s, err := v.atOffset(offset)

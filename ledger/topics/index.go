@@ -20,13 +20,13 @@ import (
 var (
 	// ErrClosed means that the index or its log is closed.
 	ErrClosed = fault.New(fault.Closed, "topics: closed")
-	// ErrNotFound means that the queue has no message at this offset.
+	// ErrNotFound means that the queue has no indexed message at the offset passed to [Index.At].
 	ErrNotFound = errors.New("topics: the queue has no message at this offset")
 	// ErrRebuilding means that a damaged index file is being rebuilt from the log. Retry soon.
 	ErrRebuilding = errors.New("topics: a damaged index file is being rebuilt from the log; try again soon")
 )
 
-// Queue names a queue of a topic.
+// Queue identifies a queue, which is one numbered partition of a topic.
 type Queue struct {
 	Topic string
 	ID    int32
@@ -221,8 +221,8 @@ type Status struct {
 	// trimmed. InMemory is the number of messages that are not in an index file yet. Files is the
 	// number of index files.
 	Queues, InMemory, Files int
-	// LeftOut counts the messages that were skipped since Open because Parse returned an invalid
-	// topic, queue or offset.
+	// LeftOut counts the messages that were skipped since Open because Options.Parse reported an
+	// invalid topic, queue or offset, including an offset that is out of order.
 	LeftOut uint64
 	// Err is the error that has paused indexing or prevents writing index files, or nil.
 	Err error
