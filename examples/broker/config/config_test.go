@@ -124,3 +124,10 @@ func TestOlderKinds(t *testing.T) {
 	require.EqualValues(t, 1, slave.ID)
 	require.Equal(t, "127.0.0.1:10912", slave.HAMaster)
 }
+
+func TestATrailingSlashIsNotPartOfTheDirectorysName(t *testing.T) {
+	t.Parallel()
+	c, err := config.Parse(strings.Replace(tutorial, "/commitlog\n", "/commitlog/\n", 1))
+	require.NoError(t, err)
+	require.Equal(t, "/tmp/rmqstore/node00/commitlog", c.Dir)
+}
