@@ -6,7 +6,7 @@ import "errors"
 // Batch.Advance adds one.
 type Revision uint64
 
-// Latest selects the latest revision.
+// Latest makes Engine.View select the latest revision.
 const Latest Revision = 0
 
 // The errors of engines and state machines:
@@ -16,9 +16,10 @@ const Latest Revision = 0
 //   - ErrClosed: the engine or view is closed, or the batch is committed.
 //   - ErrFailed: the engine hit an unrecoverable fault, such as an I/O error. Reopen it, or rebuild
 //     it from a snapshot and the log.
-//   - ErrIncomplete: a Place holds only part of a snapshot, because Restore did not finish. Call
+//   - ErrIncomplete: a [Place] holds only part of a snapshot, because Restore did not finish. Call
 //     Factory.Drop to make the Place empty.
-//   - ErrNoSpace: the disk is full. Nothing is lost, and any call but Restore can be repeated.
+//   - ErrNoSpace: the disk is full, or a resource such as file descriptors is exhausted. Nothing is
+//     lost. The call can be retried, unless it was Restore or Image.Next.
 var (
 	ErrCompacted      = errors.New("statemachine: the revision has been compacted")
 	ErrFutureRevision = errors.New("statemachine: the revision has not been reached yet")
@@ -46,7 +47,8 @@ type Item struct {
 	Lease uint64
 }
 
-// Event is a put, or a delete if Deleted is set. For a delete, Item holds only Key and Mod.
+// Event is a change to one key: a put, or a delete if Deleted is set. For a delete, Item holds only
+// Key and Mod.
 type Event struct {
 	Item Item
 	// Sub orders the changes within one revision, starting at 0. Deleting a missing key is not a
@@ -56,14 +58,13 @@ type Event struct {
 }
 
 // Engine is a versioned, ordered map of byte strings. One goroutine writes, with Begin and Restore.
-// Any number of goroutines can read through views.
+// Any number of goroutines can read, each through its own [View].
 type Engine interface {
 	// Begin starts a batch. Only one batch may be open at a time.
 	Begin() Batch
 	// View opens a view at a revision, or at the last committed revision if the argument is
-	// [Latest]. The view's revision, applied index and data are consistent with each other. View
-	// fails with ErrCompacted or ErrFutureRevision if the revision is not available. It is safe for
-	// concurrent use.
+	// [Latest]. A view never sees a partly committed batch. View fails with ErrCompacted or
+	// ErrFutureRevision if the revision is not available. It is safe for concurrent use.
 	View(Revision) (View, error)
 	// Applied returns the applied index, which is the log index passed to Batch.Commit. Revision
 	// returns the newest revision, and Compacted returns the lowest revision that can be read. All
@@ -71,10 +72,10 @@ type Engine interface {
 	Applied() Index
 	Revision() Revision
 	Compacted() Revision
-	// Durable returns an applied index up to which the state would survive a crash now. It is safe
-	// for concurrent use.
+	// Durable returns a lower bound for what Applied would return after a crash and restart. It is
+	// safe for concurrent use.
 	Durable() Index
-	// Flush makes the state durable up to at least the current Applied. It does nothing in an
+	// Flush makes all batches that were committed before the call durable. It does nothing in an
 	// in-memory engine.
 	Flush() error
 	// Image returns a consistent snapshot as of the last committed batch, in the encoding of
@@ -90,9 +91,9 @@ type Engine interface {
 	Close() error
 }
 
-// Batch is a set of writes together with an applied index, the index of the last log entry that the
-// resulting state includes. The whole batch becomes visible atomically when it commits. In an
-// engine on disk, the batch later becomes durable, also atomically.
+// Batch is a set of writes to an [Engine]. It is committed with an applied index: the index of the
+// last log entry that the resulting state includes. The whole batch becomes visible atomically when
+// it commits. In an engine on disk, the batch later becomes durable, also atomically.
 type Batch interface {
 	// Advance starts the next revision and returns it. Call it before Put and Delete. A batch can
 	// hold many revisions, typically one per transaction.
@@ -143,10 +144,10 @@ type View interface {
 	// Range calls fn for the keys that exist at the view's revision, in the range and order that
 	// opts selects, until fn returns false. An item is valid only until fn returns.
 	Range(opts RangeOptions, fn func(Item) bool) error
-	// Events calls fn for every change whose revision is between the argument from and the view's
-	// revision, inclusive, until fn returns false. The changes are ordered by revision and then by
-	// Event.Sub. Events fails with ErrCompacted if from is at or below the value that
-	// Engine.Compacted had when the view was opened. An event is valid only until fn returns.
+	// Events calls fn for every change with a revision in the closed interval [from, Revision()],
+	// until fn returns false. The changes are ordered by revision and then by Event.Sub. Events
+	// fails with ErrCompacted if from is at or below the value that Engine.Compacted had when the
+	// view was opened. An event is valid only until fn returns.
 	Events(from Revision, fn func(Event) bool) error
 	// Close releases the view. It is idempotent.
 	Close() error

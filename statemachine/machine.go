@@ -12,8 +12,10 @@ type Entry struct {
 	// Time is when the leader appended the entry, in nanoseconds since the Unix epoch. It never
 	// decreases from one entry to the next. A machine must use Time instead of reading a clock.
 	Time int64
-	// Format is the group's entry format version as of this entry; 0 means version 1. A machine
-	// must refuse commands that need a later format, so that replicas on different releases agree.
+	// Format is the group's entry format as of this entry: a version number that determines which
+	// kinds of entries the log may hold. A Format of 0 means version 1. A machine must refuse
+	// commands that need a later format, so that replicas on different releases reach the same
+	// state.
 	Format uint32
 	// Body is the entry's command. It is valid only until Apply returns, and must not be modified.
 	Body []byte
@@ -40,13 +42,13 @@ type Result struct {
 // type that implements the simpler interface fsm.Machine.
 type Machine interface {
 	// Apply applies entries in order and stores the outcome of entries[i] in results[i]. The two
-	// slices have the same length. Apply works in atomic steps of one or more entries, and each
-	// step advances the applied index (see Applied). The last step sets the applied index to the
-	// argument applied. The node omits Raft's internal entries, so that argument can exceed the
-	// last entry's index, and the entries slice can be empty.
+	// slices have the same length. Apply may split the entries into several steps, each of which
+	// must update the state and the applied index atomically. After Apply succeeds, the Applied
+	// method must return the parameter applied. The node omits Raft's internal entries, so that
+	// parameter can exceed the last entry's index, and the entries slice can be empty.
 	//
 	// Return an error only if the machine's storage has failed. An error stops the replica, unless
-	// the node can repair the damage (see Discarder). Report an invalid or impossible command in
+	// the node can repair the damage (see [Discarder]). Report an invalid or impossible command in
 	// its Result, identically on every replica.
 	Apply(entries []Entry, applied Index, results []Result) error
 	// Applied returns the index of the last entry that the state includes. A machine that keeps its
@@ -55,20 +57,19 @@ type Machine interface {
 	// node may delete whatever the machine has stored (Factory.Drop) and rebuild the state from a
 	// snapshot and the log.
 	Applied() Index
-	// Durable returns an applied index up to which the state would survive a crash now. It may be
-	// called from any goroutine.
+	// Durable returns a lower bound for what Applied would return after a crash and restart. It may
+	// be called from any goroutine.
 	Durable() Index
-	// Flush makes the state durable up to at least the index that was applied at the time of the
-	// call. It may be called from any goroutine, concurrently with Apply. If it fails on a full
-	// disk, the node calls it again. In an in-memory machine, Flush does nothing and Durable always
-	// returns 0.
+	// Flush makes durable the effects of all entries that were applied before the call. It may be
+	// called from any goroutine, concurrently with Apply. If it fails on a full disk, the node
+	// calls it again. In an in-memory machine, Flush does nothing and Durable always returns 0.
 	Flush() error
-	// Image returns a consistent snapshot of the state at Applied. The snapshot's Next may be
-	// called from another goroutine, concurrently with Apply.
+	// Image returns a consistent snapshot of the current state. The snapshot's Next may be called
+	// from another goroutine, concurrently with Apply.
 	Image() (Image, error)
 	// Restore loads a snapshot's chunks into an empty machine, and makes the state durable if the
 	// machine is persistent. It returns ErrNoSpace instead of waiting for disk space. After an
-	// error the machine is unusable and its Place must be dropped.
+	// error the machine is unusable and its stored state must be deleted with Factory.Drop.
 	//
 	// The machine need not encode its applied index in the chunks. If Applied is below the
 	// snapshot's index after Restore, the node calls Apply with the snapshot's index and no
@@ -89,12 +90,12 @@ type ResultCodec interface {
 }
 
 // Retainer is a Machine whose state refers to log entries, which the machine's users read directly
-// from the log. The node keeps those entries, regardless of the retention options, until a
-// committed command releases them. A replica that catches up by snapshot fetches the retained
-// entries before it restores the snapshot. Fetching them requires entry format 6 (see
-// Entry.Format), so a machine must retain only entries whose Format is at least 6.
+// from the log. The node keeps those entries, regardless of the retention options, until the state
+// no longer refers to them. A replica that catches up by snapshot fetches the retained entries
+// before it restores the snapshot. Fetching them requires entry format 6 (see Entry.Format), so a
+// machine must retain only entries whose Format is at least 6.
 type Retainer interface {
-	// FirstRetained returns the lowest index that the state at Applied refers to, or 0 if there is
+	// FirstRetained returns the lowest log index that the current state refers to, or 0 if there is
 	// none. That index must depend only on the entries that were applied. An applied entry is
 	// released once FirstRetained returns 0 or an index above the entry's index. The state must
 	// never refer to a released entry again. The node calls FirstRetained after Apply and Restore,
@@ -105,15 +106,15 @@ type Retainer interface {
 // Releaser is a Retainer that can tell which commands release retained entries. A leader with a
 // full disk still accepts such commands, up to 4 KiB of log in total, so that space can be freed.
 type Releaser interface {
-	// Releases reports whether a command does nothing but release entries, or prepare their
-	// release. The answer must depend on body alone. Releases may be called from any goroutine,
-	// even after Close.
+	// Releases reports whether a command does nothing but release retained entries, or take a step
+	// toward releasing them, such as lowering a retention limit. The answer must depend on body
+	// alone. Releases may be called from any goroutine, even after Close.
 	Releases(body []byte) bool
 	// WouldRelease reports whether a command would help to release entries in the current state.
-	// The command is one for which Releases returns true. If WouldRelease returns false, a leader
-	// with a full disk refuses the command. The refusal keeps the command from using up the 4 KiB
-	// allowed for releasing entries. WouldRelease may be called from any goroutine, even after
-	// Close.
+	// The node calls it only with commands for which Releases returns true. If WouldRelease returns
+	// false, a leader with a full disk refuses the command. The refusal keeps the command from
+	// using up the 4 KiB allowed for releasing entries. WouldRelease may be called from any
+	// goroutine, even after Close.
 	WouldRelease(body []byte) bool
 }
 
@@ -134,7 +135,7 @@ type Image interface {
 }
 
 // ImageChunkBytes is the target size of a snapshot's chunks. A chunk can be larger: package
-// statemachine/image, for example, does not split a key's version across chunks.
+// statemachine/image, for example, does not split a value across chunks.
 const ImageChunkBytes = 256 << 10
 
 // ChunkSource provides the chunks of a snapshot in order.
@@ -144,9 +145,10 @@ type ChunkSource interface {
 	Next() ([]byte, error)
 }
 
-// Place is a location in which a machine may store its state. The node installs each snapshot from
-// the leader in an empty Place with a new Epoch. The node records which epoch is active, and drops
-// the places of the other epochs.
+// Place is a location in which a machine may store its state. Epoch is a number that distinguishes
+// a group's successive places. The node installs each snapshot from the leader in an empty Place
+// with a new Epoch. The node records which epoch is active, and drops the places of the other
+// epochs.
 type Place struct {
 	Group uint64
 	Epoch uint64
@@ -158,13 +160,14 @@ type Place struct {
 
 // Factory opens state machines. The node may call its methods from any goroutine.
 type Factory interface {
-	// Open opens the machine at a place, or an empty machine if the place holds none. It returns
-	// ErrIncomplete if the place holds only a partial state that can safely be dropped.
+	// Open opens the machine whose state is stored at a [Place]. If the place holds no state, Open
+	// returns an empty machine. It returns ErrIncomplete if the place holds only a partial state
+	// that can safely be dropped.
 	Open(Place) (Machine, error)
 	// Drop deletes the state at a place. It returns nil if the place holds no state.
 	Drop(Place) error
-	// Epochs returns the epochs of a group that hold any state, so that leftovers from a crash can
-	// be dropped. dir is the parent of the group's Place.Dir directories.
+	// Epochs returns the Epoch of each of the group's places that holds state, so that the node can
+	// drop what a crash left behind. dir is the parent of the group's Place.Dir directories.
 	Epochs(group uint64, dir string) ([]uint64, error)
 }
 
@@ -188,13 +191,14 @@ type Scrubber interface {
 	Scrub() (next func() (n int, err error))
 }
 
-// Discarder is a Factory that can start over when its files are damaged (ErrDamaged). The node
-// rebuilds the factory's machines without a restart, provided that every one of them can be rebuilt
-// from snapshots and logs. Those snapshots and logs may be on this node or on a peer.
+// Discarder is a Factory that can discard the state of all its machines when a file is damaged
+// ([ErrDamaged]). The node rebuilds the factory's machines without a restart, provided that every
+// one of them can be rebuilt from snapshots and logs. Those snapshots and logs may be on this node
+// or on a peer.
 type Discarder interface {
-	// Discard durably sets the files of all machines aside, so that every place is empty. The node
-	// closes the factory's machines before it calls Discard. Discard may be called again after an
-	// error.
+	// Discard durably sets the files of all machines aside, for example by renaming their
+	// directory, so that every [Place] is empty. The node closes the factory's machines before it
+	// calls Discard. Discard may be called again after an error.
 	Discard() error
 	// RemoveDiscarded deletes what Discard has set aside. The node calls RemoveDiscarded once every
 	// rebuilt machine has caught up.

@@ -6,8 +6,8 @@
 // [NewReader] decodes a snapshot for a restore. [Hash] hashes a state, to compare replicas. None of
 // this package's types is safe for concurrent use.
 //
-// For each key, a snapshot holds all versions above the compacted revision (the lowest readable
-// revision), including deletes. The snapshot also holds the latest version at or below the
-// compacted revision, unless that version is a delete. A restored engine therefore returns the same
-// views and events as the original.
+// A version is a put or delete of a key at one revision. For each key, a snapshot holds all
+// versions above the compacted revision (the lowest readable revision). The snapshot also holds the
+// latest version at or below the compacted revision, unless that version is a delete. A restored
+// engine therefore returns the same views and events as the original.
 package image

@@ -9,8 +9,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Hash reads a snapshot, or its stored chunks, to the end and returns the SHA-256 of all its bytes.
-// The same state has the same hash in every kind of engine. Hash does not close the snapshot.
+// Hash reads a snapshot's chunks from src until io.EOF and returns the SHA-256 of their bytes. The
+// same state has the same hash in every kind of engine. Hash does not close src.
 func Hash(src statemachine.ChunkSource) ([sha256.Size]byte, error) {
 	sum := sha256.New()
 	for {

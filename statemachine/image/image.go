@@ -41,9 +41,10 @@ type Header struct {
 }
 
 // Cursor iterates over the versions in an engine, in ascending order of key and then of revision. A
-// version is an Event: either a put with its complete item, or a delete. A cursor may also return
-// versions that do not belong in the snapshot: those above the snapshot's Header.Revision, and
-// those that are compacted but not yet removed. This package skips those versions.
+// version is a [statemachine.Event]: either a put with its complete item, or a delete. A cursor may
+// also return versions that do not belong in the snapshot: those above the snapshot's
+// Header.Revision, and those that are compacted but not yet removed. This package skips those
+// versions.
 type Cursor interface {
 	// Next returns the next version, or io.EOF. The version's slices are valid until the next call.
 	Next() (statemachine.Event, error)
@@ -51,7 +52,8 @@ type Cursor interface {
 	Close() error
 }
 
-// AttributeCursor is a Cursor over a state with attributes.
+// AttributeCursor is a Cursor that also returns the engine's unversioned records (see
+// [statemachine.Attribute]).
 type AttributeCursor interface {
 	Cursor
 	// NextAttribute returns the next attribute in ascending key order, or io.EOF. It is called

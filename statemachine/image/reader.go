@@ -32,8 +32,8 @@ func (e *CorruptError) Error() string {
 // Unwrap returns Err.
 func (e *CorruptError) Unwrap() error { return e.Err }
 
-// Reader decodes a snapshot from its chunks, and validates the lengths, order, counts and hash. The
-// data that it returns is fully verified only once Next has returned io.EOF.
+// Reader decodes a snapshot from its chunks, and validates the snapshot's structure and hash. The
+// data that a Reader returns is fully verified only once Next has returned io.EOF.
 type Reader struct {
 	src    statemachine.ChunkSource
 	head   Header
@@ -86,15 +86,16 @@ func NewReader(src statemachine.ChunkSource) (*Reader, error) {
 // Header returns the snapshot's header.
 func (r *Reader) Header() Header { return r.head }
 
-// OnAttribute makes Next call fn for each attribute, in ascending key order. In a snapshot, the
-// attributes are stored after all versions of keys, so fn runs during the final call of Next. An
-// attribute's slices are valid only until fn returns. If fn fails, Next returns its error.
+// OnAttribute makes Next call fn for each [statemachine.Attribute], in ascending key order. In a
+// snapshot, the attributes are stored after all versions of keys, so fn runs during the final call
+// of Next. An attribute's slices are valid only until fn returns. If fn fails, Next returns its
+// error.
 func (r *Reader) OnAttribute(fn func(statemachine.Attribute) error) { r.attribute = fn }
 
-// Next returns the next version, in ascending order of key and then of revision. After the last
-// version, it verifies the whole snapshot and returns io.EOF. The version's slices are valid until
-// the next call. Next fails with a *CorruptError, the source's error, or the error of the
-// OnAttribute callback.
+// Next returns the next version (a put or delete of a key), in ascending order of key and then of
+// revision. After the last version, it verifies the whole snapshot and returns io.EOF. The
+// version's slices are valid until the next call. Next fails with a *CorruptError, the source's
+// error, or the error of the OnAttribute callback.
 func (r *Reader) Next() (statemachine.Event, error) {
 	if r.err != nil {
 		return statemachine.Event{}, r.err

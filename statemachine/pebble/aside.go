@@ -41,7 +41,7 @@ func syncParent(fs vfs.FS, dir string) error {
 	return errors.Join(parent.Sync(), parent.Close())
 }
 
-// RemoveAside deletes the directories to which SetAside has renamed dir.
+// RemoveAside deletes the DIR.damaged-N directories that [SetAside] created from dir.
 func RemoveAside(dir string, opts Options) error {
 	fs := opts.withDefaults().FS
 	names, err := fs.List(fs.PathDir(dir))

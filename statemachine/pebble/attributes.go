@@ -42,7 +42,7 @@ func (b *batch) SetAttribute(key, value []byte) error {
 	return b.writes.Set(b.scratch, value, nil)
 }
 
-// Attributes calls fn for each attribute; see statemachine.AttributeEngine.
+// Attributes calls fn for each attribute (unversioned record); see [statemachine.AttributeEngine].
 func (e *Engine) Attributes(fn func(statemachine.Attribute) bool) error {
 	if err := e.enter(); err != nil {
 		return err

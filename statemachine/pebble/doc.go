@@ -1,4 +1,5 @@
-// Package pebble is the on-disk statemachine.Engine. All groups of a node share one Pebble store.
+// Package pebble is the on-disk statemachine.Engine. The engines of a node's groups share one
+// Pebble database, which this package calls a store.
 //
 // Open a [Store] once per directory. [Store.Engine] returns the engine for a group and epoch (see
 // statemachine.Place). Each engine occupies a key prefix of the store, called a namespace.
@@ -6,12 +7,12 @@
 //
 // # Durability
 //
-// The store has no write-ahead log, because each group's Raft log (its ledger) serves that purpose.
-// A commit goes to a write buffer in memory. The buffer is sorted and flushed when it is full, when
+// The store has no write-ahead log, because each group's Raft log serves that purpose. A commit
+// goes to a write buffer in memory. The buffer is sorted and flushed when it is full, when
 // Engine.Flush is called, and when the store is closed. Whole commits are flushed in order. After a
-// crash, a namespace therefore holds the state of some commit, including that commit's applied
-// index. Engine.Durable is a lower bound for that index. Later entries must be replayed from the
-// ledger.
+// crash, a namespace therefore holds the complete state as of one commit, including that commit's
+// applied index. [Engine.Durable] returns a lower bound for that index. Later entries must be
+// replayed from the Raft log.
 //
 // # Failures
 //

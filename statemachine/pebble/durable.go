@@ -56,14 +56,14 @@ func (e *Engine) raiseDurable(to statemachine.Index) {
 	}
 }
 
-// Durable returns an applied index up to which the state would survive a crash now. The result may
-// lag briefly after a background flush.
+// Durable returns a lower bound for what [Engine.Applied] would return after a crash and restart.
+// The result may lag briefly after a background flush.
 func (e *Engine) Durable() statemachine.Index { return statemachine.Index(e.durable.Load()) }
 
-// Flush makes the state durable up to at least the current Applied, and updates Durable. It blocks
-// on the disk, and may be called from any goroutine. After ErrNoSpace the engine remains usable,
-// and Flush can be retried. After statemachine.ErrFailed or statemachine.ErrClosed, the engine is
-// unusable.
+// Flush makes all batches that were committed before the call durable, and updates the result of
+// [Engine.Durable]. It blocks on the disk, and may be called from any goroutine. After ErrNoSpace
+// the engine remains usable, and Flush can be retried. After statemachine.ErrFailed or
+// statemachine.ErrClosed, the engine is unusable.
 func (e *Engine) Flush() error {
 	if err := e.enter(); err != nil {
 		return err

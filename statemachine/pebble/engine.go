@@ -161,9 +161,10 @@ func (e *Engine) publish(s state) {
 	e.mu.Unlock()
 }
 
-// Close closes the engine and releases its namespace, without flushing. It waits for running
-// commits and for reads of views and snapshots, and discards an open batch. After Close, views and
-// snapshots that are still open fail with statemachine.ErrClosed. Close is idempotent.
+// Close closes the engine without flushing. [Store.Engine] can then open the same group and epoch
+// again. Close waits for commits and reads that are in progress, and discards an open batch. After
+// Close, views and snapshots that are still open fail with statemachine.ErrClosed. Close is
+// idempotent.
 func (e *Engine) Close() error {
 	e.mu.Lock()
 	closed := e.closed

@@ -15,10 +15,11 @@ import (
 // Errors in addition to those of package statemachine.
 var (
 	// ErrNoSpace means that the disk is full or that another resource is exhausted. Nothing is
-	// lost. Any call but Restore can be repeated, and the store resumes automatically once the
-	// resource is available.
+	// lost. The call can be retried, unless it was Restore or a snapshot's Next. The store resumes
+	// automatically once the resource is available.
 	ErrNoSpace = statemachine.ErrNoSpace
-	// ErrInUse means that an Engine has the namespace open. Close that engine first.
+	// ErrInUse means that an [Engine] is already open for the given group and epoch. Close that
+	// engine first.
 	ErrInUse = errors.New("statemachine/pebble: the namespace is in use")
 	// ErrNotEmpty means that Restore was called on an engine that is not empty. Restore into the
 	// engine of a new epoch instead (see Store.Engine).

@@ -161,9 +161,9 @@ func (c *cursor) Close() error { return c.close() }
 
 // Restore loads a snapshot into an empty engine and makes it durable. If the process exits during
 // Restore, reopening the engine may fail with statemachine.ErrIncomplete. In that case, call
-// Store.Drop. Also call Store.Drop if Restore returns any error other than ErrNotEmpty. For an
-// invalid snapshot, Restore returns the error of image.NewReader or image.Reader.Next. On a full
-// disk, it returns ErrNoSpace instead of waiting.
+// Store.Drop. If Restore returns an error other than ErrNotEmpty, close the engine and then call
+// Store.Drop. For an invalid snapshot, Restore returns the error of image.NewReader or
+// image.Reader.Next. On a full disk, it returns ErrNoSpace instead of waiting.
 func (e *Engine) Restore(chunks statemachine.ChunkSource) error {
 	e.writer.Lock()
 	defer e.writer.Unlock()
