@@ -32,8 +32,8 @@ func streamConsumersVerb() cli.Verb {
 	return cli.Verb{
 		Name: "stream consumers", Args: "[NAME]", Max: 1,
 		Short: "list consumers and their lag",
-		Long: `Prints the consumers of the stream NAME, or of all streams. The column OFFSET is the offset of the
-next message that the consumer will handle, and LAG is how many messages the consumer is behind.
+		Long: `Prints the consumers of the stream NAME, or of all streams. The column OFFSET is the saved offset of
+the next message that the consumer expects, and LAG is how many messages the consumer is behind.
 ERROR shows any known error that blocks the consumer.`,
 		Examples: [][2]string{
 			{"@ stream consumers orders", "print the consumers of a stream"},
@@ -76,10 +76,11 @@ func streamSeekVerb() cli.Verb {
 	return cli.Verb{
 		Name: "stream seek", Args: "NAME CONSUMER OFFSET", Min: 3, Max: 3,
 		Short: "set the offset of a consumer",
-		Long: `Makes CONSUMER of the stream NAME continue with the message at OFFSET, and clears the consumer's
-error. Moving the consumer back repeats messages, and moving it forward skips messages. OFFSET can
-range from the stream's first retained offset to the offset that its next message will get. You
-need not stop the consumer. A consumer that does not exist is created.`,
+		Long: `Makes CONSUMER of the stream NAME continue with the message at OFFSET, and clears any error that
+"stream consumers" shows for the consumer. Moving the consumer back repeats messages, and moving it
+forward skips messages. OFFSET can range from the stream's first retained offset to the offset that
+the next appended message will get. You need not stop the consumer. A consumer that does not exist
+is created.`,
 		Examples: [][2]string{{"@ stream seek orders billing 42", "skip a message at offset 41 that keeps failing"}},
 		Exits:    map[int]string{cli.ExitNotFound: "OFFSET is before the stream's first retained offset"},
 		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out format) error {

@@ -40,8 +40,8 @@ func logAppendVerb() cli.Verb {
 	return cli.Verb{
 		Name: "log append", Args: "DATA...", Min: 1, Max: -1,
 		Short: "append entries to a log",
-		Long: `Appends each DATA to a log as one entry. It prints each entry's index, term, byte position in the
-log, and length including header and padding.
+		Long: `Appends each DATA to a log as one entry, and prints each entry's index, Raft term, byte position in
+the log, and length including header and padding.
 
 By default, the command returns when a majority of the voters has the entries on disk. With --ack
 leader it waits only for the leader, and the entries can be lost if the leader fails before

@@ -191,12 +191,12 @@ func streamRetentionVerb() cli.Verb {
 --keep-for, --keep-bytes or --unlimited, the command first replaces both the age limit and the size
 limit, so a limit that you omit is removed. Setting the retention creates the stream if necessary.
 Messages beyond either limit are removed in batches, oldest first, so the stream can hold more than
-the limit. A user who may write only some keys cannot set a retention that exceeds the store's
-default retention.
+the limit. If the store's default retention has a limit, a user who may write only some keys can
+neither omit that limit nor set a higher one.
 
 With --default instead of NAME, the command shows or sets the default retention, which applies to
 streams that are created later. Existing streams keep their own retention. Initially the default is
-unlimited. Setting the default requires admin rights.`,
+unlimited. Showing the default requires read access to all keys; setting it requires admin rights.`,
 		Examples: [][2]string{
 			{"@ stream retention orders --keep-for 7d --keep-bytes 10GiB", "keep a week, up to about 10 GiB"},
 			{"@ stream retention --default --keep-for 30d", "set the retention of new streams"},
