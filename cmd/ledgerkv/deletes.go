@@ -20,14 +20,15 @@ func deletesVerb() cli.Verb {
 		Short: "list recent large deletes, and the revisions to pass to undo",
 		Long: `Lists recent deletes of at least --min-keys keys, oldest first. Each line shows the revision and
 time of the delete, the number of keys, the revision to pass to "undo", and the keys' common prefix.
-Keys removed because their lease ended count as deleted. Several smaller deletes count as one delete
-if they are at most a second apart and their keys have the same first path segment, such as topics/.
+Keys removed because their lease ended count as deleted. Deletes of fewer than --min-keys keys are
+grouped by their keys' first path segment, such as topics/. Within such a group, a series of deletes
+at most a second apart counts as one delete.
 
 To find the deletes, the command replays the part of the store's Raft log that the cluster retains.
 Reading the log requires a role with the rule "admin *". With --archive, the command instead replays
 the archive's newest timeline (see "backup list"). $TMPDIR needs space for the whole store. When the
 replay starts from a snapshot, earlier deletes are found only if they are still in the snapshot's
-history. Those deletes have no known time, and small ones are not combined.`,
+history. Deletes found in that history have no timestamp and are not grouped by path segment.`,
 		Examples: [][2]string{
 			{"@ deletes", "list recent large deletes"},
 			{`@ deletes --since "72h ago" --min-keys 1000 --archive /backups/prod`, "search an archive"},

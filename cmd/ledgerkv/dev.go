@@ -21,10 +21,10 @@ func devVerb() cli.Verb {
 	return cli.Verb{
 		Name: "dev", Closes: true,
 		Short: "run a local cluster for development",
-		Long: `Starts a cluster of server processes on this machine, with a store "kv" and a log "log". Node i uses
-the port base+10i+1 for clients, base+10i+2 for peers, and base+10i+3 for health checks and metrics,
-where i counts from 1 and base is --base-port. Each node that "dev" starts logs to server.log in the
-node's directory.
+		Long: `Starts a cluster of server processes on this machine, with a store "kv" and a log "log". In a new
+cluster, node i uses the port base+10i+1 for clients, base+10i+2 for peers, and base+10i+3 for
+health checks and metrics, where i counts from 1 and base is --base-port. Each node that "dev"
+starts logs to server.log in the node's directory.
 
 You can kill nodes to see what happens. A killed node stays down, and "dev" prints the command that
 restarts it. Ctrl-C stops all nodes except those that you restarted yourself. The next run reuses
@@ -47,8 +47,8 @@ the data and ports in --dir.`,
 			flags.BoolVar(&l.secure, "secure", false,
 				"create the cluster with TLS and the user "+devUser+"; certificates go into --dir")
 			flags.BoolVar(&l.etcd, "etcd", false,
-				"also serve etcd clients on port 2379 (n1), 2389 (n2) and so on; the first run with\nthis "+
-					"flag picks a free port in place of any port that is in use, and later runs keep the ports")
+				"also serve etcd clients on port 2379 (n1), 2389 (n2) and so on; if a port is in use the\nfirst "+
+					"time, a free port is chosen instead; later runs serve the same ports, even without this flag")
 			return func(ctx context.Context, call *cli.Call) error { return dev(ctx, l, call) }
 		},
 	}

@@ -25,9 +25,9 @@ func importEtcdVerb() cli.Verb {
 		Short: "import data from a running etcd or an etcd snapshot",
 		Long: `Copies the keys, leases, users and roles of an etcd cluster into a store. SOURCE is a file written
 by "etcdctl snapshot save", or the comma-separated addresses (host:port) of a running etcd. A
-running etcd can keep serving its clients during the import. The command first reads etcd's data
-into $TMPDIR and checks it against LedgerKV's size limits. Old revisions are not copied. The store
-must have no keys unless you pass --overwrite.
+running etcd can keep serving its clients during the import. The command first copies etcd's data to
+temporary files in $TMPDIR, and checks the data against LedgerKV's size limits. Past values of keys
+are not copied. The store must have no keys unless you pass --overwrite.
 
 Users and roles are copied last. With --follow, they are copied when you interrupt the command. If
 etcd requires authentication, the import tries to enable authentication in the store too, unless you
@@ -35,11 +35,11 @@ pass --skip-users. When the import enables authentication, it prints a token for
 passwords are copied, except the one given for --etcd-user. The command reports if it could not copy
 a user or role, or could not enable authentication.
 
-Revisions are renumbered but keep their order. The store's revision is raised above etcd's, so a
-client that resumes a watch from one of etcd's revisions is told that the revision is compacted.
-Raising the revision needs admin rights and entry format 7, which the import tries to activate. If
-you lack the rights or format 7 can't be activated, the import prints a warning and does not raise
-the revision.
+The keys get new create and mod revisions, in the same order as in etcd. The store's revision is
+raised above etcd's, so a client that resumes a watch from one of etcd's revisions is told that the
+revision is compacted. Raising the revision needs admin rights and entry format 7 or later. The
+import tries to activate format 7 if necessary. If you lack the rights or format 7 can't be
+activated, the import prints a warning and does not raise the revision.
 
 With --follow, the command keeps running after the initial copy. It copies changes to keys and
 renews the copied leases until you interrupt it. To switch over, stop etcd's clients, wait until

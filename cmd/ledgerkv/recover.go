@@ -22,20 +22,21 @@ func recoverVerb() cli.Verb {
 	return cli.Verb{
 		Name: "recover", Args: "DIR [OTHER_DIR...]", Min: 1, Max: 64,
 		Short: "rebuild a cluster from a surviving node when the majority is lost",
-		Long: `Turns the stopped node in DIR into a one-node cluster, by changing the files in DIR. Each group
-continues from the most up-to-date usable copy of its log in DIR and the OTHER_DIRs. The OTHER_DIRs
-belong to other surviving nodes, and the command only reads them. The command prints the index, term
-and time of each group's last recovered entry. Later writes that only the lost nodes held are gone.
+		Long: `Turns the stopped node in DIR into a one-node cluster, by changing the files in DIR. The OTHER_DIRs
+belong to other surviving nodes and are only read. Each group continues from the most up-to-date
+usable copy of its log in any of the directories. If damage leaves a gap that no copy can fill, a
+group of kind log keeps its longest intact run of entries. The command prints the index, term and
+time of each group's last recovered entry. Later writes that only the lost nodes held are gone.
 
 Use this command only if a majority of the voters is permanently lost. Keep the other old members
 stopped; the recovered node refuses their connections. Old members that restart and cannot reach the
 recovered node do not learn of the recovery. If they form a majority of the old cluster, they can
 elect a leader and continue as a second cluster.
 
-Afterwards, start the recovered node with --allow-join, and let other nodes join it with empty
-directories. If this machine's clock is correct, each store's new revisions are higher than any
-revision of the lost cluster. As a result, a watch that resumes from a revision of the lost cluster
-fails. If the command is interrupted, run it again.`,
+Afterwards, start the recovered node with --allow-join. Then start each further node with an empty
+directory and the flags that this command prints. This machine's clock must be correct, because the
+command uses the time to raise each store's revision above the lost cluster's revisions. A watch
+that resumes from a revision of the lost cluster fails. If the command is interrupted, run it again.`,
 		Examples: [][2]string{
 			{"@ recover --dry-run /var/lib/ledgerkv/n1", "show what would be kept"},
 			{"@ recover /var/lib/ledgerkv/n1", "continue from the only survivor"},
@@ -50,7 +51,7 @@ fails. If the command is interrupted, run it again.`,
 				"recover even if data must be discarded because no survivor has a usable copy")
 			minimum := flags.Uint64("min-revision", 0,
 				"raise each store to at least this `revision`, and proceed even if this machine's clock is "+
-					"behind the time of the data")
+					"behind the timestamps of the recovered entries")
 			const machineUsage = "a `group` that runs your own state machine instead of a store; may be repeated"
 			flags.Var((*listValue)(&opts.Machines), "machine", machineUsage)
 			return func(ctx context.Context, call *cli.Call) error {

@@ -18,15 +18,15 @@ const serverHelp = "" +
 transfer leadership and then shuts down. On SIGHUP, it rereads the configuration file and applies
 changes to the log level, retention and some limits. It logs which changes need a restart.
 
-Settings come from the configuration file, and flags override them. A flag's default applies only if
-the file omits that setting. The file is config.json in the data directory, unless --config names
-another file. With --init, the command writes the settings to the configuration file and exits; the
-file must not exist yet. The node's ID and the cluster's name cannot be changed after the first
-start. To form a new cluster, start all its initial members. Once they have all connected and
-accepted each other, the cluster needs only a majority of them to run.
+Settings come from the configuration file. Flags that you pass override the file, and so do the
+environment variables of the TLS flags. The file is config.json in the data directory, unless
+--config names another file. With --init, the command writes the settings to the configuration file
+and exits; the file must not exist yet. The node's ID and the cluster's name cannot be changed after
+the first start. To form a new cluster, start all its initial members. Once they have all connected
+and accepted each other, the cluster needs only a majority of them to run.
 
-Some default ports, such as those in --clients, are computed from the peer port; see "Default
-addresses" in docs/configuration.md.
+The default client and admin ports can depend on the peer port; see "Default addresses" in
+docs/configuration.md.
 
 The node prints its addresses to standard output once it has started, and logs to standard error.
 docs/deploy.md explains how to run a cluster.`

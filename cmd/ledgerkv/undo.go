@@ -48,7 +48,7 @@ func undoVerb() cli.Verb {
 			{`@ undo topics/ --time "3h ago" --archive /backups/prod`, "read the past state from an archive"},
 		},
 		Exits: map[int]string{
-			cli.ExitNotFound: "the state at --revision or --time is not in the history, the archive or the log",
+			cli.ExitNotFound: "the state at --revision or --time is not available, or the archive holds no backup",
 			cli.ExitUnequal:  "keys were skipped because of conflicts",
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {

@@ -81,10 +81,11 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 	flags.Var(&f.rejoin, "rejoin", "if the data directory was lost, rejoin the cluster under the same ID")
 	flags.Var(&f.allowJoin, "allow-join", "accept new nodes that ask to join with --seeds")
 	flags.StringVar(&f.clients, "clients", "",
-		"client addresses of the `members`, in the syntax of --peers\n(default each member's peer "+
-			"port + 10000; this node uses --client if that flag is set)")
+		"client addresses of the `members`, in the syntax of --peers\n(default derived from each "+
+			"member's peer address; this node's address defaults to --client, if set)")
 	flags.StringVar(&f.engine, "engine", "", "storage `engine` of the stores: pebble or btree (default pebble)")
-	flags.StringVar(&f.groups, "groups", "", "the cluster's `groups`, as id:name:kind,... (default 1:kv:kv,2:log:log)")
+	flags.StringVar(&f.groups, "groups", "",
+		"the cluster's `groups`, as id:name:kind,..., where kind is kv or log (default 1:kv:kv,2:log:log)")
 	flags.StringVar(&f.level, "log-level", "", "log `level`: debug, info, warn or error (default info)")
 	flags.DurationVar(&f.tick, "tick", 0, "resolution of Raft's timers (default 10ms)")
 	flags.DurationVar(&f.heartbeat, "heartbeat", 0, "heartbeat interval (default 75ms)")
@@ -105,8 +106,8 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 	flags.Var(&f.acceptPlain, "tls-accept-plain",
 		"also accept connections without TLS; use it while a running cluster migrates to TLS")
 	flags.StringVar(&f.adminAccess, "admin-access", "",
-		"access to the admin pages, `profiles=...,metrics=...,status=...,data=...`:\n"+
-			"each is open, identity (authenticated clients only) or off (default open, but off for data)")
+		"who may view the pages of the admin port, as `profiles=...,metrics=...,status=...,data=...`:\n"+
+			"each value is open, identity (authenticated clients only) or off (default open, but off for data)")
 	f.archive.define(flags)
 	f.log.define(flags)
 	flags.Int64Var(&f.snapshotBytesPerSecond, "snapshot-bytes-per-second", 0,
