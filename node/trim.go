@@ -17,12 +17,12 @@ import (
 
 var errTrimLogOnly = fmt.Errorf("%w: a trim", ErrLogOnly)
 
-// Trim removes old entries from a log-only group. The argument first is the index of the first
-// entry to keep. Trim can be called on any replica. It blocks until this replica knows that the
-// trim is committed, or until ctx is done. After a successful Trim, [Group.Record] fails for the
-// removed entries. Their disk space is freed in whole segments, and a reader of [Group.Ledger]
-// still sees an entry until its segment is freed. Trimming entries that are already trimmed does
-// nothing.
+// Trim removes old entries from a group that has no state machine. The argument first is the index
+// of the first entry to keep. Trim can be called on any replica. It blocks until this replica knows
+// that the trim is committed, or until ctx is done. After a successful Trim, [Group.Record] fails
+// for the removed entries. Their disk space is freed in whole segments, and a reader of
+// [Group.Ledger] still sees an entry until its segment is freed. Trimming entries that are already
+// trimmed does nothing.
 //
 // Trim returns ErrLogOnly if the group has a state machine, and ErrNotCommitted if first is more
 // than one above the index of the last committed entry. Trim's other errors are those of
@@ -124,8 +124,8 @@ func (rt *retention) freesSegment(first Index) bool {
 	return uint64(rt.ledger.End()) > second && rt.segmentAt(second) < first
 }
 
-// First returns the lowest log index not yet removed by [Group.Trim], retention or compaction, as
-// far as this replica knows. It does not block.
+// First returns the lowest log index that this replica has not yet trimmed, whether through
+// [Group.Trim], through retention or after a snapshot. It does not block.
 func (g *Group) First() Index { return max(g.r.ledger.BaseID().Index+1, g.trimmedTo()) }
 
 func (g *Group) trimmedTo() Index { return Index(g.r.progress.trimmedTo.load()) }

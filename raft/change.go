@@ -18,7 +18,7 @@ const (
 	// RemoveMember removes a voter or learner from the group.
 	RemoveMember ChangeKind = 3
 	// PromoteMember makes a learner a voter immediately, even if it has not caught up. If the
-	// learner's Member.Replaces names a member, that member is removed in the same step.
+	// learner's Member.Replaces names another member, the promotion also removes that member.
 	PromoteMember ChangeKind = 4
 	// DemoteMember makes a voter a learner.
 	DemoteMember ChangeKind = 5
@@ -42,8 +42,8 @@ func (k ChangeKind) String() string {
 	return names[k]
 }
 
-// MemberChange is one requested change to a configuration. Repeating a change that is already in
-// effect does nothing.
+// MemberChange is one requested change to a group's membership, its [Configuration]. Repeating a
+// change that is already in effect does nothing.
 type MemberChange struct {
 	Kind ChangeKind
 	// ID is the member to change.
@@ -57,15 +57,16 @@ type MemberChange struct {
 	// Promote applies to AddLearner. If it is set, the leader makes the learner a voter once the
 	// learner has caught up. A node that is already a voter stays one.
 	Promote bool
-	// Replaces applies to AddLearner with Promote. It names a member that is removed in the same
-	// step as the promotion, or is None.
+	// Replaces applies to AddLearner with Promote. It names the member to remove when the learner is
+	// promoted. If Replaces is [None], no member is removed.
 	Replaces NodeID
-	// Directory applies to AddLearner, AddVoter and SetDirectory; see Member.Directory. A member's
-	// directory cannot be changed once it is set.
+	// Directory is the UUID of the member's data directory (Member.Directory), for AddLearner,
+	// AddVoter and SetDirectory. A member's directory cannot be changed once it is set.
 	Directory [16]byte
 	// Force skips the check that a majority of the new voters is reachable (Core.CheckChange).
-	// Setting Force on one change skips the check for all changes in the request. If a forced change
-	// leaves no such majority, the group is unavailable until enough voters return.
+	// Setting Force on one change skips the check for all changes that are passed in the same call.
+	// If a forced change leaves no such majority, the group is unavailable until enough voters
+	// return.
 	Force bool
 }
 

@@ -19,14 +19,15 @@ const (
 	DefaultPreferenceDelay     = 5 * time.Second
 )
 
-// Config holds a core's settings. Zero values mean the defaults.
+// Config holds the settings of a [Core]. Zero values mean the defaults.
 type Config struct {
 	// ID is the node this core runs on. It is required.
 	ID NodeID
 	// Seed seeds the core's only source of randomness, which picks the election timeouts.
 	Seed uint64
-	// Boot must be a number that no earlier run of this replica used. It is part of every ReadID
-	// that the core creates, and varies the election timeouts from run to run.
+	// Boot identifies this run of the replica, and must differ from the Boot of every earlier run. It
+	// is part of every ReadID that the core creates, and varies the election timeouts from run to
+	// run.
 	Boot uint64
 	// ElectionTimeout determines how soon a failure is detected in a group that is sending heartbeats
 	// (see QuietAfter). A voter starts an election if it has not heard from a leader for a random
@@ -37,8 +38,8 @@ type Config struct {
 	// HeartbeatInterval is the time between a leader's periodic heartbeats. It must not exceed a
 	// third of ElectionTimeout. Default 75 ms.
 	HeartbeatInterval time.Duration
-	// MaxAppendBytes limits the size of the records in one append message. The size is an estimate
-	// (docs/safety.md, "Sizes"), and a single entry may exceed the limit. Default 1 MiB.
+	// MaxAppendBytes limits the total size of the encoded entries in one append message. The size is
+	// an estimate (docs/safety.md, "Sizes"), and a single entry may exceed the limit. Default 1 MiB.
 	MaxAppendBytes uint64
 	// A leader pauses sending entries to a peer while at least MaxInflightBytes bytes or
 	// MaxInflightMessages appends are unacknowledged by that peer. MaxInflightBytes defaults to
@@ -49,8 +50,9 @@ type Config struct {
 	// returns ErrBusy for a batch that would exceed the limit, unless all earlier entries are
 	// committed. Default 64 MiB.
 	MaxUncommittedBytes uint64
-	// LogOnly is true if the group has no state machine. A peer that needs compacted entries is then
-	// sent no snapshot, but only the Base that says where the leader's log begins.
+	// LogOnly is true if the group has no state machine. If a peer in such a group needs entries that
+	// the leader has trimmed, the leader sends no snapshot. It sends only its [Base], which says
+	// where its log begins.
 	LogOnly bool
 	// StallTimeout is how long a leader's disk may have unflushed data without making any of it
 	// durable. After that time, the leader tries to transfer leadership to an up-to-date voter. If
@@ -68,14 +70,14 @@ type Config struct {
 	// PreferenceDelay is how long a leader waits before it transfers leadership to a voter of higher
 	// priority. That voter must have been reachable and caught up for this long, and the leader must
 	// have led for this long. If such a transfer fails, or leadership soon returns to this node, the
-	// node must lead twice as long before it tries again. That wait grows to at most 64 times
-	// PreferenceDelay. Default 5 s.
+	// time for which this node must lead before the next attempt doubles. That time grows to at most
+	// 64 times PreferenceDelay. Default 5 s.
 	PreferenceDelay time.Duration
-	// LeaseDuration, if not 0, enables LeaseRead. The leader then uses heartbeats to ask its
-	// followers not to vote for another node for this long. LeaseDuration must not exceed
-	// ElectionTimeout, and LeaseDuration minus ClockDrift must exceed HeartbeatInterval.
-	// LeaseDuration must be the same on every node of the group. Before you restart a node with a
-	// lower value or 0, keep the node stopped for the old LeaseDuration.
+	// LeaseDuration, if not 0, enables leader leases, which [Core.LeaseRead] requires. The leader
+	// then uses heartbeats to ask its followers not to vote for another node for this long.
+	// LeaseDuration must not exceed ElectionTimeout, and LeaseDuration minus ClockDrift must exceed
+	// HeartbeatInterval. LeaseDuration must be the same on every node of the group. Before you
+	// restart a node with a lower value or 0, keep the node stopped for the old LeaseDuration.
 	LeaseDuration time.Duration
 	// ClockDrift is how far the monotonic clocks of two nodes may drift apart during one
 	// LeaseDuration. The default is a tenth of LeaseDuration.

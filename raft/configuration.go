@@ -19,7 +19,7 @@ const (
 	MaxPriority = 255
 )
 
-// Member describes one replica in a configuration.
+// Member describes one replica in a group's [Configuration].
 type Member struct {
 	ID NodeID
 	// Address is the node's peer address, as host:port. The core does not interpret it.
@@ -33,8 +33,9 @@ type Member struct {
 	// Leaves is true if the member is removed when the joint configuration ends. It requires
 	// WasVoter to be true and Voter to be false.
 	Leaves bool
-	// Promote is true if the leader will make this learner a voter once the learner has caught up.
-	// Promote can also be set on an outgoing voter that becomes a learner.
+	// Promote is true if the leader will make this learner a voter once the learner has caught up. In
+	// a joint configuration, Promote can also be set on an old voter that is being demoted to a
+	// learner.
 	Promote bool
 	// Replaces is the member that is removed when this learner is promoted, or None. Replaces may be
 	// set only if Promote is true.
@@ -52,9 +53,10 @@ type Member struct {
 }
 
 // Configuration is a group's membership. It can represent a joint configuration, the intermediate
-// step of a membership change in which both the old and the new voters decide (Raft thesis §4.3). A
-// member with neither Voter nor WasVoter set is a learner. A replica that joins a group starts with
-// the zero Configuration, which has no members, and learns the membership from the leader.
+// step of a membership change in which elections and commits need majorities of both the outgoing
+// (old) and the incoming (new) voters (Raft thesis §4.3). A member with neither Voter nor WasVoter
+// set is a learner. A replica that joins a group starts with the zero Configuration, which has no
+// members, and learns the membership from the leader.
 type Configuration struct {
 	// Joint is true if decisions need both a majority of the Voter members and a majority of the
 	// WasVoter members.
@@ -157,13 +159,13 @@ func (c Configuration) find(id NodeID) (at int, found bool) {
 	})
 }
 
-// Voters returns the voting members. In a joint configuration, these are the incoming voters. The
-// caller owns the result.
+// Voters returns the voting members. In a joint configuration, these are the incoming (new) voters.
+// The caller owns the result.
 func (c Configuration) Voters() []NodeID {
 	return c.list(func(m Member) bool { return m.Voter })
 }
 
-// Outgoing returns the outgoing voters of a joint configuration. The caller owns the result.
+// Outgoing returns the outgoing (old) voters of a joint configuration. The caller owns the result.
 func (c Configuration) Outgoing() []NodeID {
 	return c.list(func(m Member) bool { return m.WasVoter })
 }
@@ -185,7 +187,8 @@ func (c Configuration) list(want func(Member) bool) []NodeID {
 
 func (m Member) votes() bool { return m.Voter || m.WasVoter }
 
-// IsVoter reports whether a node is an incoming or outgoing voter.
+// IsVoter reports whether a node is a voter. In a joint configuration, both the old and the new
+// voters count.
 func (c Configuration) IsVoter(id NodeID) bool {
 	m, ok := c.Member(id)
 	return ok && m.votes()

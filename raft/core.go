@@ -229,9 +229,9 @@ func (at *Restart) validateTables() (errs []error) {
 // the entries, but not their bodies. It uses the time of the latest Tick as the current time.
 //
 // Step returns a *ProtocolError if it detects that a correct peer would not have sent the message.
-// The core discards that message, but may already have adopted its term. An invalid configuration
-// entry causes a different error, which wraps ErrMalformed if the entry cannot be decoded. No
-// message makes Step panic.
+// The core discards that message, but may already have adopted its term. For an invalid
+// configuration entry, Step returns an error of another type. That error wraps [ErrMalformed] if
+// the entry cannot be decoded. No message makes Step panic.
 func (c *Core) Step(m Message, entries []Entry) error {
 	if err := c.checkMessage(&m, entries); err != nil {
 		return err

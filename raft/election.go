@@ -11,8 +11,9 @@ const maxRank = 5
 
 // Tick advances the core's clock to the time now, and runs the core's timers. Call Tick about every
 // 10 ms, or use Deadline to skip calls. Read the clock only after the previous call to the core has
-// returned. A stale reading would shorten a follower's promise not to vote (Config.LeaseDuration),
-// which is timed from the next Tick. A Tick with an earlier time than a previous Tick is ignored.
+// returned. With leader leases, a follower promises not to vote for another node for
+// Config.LeaseDuration. That period starts at the time passed to the next Tick, so a stale reading
+// would end the period too early. A Tick with an earlier time than a previous Tick is ignored.
 func (c *Core) Tick(now Monotonic) {
 	if !c.started {
 		c.start(now)

@@ -7,14 +7,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Class is the type of traffic on a link. Two nodes use a separate connection for each class and
-// direction.
+// Class is the type of traffic on a link, which is a one-way connection to a peer. Two nodes use a
+// separate connection for each class and direction.
 type Class uint8
 
 const (
 	// Control carries small messages that must not be delayed, such as heartbeats and votes.
 	Control Class = 1
-	// Bulk carries appends and KindCall frames.
+	// Bulk carries Raft's append messages, which replicate log entries, and [KindCall] frames.
 	Bulk Class = 2
 	// Image carries snapshots.
 	Image Class = 3
@@ -40,13 +40,14 @@ func (c Class) valid() bool { return c >= Control && c <= Image }
 
 // Kinds of frames. Kinds above MaxKind are reserved for the transport.
 const (
-	// KindMessages is a frame with Raft messages in its head (AppendMessage), and their records in
-	// its body. Records have their own checksums, so the body has no checksum.
+	// KindMessages is a frame whose head holds Raft messages, encoded by [AppendMessage]. Its body
+	// holds the records (encoded log entries) that those messages carry. Records have their own
+	// checksums, so the body has no checksum.
 	KindMessages uint8 = 1
 	// KindImage carries the snapshot protocol (package snapshot).
 	KindImage uint8 = 2
-	// KindBeat is a heartbeat of a whole node rather than of one group. It has no body, and its
-	// head is empty or a Mark.
+	// KindBeat is a heartbeat of a whole node rather than of one group. It has no body, and its head
+	// is empty or holds a [Mark].
 	KindBeat uint8 = 3
 	// KindCall is a request from one replica to another, such as a write that is forwarded to the
 	// leader, or the response to such a request.
@@ -65,14 +66,16 @@ type Frame struct {
 }
 
 var (
-	// ErrNotConnected means that the peer is unknown or currently has no link. Nothing was sent.
+	// ErrNotConnected means that the peer is unknown, or that this node currently has no outgoing
+	// connection of the requested class to the peer. Nothing was sent.
 	ErrNotConnected = errors.New("transport: not connected to the peer; nothing was sent")
 	// ErrClosed means that the transport is closed. Nothing was sent.
 	ErrClosed = errors.New("transport: closed")
 	// ErrReplaced means that a connection ended because its peer opened another connection of the
 	// same class.
 	ErrReplaced = errors.New("transport: the peer opened a newer connection")
-	// ErrRemoved means that a link ended because SetPeers no longer lists its peer.
+	// ErrRemoved means that an outgoing connection ended because a call of Transport.SetPeers omitted
+	// its peer.
 	ErrRemoved = errors.New("transport: the peer was removed")
 )
 
@@ -81,16 +84,16 @@ var (
 // and Disconnect, and must not call Start or Close. No method is called after Transport.Close has
 // returned.
 type Handler interface {
-	// Admit decides whether to accept a peer whose hello has passed the transport's own checks.
-	// dialed is true if this node opened the connection. Admit may block, for example to record a
-	// member's Hello.Directory on disk, but should return within the handshake timeout. If Admit
-	// returns an error other than ErrOldTimeline, the error's text is sent to the peer as the reason
-	// for the refusal. If Admit accepts a connection that this node opened, the transport calls
-	// Connected and later Disconnected, unless the transport is closed first.
+	// Admit decides whether to accept a peer whose handshake message, h, has passed the transport's
+	// own checks. dialed is true if this node opened the connection. Admit may block, for example to
+	// record a member's Hello.Directory on disk, but should return within the handshake timeout. If
+	// Admit returns an error other than ErrOldTimeline, the error's text is sent to the peer as the
+	// reason for the refusal. If Admit accepts a connection that this node opened, the transport
+	// calls Connected and later Disconnected, unless the transport is closed first.
 	Admit(h Hello, dialed bool) error
-	// Receive handles a frame, and owns head and body. While Receive blocks, no other frame of this
-	// peer and class is delivered. If Receive blocks for longer than the peer's timeout
-	// (TCPOptions.Timeout), the peer may close the connection.
+	// Receive handles a frame. It takes ownership of head and body, so it may retain them. While
+	// Receive blocks, no other frame of this peer and class is delivered. If Receive blocks for
+	// longer than the peer's timeout (TCPOptions.Timeout), the peer may close the connection.
 	Receive(from raft.NodeID, c Class, kind uint8, head, body []byte)
 	// Connected is called when a link that this node dialed has completed its handshake. From then
 	// until the link breaks, Send can send frames of class c to the peer.
@@ -98,8 +101,8 @@ type Handler interface {
 	// Disconnected is called when an established connection with the peer has broken. Frames in
 	// flight on that connection are lost. dialed is true if this node had opened the connection.
 	// Disconnected is called at most once per connection, before any frame is delivered from the
-	// connection that replaces it. If dialed is true, Disconnected also precedes Admit for the new
-	// connection; otherwise Admit may come first.
+	// connection that replaces it. If dialed is true, Disconnected is also called before Admit is
+	// called for the replacement. If dialed is false, Admit may be called first.
 	Disconnected(peer raft.NodeID, c Class, dialed bool, err error)
 	// Refused is called when either side refuses a handshake; reason says which side refused and
 	// why. peer is the ID that this node dialed or, for an incoming connection, the ID that the
@@ -108,11 +111,12 @@ type Handler interface {
 	Refused(peer raft.NodeID, reason string)
 }
 
-// Transport sends frames to peers and receives frames from them. Implementations other than
-// ManualNetwork's must be safe for concurrent use.
+// Transport sends frames to peers and receives frames from them. An implementation must be safe for
+// concurrent use; only the transports of a [ManualNetwork] are exempt.
 type Transport interface {
 	// Start starts listening and dialing as the node that hello describes. hello.To and hello.Class
-	// are ignored. Call Start only once. Start fails if hello is incomplete.
+	// are ignored. Call Start only once. Start fails if hello is invalid, for example if it lacks
+	// Node, ClusterName, Format or Directory.
 	Start(hello Hello, handler Handler) error
 	// SetPeers replaces the set of peers to dial. Each peer's addresses are tried in order. A wrong
 	// address only costs time, because the handshake verifies the peer's identity. Links to nodes
@@ -128,9 +132,9 @@ type Transport interface {
 	// invalid Kind. After any other error the link is broken, and any number of the frames may have
 	// arrived.
 	Send(to raft.NodeID, c Class, frames []Frame) error
-	// Disconnect closes the connection on which a peer sends frames of a class, for example after a
-	// malformed frame. err is passed to Handler.Disconnected, and the peer reconnects. Disconnect
-	// does not block, and Handler.Receive may call it.
+	// Disconnect closes the connection on which peer sends frames of class c to this node, for
+	// example after a malformed frame. err is passed to Handler.Disconnected, and the peer
+	// reconnects. Disconnect does not block, and Handler.Receive may call it.
 	Disconnect(peer raft.NodeID, c Class, err error)
 	// Addr returns the address on which the transport listens. The host in that address may be a
 	// wildcard, such as 0.0.0.0, which other machines cannot dial.

@@ -11,7 +11,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Fabric creates the transports under test, which can reach each other.
+// Fabric creates the transports under test. All transports of one Fabric must be able to connect to
+// each other.
 type Fabric struct {
 	// New returns an unstarted transport for a node. New may be called again for the same node after
 	// the node's previous transport is closed. The new transport must have the same address as the
@@ -66,7 +67,7 @@ func Run(t *testing.T, newFabric func(t testing.TB) Fabric) {
 	}
 }
 
-// Bench holds the nodes of one test.
+// Bench is a test fixture that starts the nodes of one test and waits for their events.
 type Bench struct {
 	testing.TB
 	Fabric Fabric
@@ -78,14 +79,14 @@ func NewBench(t testing.TB, fabric Fabric) *Bench {
 	return &Bench{TB: t, Fabric: fabric, board: NewBoard()}
 }
 
-// Node is a running node of a Bench.
+// Node is a transport that a [Bench] has started, together with the [Recorder] that is its handler.
 type Node struct {
 	transport.Transport
 	*Recorder
 	ID raft.NodeID
 }
 
-// Hello returns the hello that Start uses for a node.
+// Hello returns the handshake message that [Bench.Start] uses for a node.
 func (b *Bench) Hello(id raft.NodeID) transport.Hello {
 	name := "kit"
 	sum := sha256.Sum256([]byte(name))
@@ -106,7 +107,8 @@ func (b *Bench) Start(id raft.NodeID, peers ...raft.NodeID) *Node {
 	return b.StartAs(b.Hello(id), NewRecorder(b.board), peers...)
 }
 
-// StartAs starts a node with the given hello and recorder.
+// StartAs is like [Bench.Start], but uses hello as the node's handshake message and r as its
+// handler.
 func (b *Bench) StartAs(hello transport.Hello, r *Recorder, peers ...raft.NodeID) *Node {
 	b.Helper()
 	n := &Node{Transport: b.Fabric.New(b, hello.Node), Recorder: r, ID: hello.Node}
@@ -127,7 +129,8 @@ func (b *Bench) peers(ids ...raft.NodeID) map[raft.NodeID][]string {
 // Recorder returns a new recorder for StartAs.
 func (b *Bench) Recorder() *Recorder { return NewRecorder(b.board) }
 
-// Pair starts two nodes that dial each other and waits until all links are up.
+// Pair starts two nodes that dial each other and waits until they are connected in both directions
+// for every [transport.Class].
 func (b *Bench) Pair() (n1, n2 *Node) {
 	b.Helper()
 	n1, n2 = b.Start("n1", "n2"), b.Start("n2", "n1")
@@ -136,7 +139,7 @@ func (b *Bench) Pair() (n1, n2 *Node) {
 	return n1, n2
 }
 
-// AwaitLinks waits until every link of a node to a peer has come up at least once.
+// AwaitLinks waits until n has connected to peer at least once for every [transport.Class].
 func (b *Bench) AwaitLinks(n *Node, peer raft.NodeID) {
 	b.Helper()
 	b.Await("links from "+string(n.ID)+" to "+string(peer), func() bool {

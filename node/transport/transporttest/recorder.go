@@ -13,10 +13,11 @@ type Board struct {
 	changed chan struct{} // guarded by mu
 }
 
-// NewBoard returns a board.
+// NewBoard returns a [Board] to pass to [NewRecorder].
 func NewBoard() *Board { return &Board{changed: make(chan struct{})} }
 
-// Changed returns a channel that is closed when the next call is recorded.
+// Changed returns a channel that is closed the next time that a [Recorder] using this board records
+// a call.
 func (b *Board) Changed() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -44,7 +45,7 @@ type Received struct {
 	Head, Body []byte
 }
 
-// Link names a peer and a class.
+// Link identifies a connection by its peer and its class of traffic.
 type Link struct {
 	Peer  raft.NodeID
 	Class transport.Class
@@ -170,7 +171,7 @@ func (r *Recorder) Count() int {
 	return len(r.received)
 }
 
-// Connections returns how many times the link of class c to a peer has come up.
+// Connections returns how many times Connected has been called for peer and class c.
 func (r *Recorder) Connections(peer raft.NodeID, c transport.Class) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
