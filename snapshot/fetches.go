@@ -11,7 +11,8 @@ import (
 
 // FetchesOptions are the settings for receiving snapshots. Zero values mean the defaults.
 type FetchesOptions struct {
-	// Window is how many chunks are requested in advance, at most 64. Default 8.
+	// Window is how many chunks of a snapshot may be requested but not yet received, at most 64.
+	// Default 8.
 	Window int
 	// MaxTransfers limits how many snapshots are received concurrently. An offer that would exceed
 	// the limit fails with ErrBusy at the sender. Default 8.
@@ -32,7 +33,7 @@ func (o FetchesOptions) withDefaults() FetchesOptions {
 	return o
 }
 
-// Target is the destination of a group's snapshots.
+// Target tells [Fetches] where to store the snapshots that it receives for a group.
 type Target struct {
 	Identity Identity
 	// Store is nil for a group without a state machine. Such a group receives no snapshot data,
@@ -41,8 +42,9 @@ type Target struct {
 }
 
 // Arrival is a received snapshot that is complete and durable in the group's Store. For a group
-// without a state machine, an Arrival carries only a log base. The caller passes the Arrival to the
-// group's Raft core as a MsgSnapshot.
+// without a state machine, an Arrival carries only the point at which the group's log must begin
+// (see [BaseOnly]). The caller reports the Arrival to the group's [raft.Core] in a
+// [raft.MsgSnapshot] message.
 type Arrival struct {
 	Group raft.GroupID
 	From  raft.NodeID
@@ -62,7 +64,8 @@ type Failure struct {
 	Err   error
 }
 
-// FetchesOutput is the work that Fetches.Turn returns. The caller owns all of its slices.
+// FetchesOutput is the result of [Fetches.Turn]: the frames to send, and the outcomes of finished
+// transfers. The caller owns all of its slices.
 type FetchesOutput struct {
 	// Frames must be sent in this order.
 	Frames  []Frame
@@ -98,9 +101,9 @@ type fetch struct {
 	heard, asked raft.Monotonic
 }
 
-// NewFetches returns a node's receiving side. lookup returns the destination of a group's
-// snapshots, or false if the node does not host the group. lookup is called on the goroutine that
-// calls Handle.
+// NewFetches returns a [Fetches], which receives snapshots for all groups of a node. lookup returns
+// the destination of a group's snapshots, or false if the node does not host the group. lookup is
+// called on the goroutine that calls Handle.
 func NewFetches(opts FetchesOptions, lookup func(raft.GroupID) (Target, bool)) *Fetches {
 	return &Fetches{opts: opts.withDefaults(), lookup: lookup}
 }
@@ -118,11 +121,11 @@ func (f *Fetches) send(to raft.NodeID, m message) {
 	f.out.Frames = append(f.out.Frames, Frame{To: to, Head: appendFrame(nil, m)})
 }
 
-// Handle processes a frame of type "offer", "chunk", "sent" or "abort" from a peer. body is a
-// chunk's data, and is not retained. Handle ignores a frame that belongs to an unknown transfer,
-// unless the frame is an offer. Handle returns ErrFrame for a frame that is malformed or of another
-// type. The next call of Turn returns any reply frames and the outcomes of finished transfers.
-// Handle blocks on the disk.
+// Handle processes a frame of type "offer", "chunk", "sent" or "abort" from a peer. head and body
+// are the Head and Body of the peer's [Frame]. Handle does not retain body. Handle ignores a frame
+// that belongs to an unknown transfer, unless the frame is an offer. Handle returns ErrFrame for a
+// frame that is malformed or of another type. The next call of Turn returns any reply frames and
+// the outcomes of finished transfers. Handle blocks on the disk.
 func (f *Fetches) Handle(now raft.Monotonic, from raft.NodeID, head, body []byte) error {
 	m, err := decodeFrame(head)
 	if err != nil {
@@ -336,7 +339,8 @@ func (f *Fetches) stop(i int, err error) {
 	f.drop(i)
 }
 
-// Stop abandons the transfer of a group that is about to be closed. The received chunks are kept.
+// Stop abandons the group's snapshot transfer, if there is one. Call Stop before closing the group.
+// The received chunks are kept.
 func (f *Fetches) Stop(group raft.GroupID) {
 	if i, t := f.search(group); t != nil {
 		f.send(t.from, message{
@@ -366,7 +370,8 @@ func (f *Fetches) Close() {
 
 // Turn returns the pending frames, arrivals and failures. It repeats the requests to silent
 // senders, and abandons transfers that have timed out. When a transfer resumes, Turn verifies the
-// chunks already stored, about 1 MiB per call, and so blocks on the disk.
+// chunks already stored, about 1 MiB per transfer in each call. Turn blocks on the disk while it
+// verifies them.
 func (f *Fetches) Turn(now raft.Monotonic) FetchesOutput {
 	for i := len(f.active) - 1; i >= 0; i-- {
 		t := f.active[i]

@@ -20,8 +20,8 @@ const (
 	maxChunks = 1 << 30
 )
 
-// Identity identifies the group whose state a snapshot holds. Snapshots with the same identity and
-// base hold the same state, but not necessarily the same bytes.
+// Identity identifies the group whose state a snapshot holds. Snapshots that have the same Identity
+// and end at the same log entry hold the same state, but not necessarily the same bytes.
 type Identity struct {
 	// Cluster is the first 16 bytes of the SHA-256 of the cluster's name.
 	Cluster [16]byte
@@ -35,8 +35,8 @@ func (id Identity) String() string {
 	return fmt.Sprintf("%x/%x/%x", id.Cluster[:4], uint64(id.Group), id.Incarnation)
 }
 
-// Digest is a SHA-256 over a snapshot's identity, base and chunks. It is zero in a Meta that has
-// only a base (see BaseOnly).
+// Digest is a SHA-256 over a snapshot's Meta.Identity, Meta.Base and chunks. It is zero in a Meta
+// returned by [BaseOnly].
 type Digest [32]byte
 
 // String returns the first eight bytes in hex.
@@ -45,8 +45,8 @@ func (d Digest) String() string { return hex.EncodeToString(d[:8]) }
 // Meta describes a snapshot. It is immutable.
 type Meta struct {
 	Identity Identity
-	// Base is the base of a log that continues after this snapshot. Base.ID is the last entry that
-	// the snapshot includes.
+	// Base describes the last log entry that the snapshot includes. The log continues after that
+	// entry.
 	Base raft.Base
 	// Chunks is the number of chunks, numbered from 0.
 	Chunks uint32
@@ -62,11 +62,12 @@ func (m Meta) clone() Meta {
 	return m
 }
 
-// BaseOnly returns a Meta with a base and no snapshot, for a group without a state machine. Such a
-// Meta tells a lagging replica to replace its log with an empty one that begins at base.
+// BaseOnly returns a Meta that has no snapshot data, for a group without a state machine. Such a
+// Meta tells a lagging replica to replace its log with an empty one that continues after the entry
+// base.ID.
 func BaseOnly(id Identity, base raft.Base) Meta { return Meta{Identity: id, Base: base} }
 
-// HasImage reports whether m describes a snapshot, rather than only a base.
+// HasImage reports whether m describes a snapshot. It returns false for a Meta from [BaseOnly].
 func (m Meta) HasImage() bool { return m.Digest != Digest{} }
 
 // String names the snapshot in errors and logs.

@@ -20,8 +20,8 @@ var (
 	ErrPeerFailed = errors.New("snapshot: the peer failed to store it")
 	// ErrUnreachable means that the connection to the peer broke.
 	ErrUnreachable = errors.New("snapshot: the peer is unreachable")
-	// ErrSuperseded in Sent.Err means that an offer from another term replaced the offer that Sent
-	// describes. In Failure.Err, it means that a different snapshot was offered for the group.
+	// ErrSuperseded in Sent.Err means that the offer was replaced by an offer with a different Raft
+	// term. In Failure.Err, it means that a different snapshot was offered for the group.
 	ErrSuperseded = errors.New("snapshot: superseded by an offer from another term")
 )
 
@@ -35,8 +35,8 @@ type ChunkReader interface {
 
 // OffersOptions are the settings for sending snapshots. Zero values mean the defaults.
 type OffersOptions struct {
-	// Boot determines the numbers that identify this node's transfers. The numbers start at Boot+1.
-	// Choose Boot so that the numbers differ from those of earlier runs of this node.
+	// Boot is the starting point for the IDs of this node's transfers, which count up from Boot+1.
+	// Choose Boot so that the node does not reuse an ID after a restart.
 	Boot uint64
 	// BytesPerSecond limits the sending rate over all peers. 0 means no limit.
 	BytesPerSecond uint64
@@ -44,8 +44,8 @@ type OffersOptions struct {
 	// concurrent transfers to one peer (default 1). Further transfers are queued.
 	MaxTransfers int
 	MaxPerPeer   int
-	// MaxTurnBytes limits the chunk data that one Turn returns. The last chunk may exceed the
-	// limit. Default 1 MiB.
+	// MaxTurnBytes limits the chunk data that one call of [Offers.Turn] returns. The last chunk may
+	// exceed the limit. Default 1 MiB.
 	MaxTurnBytes int
 	// RetryAfter is how often an offer to a silent peer is repeated. Default 2 s.
 	RetryAfter time.Duration
@@ -88,10 +88,10 @@ type Offer struct {
 	// Term is the leader's term, which is passed to the peer's Raft core with the snapshot.
 	Term raft.Term
 	Meta Meta
-	// LogBase, if not nil, is where the peer's log has to begin. The peer needs the log entries
-	// after LogBase because the snapshot's state refers to them (see statemachine.Retainer).
-	// LogBase must be before the snapshot's last entry, and must not be modified. Only peers that
-	// support entry format 6 accept an offer with a LogBase.
+	// LogBase, if not nil, describes the entry after which the peer's log must begin. The peer
+	// needs the log entries after LogBase because the snapshot's state refers to them (see
+	// statemachine.Retainer). LogBase must be before the snapshot's last entry, and must not be
+	// modified. Only peers that support entry format 6 accept an offer with a LogBase.
 	LogBase *raft.Base
 	// Source provides the chunks, and is closed by Offers. Leave it nil if Meta is from BaseOnly.
 	Source ChunkReader
@@ -110,7 +110,8 @@ type Sent struct {
 	Err error
 }
 
-// OffersOutput is the work that Offers.Turn returns. The caller owns all of its slices.
+// OffersOutput is the result of [Offers.Turn]: the frames to send, and the outcomes of finished
+// offers. The caller owns all of its slices.
 type OffersOutput struct {
 	// Frames must be sent in this order.
 	Frames []Frame
@@ -145,7 +146,7 @@ type sending struct {
 	heard, offered raft.Monotonic
 }
 
-// NewOffers returns a node's sending side.
+// NewOffers returns an [Offers], which sends snapshots for all groups of a node.
 func NewOffers(opts OffersOptions) *Offers {
 	opts = opts.withDefaults()
 	return &Offers{opts: opts, pace: pace{bytesPerSecond: opts.BytesPerSecond}, last: opts.Boot}
@@ -160,7 +161,8 @@ func (o *Offers) SetRate(bytesPerSecond uint64) { o.pace.bytesPerSecond = bytesP
 // If there is already an offer for the same peer, group and term, the new offer is not sent, and
 // shares the outcome of the existing offer. The existing offer is kept even if the new offer has a
 // newer snapshot, so that a transfer can finish when snapshots are created faster than they are
-// sent. An existing offer for the same peer and group from another term fails with ErrSuperseded.
+// sent. If an existing offer has the same peer and group but a different term, the existing offer
+// fails with ErrSuperseded.
 func (o *Offers) Offer(offer Offer) {
 	for i, s := range o.queue {
 		if s.Peer != offer.Peer || s.group() != offer.Meta.Identity.Group {
@@ -241,7 +243,7 @@ func (o *Offers) Unreachable(peer raft.NodeID) {
 	}
 }
 
-// Close abandons all offers and closes their snapshots.
+// Close abandons all offers and closes the Source of each.
 func (o *Offers) Close() {
 	for len(o.queue) > 0 {
 		o.remove(len(o.queue) - 1)

@@ -64,9 +64,9 @@ func (r *Reader) open() (err error) {
 // Meta describes the snapshot.
 func (r *Reader) Meta() Meta { return r.layout.meta.clone() }
 
-// Chunk reads and verifies one chunk. The caller owns the data. Any error other than ErrNoSpace,
-// ErrClosed or an out-of-range chunk number marks the snapshot as damaged; see Store.Problems.
-// Chunk blocks on the disk.
+// Chunk reads and verifies one chunk. The caller owns the data. If reading or verifying the chunk
+// fails, Chunk marks the snapshot as damaged; see [Store.Problems]. ErrNoSpace, ErrClosed and an
+// out-of-range chunk number do not count as damage. Chunk blocks on the disk.
 func (r *Reader) Chunk(number uint32) (Chunk, error) {
 	c, _, err := r.read(number, nil)
 	return c, err

@@ -26,9 +26,9 @@ type leftover struct {
 }
 
 // Receive starts or resumes receiving a snapshot. When it resumes, it verifies the stored chunks.
-// It also rewrites those chunks, because after a crash they may be only in the page cache. It
-// returns ErrBusy if another Receiver is receiving the same snapshot, and ErrIdentity for another
-// group's snapshot. It blocks on the disk.
+// It also rewrites those chunks, because a process that crashed may not have flushed them to disk.
+// Receive returns ErrBusy if another Receiver is receiving the same snapshot, and ErrIdentity for
+// another group's snapshot. It blocks on the disk.
 func (s *Store) Receive(m Meta) (*Receiver, error) {
 	r, err := s.receive(m.clone())
 	for more := err == nil; more; {
@@ -223,9 +223,9 @@ func (r *Receiver) Meta() Meta { return r.meta.clone() }
 func (r *Receiver) Have() uint32 { return uint32(len(r.sink.table)) }
 
 // Put stores the next chunk, and does not retain its data. It returns ErrOrder if c is not the next
-// chunk, and ErrChecksum if c is damaged. If the write fails with ErrNoSpace, the chunk can be put
-// again later. After a failed flush or any other error, call Close, and then call Store.Receive
-// again. Put blocks on the disk.
+// chunk, and ErrChecksum if c is damaged. If writing the chunk fails with ErrNoSpace, you can call
+// Put with that chunk again later. Put also flushes the file periodically. After a failed flush, or
+// an error not listed here, call Close, and then call Store.Receive again. Put blocks on the disk.
 func (r *Receiver) Put(c Chunk) error {
 	switch {
 	case r.done:

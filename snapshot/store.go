@@ -49,11 +49,12 @@ type image struct {
 	pins int
 }
 
-// Open opens a group's snapshot directory, and creates it if necessary. It removes partially
-// written snapshots, keeps partially received ones, and checks the header and trailer of each
-// complete snapshot. Chunks are checked when they are read, or by Verify. Snapshots that are
-// damaged or belong to another group are left in place and reported by Problems. Open returns
-// ErrNoSpace if a snapshot temporarily cannot be opened.
+// Open opens a group's snapshot directory, and creates it if necessary. It removes the unfinished
+// snapshots that a [Writer] left, but keeps those that a [Receiver] left. Open checks the header
+// and trailer of each complete snapshot. Chunks are checked when they are read, or by Verify.
+// Snapshots that are damaged or belong to another group are left in place and reported by Problems.
+// Open returns ErrNoSpace if it cannot open a snapshot for lack of a resource, such as file
+// descriptors.
 func Open(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 	s := &Store{fsys: fsys, dir: dir, identity: id, receiving: map[string]bool{}}
 	if err := fsys.MkdirAll(dir); err != nil {
@@ -83,8 +84,8 @@ func Open(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 	return s, nil
 }
 
-// View is like Open, but modifies nothing. The directory need not exist. On the returned Store, do
-// not call methods that write or remove files. View blocks on the disk.
+// View is like [Open], but modifies nothing. The directory need not exist. On the returned Store,
+// do not call methods that write or remove files. View blocks on the disk.
 func View(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 	s := &Store{fsys: fsys, dir: dir, identity: id}
 	names, err := fsys.List(dir)
@@ -283,8 +284,8 @@ func (s *Store) Retain(count int, upTo raft.Index) error {
 	return s.remove(victims)
 }
 
-// RemoveDamaged removes the damaged snapshots whose index is at most upTo. Call it only if the
-// store has an intact snapshot at upTo or later. It blocks on the disk.
+// RemoveDamaged removes the damaged snapshots that end at or before log index upTo. Call it only if
+// the store has an intact snapshot that ends at upTo or later. It blocks on the disk.
 func (s *Store) RemoveDamaged(upTo raft.Index) error {
 	s.names.Lock()
 	defer s.names.Unlock()

@@ -14,8 +14,8 @@ type Writer struct {
 	done bool
 }
 
-// Create starts a snapshot of the state at base.ID. The snapshot is not visible until Commit.
-// Create blocks on the disk.
+// Create starts a snapshot of the state as of the log entry base.ID. The snapshot is not part of
+// the store until [Writer.Commit]. Create blocks on the disk.
 func (s *Store) Create(base raft.Base) (*Writer, error) {
 	m := Meta{Identity: s.identity, Base: base}.clone()
 	if err := m.check(); err != nil {
@@ -61,7 +61,8 @@ func (w *Writer) Chunk(data []byte) error {
 
 // Commit makes the snapshot durable and adds it to the store, unless the store already has an
 // identical snapshot. After an error the snapshot has not been added. However, if only the
-// directory sync failed, the next Open may find the snapshot. Commit blocks on the disk.
+// directory sync failed, the snapshot may appear when the store is reopened. Commit blocks on the
+// disk.
 func (w *Writer) Commit() (Meta, error) {
 	if w.done {
 		return Meta{}, fmt.Errorf("snapshot: committing: %w", ErrClosed)

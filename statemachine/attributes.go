@@ -1,15 +1,15 @@
 package statemachine
 
 // Attribute is a small piece of state, such as a lease, that an engine stores separately from its
-// versioned keys (see [Item]). Attributes are not versioned, so views do not show them. Keys and
-// values are arbitrary bytes.
+// versioned keys (see [Item]). Attributes are not versioned, and cannot be read through a [View].
+// An attribute's key and value are arbitrary bytes.
 type Attribute struct {
 	Key   []byte
 	Value []byte
 }
 
-// AttributeEngine is an Engine that stores attributes. Its batches are AttributeBatches, and its
-// snapshots include the attributes.
+// AttributeEngine is an Engine that stores attributes. Its batches implement [AttributeBatch], and
+// its snapshots include the attributes.
 type AttributeEngine interface {
 	Engine
 	// Attributes calls fn for each attribute as of the last committed batch, in ascending key

@@ -47,11 +47,12 @@ func New() *Engine {
 	return e
 }
 
-// ReuseMemory makes the memory that compaction frees in this engine available for new versions of
-// keys, in any engine of this package. Reusing the memory avoids most garbage. In exchange, items
-// must not be used for longer than statemachine.View and statemachine.Batch allow. Also, the item
-// that Batch.Put returns is valid only until the next call of a method of the batch. Call
-// ReuseMemory from the writing goroutine.
+// ReuseMemory makes this engine recycle the memory that compaction frees, which reduces garbage
+// collection. Any engine of this package can then use that memory for new versions of keys. An
+// item's key and value may therefore be overwritten once the item is no longer valid.
+// [statemachine.View] and [statemachine.Batch] say how long items are valid. Also, the item that
+// Batch.Put returns is valid only until the next call of a method of the batch. Call ReuseMemory
+// from the goroutine that writes to the engine.
 func (e *Engine) ReuseMemory() { e.reuse = true }
 
 // Begin starts a batch. It panics if a batch is already open.
@@ -67,7 +68,8 @@ func (e *Engine) Begin() statemachine.Batch {
 	return e.batch
 }
 
-// View opens a view; see statemachine.Engine. It takes no lock.
+// View opens a read-only view of the keys at revision rev; see [statemachine.Engine]. View takes no
+// lock.
 func (e *Engine) View(rev statemachine.Revision) (statemachine.View, error) {
 	s, rev, err := e.pinAt(rev)
 	if err != nil {
@@ -108,7 +110,7 @@ func (e *Engine) GetIf(buf, key []byte, rev statemachine.Revision, found *Lookup
 	return nil
 }
 
-// Applied returns the applied index of the last commit.
+// Applied returns the log index that was recorded by the last committed batch or by Restore.
 func (e *Engine) Applied() statemachine.Index { return e.state.Load().applied }
 
 // Revision returns the newest revision.

@@ -5,18 +5,18 @@ import "math"
 // reclaimStep is how many versions one call of Reclaim frees at most.
 const reclaimStep = 1024
 
-// Size returns about how many bytes the engine's key versions and attributes take, including
+// Size returns the approximate size in bytes of the engine's key versions and attributes, including
 // compacted versions that are not freed yet. The result settled is true if all compacted versions
-// have been freed. Call Size from the writing goroutine.
+// have been freed. Call Size from the goroutine that writes to the engine.
 func (e *Engine) Size() (bytes uint64, settled bool) {
 	ev := e.events.front()
 	return e.bytes + e.attributes.bytes, ev == nil || ev.mod > e.Compacted()
 }
 
-// Reclaim frees some compacted versions, and reports whether another call might free more now.
-// Commits also free such versions, so only an idle engine needs Reclaim. Reclaim leaves the memory
-// to the garbage collector, even after ReuseMemory. Call Reclaim from the writing goroutine, while
-// no batch is open.
+// Reclaim frees some of the key versions that compaction has made unreadable, and reports whether
+// another call might free more now. Commits also free such versions, so only an idle engine needs
+// Reclaim. Reclaim leaves the memory to the garbage collector, even after ReuseMemory. Call Reclaim
+// from the goroutine that writes to the engine, while no batch is open.
 func (e *Engine) Reclaim() (more bool) { return e.reclaim(reclaimStep, false) }
 
 // weight is what a version adds to Engine.Size. It fits into the padding of an event.
