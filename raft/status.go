@@ -22,9 +22,10 @@ type Status struct {
 	// Installing is zero unless a snapshot is being installed. During an installation, it is the last
 	// entry that the snapshot covers.
 	Installing EntryID
-	// Reads is the number of reads that have no read index yet. A leader counts its own reads and
-	// the requests from followers (MsgReadIndex) that are waiting for a heartbeat round. Any other
-	// replica counts its ForwardRead calls that are waiting for the leader's response.
+	// Reads is the number of reads that are waiting for a read index (see [Core.ReadIndex]). A
+	// leader counts its own reads and the requests from followers (MsgReadIndex) that are waiting
+	// for a quorum to acknowledge a heartbeat. Any other replica counts its ForwardRead calls that
+	// are waiting for the leader's response.
 	Reads int
 	// StepDown is the reason why this replica last gave up leadership. It is empty if the replica
 	// has not given up leadership since New.
@@ -34,13 +35,15 @@ type Status struct {
 	Stalled bool
 	// Full is true if the replica has no disk space for entries, as reported by DiskFull.
 	Full bool
-	// Quiet has the same meaning as Output.Quiet, and Removed the same as Output.Removed.
+	// Quiet is true if the replica has stopped its timers because the group is idle. Removed is
+	// true if the replica has learned of its removal from the group; see [Output.Removed].
 	Quiet, Removed bool
-	// LeaseUntil is the time, on Tick's clock, at which the lease ends unless another heartbeat is
-	// acknowledged. It is in the past if this replica has no lease.
+	// LeaseUntil is when the leader's read lease (see [Config.LeaseDuration]) ends unless
+	// heartbeats renew it. The time uses the clock passed to [Core.Tick], and is in the past if
+	// this replica has no lease.
 	LeaseUntil Monotonic
-	// Awaited lists the nodes from which this replica still needs a response to its MsgStateQuery.
-	// It is empty unless State.VotesLost is set.
+	// Awaited lists the nodes that have yet to report their term and last entry to this replica. It
+	// is empty unless [HardState.VotesLost] is set in State.
 	Awaited []NodeID
 	// Peers holds the leader's view of each other member, sorted by ID. It is nil unless Role is
 	// Leader.
@@ -58,8 +61,9 @@ type PeerStatus struct {
 	// that the peer has not acknowledged yet.
 	InflightMessages int
 	InflightBytes    uint64
-	// Heard is the time of the peer's last response, on Tick's clock. It is also reset to the
-	// current time when the leader starts tracking the peer, and when a quiet group wakes.
+	// Heard is the time of the peer's last response, on the clock passed to [Core.Tick]. It is also
+	// reset to the current time when the leader starts tracking the peer, and when an idle group
+	// resumes its heartbeats (see [Config.QuietAfter]).
 	Heard Monotonic
 	// Full is true if the peer reports that it has no disk space for entries.
 	Full bool

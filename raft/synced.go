@@ -9,10 +9,11 @@ type syncPoint struct {
 	last Index
 }
 
-// Synced tells the core that an output and all earlier ones are durable. It takes the output's
-// sequence number (Output.Seq) rather than an entry ID, because an entry can be appended, truncated
-// and appended again. With an entry ID, a late flush of the first copy could be mistaken for a
-// flush of the second. Synced panics if Output has not returned that sequence number yet.
+// Synced tells the core that an [Output] and all earlier outputs are durable. Synced takes the
+// output's sequence number (Output.Seq) rather than an entry ID, because an entry can be appended,
+// truncated and appended again. With an entry ID, a late flush of the first copy could be mistaken
+// for a flush of the second. Synced panics if [Core.Output] has not returned that sequence number
+// yet.
 func (c *Core) Synced(seq uint64) {
 	c.assert(seq <= c.seq, "Synced names an output that was given out")
 	c.disk.persisted(seq, c.now)
@@ -41,8 +42,8 @@ func (c *Core) truncateSyncPoints(from Index) {
 	}
 }
 
-// Applied tells the core that the state machine has applied the entries up to i. It panics if i
-// decreases or exceeds the commit index.
+// Applied tells the core that the state machine has applied the entries up to and including index
+// i. It panics if i is lower than in an earlier call, or exceeds the commit index.
 func (c *Core) Applied(i Index) {
 	c.assert(i >= c.applied, "law 6: applied never goes back")
 	c.assert(i <= c.commit, "law 2: only committed entries are applied")

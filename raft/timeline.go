@@ -1,6 +1,7 @@
 package raft
 
-// EnterTimeline tells the core that its cluster was restored or recovered. The argument start is
+// EnterTimeline tells the core that it belongs to a new cluster that continues an old cluster's
+// log, after a restore from a backup or a recovery from the loss of a quorum. The argument start is
 // the first term of the new cluster. The log still holds the old cluster's configuration entries,
 // because removing them would change the positions of later entries. The members that those entries
 // list do not belong to the new cluster, even if the new cluster uses the same IDs. The core

@@ -20,8 +20,8 @@ type transfer struct {
 // tells the target to start an election (Raft thesis §3.10). During the transfer, proposals fail
 // with a *NotLeaderError that names the target. The transfer ends when the target takes over or
 // declines, or after one ElectionTimeout. Calling Transfer again replaces the transfer in progress.
-// If the new target is this node, the call cancels the transfer instead. Transfer returns a
-// *NotLeaderError, ErrNotVoter or ErrTargetFull if the transfer cannot start.
+// Passing this node's own ID cancels the transfer in progress. Transfer returns a *NotLeaderError,
+// ErrNotVoter or ErrTargetFull if the transfer cannot start.
 func (c *Core) Transfer(to NodeID) error {
 	if c.role != Leader {
 		return &NotLeaderError{Leader: c.leader}
@@ -69,11 +69,11 @@ func (c *Core) handleTransferDeclined(m *Message) {
 	}
 }
 
-// Resign gives up leadership immediately, without waiting for entries in flight. It picks a voter
-// that has responded recently and has every committed entry, and tells that voter to start an
-// election. If there is no such voter, the other nodes wait for their election timeouts. Pending
-// reads fail, and reason appears in Status.StepDown. Resign returns a *NotLeaderError if this
-// replica is not the leader.
+// Resign gives up leadership immediately, without waiting for pending entries to be committed. It
+// picks a voter that has responded recently and has every committed entry, and tells that voter to
+// start an election. If there is no such voter, the other nodes wait for their election timeouts.
+// Pending reads fail, and the given reason appears in Status.StepDown. Resign returns a
+// *NotLeaderError if this replica is not the leader.
 func (c *Core) Resign(reason string) error {
 	if c.role != Leader {
 		return &NotLeaderError{Leader: c.leader}

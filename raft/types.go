@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// RecordHeaderSize is the number of bytes that precede every body in the log (docs/format/log.md,
-// "Record").
+// RecordHeaderSize is the size in bytes of a record's header. The log stores each entry as a
+// record: a header followed by the entry's body (docs/format/log.md, "Record").
 const RecordHeaderSize = 64
 
 // Index numbers the entries of a group's log. The first entry has index 1; 0 is "before the log".
@@ -20,7 +20,7 @@ type Position uint64
 
 // NodeID identifies a node within its cluster, and has 1 to 64 bytes of UTF-8. It is the name that
 // the operator chose, plus a suffix if the node has rejoined with a new data directory (see
-// WithDirectory).
+// [NodeID.WithDirectory]).
 type NodeID string
 
 // None is the NodeID that refers to no node.
@@ -46,7 +46,7 @@ type EntryID struct {
 	Term  Term
 }
 
-// String formats the ID as index(tTerm), the form used in test scripts and errors.
+// String formats the ID as, for example, "7(t2)" for index 7 and term 2.
 func (id EntryID) String() string { return fmt.Sprintf("%d(t%d)", id.Index, id.Term) }
 
 // Less orders IDs in the way that Raft compares logs in an election: by term, then by index (Raft
@@ -64,15 +64,16 @@ type Kind uint8
 const (
 	// KindEmpty is the no-op entry that a leader appends at the start of its term. It has no body.
 	KindEmpty Kind = 1
-	// KindData carries an opaque body: a command for the state machine, or a record of a log-only
-	// group.
+	// KindData carries an opaque body: a command for the state machine, or the application's data
+	// in a group without a state machine.
 	KindData Kind = 2
 	// KindConfig carries an encoded Configuration, which takes effect when the entry is appended.
 	KindConfig Kind = 3
 	// KindTrim carries an index (see AppendTrim). Once the entry is committed, the entries before
 	// that index may be removed.
 	KindTrim Kind = 4
-	// KindFormat carries the format in which the entries after it are encoded.
+	// KindFormat carries an entry format: the version number of the encoding that later entries
+	// use.
 	KindFormat Kind = 5
 )
 
@@ -98,11 +99,11 @@ func RecordSize(bodyLen int) uint32 { return uint32(RecordHeaderSize+bodyLen+7) 
 type HardState struct {
 	Term Term
 	Vote NodeID
-	// VoteFloor, unless zero, means that the replica may have lost entries that it had acknowledged.
-	// No such entry comes after VoteFloor in the order of EntryID.Less. Until its log reaches
-	// VoteFloor, the replica starts no election, and votes only for candidates whose logs reach
-	// VoteFloor. Make VoteFloor durable before removing acknowledged entries. The core clears
-	// VoteFloor once the durable log has reached it.
+	// VoteFloor, unless zero, means that the replica may have lost entries that it had
+	// acknowledged. VoteFloor is an upper bound on the IDs of those entries, in the order of
+	// [EntryID.Less]. Until its log reaches VoteFloor, the replica starts no election, and votes
+	// only for candidates whose logs reach VoteFloor. Make VoteFloor durable before removing
+	// acknowledged entries. The core clears VoteFloor once the durable log has reached it.
 	VoteFloor EntryID
 	// VotesLost means that the replica may have lost its latest term, its vote and any number of
 	// entries. The replica does not vote, start an election or follow a leader until every other
@@ -129,8 +130,8 @@ type Base struct {
 	// Position is either where the entry Base.ID ends or where the ledger's first record begins. The
 	// two positions differ only if the padding at the end of a segment lies between them.
 	Position Position
-	// Checksum is the header checksum of the entry Base.ID. The ledger's first record continues the
-	// checksum chain from this value.
+	// Checksum is the header checksum of the entry Base.ID. Each record's checksum depends on the
+	// previous record's, so this value is needed to verify the ledger's first record.
 	Checksum uint32
 	// Format is the entry format that is active after the entry Base.ID.
 	Format uint32

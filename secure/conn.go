@@ -206,7 +206,8 @@ func (c *Conn) peer() *x509.Certificate {
 // plain reports whether the connection has no TLS.
 func (c *Conn) plain() bool { return c.secured.Load() == nil }
 
-// Port selects how a listener authenticates callers that use TLS.
+// Port is a kind of listener, not a port number. It selects how [Identity.Listener] authenticates
+// callers that use TLS.
 type Port uint8
 
 const (
@@ -214,7 +215,7 @@ const (
 	ForPeers Port = iota
 	// ForClients requires callers to present a certificate, unless Options.OpenToClients is set.
 	ForClients
-	// ForAnybody requires no certificate.
+	// ForAnybody does not ask callers for a certificate.
 	ForAnybody
 	// ForHTTP2 is like ForClients, and also negotiates HTTP/2 or HTTP/1.1.
 	ForHTTP2
@@ -233,9 +234,9 @@ var tls12Suites = []uint16{
 	tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 }
 
-// Listener wraps l so that its connections use TLS. If the callback refused is not nil, a
-// connection's Read calls the callback when the handshake is rejected. The callback must not block.
-// If the Identity is nil, Listener returns l itself.
+// Listener wraps l so that its connections use TLS. The argument "refused" is an optional callback,
+// which a connection's Read calls if the handshake is rejected. The callback must not block. If the
+// Identity is nil, Listener returns l itself.
 func (i *Identity) Listener(l net.Listener, p Port, refused func()) net.Listener {
 	if i == nil {
 		return l

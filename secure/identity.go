@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Options name the PEM files of an identity, and select which callers the identity's listeners
+// Options name the PEM files of an [Identity], and select which callers the identity's listeners
 // accept.
 type Options struct {
 	// Cert is the file with the certificate, followed by its intermediate certificates. Key is the
@@ -27,15 +27,16 @@ type Options struct {
 	// refused. Each open Conn whose other side presented a revoked certificate is closed within a
 	// few seconds. An expired list still applies. CRL can't be used with Config. Default: none.
 	CRL string
-	// Config replaces Cert, Key and CA, for certificates that do not come from files. For a node,
-	// Config must have RootCAs, and either Certificates or both GetCertificate and
+	// Config is an alternative to Cert, Key and CA, for certificates that do not come from files.
+	// For a node, Config must have RootCAs, and either Certificates or both GetCertificate and
 	// GetClientCertificate. Config.ClientCAs is used only to verify clients, not other nodes, and
-	// defaults to RootCAs. Expiry is tracked only for Config.Certificates[0].
+	// defaults to RootCAs. [Identity.Expires] and the expiry warnings cover only
+	// Config.Certificates[0].
 	//
 	// Load copies Config, and fails if InsecureSkipVerify or GetConfigForClient is set. Connections
-	// use TLS 1.3 (except with ForHTTP2WithTLS12) and no session tickets. Each listener overrides
-	// ClientAuth and NextProtos according to its Port. When a node dials a peer, Config's
-	// verification callbacks receive no verified chains.
+	// use no session tickets, and require TLS 1.3 except on a [ForHTTP2WithTLS12] listener. Each
+	// listener overrides ClientAuth and NextProtos according to its [Port]. When a node dials a
+	// peer, Config's verification callbacks receive no verified chains.
 	Config *tls.Config `json:"-"`
 	// AcceptPlain makes listeners accept plaintext connections as well as TLS. It also makes
 	// DialPeer fall back to plaintext if the peer does not use TLS or disconnects during the

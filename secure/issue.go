@@ -84,7 +84,7 @@ func (a *Authority) nodeLeaf(id string, hosts []string) *x509.Certificate {
 	return c
 }
 
-// Client issues a client certificate.
+// Client issues a client certificate whose common name is the given user name.
 func (a *Authority) Client(name string, validFor time.Duration) (Pair, error) {
 	return a.sign(a.leaf(name), validFor)
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // CheckFiles returns an error if the identity lacks a certificate or explicitly configured
-// certificate authorities. A node needs both. It cannot use the system's authorities, because they
-// would admit anyone with a web site certificate. CheckFiles returns nil for a nil Identity.
+// certificate authorities. A node needs both. A node cannot use the system's authorities, because
+// they would admit anyone with a web site certificate. CheckFiles returns nil for a nil Identity.
 func (i *Identity) CheckFiles() error {
 	if i != nil && i.opts.Config != nil {
 		return checkNodeConfig(i.current().given)
@@ -82,7 +82,7 @@ func nodeNames(c *x509.Certificate) []string {
 // NameOf returns the common name in the certificate that the other side of a connection presented,
 // or "" if it presented none. It also reports whether the certificate is a node certificate,
 // meaning one that lists the extended key usage serverAuth. Call NameOf only after the first
-// successful Read.
+// successful Read on conn.
 func NameOf(conn net.Conn) (name string, node bool) {
 	secured, ok := conn.(*Conn)
 	if !ok {

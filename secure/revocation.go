@@ -193,8 +193,8 @@ func (i *Identity) closeRevoked(r *revocations) {
 }
 
 // Revoke returns a certificate revocation list in PEM, for Options.CRL. The new list has the given
-// serial numbers and all entries of the list passed as previous. The argument previous must be
-// empty, or hold a list signed by this authority. The new list expires when the authority's
+// serial numbers and all entries of the previous list. The argument "previous" must be empty, or
+// hold exactly one list signed by this authority. The new list expires when the authority's
 // certificate does.
 func (a *Authority) Revoke(previous []byte, serials ...*big.Int) ([]byte, error) {
 	now := time.Now()

@@ -13,17 +13,18 @@ var (
 	// exhausted or denied. No snapshot is marked as damaged. After this error, a Writer must be
 	// aborted. A Receiver keeps its chunks, unless the error came from flushing them to disk.
 	ErrNoSpace = fs.ErrNoSpace
-	// ErrNotFound means that the store has no such snapshot, or only a damaged one.
+	// ErrNotFound means that the [Store] has no such snapshot, or only a damaged one.
 	ErrNotFound = errors.New("snapshot: not found")
-	// ErrIdentity means that a snapshot belongs to another cluster, group or incarnation.
+	// ErrIdentity means that a snapshot belongs to another cluster or group, or to another
+	// incarnation of the group (see [Identity]).
 	ErrIdentity = errors.New("snapshot: it belongs to another group")
 	// ErrOrder means that Receiver.Put was given a chunk out of order, or that Receiver.Commit was
 	// called while chunks were missing.
 	ErrOrder = errors.New("snapshot: chunk out of order")
 	// ErrChecksum means that a chunk was damaged in transit. Request it again.
 	ErrChecksum = errors.New("snapshot: chunk damaged in transit")
-	// ErrBusy means that the snapshot is already being received, or that the peer has reached its
-	// FetchesOptions.MaxTransfers.
+	// ErrBusy means that the snapshot is already being received, or that the receiving node has
+	// reached its limit of concurrent transfers, [FetchesOptions.MaxTransfers].
 	ErrBusy = errors.New("snapshot: too many transfers in progress, try again later")
 	// ErrClosed means that the writer, reader or receiver was already committed, closed or aborted.
 	ErrClosed = os.ErrClosed
@@ -34,7 +35,7 @@ var (
 // CorruptionError reports damage in a snapshot file.
 type CorruptionError struct {
 	Path string
-	// Offset is where the part of the file that failed a check begins.
+	// Offset is the start, in bytes, of the part of the file that failed verification.
 	Offset int64
 	// Err describes the damage.
 	Err error
