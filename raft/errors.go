@@ -10,19 +10,20 @@ var (
 	// later.
 	ErrBusy = errors.New("raft: too many uncommitted bytes or reads in flight; nothing was done, try again")
 	// ErrNotVoter means that the target of a leadership transfer is not a voter in the active
-	// configuration, or is only an outgoing voter (see Member.WasVoter). Nothing was done.
+	// configuration, or is losing its vote in the current membership change (see Member.WasVoter).
+	// Nothing was done.
 	ErrNotVoter = errors.New("raft: the node has no vote in the active configuration; name a voter")
 	// ErrTargetFull means that the target of a leadership transfer has no disk space for entries,
 	// although a quorum has space. Nothing was done.
 	ErrTargetFull = errors.New("raft: the node has no space for writes, and others have; " +
 		"nothing was done, free some space there or name another node")
-	// ErrNoSpace means that the reachable voters that have disk space for entries do not form a
-	// quorum. Nothing was done; try again once space has been freed.
+	// ErrNoSpace means that fewer than a quorum of voters are reachable and have disk space.
+	// Nothing was done; try again once space has been freed.
 	ErrNoSpace = errors.New("raft: no majority of the group has space for writes; " +
 		"nothing was done, free some space and try again")
 	// ErrConfigurationPending means that an earlier membership change is not complete yet, or that
-	// the leader has not yet committed an entry in its term. Core.ChangeChecked also returns this
-	// error if no check is running. Nothing was done; try again later.
+	// the leader has not yet committed an entry in its term. [Core.ChangeChecked] also returns this
+	// error if no check from [Core.CheckChange] is running. Nothing was done; try again later.
 	ErrConfigurationPending = errors.New("raft: a configuration change is in progress or the term has just begun; " +
 		"nothing was done, try again")
 	// ErrUnchanged means that the requested configuration is already active. Nothing was done.
@@ -32,8 +33,8 @@ var (
 		"nothing was done, add another voter first")
 	// ErrNoMajority means that a membership change would leave the group without a majority of
 	// voters that respond and can store entries. Nothing was done. The returned error wraps
-	// ErrNoMajority and names the voters that failed the check. MemberChange.Force skips this
-	// check.
+	// ErrNoMajority and names the voters that failed the check (see [Core.CheckChange]).
+	// MemberChange.Force skips the check.
 	ErrNoMajority = errors.New("raft: the change would leave the group without a reachable majority")
 )
 
@@ -55,7 +56,8 @@ func (e *ChangeError) Error() string {
 }
 
 // ConfigurationChangedError reports that a conditional membership change was refused, because the
-// configuration has changed. Nothing was done; read the active configuration and decide again.
+// configuration has changed since the caller read it. Nothing was done; read the active
+// configuration and decide again.
 type ConfigurationChangedError struct {
 	// Seen is the entry ID that the caller passed to ChangeMembers or CheckChange. InForce is the
 	// ID of the entry that contains the active configuration.
@@ -91,7 +93,7 @@ func (e *NotLeaderError) Error() string {
 func (e *NotLeaderError) Is(target error) bool { return target == ErrNotLeader }
 
 // ProtocolError reports a message that a correct peer would not send. The core rejected the
-// message, but may have adopted its term.
+// message, but may have adopted the message's term.
 type ProtocolError struct {
 	// From and Type are the sender and type of the message.
 	From NodeID

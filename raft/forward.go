@@ -30,8 +30,8 @@ func (f *forwardedReads) count() int {
 
 // ForwardRead requests an index at which this replica may serve a linearizable read. It works on
 // leaders, followers and learners. On a leader it is the same as ReadIndex. Any other member asks
-// the leader to confirm its leadership with a round of heartbeats. All reads that arrive together
-// share that round. The id must be unique; see ReadID.
+// the leader to confirm its leadership with a round of heartbeats. Several reads can share one
+// round. The id must be unique; see ReadID.
 //
 // The index appears in Output.Reads; serve the read once that index is applied. The id appears in
 // Output.ReadsFailed instead if the leader changes, refuses the request, or does not respond within

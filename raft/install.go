@@ -55,7 +55,7 @@ func (c *Core) handleSnapshot(m *Message) error {
 
 // Installed reports the outcome of Output.Install. If ok is true, the snapshot has durably replaced
 // the whole log; otherwise the log is unchanged. In either case the core accepts entries again.
-// Installed panics unless b is the base of the snapshot being installed.
+// Installed panics unless b.ID equals the Base.ID of the pending Output.Install.
 func (c *Core) Installed(b Base, ok bool) {
 	c.assert(c.installing != nil && c.out.Install == nil && b.ID == c.installing.ID,
 		"Installed answers the Install that was given out")
@@ -78,8 +78,8 @@ func (c *Core) Installed(b Base, ok bool) {
 }
 
 // Compacted tells the core that the entries up to and including b.ID have been removed from the
-// log. It does nothing if b.ID is at or below the log's current Base. Otherwise the entry b.ID must
-// be committed and in the log, or Compacted panics.
+// log. It does nothing if the core already knows that those entries are gone. Otherwise the entry
+// b.ID must be committed and in the log, or Compacted panics.
 func (c *Core) Compacted(b Base) {
 	if b.ID.Index <= c.log.base.Index {
 		return

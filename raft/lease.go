@@ -61,11 +61,12 @@ func (c *Core) mustWithholdVote(term Term, force bool, round uint64) bool {
 }
 
 // LeaseRead returns the index at which a linearizable read may be served without a heartbeat round.
-// Such a read is safe while a quorum has promised to vote for no other node (Config.LeaseDuration;
-// Raft thesis §6.4.1). The argument now must come from the same clock as Tick's argument. Read that
-// clock after the read request has arrived, so that a process that was paused notices that its
-// lease has expired. LeaseRead returns false if this replica is not the leader, has no lease, is
-// transferring leadership, or has not committed an entry in its term. Use ReadIndex in those cases.
+// Such a read is safe while the leader holds a lease: a quorum's promise to vote for no other node
+// for a limited time (Config.LeaseDuration; Raft thesis §6.4.1). The argument now must come from
+// the same clock as Tick's argument. Read that clock after the read request has arrived, so that a
+// process that was paused notices that its lease has expired. LeaseRead returns false if this
+// replica is not the leader, has no lease, is transferring leadership, or has not committed an
+// entry in its term. Use ReadIndex in those cases.
 func (c *Core) LeaseRead(now Monotonic) (Index, bool) {
 	if c.role != Leader || c.transfer.target != None || c.commit < c.termStart || max(now, c.now) >= c.leaseUntil() {
 		return 0, false
@@ -73,8 +74,9 @@ func (c *Core) LeaseRead(now Monotonic) (Index, bool) {
 	return c.commit, true
 }
 
-// LeaseUntil returns the time, on Tick's clock, at which the lease ends unless another heartbeat is
-// acknowledged. That time is in the past whenever LeaseRead would return false.
+// LeaseUntil returns the time, on Tick's clock, at which the leader's lease (see [Core.LeaseRead])
+// ends unless another heartbeat is acknowledged. That time is in the past whenever LeaseRead would
+// return false.
 //
 // A caller may share the result and the commit index with readers on other goroutines. The caller
 // must then update both values after each Output, before it sends that output's messages, because

@@ -3,11 +3,12 @@ package raft
 // ChangeMembers applies the changes to the active configuration, appends the result to the log, and
 // returns the ID of the new entry. The configuration takes effect immediately, before it is
 // committed (Raft thesis §4.1). If more than one voter is added or removed, the new entry holds a
-// joint configuration. Once that entry is committed, the leader appends the final configuration
-// automatically. The change is complete when a non-joint configuration is committed at the returned
-// entry or a later one (Output.Configuration, Output.Commit). The change may be lost if the entry
-// is truncated. A leader that is removed or demoted steps down when the change is complete. The
-// core does not retain the changes slice.
+// joint configuration, which requires a majority of both the old and the new voters. Once that
+// entry is committed, the leader appends the final configuration automatically. The change is
+// complete when the final, non-joint configuration is committed; see Output.Configuration and
+// Output.Commit. The change may be lost if the leader changes before the returned entry is
+// committed. A leader that is removed or demoted steps down when the change is complete. The core
+// does not retain the changes slice.
 //
 // If seen is not nil, the change is a compare-and-swap. The configuration that was active at the
 // entry *seen must still be active, or the call fails with a *ConfigurationChangedError. To keep a
@@ -51,10 +52,10 @@ func (c *Core) nextConfiguration(changes []MemberChange, seen *EntryID) (Configu
 	return next, next.Validate() // with the leaving members it may be too large
 }
 
-// MayReconfigure returns nil if a configuration may be appended now. This replica must be the
-// leader, with no leadership transfer in progress; otherwise the error is a *NotLeaderError. The
-// active configuration must be committed and not joint, and an entry of the leader's own term must
-// be committed; otherwise the error is ErrConfigurationPending.
+// MayReconfigure returns nil if a membership change may start now. This replica must be the leader,
+// with no leadership transfer in progress; otherwise the error is a *NotLeaderError. The active
+// configuration must be committed and not joint, and an entry of the leader's own term must be
+// committed; otherwise the error is ErrConfigurationPending.
 func (c *Core) MayReconfigure() error {
 	if err := c.mayPropose(); err != nil {
 		return err

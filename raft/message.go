@@ -30,43 +30,45 @@ const (
 	// for that round may be served.
 	MsgHeartbeat MessageType = 7
 	// MsgHeartbeatResp is the response to MsgHeartbeat. If the response has a higher Term than the
-	// heartbeat, Reject is set and means that the leader's term has ended. Otherwise the response
-	// echoes Round and SentAt, and Reject means that the follower has no disk space for entries. In
-	// a response of the same term, Last is the follower's last entry, durable or not, which lets
-	// the leader detect lost appends.
+	// heartbeat, Reject is set and means that the leader's term has ended. If the terms are equal,
+	// the response echoes Round and SentAt, and Reject means that the follower has no disk space
+	// for entries. Last is then the follower's last entry, durable or not. The leader uses Last to
+	// detect lost appends.
 	MsgHeartbeatResp MessageType = 8
 	// MsgSnapshot, in a leader's Output, asks the caller to send a snapshot to the node To. In a
-	// group without a state machine, the caller instead sends only the log's Base, which is in
-	// Message.Image. On a follower, the caller passes a MsgSnapshot to Step once the whole snapshot
-	// has arrived and may be installed. Message.Image describes that snapshot.
+	// group without a state machine, the caller instead sends only the [Base] in Message.Image,
+	// which describes where the leader's log begins. On a follower, the caller passes a MsgSnapshot
+	// to Step once the whole snapshot has arrived and may be installed. Message.Image describes
+	// that snapshot.
 	MsgSnapshot MessageType = 9
 	// MsgTransfer tells the receiver to start an election immediately (Raft thesis §3.10). The
 	// receiver declines by sending back a MsgTransfer with Reject set.
 	MsgTransfer MessageType = 10
-	// MsgReadIndex asks the leader for a heartbeat round on behalf of a follower's reads. Read
-	// identifies the request.
+	// MsgReadIndex asks the leader for an index at which the sender may serve linearizable reads
+	// (see [Core.ForwardRead]). Read identifies the request.
 	MsgReadIndex MessageType = 11
 	// MsgReadIndexResp is the response to MsgReadIndex. The reads may be served once the entry at
 	// index Commit is applied. If Reject is set, the reads must not be served, and must be requested
 	// again.
 	MsgReadIndexResp MessageType = 12
-	// MsgWake asks the leader of a quiet group (Config.QuietAfter) for a heartbeat. A replica that is
-	// not allowed to start elections, such as a learner, also sends MsgWake to the voters to find the
-	// leader.
+	// MsgWake asks the leader of an idle group to resume its heartbeats (see Config.QuietAfter). A
+	// replica that is not allowed to start elections, such as a learner, also sends MsgWake to the
+	// voters to find the leader.
 	MsgWake MessageType = 13
 	// MsgRemoved tells the receiver that it is not a member as of the committed entry Last.
 	MsgRemoved MessageType = 14
 	// MsgStateQuery asks for the receiver's term and last entry. It is sent by a replica that may
-	// have lost votes (HardState.VotesLost). Read identifies the query. The message does not change
-	// the receiver's term. A leader that receives the query forgets which entries the sender has
-	// acknowledged.
+	// have forgotten how it voted (HardState.VotesLost). Read identifies the query. The message
+	// does not change the receiver's term. A leader that receives the query forgets which entries
+	// the sender has acknowledged.
 	MsgStateQuery MessageType = 15
 	// MsgStateResp is the response to MsgStateQuery, with the same Read. Image.Base.ID is the
 	// sender's last entry, and Last is the higher of that entry and the sender's HardState.VoteFloor.
 	// Image.Base.Configuration lists the voters of the sender's active configuration. If that
 	// configuration is not committed yet, the voters of the previous configuration are listed too.
 	MsgStateResp MessageType = 16
-	// LastMessageType is the highest type that all versions of the peer protocol support.
+	// LastMessageType is the highest-numbered message type that all versions of the peer protocol
+	// support.
 	LastMessageType = MsgRemoved
 )
 
@@ -98,17 +100,17 @@ type Message struct {
 	Term Term
 	// Prev, in a MsgAppend, is the entry before the first one sent. In a MsgAppendResp that reports a
 	// log mismatch, it is the Prev of the rejected MsgAppend. In a MsgHeartbeat to a peer without
-	// disk space, Prev is the Base.ID of the leader's log.
+	// disk space, Prev is the last entry that the leader has compacted (see [Core.LeaderBase]).
 	Prev EntryID
 	// Last, in a MsgAppend, is the last entry sent. In MsgPreVote and MsgVote, it is the sender's
 	// last entry. In a MsgHeartbeat, Last is the entry at index Commit, or zero if the sender runs an
 	// older release. For other messages, see the MessageType constants.
 	Last EntryID
-	// Hint, in a MsgAppendResp that reports a log mismatch, is the follower's last entry at or
-	// below Prev that the leader may also have. In a MsgHeartbeat whose Commit is below the
-	// leader's commit index, Hint is the leader's last committed entry; older releases omit
-	// Hint.Term. The core ignores a heartbeat's Hint, but the caller can use it to detect that the
-	// follower lags.
+	// Hint, in a MsgAppendResp that reports a log mismatch, is the last entry at which the two logs
+	// may still match. That entry is in the follower's log, at or before Prev. In a MsgHeartbeat
+	// whose Commit is below the leader's commit index, Hint is the leader's last committed entry;
+	// older releases omit Hint.Term. The core ignores a heartbeat's Hint, but the caller can use it
+	// to detect that the follower lags.
 	Hint EntryID
 	// Commit is the leader's commit index. In a MsgAppend, Commit is capped at Last. In a
 	// MsgHeartbeat, Commit is capped at the last entry that the receiver is known to share with the
@@ -116,16 +118,16 @@ type Message struct {
 	Commit Index
 	// Round is the sequence number of a leader's heartbeat round within its term. In a MsgTransfer,
 	// and in the resulting MsgVote with Force, Round is the round in which the leader gave up its
-	// lease.
+	// read lease (see [Core.LeaseRead]).
 	Round uint64
 	// SentAt is the time on the leader's clock when the leader sent the heartbeat. The response
 	// echoes the value, which only the leader can interpret.
 	SentAt Monotonic
-	// Lease, in a MsgHeartbeat, asks the receiver not to vote for another node for that long. In the
-	// response, Lease is the duration that the receiver has promised.
+	// Lease, in a MsgHeartbeat, asks the receiver not to vote for another node for this duration.
+	// In the response, Lease is the duration that the receiver has promised.
 	Lease time.Duration
-	// Read identifies a follower's request for a heartbeat round (MsgReadIndex, MsgReadIndexResp),
-	// or a state query (MsgStateQuery, MsgStateResp).
+	// Read identifies a follower's request for a read index (MsgReadIndex, MsgReadIndexResp), or a
+	// state query (MsgStateQuery, MsgStateResp).
 	Read ReadID
 	// Quiet, in a MsgHeartbeat, means that the group is idle and the leader intends to stop sending
 	// heartbeats (Config.QuietAfter). In the response, Quiet means that the follower has stopped
@@ -140,8 +142,8 @@ type Message struct {
 	// has lost entries that it had acknowledged.
 	Force bool
 	// Image describes the snapshot in a MsgSnapshot that arrives at a follower. In a MsgSnapshot
-	// from the leader of a Config.LogOnly group, Image describes the leader's base. MsgStateResp
-	// also uses Image. The value must not be modified.
+	// from the leader of a Config.LogOnly group, Image describes where the leader's log begins.
+	// MsgStateResp also uses Image. The value must not be modified.
 	Image *SnapshotMeta
 }
 

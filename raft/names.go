@@ -12,8 +12,8 @@ import (
 // idSuffixBytes is the length of what WithDirectory appends to a name.
 const idSuffixBytes = 1 + 8
 
-// WithDirectory returns the ID that the node named id uses when it rejoins with a new data
-// directory. For example, "n2" becomes "n2~5f0c91ab".
+// WithDirectory returns the ID that the node named id uses when it rejoins its cluster with a new
+// data directory. The argument is that directory's UUID. For example, "n2" becomes "n2~5f0c91ab".
 func (id NodeID) WithDirectory(directory [16]byte) NodeID {
 	return NodeID(fmt.Sprintf("%s~%x", id.Name(), directory[:idSuffixBytes/2]))
 }
@@ -28,9 +28,10 @@ func (id NodeID) Name() NodeID {
 	return id[:at]
 }
 
-// Find returns the member whose ID equals name or, if there is none, the member for which ID.Name()
-// equals name. While a node rejoins, the configuration can list both its old ID and its new ID,
-// which have the same Name. If neither ID equals name, Find prefers the member that votes.
+// Find returns the member whose ID equals name. If there is none, Find returns the member whose
+// [NodeID.Name] equals name. While a node rejoins, the configuration can list both its old ID and
+// its new ID, which have the same Name. If neither ID equals name, Find prefers the member that
+// votes.
 func (c Configuration) Find(name NodeID) (found Member, ok bool) {
 	if m, exact := c.Member(name); exact {
 		return m, true

@@ -31,17 +31,18 @@ type Output struct {
 	Leader  NodeID
 	Term    Term
 	// TermStart is the index of the first entry of the leader's term. Once that entry is applied,
-	// so are all entries from earlier leaders. TermStart is 0 unless Role is Leader.
+	// all committed entries of earlier terms have been applied too. TermStart is 0 unless Role is
+	// Leader.
 	TermStart Index
 	// Quiet is true if this replica has stopped its timers because the group is idle; see
-	// Config.QuietAfter. If Quiet is set on a follower while the caller considers the leader's node
-	// dead, the caller must call Unreachable immediately.
+	// Config.QuietAfter. A quiet follower cannot detect that its leader has failed. If the caller
+	// considers the leader's node dead, it must therefore call [Core.Unreachable] immediately.
 	Quiet bool
 	// Removed is true if this node has learned that a committed configuration excludes it, and no
 	// leader has contacted the node since.
 	Removed bool
 	// Configuration is the active configuration and the ID of the entry that contains it. If that
-	// entry has been compacted, the ID is that of an entry at or below the log's Base.
+	// entry has been compacted, the ID can instead be that of a later compacted entry.
 	// ConfigurationChanged is true in the first output, and whenever Configuration has changed
 	// since the previous output.
 	Configuration        ConfigurationEntry
@@ -123,8 +124,8 @@ func (c *Core) Output() Output {
 	return o
 }
 
-// Reuse returns the memory of a processed output to the core, for use in a later output. The caller
-// must not use the output's slices afterwards. Calling Reuse is optional.
+// Reuse lets the core reuse the slices of a processed output in a later output. The caller must not
+// use the output's slices afterwards. Calling Reuse is optional.
 func (c *Core) Reuse(o *Output) {
 	reuse(&c.out.Append, o.Append)
 	reuse(&c.out.Send, o.Send)

@@ -9,7 +9,7 @@ const (
 	// Probe means that the leader is searching for the last entry that its log shares with the
 	// peer's. The leader sends one empty append at a time.
 	Probe ProgressState = iota
-	// Replicate means that appends are pipelined.
+	// Replicate means that the leader sends appends without waiting for each response.
 	Replicate
 	// Snapshot means that the peer needs entries that are compacted or unreadable, and the caller
 	// has been asked to send it a snapshot.

@@ -46,10 +46,10 @@ func (r *pendingReads) count() int {
 // must be unique; see ReadID.
 //
 // The index appears in Output.Reads once a quorum has responded to a heartbeat round that began
-// after this call. If leadership is lost first, the id appears in Output.ReadsFailed. Reads that
-// arrive together share a round. Reads also wait until the leader has committed an entry in its
-// term. ReadIndex returns a *NotLeaderError if this replica is not the leader, and ErrBusy if
-// 65,536 reads are pending.
+// after this call. If leadership is lost first, the id appears in Output.ReadsFailed. Several reads
+// can share one round. Reads also wait until the leader has committed an entry in its term.
+// ReadIndex returns a *NotLeaderError if this replica is not the leader, and ErrBusy if 65,536
+// reads are pending.
 func (c *Core) ReadIndex(id ReadID) error {
 	if c.role != Leader {
 		return &NotLeaderError{Leader: c.leader}

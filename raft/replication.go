@@ -18,7 +18,8 @@ import "slices"
 func (c *Core) Propose(batch []Entry) error { return c.propose(batch, false) }
 
 // ProposeReserved is like Propose, but never returns ErrNoSpace. Use it only for entries that free
-// disk space, and that replicas with a full disk will store in their reserved space.
+// disk space. The caller must keep disk space in reserve, so that a replica with a full disk can
+// still store these entries.
 func (c *Core) ProposeReserved(batch []Entry) error { return c.propose(batch, true) }
 
 func (c *Core) propose(batch []Entry, reserved bool) error {
@@ -48,11 +49,11 @@ func (c *Core) propose(batch []Entry, reserved bool) error {
 	return nil
 }
 
-// ProposeAsync is like Propose, but is meant for entries that no caller is waiting to see
-// committed. The leader may delay sending these entries to a peer. The delay ends when the peer has
-// acknowledged all earlier appends, when the delayed entries fill a message, when an entry is
-// appended other than by ProposeAsync, or when a leadership transfer starts. The delay lets more
-// entries share one message and one flush.
+// ProposeAsync is like Propose, but is meant for entries whose commit latency does not matter. The
+// leader may delay sending these entries to a peer. The delay ends when the peer has acknowledged
+// all earlier appends, when the delayed entries fill a message, when an entry is appended other
+// than by ProposeAsync, or when a leadership transfer starts. The delay lets more entries share one
+// message and one flush.
 func (c *Core) ProposeAsync(batch []Entry) error {
 	from := c.asyncFrom
 	if from == 0 {

@@ -1,5 +1,5 @@
-// Package quorum computes majorities: the value that a majority has reached, and the outcome of a
-// vote.
+// Package quorum computes majorities: the highest value, such as a log index, that a majority of
+// voters has reached, and the outcome of a vote.
 //
 // The package has no notion of nodes or configurations. For a joint configuration, package raft
 // computes a result for each of the two sets of voters. Package raft then uses the lower of the two

@@ -8,8 +8,9 @@ import (
 // Majority returns the size of a majority of n voters, where n must be positive.
 func Majority(n int) int { return n/2 + 1 }
 
-// Reached returns the largest value that a majority of the voters has reached. The slice holds one
-// value per voter and must not be empty. Reached reorders the slice, but does not retain it.
+// Reached returns the largest v such that a majority of the voters has a value of at least v. The
+// slice holds one value per voter and must not be empty. Reached reorders the slice, but does not
+// retain it.
 func Reached[T cmp.Ordered](values []T) T {
 	slices.Sort(values)
 	return values[len(values)-Majority(len(values))]
@@ -56,7 +57,8 @@ func (t Tally) Outcome() Outcome {
 	return Pending
 }
 
-// Both returns the outcome of a vote that must be won in two sets of voters.
+// Both returns the outcome of a vote that must be won in two sets of voters, given the outcomes a
+// and b in those sets.
 func Both(a, b Outcome) Outcome {
 	switch {
 	case a == Lost || b == Lost:

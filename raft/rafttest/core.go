@@ -31,7 +31,7 @@ type Core interface {
 	Resign(reason string) error
 	// Wake wakes a quiet group, which has stopped its heartbeats because it is idle.
 	Wake()
-	// DiskStalled tells the core whether the replica's disk is too slow for a leader.
+	// DiskStalled tells the core whether the disk is too slow for this replica to lead.
 	DiskStalled(stalled bool)
 	// Unreadable tells the core that the next entry for a peer cannot be read. haveSnapshot is true
 	// if a snapshot can be sent instead.
@@ -40,7 +40,7 @@ type Core interface {
 	Unreachable(id raft.NodeID)
 	// ImageSent tells the core whether a snapshot has reached a peer.
 	ImageSent(to raft.NodeID, id raft.EntryID, ok bool)
-	// Installed reports the outcome of an output's Install.
+	// Installed tells the core whether the snapshot in raft.Output.Install was installed.
 	Installed(b raft.Base, ok bool)
 	// Compacted tells the core that the entries up to and including b.ID have been removed.
 	Compacted(b raft.Base)
@@ -75,17 +75,18 @@ func startOurs(cfg raft.Config, at raft.Restart, _ []raft.Entry) (Core, error) {
 type Schedule struct {
 	// Seed determines all random choices.
 	Seed uint64
-	// Steps is the number of random actions to perform before the simulation ends all faults.
+	// Steps is the number of random actions to perform before the simulation heals all faults and
+	// checks that the replicas agree.
 	Steps int
-	// Static disables membership changes, leases, quiet groups, full disks, compaction and
-	// snapshots.
+	// Static disables membership changes, read leases, the pausing of heartbeats in idle groups,
+	// full disks, compaction and snapshots.
 	Static bool
 	// Start creates a replica's core from the replica's durable state and log entries. The core
 	// must not modify the entries. Start is called again for each restart after a crash. By
 	// default, raft.New creates the core.
 	Start func(cfg raft.Config, at raft.Restart, entries []raft.Entry) (Core, error)
-	// Observe, if not nil, is called with each output that a replica has written and that has
-	// passed the invariant checks. The argument committed lists the entries in the replica's log
-	// that this output commits.
+	// Observe, if not nil, is called with each output of a replica's core, after the output has
+	// been written and has passed the invariant checks. The argument committed lists the entries in
+	// the replica's log that this output commits.
 	Observe func(id raft.NodeID, o *raft.Output, committed []raft.EntryID)
 }

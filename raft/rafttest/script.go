@@ -11,18 +11,18 @@ import (
 // output. Everything else is a comment. Run fails if an invariant is violated or the script is
 // invalid.
 //
-// In the commands below, D is a duration, N is a node and L is a link N->N. Nothing happens unless
-// a command causes it.
+// In the commands below, D is a duration, N is a node, L is a link N->N, P is a leader priority,
+// and I(tT) is the entry with index I and term T. Nothing happens unless a command causes it.
 //
 //	cluster N... [leader=N] [learners=N,N] [spare=N,N] [priority=N:P] [append=BYTES]
-//	        [inflight=BYTES] [messages=N] [uncommitted=BYTES] [logonly] [lease=D] [quiet=D]
+//	        [inflight=BYTES] [messages=COUNT] [uncommitted=BYTES] [logonly] [lease=D] [quiet=D]
 //	                  leader: already elected; spare: nodes without a configuration
 //	elect N           advance only N's clock until it requests votes, then settle
 //	tick D [N...]     advance clocks in ticks of 10 ms; nothing is delivered
 //	jump D [N...]     advance clocks by D in a single tick
 //	run D             advance all clocks, and settle after each tick
 //	settle [trace]    take, sync and deliver everything until nothing is left; trace shows the messages
-//	take N            take an output, without a sync
+//	take N            process N's next output, without making it durable
 //	sync N [COUNT]    make the oldest outputs durable
 //	deliver [L] [TYPE] [COUNT], drop …, repeat …
 //	                  deliver, drop or duplicate the matching messages in flight
@@ -36,7 +36,7 @@ import (
 //	crash N, kill N, restart N, compact N INDEX, install N, fail N
 //	                  kill: the peers' connections to N break
 //	                  install, fail: complete or fail the pending installation
-//	stall N           toggle whether settle skips N's disk
+//	stall N           stop or resume syncing N's disk during settle
 //	wake N
 //	slow N [no]       tell N's core that its disk is stalled, or has recovered
 //	full N [no]       fill N's disk so that it refuses a leader's data, or free it, and tell its core

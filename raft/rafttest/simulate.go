@@ -56,9 +56,9 @@ type simulation struct {
 	rounds int
 }
 
-// Simulate runs three to five replicas for a number of steps under a random schedule. Then it ends
-// all faults and requires that the replicas agree and make progress. An error describes the failure
-// and includes the seed. A panic in a core is also returned as an error.
+// Simulate runs three to five replicas for the given number of random steps, which include faults.
+// Then it heals all faults and checks that the replicas agree and make progress. An error describes
+// the failure and includes the seed. A panic in a core is also returned as an error.
 func Simulate(seed uint64, steps int) (stats Stats, err error) {
 	return Schedule{Seed: seed, Steps: steps}.Run()
 }
