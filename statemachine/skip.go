@@ -5,7 +5,7 @@ package statemachine
 // must implement this interface.
 type SkippingBatch interface {
 	Batch
-	// AdvanceTo is like Advance, but starts the given revision, which must be above the batch's
-	// current revision. The revisions in between have no changes.
+	// AdvanceTo is like Batch.Advance, but starts the given revision, which must be above the
+	// batch's current revision. The revisions in between have no changes.
 	AdvanceTo(Revision)
 }

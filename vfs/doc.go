@@ -1,4 +1,5 @@
-// Package vfs declares the file system on which a node, a ledger or a snapshot store keeps its files.
+// Package vfs declares the file system interface through which packages node, ledger (the Raft log)
+// and snapshot access their files.
 //
 // In an options struct, a nil FS means the operating system's file system. Implement FS only to
 // observe or replace the disk in a test. Package kv/kvtest already runs clusters on in-memory disks

@@ -13,7 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 )
 
-// Options are a store's settings. Zero values mean the defaults.
+// Options are the settings of a [Store]. Zero values mean the defaults.
 type Options struct {
 	// CacheBytes is the total size of the caches, whose memory is allocated on demand. Two fifths
 	// of CacheBytes hold the latest values of keys. Another two fifths hold the revision numbers of
@@ -30,7 +30,7 @@ type Options struct {
 	// FS is the file system, for tests that simulate a power failure or a full disk. Default: the
 	// operating system's.
 	FS vfs.FS
-	// NoCompactions disables Pebble's automatic compaction of tables. It is for tests.
+	// NoCompactions disables Pebble's automatic compaction of SSTables. It is for tests.
 	NoCompactions bool
 }
 

@@ -168,10 +168,10 @@ func (s *Store) enter() error {
 
 func (s *Store) leave() { s.life.RUnlock() }
 
-// Engine opens the engine of a group and epoch. If the store has no namespace (key prefix) for that
-// pair yet, the engine is empty. The call fails with ErrInUse while another Engine has the
-// namespace open. It can also fail with ErrIncomplete, ErrNoSpace, ErrClosed or ErrFailed from
-// package statemachine. The caller must close the engine.
+// Engine opens the engine of a group and epoch (see [statemachine.Place]). If the store has no
+// namespace (key prefix) for that pair yet, the engine is empty. The call fails with ErrInUse while
+// another Engine has the namespace open. It can also fail with ErrIncomplete, ErrNoSpace, ErrClosed
+// or ErrFailed from package statemachine. The caller must close the engine.
 func (s *Store) Engine(group, epoch uint64) (*Engine, error) {
 	if err := s.enter(); err != nil {
 		return nil, err
@@ -203,9 +203,9 @@ func (s *Store) open() []*Engine {
 	return engines
 }
 
-// Drop durably removes the namespace of a group and epoch. It returns nil if the namespace does not
-// exist. It fails with ErrInUse while the namespace's engine is open. If it fails with ErrNoSpace,
-// it can be retried. Drop blocks on disk I/O.
+// Drop durably removes the data of the engine for a group and epoch (see [statemachine.Place]). It
+// returns nil if there is no such data. It fails with [ErrInUse] while that engine is open. If it
+// fails with ErrNoSpace, it can be retried. Drop blocks on disk I/O.
 func (s *Store) Drop(group, epoch uint64) error {
 	if err := s.enter(); err != nil {
 		return err
@@ -249,7 +249,8 @@ func (s *Store) erase(at place, ns namespace) (there bool, err error) {
 	return there, s.health.check(err)
 }
 
-// Epochs returns the epochs of a group that hold any data, in ascending order.
+// Epochs returns the epochs (see [statemachine.Place]) for which a group has data in the store, in
+// ascending order.
 func (s *Store) Epochs(group uint64) ([]uint64, error) {
 	if err := s.enter(); err != nil {
 		return nil, err
@@ -281,8 +282,8 @@ func (s *Store) Epochs(group uint64) ([]uint64, error) {
 	return epochs, nil
 }
 
-// Stop keeps commits from waiting for the disk. Every current or future commit that would wait
-// returns statemachine.ErrClosed instead. Other commits are unaffected.
+// Stop makes batch commits fail instead of waiting for the disk. Every commit that is waiting, or
+// that would wait later, returns [statemachine.ErrClosed]. Other commits are unaffected.
 func (s *Store) Stop() {
 	s.stop.Do(func() { close(s.health.stopping) })
 }
@@ -292,8 +293,9 @@ func (s *Store) Stop() {
 // Commit that is waiting for the disk, no call on a batch may run concurrently with Close.
 //
 // If the last commits could not be flushed, Close returns the reason (ErrNoSpace or
-// statemachine.ErrFailed). The store is closed regardless, and the log entries after each engine's
-// Durable index must be replayed. A second call of Close returns statemachine.ErrClosed.
+// statemachine.ErrFailed). The store is closed regardless, and the Raft log entries after each
+// engine's durable index ([Engine.Durable]) must be replayed. A second call of Close returns
+// statemachine.ErrClosed.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	if s.closed {

@@ -23,8 +23,8 @@ const (
 
 // BenchmarkEngine benchmarks an engine that is preloaded with about 100,000 keys of 16 bytes, with
 // 128-byte values. The write benchmarks commit batches of 256 puts; each put has its own revision
-// and counts as one operation. Every 64th batch compacts all but about the last 64 batches of
-// history.
+// and counts as one operation. Every 64th batch compacts the history, keeping the revisions of
+// about the last 64 batches.
 func BenchmarkEngine(b *testing.B, open Opener) {
 	b.Run("Overwrite", func(b *testing.B) {
 		w := filled(b, open)

@@ -15,7 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine/image"
 )
 
-// Opener opens engines of one kind.
+// Opener opens instances of the engine implementation under test.
 type Opener interface {
 	// Open returns a new, empty engine. The tests do not always close the engine, so use tb.Cleanup
 	// to release its resources.
@@ -214,8 +214,8 @@ func Last(tb testing.TB, img statemachine.Image) (head image.Header, last statem
 	}
 }
 
-// Source returns a source that yields the chunks in order. Each call of its Next method returns a
-// copy of a chunk and overwrites the previous copy, to simulate buffer reuse.
+// Source returns a [statemachine.ChunkSource] that yields the chunks in order. Each call of its
+// Next method returns a copy of a chunk and overwrites the previous copy, to simulate buffer reuse.
 func Source(chunks [][]byte) statemachine.ChunkSource { return &source{chunks: chunks} }
 
 type source struct {

@@ -18,8 +18,8 @@ import (
 type MachineKit struct {
 	// Open returns a new, empty machine.
 	Open func(tb testing.TB) statemachine.Machine
-	// Command returns a random, valid entry body. Across a few thousand calls, the bodies should
-	// exercise all of the machine's behavior.
+	// Command returns a random, valid command, encoded as the body of a log entry. Across a few
+	// thousand calls, the bodies should exercise all of the machine's behavior.
 	Command func(rng *rand.Rand) []byte
 	// Format is the statemachine.Entry.Format of the generated entries.
 	Format uint32
@@ -28,9 +28,9 @@ type MachineKit struct {
 	Crash func(tb testing.TB, m statemachine.Machine, rng *rand.Rand) statemachine.Machine
 }
 
-// RunMachine runs the conformance tests for machines. They check that the state depends only on the
-// entries, that snapshots preserve the state, and that replaying entries after a crash restores the
-// state.
+// RunMachine runs the conformance tests for a [statemachine.Machine]. They check that the state
+// depends only on the entries, that snapshots preserve the state, and that replaying entries after
+// a crash restores the state.
 func RunMachine(t *testing.T, kit MachineKit) {
 	for _, test := range machineTests {
 		t.Run(test.name, func(t *testing.T) { test.run(t, kit) })

@@ -76,14 +76,15 @@ func (m *Model) usable() error {
 
 func (c *content) newest() boundary { return c.boundaries[len(c.boundaries)-1] }
 
-// Applied returns the applied index of the last committed batch, or 0 if the handle is closed.
+// Applied returns the log index with which the last batch was committed, or 0 if the handle is
+// closed.
 func (m *Model) Applied() statemachine.Index { return m.newest().applied }
 
 // Revision returns the revision of the last committed batch, or 0 if the handle is closed.
 func (m *Model) Revision() statemachine.Revision { return m.newest().revision }
 
-// Compacted returns the compacted revision of the last committed batch, or 0 if the handle is
-// closed.
+// Compacted returns the lowest revision that can be read as of the last committed batch, or 0 if
+// the handle is closed.
 func (m *Model) Compacted() statemachine.Revision { return m.newest().compacted }
 
 func (m *Model) newest() boundary {
@@ -125,8 +126,8 @@ func (m *Model) Settle(rng *rand.Rand) {
 	}
 }
 
-// Crash simulates a power failure. It reverts the model to a random committed batch that is no
-// older than the last durable one, and returns a new handle. The old handle and its views and
+// Crash simulates a power failure. It keeps the durable batches, discards a random number of the
+// other committed batches, newest first, and returns a new handle. The old handle and its views and
 // batches become unusable.
 func (m *Model) Crash(rng *rand.Rand) *Model {
 	c, _ := m.lock()
@@ -241,8 +242,8 @@ func (c *content) add(ev statemachine.Event) {
 	c.versions[key] = append(c.versions[key], ev)
 }
 
-// Image returns a snapshot as of the last committed batch. The snapshot omits compacted versions,
-// as package image describes.
+// Image returns a snapshot as of the last committed batch. The snapshot omits the key versions that
+// compaction has removed; see package [image].
 func (m *Model) Image() (statemachine.Image, error) {
 	c, err := m.rlock()
 	defer c.mu.RUnlock()

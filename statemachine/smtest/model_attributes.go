@@ -53,7 +53,8 @@ func (b *modelBatch) SetAttribute(key, value []byte) error {
 	return nil
 }
 
-// Attributes calls fn for each attribute as of the last committed batch.
+// Attributes calls fn for each [statemachine.Attribute] as of the last committed batch, until fn
+// returns false.
 func (m *Model) Attributes(fn func(statemachine.Attribute) bool) error {
 	c, err := m.rlock()
 	at := c.newest()

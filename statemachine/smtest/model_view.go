@@ -13,7 +13,7 @@ type modelView struct {
 	at       boundary // the newest when the view was opened
 }
 
-// View opens a view; see statemachine.Engine.
+// View opens a read-only view of the keys at a revision; see [statemachine.Engine].
 func (m *Model) View(rev statemachine.Revision) (statemachine.View, error) {
 	c, err := m.lock()
 	defer c.mu.Unlock()

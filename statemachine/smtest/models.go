@@ -8,9 +8,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Models simulates a node's disk, with one Model per statemachine.Place. A test's
-// statemachine.Factory can get its engines from Models.Open. An engine's data remains after the
-// engine is closed. Models is safe for concurrent use. The zero value is empty and ready for use.
+// Models simulates a node's disk, with one [Model] per group and epoch (see [statemachine.Place]).
+// A test's statemachine.Factory can get its engines from Models.Open. An engine's data remains
+// after the engine is closed. Models is safe for concurrent use. The zero value is empty and ready
+// for use.
 type Models struct {
 	mu sync.Mutex
 	// models is guarded by mu. It is sorted by group and epoch, so that a crash visits the models in
@@ -56,7 +57,8 @@ func (s *Models) Drop(p statemachine.Place) {
 	}
 }
 
-// Epochs returns the epochs for which a group has a model, in ascending order.
+// Epochs returns the epochs (see [statemachine.Place]) for which a group has a model, in ascending
+// order.
 func (s *Models) Epochs(group uint64) []uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
