@@ -21,9 +21,9 @@ func compactVerb() cli.Verb {
 values are not affected. Watches and reads that need an earlier revision fail from then on.
 Compaction can't be undone, and requires admin rights.
 
-With --older-than, the command discards only history that is older than that duration. At least one
-reachable replica must have been running for that long, because a replica that restarts no longer
-knows how old its revisions are.`,
+Instead of REVISION, you can pass --older-than to discard the history that is older than a duration.
+At least one reachable replica must have been running for that long, because a replica that restarts
+no longer knows how old its revisions are.`,
 		Examples: [][2]string{
 			{"@ compact 1500", "keep revision 1500 and later ones"},
 			{"@ compact --older-than 1h --dry-run", "preview a compaction by age"},

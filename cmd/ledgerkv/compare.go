@@ -21,9 +21,9 @@ func compareVerb() cli.Verb {
 		Short: "check that all replicas of a store hold the same state",
 		Long: `Compares the replicas of a running store. The comparison covers the keys as of one revision, and the
 leases, sessions, users, quotas and stream metadata. Stream messages are not read. The command
-requires admin rights. Every replica reads all its keys, so raise --timeout for a large store. If a
-node runs a version of LedgerKV that is too old to report anything but keys, the comparison with
-that node covers only the keys, and the output says so.`,
+requires admin rights. Every replica reads all its keys, so raise --timeout for a large store. Older
+versions of LedgerKV can compare only keys. If the comparison succeeds, the output names any nodes
+that run such a version.`,
 		Examples: [][2]string{{"@ compare", "compare the replicas of the store kv"}},
 		Exits: map[int]string{
 			cli.ExitUnequal: "two replicas differ",

@@ -74,9 +74,9 @@ func getVerb() cli.Verb {
 		Name: "get", Args: "KEY", Min: 1, Max: 1,
 		Short: "print a key's value",
 		Long: `Prints the value of KEY. By default, a file or pipe gets the value byte for byte. On a terminal, the
-command escapes unsafe characters and adds a final newline if the value has none. With -o json the
-command also prints the key's version, and the revisions at which the key was created and last
-changed.
+command escapes invalid UTF-8 and control characters other than tab and newline, and ends the output
+with a newline. With -o json the command also prints the key's version, and the revisions at which
+the key was created and last changed.
 
 The read is linearizable by default: it sees every write that completed before it began.`,
 		Examples: [][2]string{

@@ -32,10 +32,10 @@ func rangeVerb() cli.Verb {
 		Long: `Prints the keys that start with PREFIX, in byte order. By default, each line has a key, a tab and
 the key's value. A key or value is quoted as a Go string if it is empty, has an unprintable
 character or starts with a double quote. Without PREFIX, the command prints the keys from --from up
-to, but not including, --to. Without PREFIX, --from and --to, the command prints all keys.
+to, but not including, --to. You can omit either bound, or both to print all keys.
 
-All results come from one revision. An empty result is not an error. --msgpack does not decode a
-value that is a single printable ASCII character or is not MessagePack.`,
+All results come from one revision. An empty result is not an error. With --msgpack, a value is
+printed undecoded if it is not MessagePack or is a single printable ASCII character.`,
 		Examples: [][2]string{
 			{"@ range topics/", "list all keys that start with topics/"},
 			{"@ range --from a --to c --limit 10 --reverse", "list the last ten keys in [a, c)"},

@@ -24,12 +24,13 @@ func topVerb() cli.Verb {
 		Short: "show the busiest keys and clients",
 		Long: `Counts a store's requests on every reachable node for the duration of --for, and prints the keys and
 clients with the most reads and the most writes. The counts include requests on the client port and
-the etcd port, and calls made by a program that embeds a node. A transaction counts for every key
-that it names, in either branch or in a condition. The command requires admin rights.
+the etcd port, and the reads and writes of keys by a program that embeds a node. A transaction adds
+to the count of each key in its conditions and in both of its branches. The command requires admin
+rights.
 
 A redirected request counts on each node that it reaches. Long keys are truncated to the length
 given in docs/limits.md. With many different keys or clients, counts can be too low; the output then
-shows the maximum error.`,
+shows how far off a count can be.`,
 		Examples: [][2]string{
 			{"@ top", "show the busiest keys and clients"},
 			{"@ top --for 1m --limit 30", "count for a minute, and print longer lists"},

@@ -22,10 +22,11 @@ func watchVerb() cli.Verb {
 	return cli.Verb{
 		Name: "watch", Args: "[PREFIX]", Max: 1,
 		Short: "print changes to keys",
-		Long: `Prints every change to the keys that start with PREFIX, or to all keys, until interrupted. Each line
-has these fields, separated by tabs: the revision, the word "put" or "delete", the key and, for a
-put, the value. A key or value is quoted as a Go string if it is empty, has an unprintable character
-or starts with a double quote. With -o json each line is a JSON object.
+		Long: `Prints every change to the keys that start with PREFIX, until interrupted. Without PREFIX, it
+watches all keys. By default, each line has these fields, separated by tabs: the revision, the word
+"put" or "delete", the key and, for a put, the value. A key or value is quoted as a Go string if it
+is empty, has an unprintable character or starts with a double quote. With -o json each line is a
+JSON object.
 
 If a node fails, the watch continues on another node without missing a change. The command fails if
 the next revision that it needs, such as the one given by --from, has been compacted. Before
