@@ -47,10 +47,10 @@ func (k RepairKind) String() string {
 // RepairingError reports that a replica is damaged, and that its node is repairing it. If OpenGroup
 // returns this error, call Node.AwaitRepair and then OpenGroup again.
 type RepairingError struct {
-	// Err is the damage that was found.
+	// Err describes the damage that was found.
 	Err error
-	// Missing says what the repair waits for, and what each peer has answered. It is empty while the
-	// repair makes progress.
+	// Missing explains a stalled repair: what it still needs, and how each peer has responded. It is
+	// empty while the repair makes progress.
 	Missing string
 }
 

@@ -59,17 +59,17 @@ func (p *replay) limit(index raft.Index) {
 }
 
 // WaitReplayed returns nil once this replica's state machine is at least as up to date as it was
-// before the node was last stopped. If you read from [Group.Machine] without calling [Group.Read]
-// first, call WaitReplayed and [Group.Serving] beforehand. WaitReplayed normally returns at once in
-// a new group, in a group without a machine, and after an earlier call has succeeded. However, a
-// state machine that implements statemachine.Retainer can be so far behind that its state refers to
-// entries that have been removed from the log. WaitReplayed then waits until the state no longer
+// before the node was last stopped. To read from [Group.Machine] without [Group.Read], first check
+// that WaitReplayed and [Group.Serving] return nil. WaitReplayed normally returns at once in a new
+// group, in a group without a state machine, and after an earlier call has succeeded. However, a
+// state machine that implements [statemachine.Retainer] can be so far behind that its state refers
+// to entries that have been removed from the log. WaitReplayed then waits until the state no longer
 // refers to them.
 //
-// WaitReplayed blocks while the log is being replayed. After a crash the replay needs a leader.
-// WaitReplayed returns ErrNotReady if the replay needs a leader and the other voters have elected
-// none. It also returns ErrNotReady if the replay stalls for two election timeouts plus
-// GroupOptions.Lease.
+// WaitReplayed blocks while the log is being replayed. After a crash, the replica needs a leader to
+// learn which entries are committed. If the group has other voters but the replica knows no leader,
+// WaitReplayed then returns ErrNotReady. It also returns ErrNotReady if the replay stalls for two
+// election timeouts plus GroupOptions.Lease.
 //
 // Other errors: ErrStateLost, ErrClosed, *FailedError, or ctx's error.
 func (g *Group) WaitReplayed(ctx context.Context) error {

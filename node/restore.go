@@ -19,18 +19,18 @@ type RestoreOptions struct {
 	// node's data. Required.
 	Dir string
 	// ID, Cluster, FS and Clock are as in Options. ID and Cluster need not be the same as in the
-	// lost cluster.
+	// cluster that was backed up.
 	ID      NodeID
 	Cluster string
 	FS      vfs.FS
 	Clock   Clock
-	// Replicas are the groups to restore. At least one is required. They are read in order.
+	// Replicas are the groups to restore. At least one is required. Restore reads them in order.
 	Replicas []ReplicaData
-	// Begin, if not nil, is called for each group with a state machine, and returns that group's
-	// FirstCommand.
+	// Begin, if not nil, is called for each group with a state machine, and returns the first command
+	// that the state machine applies after the restore.
 	Begin BeginFunc
-	// TrustClock lets Restore proceed although the clock is more than a minute behind the last
-	// entry's time. Set it if the clock is right and the entry's time is wrong.
+	// TrustClock lets Restore proceed even if Clock is more than a minute behind the timestamp of a
+	// group's last entry. Set it if the clock is right and the timestamp is wrong.
 	TrustClock bool
 }
 
@@ -64,11 +64,11 @@ func (o RestoreOptions) Validate() error {
 	return errors.Join(faults...)
 }
 
-// Restore builds a node's directory from backed-up replicas. It returns the term in which the
-// restored cluster begins, called its timeline (see Node.Timeline). Entries keep their indexes and
-// positions. The node is the only member of each group, so it is a working cluster once it is
-// opened. Other nodes join the restored cluster with empty directories, under any names. Members of
-// the lost cluster are refused.
+// Restore builds a node's directory from backed-up replicas. It returns the restored cluster's
+// timeline, which is the Raft term in which that cluster begins (see [Node.Timeline]). Entries keep
+// their indexes and positions. The node is the only member of each group, so it is a working
+// cluster once it is opened. Other nodes join the restored cluster with empty directories, and can
+// have any IDs. Nodes that still hold the original cluster's data are refused.
 //
 // Restore streams its input and verifies the log's checksum chain. If Restore fails, it removes the
 // data that it has written. If a crash leaves the restore incomplete, Open refuses the directory;

@@ -33,9 +33,9 @@ func (p *progress) noteFloor(machine statemachine.Machine, applied raft.Index) {
 	p.floor.raise(uint64(floor))
 }
 
-// RetainedFrom returns the lowest index that the state machine needs the log to keep
-// (statemachine.Retainer). It returns 0 if the machine needs no entries, or if [Group.Serving]
-// returns an error. It does not block.
+// RetainedFrom returns the index of the oldest log entry that the state machine still refers to
+// (see [statemachine.Retainer]). It returns 0 if the machine needs no entries, or if
+// [Group.Serving] returns an error. It does not block.
 func (g *Group) RetainedFrom() Index {
 	applied := g.Applied() // first: the floor is published before it
 	if floor := Index(g.r.progress.floor.load()); floor <= applied && g.Serving() == nil {

@@ -11,13 +11,13 @@ import (
 // maxHeldBytes limits the log that a replica keeps only because of a hold.
 const maxHeldBytes = 1 << 30
 
-// LogHold delays the trims of one replica for a reader that is behind, such as a backup. Other
-// replicas trim as usual, and a restart ends the hold.
+// LogHold delays the trimming of one replica's log, so that a slow reader, such as a backup, can
+// still read old entries. Other replicas trim as usual, and a restart ends the hold.
 //
-// The replica overrides a hold, and trims anyway, when the part of the log that is kept only
-// because of the hold exceeds 1 GiB or half of the free disk space. A full disk overrides a hold
-// too. On the leader, GroupOptions.TrimAnyAgeFrom also overrides a hold. Reading a removed entry
-// fails with a *ledger.CompactedError. A LogHold is safe for concurrent use.
+// A hold can keep up to 1 GiB of extra log data, or half of the free disk space if that is less.
+// Beyond that limit, or if the disk is full, the replica trims anyway. The leader also trims held
+// entries when its disk usage exceeds GroupOptions.TrimAnyAgeFrom. Reading a removed entry fails
+// with a *ledger.CompactedError. A LogHold is safe for concurrent use.
 type LogHold struct {
 	r *replica
 	// after is the last entry that may be removed, and limit the most bytes that the hold keeps.
@@ -34,8 +34,8 @@ func (g *Group) HoldLog(after Index) *LogHold {
 	return h
 }
 
-// Move makes the hold keep the entries that follow the given index. It also recomputes, from the
-// free disk space, how much the hold may keep. It may block on the disk.
+// Move makes the hold keep the entries that follow the given index. It also recomputes the hold's
+// size limit (see [LogHold]) from the current free disk space. It may block on the disk.
 func (h *LogHold) Move(after Index) {
 	limit := uint64(maxHeldBytes)
 	if space, err := h.r.ledger.DiskSpace(); err == nil && space.Total > 0 {

@@ -20,8 +20,8 @@ type RoleState struct {
 	Role   raft.Role
 	Term   raft.Term
 	Leader raft.NodeID
-	// Ready is true if the replica is the leader and has applied every entry of earlier leaders. Once
-	// Ready is true, a message broker can start serving as the master.
+	// Ready is true if the replica is the leader and has applied every entry of earlier leaders. See
+	// [Group.WaitReady].
 	Ready bool
 	// Err is the reason why the replica has stopped, or nil.
 	Err error
@@ -124,10 +124,11 @@ func (r *roles) await(ctx context.Context, stop <-chan struct{}, after uint64) (
 }
 
 // WaitReady blocks until this replica is the leader and RoleState.Ready is true, and returns that
-// RoleState. A message broker that embeds the node can then act as the master (see RoleState). The
-// broker stops being the master when [Group.AwaitRole] returns an error, a state that is not Ready,
-// or a state with a higher Term. The broker can use Term as its epoch, because each new master has
-// a higher Term than all earlier ones. The errors are those of AwaitRole.
+// RoleState. The program can then start work that only the leader may do, such as acting as a
+// message broker's master. It must stop that work when [Group.AwaitRole] returns an error, a state
+// that is not Ready, or a state with a higher Term. Term can serve as an epoch number, because each
+// new leader has a higher Term than all earlier ones. WaitReady returns the same errors as
+// AwaitRole.
 func (g *Group) WaitReady(ctx context.Context) (RoleState, error) {
 	s := g.Role()
 	for !s.Ready {
@@ -139,15 +140,16 @@ func (g *Group) WaitReady(ctx context.Context) (RoleState, error) {
 	return s, nil
 }
 
-// AwaitLeader blocks until this replica knows a leader, possibly itself, and RoleState.Seq is
-// greater than the argument after. If that leader refuses a request, call AwaitLeader again with
-// the returned Seq to wait for another leader. If nothing changes within a HeartbeatInterval,
-// AwaitLeader returns the same leader again, because that leader may accept requests by then. On a
-// joining node, AwaitLeader waits until the node is added to the group.
+// AwaitLeader blocks until this replica knows a leader, possibly itself. On the first call, pass 0
+// as the argument "after". If the leader refuses a request, call AwaitLeader again with the
+// returned RoleState.Seq to wait for a newer state. If nothing changes within
+// Options.HeartbeatInterval, AwaitLeader returns the same leader again, because that leader may
+// accept requests by then. On a joining node, AwaitLeader waits until the node is added to the
+// group.
 //
 // AwaitLeader fails with ErrClosed if the node is closed, and with a *FailedError if the replica
-// has stopped. Once ctx is done, it returns ctx's error together with ErrNotAdmitted or a
-// *NotLeaderError.
+// has stopped. Once ctx is done, it returns an error that wraps ctx's error and either
+// [ErrNotAdmitted] or a *NotLeaderError.
 func (g *Group) AwaitLeader(ctx context.Context, after uint64) (RoleState, error) {
 	askAgain := time.After(g.r.node.opts.HeartbeatInterval)
 	for {

@@ -16,8 +16,9 @@ const rollbackManual = `see docs/recovery.md, "A node was reset to an older copy
 // disk was reset to an earlier copy. The node then recovers by itself; see Group.Recovering.
 func (n *Node) Rollbacks() uint64 { return n.runs.rollbacks.Load() }
 
-// Recovering returns an error while the replica waits for other nodes because it has lost votes or
-// acknowledged entries. The error says what the replica waits for. Recovering does not block.
+// Recovering returns an error while the replica needs other nodes to recover from a loss of data on
+// its disk: the record of its Raft votes, or entries that it had acknowledged (see
+// [Node.Rollbacks]). The error says what the replica is waiting for. Recovering does not block.
 func (g *Group) Recovering() error {
 	switch s := g.r.status.loss.Load(); {
 	case s == nil:

@@ -36,9 +36,9 @@ type Salvaged struct {
 
 // Salvage recovers a group's state from one node's directory after the group has permanently lost
 // its quorum. It loads the latest readable snapshot into a state machine, and applies the log
-// entries that follow the snapshot, up to the first damaged entry. Unlike a restart, Salvage
-// applies entries that are not known to be committed, so the last entries that it applies may never
-// have been committed. Salvage modifies nothing in the directory.
+// entries that follow the snapshot, up to the first damaged entry. Salvage does not check whether
+// the entries were committed, so the state can include uncommitted writes. Salvage modifies nothing
+// in the directory.
 //
 // The argument named "in" must be the result of ledger.Inspect for the same directory. The factory
 // should create in-memory machines. A nil fsys selects the operating system's file system. Salvage

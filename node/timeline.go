@@ -17,9 +17,9 @@ import (
 // cluster that was never restored or recovered has timeline 0. Nodes of different timelines refuse
 // each other (docs/adr/0012).
 
-// ErrSuperseded means that Recover has created a new cluster from another member's directory,
-// without this node. This node has stopped permanently, and Open refuses its directory. You can
-// still pass this node's directory to Recover.
+// ErrSuperseded means that [Recover] was run on another member's directory, and has created a new
+// cluster that excludes this node. This node has stopped permanently, and Open refuses its
+// directory. You can still pass this node's directory to Recover.
 var ErrSuperseded = errors.New("node: the cluster was recovered without this node")
 
 // rejoinAdvice says what to do with a node of an earlier timeline.
@@ -41,8 +41,9 @@ type timelineState struct {
 
 func (t *timelineState) current() Term { return Term(t.term.Load()) }
 
-// Timeline returns the term in which the node's cluster was last restored or recovered, or 0 if it
-// never was. A node that joins learns that term from its peers.
+// Timeline returns the Raft term in which the cluster began after its latest [Restore] or
+// [Recover]. It returns 0 if the cluster was never restored or recovered. A node that joins learns
+// that term from its peers.
 func (n *Node) Timeline() Term { return n.timeline.current() }
 
 // describeTimeline names a timeline in messages.

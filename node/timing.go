@@ -28,9 +28,9 @@ const (
 	forwardedToLeader
 )
 
-// Phases yields the phases of the append in order, each with how long ago it ended by the node's
-// clock. The last phase ended when Append returned, and is yielded with a duration of 0. The phases
-// are:
+// Phases yields the name of each phase of the append, in order, with the time since that phase
+// ended, as measured by the node's clock. The last phase ended when Append returned, and is yielded
+// with a duration of 0. The phases are:
 //
 //   - "leader": waiting for a leader, if that was necessary.
 //   - "queue": until the leader takes the entries from its queue, as part of a batch.

@@ -4,9 +4,9 @@
 // A [Transport] has one outgoing connection, called a link, to each peer for each [Class] of
 // traffic, so heartbeats do not queue behind large appends. A link is one-directional: a peer sends
 // on a connection that it dialed itself. Every connection starts with a handshake, in which both
-// sides check the protocol and format versions, the cluster, the node IDs and the directory UUID
-// (docs/format/peer-protocol.md, "Handshake"). A node that fails a check is refused with a reason
-// that both sides can log.
+// sides check the protocol and format versions, the cluster, the node IDs and the UUID of the
+// peer's data directory (docs/format/peer-protocol.md, "Handshake"). A node that fails a check is
+// refused with a reason that both sides can log.
 //
 // Frames are never modified, and stay in order within a link. When a connection breaks, the frames
 // in flight are lost. The transport does not resend them, because Raft does.
@@ -16,6 +16,7 @@
 // order that a seed determines. All three transports pass the tests in
 // node/transport/transporttest.
 //
-// [AppendMessage] and [MessageReader] encode Raft's messages. A [Frame] can carry messages of many
-// groups. The frame's Head holds the messages, and its Body holds the messages' log records.
+// [AppendMessage] and [MessageReader] encode and decode Raft messages. A [Frame] can carry messages
+// of many groups. The frame's Head holds the messages, and its Body holds the messages' log
+// records.
 package transport

@@ -12,7 +12,7 @@ import (
 // and the frames after it. A node can announce higher versions in Hello.Protocol.
 const ProtocolVersion = 3
 
-// Range is the versions from Min to Max, inclusive.
+// Range is a range of protocol or entry format versions, from Min to Max, inclusive.
 type Range struct {
 	Min, Max uint32
 }
@@ -36,11 +36,11 @@ type Hello struct {
 	Protocol Range
 	// Format is the range of entry formats that the node can read.
 	Format Range
-	// Cluster and ClusterName are the same on every node of a cluster. ClusterName has 1 to 255
-	// bytes, and is used in error messages.
+	// Cluster is the cluster's ID. Cluster and ClusterName are the same on every node of a cluster.
+	// ClusterName has 1 to 255 bytes, and is used in error messages.
 	Cluster     [16]byte
 	ClusterName string
-	// Node is the node's ID. Directory is the UUID of its directory. If a known ID comes with a
+	// Node is the node's ID. Directory is the UUID of its data directory. If a known ID comes with a
 	// different UUID, then either another node uses that ID or the node's disk was wiped.
 	Node      raft.NodeID
 	Directory [16]byte
@@ -55,17 +55,17 @@ type Hello struct {
 	// Newcomer is true if the node has a new directory and was started as an initial member of a
 	// new cluster.
 	Newcomer bool
-	// Timeline is the term in which the node's cluster was last restored or recovered, or 0. Blank
-	// is true if the node is joining, has received nothing yet, and will adopt the timeline of its
-	// peer.
+	// Timeline is the Raft term in which the cluster began after its latest node.Restore or
+	// node.Recover, or 0 if there was none. Blank is true if the node is joining a cluster and has
+	// received no data yet. Such a node adopts its peer's Timeline.
 	Timeline raft.Term
 	Blank    bool
 	// Adopted is true if the node got its Timeline from a peer, and was not restored or recovered
 	// itself.
 	Adopted bool
-	// Process is a random number that identifies the node's process. PeerMark is the latest Mark that
-	// the node has received from the peer that To names. Neither field is sent if Protocol.Max is
-	// below 7.
+	// Process is a random number that identifies the node's process. PeerMark is the latest [Mark]
+	// that the node has received from the recipient of this hello. Neither field is sent if
+	// Protocol.Max is below 7.
 	Process  uint64
 	PeerMark Mark
 	// At is the address that was dialed. At is not sent to the peer. The TCP transport sets At in the
@@ -78,7 +78,7 @@ type Hello struct {
 // directory that was reset to an earlier copy. The transport does not interpret marks.
 type Mark [40]byte
 
-// ErrHello means that a hello is incomplete or malformed.
+// ErrHello means that a handshake message ([Hello]) is incomplete or malformed.
 var ErrHello = errors.New("transport: bad hello")
 
 // helloNewcomer is the flag of Hello.Newcomer.

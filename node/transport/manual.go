@@ -22,7 +22,8 @@ type ManualFaults struct {
 	Duplicate float64
 }
 
-// Waiting identifies a link, and holds the number of undelivered frames on it.
+// Waiting identifies a link (a one-way connection) of a [ManualNetwork], and holds the number of
+// undelivered frames on it.
 type Waiting struct {
 	From, To raft.NodeID
 	Class    Class
@@ -35,9 +36,10 @@ const manualQueueBytes = 64 << 20
 // errStalled is why a link breaks when its peer reads nothing.
 var errStalled = errors.New("transport: the peer read nothing and too much is queued for it")
 
-// ManualNetwork connects nodes on a single goroutine, deterministically. Send only queues frames on
-// a link, and the caller selects the link to deliver from, explicitly or by a seed. The frames of
-// one link stay in order.
+// ManualNetwork connects nodes on a single goroutine, deterministically. Transport.Send only queues
+// frames on a link (a one-way connection). To deliver a frame, call [ManualNetwork.DeliverNext] for
+// a link of your choice, or [ManualNetwork.Step] for a pseudorandom link. The frames of one link
+// stay in order.
 //
 // Neither the network nor its transports are safe for concurrent use. No link is up until Dial is
 // called. A Handler must not call any method of the network or its transports, except Send and
@@ -91,14 +93,14 @@ func NewManualNetwork(seed uint64) *ManualNetwork {
 	}
 }
 
-// Transport returns a transport for a node. The node is on the network from Start to Close, after
-// which its ID can be reused.
+// Transport returns a transport for a node. The node is on the network from Transport.Start until
+// Transport.Close. After Close, the node's ID can be reused.
 func (n *ManualNetwork) Transport(id raft.NodeID) Transport {
 	return &manualTransport{network: n, id: id, up: make(map[linkKey]*manualLink)}
 }
 
-// SetFaults sets the faults for all classes. The faults also apply to frames that are already
-// queued.
+// SetFaults sets the probabilities of dropping and duplicating frames of every [Class]. The
+// probabilities also apply to frames that are already queued.
 func (n *ManualNetwork) SetFaults(f ManualFaults) {
 	for i := range n.faults {
 		n.faults[i] = f
@@ -108,9 +110,9 @@ func (n *ManualNetwork) SetFaults(f ManualFaults) {
 // SetClassFaults is SetFaults for the frames of one class.
 func (n *ManualNetwork) SetClassFaults(c Class, f ManualFaults) { n.faults[c] = f }
 
-// SetDelay sets the delay of each frame that is sent from now on. A frame becomes due once its
-// delay has passed (see SetNow), but not before the previous frame on its link. Only Due and
-// DeliverDue take delays into account.
+// SetDelay sets the delay of each frame that is sent from now on. A frame becomes due (ready for
+// delivery) once its delay has passed (see SetNow), but not before the previous frame on its link.
+// Only Due and DeliverDue take delays into account.
 func (n *ManualNetwork) SetDelay(delay func(from, to raft.NodeID, c Class) time.Duration) {
 	n.delay = delay
 }
@@ -145,7 +147,8 @@ func (n *ManualNetwork) hold(from, to raft.NodeID, held bool) {
 	n.markHeld()
 }
 
-// HoldClass is like Hold, but delays frames and prevents dialing on only one link.
+// HoldClass is like [ManualNetwork.Hold], but affects only the link that carries class c in the
+// given direction.
 func (n *ManualNetwork) HoldClass(from, to raft.NodeID, c Class) {
 	n.classHolds[classDirection{direction{from, to}, c}] = true
 	n.markHeld()
@@ -300,8 +303,8 @@ func (n *ManualNetwork) Pending() int {
 	return pending
 }
 
-// Waiting returns the links that have undelivered frames and are not held, sorted by sender,
-// receiver and class.
+// Waiting returns the links that have undelivered frames and are not held (see
+// [ManualNetwork.Hold]), sorted by sender, receiver and class.
 func (n *ManualNetwork) Waiting() []Waiting {
 	var waiting []Waiting
 	for _, l := range n.links {
@@ -334,9 +337,10 @@ func (n *ManualNetwork) DeliverNext(i int) error {
 	return nil
 }
 
-// Due examines the first frame of each link that Waiting returns. The result count is how many of
-// these frames are due (see SetDelay). If some of the frames are not due yet, ok is true and next
-// is the earliest time at which one of them becomes due. Otherwise ok is false.
+// Due examines the first frame of each link that Waiting returns. It returns the number of these
+// frames that are due, meaning that their delay has passed (see [ManualNetwork.SetDelay]). If some
+// of the frames are not due yet, ok is true and next is the earliest time at which one of them
+// becomes due. Otherwise ok is false.
 func (n *ManualNetwork) Due() (count int, next time.Duration, ok bool) {
 	left := n.linksWithFrames
 	for _, l := range n.links {
@@ -376,9 +380,10 @@ func (n *ManualNetwork) DeliverDue(i int) (w Waiting, bytes int) {
 	return w, bytes
 }
 
-// Flush delivers or drops frames on each of a node's outgoing links that is not held (see Hold),
-// whether or not the frames are due. The function limit returns the maximum number of frames to
-// take from a link. Flush models frames that a node sent just before it died.
+// Flush delivers or drops frames on a node's outgoing links, without waiting for the frames'
+// delays. It skips links that are held (see [ManualNetwork.Hold]). The function limit returns the
+// maximum number of frames to take from a link. Flush models frames that a node sent just before it
+// died.
 func (n *ManualNetwork) Flush(from raft.NodeID, limit func(to raft.NodeID, c Class, waiting int) int) {
 	for _, l := range slices.Clone(n.links) {
 		if l.from.id != from || l.held {

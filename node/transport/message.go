@@ -31,8 +31,9 @@ var ErrMessage = errors.New("transport: bad message frame")
 // AppendMessage appends the encoding of m, a message of group g, to dst, and returns the extended
 // slice. dst is the head of a frame (docs/format/peer-protocol.md, "Messages"). fingerprint is a
 // hash that distinguishes the group from another group with the same ID. recordBytes is the size of
-// the message's records in the frame's body, where they follow the records of earlier messages.
-// m.From and m.To are not encoded, because the connection implies them.
+// the log records that m carries. The caller puts those records in the frame's body, after the
+// records of earlier messages. m.From and m.To are not encoded, because the connection implies
+// them.
 func AppendMessage(dst []byte, g raft.GroupID, fingerprint uint16, m *raft.Message, recordBytes uint32) []byte {
 	var flags byte
 	for i, set := range [...]bool{m.Reject, m.Force, m.Image != nil, m.Quiet, m.Lease != 0, m.Read != raft.ReadID{}} {
@@ -86,7 +87,7 @@ func appendImage(dst []byte, b *raft.Base) []byte {
 //
 // The reader checks the encoding, and that the sizes of the messages' records add up to the size of
 // the frame's body. It does not check the meaning of a message. It allocates memory only for
-// Message.Image and for errors.
+// snapshot metadata (raft.Message.Image) and for errors.
 type MessageReader struct {
 	head, body  []byte
 	offset      int
@@ -246,12 +247,12 @@ func (r *MessageReader) Group() raft.GroupID { return r.group }
 // Mark returns the group fingerprint that was passed to AppendMessage for the current message.
 func (r *MessageReader) Mark() uint16 { return r.fingerprint }
 
-// Message returns the current message, which is valid until the next call of Next. The message's
-// Image stays valid after that call.
+// Message returns the current message, which is valid until the next call of Next. The snapshot
+// metadata that its Image field points to stays valid after that call.
 func (r *MessageReader) Message() *raft.Message { return &r.message }
 
-// Records returns the current message's records, which may be empty. They are a subslice of the
-// frame's body.
+// Records returns the encoded log records that the current message carries. The result is a
+// subslice of the frame's body, and may be empty.
 func (r *MessageReader) Records() []byte { return r.records }
 
 // Err returns an error that wraps ErrMessage if Next has found the frame to be malformed.

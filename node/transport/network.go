@@ -30,8 +30,8 @@ func NewNetwork() *Network {
 		cuts: make(map[direction]bool)}
 }
 
-// Transport returns a transport for a node. The node is on the network from Start to Close, after
-// which its ID can be reused.
+// Transport returns a transport for a node. The node is on the network from Transport.Start until
+// Transport.Close. After Close, the node's ID can be reused.
 func (n *Network) Transport(id raft.NodeID) Transport {
 	m := &memoryTransport{network: n, id: id, dialed: make(chan net.Conn), closed: make(chan struct{})}
 	tcp, err := NewTCP(TCPOptions{

@@ -13,9 +13,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// Querier is a Transport that can query a node of which it knows only the address. A node needs
-// this ability to join a cluster through seed addresses. All transports in this package implement
-// Querier.
+// Querier is a Transport that can query a node by address, without knowing the node's ID. A node
+// needs a Querier to join a cluster through seeds, which are addresses of existing members. All
+// transports in this package implement Querier.
 type Querier interface {
 	// Query sends one query to the node at an address, and blocks until the response arrives, the
 	// connection fails or ctx is done. Over TCP, the query and the response are each limited to 1
@@ -25,7 +25,7 @@ type Querier interface {
 	Query(ctx context.Context, address string, query []byte) ([]byte, error)
 }
 
-// Responder is a Handler that answers queries.
+// Responder is a Handler that answers the queries that a [Querier] sends.
 type Responder interface {
 	// Respond returns the answer to a query. mayJoin is true if the querying node's certificate
 	// permits that node to join the cluster (secure.MayJoin). Respond may be called concurrently.

@@ -10,8 +10,8 @@ import (
 // (see Greeter). A node needs a new ID to rejoin a cluster with an empty data directory. All
 // transports in this package implement Reconnector.
 type Reconnector interface {
-	// Reconnect closes every connection, including those in their handshake, so that no frame is sent
-	// or delivered on a connection that used an earlier Hello. The transport then dials its peers
+	// Reconnect closes every connection, even one whose handshake is in progress, so that no frame is
+	// sent or delivered on a connection that used an earlier Hello. The transport then dials its peers
 	// again. Reconnect does not block.
 	Reconnect()
 }

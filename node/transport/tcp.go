@@ -32,8 +32,8 @@ type TCPOptions struct {
 	// Dial to return.
 	Listen func(address string) (net.Listener, error)
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
-	// TLS, if not nil, secures the connections of the default Listen and Dial, and verifies the
-	// peers' certificates. secure.Options.AcceptPlain also allows plaintext peers.
+	// TLS, if not nil, secures the connections of the default Listen and Dial, and verifies the peers'
+	// certificates. If secure.Options.AcceptPlain is set, peers without TLS are allowed too.
 	TLS *secure.Identity
 	// Limits are the maximum sizes of a frame's head and body. They must be the same on all nodes.
 	//
@@ -139,7 +139,7 @@ type linkKey struct {
 	class Class
 }
 
-// TCP is the Transport over TCP.
+// TCP implements [Transport] with TCP connections.
 type TCP struct {
 	// bodies are the frame bodies that the handler has recycled.
 	bodies   wire.Pool

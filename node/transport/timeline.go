@@ -35,8 +35,8 @@ func (h *Hello) cutTimeline(b []byte) (rest []byte, err error) {
 	return b[9:], nil
 }
 
-// Greeter is a Handler that can change its node's hello while the transport runs. All transports in
-// this package call Greet if their handler is a Greeter.
+// Greeter is a Handler that can change its node's handshake message ([Hello]) while the transport
+// runs. All transports in this package call Greet if their handler is a Greeter.
 type Greeter interface {
 	// Greet is called at least once per handshake, and may modify h, a copy of the hello that was
 	// passed to Start. h.To is set if the peer is known. Greet may be called concurrently, and may
