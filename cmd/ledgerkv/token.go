@@ -201,11 +201,13 @@ unexpired token or a password. This check is skipped if you connect with a clien
 				return cmd.change(ctx, call, "revoked", func(state *access.State) ([]access.Change, error) {
 					var changes []access.Change
 					for _, arg := range call.Args {
-						t, err := findToken(state, arg)
+						tokens, err := findTokens(state, arg)
 						if err != nil {
 							return nil, err
 						}
-						changes = append(changes, access.RemoveToken(t.Hash))
+						for _, t := range tokens {
+							changes = append(changes, access.RemoveToken(t.Hash))
+						}
 					}
 					return changes, nil
 				})
@@ -214,28 +216,29 @@ unexpired token or a password. This check is skipped if you connect with a clien
 	}
 }
 
-// findToken finds a token by its full text, by its ID, or by a longer prefix of its hash.
-func findToken(state *access.State, arg string) (access.Token, error) {
+// findTokens finds a token by its full text, by its ID, or by a longer prefix of its hash. After a
+// restore, a user can have several passwords. They share one ID, for which all are returned.
+func findTokens(state *access.State, arg string) ([]access.Token, error) {
 	if t, ok := state.Token(access.HashToken(arg)); ok {
-		return t, nil
+		return []access.Token{t}, nil
 	}
 	var found []access.Token
 	for _, t := range state.Tokens() {
 		matches := len(arg) >= len(t.Hash.ID()) &&
 			strings.HasPrefix(hex.EncodeToString(t.Hash[:]), strings.ToLower(arg))
-		if t.IsPassword() && arg == t.ID() {
-			return t, nil
+		if t.IsPassword() {
+			matches = arg == t.ID()
 		}
-		if matches && !t.IsPassword() {
+		if matches {
 			found = append(found, t)
 		}
 	}
-	switch len(found) {
-	case 0:
-		return access.Token{}, notFoundError("there is no token %s", arg)
-	case 1:
-		return found[0], nil
+	switch {
+	case len(found) == 0:
+		return nil, notFoundError("there is no token %s", arg)
+	case len(found) == 1 || found[0].IsPassword():
+		return found, nil
 	}
-	return access.Token{}, fmt.Errorf("%d tokens begin with %s: use a longer prefix of one: %x, %x",
+	return nil, fmt.Errorf("%d tokens begin with %s: use a longer prefix of one: %x, %x",
 		len(found), arg, found[0].Hash, found[1].Hash)
 }

@@ -51,3 +51,17 @@ func TestAListedPasswordShowsNoPartOfItsHash(t *testing.T) {
 	password := access.Password("alice", access.HashToken("secret"), [16]byte{1})
 	require.Equal(t, tokenJSON{ID: "password:alice", User: "alice"}, describeToken(password))
 }
+
+func TestThePasswordIDNamesAllPasswordsOfTheUser(t *testing.T) {
+	current := access.Password("alice", access.HashToken("current"), [16]byte{1})
+	restored := access.Password("alice", access.HashToken("restored"), [16]byte{2})
+	state, _, err := new(access.State).Apply([]access.Change{
+		access.SetUser(access.User{Name: "alice", Roles: []string{access.AdminRole}}),
+		access.SetToken(current), access.SetToken(restored),
+		access.SetToken(access.Token{Hash: access.HashToken("token"), User: "alice"}),
+	})
+	require.NoError(t, err)
+	found, err := findTokens(state, "password:alice")
+	require.NoError(t, err)
+	require.ElementsMatch(t, []access.Token{current, restored}, found)
+}
