@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
@@ -60,10 +61,7 @@ func TestRulesAsText(t *testing.T) {
 }
 
 func FuzzParseRule(f *testing.F) {
-	for _, text := range []string{"read,write kv:topics/*", `read "a:b":["x",)`, "lease *", `read kv:"\xff"*`} {
-		f.Add(text)
-	}
-	f.Fuzz(func(t *testing.T, text string) {
+	f.Fuzz(fuzz.Deep(func(t *testing.T, text string) {
 		rule, err := access.ParseRule(text)
 		if err != nil {
 			return
@@ -73,5 +71,5 @@ func FuzzParseRule(f *testing.F) {
 		require.Equal(t, rule.String(), again.String())
 		require.Equal(t, access.SetRole(access.Role{Rules: []access.Rule{rule}}),
 			access.SetRole(access.Role{Rules: []access.Rule{again}}))
-	})
+	}))
 }
