@@ -175,7 +175,7 @@ func certClientVerb() cli.Verb {
 		Name: "cert client", Args: "NAME", Min: 1, Max: 1,
 		Short: "create a client certificate",
 		Long: `Creates NAME.crt and NAME.key. The certificate identifies a client as the user NAME, unless the
-client also sends a token.`,
+client also sends a token or logs in with a password.`,
 		Examples: [][2]string{
 			{"@ cert client alice", "create certs/alice.crt and certs/alice.key"},
 		},

@@ -19,12 +19,12 @@ func certRevokeVerb() cli.Verb {
 	return cli.Verb{
 		Name: "cert revoke", Args: "[FILE...]", Max: -1,
 		Short: "revoke certificates",
-		Long: `Adds the certificates in the FILEs to the revocation list ca.crl, and signs the list with ca.key.
-With no FILE and no --serial, the command creates an empty list if none exists.
+		Long: `Adds the first certificate in each FILE to the revocation list ca.crl, and signs the list with
+ca.key. If ca.crl does not exist, the command creates it, even with nothing to revoke.
 
 On every node, copy the list to the file that the setting tls.crl names. Within a few seconds, the
-nodes refuse the revoked certificates and close the connections that use them. A node that was
-started without tls.crl must be restarted with that setting. See docs/security/tls.md.`,
+nodes refuse the revoked certificates and disconnect the clients and peers that presented them. A
+node that was started without tls.crl must be restarted with that setting. See docs/security/tls.md.`,
 		Examples: [][2]string{
 			{"@ cert revoke", "create an empty list in certs/ca.crl"},
 			{"@ cert revoke certs/alice.crt", "revoke a certificate"},
