@@ -75,8 +75,8 @@ func getVerb() cli.Verb {
 		Short: "print a key's value",
 		Long: `Prints the value of KEY. By default, a file or pipe gets the value byte for byte. On a terminal, the
 command escapes invalid UTF-8 and control characters other than tab and newline, and ends the output
-with a newline. With -o json the command also prints the key's version, and the revisions at which
-the key was created and last changed.
+with a newline. With -o json the command also prints the key's version (a write counter), and the
+revisions at which the key was created and last changed.
 
 The read is linearizable by default: it sees every write that completed before it began.`,
 		Examples: [][2]string{
@@ -119,8 +119,8 @@ func delVerb() cli.Verb {
 	return cli.Verb{
 		Name: "del", Args: "KEY", Max: 1,
 		Short: "delete keys",
-		Long: `Deletes KEY, or with --prefix every key that starts with KEY. Prints the number of deleted keys and
-the store's revision. A large delete is split over several revisions and is not atomic; see
+		Long: `Deletes KEY. With --prefix, deletes every key that starts with KEY. Prints the number of deleted
+keys and the store's revision. A large delete is split over several revisions and is not atomic; see
 docs/limits.md.
 
 An empty KEY is an error, which guards against an unset shell variable. To delete every key, use

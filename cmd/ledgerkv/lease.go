@@ -258,7 +258,7 @@ type leaseFlags struct {
 func (l *leaseFlags) define(flags *flag.FlagSet) {
 	flags.DurationVar(&l.ttl, "ttl", 0,
 		"attach the key to a new lease with this `TTL`; docs/limits.md gives the valid range")
-	flags.Uint64Var(&l.lease, "lease", 0, "attach the key to this `lease`; the key is deleted when the lease ends")
+	flags.Uint64Var(&l.lease, "lease", 0, "attach the key to this `lease`; when a lease ends, its keys are deleted")
 }
 
 // options returns the options of the put, with a new lease if --ttl is set. If either flag is set,

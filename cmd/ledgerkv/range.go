@@ -34,8 +34,8 @@ the key's value. A key or value is quoted as a Go string if it is empty, has an 
 character or starts with a double quote. Without PREFIX, the command prints the keys from --from up
 to, but not including, --to. You can omit either bound, or both to print all keys.
 
-All results come from one revision. An empty result is not an error. With --msgpack, a value is
-printed undecoded if it is not MessagePack or is a single printable ASCII character.`,
+All results come from one revision. An empty result is not an error. Values that --msgpack does not
+decode are printed as they would be without the flag.`,
 		Examples: [][2]string{
 			{"@ range topics/", "list all keys that start with topics/"},
 			{"@ range --from a --to c --limit 10 --reverse", "list the last ten keys in [a, c)"},
@@ -49,9 +49,9 @@ printed undecoded if it is not MessagePack or is a single printable ASCII charac
 			s.values.define(flags)
 			s.read.define(flags, &s.conn)
 			s.revision = revisionFlag(flags)
-			flags.StringVar(&s.from, "from", "", "start at this `key`")
-			flags.StringVar(&s.to, "to", "", "stop before this `key`")
-			flags.Uint64Var(&s.limit, "limit", 0, "print at most this `number` of keys (default no limit)")
+			flags.StringVar(&s.from, "from", "", "lower bound of the range; this `key` is included")
+			flags.StringVar(&s.to, "to", "", "upper bound of the range; this `key` is excluded")
+			flags.Uint64Var(&s.limit, "limit", 0, "print at most this `number` of keys; 0, the default, means no limit")
 			flags.BoolVar(&s.reverse, "reverse", false, "print in descending order")
 			flags.BoolVar(&s.keysOnly, "keys-only", false, "omit the values")
 			flags.BoolVar(&s.countOnly, "count-only", false, "print only the number of keys, up to --limit")

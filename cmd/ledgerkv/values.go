@@ -17,7 +17,8 @@ type valueFormat struct{ msgpack bool }
 
 func (f *valueFormat) define(flags *flag.FlagSet) {
 	flags.BoolVar(&f.msgpack, "msgpack", false,
-		"decode values that are in the MessagePack format, and print them as JSON")
+		"print MessagePack values as JSON, within the limits in docs/limits.md; "+
+			"a value that is a single printable ASCII character is not decoded")
 }
 
 // itemJSON is an item as -o json prints it. With --msgpack, Decoded replaces the value.
