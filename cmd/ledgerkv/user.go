@@ -67,8 +67,9 @@ func userAddVerb() cli.Verb {
 certificate from "cert client NAME".
 
 Adding the first user enables authentication, so add a user for every active client in the same
-command. One of the first users must have the role admin. The command prints a token for the first
-administrator listed, unless your client certificate authenticates you as one of the administrators.`,
+command. One of the first users must have the role admin. When it adds the first users, the command
+prints a token for one administrator, unless your client certificate authenticates you as an
+administrator. If you pass no certificate, the token belongs to the first administrator listed.`,
 		Examples: [][2]string{
 			{"(umask 077; @ user add root=admin > root.token)",
 				"add the first user; then pass --token-file root.token"},
@@ -247,7 +248,7 @@ func userOf(state *access.State, name string) (*access.Subject, error) {
 
 func userGrantVerb() cli.Verb {
 	return userRolesVerb("user grant", "grant roles to a user",
-		`Adds roles to the user NAME. The roles apply from the user's next request.`, "grant alice orders",
+		`Adds roles to the user NAME. The roles also apply to the user's open connections.`, "grant alice orders",
 		"the user or a role does not exist",
 		func(roles []string, state *access.State, args []string) ([]string, error) {
 			for _, role := range args {
@@ -310,7 +311,8 @@ disabled.
 
 Run the command as root or as the system user that runs the node; you need no rights in the cluster.
 The command writes a request into DIR, and the node applies the request and logs a warning. The
-store that holds the users must have a quorum.`,
+store that holds the users must have a quorum. Run one recovery at a time, because a new request
+replaces one that is still waiting in DIR.`,
 		Examples: [][2]string{
 			{"(umask 077; @ user recover root --dir /var/lib/ledgerkv/n1 > root.token)",
 				"run this on the machine of n1"},
