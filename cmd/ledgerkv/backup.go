@@ -27,10 +27,10 @@ the command warns that it can't list them. If you have admin rights, the backup 
 store's users, roles, quotas and token hashes, except with --local. Streams are not included. For an
 incremental backup, or a backup of the whole cluster, use "backup create".
 
-A backup to a regular file is written under a temporary name ending in .tmp, and renamed once it is
-complete and flushed. The command reads the keys in pages, and --timeout applies to each page, not
-to the whole backup. The backup must finish before its revision is compacted (see the settings
-keep_history and keep_history_bytes).`,
+Unless FILE is a pipe, a device or "-", it is written under a temporary name ending in .tmp, and
+renamed once it is complete and flushed. The command reads the keys in pages, and --timeout applies
+to each page, not to the whole backup. The last page must be read before the backup's revision is
+compacted (see the settings keep_history and keep_history_bytes).`,
 		Examples: [][2]string{
 			{"@ backup store.json", "back up the store"},
 			{"@ backup --local store.json", "back up one replica, which may be out of date; this can fail without a leader"},
