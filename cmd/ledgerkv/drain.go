@@ -20,14 +20,17 @@ func drainVerb() cli.Verb {
 		Name: "drain", Args: "NODE", Min: 1, Max: 1,
 		Short: "move leadership off a node before maintenance",
 		Long: `Makes NODE hand over the leadership of all groups that it leads. Until you run "ledgerkv undrain" or
-restart NODE, the node declines to lead and reports that it is not ready. The command waits up to
+restart NODE, the node avoids leadership and reports that it is not ready. The command waits up to
 --timeout for the handover. NODE keeps voting and replicating, and it can still become the leader of
 a group that no other node can lead.
 
-In each group where NODE votes, the other ready voters must form a majority. Otherwise the command
-fails, because stopping NODE could stall that group. A voter is ready if it is reachable and passes
-its readiness checks. With --force, the command warns and drains NODE anyway, provided that each of
-those groups has at least one other ready voter.
+In each group where NODE votes, the other ready voters must be a majority of the group's voters.
+Otherwise the command fails, because stopping NODE could stall that group. A voter is ready if it is
+reachable and passes its readiness checks. While a group's voters are changing, the command checks
+only the new set of voters.
+
+With --force, a missing majority causes only a warning. Each group where NODE votes still needs at
+least one other ready voter.
 
 You need a role with the rule "members *" or "admin *".`,
 		Examples: [][2]string{{"@ drain n2", "prepare n2 for a reboot"}},

@@ -44,12 +44,16 @@ func memberListVerb() cli.Verb {
 		Name:  "member list",
 		Short: "list the members of each group",
 		Long: `Lists the members of each group, as reported by the group's leader. Each line shows a member's role,
-its leader priority, how many entries it is behind the leader, how long ago the leader last heard
-from it, and the UUID of its data directory. The UUID is shown as a dash until it is recorded in the
-group's membership.
+its leader priority and the UUID of its data directory. The UUID is shown as a dash until it is
+recorded in the group's membership.
 
-While a change of voters is in progress (Raft's joint configuration), a voter that is being removed
-is shown as "leaving". A voter that is becoming a learner is shown as "voter until demoted".`,
+LAG is the number of entries that the member has not confirmed to this leader. HEARD is the time
+since the member's last response. That timer also restarts at other times, such as after an election
+or when an idle group wakes.
+
+Changing several voters at once, as in a replacement, takes an intermediate step (Raft's joint
+configuration). During that step, a voter that is being removed is shown as "leaving", and a voter
+that is becoming a learner is shown as "voter until demoted".`,
 		Examples: [][2]string{
 			{"@ member list", "print a table"},
 			{"@ member list -o json",

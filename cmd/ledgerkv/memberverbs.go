@@ -29,10 +29,12 @@ func memberAddVerb() cli.Verb {
 		Name: "member add", Args: "NODE=HOST:PORT", Min: 1, Max: 1,
 		Short: "add a node",
 		Long: `Adds the node whose peer port is HOST:PORT. Start the node first with "ledgerkv server --join". By
-default the node joins as a learner, and becomes a voter automatically once it has caught up.
+default the node joins as a learner. It becomes a voter automatically once it has caught up, unless
+its disk is full.
 
-With --voter, the leader first checks that a majority of the voters responds, counting the new node
-as a voter. --force skips this check.` + repeatable,
+With --voter, the leader first checks that a majority of the new set of voters responds. In a store
+that holds stream messages, only nodes that have caught up count toward that majority. --force skips
+this check.` + repeatable,
 		Examples: [][2]string{
 			{"@ member add n4=host-d:7412", "add a voter, which starts as a learner"},
 			{"@ member add n4=host-d:7412 --no-promote", "add a permanent learner, such as a read replica"},
@@ -85,8 +87,8 @@ func memberReplaceVerb() cli.Verb {
 		Short: "replace a lost node",
 		Long: `Replaces OLD, a node that has lost its directory or its machine. Start NEW first with "ledgerkv
 server --join", under an ID that was never used. Once NEW has caught up, it becomes a voter and OLD
-is removed, in one step. If OLD is a learner, it is removed at once, and NEW takes its place as a
-learner.
+is removed, in one membership change. That change waits while NEW's disk is full. If OLD is a
+learner, it is removed at once, and NEW takes its place as a learner.
 
 If NEW is a voter already, the command only removes OLD. If both OLD and NEW are voters, the leader
 first checks that a majority of the remaining voters responds. --force skips this check.` + repeatable,

@@ -155,8 +155,8 @@ func transferVerb() cli.Verb {
 		Short: "transfer leadership to a node",
 		Long: `Makes NODE the leader of every group, or only of the group that --group names, and returns when NODE
 leads. NODE must be a reachable voter that can catch up with the leader within one election timeout.
-A drained node (see "ledgerkv drain") declines to take over. The transfer is also refused if NODE's
-disk is full and a majority of the voters still has disk space.`,
+A drained node (see "ledgerkv drain") declines to take over. A leader does not hand over to a node
+with a full disk while a majority of the voters is reachable and has disk space.`,
 		Examples: [][2]string{
 			{"@ transfer --to n2", "make n2 the leader of all groups"},
 			{"@ transfer --to n2 --group log", "make n2 the leader of the group log"},
