@@ -46,11 +46,12 @@ benchmark suite.`,
 			flags.Lookup("profiles").Usage = "`directory` for CPU and allocation profiles of the benchmark's client"
 			flags.Lookup("quick").Usage = "run a sample of the workloads, with a default --budget of 4m30s"
 			flags.Lookup("workloads").Usage = "comma-separated `names` of workloads; --list shows them"
-			flags.Lookup("list").Usage = "list the workloads, the system under test and the suite's cluster setups"
+			flags.Lookup("list").Usage = "list the workloads instead of measuring"
 			flags.Lookup("workers").Usage = "comma-separated `numbers` of concurrent callers, " +
 				"for workloads that vary that number (default depends on the workload)"
 			flags.Lookup("runs").Usage = "`number` of times to run each workload; the report shows medians"
-			flags.Lookup("scale").Usage = "multiply the amount of preloaded data by this `factor`, at most 1"
+			flags.Lookup("scale").Usage = "`factor`, at most 1, that scales each workload's data set, " +
+				"down to a minimum of 100 keys or log entries"
 			quick := map[string]string{"window": "1s", "warm-up": "500ms", "runs": "2", "scale": "0.2"}
 			for name, value := range quick {
 				flags.Lookup(name).Usage += "; --quick lowers the default to " + value

@@ -21,13 +21,15 @@ func compareVerb() cli.Verb {
 		Short: "check that all replicas of a store hold the same state",
 		Long: `Compares the replicas of a running store. The comparison covers the keys as of one revision, and the
 leases, sessions, users, quotas and stream metadata. Stream messages are not read. The command
-requires admin rights. Every replica reads all its keys, so raise --timeout for a large store. Older
-versions of LedgerKV can compare only keys. If the comparison succeeds, the output names any nodes
-that run such a version.`,
+requires admin rights. Comparing the keys takes a full scan, so raise --timeout for a large store.
+
+A member is skipped without an error if its client address is unknown, so check the number of
+replicas in the output. If a node's version of LedgerKV is too old to compare more than keys, the
+output of a successful comparison names that node.`,
 		Examples: [][2]string{{"@ compare", "compare the replicas of the store kv"}},
 		Exits: map[int]string{
 			cli.ExitUnequal: "two replicas differ",
-			cli.ExitFailed:  "a replica could not be compared, or another error occurred",
+			cli.ExitFailed:  "the comparison could not be completed",
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection

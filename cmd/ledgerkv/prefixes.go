@@ -20,9 +20,9 @@ func prefixesVerb() cli.Verb {
 		Name: "prefixes", Args: "[PREFIX]", Max: 1,
 		Short: "show which prefixes hold the most bytes or keys",
 		Long: `Splits the keys that begin with PREFIX at each --delimiter, and groups them by the first --depth
-parts after PREFIX. Prints the size and number of keys of the largest prefixes, and the totals, all
-as of one revision. A key with fewer than --depth delimiters after PREFIX is not grouped with other
-keys. Sizes include keys and values, but not history or streams.
+parts after PREFIX. Prints the largest prefixes, each with its size and key count, and then the
+totals. All figures are from one revision. A key with fewer than --depth delimiters after PREFIX is
+not grouped with other keys. Sizes include keys and values, but not history or streams.
 
 The command requires the right to read all keys that begin with PREFIX. The node reads those keys in
 pages, and --timeout applies to each page.`,

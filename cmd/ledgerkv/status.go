@@ -31,7 +31,7 @@ func statusVerb() cli.Verb {
 commit, applied and synced (flushed) indexes. It also shows the range of entries in the replica's
 log, the byte position of the log's end, and a checksum that covers all entries up to that end. To
 check that the replicas of an idle group agree, compare the columns LAST, POSITION and CHECKSUM.
-Unreachable nodes are listed too.`,
+Unreachable nodes are listed too, if the cluster knows their client addresses.`,
 		Examples: [][2]string{
 			{"@ status", "print a table"},
 			{"@ status -o json",

@@ -24,9 +24,9 @@ func topVerb() cli.Verb {
 		Short: "show the busiest keys and clients",
 		Long: `Counts a store's requests on every reachable node for the duration of --for, and prints the keys and
 clients with the most reads and the most writes. The counts include requests on the client port and
-the etcd port, and the reads and writes of keys by a program that embeds a node. A transaction adds
-to the count of each key in its conditions and in both of its branches. The command requires admin
-rights.
+the etcd port. They also include embedded calls such as Get, Put and Txn on the stores of a kv.Host,
+but not reads through a kv.View. A transaction adds to the count of each key or range that it names,
+whether in a condition or in either branch. The command requires admin rights.
 
 A redirected request counts on each node that it reaches. Long keys are truncated to the length
 given in docs/limits.md. With many different keys or clients, counts can be too low; the output then
