@@ -43,8 +43,8 @@ func leaseGrantVerb() cli.Verb {
 		Name: "lease grant", Args: "TTL", Min: 1, Max: 1,
 		Short: "create a lease",
 		Long: `Creates a lease and prints its ID. The lease expires about TTL after it was created or last renewed
-(see "lease keepalive"). Expiry is delayed while the store can't commit writes. When the lease
-expires, the store deletes the keys attached to it (see "put --lease").
+(see "lease keepalive"). Expiry is delayed while the store can't commit writes, and when many keys
+expire together. When the lease expires, the store deletes its keys (see "put --lease").
 
 If the store's entry format is 1, creating a lease raises the format permanently; see "ledgerkv
 format".`,
@@ -83,8 +83,9 @@ func leaseKeepaliveVerb() cli.Verb {
 		Name: "lease keepalive", Args: "LEASE", Min: 1, Max: 1,
 		Short: "renew a lease until interrupted",
 		Long: `Renews LEASE immediately, and then at intervals of a third of its TTL, until the command is
-interrupted or finds that the lease has ended. If the first renewal fails, the command exits; later
-renewals are retried.`,
+interrupted or finds that the lease has ended. If the first renewal fails, the command exits. If a
+later renewal fails, the command retries it. The command also looks up the lease, so you need the
+right to read or write each key attached to it.`,
 		Examples: [][2]string{
 			{"@ lease keepalive 5577006791947779410", "keep the lease's keys alive"},
 		},
@@ -174,10 +175,10 @@ func leaseListVerb() cli.Verb {
 	return cli.Verb{
 		Name: "lease list", Args: "[LEASE]", Max: 1,
 		Short: "list leases, or one lease's keys",
-		Long: `Prints the store's leases, each with its TTL and remaining time. With authentication enabled, the
-command requires the right "lease". To see leases that other users own, you also need the right to
-read all keys or to write all keys. With LEASE, the command prints only that lease, and then its
-keys, one per line; you need the right to read or write each of those keys.`,
+		Long: `Prints leases, each with its TTL and remaining time. With authentication enabled, the command
+requires the right "lease". To see every lease in the store, including those of other users, you
+also need the right to read all keys or to write all keys. With LEASE, the command prints only that
+lease, and then its keys, one per line; you need the right to read or write each of those keys.`,
 		Examples: [][2]string{
 			{"@ lease list", "list all leases"},
 			{"@ lease list 5577006791947779410", "show one lease and its keys"},

@@ -22,16 +22,22 @@ func lockVerb() cli.Verb {
 		Name: "lock", Args: "NAME [COMMAND...]", Min: 1, Max: -1, Closes: true,
 		Short: "hold a lock while a command runs, or until interrupted",
 		Long: `Waits for the lock NAME, prints its fencing token, and runs COMMAND with the token in
-$` + tokenVariable + `. The lock is released when COMMAND exits. Without COMMAND, the lock is held
-until ledgerkv is interrupted. --timeout does not limit the wait for the lock.
+$` + tokenVariable + `. The wait for the lock is not limited by --timeout.
 
-If ledgerkv is interrupted, COMMAND gets SIGTERM and five seconds to exit; on Windows it is killed
-at once. If ledgerkv can't renew the lock's lease within --ttl of the last renewal, the lock is lost
-and COMMAND is killed. If ledgerkv crashes or gets SIGKILL, it does not stop COMMAND, and the next
-waiter gets the lock when the lease expires.
+When COMMAND exits, ledgerkv releases the lock. Without COMMAND, ledgerkv holds the lock until you
+interrupt ledgerkv or the lock is lost. The lock is attached to a lease that ledgerkv renews. If the
+release does not reach the cluster, the lock stays held until that lease expires.
 
-The fencing token is a number that increases with each new holder of the lock. The resource that the
-lock protects should reject a token lower than the highest it has seen.`,
+If ledgerkv can't renew the lease within --ttl of the last renewal, the lock is lost. COMMAND is
+then killed at once, unless ledgerkv has already sent it SIGTERM.
+
+If ledgerkv is interrupted, COMMAND gets SIGTERM and five seconds to exit; on Windows, COMMAND is
+killed at once. If ledgerkv crashes, or is ended by SIGKILL or a second interrupt, COMMAND can keep
+running. The next waiter then gets the lock when the lease expires.
+
+The fencing token is a number that increases with each new holder of the lock. Tokens can go
+backwards after a restore that does not raise the store's revision (see "restore"). The resource
+that the lock protects should reject a token lower than the highest it has seen.`,
 		Examples: [][2]string{
 			{"@ lock jobs/billing", "hold the lock until Ctrl-C"},
 			{"@ lock jobs/billing -- ./bill.sh --all", "run bill.sh while holding the lock"},

@@ -20,11 +20,14 @@ func locksVerb() cli.Verb {
 	return cli.Verb{
 		Name: "locks", Args: "[PREFIX]", Max: 1,
 		Short: "list locks and elections with their holders and waiters",
-		Long: `Lists the locks and elections whose names begin with PREFIX, including those of etcd's clients. The
-command prints the host, process, user and lease of each lock's holder and waiters. docs/limits.md
-gives the maximum number of waiters shown. The column SINCE shows when the holder acquired the lock.
-For a waiter, and for a holder whose acquisition time is unknown, SINCE shows when the client asked
-for the lock. A dash marks an unknown or empty field. Only locks whose keys you may read are listed.
+		Long: `Lists the locks and elections of "ledgerkv lock", kv/coord and etcd's concurrency package. PREFIX is
+matched against the start of "NAME/", where NAME is the name of the lock or election. Only locks
+whose keys you may read are listed.
+
+The command prints the host, process, user and lease of each lock's holder and waiters. A dash marks
+an unknown or empty field. For the maximum number of waiters shown, see docs/limits.md. The column
+SINCE shows when the holder acquired the lock. For a waiter, and for a holder whose acquisition time
+is unknown, SINCE shows when the client asked for the lock.
 
 To release a lock whose holder hangs, revoke the holder's lease with "ledgerkv lease revoke".`,
 		Examples: [][2]string{
