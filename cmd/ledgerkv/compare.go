@@ -18,7 +18,7 @@ import (
 func compareVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "compare",
-		Short: "check that all replicas of a store hold the same state",
+		Short: "check a store's replicas for differences",
 		Long: `Compares the replicas of a running store. The comparison covers the keys as of one revision, and the
 leases, sessions, users, quotas and stream metadata. Stream messages are not read. The command
 requires admin rights. Comparing the keys takes a full scan, so raise --timeout for a large store.

@@ -68,7 +68,8 @@ func (c *connection) define(flags *flag.FlagSet, group string) {
 		"`file` containing a user's token (or set $"+userTokenVariable+" to the token)")
 	flags.StringVar(&c.token, "token", "", "a user's `token`; visible in the process list, so prefer --token-file")
 	flags.DurationVar(&c.timeout, "timeout", 10*time.Second, "how long to wait for the cluster, including retries; "+
-		`once running, "watch", "tail --follow" and "lease keepalive" retry without limit`)
+		`"bench" workloads ignore this limit; once running, "watch", "lease keepalive", `+
+		`"log tail --follow" and "stream tail --follow" retry without limit`)
 }
 
 // named reports whether the endpoints were set explicitly, by the flag or the variable.

@@ -38,7 +38,7 @@ default. The name of such a field ends in _base64. If a VALUE, BODY or DATA argu
 read from standard input. If an argument starts with a dash, put the flags first, then --, then the
 arguments.
 
-If a command's help says that it needs a right, that applies only when authentication is enabled.
+The rights and roles that a command requires are checked only when authentication is enabled.
 
 Exit status: 0 success, 1 failure, 2 usage error. Some commands also use 3 for "not found" and 4 for
 a failed comparison or a conflict.`,

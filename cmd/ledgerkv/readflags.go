@@ -21,11 +21,12 @@ func (r *readFlags) define(flags *flag.FlagSet, conn *connection) {
 			"the node has crashed, or if authentication is enabled")
 	flags.BoolVar(&r.lease, "lease", false,
 		"let the leader answer without contacting a quorum while it holds a leader lease; see docs/configuration.md")
-	flags.Uint64Var(&r.atLeast, "at-least", 0, "read from any node once it has reached this `revision`")
+	flags.Uint64Var(&r.atLeast, "at-least", 0,
+		"accept stale data from any node, but wait until that node has reached this `revision`")
 	flags.DurationVar(&r.staleness, "max-staleness", 0,
-		"read from any node; the result is stale by at most this `duration`")
+		"accept data from any node if it is stale by at most this `duration`; see docs/guarantees.md")
 	flags.BoolVar(&conn.nearest, "nearest", false,
-		"read through the first endpoint that answers, which need not be the leader; consistency is not affected")
+		"prefer to read from the first endpoint listed, even if it is not the leader; consistency is not affected")
 }
 
 // level returns the read level that the flags select. At most one of them may be set.

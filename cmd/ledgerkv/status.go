@@ -26,7 +26,7 @@ type nodeJSON struct {
 func statusVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "status",
-		Short: "show the state of all nodes and groups",
+		Short: "show the state of nodes and groups",
 		Long: `Prints one line per replica on the reachable nodes. Each line shows the replica's role and its
 commit, applied and synced (flushed) indexes. It also shows the range of entries in the replica's
 log, the byte position of the log's end, and a checksum that covers all entries up to that end. To
