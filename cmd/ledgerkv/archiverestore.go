@@ -27,15 +27,17 @@ then join that cluster, starting with empty data directories. The archive's data
 it is written to --dir.
 
 Log indexes and stream offsets are preserved. Each store's revision jumps to at least a value
-derived from this machine's clock. If the clock is correct, that value is above every revision of
-the original cluster. Every lease restarts with its full TTL. "After a restore" in
+derived from this machine's clock. That value is above every revision of the original cluster,
+unless the clock is wrong or that cluster's revisions were raised ahead of the clock. In those
+cases, pass --min-revision. Every lease restarts with its full TTL. "After a restore" in
 docs/coordination.md describes the effects on watches, locks and log readers.
 
 The archive does not contain the nodes' settings, such as TLS and log retention. To keep those
 settings, put the old config.json into --dir first, or name it with --config. The command creates or
 updates the configuration file, unless an archived group runs your own state machine. With --id or
---peer, the command removes the list "peers" from the file. The node's addresses still default to
-those of its entry in the list, unless you change its peer address.
+--peer, the command removes the list "peers" from the file. Addresses that are not set elsewhere are
+copied from the node's entry in that list, unless --peer or the setting "peer" gives the node a
+different peer address.
 
 The command refuses a directory that already holds a node's groups. If the command is interrupted,
 run it again with a new directory.`

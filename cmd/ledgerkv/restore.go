@@ -16,34 +16,38 @@ import (
 
 const restoreHelp = `Loads keys, values and leases from FILE or standard input into a store. It accepts the output of
 "backup", of "range -o json", and of "etcdctl snapshot save" run against LedgerKV. The output of
-"range" must include the values, and must not be cut short by --limit. None of these files includes
-streams.
+"range" must include the values, and must not be decoded by --msgpack or cut short by --limit.
+Streams are not restored.
 
 The input's syntax and any checksum are checked before anything is written, so piped input is
-buffered in $TMPDIR. --timeout applies to each batch of writes.
+buffered in $TMPDIR. The --timeout flag applies to each batch of writes.
 
 The command first raises the store's revision, so that revisions and the fencing tokens of locks do
-not go backwards. This step ends all watches, discards the history, and needs admin rights. If the
-store's entry format (see "ledgerkv format") is below 7, the step also activates format 7, which
-requires every member to be reachable and to support that format. If you lack the rights or format 7
-can't be activated, the command skips the step with a warning. With --min-revision, it fails rather
-than skip the step.
+not go backwards. This step ends all watches, discards the store's history, and needs admin rights.
+If the store's entry format (see "ledgerkv format") is below 7, the step also activates format 7,
+which requires every member to be reachable and to support that format. If you lack the rights or
+format 7 can't be activated, the command skips the step with a warning. With --min-revision, it
+fails rather than skip the step.
 
-If you restore the output of "range" with --overwrite and without --min-revision, the store's
-revision is raised only if it is below the revision recorded in that output.
+If you restore the output of "range" with --overwrite and without --min-revision, the command skips
+that step without a warning in two cases: the store has already reached the revision recorded in
+that output, or you lack the right to read all keys.
 
-Leases are created with the TTLs in the file; a lease that already exists is renewed instead. Keys
-are restored without their leases if the file has no TTLs, as in the output of "range", if you lack
-the right "lease", or if the cluster does not support leases.
+Leases are created with the TTLs in the file; a lease that already exists is renewed instead.
+Renewing another user's lease needs the right to write all keys. Keys are restored without their
+leases if the file has no TTLs, as in the output of "range", if you lack the right "lease", or if
+the cluster does not support leases.
 
 The store must have no keys unless you pass --overwrite, which overwrites the keys that the backup
 contains and keeps all others. Use --overwrite to repeat a restore that failed or was interrupted.
 
 Users, roles, tokens and quotas are restored last, and are added to the existing ones. If a user,
 role, token or quota already exists and differs from the backup, the restore needs --overwrite.
-Restoring them requires admin rights, and enables authentication if the backup has users and the
-original store required authentication. Users and tokens that were removed after the backup was
-taken are recreated. To skip users, roles, tokens and quotas, pass --keys-only.`
+Restoring these records requires admin rights. Users, roles and tokens can be restored only into the
+store that holds the cluster's users. Restoring users enables authentication if the original store
+required it. Users and tokens that were removed after the backup was taken are recreated. If a user
+has one password in the store and another in the backup, both work after the restore. To skip users,
+roles, tokens and quotas, pass --keys-only.`
 
 const streamsNotRestored = "the original store had streams, which the backup does not include; " +
 	`"stream consumers" lists the consumers that were restored without them`
@@ -63,7 +67,7 @@ func restoreVerb() cli.Verb {
 			conn.define(flags, "kv")
 			keysOnly := flags.Bool("keys-only", false, "skip users, roles, tokens and quotas")
 			overwrite := flags.Bool("overwrite", false,
-				"allow a store that has keys, and replace existing data with the backup's version")
+				"allow a store that has keys, and let the backup overwrite keys, users, roles, tokens and quotas")
 			skipChecksum := flags.Bool("skip-checksum", false,
 				`accept a file written by "backup" even if it does not match its checksum`)
 			minRevision := flags.Uint64("min-revision", 0,
