@@ -36,7 +36,8 @@ func formatVerb() cli.Verb {
 		Name:  "format",
 		Short: "show the active and supported entry formats",
 		Long: `Prints the highest entry format that each reachable node supports, and the active format of each
-group as those nodes report it. The entry format determines what a group's log may contain.
+group as those nodes report it. The entry format is a version number that determines what a group's
+log may contain.
 
 Upgrading LedgerKV does not change the active format. You can downgrade only to a version that
 supports the active format. "format raise" activates a newer format. A store also tries to raise its
@@ -115,8 +116,8 @@ func formatRaiseVerb() cli.Verb {
 another format, and --group limits the command to one group. Raising the format cannot be undone:
 from then on, a version of LedgerKV that does not support that format can't open the group.
 
-Start and upgrade all members first. If a member prevents the change, the command names that member
-and does not go on to the remaining groups.`,
+Start and upgrade all members first. If a group's leader refuses the change because a member is
+unreachable or outdated, the error names that member. The command stops at the first error.`,
 		Examples: [][2]string{
 			{"@ format raise", "finish a rolling upgrade"},
 			{"@ format raise --to 2 --group log", `activate format 2 in the group named "log"`},
