@@ -18,12 +18,12 @@ func compactVerb() cli.Verb {
 		Name: "compact", Args: "[REVISION]", Max: 1,
 		Short: "discard a store's old history, by revision or age",
 		Long: `Makes the revisions before REVISION unreadable, and frees their space in the background. Current
-values are not affected. Watches and reads that need an earlier revision fail from then on.
-Compaction can't be undone, and requires admin rights.
+values are not affected. You can no longer start a read or a watch at a discarded revision.
+A watch that has fallen behind can fail. Compaction can't be undone, and requires admin rights.
 
-Instead of REVISION, you can pass --older-than to discard the history that is older than a duration.
-At least one reachable replica must have been running for that long, because a replica that restarts
-no longer knows how old its revisions are.`,
+Instead of REVISION, you can pass --older-than with a duration. The command then discards only
+history that is older than that duration. At least one reachable replica must have been running for
+that long, because a replica that restarts no longer knows how old its revisions are.`,
 		Examples: [][2]string{
 			{"@ compact 1500", "keep revision 1500 and later ones"},
 			{"@ compact --older-than 1h --dry-run", "preview a compaction by age"},
@@ -33,7 +33,7 @@ no longer knows how old its revisions are.`,
 			var out format
 			conn.define(flags, "kv")
 			out.define(flags)
-			age := flags.Duration("older-than", 0, "discard the history that is older than this `duration`")
+			age := flags.Duration("older-than", 0, "discard only history that is older than this `duration`")
 			dryRun := flags.Bool("dry-run", false, "only print what would be done")
 			return func(ctx context.Context, call *cli.Call) error {
 				to, err := compactArgument(call, *age)

@@ -184,7 +184,9 @@ func casVerb() cli.Verb {
 		Short: "set a key if it has not changed (compare-and-swap)",
 		Long: `Sets KEY to VALUE if the key was last changed at revision N, which "get -o json" prints as
 mod_revision. With N = 0, the key must not exist. If the comparison fails, the command changes
-nothing and prints the current value, if the key exists.`,
+nothing and prints the key's current value, if any.
+
+If VALUE is -, the command reads the value from standard input.`,
 		Examples: [][2]string{
 			{"@ cas lock --mod-revision 0 alice", "create a key that must not exist yet"},
 			{"@ cas topics/orders --mod-revision 7 'partitions=16'",

@@ -29,9 +29,11 @@ is empty, has an unprintable character or starts with a double quote. With -o js
 JSON object.
 
 If a node fails, the watch continues on another node without missing a change. The command fails if
-the next revision that it needs, such as the one given by --from, has been compacted. Before
-watching, the command reads the store's current revision, which requires a leader. --timeout limits
-that read, not the duration of the watch.`,
+the watch has to start or resume at a revision that compaction has discarded. Compaction can also
+end a watch that has fallen behind.
+
+Before watching, the command reads the store's current revision. That read requires a leader.
+--timeout limits the read, not the duration of the watch.`,
 		Examples: [][2]string{
 			{"@ watch topics/", "watch the keys that start with topics/"},
 			{"@ watch topics/ --from 7 -o json", "start at revision 7 and print JSON"},
