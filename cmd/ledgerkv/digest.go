@@ -44,15 +44,16 @@ func ledgerDigestVerb() cli.Verb {
 the byte positions at which the log begins and ends, and the chained checksum of the last entry.
 That checksum also covers all earlier entries, so equal checksums at the same index indicate that
 two replicas agree up to that index. Use --at to compare replicas that stopped at different indexes.
-The nodes must be stopped, unless you pass --live. The command changes no files, and stops at the
-first log in which it finds damage or that lacks the index given by --at.`,
+
+The nodes must be stopped, unless you pass --live. The command changes no files. If it cannot compute
+a log's checksum, it exits with an error and skips the remaining logs.`,
 		Examples: [][2]string{
 			{"@ ledger digest ledgerkv-dev", "print the checksums of all logs of all nodes"},
 			{"@ ledger digest ledgerkv-dev --group kv --at 1000", "print the checksum of one group at entry 1000"},
 		},
 		Exits: map[int]string{
-			cli.ExitNotFound: "a log has no entry at the index given by --at",
-			cli.ExitFailed:   "damage was found, or another error occurred",
+			cli.ExitNotFound: "a log has no checksum for the index given by --at, or an entry is out of sequence",
+			cli.ExitFailed:   "a log could not be read, or another error occurred",
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var o offline

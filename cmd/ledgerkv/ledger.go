@@ -31,8 +31,8 @@ func (o *offline) define(flags *flag.FlagSet) {
 // defineWhere declares the flags without -o.
 func (o *offline) defineWhere(flags *flag.FlagSet) {
 	flags.StringVar(&o.group, "group", "",
-		"select only the group with this `name or id`; if DIR is a group's directory, use the id")
-	flags.BoolVar(&o.live, "live", false, "read even if the node is running; data that it is writing may look damaged")
+		"select only the group with this `name or id`; omit this flag if DIR is a group's directory")
+	flags.BoolVar(&o.live, "live", false, "read even if the node is running; data that the node is writing may look damaged")
 }
 
 // ledgerLocation is the location of a ledger on disk.

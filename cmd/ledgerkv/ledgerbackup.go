@@ -26,14 +26,14 @@ func ledgerBackupVerb() cli.Verb {
 		Long: `Reads a store from DIR, the directory of a stopped node, and writes a backup to FILE or standard
 output, in the format of "ledgerkv backup". The command loads the latest readable snapshot and
 applies the later log entries, including any that were never committed. It prints the index and term
-of the last entry that it applied. If you run the command on several nodes, keep the backup with the
-highest term. If the terms are equal, keep the backup with the highest index.
+of the last entry that the backup covers. If you run the command on several nodes, keep the backup
+with the highest term. If the terms are equal, keep the backup with the highest index.
 
 The backup does not include streams. To keep them, use "ledgerkv recover" instead.
 
-The command stops applying entries at the first damaged entry after the snapshot. If entries may be
-missing, the command backs up what it could read and exits with an error. Nothing in DIR is changed.
-The whole store must fit in memory.`,
+The command stops applying entries at the first damaged entry after the snapshot. If it detects that
+entries may be missing, it exits with an error, but first backs up any state that it has rebuilt.
+Nothing in DIR is changed. The whole store must fit in memory.`,
 		Examples: [][2]string{
 			{"@ ledger backup ledgerkv-dev/n1 store.json", "write the backup to store.json"},
 			{"@ ledger backup /var/lib/ledgerkv/n1 --group orders store.json", "select one of several stores"},

@@ -128,15 +128,17 @@ GROUP file, the base file (which records where the log begins), the segment inde
 snapshots. For a node, it checks the NODE file, the journal, the syntax of config.json, and Pebble's
 files if the node uses that engine. docs/format.md describes the directory's files.
 
-The command prints each problem that it finds; docs/recovery.md explains the repairs. For a damaged
-log record, it prints the file, the byte offset in that file and the entry's index. Nonzero bytes
-past the end of a log are reported, but do not count as damage, because power failures, truncations
-and reused files leave such bytes. Stop the nodes first, or pass --live.`,
+The command prints each problem that it finds; docs/recovery.md explains the repairs. For a run of
+damaged log records, it prints the file, byte offset and entry index at which the run begins.
+Nonzero bytes past the end of a log do not count as damage, because power failures, truncations and
+reused files leave such bytes. Stop the nodes first, or pass --live.`,
 		Examples: [][2]string{
 			{"@ ledger verify ledgerkv-dev/n1", "check one node"},
 			{"@ ledger verify ledgerkv-dev", "check all nodes"},
 		},
-		Exits: map[int]string{cli.ExitFailed: "a file is damaged or could not be read, or another error occurred"},
+		Exits: map[int]string{
+			cli.ExitFailed: "the output says DAMAGED, a file could not be read, or another error occurred",
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var o offline
 			o.define(flags)
