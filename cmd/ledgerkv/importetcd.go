@@ -29,26 +29,27 @@ running etcd can keep serving its clients during the import. The command first c
 temporary files in $TMPDIR, and checks the data against LedgerKV's size limits. Past values of keys
 are not copied. The store must have no keys unless you pass --overwrite.
 
-Users and roles are copied last. With --follow, they are copied when you interrupt the command. If
-etcd requires authentication, the import tries to enable authentication in the store too, unless you
-pass --skip-users. When the import enables authentication, it prints a token for the user root. No
-passwords are copied, except the one given for --etcd-user. The command reports if it could not copy
-a user or role, or could not enable authentication.
+Users and roles are copied last. With --follow, they are copied when you interrupt the command after
+the initial copy of the keys. If etcd requires authentication, the import tries to enable
+authentication in the store too, unless you pass --skip-users. When the import enables
+authentication, it prints a token for the user root. The only password that can be copied is the one
+given for --etcd-user. The command reports if it could not copy a user or role, or could not enable
+authentication.
 
 The keys get new create and mod revisions, in the same order as in etcd. The store's revision is
 raised above etcd's, so a client that resumes a watch from one of etcd's revisions is told that the
-revision is compacted. Raising the revision needs admin rights and entry format 7 or later. The
-import tries to activate format 7 if necessary. If you lack the rights or format 7 can't be
-activated, the import prints a warning and does not raise the revision.
+revision is compacted. Raising the revision needs admin rights and entry format 7 or later (see
+"format raise"). The import tries to activate format 7 if necessary. If the store refuses to raise
+its revision, the import prints a warning and continues.
 
 With --follow, the command keeps running after the initial copy. It copies changes to keys and
-renews the copied leases until you interrupt it. To switch over, stop etcd's clients, wait until
-this command stops printing output, and interrupt the command. Only then start the clients on
-LedgerKV. When interrupted, the command exits with an error if etcd has revisions that were not
-copied.
+renews the copied leases until you interrupt it. To switch over, wait for the first "carried over"
+line, and stop etcd's clients. Interrupt the command once it stops printing output. Only then start
+the clients on LedgerKV. When interrupted, the command exits with an error if etcd has revisions
+that were not copied.
 
---timeout applies to individual requests, not to the whole import. After the initial copy, an import
-with --follow waits indefinitely if etcd becomes unreachable.`,
+--timeout does not limit the total duration of the import. After the initial copy, an import with
+--follow waits indefinitely if etcd becomes unreachable.`,
 		Examples: [][2]string{
 			{"@ import-etcd snapshot.db", "import a snapshot"},
 			{"@ import-etcd 127.0.0.1:2379", "import the current contents of a running etcd"},

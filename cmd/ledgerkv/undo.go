@@ -17,8 +17,8 @@ import (
 )
 
 const undoHelp = `In a running store, restores the keys that start with PREFIX to their state at --revision or --time.
-It recreates deleted keys, reverts changed keys, and deletes keys that were created since then. The
-"deletes" command lists large deletes, each with the revision to pass to --revision.
+The command recreates deleted keys, reverts changed keys, and deletes keys that were created since
+then. The "deletes" command lists large deletes, each with the revision to pass to --revision.
 
 The command looks for the past state first in the store's history, then in --archive, and then in
 the retained part of the store's Raft log. To read the Raft log, you need a role with the rule
@@ -27,15 +27,15 @@ needs space for the whole store. The history has no timestamps, so --time always
 the log.
 
 The changes are ordinary writes with new revisions. A large undo takes several transactions, so it
-is not atomic. An interrupted undo can be repeated. The command skips and reports keys for these
-reasons:
+is not atomic. You can repeat an interrupted undo while the past state is still available. Pass the
+same revision or absolute time. The command skips and reports keys for these reasons:
 
   conflict     another client wrote the key after the command had read it
   lease-ended  the key had a lease that has ended; --detach-ended restores the key without a lease
   lock         the key belongs to a lock or an election
 
 With -o json, the command prints one line for each change or skipped key, and then the totals.
---timeout limits each wait for the cluster, not the whole command.`
+--timeout does not limit the total duration of the undo.`
 
 func undoVerb() cli.Verb {
 	return cli.Verb{
