@@ -22,11 +22,12 @@ func authEnableVerb() cli.Verb {
 		Name:  "auth enable",
 		Short: "enable authentication in a cluster that already has users",
 		Long: `Enables authentication in a cluster that already has users. Authentication stays disabled when the
-first users are imported or restored from a cluster that had it disabled. It also stays disabled
-when they are added through the etcd port of a node that sets etcd_explicit_auth.
+first users are imported or restored from a cluster with authentication disabled. Authentication
+also stays disabled when the first user is added through the etcd port of a node that sets
+etcd_explicit_auth.
 
-To prevent a lockout, the command fails unless an administrator has an unexpired token or a
-password, or you connect with an administrator's certificate.`,
+To prevent a lockout, the command fails unless an administrator can log in. Either an administrator
+must have a password or an unexpired token, or you must connect with an administrator's certificate.`,
 		Examples: [][2]string{{"@ auth enable", "enable authentication"}},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand

@@ -82,10 +82,11 @@ func roleSetVerb() cli.Verb {
 		Name: "role set", Args: "ROLE RULE...", Min: 2, Max: -1,
 		Short: "create or change a role",
 		Long: `Creates ROLE or replaces its rules. With --add, the RULEs are added to an existing role instead.
-With --drop, the RULEs are removed from the role. The change also affects clients that are already
-connected.
+With --drop, the RULEs are removed from the role. Every group that the RULEs name must exist, even
+with --drop. The change also affects clients that are already connected.
 
-A RULE has the form 'RIGHTS GROUP' or 'RIGHTS GROUP:KEYS'. Quote each RULE for the shell.
+A RULE has the form 'RIGHTS GROUP' or 'RIGHTS GROUP:KEYS'. If you omit GROUP, the rule applies to
+all groups. Quote each RULE for the shell.
 
   'read kv:topics/orders'        one key
   'read,write kv:topics/*'       all keys that start with topics/
@@ -103,8 +104,8 @@ The rights are:
 
 In a store, KEYS restricts the rule's read and write rights to the matching keys and stream names.
 In a log, KEYS is ignored. A rule with KEYS must grant read or write, and cannot grant members or
-admin. To run a transaction, a user needs the right to read what it compares, and the rights for
-the operations in both of its branches. The role admin is built in and cannot be changed.`,
+admin. A transaction requires the read right on the keys and streams in its comparisons, and the
+rights for the operations in both of its branches. The role admin is built in and cannot be changed.`,
 		Examples: [][2]string{
 			{"@ role set orders 'read,write kv:topics/*'", "create a role with one rule"},
 			{"@ role set orders --add 'write log'", "add a rule"},

@@ -148,8 +148,8 @@ func tokenListVerb() cli.Verb {
 		Name: "token list", Args: "[USER]", Max: 1,
 		Short: "list tokens",
 		Long: `Prints the ID, user, creation time and expiry of every token, or only of USER's tokens. The
-tokens themselves are not stored. A user's password for the etcd port is listed too, with the ID
-password:USER.`,
+tokens themselves are not stored. Passwords are listed too: an entry with the ID password:USER is
+that user's password for the etcd port and the console.`,
 		Examples: [][2]string{
 			{"@ token list", "print a table"},
 			{"@ token list alice -o json", `prints {"tokens":[{"id","user","created","expires"}]}`},
