@@ -218,11 +218,11 @@ type quotaLimits struct {
 func (l *quotaLimits) define(flags *flag.FlagSet) {
 	flags.Var(&l.bytes, "bytes", "maximum total `size` of keys and values, such as 500MB or 2GiB")
 	flags.Uint64Var(&l.keys, "keys", 0, "maximum `number` of keys")
-	flags.Uint64Var(&l.rate, "rate", 0, "maximum `number` of requests per second, for each user on each node")
+	flags.Uint64Var(&l.rate, "rate", 0, "average `number` of requests that each user may make per second on each node")
 	flags.Uint64Var(&l.leases, "leases", 0, "maximum `number` of the user's leases and sessions in each store")
 	flags.Uint64Var(&l.watches, "watches", 0, "maximum `number` of the user's watches on each node")
 	flags.Var(&l.writeRate, "write-rate",
-		"average `size` that the user may write per second on each node, including overhead")
+		"average `size` of the data that the user may write per second on each node, including overhead")
 }
 
 func (l *quotaLimits) validate(call *cli.Call, forUser bool) error {
@@ -254,10 +254,13 @@ func quotaSetVerb() cli.Verb {
 use "quota remove".
 
 For a prefix or the whole store, you can set --bytes, --keys and --rate. A write is refused if it
-would increase the usage beyond --bytes or --keys. A request that only deletes is exempt from these
-two limits. The --rate limit counts network requests that name a key with the prefix, or a range
-that overlaps the prefix. Without authentication, all clients count as one user for --rate. Streams
-whose names start with PREFIX count toward all three limits, and each stream counts as one key.
+would increase the usage beyond --bytes or --keys, but an administrator's transaction that uses
+NextRevision can exceed --bytes. A request that only deletes is exempt from both limits.
+
+The --rate limit counts network requests that name a key with the prefix, or a range that overlaps
+the prefix. Listing locks does not count. The limit applies to each user separately; without
+authentication, all clients count as one user. Streams whose names start with PREFIX count toward
+--bytes, --keys and --rate, and each stream counts as one key.
 
 For a user, you can set --leases, --watches and --write-rate. Set these limits in the store that
 holds the users. The limits apply while authentication is enabled. If the store's entry format is
@@ -310,7 +313,7 @@ func quotaRemoveVerb() cli.Verb {
 		Name: "quota remove", Args: "[PREFIX]", Max: 1,
 		Short: "remove a quota",
 		Long: `Removes the quota of PREFIX, of the whole store (--all), or of a user (--user). The quotas of other
-prefixes remain, even those that overlap PREFIX.`,
+prefixes remain, even those that overlap PREFIX. With --user, select the store that holds the users.`,
 		Examples: [][2]string{
 			{"@ quota remove tenants/a/", "remove a quota"},
 		},
