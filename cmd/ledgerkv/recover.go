@@ -24,19 +24,24 @@ func recoverVerb() cli.Verb {
 		Short: "rebuild a cluster from a surviving node when the majority is lost",
 		Long: `Turns the stopped node in DIR into a one-node cluster, by changing the files in DIR. The OTHER_DIRs
 belong to other surviving nodes and are only read. Each group continues from the most up-to-date
-usable copy of its log in any of the directories. If damage leaves a gap that no copy can fill, a
-group of kind log keeps its longest intact run of entries. The command prints the index, term and
-time of each group's last recovered entry. Later writes that only the lost nodes held are gone.
+usable copy of its log in any of the directories. The command prints the index, term and time of
+each group's last recovered entry. Later writes that only the lost nodes held are gone.
+
+In a group of kind "log", damage can leave gaps that no copy can fill. With --accept-damage, the
+command then discards the first entry after each gap, and keeps only the longest remaining run of
+consecutive entries.
 
 Use this command only if a majority of the voters is permanently lost. Keep the other old members
 stopped; the recovered node refuses their connections. Old members that restart and cannot reach the
-recovered node do not learn of the recovery. If they form a majority of the old cluster, they can
-elect a leader and continue as a second cluster.
+recovered node keep running. If they form a majority of the old cluster, they can elect a leader and
+continue as a second cluster.
 
 Afterwards, start the recovered node with --allow-join. Then start each further node with an empty
-directory and the flags that this command prints. This machine's clock must be correct, because the
-command uses the time to raise each store's revision above the lost cluster's revisions. A watch
-that resumes from a revision of the lost cluster fails. If the command is interrupted, run it again.`,
+directory and its usual settings, except "replace". Add the flags that this command prints.
+
+The clock of the machine that runs this command must be correct, because the command uses the time
+to raise each store's revision above the lost cluster's revisions. A watch that resumes from a
+revision of the lost cluster fails. If the command is interrupted, run it again.`,
 		Examples: [][2]string{
 			{"@ recover --dry-run /var/lib/ledgerkv/n1", "show what would be kept"},
 			{"@ recover /var/lib/ledgerkv/n1", "continue from the only survivor"},

@@ -21,10 +21,10 @@ The command recreates deleted keys, reverts changed keys, and deletes keys that 
 then. The "deletes" command lists large deletes, each with the revision to pass to --revision.
 
 The command looks for the past state first in the store's history, then in --archive, and then in
-the retained part of the store's Raft log. To read the Raft log, you need a role with the rule
-"admin *". When using an archive or the log, the command rebuilds the past state in $TMPDIR, which
-needs space for the whole store. The history has no timestamps, so --time always uses an archive or
-the log.
+the retained part of the store's Raft log. With authentication, reading the log requires a role with
+the rule "admin *". When using an archive or the log, the command rebuilds the past state in
+$TMPDIR, which needs space for the whole store. The history has no timestamps, so --time always uses
+an archive or the log.
 
 The changes are ordinary writes with new revisions. A large undo takes several transactions, so it
 is not atomic. You can repeat an interrupted undo while the past state is still available. Pass the
@@ -48,7 +48,7 @@ func undoVerb() cli.Verb {
 			{`@ undo topics/ --time "3h ago" --archive /backups/prod`, "read the past state from an archive"},
 		},
 		Exits: map[int]string{
-			cli.ExitNotFound: "the state at --revision or --time is not available, or the archive holds no backup",
+			cli.ExitNotFound: "the past state is not available, or the command reads an archive that holds no backup",
 			cli.ExitUnequal:  "keys were skipped because of conflicts",
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
