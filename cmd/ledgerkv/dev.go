@@ -23,12 +23,12 @@ func devVerb() cli.Verb {
 		Short: "run a local cluster for development",
 		Long: `Starts a cluster of server processes on this machine, with a store "kv" and a log "log". In a new
 cluster, node i uses the port base+10i+1 for clients, base+10i+2 for peers, and base+10i+3 for
-health checks and metrics, where i counts from 1 and base is --base-port. Each node that "dev"
-starts logs to server.log in the node's directory.
+health checks and metrics (the admin port), where i counts from 1 and base is --base-port. The log
+messages of the nodes that "dev" starts go to server.log in each node's directory.
 
-You can kill nodes to see what happens. A killed node stays down, and "dev" prints the command that
-restarts it. Ctrl-C stops all nodes except those that you restarted yourself. The next run reuses
-the data and ports in --dir.`,
+Once "dev" prints "ready", you can kill nodes to see what happens. A killed node stays down, and
+"dev" prints the command that restarts it. Ctrl-C stops all nodes except those that you restarted
+yourself. The next run reuses the data and ports in --dir.`,
 		Examples: [][2]string{
 			{"@ dev", "start three nodes in ./ledgerkv-dev, with ports from 7411"},
 			{"@ dev --dir /tmp/five --nodes 5 --base-port 7500 --engine btree",
@@ -41,14 +41,14 @@ the data and ports in --dir.`,
 			flags.StringVar(&l.dir, "dir", "ledgerkv-dev", "`directory` for the nodes' data")
 			flags.IntVar(&l.nodes, "nodes", 3, "`number` of nodes in a new cluster, 1 to 9")
 			flags.IntVar(&l.basePort, "base-port", 7400,
-				"base `port` from which the nodes' ports are counted; an existing cluster keeps its ports\n"+
+				"base `port` for the client, peer and admin ports; an existing cluster keeps its ports\n"+
 					"unless you set this flag")
 			flags.StringVar(&l.engine, "engine", "pebble", "storage `engine` of a new cluster: pebble or btree")
 			flags.BoolVar(&l.secure, "secure", false,
 				"create the cluster with TLS and the user "+devUser+"; certificates go into --dir")
 			flags.BoolVar(&l.etcd, "etcd", false,
-				"also serve etcd clients on port 2379 (n1), 2389 (n2) and so on; if a port is in use the\nfirst "+
-					"time, a free port is chosen instead; later runs serve the same ports, even without this flag")
+				"also serve etcd clients on port 2379 (n1), 2389 (n2) and so on; the first run with this flag\n"+
+					"replaces busy ports with free ones; later runs reuse the chosen ports, even without this flag")
 			return func(ctx context.Context, call *cli.Call) error { return dev(ctx, l, call) }
 		},
 	}

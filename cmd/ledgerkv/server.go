@@ -18,12 +18,15 @@ const serverHelp = "" +
 transfer leadership and then shuts down. On SIGHUP, it rereads the configuration file and applies
 changes to the log level, retention and some limits. It logs which changes need a restart.
 
-Settings come from the configuration file. Flags that you pass override the file, and so do the
-environment variables of the TLS flags. The file is config.json in the data directory, unless
---config names another file. With --init, the command writes the settings to the configuration file
-and exits; the file must not exist yet. The node's ID and the cluster's name cannot be changed after
-the first start. To form a new cluster, start all its initial members. Once they have all connected
-and accepted each other, the cluster needs only a majority of them to run.
+Settings come from the configuration file. The file is config.json in the data directory, unless
+--config names another file. Flags and the LEDGERKV_SERVER_TLS_* variables override the file, even
+after SIGHUP. A numeric or duration flag that is 0 counts as not given, except --slow-request and
+--archive-keep. With --init, the command writes the settings to the configuration file and exits;
+the file must not exist yet.
+
+The node's ID and the cluster's name cannot be changed after the first start. To form a new cluster,
+start all its initial members. Once they have all connected and accepted each other, the cluster
+needs only a majority of its voting members to run.
 
 The default client and admin ports can depend on the peer port; see "Default addresses" in
 docs/configuration.md.

@@ -76,7 +76,7 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 			"n1=host:port,n2=host:port or DLedger's n0-host:port;n1-host:port")
 	flags.Var(&f.join, "join", "start a new node that will be added to an existing cluster")
 	flags.StringVar(&f.seeds, "seeds", "",
-		"peer `addresses` of some members, host:port,...; a new node joins through them")
+		"peer `addresses` of some members, host:port,...; a new node that is not in --peers joins through them")
 	flags.StringVar(&f.replace, "replace", "", "`ID` of a lost member that this node replaces; needs --seeds")
 	flags.Var(&f.rejoin, "rejoin", "if the data directory was lost, rejoin the cluster under the same ID")
 	flags.Var(&f.allowJoin, "allow-join", "accept new nodes that ask to join with --seeds")
