@@ -194,15 +194,15 @@ Messages beyond either limit are removed in batches, oldest first, so the stream
 the limit. If the store's default retention has a limit, a user who may write only some keys can
 neither omit that limit nor set a higher one.
 
-With --default instead of NAME, the command shows or sets the default retention, which applies to
-streams that are created later. Existing streams keep their own retention. Initially the default is
+With --default instead of NAME, the command shows or sets the default retention, which a stream
+gets when an append creates it. Existing streams keep their own retention. Initially the default is
 unlimited. Showing the default requires read access to all keys; setting it requires admin rights.`,
 		Examples: [][2]string{
 			{"@ stream retention orders --keep-for 7d --keep-bytes 10GiB", "keep a week, up to about 10 GiB"},
 			{"@ stream retention --default --keep-for 30d", "set the retention of new streams"},
 			{"@ stream retention orders", "print the retention"},
 		},
-		Exits: map[int]string{cli.ExitNotFound: "the stream does not exist"},
+		Exits: map[int]string{cli.ExitNotFound: "the stream does not exist, and you are not setting its retention"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var s streamRetention
 			s.conn.define(flags, "kv")
@@ -210,7 +210,7 @@ unlimited. Showing the default requires read access to all keys; setting it requ
 			flags.Var(&s.keepFor, "keep-for", "keep messages for this `duration`, such as 12h or 7d")
 			flags.Var(&s.keepBytes, "keep-bytes", "approximate total `size` of the messages to keep, such as 10GiB")
 			flags.BoolVar(&s.unlimited, "unlimited", false, "keep all messages")
-			flags.BoolVar(&s.ofDefault, "default", false, "show or set the retention of new streams")
+			flags.BoolVar(&s.ofDefault, "default", false, "show or set the default retention")
 			return s.run
 		},
 	}

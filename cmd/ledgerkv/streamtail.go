@@ -94,11 +94,13 @@ func streamTailVerb() cli.Verb {
 starts with the last ten messages. Use --from, --since or --all to start elsewhere. If the stream
 does not exist yet, the command waits for it, unless you pass --follow=false.
 
-Each line has the offset, a tab and the body. A body that is empty, unprintable or starts with a
-double quote is quoted as a Go string. With -o json each line is a JSON object that also has the
-revision, the time, and any key and headers. If a node fails, the command continues on another node.
-The command fails if the store is restored to a state that lacks messages that were already printed.
---timeout does not limit the wait for new messages.
+Each line has the offset, a tab and the body. By default, the body is quoted as a Go string if it is
+empty, is unprintable or starts with a double quote. With -o json each line is a JSON object that
+also has the revision, the time, and any key and headers.
+
+If a node fails, the command continues on another node. --timeout does not limit the wait for new
+messages. The command fails if a restore loses messages that were already printed. This check relies
+on the revision jump described under "After a restore" in docs/coordination.md.
 
 With --follow=false, the command stops at the end of the stream, and --timeout applies to each
 request. The command finds the end of the stream once, when it starts, with a linearizable read.`,
@@ -108,7 +110,7 @@ request. The command finds the end of the stream once, when it starts, with a li
 			{"@ stream tail orders --since 1h --count 100 -o json", "print the first 100 messages of the last hour"},
 		},
 		Exits: map[int]string{cli.ExitNotFound: "retention has removed the next message to print, " +
-			"the stream was deleted, or --follow=false is set and the stream does not exist"},
+			"the stream was deleted while being read, or --follow=false is set and the stream does not exist"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var t streamTail
 			t.conn.define(flags, "kv")
