@@ -61,7 +61,8 @@ func versionVerb() cli.Verb {
 		Name: "version", Short: "print the version",
 		Long: `Prints the program's version, its Go version and its source commit. The output also shows the
 highest log entry format and the lowest peer protocol version that the program supports. The commit
-is "unknown" if the build did not record it, and +dirty marks uncommitted changes.`,
+is "unknown" if the build did not record it. If the commit ends in +dirty, the source had
+uncommitted changes.`,
 		Examples: [][2]string{
 			{"@ version", "print the version"},
 			{"@ version -o json", `prints {"commit","format","go","protocol","version"}`},
