@@ -22,7 +22,8 @@ var families = []family{
 		func(m *Monitor) float64 { return float64(m.start.UnixMilli()) / 1000 }),
 	metric("loop_stalled_seconds", "loop",
 		"How long one of the node's internal loops or callbacks has made no progress; 0 until the "+
-			"stall exceeds the timeout of that loop or callback.", stalledLoops),
+			"stall exceeds the timeout of that loop or callback. While a storage engine waits for disk "+
+			"space, loops that do I/O report 0.", stalledLoops),
 	ofNode("log_lines_dropped_total", "Diagnostic log lines dropped because the output was too slow or failed.",
 		func(*Monitor) float64 { return float64(logqueue.Dropped()) }),
 	ofNode("node_admitted",
@@ -30,12 +31,13 @@ var families = []family{
 			"initial members. A node that joins a cluster reports 1 even before it is added.",
 		func(m *Monitor) float64 { return float64(oneIf(m.node.Load() != nil && m.node.Load().Admitted())) }),
 	ofNode("node_rollbacks_total",
-		"Times that this node detected that its data directory was cloned or reset to an older copy.", rollbacks),
+		"Times that this node detected that its data directory was cloned or reset to an older copy. "+
+			"A missing or damaged RUNS file in that directory can also count as a reset.", rollbacks),
 	metric("problems", "check", "Number of problems and warnings that /readyz lists, by health check.", problems),
 	ofNode("certificate_expiry_time_seconds",
 		"Earliest expiry of the node's certificate chain and its CA, in Unix seconds; 0 if unknown or without TLS.",
 		certificateExpiry),
-	ofDisk("disk_free_bytes", "Space that the node can still use on the disk that holds its data directory.",
+	ofDisk("disk_free_bytes", "Free space on the disk that holds the data directory, excluding space reserved for root.",
 		func(s *space) uint64 { return s.free }),
 	ofDisk("disk_size_bytes", "Size of the disk that holds the data directory, excluding space reserved for root.",
 		func(s *space) uint64 { return s.total }),
@@ -56,8 +58,8 @@ var families = []family{
 		"Times that continuous archiving on this node failed to take a backup, or to read or prune the archive.",
 		func(m *Monitor) float64 { return float64(m.Archive.Failures.Load()) }),
 	ofNode("archive_gaps_total",
-		"Times that continuous archiving on this node found that log entries had been trimmed before "+
-			"they were archived.",
+		"Gaps that continuous archiving on this node left in the archive because log entries were "+
+			"trimmed before they were archived.",
 		func(m *Monitor) float64 { return float64(m.Archive.Gaps.Load()) }),
 
 	metric("replica_role", "group role",
@@ -141,13 +143,16 @@ var families = []family{
 
 	ofFollowers("peer_match_index", "On a leader: highest index known to be durable on the peer.",
 		func(p *raft.PeerStatus) float64 { return float64(p.Match) }),
-	ofFollowers("peer_inflight_bytes", "On a leader: estimated size of the unacknowledged appends sent to the peer.",
+	ofFollowers("peer_inflight_bytes",
+		"On a leader: estimated size of the entries in the messages that ledgerkv_peer_inflight_messages counts.",
 		func(p *raft.PeerStatus) float64 { return float64(p.InflightBytes) }),
-	ofFollowers("peer_inflight_messages", "On a leader: unacknowledged append messages sent to the peer.",
+	ofFollowers("peer_inflight_messages",
+		"On a leader: messages with log entries that were sent to the peer and are neither acknowledged "+
+			"nor presumed lost.",
 		func(p *raft.PeerStatus) float64 { return float64(p.InflightMessages) }),
 
 	metric("flush_seconds", "group",
-		"Duration of each round of writing and flushing a group's log, including rounds with nothing to write.",
+		"Duration of each completed round of writing and flushing a group's log, including rounds with nothing to write.",
 		flushSeconds),
 	ofGroups("flush_batches_total",
 		"Batches of log writes flushed to disk, including empty batches. One flush can cover several batches.",
@@ -177,9 +182,9 @@ var families = []family{
 	ofGroups("images_installed_total", "Deprecated name of ledgerkv_snapshots_installed_total.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotInstalled] }),
 
-	ofPeers("peer_connections_total", "Connections that this node opened to the peer.",
+	ofPeers("peer_connections_total", "Replication connections that this node established to the peer.",
 		func(p *peerCounters) *atomic.Uint64 { return &p.connected }),
-	ofPeers("peer_disconnections_total", "Connections to or from the peer that broke or were closed.",
+	ofPeers("peer_disconnections_total", "Replication connections to or from the peer that broke or were closed.",
 		func(p *peerCounters) *atomic.Uint64 { return &p.disconnected }),
 	ofPeers("peer_messages_dropped_total",
 		"Raft messages to or from the peer that were dropped because a send failed or a queue was full.",
@@ -200,9 +205,10 @@ var families = []family{
 	metric("memory_budget_used_bytes", "pool", "Bytes reserved in each pool of the memory budget.",
 		func(at *scrape) { byPool(at, at.budgetStats().Used) }),
 	ofNode("memory_budget_refusals_total",
-		"Requests refused because too little of the memory budget was free, or the response could never fit.",
+		"Requests refused because too little of the memory budget was available to their connection, "+
+			"or because the response could never fit.",
 		func(m *Monitor) float64 { return float64(m.budgetStats().Refusals) }),
-	ofNode("memory_budget_evictions_total", "Connections of slow clients closed because the memory budget was full.",
+	ofNode("memory_budget_evictions_total", "Connections of slow clients closed to make room in the memory budget.",
 		func(m *Monitor) float64 { return float64(m.budgetStats().Evictions) }),
 	metric("port_requests_total", "port verb code",
 		"Operations served, by port (client, etcd, admin or embedded), verb and result. "+
