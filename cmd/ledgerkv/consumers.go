@@ -104,10 +104,10 @@ func streamForgetVerb() cli.Verb {
 	return cli.Verb{
 		Name: "stream forget", Args: "NAME CONSUMER", Min: 2, Max: 2,
 		Short: "delete a consumer",
-		Long: `Deletes CONSUMER of the stream NAME, including its saved offset. The command fails while the
-consumer is running, so first stop every process that runs it. A process that was killed counts as
-running until its session expires. If you start the consumer again later, it behaves like a new
-consumer.`,
+		Long: `Deletes CONSUMER of the stream NAME, including its saved offset. First stop every process that runs
+the consumer: the command fails while "stream consumers" counts any under INSTANCES. A process that
+was killed or cannot reach the cluster is counted until its session expires (see stream.Options.TTL
+in the Go API). If the consumer runs again later, it behaves like a new consumer.`,
 		Examples: [][2]string{{"@ stream forget orders billing", "delete a consumer"}},
 		Exits:    map[int]string{cli.ExitNotFound: "the consumer does not exist"},
 		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out format) error {
