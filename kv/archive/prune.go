@@ -121,7 +121,9 @@ func (a *Archive) expire(ctx context.Context, m *manifest, cutoff int64) error {
 		}
 	}
 	m.Series = slices.DeleteFunc(m.Series, func(s *series) bool {
-		return s != newest && s != confirmed && s.Until <= cutoff
+		// While one group fails, s.Until stays behind the backups of the other groups.
+		recent := slices.ContainsFunc(s.Groups, func(g *groupHistory) bool { return last(g.Chains).Until > cutoff })
+		return s != newest && s != confirmed && s.Until <= cutoff && !recent
 	})
 	for _, s := range m.Series {
 		for _, g := range s.Groups {

@@ -94,3 +94,24 @@ func TestARunThatOutlivesItsFilesIsDiscarded(t *testing.T) {
 		require.ErrorContains(t, operations["backup"](f), "is discarded")
 	})
 }
+
+func TestPruneKeepsRecentBackupsOfATimelineWithAFailedGroup(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.backup(BackupOptions{})
+		time.Sleep(2 * time.Hour)
+		f.write(1)
+		f.store.err = errors.New("no leader")
+		partial, err := f.Backup(t.Context(), f, BackupOptions{})
+		require.ErrorIs(t, err, f.store.err)
+		f.store.err, f.cluster.Timeline = nil, 5
+		f.history(1)
+
+		_, err = f.Prune(t.Context(), time.Hour)
+		require.NoError(t, err)
+		f.verify()
+		catalog, err := f.Open(t.Context())
+		require.NoError(t, err)
+		require.Len(t, catalog.Series, 2)
+		require.Equal(t, partial.Groups[0].Index, last(catalog.Series[0].Groups[1].Ranges).LastIndex)
+	})
+}
