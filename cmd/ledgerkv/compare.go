@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -23,9 +24,8 @@ func compareVerb() cli.Verb {
 leases, sessions, users, quotas and stream metadata. Stream messages are not read. The command
 requires admin rights. Comparing the keys takes a full scan, so raise --timeout for a large store.
 
-A member is skipped without an error if its client address is unknown, so check the number of
-replicas in the output. If a node's version of LedgerKV is too old to compare more than keys, the
-output of a successful comparison names that node.`,
+The command fails if it can't reach a member. If a node's version of LedgerKV is too old to compare
+more than keys, the output of a successful comparison names that node.`,
 		Examples: [][2]string{{"@ compare", "compare the replicas of the store kv"}},
 		Exits: map[int]string{
 			cli.ExitUnequal: "two replicas differ",
@@ -106,9 +106,22 @@ func compareReplicas(ctx context.Context, c hasher, nodes []nodeJSON) (agreement
 		result.KeysOnly, err = compareMetadata(ctx, c, replicas)
 	}
 	if err == nil {
-		err = unreachable
+		err = cmp.Or(unreachable, checkAllCompared(replicas, result.Nodes))
 	}
 	return result, err
+}
+
+// checkAllCompared fails if a member was not asked, for example because it has no client address.
+func checkAllCompared(replicas []nodeJSON, compared []string) error {
+	newest := slices.MaxFunc(replicas, func(a, b nodeJSON) int {
+		return cmp.Compare(a.Groups[0].Commit, b.Groups[0].Commit)
+	})
+	for _, m := range newest.Groups[0].Members {
+		if !slices.Contains(compared, m.ID) {
+			return fmt.Errorf("the member %s was not compared; add its client address to --endpoints", m.ID)
+		}
+	}
+	return nil
 }
 
 // hashAll asks all nodes at the same time.

@@ -91,3 +91,13 @@ func TestCompareReportsOnlyRealDifferences(t *testing.T) {
 		})
 	}
 }
+
+func TestCompareFailsIfAMemberWasNotAsked(t *testing.T) {
+	t.Parallel()
+	replicas := &scriptedReplicas{of: map[string]*scriptedReplica{"n1": {"k", []client.StateHash{{}}}}}
+	status := model.NodeStatus{ID: "n1", Client: "n1", Groups: []model.GroupStatus{
+		{Revision: 3, Members: []model.Member{{ID: "n1"}, {ID: "n2"}}},
+	}}
+	_, err := compareReplicas(t.Context(), replicas, []nodeJSON{{Reachable: true, NodeStatus: status}})
+	require.ErrorContains(t, err, "the member n2 was not compared")
+}
