@@ -137,6 +137,31 @@ func TestLockIsInterrupted(t *testing.T) {
 	require.Equal(t, "LEASE  TTL  LEFT\n", s.good("lease", "list"))
 }
 
+func TestACommandIsKilledIfTheLockIsLostAfterAnInterrupt(t *testing.T) {
+	t.Parallel()
+	held, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	lost, result := make(chan struct{}), make(chan error, 1)
+	printed, out := io.Pipe()
+	script := `trap "echo terminated; sleep 4; echo survived" TERM; echo begun; while :; do sleep 0.05; done`
+	go func() {
+		defer out.Close()
+		call := &cli.Call{Args: []string{"job", "sh", "-c", script}, Streams: cli.Streams{Out: out, Err: io.Discard}}
+		result <- runLocked(held, call, 1, lost)
+	}()
+	var line string
+	for _, next := range []func(){interrupt, func() { close(lost) }} {
+		_, err := fmt.Fscanln(printed, &line)
+		require.NoError(t, err)
+		next()
+	}
+	require.Equal(t, "terminated", line)
+	rest, err := io.ReadAll(printed)
+	require.NoError(t, err)
+	require.Empty(t, string(rest))
+	require.ErrorContains(t, <-result, "sh was ended")
+}
+
 func TestAnInterruptedLockSucceedsOnlyIfItWasHeld(t *testing.T) {
 	t.Parallel()
 	s := oneNode(t)

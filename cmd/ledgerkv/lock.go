@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
@@ -29,7 +30,7 @@ interrupt ledgerkv or the lock is lost. The lock is attached to a lease that led
 release does not reach the cluster, the lock stays held until that lease expires.
 
 If ledgerkv can't renew the lease within --ttl of the last renewal, the lock is lost. COMMAND is
-then killed at once, unless ledgerkv has already sent it SIGTERM.
+then killed at once.
 
 If ledgerkv is interrupted, COMMAND gets SIGTERM and five seconds to exit; on Windows, COMMAND is
 killed at once. If ledgerkv crashes, or is ended by SIGKILL or a second interrupt, COMMAND can keep
@@ -100,7 +101,7 @@ func holdLock(ctx context.Context, call *cli.Call, session *coord.Session) error
 	if len(call.Args) == 1 {
 		<-held.Done()
 	} else {
-		err = runLocked(held, call, token, func() bool { return session.Err() != nil })
+		err = runLocked(held, call, token, session.Done())
 	}
 	if lost := session.Err(); lost != nil && !ended(ctx) {
 		return fmt.Errorf("the lock %s was lost: %w", call.Args[0], lost)
@@ -112,7 +113,7 @@ func holdLock(ctx context.Context, call *cli.Call, session *coord.Session) error
 const commandWait = 5 * time.Second
 
 // runLocked runs the command until held is done, and returns when it has ended.
-func runLocked(held context.Context, call *cli.Call, token coord.Token, lost func() bool) error {
+func runLocked(held context.Context, call *cli.Call, token coord.Token, lost <-chan struct{}) error {
 	command := exec.CommandContext(held, call.Args[1], call.Args[2:]...)
 	// Pass the streams on unwrapped, so that the command sees a terminal, and so that Wait does not
 	// block on processes that the command leaves running.
@@ -120,13 +121,26 @@ func runLocked(held context.Context, call *cli.Call, token coord.Token, lost fun
 	command.Env = append(os.Environ(), fmt.Sprintf("%s=%d", tokenVariable, token))
 	group := groupOf(command)
 	command.WaitDelay = commandWait
+	exited := make(chan struct{})
+	var killer sync.WaitGroup
 	command.Cancel = func() error {
-		if lost() {
+		select {
+		case <-lost:
 			return group.kill()
+		default:
 		}
+		killer.Go(func() { // The lock can still be lost while the command shuts down.
+			select {
+			case <-lost:
+				_ = group.kill()
+			case <-exited:
+			}
+		})
 		return group.terminate()
 	}
 	err := command.Run()
+	close(exited)
+	killer.Wait()
 	switch {
 	case held.Err() != nil && command.Process != nil:
 		_ = group.kill() // any processes that the command left running
