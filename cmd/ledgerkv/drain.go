@@ -27,7 +27,7 @@ a group that no other node can lead.
 In each group where NODE votes, the other ready voters must be a majority of the group's voters.
 Otherwise the command fails, because stopping NODE could stall that group. A voter is ready if it is
 reachable and passes its readiness checks. While a group's voters are changing, the command checks
-only the new set of voters.
+both the old and the new set of voters.
 
 With --force, a missing majority causes only a warning. Each group where NODE votes still needs at
 least one other ready voter.
@@ -182,35 +182,47 @@ func (d *drainer) drain(ctx context.Context, force bool) error {
 // would have no quorum without self. Only voters that are ready count, so drained ones don't.
 func drainRisks(self *client.NodeStatus, nodes []client.NodeStatus) (noLeader, noQuorum error) {
 	for _, g := range self.Groups {
-		voters, votes := 0, false
-		var lacking []string
+		var voters, oldVoters []string
 		for _, m := range g.Members {
-			ready := func(n client.NodeStatus) bool {
-				replica := groupOn(&n, g.Name)
-				return n.ID == m.ID && n.Unready == "" &&
-					replica != nil && replica.Unready == "" && replica.Problem == ""
+			if m.Voter {
+				voters = append(voters, m.ID)
 			}
-			if !m.Voter {
-				continue
-			}
-			if voters++; m.ID == self.ID {
-				votes = true
-			} else if !slices.ContainsFunc(nodes, ready) {
-				lacking = append(lacking, m.ID)
+			if m.WasVoter {
+				oldVoters = append(oldVoters, m.ID)
 			}
 		}
-		others, why := voters-1-len(lacking), ""
-		if len(lacking) > 0 {
-			why = fmt.Sprintf(" (down, unready or drained: %s)", strings.Join(lacking, ", "))
+		leader, quorum := voterRisks(self.ID, g.Name, voters, nodes)
+		if leader == nil && quorum == nil { // A joint configuration also needs a majority of the old voters.
+			quorum = errors.Join(voterRisks(self.ID, g.Name, oldVoters, nodes))
 		}
-		switch {
-		case !votes:
-		case others == 0:
-			noLeader = errors.Join(noLeader, fmt.Errorf("no other voter could lead group %s%s", g.Name, why))
-		case others <= voters/2:
-			noQuorum = errors.Join(noQuorum, fmt.Errorf("without %s, group %s has %d of %d voters, which is no quorum%s",
-				self.ID, g.Name, others, voters, why))
+		noLeader, noQuorum = errors.Join(noLeader, leader), errors.Join(noQuorum, quorum)
+	}
+	return noLeader, noQuorum
+}
+
+// voterRisks is drainRisks for one set of a group's voters.
+func voterRisks(self, group string, voters []string, nodes []client.NodeStatus) (noLeader, noQuorum error) {
+	var lacking []string
+	for _, id := range voters {
+		ready := func(n client.NodeStatus) bool {
+			replica := groupOn(&n, group)
+			return n.ID == id && n.Unready == "" && replica != nil && replica.Unready == "" && replica.Problem == ""
 		}
+		if id != self && !slices.ContainsFunc(nodes, ready) {
+			lacking = append(lacking, id)
+		}
+	}
+	others, why := len(voters)-1-len(lacking), ""
+	if len(lacking) > 0 {
+		why = fmt.Sprintf(" (down, unready or drained: %s)", strings.Join(lacking, ", "))
+	}
+	switch {
+	case !slices.Contains(voters, self):
+	case others == 0:
+		noLeader = fmt.Errorf("no other voter could lead group %s%s", group, why)
+	case others <= len(voters)/2:
+		noQuorum = fmt.Errorf("without %s, group %s has %d of %d voters, which is no quorum%s",
+			self, group, others, len(voters), why)
 	}
 	return noLeader, noQuorum
 }

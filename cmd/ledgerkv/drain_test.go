@@ -1,0 +1,29 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/client"
+)
+
+func TestDrainNeedsBothMajoritiesOfAJointConfiguration(t *testing.T) {
+	groups := []client.GroupStatus{{Name: "kv", Members: []client.Member{
+		{ID: "n1", Voter: true, WasVoter: true}, {ID: "n2", Voter: true, WasVoter: true},
+		{ID: "old", WasVoter: true}, {ID: "new", Voter: true},
+	}}}
+	var nodes []client.NodeStatus
+	for _, id := range []string{"n1", "n2", "new", "old"} {
+		var n client.NodeStatus
+		n.ID, n.Groups = id, groups
+		nodes = append(nodes, n)
+	}
+	noLeader, noQuorum := drainRisks(&nodes[0], nodes)
+	require.NoError(t, noLeader)
+	require.NoError(t, noQuorum)
+
+	noLeader, noQuorum = drainRisks(&nodes[0], nodes[:3])
+	require.NoError(t, noLeader)
+	require.ErrorContains(t, noQuorum, "1 of 3 voters, which is no quorum (down, unready or drained: old)")
+}
