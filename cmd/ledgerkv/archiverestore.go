@@ -36,8 +36,7 @@ The archive does not contain the nodes' settings, such as TLS and log retention.
 settings, put the old config.json into --dir first, or name it with --config. The command creates or
 updates the configuration file, unless an archived group runs your own state machine. With --id or
 --peer, the command removes the list "peers" from the file. Addresses that are not set elsewhere are
-copied from the node's entry in that list, unless --peer or the setting "peer" gives the node a
-different peer address.
+copied from the node's entry in that list, unless the node's peer address changes.
 
 The command refuses a directory that already holds a node's groups. If the command is interrupted,
 run it again with a new directory.`
@@ -194,11 +193,11 @@ func (r *archiveRestore) configure(catalog *archive.Catalog, moved bool) (c conf
 
 // keepAddresses fills in the addresses that the node had through its entry in the old list of
 // members, unless it has moved to another peer address.
-func keepAddresses(c *config.Config, old config.Config) {
-	old = config.Config{ID: c.ID, Peers: slices.Clone(old.Peers)}
+func keepAddresses(c *config.Config, saved config.Config) {
+	old := config.Config{ID: c.ID, Peers: slices.Clone(saved.Peers)}
 	old.SetDefaults()
-	if c.Peer == "" || c.Peer == old.Peer {
-		c.Peer, c.Client, c.Admin = old.Peer, cmp.Or(c.Client, old.Client), cmp.Or(c.Admin, old.Admin)
+	if c.Peer == "" || c.Peer == old.Peer || c.ID == saved.ID && c.Peer == saved.Peer {
+		c.Peer, c.Client, c.Admin = cmp.Or(c.Peer, old.Peer), cmp.Or(c.Client, old.Client), cmp.Or(c.Admin, old.Admin)
 	}
 }
 
