@@ -43,8 +43,9 @@ type Config struct {
 	// Accepts TLS 1.2 as well as 1.3 at the etcd port. Requires `tls` and `etcd`. Default: `false`.
 	EtcdTLS12 bool `json:"etcd_tls12,omitempty"`
 	// The maximum number of comparisons in a transaction at the etcd port, and of operations in each
-	// branch, like etcd's `--max-txn-ops`. The value can be from 1 up to the
-	// [limit on operations in a branch](limits.md#data-and-requests). Default: 128.
+	// branch, like etcd's `--max-txn-ops`. The value can be from 1 up to the [native limit on
+	// operations in a branch](limits.md#data-and-requests). At the etcd port, the native limit applies
+	// to all branches together. Default: 128.
 	EtcdMaxTxnOps int64 `json:"etcd_max_txn_ops,omitempty"`
 	// The maximum size of a put or a transaction at the etcd port, like etcd's
 	// `--max-request-bytes`. If set, it must be between 1 KiB and the
@@ -63,7 +64,7 @@ type Config struct {
 	Seeds []string `json:"seeds,omitempty"`
 	// The ID of a lost member that this node replaces when it joins through `seeds`. Default: none.
 	Replace string `json:"replace,omitempty"`
-	// Lets the node [rejoin the cluster with the same ID](membership.md#rejoin-with-an-empty-disk)
+	// Lets the node [rejoin the cluster under the same name](membership.md#rejoin-with-an-empty-disk)
 	// after it has lost its directory. Requires `seeds`, or other nodes in `peers`. You can leave
 	// `rejoin` set. Default: `false`.
 	Rejoin bool `json:"rejoin,omitempty"`
@@ -109,8 +110,8 @@ type Archive struct {
 	// The destination: the absolute path of a directory that all nodes share, or a URL such as
 	// `s3://bucket/prefix`. Required.
 	To string `json:"to"`
-	// The time between the starts of backups, at least 100 ms. A slow backup delays the next one.
-	// Default: `"5s"`.
+	// The time between the starts of backups, at least 100 ms. A slow or failed backup can delay the
+	// next one. Default: `"5s"`.
 	Interval Duration `json:"interval,omitempty"`
 	// Archives a new snapshot of a changed store once the store's last archived snapshot is this old,
 	// or [sooner](#archived-snapshots). Default: `"24h"`.
@@ -168,8 +169,8 @@ func (t TLS) in(dir string) TLS {
 type Peer struct {
 	// The member's node ID. Required.
 	ID string `json:"id"`
-	// The address at which other nodes reach the member. After its first membership change, a group
-	// uses the address recorded in its membership instead. Required.
+	// The address at which other nodes reach the member. To change it, see [how to move a
+	// node](membership.md#other-changes). Required.
 	Peer string `json:"peer"`
 	// The address at which clients reach the member. An address that the member announces itself takes
 	// precedence. Default: see [default addresses](#default-addresses).
@@ -223,11 +224,11 @@ type Group struct {
 	ImageBytes uint64 `json:"image_every_bytes,omitempty"`
 	// Deprecated name of `snapshot_every_entries`.
 	ImageCount uint64 `json:"image_every_entries,omitempty"`
-	// Stores only. How long a revision is kept once a newer revision exists, before it becomes due for
-	// [compaction](#retention). Default: `"10m"`, or `"1h"` on a node with `etcd` set.
+	// Stores only. The [age limit](#retention) of the history. A revision's age counts from when the
+	// next revision is written. Default: `"10m"`, or `"1h"` on a node with `etcd` set.
 	KeepHistory Duration `json:"keep_history,omitempty"`
-	// Stores only. The [size limit](#retention) of the history. The effective limit is this value or
-	// half the size of the latest snapshot, whichever is larger. Default: 128 MiB.
+	// Stores only. The [size limit](#retention) of the history. The limit is raised to half the size
+	// of the latest snapshot if that is larger. Default: 128 MiB.
 	HistoryBytes uint64 `json:"keep_history_bytes,omitempty"`
 }
 
@@ -235,8 +236,8 @@ type Group struct {
 type Timings struct {
 	// The resolution of Raft's timers, from 1 ms up to `heartbeat`. Default: `"10ms"`.
 	Tick Duration `json:"tick,omitempty"`
-	// The interval between a leader's heartbeats while its group is not idle. It can be at most a
-	// third of `election`. Default: `"75ms"`.
+	// The interval between a leader's periodic heartbeats while its group is not idle. It can be at
+	// most a third of `election`. Default: `"75ms"`.
 	Heartbeat Duration `json:"heartbeat,omitempty"`
 	// The [election timeout](#timeouts-and-lease-reads). Default: `"500ms"`.
 	Election Duration `json:"election,omitempty"`
