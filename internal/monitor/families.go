@@ -33,7 +33,9 @@ var families = []family{
 	ofNode("node_rollbacks_total",
 		"Times that this node detected that its data directory was cloned or reset to an older copy. "+
 			"A missing or damaged RUNS file in that directory can also count as a reset.", rollbacks),
-	metric("problems", "check", "Number of problems and warnings that /readyz lists, by health check.", problems),
+	metric("problems", "check",
+		"Number of problems and warnings that /readyz lists, by health check. A check of the whole "+
+			"node, such as certificate, counts at most once.", problems),
 	ofNode("certificate_expiry_time_seconds",
 		"Earliest expiry of the node's certificate chain and its CA, in Unix seconds; 0 if unknown or without TLS.",
 		certificateExpiry),
@@ -67,8 +69,7 @@ var families = []family{
 		replicaRoles),
 	metric("replica_up", "group",
 		"0 if the replica has stopped, failed to open, or lost its state machine's data. 1 while the "+
-			"replica runs, including while it fetches the log entries that precede a snapshot that it has "+
-			"received.",
+			"replica runs, including while it fetches older log entries after receiving a snapshot.",
 		replicasUp),
 	ofReplicas("replica_has_leader", "1 while the replica knows a leader.",
 		func(s *Status) int { return oneIf(s.Role.Leader != "") }),
@@ -85,10 +86,11 @@ var families = []family{
 		func(s *Status) uint64 { return uint64(s.Position) }),
 	ofReplicas("replica_log_bytes", "Size of the log. Trimmed entries count until their segment is removed.",
 		(*Status).LogBytes),
-	ofReplicas("replica_disk_full", "1 while the replica lacks disk space or another resource for writing.",
+	ofReplicas("replica_disk_full",
+		"1 while the replica, or a storage engine on this node, lacks disk space or another resource for writing.",
 		func(s *Status) int { return oneIf(s.DiskFull) }),
 	ofReplicas("replica_refuses_entries",
-		"1 while the replica falls behind because it has no space for the leader's entries.",
+		"1 while the replica falls behind because of a lasting lack of space for the leader's entries.",
 		func(s *Status) int { return oneIf(fallsBehind(nil, &s.Group) != "") }),
 	ofReplicas("replica_format", "Version of the log entry format that the group uses.",
 		func(s *Status) int { return int(s.Format) }),
@@ -121,17 +123,20 @@ var families = []family{
 			"message.",
 		func(s kvmachine.StreamSummary) uint64 { return s.Bytes }),
 	ofStreams("stream_unindexed_messages",
-		"Messages not yet recorded in their stream's on-disk index; appends wait if there are too many.",
+		"Messages not yet recorded in their stream's on-disk index. If there are too many, appends are "+
+			"delayed or refused.",
 		func(s kvmachine.StreamSummary) uint64 { return s.Pending }),
 	ofStreams("stream_first_index",
-		"Lowest log index that any stream still needs, or 0 if none does. The log is kept from this index on.",
+		"Lowest log index that any stream still needs, or 0 if none does. The leader keeps its log "+
+			"from this index on.",
 		func(s kvmachine.StreamSummary) uint64 { return uint64(s.FirstRetained) }),
 	ofConsumers("stream_consumers",
 		"Stream consumers that have a saved offset in the store, whether or not they are running.",
 		func(s *ConsumerSummary) uint64 { return s.Count }),
 	ofConsumers("stream_consumer_max_lag_messages",
 		"Largest number of messages between a consumer's saved offset and the end of its stream, "+
-			"including messages that retention has removed. An invalid offset counts as 0.",
+			"including messages that retention has removed. If the offset is invalid or belongs to a "+
+			"deleted stream, the count starts at offset 0.",
 		func(s *ConsumerSummary) uint64 { return s.MaxLag }),
 	ofConsumers("stream_consumers_failing",
 		"Consumers with a recorded error or an invalid saved offset, or whose stream or next message was removed.",
@@ -172,8 +177,7 @@ var families = []family{
 	ofGroups("snapshots_sent_total", "Snapshots sent completely to a peer.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotSent] }),
 	ofGroups("snapshots_installed_total",
-		"Snapshots installed on the replica, including any of its own snapshots that it installed to "+
-			"repair damage.",
+		"Snapshots installed on the replica. A repair from the replica's own snapshot can also count.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotInstalled] }),
 	ofGroups("images_made_total", "Deprecated name of ledgerkv_snapshots_made_total.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotMade] }),
@@ -212,7 +216,7 @@ var families = []family{
 		func(m *Monitor) float64 { return float64(m.budgetStats().Evictions) }),
 	metric("port_requests_total", "port verb code",
 		"Operations served, by port (client, etcd, admin or embedded), verb and result. "+
-			"On the etcd and admin ports, a request can count as several operations or as none.",
+			"Except on the client port, a request can count as several operations or as none.",
 		portRequests),
 	metric("port_errors_total", "port code",
 		"Operations in ledgerkv_port_requests_total whose code is not ok. A Get of a missing key by a "+
@@ -221,7 +225,7 @@ var families = []family{
 	metric("requests_total", "verb code",
 		"Requests answered on the client port, by operation and result.", clientRequests),
 	metric("request_seconds", "verb",
-		"Latency of requests on the client port, excluding watches, calls that follow a log, exports, "+
+		"Latency of requests served on the client port, excluding watches, calls that follow a log, exports, "+
 			"ledgerkv top, and stream reads that wait for messages.",
 		clientSeconds),
 	metric("etcd_request_seconds", "verb",
