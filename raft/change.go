@@ -74,7 +74,11 @@ type MemberChange struct {
 func (c Configuration) withChanges(changes []MemberChange) (Configuration, error) {
 	to := c.Clone()
 	for i, change := range changes {
-		if reason := to.apply(change); reason != "" {
+		reason := to.apply(change)
+		if reason == "" {
+			reason = to.keepDirectory(c, change.ID)
+		}
+		if reason != "" {
 			return Configuration{}, &ChangeError{Position: i, Change: change, Reason: reason}
 		}
 	}
@@ -82,6 +86,21 @@ func (c Configuration) withChanges(changes []MemberChange) (Configuration, error
 		return Configuration{}, ErrNoVoterLeft
 	}
 	return to, to.Validate()
+}
+
+// keepDirectory restores the directory of a member that one call removes and adds again. Such a
+// member never leaves the group, so a node without its data must not take its place.
+func (c *Configuration) keepDirectory(before Configuration, id NodeID) (reason string) {
+	old, was := before.Member(id)
+	at, is := c.find(id)
+	if !was || !is {
+		return ""
+	}
+	if directory := c.Members[at].Directory; directory != [16]byte{} {
+		reason = old.setDirectory(directory)
+	}
+	c.Members[at].Directory = old.Directory
+	return reason
 }
 
 // apply applies one change, or returns the reason why it is invalid.
