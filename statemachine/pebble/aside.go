@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ledgerkv/ledgerkv/internal/fs"
 )
 
 // asideSuffix and a number are appended to the name of a directory that is set aside.
@@ -33,12 +35,13 @@ func SetAside(dir string, opts Options) error {
 	}
 }
 
-func syncParent(fs vfs.FS, dir string) error {
-	parent, err := fs.OpenDir(fs.PathDir(dir))
+func syncParent(disk vfs.FS, dir string) error {
+	name := disk.PathDir(dir)
+	parent, err := disk.OpenDir(name)
 	if err != nil {
 		return err
 	}
-	return errors.Join(parent.Sync(), parent.Close())
+	return errors.Join(fs.DirSynced(name, parent.Sync()), parent.Close())
 }
 
 // RemoveAside deletes the DIR.damaged-N directories that [SetAside] created from dir.
