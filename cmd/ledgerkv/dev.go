@@ -60,7 +60,6 @@ const readyWait = 30 * time.Second
 // cluster is a cluster of processes on this machine.
 type cluster struct {
 	dir    string
-	isNew  bool // the directory held no cluster before
 	nodes  []*child
 	out    io.Writer
 	client *client.Client
@@ -86,7 +85,7 @@ func dev(ctx context.Context, l layout, call *cli.Call) error {
 		}
 	}
 	c := &cluster{
-		onTerminal: onTerminal, dir: l.dir, isNew: l.isNew, out: call.Out,
+		onTerminal: onTerminal, dir: l.dir, out: call.Out,
 		exits: make(chan exit, len(configs)),
 	}
 	var endpoints []string
@@ -138,7 +137,7 @@ func (c *cluster) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.isNew && c.files != (secure.Options{}) {
+	if c.files != (secure.Options{}) {
 		if err := c.addFirstUser(ctx); err != nil {
 			return err
 		}

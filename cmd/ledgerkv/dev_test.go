@@ -272,6 +272,9 @@ func TestDevSaysWhyANodeDidNotStart(t *testing.T) {
 func TestASecureClusterToTry(t *testing.T) {
 	t.Parallel()
 	dir, base := filepath.Join(t.TempDir(), "a dir"), freeBase(t)
+	// A first start has failed after it wrote the settings.
+	_, err := (&layout{dir: dir, nodes: 3, basePort: base, engine: "pebble", secure: true}).create()
+	require.NoError(t, err)
 	dev, leader := startDev(t, dir, base, "--secure")
 	dev.line(t, "Ctrl-C")
 	var exports strings.Builder

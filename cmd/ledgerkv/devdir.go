@@ -26,8 +26,6 @@ type layout struct {
 	etcd bool
 	// secure enables TLS and creates a first user.
 	secure bool
-	// isNew is set by prepare if the directory held no cluster.
-	isNew bool
 }
 
 // devCluster is the name of the clusters that dev creates.
@@ -47,7 +45,6 @@ func (l *layout) prepare(call *cli.Call) ([]config.Config, error) {
 	}
 	first, err := config.Load(filepath.Join(l.dir, nodeName(1)))
 	if errors.Is(err, os.ErrNotExist) {
-		l.isNew = true
 		return l.create()
 	}
 	if err != nil {

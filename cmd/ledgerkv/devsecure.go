@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -62,17 +63,18 @@ func (l *layout) files() (secure.Options, error) {
 	}, err
 }
 
-// addFirstUser enables authentication on a new cluster, so that it behaves like one in production.
+// addFirstUser enables authentication so that the cluster behaves like one in production. It leaves
+// a cluster alone whose users or roles have ever been changed.
 func (c *cluster) addFirstUser(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWait)
 	defer cancel()
 	err := changeAccess(ctx, c.client, func(state *access.State) ([]access.Change, error) {
-		if state.AuthEnabled() {
+		if state.Version > 0 {
 			return nil, nil
 		}
 		return []access.Change{access.SetUser(access.User{Name: devUser, Roles: []string{access.AdminRole}})}, nil
 	})
-	if err != nil {
+	if err != nil && !errors.Is(err, client.ErrDenied) { // denied: devUser is no longer an administrator
 		return fmt.Errorf("creating the first user: %w", err)
 	}
 	return nil
