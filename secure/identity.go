@@ -231,6 +231,7 @@ func (i *Identity) reload(done chan struct{}) {
 	defer close(done)
 	i.mu.Lock()
 	m, versions, revoked, crlVersion := i.now, i.versions, i.revoked, i.crlVersion
+	recheck := i.crlFailure != nil
 	i.mu.Unlock()
 	var failure, crlFailure error
 	if v := i.opts.versions(); v != versions {
@@ -239,11 +240,11 @@ func (i *Identity) reload(done chan struct{}) {
 			failure = i.opts.checkExpiry(next)
 		}
 		if failure == nil {
-			m, versions = next, v
+			m, versions, recheck = next, v, true // the authority that signed a list may be gone
 		}
 	}
 	changed := false
-	if v := versionOf(i.opts.CRL); v != crlVersion {
+	if v := versionOf(i.opts.CRL); v != crlVersion || recheck {
 		var next *revocations
 		if next, crlFailure = i.opts.readRevocations(m); crlFailure == nil {
 			revoked, crlVersion, changed = next, v, true

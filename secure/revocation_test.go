@@ -209,3 +209,27 @@ func TestTheWarningScalesWithTheLifetime(t *testing.T) {
 		require.Contains(t, strings.Join(warnings, ""), c.warning)
 	}
 }
+
+// The node would refuse its next start, so the operator has to learn of the list before that.
+func TestAListWhoseAuthorityIsRemovedCausesAWarning(t *testing.T) {
+	t.Parallel()
+	f, old := newFiles(t, "prod"), newFiles(t, "old")
+	trust := func(all ...*files) {
+		var text []byte
+		for _, x := range all {
+			text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: x.authority.cert.Raw})...)
+		}
+		require.NoError(t, os.WriteFile(f.path("ca.crt"), text, 0o600))
+	}
+	trust(f, old)
+	f.writeList(old.list())
+	n1 := f.node("n1", f.withList)
+	trust(f)
+	for range 2 {
+		n1.reload(make(chan struct{}))
+		require.Contains(t, strings.Join(n1.Warnings(), "\n"), "not signed by an authority")
+	}
+	f.writeList(f.list())
+	lookNow(n1)
+	require.NoError(t, n1.Failure())
+}
