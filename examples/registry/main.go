@@ -82,6 +82,10 @@ func start(ctx context.Context, store *kv.Store) http.Handler {
 			return
 		}
 		job.ID, job.State, job.Turn = r.PathValue("id"), "queued", 0
+		if len(job.ID) > 256 { // A job's index key must fit in every state, or scheduling would stop.
+			http.Error(w, "the ID is too long for a key: expected at most 256 bytes", http.StatusBadRequest)
+			return
+		}
 		respond(w, job, submit(r.Context(), store, job))
 	})
 	return http.TimeoutHandler(mux, 5*time.Second, "timeout; repeat the request")

@@ -38,6 +38,7 @@ func TestTheHTTPAPI(t *testing.T) {
 			{"PUT", "/jobs/b", `{"Owner":"ann","Cost":600000}`, 409, "not enough credit"},
 			{"PUT", "/jobs/b", `{"Owner":"ann","Cost":-1}`, 400, "Cost"},
 			{"PUT", "/jobs/" + strings.Repeat("x", 5000), `{}`, 400, "key"},
+			{"PUT", "/jobs/" + strings.Repeat("x", 257), `{}`, 400, "at most 256 bytes"},
 			{"GET", "/jobs/b", "", 404, "does not exist"},
 			{"GET", "/metrics", "", 200, "ledgerkv_"},
 			{"GET", "/readyz", "", 200, ""},
