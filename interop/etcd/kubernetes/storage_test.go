@@ -22,6 +22,7 @@ func TestStorage(t *testing.T) {
 		require.NoError(t, err, "%s", out)
 		return strings.TrimSpace(string(out))
 	}
+	run("mod", "download", module) // no file that is built imports it
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(filepath.Join(dir, "apiserver"), os.DirFS(run("list", "-m", "-f", "{{.Dir}}", module))))
 	for from, to := range map[string]string{
