@@ -34,10 +34,10 @@ func (c *Client) Access(ctx context.Context) (*access.State, []access.Use, error
 }
 
 // ChangeAccess atomically changes users, roles, tokens and quotas, and returns the new version of
-// the access state (see [Client.Access]). To make the change conditional, set seen to the Version
-// of the state that you last read; otherwise set seen to 0. If seen is neither 0 nor the current
-// version, ChangeAccess does nothing and returns ErrAccessChanged. One store, normally "kv", holds
-// the users, roles and tokens for all groups.
+// the access state (see [Client.Access]). To make the change conditional, pass the Version that you
+// last read as the argument "seen". For an unconditional change, pass 0. If "seen" is neither 0 nor
+// the current version, ChangeAccess does nothing and returns ErrAccessChanged. The users, roles and
+// tokens of the whole cluster are kept in one store, normally "kv".
 func (c *Client) ChangeAccess(ctx context.Context, seen uint64, changes ...access.Change) (version uint64, err error) {
 	args := &rpc.ChangeAccessArgs{Seen: seen, Changes: make([]rpc.AccessRecord, len(changes))}
 	for i, change := range changes {

@@ -45,7 +45,7 @@ type (
 	RevisionError = model.RevisionError
 )
 
-// Latest, as the revision of a read, selects the newest revision.
+// Latest makes a read use the store's newest revision. Pass it in place of a revision number.
 const Latest = model.Latest
 
 // Read levels that take no argument. A read level selects the consistency of a read; see
@@ -64,7 +64,8 @@ func AtLeastIndex(index Index) ReadLevel { return model.AtLeastIndex(index) }
 // given revision, such as the revision of your last write.
 func AtLeastRevision(revision Revision) ReadLevel { return model.AtLeastRevision(revision) }
 
-// MaxStaleness returns a read level at which a read accepts a state that was current at most d ago.
+// MaxStaleness returns a read level that allows a read to return stale data. The duration d limits
+// how far out of date the data may be.
 func MaxStaleness(d time.Duration) ReadLevel { return model.MaxStaleness(d) }
 
 // If begins a conditional transaction. The operations passed to [model.Txn.Then] run if all
@@ -117,7 +118,8 @@ func Value(key []byte) model.ValueOf { return model.Value(key) }
 // upper bound.
 func Count(from, to []byte) model.CountOf { return model.Count(from, to) }
 
-// Add is the operation that adds delta to the decimal integer at key; see [model.Add].
+// Add is the operation that adds delta to the value of key, which holds a decimal integer; see
+// [model.Add].
 func Add(key []byte, delta int64) Op { return model.Add(key, delta) }
 
 // Append is the operation that appends a message to a stream; see [model.Append].
@@ -126,17 +128,18 @@ func Append(stream string, body []byte) Op { return model.Append(stream, body) }
 // AppendMessage is like Append, but appends a message with the key, headers and body of m.
 func AppendMessage(stream string, m Message) Op { return model.AppendMessage(stream, m) }
 
-// SetRetention is the operation that sets a stream's retention, and creates the stream if necessary.
+// SetRetention is the operation that sets a stream's retention: the limits beyond which its oldest
+// messages are removed. The operation creates the stream if necessary.
 func SetRetention(stream string, r Retention) Op { return model.SetRetention(stream, r) }
 
 // SetDefaultRetention is the operation that sets the retention of streams that are created later.
 func SetDefaultRetention(r Retention) Op { return model.SetDefaultRetention(r) }
 
-// DeleteStream is the operation that removes a stream with its messages.
+// DeleteStream is the operation that removes a stream and its messages.
 func DeleteStream(stream string) Op { return model.DeleteStream(stream) }
 
-// NextOffset begins a comparison of the offset of a stream's next message, which is 0 for a missing
-// stream.
+// NextOffset begins a comparison of the offset that a stream's next message will get. For a missing
+// stream, that offset is 0.
 func NextOffset(stream string) model.StreamOf { return model.NextOffset(stream) }
 
 // StreamGeneration begins a comparison of a stream's generation, which distinguishes the stream

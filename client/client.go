@@ -69,9 +69,8 @@ func Open(opts Options) (*Client, error) {
 func (c *Client) Group() string { return c.opts.Group }
 
 // Close closes all connections. A running write that has already been sent fails with ErrUncertain.
-// All other running calls fail with ErrClosed. Before closing the connections, Close spends up to a
-// second finishing the commits of running [Update] calls, and ending the session that deduplicates
-// those commits.
+// All other running calls fail with ErrClosed. If calls of [Update] are committing, Close first
+// gives them up to a second to finish.
 func (c *Client) Close() error {
 	c.implicit.Close(c.ctx)
 	c.stop()

@@ -1,4 +1,4 @@
-// Package client connects a Go program to a LedgerKV cluster. docs/client.md is the guide.
+// Package client connects a Go program to a LedgerKV cluster. For a guide, see docs/client.md.
 //
 //	c, err := client.Open(client.Options{Endpoints: []string{"127.0.0.1:7411"}})
 //	defer c.Close()
@@ -13,14 +13,14 @@
 //
 // The client retries with exponential backoff until the call's context ends or the retry timeout
 // expires; see RetryTimeout in [Options]. The client retries a read after any temporary failure. It
-// retries a write after a temporary failure that is known to have had no effect, for example if the
-// node was not the leader, was busy or was unreachable.
+// retries a write after a temporary failure if the failed attempt is known to have had no effect.
+// That is the case if the node was not the leader, was busy or was unreachable, for example.
 //
 // If the connection breaks or time runs out after a write was sent, the write's outcome is unknown.
-// The client retries such a write only if the write is idempotent, or belongs to a session (package
-// kv/coord), which lets the store detect duplicates. [Client.Compact], [Log.Trim] and
+// The client retries such a write only if the write is idempotent or belongs to a session (package
+// kv/coord). A session lets the store detect duplicates. [Client.Compact], [Log.Trim] and
 // [Client.KeepAlive] are examples of idempotent writes. If the outcome remains unknown, the write
-// fails with [ErrUncertain]. After any other error, a write had no effect.
+// fails with [ErrUncertain]. A write that fails with any other error had no effect.
 //
 // # Concurrency
 //

@@ -29,20 +29,20 @@ var (
 	ErrRestored       = model.ErrRestored
 )
 
-// The client's errors; see docs/errors.md. Check for ErrUncertain first, because it can wrap
-// another of these errors. After an error that does not match ErrUncertain, the request had no
-// effect.
+// The client's errors; see docs/errors.md. Check for ErrUncertain first, because an error can match
+// both ErrUncertain and another of these errors. If an error does not match ErrUncertain, the
+// request had no effect.
 var (
 	// ErrUncertain means that the write may have been committed, or may be committed later. Before
 	// you retry, read the data to find out whether the write took effect.
 	ErrUncertain = fault.New(fault.Uncertain, "client: the outcome of the write is unknown; read before you repeat it")
 	// ErrUnavailable means that no node served the request, usually because Options.RetryTimeout
-	// ran out. If the call's context ends the retries, the error matches the context's error
-	// instead.
+	// ran out. If the call's context ends first, the error matches the context's error instead of
+	// ErrUnavailable.
 	ErrUnavailable = errors.New("client: no node could serve the request; nothing was done")
-	// ErrDiskFull means that the leader, or too many of the other voters, lack disk space or
-	// another resource, such as file descriptors. Reads continue, and writes resume once the
-	// resource is available.
+	// ErrDiskFull means that a write was refused for lack of disk space or of another resource,
+	// such as file descriptors. The shortage is on the leader, or on so many other voters that no
+	// quorum can store the write. Reads continue, and writes resume once the resource is available.
 	ErrDiskFull = fault.New(fault.DiskFull, "client: the disk of the node is full; nothing was written")
 	// ErrCorrupt means that the requested data is damaged on one node's disk, and that no other
 	// node could serve it.

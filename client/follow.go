@@ -11,9 +11,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
-// Records follows the log: it yields the committed entries that opts select, in order, and then
-// waits for new ones. Records continues on another node after a failure, without gaps or
-// duplicates. Each loop over the result begins at opts.From. The iteration ends after it yields an
+// Records yields the committed entries that opts select, in order, and then waits for new ones.
+// Records continues on another node after a failure, without gaps or duplicates. Each range loop
+// over the returned iterator starts again at opts.From. The iteration ends after it yields an
 // error; see [Follower.Next].
 func (l *Log) Records(ctx context.Context, opts FollowOptions) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
@@ -62,8 +62,8 @@ func (l *Log) Follow(opts FollowOptions) *Follower {
 // entry arrives, Next returns an error, and can be called again.
 //
 // Any error other than ctx's error ends the Follower. A *CompactedError means that the next entry
-// was trimmed; start a new follower at the error's FirstIndex. ErrRestored means that the cluster
-// was restored from a backup that lacks entries which the Follower has already passed.
+// was trimmed; start a new follower at the error's FirstIndex. ErrRestored means that a restore or
+// recovery of the cluster lost entries that precede the Follower's current position.
 func (f *Follower) Next(ctx context.Context) (Record, error) {
 	for f.ended == nil {
 		if len(f.part) > 0 {

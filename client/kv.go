@@ -70,7 +70,8 @@ func (c *Client) DeleteRange(ctx context.Context, from, to []byte) (DeleteResult
 	return c.delete(ctx, &rpc.DeleteArgs{Range: &RangeOptions{From: from, To: to}})
 }
 
-// DeletePrefix is DeleteRange for the keys that begin with prefix. An empty prefix selects all keys.
+// DeletePrefix is like [Client.DeleteRange], but removes the keys that begin with prefix. An empty
+// prefix selects all keys.
 func (c *Client) DeletePrefix(ctx context.Context, prefix []byte) (DeleteResult, error) {
 	return c.delete(ctx, &rpc.DeleteArgs{Range: &RangeOptions{Prefix: prefix}})
 }
@@ -84,8 +85,9 @@ func (c *Client) delete(ctx context.Context, args *rpc.DeleteArgs) (DeleteResult
 // Range reads the keys that opts select. If opts.Revision is not available, Range fails with a
 // *RevisionError that wraps ErrCompacted or ErrFutureRevision. If opts.MaxBytes is 0 and the
 // response would exceed 8 MiB, Range fails with an *InvalidError that wraps ErrTooLarge. To read a
-// large range, use the iterator All in package kv/coord. To paginate yourself, set opts.MaxBytes or
-// opts.Limit, and continue after the last returned key while the result's More field is true.
+// large range, use the iterator All in package kv/coord. To paginate by hand, set opts.MaxBytes or
+// opts.Limit. While the result's More field is true, call Range again for the keys that follow the
+// last returned key.
 func (c *Client) Range(ctx context.Context, opts RangeOptions) (RangeResult, error) {
 	if err := opts.Validate(); err != nil {
 		return RangeResult{}, err
@@ -100,8 +102,9 @@ func (c *Client) Range(ctx context.Context, opts RangeOptions) (RangeResult, err
 
 // Txn executes a transaction atomically. A failed comparison is not an error: the result reports
 // whether the comparisons held. A read-only transaction is served as a read, with the consistency
-// that txn.Level selects. Txn fails with ErrUnsupported if the node that serves the transaction
-// runs a release that is too old for a comparison or operation, such as Count, Add or Append.
+// that txn.Level selects. Older releases lack some comparisons and operations, such as Count, Add
+// and Append. If the serving node lacks one that the transaction uses, Txn fails with
+// ErrUnsupported.
 func (c *Client) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 	if err := txn.Validate(); err != nil {
 		return TxnResult{}, err
@@ -157,8 +160,8 @@ func unknownToNode(err error) error {
 }
 
 // CompareAndSwap sets key to value if the key's mod revision equals expected. Set expected to 0 to
-// require that the key does not exist. If the comparison fails, the result has the key's current
-// item, if any.
+// require that the key does not exist. If the comparison fails and the key exists, the result's
+// Current field holds the key's item.
 func (c *Client) CompareAndSwap(ctx context.Context, key []byte, expected Revision, value []byte) (SwapResult, error) {
 	if err := model.ValidateKey(key); err != nil {
 		return SwapResult{}, err
@@ -189,14 +192,15 @@ func (c *Client) Compact(ctx context.Context, revision Revision) error {
 
 // RaiseRevision advances the store's revision, and returns the new revision. The new revision is at
 // least the server's time in microseconds since 1970, and at least the given minimum. Restores and
-// imports call RaiseRevision, so that revisions and the fencing tokens of locks
-// (docs/coordination.md) never decrease.
+// imports call RaiseRevision so that revisions do not decrease when a store is replaced. The
+// fencing tokens of locks (docs/coordination.md) depend on increasing revisions.
 //
 // The call changes no key. All earlier revisions are compacted, so running watches end with
-// ErrCompacted. Every lease is renewed. The call needs the admin right, and the client retries it
-// if its outcome is unknown. RaiseRevision raises the store's entry format (docs/upgrading.md) to 7
-// if necessary. If the format can't be raised because a member is unreachable or runs too old a
-// release, the call returns an *InvalidError that wraps ErrUnsupported.
+// ErrCompacted. Every lease is renewed. The client's user needs the admin right. The client retries
+// the request if the outcome is unknown. RaiseRevision raises the store's entry format
+// (docs/upgrading.md) to 7 if necessary. If the format can't be raised because a member is
+// unreachable or runs too old a release, the call returns an *InvalidError that wraps
+// ErrUnsupported.
 func (c *Client) RaiseRevision(ctx context.Context, minimum Revision) (Revision, error) {
 	var result rpc.PutResult
 	r := newRequest(c.opts.Group, rpc.VerbRaiseRevision, &rpc.RaiseRevisionArgs{Minimum: uint64(minimum)}, &result)
@@ -205,7 +209,8 @@ func (c *Client) RaiseRevision(ctx context.Context, minimum Revision) (Revision,
 	return Revision(result.Revision), err
 }
 
-// StateHash has hashes of a replica's state, for comparison between nodes.
+// StateHash holds hashes of a replica's state. Compare the hashes from different nodes to check
+// that their replicas agree.
 type StateHash struct {
 	// Hash covers the keys at Revision, with their values, revisions and lease IDs. Healthy
 	// replicas return the same Hash for a revision, whatever release they run. Applied is the index
@@ -216,8 +221,8 @@ type StateHash struct {
 	// Metadata is a hash of the leases, sessions, users, roles, tokens, quotas and the state of
 	// streams. The hash is computed as of log index MetadataApplied, regardless of the revision
 	// passed to [Client.HashAt]. Healthy replicas return the same Metadata for that index. Metadata
-	// is nil if the node's release is too old to compute it, or if HashAt found the replica's state
-	// machine stalled.
+	// is nil if the node's release is too old to compute it. HashAt also leaves Metadata nil if the
+	// replica is too slow to provide it.
 	Metadata        []byte
 	MetadataApplied Index
 }
@@ -229,7 +234,8 @@ func (c *Client) HashAt(ctx context.Context, endpoint string, revision Revision)
 }
 
 // MetadataHashAt is like HashAt, but returns only Metadata and MetadataApplied. It reads no keys,
-// so it is cheap to repeat until two replicas report the same MetadataApplied.
+// so it is cheap. To compare two replicas, repeat the calls until both replicas report the same
+// MetadataApplied.
 func (c *Client) MetadataHashAt(ctx context.Context, endpoint string) (StateHash, error) {
 	return c.hashAt(ctx, endpoint, &rpc.HashArgs{MetadataOnly: true})
 }

@@ -28,11 +28,10 @@ func (c *Client) PutWith(ctx context.Context, key, value []byte, opts PutOptions
 	return Revision(result.Revision), err
 }
 
-// Grant creates a lease and returns its ID. The lease expires if it is not renewed with
-// [Client.KeepAlive] for the duration ttl. The keys attached to the lease are then deleted. ttl
-// must be at least one second. A lease expires at most a few milliseconds early. It normally
-// expires less than a second late. Any time during which the store cannot commit writes adds to
-// that delay.
+// Grant creates a lease and returns its ID. The lease expires once ttl has passed without a renewal
+// ([Client.KeepAlive]). The keys attached to the lease are then deleted. ttl must be at least one
+// second. A lease expires at most a few milliseconds early. It normally expires less than a second
+// late. Expiry is delayed further while the store cannot commit writes.
 func (c *Client) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 	id := once.NewLeaseID()
 	// With ErrLeaseExists, only an earlier attempt of this call can have granted the lease.
@@ -114,8 +113,9 @@ func (c *Client) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, erro
 	return list[0], nil
 }
 
-// Leases returns the store's leases, sorted by ID, without their keys. A user who has neither read
-// nor write access to the whole store sees only the leases that belong to this user.
+// Leases returns the store's leases, sorted by ID, without their keys. A user who may read the
+// whole store, or write the whole store, sees all leases. Other users see the leases that they own.
+// They also see a lease that has no owner if they may write one of its keys.
 func (c *Client) Leases(ctx context.Context) ([]LeaseStatus, error) {
 	return c.leases(ctx, 0, Linearizable)
 }

@@ -6,8 +6,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
-// MaxRequestBytes limits the total size of a request. A log entry is also limited to a quarter of
-// the size of its group's segments (log files); see [model.MaxValueBytes].
+// MaxRequestBytes limits the total size of a request. A second limit applies to each log entry: it
+// must fit in a quarter of a segment (log file). For the resulting limit on values, see
+// [model.MaxValueBytes].
 const MaxRequestBytes = rpc.DefaultMaxFrame
 
 // maxGroupBytes is the maximum length of a group's name. maxClusterBytes is the longest cluster

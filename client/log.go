@@ -77,11 +77,11 @@ const MaxBatchEntries = rpc.MaxList
 // entryOverhead is the size of a batch entry's header and padding.
 const entryOverhead = 72
 
-// AppendBatch appends consecutive entries in one request, and returns the location of each entry.
-// The entries' total size is limited to MaxRequestBytes, counting 72 bytes of overhead per entry.
-// The batch is not atomic: after ErrUncertain, the log may contain only the first entries of the
-// batch. If the node's release is too old for batches, the client sends the entries one at a time,
-// so other entries can appear between them.
+// AppendBatch appends consecutive entries in one request, and returns the index and position of
+// each entry. The entries' total size is limited to MaxRequestBytes, counting 72 bytes of overhead
+// per entry. The batch is not atomic: after ErrUncertain, the log may contain only the first
+// entries of the batch. If the node's release is too old for batches, the client sends the entries
+// one at a time, so other entries can appear between them.
 func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptions) ([]Appended, error) {
 	if len(bodies) == 0 || len(bodies) > MaxBatchEntries {
 		return nil, &InvalidError{
@@ -148,9 +148,9 @@ func (l *Log) Get(ctx context.Context, index Index) (Record, error) {
 	return recordFrom(result), nil
 }
 
-// Trim removes the entries before the index "first", on all replicas. Once a replica has applied
-// the trim, reading those entries from it fails with ErrCompacted. Disk space is freed in whole
-// segments (log files). Trim needs the admin right.
+// Trim removes the entries before the index "first", on all replicas. A replica that has applied
+// the trim answers reads of those entries with ErrCompacted. Disk space is freed in whole segments
+// (log files). Trim needs the admin right.
 //
 // Trim fails with ErrNoEntry if "first" is greater than the commit index plus 1. Trimming what is
 // already trimmed does nothing, so the call can be repeated after ErrUncertain.

@@ -8,14 +8,15 @@ import (
 )
 
 // ErrConfigurationChanged means that a conditional membership change was refused, because the
-// group's configuration (its membership) has changed since the caller read it. Read the members and
-// decide again.
+// group's configuration (its membership) has changed since the caller read it. Read the members
+// again, and check whether you still want the change.
 var ErrConfigurationChanged = errors.New(
 	"client: the members of the group have changed; nothing was done, read them and decide again")
 
-// ErrNoMajority means that a membership change was refused, because the voters that respond and can
-// store entries would not form a majority. The *InvalidError that wraps ErrNoMajority has the
-// details. MemberChange.Force overrides the check.
+// ErrNoMajority means that a membership change was refused, because it would leave the group
+// without a majority of working voters. A working voter is one that responds and can store entries.
+// The *InvalidError that wraps ErrNoMajority has the details. MemberChange.Force overrides the
+// check.
 var ErrNoMajority = errors.New("client: the change would leave the group without a reachable majority")
 
 // ChangeKind is the type of a MemberChange.
@@ -25,14 +26,15 @@ type ChangeKind uint8
 const (
 	// AddLearner adds a non-voting member. See also MemberChange.Promote.
 	AddLearner ChangeKind = 1
-	// AddVoter adds a voter without waiting for it to catch up. Prefer AddLearner with Promote.
+	// AddVoter adds a voter without waiting for it to catch up. Prefer AddLearner with
+	// MemberChange.Promote set.
 	AddVoter ChangeKind = 2
 	// RemoveMember removes a node from the group.
 	RemoveMember ChangeKind = 3
 	// PromoteMember makes a learner a voter immediately. DemoteMember makes a voter a learner.
 	PromoteMember ChangeKind = 4
 	DemoteMember  ChangeKind = 5
-	// SetAddress changes a node's peer address.
+	// SetAddress changes a node's peer address, at which the other nodes connect to it.
 	SetAddress ChangeKind = 6
 	// SetPriority changes a node's leader priority. A voter with a higher priority is preferred as
 	// leader.
@@ -45,23 +47,24 @@ type MemberChange struct {
 	Kind ChangeKind
 	// ID is the node to change.
 	ID string
-	// Address is the node's peer address, host:port, for AddLearner, AddVoter and SetAddress.
+	// Address is the host:port at which the other nodes connect to the node. AddLearner, AddVoter
+	// and SetAddress use this field.
 	Address string
-	// Priority is the node's priority as leader, 0 to 255, for AddLearner, AddVoter and
-	// SetPriority.
+	// Priority ranges from 0 to 255. A voter with a higher priority is preferred as leader.
+	// AddLearner, AddVoter and SetPriority use this field.
 	Priority uint16
 	// Promote applies to AddLearner: the learner becomes a voter once it has caught up. If Promote
 	// is set, Replaces can name a member that is removed in the same step as the promotion.
 	Promote  bool
 	Replaces string
 	// Force skips the check that a majority of the resulting set of voters is reachable. Without
-	// such a majority, the group stalls until enough voters return. If Force is set on any change,
-	// it applies to all changes of the call.
+	// such a majority, the group stalls until enough voters return. Setting Force on one change
+	// skips the check for the whole call of [Client.ChangeMembers].
 	Force bool
 }
 
-// Members returns a group's members, as known to the node that responds. If group is "", it returns
-// the nodes of the cluster.
+// Members returns a group's members, as known to the node that responds. If group is "", Members
+// returns the nodes of the cluster.
 func (c *Client) Members(ctx context.Context, group string) (Members, error) {
 	return c.members(ctx, group, false)
 }
@@ -101,16 +104,16 @@ func (c *Client) members(ctx context.Context, group string, leader bool) (Member
 // ("ledgerkv server --join"). If another change is in progress, ChangeMembers waits for that change
 // to finish.
 //
-// To make the changes conditional, point seen to the Configuration field of a result of
-// [Client.LeaderMembers]; otherwise pass nil. Conditional changes are made only if that
-// configuration is still active. Setting seen makes the request idempotent, so the client resends
-// the request if no response arrives.
+// The argument "seen" makes the changes conditional. Pass the address of the Configuration field
+// that [Client.LeaderMembers] returned, or nil for unconditional changes. Conditional changes are
+// made only if the membership has not changed since you read it. A conditional request is
+// idempotent, so the client resends it if no response arrives.
 //
-// ChangeMembers returns ErrConfigurationChanged if seen is no longer the active configuration. It
-// returns an *InvalidError for an impossible change, such as removing the last voter or leaving no
-// reachable majority (ErrNoMajority). After ErrUncertain, read the members to learn the outcome. If
-// the error matches both ErrUncertain and ErrConfigurationChanged, an earlier attempt has probably
-// succeeded.
+// ChangeMembers returns ErrConfigurationChanged if "seen" no longer identifies the current
+// membership. It returns an *InvalidError for an impossible change, such as removing the last voter
+// or leaving no reachable majority (ErrNoMajority). After ErrUncertain, read the members to learn
+// the outcome. If the error matches both ErrUncertain and ErrConfigurationChanged, the client
+// resent the request, and an earlier attempt has probably made the changes.
 func (c *Client) ChangeMembers(ctx context.Context, group string, changes []MemberChange, seen *ConfigurationID) error {
 	args := changeArgs(changes)
 	if seen != nil {
@@ -121,10 +124,10 @@ func (c *Client) ChangeMembers(ctx context.Context, group string, changes []Memb
 	return c.do(ctx, r)
 }
 
-// CheckMemberChanges returns the error with which ChangeMembers would refuse the changes now, or
-// nil. It changes nothing, so a caller can check several groups before changing any of them.
-// CheckMemberChanges fails with ErrUnsupported if the leader's release is too old to support this
-// check.
+// CheckMemberChanges is a dry run of [Client.ChangeMembers]. If ChangeMembers would refuse the
+// changes now, CheckMemberChanges returns the same error. It changes nothing, so a caller can check
+// several groups before changing any of them. CheckMemberChanges fails with ErrUnsupported if the
+// leader's release is too old to support this check.
 func (c *Client) CheckMemberChanges(ctx context.Context, group string, changes []MemberChange) error {
 	return c.do(ctx, newRequest(group, rpc.VerbCheckChange, changeArgs(changes), &rpc.Empty{}))
 }

@@ -13,8 +13,8 @@ import (
 
 // Options are the settings of a Client. Only Endpoints is required.
 type Options struct {
-	// Endpoints are the client addresses of one or more nodes, host:port. The client discovers the
-	// other nodes, including those that join later.
+	// Endpoints are the addresses (host:port) at which one or more nodes accept clients. The client
+	// discovers the other nodes, including those that join later.
 	Endpoints []string
 	// Group is the store that Put, Get and the other key-value methods use. Default "kv".
 	Group string
@@ -28,14 +28,15 @@ type Options struct {
 	Agent string
 	// DialTimeout limits each attempt to connect to a node. Default 2 s.
 	DialTimeout time.Duration
-	// AttemptTimeout is how long to wait for a node that has gone silent. After that time, a read
-	// tries another node, and a write that can't safely be repeated fails with ErrUncertain. If the
-	// node is alive but slow, the client keeps waiting. While a read waits for a slow node, the
-	// client also tries other nodes. Default 5 s.
+	// AttemptTimeout is how long to wait for a node that has gone silent. After that time, the
+	// client retries a read on another node. A write that can't safely be repeated fails with
+	// ErrUncertain. If the node is alive but slow, the client keeps waiting. While a read waits for
+	// a slow node, the client also sends that read to other nodes. Default 5 s.
 	AttemptTimeout time.Duration
 	// RetryTimeout limits the duration of a request, including retries. It does not end a running
-	// watch or Follower. Default 30 s. If RetryTimeout is left unset, a later deadline on the
-	// call's context extends the limit, as long as some node keeps responding.
+	// watch or Follower. Default 30 s. If RetryTimeout is 0 and the call's context has a deadline,
+	// the request can outlast the default. The client then keeps trying until that deadline, as
+	// long as some node keeps responding.
 	RetryTimeout time.Duration
 	// MinPause (default 10 ms) is the first backoff between attempts. The backoff doubles up to
 	// MaxPause (default 500 ms). Each actual pause is a random time between half of the backoff and
@@ -43,7 +44,8 @@ type Options struct {
 	MinPause time.Duration
 	MaxPause time.Duration
 	// Token authenticates the client, and takes precedence over the client's certificate. If
-	// neither TLS nor Dial is set, the token is sent only to loopback addresses.
+	// neither TLS nor Dial is set, connections are unencrypted, so the client sends the token only
+	// to loopback addresses.
 	Token string
 	// TLS secures the connections. It is ignored if Dial is set.
 	TLS *secure.Identity
@@ -56,8 +58,8 @@ type Options struct {
 type ReadFrom uint8
 
 const (
-	// Leader sends linearizable reads to the leader, which serves them in one round trip to a
-	// quorum.
+	// Leader sends linearizable reads to the leader. To serve such a read, the leader needs one
+	// round trip to a quorum.
 	Leader ReadFrom = 0
 	// Any lets followers serve reads of keys and streams. The client tries Options.Endpoints in
 	// order, so list the nearest node first. If that node fails, the client uses the next endpoint

@@ -25,10 +25,11 @@ func (s *Source) Snapshot(ctx context.Context, group string) (*archive.Snapshot,
 	return s.snapshot(ctx, group, rpc.ExportNewSnapshot)
 }
 
-// OldestSnapshot returns a group's earliest snapshot onto which a node's remaining log entries can
-// be replayed. The snapshot's LogBase identifies the entry just before the first entry that the
-// node still has. Chunks is nil if the group has no state machine, or if its log still begins at
-// index 1.
+// OldestSnapshot returns a group's oldest usable snapshot on the node that the Source reads from. A
+// snapshot is usable if the node still has all log entries after it. The snapshot's LogBase
+// identifies the entry just before the first entry that the node still has. The snapshot's Chunks
+// field is nil if the group is a log. Chunks is also nil if the node still has all of the group's
+// entries, starting at index 1.
 func (s *Source) OldestSnapshot(ctx context.Context, group string) (*archive.Snapshot, error) {
 	return s.snapshot(ctx, group, rpc.ExportOldestSnapshot)
 }
@@ -107,8 +108,9 @@ func completeChunk(ctx context.Context, stream *rpc.Stream, part rpc.ExportPart)
 	return chunk, nil
 }
 
-// Records returns about maxBytes of a group's encoded log records, starting with the entry that
-// follows "after"; see [archive.Source].
+// Records returns a group's encoded log records, starting with the entry that follows "after". The
+// argument maxBytes is an approximate limit on the size of the result, and the node may apply a
+// lower limit. See [archive.Source].
 func (s *Source) Records(ctx context.Context, group string, after raft.EntryID, maxBytes int) ([]byte, error) {
 	args := &rpc.ExportArgs{
 		Kind: rpc.ExportRecords, AfterIndex: uint64(after.Index), AfterTerm: uint64(after.Term),

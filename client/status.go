@@ -45,8 +45,8 @@ func membersFrom(members []model.Member) []Member {
 }
 
 // Member returns the member with the given ID. A node that rejoins with an empty data directory
-// gets a suffix on its ID, as in "n2~5f0c91ab". Member finds such a node with or without the
-// suffix.
+// gets a suffix on its ID, as in "n2~5f0c91ab". To find such a node, you can pass its ID with or
+// without the suffix.
 func (m Members) Member(id string) (Member, bool) {
 	i := slices.IndexFunc(m.Members, func(x Member) bool {
 		return x.ID == id || len(x.Directory) > 4 && fmt.Sprintf("%s~%x", x.ID, x.Directory[:4]) == id
@@ -74,9 +74,9 @@ type NodeStatus struct {
 	Dir     string
 	// Format is the highest entry format (docs/upgrading.md) that the node supports.
 	Format uint32
-	// Unready lists why the node as a whole fails its readiness check, one reason per line. Reasons
-	// that concern one group are in GroupStatus.Unready. A node whose release is too old to report
-	// reasons leaves both Unready fields empty.
+	// Unready lists the node-wide reasons why the node fails its readiness check (/readyz), one per
+	// line. Reasons that concern one group are in GroupStatus.Unready. A node whose release is too
+	// old to report reasons leaves both Unready fields empty.
 	Unready string
 	Groups  []GroupStatus
 	// Report is the node's full response, which has the same content as the /status page of the
@@ -106,17 +106,18 @@ type GroupStatus struct {
 	// Ready is true if the replica is the leader and has applied every entry of earlier leaders.
 	Ready    bool
 	DiskFull bool
-	// Problem is why the replica has stopped or is not participating, or empty.
+	// Problem explains why the replica has stopped or is not participating in its group. It is
+	// empty if there is no such problem.
 	Problem string
-	// Machine is the name of the group's storage engine. For a log, Machine is empty, and Revision
-	// and Compacted are 0.
+	// Machine is the name of a store's engine, such as "pebble". For a log, Machine is empty, and
+	// Revision and Compacted are 0.
 	Machine   string
 	Revision  Revision
 	Compacted Revision
 	// Format is the group's active entry format (docs/upgrading.md).
 	Format uint32
-	// Unready is why the replica fails the node's readiness check (/readyz), or empty. It is not
-	// the opposite of Ready, which is true only on a leader.
+	// Unready explains why the replica fails the node's readiness check (/readyz). It is empty if
+	// the replica passes. A healthy follower passes that check, although its Ready field is false.
 	Unready string
 	Members []Member
 }
@@ -132,9 +133,9 @@ func (c *Client) Transfer(ctx context.Context, group, to string) error {
 // format that the leader supports. The call is idempotent, and waits for any membership change in
 // progress.
 //
-// RaiseFormat returns an *InvalidError if the format would be lowered. It also returns an
-// *InvalidError if the format can't be raised because a member is unreachable or runs too old a
-// release.
+// RaiseFormat returns an *InvalidError if the requested format is lower than the current one. It
+// also returns an *InvalidError if the format can't be raised because a member is unreachable or
+// runs too old a release.
 func (c *Client) RaiseFormat(ctx context.Context, group string, to uint32) (uint32, error) {
 	var result rpc.FormatResult
 	r := newRequest(group, rpc.VerbFormat, &rpc.FormatArgs{To: to}, &result)
@@ -143,9 +144,10 @@ func (c *Client) RaiseFormat(ctx context.Context, group string, to uint32) (uint
 	return result.Format, err
 }
 
-// Status queries all known nodes in parallel, and then any other members that those nodes report.
-// The result includes the endpoints that did not respond. Status fails only if no node returns its
-// status. The result is sorted by ID and then by endpoint.
+// Status returns the status of each node. It first queries all nodes that the client knows, in
+// parallel. It then queries any other members that those nodes report. The result includes the
+// endpoints that did not respond. Status fails only if no node returns its status. The result is
+// sorted by ID and then by endpoint.
 func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
 	var nodes []NodeStatus
 	for asked := 0; ; {
