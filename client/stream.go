@@ -43,9 +43,9 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 	}
 }
 
-// Streams returns a page of the store's streams, sorted by name. The client's user needs the right
-// to read all keys that begin with opts.Prefix, because rights on keys also apply to stream names.
-// Streams fails with ErrUnsupported if the nodes run a version without streams.
+// Streams returns a page of the store's streams, sorted by name. Rights on keys also apply to
+// stream names. The client's user therefore needs the right to read all keys that begin with
+// opts.Prefix. Streams fails with ErrUnsupported if the nodes run a version without streams.
 func (c *Client) Streams(ctx context.Context, opts StreamListOptions) (StreamList, error) {
 	if err := opts.Validate(); err != nil {
 		return StreamList{}, err

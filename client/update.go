@@ -22,8 +22,9 @@ type Tx = txn.Tx
 var ErrConditionFailed = txn.ErrConditionFailed
 
 // Update runs fn in a strictly serializable transaction. If fn returns nil, Update tries to commit.
-// The writes are never applied twice. After a conflict with another write, Update calls fn again,
-// so fn must have no effects outside the transaction. See [txn.Update].
+// The transaction's writes are applied at most once, even if the commit is resent. After a conflict
+// with another write, Update calls fn again, so fn must have no effects outside the transaction.
+// See [txn.Update].
 func Update(ctx context.Context, db DB, fn func(*Tx) error) error { return txn.Update(ctx, db, fn) }
 
 // Read runs fn in a read-only transaction, in which all reads see the same revision. See [txn.Read].

@@ -19,13 +19,13 @@ import (
 // Revisions arrive in order, without gaps or duplicates, and all changes of a revision arrive
 // together. If a connection breaks or a node falls behind, the watch resumes on another node.
 // Unless opts.Revision or opts.Initial is set, Watch first blocks to learn the latest revision. The
-// watch starts after that revision, so it misses no change made after Watch has returned, even if
-// you start iterating later.
+// watch then starts after that revision. It therefore includes every change made after Watch has
+// returned, even if you start iterating later.
 //
 // The iteration ends after it yields an error, such as ctx's error, an *InvalidError, ErrNoGroup,
-// ErrDenied or ErrClosed. The error is ErrUnsupported if no reachable node supports watches. The
-// error is a *RevisionError that wraps ErrCompacted if the next revision to deliver has been
-// compacted, which can happen to a slow reader.
+// ErrDenied or ErrClosed. The error is ErrUnsupported if no reachable node supports watches. If the
+// next revision to deliver has been compacted, the error is a *RevisionError that wraps
+// ErrCompacted. A slow reader can get this error.
 func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBatch, error] {
 	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
 	err := opts.Validate()

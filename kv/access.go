@@ -21,14 +21,16 @@ func (s *Store) Access(ctx context.Context) (*access.State, error) {
 }
 
 // ChangeAccess atomically changes users, roles, tokens and quotas, and returns the new Version of
-// the store's [access.State]. To make the change conditional, set seen to the version that you last
-// read with [Store.Access]; otherwise set seen to 0. If seen is neither 0 nor the current version,
-// ChangeAccess does nothing and returns ErrAccessChanged. Access rights apply only to clients that
-// connect over the network, not to the program that embeds the store.
+// the store's [access.State]. To make the change conditional, pass the Version that you last read
+// with [Store.Access] as the argument "seen". For an unconditional change, pass 0. If "seen" is
+// neither 0 nor the current version, ChangeAccess does nothing and returns ErrAccessChanged. Access
+// rights apply only to clients that connect over the network, not to the program that embeds the
+// store.
 //
-// A change raises the store's entry format (docs/upgrading.md) if necessary; see [Store.Grant].
-// Every change needs at least format 4. A user quota or a password with a random salt needs format
-// 5, and access.DisableAuth and access.EnableAuth need format 7.
+// ChangeAccess raises the store's entry format (docs/upgrading.md) if necessary. If a member
+// prevents that, the error is a *node.FormatRefusedError. Every change needs at least format 4.
+// User quotas need format 5, and so do passwords with a random salt. [access.DisableAuth] and
+// [access.EnableAuth] need format 7.
 func (s *Store) ChangeAccess(ctx context.Context, seen uint64, changes ...access.Change) (version uint64, err error) {
 	if len(changes) == 0 || len(changes) > access.MaxChanges {
 		return 0, &model.InvalidError{

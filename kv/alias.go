@@ -31,10 +31,11 @@ type (
 	LeaseStatus  = model.LeaseStatus
 )
 
-// Latest selects the newest revision.
+// Latest makes a read use the store's newest revision. Pass it in place of a revision number.
 const Latest = model.Latest
 
-// Read levels that take no argument; see package kv/model.
+// Read levels that take no argument. A read level selects the consistency of a read; see
+// [model.ReadLevel].
 var (
 	Linearizable = model.Linearizable
 	Local        = model.Local
@@ -42,22 +43,22 @@ var (
 )
 
 // AtLeastIndex returns a read level at which a read waits until the replica has applied all Raft
-// log entries up to index.
+// log entries up to and including index.
 func AtLeastIndex(index Index) ReadLevel { return model.AtLeastIndex(index) }
 
 // AtLeastRevision returns a read level at which a read waits until the replica has reached
 // the given revision, such as the revision of your last write.
 func AtLeastRevision(revision Revision) ReadLevel { return model.AtLeastRevision(revision) }
 
-// MaxStaleness returns a read level at which a read may return data that is out of date by at most
-// d.
+// MaxStaleness returns a read level that allows a read to return stale data. The duration d limits
+// how far out of date the data may be.
 func MaxStaleness(d time.Duration) ReadLevel { return model.MaxStaleness(d) }
 
-// If begins a transaction that runs the operations passed to [model.Txn.Then] if all comparisons
-// hold.
+// If begins a conditional transaction. The operations passed to [model.Txn.Then] run if all
+// comparisons hold. Otherwise the operations passed to [model.Txn.Else] run.
 func If(compares ...Compare) Txn { return model.If(compares...) }
 
-// Do returns a transaction without a condition.
+// Do returns a transaction that runs ops unconditionally.
 func Do(ops ...Op) Txn { return model.Do(ops...) }
 
 // Put is the operation that sets key to value.
@@ -69,8 +70,8 @@ func PutWith(key, value []byte, opts PutOptions) Op { return model.PutWith(key, 
 // Delete is the operation that removes key.
 func Delete(key []byte) Op { return model.Delete(key) }
 
-// DeleteRange is the operation that removes the keys in [from, to), without an upper bound if to is
-// empty.
+// DeleteRange is the operation that removes the keys in [from, to). If "to" is empty, the range has
+// no upper bound.
 func DeleteRange(from, to []byte) Op { return model.DeleteRange(from, to) }
 
 // DeletePrefix is the operation that removes the keys that begin with prefix. An empty prefix
@@ -83,7 +84,7 @@ func Get(key []byte) Op { return model.Get(key) }
 // Range is the operation that reads the keys that opts select.
 func Range(opts RangeOptions) Op { return model.Range(opts) }
 
-// Nested is the operation that executes another transaction.
+// Nested is the operation that executes t as part of the enclosing transaction.
 func Nested(t Txn) Op { return model.Nested(t) }
 
 // KeyLease begins a comparison of a key's lease ID. The ID is 0 if the key has no lease or does not
@@ -102,11 +103,12 @@ func ModRevision(key []byte) model.RevisionOf { return model.ModRevision(key) }
 // Value begins a comparison of a key's value. For a missing key, the comparison never holds.
 func Value(key []byte) model.ValueOf { return model.Value(key) }
 
-// Count begins a comparison of the number of keys in [from, to), without an upper bound if to is
-// empty.
+// Count begins a comparison of the number of keys in [from, to). If "to" is empty, the range has no
+// upper bound.
 func Count(from, to []byte) model.CountOf { return model.Count(from, to) }
 
-// Add is the operation that adds delta to the decimal integer at key; see model.Add.
+// Add is the operation that adds delta to the value of key, which holds a decimal integer; see
+// [model.Add].
 func Add(key []byte, delta int64) Op { return model.Add(key, delta) }
 
 // Aliases of the stream types in package kv/model, which documents them.
@@ -123,8 +125,8 @@ type (
 	OffsetError       = model.OffsetError
 )
 
-// ErrRestored means that the cluster was restored to a state that lacks data the caller has already
-// seen; see package kv/model.
+// ErrRestored means that a restore or recovery of the cluster lost data that the caller has already
+// seen; see [model.ErrRestored].
 var ErrRestored = model.ErrRestored
 
 // Errors that stream operations return; see package kv/model.
@@ -143,14 +145,15 @@ func AppendMessage(stream string, m Message) Op { return model.AppendMessage(str
 // removed; see [model.SetRetention].
 func SetRetention(stream string, r Retention) Op { return model.SetRetention(stream, r) }
 
-// SetDefaultRetention is the operation that sets the retention of new streams.
+// SetDefaultRetention is the operation that sets the retention limits of streams that are created
+// later; see [SetRetention].
 func SetDefaultRetention(r Retention) Op { return model.SetDefaultRetention(r) }
 
 // DeleteStream is the operation that removes a stream; see model.DeleteStream.
 func DeleteStream(stream string) Op { return model.DeleteStream(stream) }
 
-// NextOffset begins a comparison of the offset that a stream's next message will get, which is 0
-// for a missing stream.
+// NextOffset begins a comparison of the offset that a stream's next message will get. For a missing
+// stream, that offset is 0.
 func NextOffset(stream string) model.StreamOf { return model.NextOffset(stream) }
 
 // StreamGeneration begins a comparison of a stream's generation, a number that distinguishes the

@@ -42,16 +42,17 @@ func (k Kind) String() string {
 // RemoveUser.
 type Change struct {
 	Kind Kind
-	// Name identifies the record. Depending on Kind, it is the name of a user or role, the hash of a
-	// token, the prefix of a quota, or the user of a user quota.
+	// Name identifies the record. For a user or a user quota, it is the user's name. For a role, it
+	// is the role's name. For a token, it is the token's hash. For a quota, it is the key prefix.
 	Name string
-	// Record is the encoded record (docs/format/state.md, "Access records"). Nil removes the record.
+	// Record is the encoded record (docs/format/state.md, "Access records"). If Record is nil, the
+	// change removes the record.
 	Record []byte
 }
 
 // Validate returns a *model.InvalidError if the change sets a role with an invalid rule. For
 // example, a key range must not be empty, and a rule that grants Members or Admin must not have a
-// key range. State.Apply performs the remaining checks.
+// key range. Validate checks only roles. [State.Apply] checks the other kinds of changes.
 func (c Change) Validate() error {
 	if c.Kind != KindRole || c.Record == nil {
 		return nil
@@ -176,11 +177,11 @@ func SetUserQuota(q UserQuota) Change {
 // together with the first SetUser, or later.
 func DisableAuth() Change { return Change{Kind: KindAuthDisabled, Record: []byte{recordVersion, 0}} }
 
-// EnableAuth returns a change that undoes DisableAuth. If there are users, at least one of them
-// must have AdminRole.
+// EnableAuth returns a change that undoes DisableAuth. The change is refused if there are users but
+// none of them has AdminRole.
 func EnableAuth() Change { return Change{Kind: KindAuthDisabled} }
 
-// RemoveUser returns a change that removes a user with its tokens, password and quota.
+// RemoveUser returns a change that removes a user, and also the user's tokens, password and quota.
 func RemoveUser(name string) Change { return Change{Kind: KindUser, Name: name} }
 
 // RemoveRole returns a change that removes a role.
@@ -195,8 +196,8 @@ func RemoveQuota(prefix []byte) Change { return Change{Kind: KindQuota, Name: st
 // RemoveUserQuota returns a change that removes a user's quota.
 func RemoveUserQuota(user string) Change { return Change{Kind: KindUserQuota, Name: user} }
 
-// Records returns the changes that recreate the records of s when they are applied to an empty
-// State.
+// Records returns the records of s as a list of changes. Applying these changes to an empty State
+// recreates the records.
 func (s *State) Records() []Change {
 	var all []Change
 	for _, r := range s.Roles() {

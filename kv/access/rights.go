@@ -12,7 +12,7 @@ type Right uint16
 
 // The rights.
 const (
-	// Read allows reading and watching keys, and reading streams and the entries of a log.
+	// Read allows reading keys, streams and log entries. It also allows watching keys.
 	Read Right = 1 << iota
 	// Write allows putting and deleting keys, and appending to streams and logs.
 	Write
@@ -85,7 +85,8 @@ func (s *Subject) Has(right Right, group string) bool {
 }
 
 // Allows reports whether the user has a right on all keys in [from, to) of a group. If the argument
-// "to" is nil, there is no upper bound. Several rules together can cover the range.
+// "to" is nil, there is no upper bound. Different rules may grant the right on different parts of
+// the range.
 func (s *Subject) Allows(right Right, group string, from, to []byte) bool {
 	for {
 		// Among the rules that allow from, continue from the end of the one that extends furthest.

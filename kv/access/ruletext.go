@@ -63,7 +63,8 @@ func quoted(s string, ambiguous func(string) bool) string {
 	return s
 }
 
-// ParseRule parses the syntax of Rule.String. A rule without a group applies to all groups.
+// ParseRule parses a rule such as "read,write kv:topics/*". [Rule.String] describes the syntax. A
+// rule without a group applies to all groups.
 func ParseRule(text string) (Rule, error) {
 	rule, err := parseRule(text)
 	if err != nil {

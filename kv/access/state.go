@@ -63,8 +63,8 @@ type Token struct {
 	// Created and Expires have a resolution of one second. A zero Expires means that the token
 	// never expires.
 	Created, Expires time.Time
-	// Salt is the random salt of a password. If Salt is zero, a password is salted with the user's
-	// name.
+	// Salt is the random salt of a password. If Salt is all zeros, the password's salt is derived
+	// from the user's name instead.
 	Salt [16]byte
 }
 
@@ -72,9 +72,9 @@ type Token struct {
 // accept and preserve.
 const passwordCreated = 1
 
-// Password returns the record of a password. To compute the hash argument, derive a key from the
-// password and the salt, and then hash that key, as docs/format/state.md describes under
-// "Passwords".
+// Password returns the record of a password. To compute the hash argument, first derive a key from
+// the password and the salt (docs/format/state.md, "Passwords"). Then pass that key, in lowercase
+// hexadecimal, to [HashToken].
 func Password(user string, hash TokenHash, salt [16]byte) Token {
 	return Token{Hash: hash, User: user, Created: time.Unix(passwordCreated, 0).UTC(), Salt: salt}
 }
@@ -84,7 +84,8 @@ func Password(user string, hash TokenHash, salt [16]byte) Token {
 // guessed passwords.
 func (t Token) IsPassword() bool { return t.Created.Unix() == passwordCreated }
 
-// ID returns a short name for logs and listings. It reveals nothing about a password.
+// ID returns a short name for logs and listings. For a password, the name is "password:" followed
+// by the user's name, so it does not reveal the hash.
 func (t Token) ID() string {
 	if t.IsPassword() {
 		return "password:" + t.User
@@ -109,9 +110,9 @@ type Quota struct {
 // UserQuota limits one user's leases, watches and write rate. A limit of 0 means no limit.
 type UserQuota struct {
 	User string
-	// MaxLeases limits the leases, including sessions, that the user owns in each store.
+	// MaxLeases limits the number of leases, including sessions, that the user owns in each store.
 	MaxLeases uint32
-	// MaxWatches limits the user's watches on each node.
+	// MaxWatches limits the number of watches that the user has open on each node.
 	MaxWatches uint32
 	// WriteRate limits the bytes per second that the user writes through each node.
 	WriteRate uint64
@@ -137,8 +138,8 @@ type State struct {
 	disabled bool
 }
 
-// AuthEnabled reports whether every client must authenticate: there are users, and DisableAuth is
-// not in effect.
+// AuthEnabled reports whether every client must authenticate. That is the case if there are users
+// and [DisableAuth] is not in effect.
 func (s *State) AuthEnabled() bool { return len(s.users) > 0 && !s.disabled }
 
 // HasUsers reports whether there are users, whether or not authentication is enabled.
@@ -219,10 +220,10 @@ func (s *State) UserQuotas() []UserQuota {
 	return slices.SortedFunc(maps.Values(s.limits), func(a, b UserQuota) int { return strings.Compare(a.User, b.User) })
 }
 
-// Apply returns the state after the changes. The result "all" lists the given changes and the
-// changes that they imply. Removing a user also removes the user's tokens and quota, and removing
-// the last user undoes DisableAuth. Apply returns a *model.InvalidError if a change or the
-// resulting state is invalid.
+// Apply returns the new State that results from applying the changes to s. The result "all" lists
+// the given changes and the changes that they imply. Removing a user implies removing the user's
+// tokens and quota. Removing the last user implies undoing [DisableAuth]. Apply returns a
+// *model.InvalidError if a change or the resulting state is invalid.
 func (s *State) Apply(changes []Change) (next *State, all []Change, err error) {
 	next = &State{Version: s.Version + 1, users: clone(s.users), roles: clone(s.roles), tokens: clone(s.tokens),
 		limits: clone(s.limits), quotas: slices.Clone(s.quotas), disabled: s.disabled}

@@ -19,19 +19,20 @@ type Archive struct {
 // Options are the settings of an Archive. All are optional.
 type Options struct {
 	// Encrypt encrypts each data file, that is, each file that holds part of a snapshot or of a
-	// log. The archive's metadata files hold no keys or values and are not encrypted, so Backup and
-	// Prune never need Decrypt. Once an archive has encrypted files, Backup requires Encrypt.
+	// log. The archive's metadata files are not encrypted, and contain none of your keys or values.
+	// Backup and Prune read only the metadata files, so they never need Decrypt. Once an archive
+	// has encrypted files, Backup requires Encrypt.
 	Encrypt func(plain []byte) ([]byte, error)
-	// KeyID names the key that Encrypt uses, and is stored unencrypted. When KeyID changes, or
-	// encryption is turned on, the next backup is a full one, so that this backup can be restored
-	// with the new key alone.
+	// KeyID is a name for the encryption key that Encrypt uses. The name is stored unencrypted.
+	// When KeyID changes or encryption is turned on, the next backup is a full one. Restoring that
+	// backup needs only the new key.
 	KeyID string
 	// Decrypt reverses Encrypt. It is called from several goroutines.
 	Decrypt func(stored []byte) ([]byte, error)
 	// Progress is called repeatedly while snapshot and log files are written or read.
 	Progress func(Progress)
-	// Salvage lets Open succeed even if only one of the two copies of the manifest is intact. The
-	// manifest is the file that lists the archive's contents.
+	// Salvage lets [Archive.Open] succeed if one copy of the manifest is damaged or missing. The
+	// manifest is the file that lists the archive's contents, and an archive has two copies of it.
 	Salvage bool
 }
 
@@ -47,8 +48,8 @@ func (o *Options) key() string {
 type Progress struct {
 	// Group is the group whose files are being written or read.
 	Group string
-	// Done is the number of bytes of stored files that were written or read so far. Total is an
-	// estimate of Done's final value, or 0 if there is no estimate.
+	// Done is the number of bytes written to or read from the Storage so far. Total is an estimate
+	// of Done's final value, or 0 if there is no estimate.
 	Done, Total int64
 }
 
@@ -60,14 +61,14 @@ func New(storage Storage, opts Options) *Archive {
 var (
 	// ErrEmpty means that the storage holds no finished backup.
 	ErrEmpty = errors.New("archive: there is no backup at this location")
-	// ErrOtherCluster means that the [Source] passed to Backup does not continue the history in the
-	// archive. For example, the source is a different cluster, or the archive already holds backups
-	// of a restored or recovered cluster that replaced the source.
+	// ErrOtherCluster means that the archive's backups don't match the cluster that is being backed
+	// up. For example, they are backups of a different cluster. The error also occurs if you back
+	// up an old cluster after its restored or recovered replacement has written to the archive.
 	ErrOtherCluster = errors.New("archive: it holds the backups of another cluster")
 	// ErrOutOfRange means that the archive does not cover the requested time or revision.
 	ErrOutOfRange = errors.New("archive: no backup covers that point")
-	// ErrEncrypted means that the archive is encrypted, and the call needs Options.Decrypt or
-	// Options.Encrypt.
+	// ErrEncrypted means that the archive is encrypted, and a required option is not set. Reading
+	// data requires Options.Decrypt. Backup requires Options.Encrypt.
 	ErrEncrypted = errors.New("archive: it is encrypted, and no key was given")
 	// ErrNoMajority means that a group has no leader, so the replica to be backed up may lack
 	// acknowledged writes. See BackupOptions.AllowUnconfirmed.

@@ -10,20 +10,21 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// BackupOptions are the settings of one run, that is, one call of Backup.
+// BackupOptions are the settings of one call of [Archive.Backup].
 type BackupOptions struct {
 	// Full copies everything again, so that the new backup needs no earlier file. Use this option
 	// after Verify has found damage.
 	Full bool
-	// SnapshotEvery makes Backup take a new snapshot of a group that has changed, if the group's last
-	// snapshot is at least this old. More frequent snapshots let Prune remove old data sooner.
-	// Regardless of this option, Backup takes a snapshot once the log written since the last
-	// snapshot reaches both that snapshot's size and a threshold. The threshold is 1 GiB in the
-	// first hour after the last snapshot, and 64 MiB afterwards.
+	// SnapshotEvery, if positive, is the age of a group's last snapshot at which Backup takes a new
+	// one. A group that has not changed gets no new snapshot. More frequent snapshots let Prune
+	// remove old data sooner. Regardless of this option, Backup takes a snapshot when enough log
+	// data has been written since the last snapshot. That data must be at least as large as the
+	// last snapshot, and must also reach a threshold. The threshold is 1 GiB in the first hour
+	// after the last snapshot, and 64 MiB afterwards.
 	SnapshotEvery time.Duration
-	// Interval keeps the archived logs up to date while an incremental backup copies a large
-	// snapshot: the backup archives new log entries at roughly this interval. By default, the
-	// backup archives log entries only before and after it copies the snapshot.
+	// Interval is roughly how often an incremental backup archives new log entries while it is
+	// copying a snapshot. Set it to keep the archived logs up to date during a long copy. By
+	// default, the backup archives log entries only before and after it copies the snapshot.
 	Interval time.Duration
 	// AllowUnconfirmed lets Backup copy a replica's data even if a majority of the voters cannot
 	// confirm that the data is up to date; see Cluster.Unconfirmed. A backup of such data is always
@@ -31,26 +32,26 @@ type BackupOptions struct {
 	AllowUnconfirmed bool
 }
 
-// Result describes a run of Backup.
+// Result describes the backup that a call of [Archive.Backup] made.
 type Result struct {
-	// Time is when the backup was taken. The backup includes every write to the groups in Groups that
-	// was acknowledged before that time, unless the backup is unconfirmed (see Cluster.Unconfirmed).
+	// Time is when the backup was taken. For each group in Groups, the backup includes every write
+	// that was acknowledged before that time. This guarantee does not hold if Unconfirmed is true;
+	// see BackupOptions.AllowUnconfirmed.
 	Time        time.Time `json:"time"`
 	Unconfirmed bool      `json:"unconfirmed"`
-	// Bytes is the size of the data files that the run wrote.
+	// Bytes is the amount of backup data that the call wrote to the archive.
 	Bytes  int64         `json:"bytes"`
 	Groups []GroupResult `json:"groups"`
-	// Repaired describes the damage if Backup replaced a damaged copy of the manifest, the file
-	// that lists the archive's contents. Otherwise Repaired is empty.
+	// Repaired is empty unless Backup replaced a damaged copy of the manifest, the file that lists
+	// the archive's contents. In that case, Repaired describes the damage.
 	Repaired string `json:"repaired,omitempty"`
 }
 
 // GroupResult describes the backup of one group.
 type GroupResult struct {
 	Name string `json:"name"`
-	// Index is the index of the group's last entry in the archive. Revision is a store's revision at
-	// that entry. In an unconfirmed backup (see Cluster.Unconfirmed), Revision may be lower than the
-	// revision at that entry.
+	// Index is the index of the group's last entry in the archive. Revision is a store's revision
+	// at that entry. If Result.Unconfirmed is true, Revision is only a lower bound.
 	Index    raft.Index `json:"index"`
 	Revision int64      `json:"revision,omitempty"`
 	// Full means that the backup is a full one: it needs no file of an earlier backup.
@@ -62,14 +63,15 @@ type GroupResult struct {
 // maxRun is how long a run may take. Prune keeps unreferenced files for twice as long.
 const maxRun = 24 * time.Hour
 
-// Backup copies the data that is not archived yet from all groups of a cluster to the archive. A
-// copy that takes more than 24 hours is discarded.
+// Backup backs up all groups of a cluster. By default, it copies only the data that the archive
+// does not have yet. A backup that takes more than 24 hours is discarded.
 //
 // If copying a group fails, Backup still backs up the other groups, and returns those groups'
 // results together with the error. However, the first backup of a new, restored or recovered
-// cluster includes all groups or none. An unconfirmed backup (see Cluster.Unconfirmed) also
-// includes all groups or none. No group is backed up if ctx ends before the logs are copied, or if
-// the source does not continue the archived history (ErrOtherCluster).
+// cluster includes all groups or none. A backup taken without a quorum (see
+// BackupOptions.AllowUnconfirmed) also includes all groups or none. No group is backed up if ctx
+// ends before the logs are copied, or if the archive holds the backups of another cluster
+// ([ErrOtherCluster]).
 func (a *Archive) Backup(ctx context.Context, source Source, opts BackupOptions) (Result, error) {
 	b := &backup{Archive: a, BackupOptions: opts, source: source, meter: a.newMeter(0)}
 	result, due, err := b.update(ctx, nil)

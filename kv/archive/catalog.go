@@ -11,7 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Catalog lists the contents of an archive at the time of Archive.Open.
+// Catalog lists the contents of an archive as they were when [Archive.Open] was called.
 type Catalog struct {
 	Cluster   string `json:"cluster"`
 	Encrypted bool   `json:"encrypted"`
@@ -21,8 +21,9 @@ type Catalog struct {
 	Series []*Series `json:"series"`
 }
 
-// Series holds the backups of one timeline of the cluster, or a single unconfirmed backup (see
-// Cluster.Unconfirmed). A new timeline begins each time that the cluster is restored or recovered.
+// Series holds the backups of one timeline. A timeline is a period of the cluster's history, and
+// each restore or recovery begins a new one. A backup taken without a quorum forms a Series of its
+// own; see the field Unconfirmed.
 type Series struct {
 	Timeline uint64 `json:"timeline"`
 	// Unconfirmed means that the backup was taken without a majority of the voters confirming that
@@ -39,7 +40,8 @@ type Series struct {
 // GroupRanges lists the points to which a group can be restored.
 type GroupRanges struct {
 	Group
-	// Ranges has at least one element, oldest first. Entries between two ranges may be missing.
+	// Ranges is sorted oldest first, and is never empty. The archive may lack the log entries
+	// between two ranges.
 	Ranges []Range `json:"ranges"`
 }
 
@@ -58,8 +60,8 @@ type Range struct {
 }
 
 // Open returns the archive's catalog without reading data files. It fails with ErrEmpty if there is
-// no backup, and with a *DamageError if the manifest (the file that lists the archive's contents)
-// is damaged; see Options.Salvage.
+// no backup. It fails with a *DamageError if the manifest (the file that lists the archive's
+// contents) is damaged; see Options.Salvage.
 func (a *Archive) Open(ctx context.Context) (*Catalog, error) {
 	l, err := a.load(ctx)
 	switch {
@@ -110,14 +112,16 @@ func (c *chain) describe(kind GroupKind) Range {
 	return r
 }
 
-// Target selects a point in an archive. The zero value is the latest state of all groups.
+// Target selects the time or revision to restore from an archive. The zero value is the latest
+// state of all groups.
 type Target struct {
 	// Group restricts the target to one group.
 	Group string
 	// Time selects the entries that were appended up to that time, by the clock of the leader that
 	// appended them.
 	Time time.Time
-	// Revision selects a revision of the store that Group names, instead of a time.
+	// Revision selects a revision of a store. If Revision is set, Group must name that store, and
+	// Time must be zero.
 	Revision int64
 }
 
@@ -131,10 +135,11 @@ func (t Target) String() string {
 	return "the latest state"
 }
 
-// Find returns the newest series that covers a target. If the target is a time, Find prefers a
-// [Series] whose timeline had begun by that time. The reason is that a later timeline begins with a
-// restore or recovery, which may have lost entries. If only later timelines cover the time, Find
-// chooses the earliest of them. If no series covers the target, the error wraps ErrOutOfRange.
+// Find returns the newest series that covers a target. There is one exception, because a restore or
+// recovery of the cluster can lose entries. If the target is a time, Find avoids any [Series] from
+// a restore or recovery that happened after that time. If only such series cover the time, Find
+// chooses the one with the lowest Timeline. If no series covers the target, the error wraps
+// ErrOutOfRange.
 func (c *Catalog) Find(target Target) (*Series, error) {
 	var later *Series
 	var reasons []string

@@ -14,8 +14,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 )
 
-// Dir returns a Storage that keeps its files in a directory, which the first Put creates. On Unix,
-// only the owner can read the files.
+// Dir returns a Storage that keeps its files in the directory dir. The first Put creates the
+// directory if necessary. On Unix, only the owner can read the files.
 func Dir(dir string) Storage { return directory{fs.OS, filepath.ToSlash(dir)} }
 
 type directory struct {

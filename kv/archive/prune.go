@@ -20,10 +20,10 @@ type Pruned struct {
 	Bytes int64 `json:"bytes"`
 }
 
-// Prune removes old backups. The argument keep is a period, counted back from the last backup.
-// Prune keeps the files that are needed to restore to times in that period. The last backup is
-// therefore never removed, however old it is. Prune also removes the files of interrupted backups
-// that began more than 48 hours ago.
+// Prune removes old backups. The argument "keep" is the length of the retention period, which ends
+// at the time of the last backup. Prune keeps every file that is needed for a restore to a time in
+// that period. The last backup is therefore never removed, however old it is. Prune also removes
+// the files of interrupted backups that began more than 48 hours ago.
 //
 // A concurrent restore or Verify fails if it needs a file that Prune has removed.
 func (a *Archive) Prune(ctx context.Context, keep time.Duration) (Pruned, error) {

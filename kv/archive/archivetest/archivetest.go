@@ -14,8 +14,8 @@ import (
 )
 
 // TestStorage checks that s behaves as archive.Storage requires. The storage must be empty. The
-// parameter "listed" is the number of small files that TestStorage writes to test List. That number
-// should exceed the page size of the storage's listings.
+// parameter "listed" is the number of small files that TestStorage writes to test List. If the
+// storage fetches its listings in pages, choose more files than fit in one page.
 func TestStorage(t *testing.T, s archive.Storage, listed int) {
 	t.Run("Missing", func(t *testing.T) {
 		if _, err := s.Get(t.Context(), "none/file"); !errors.Is(err, fs.ErrNotExist) {
