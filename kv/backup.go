@@ -14,16 +14,18 @@ import (
 // ErrNotEmpty means that Restore found keys in the store, and RestoreOptions.Overwrite is not set.
 var ErrNotEmpty = backup.ErrNotEmpty
 
-// Backup writes all keys and values at one revision to w, without blocking writers. The backup has
-// the same format as the output of "ledgerkv backup". The backup contains a checksum, which Restore
-// and "ledgerkv restore" verify. After an error, w holds an incomplete backup.
+// Backup writes all keys and values to w, as of a single revision. It does not block writes to the
+// store. The backup has the same format as the output of "ledgerkv backup". The backup contains a
+// checksum, which Restore and "ledgerkv restore" verify. After an error, w holds an incomplete
+// backup.
 //
 // The backup also includes users, roles, quotas, the hashes of authentication tokens, and the
 // leases that the keys are attached to. It does not include streams: if the store has any, Backup
 // logs a warning, and so does a later Restore. To back up streams too, use package kv/archive.
 //
-// Backup can fail with ErrCompacted if it takes longer than the store keeps its history
-// (Options.KeepHistory and Options.HistoryBytes).
+// Backup can fail with ErrCompacted if the revision that it is reading is compacted before it
+// finishes. Options.KeepHistory and Options.HistoryBytes control how long the store keeps old
+// revisions.
 func (s *Store) Backup(ctx context.Context, w io.Writer) error {
 	state, err := s.Access(ctx)
 	if err != nil {
@@ -58,8 +60,8 @@ type RestoreOptions struct {
 	// overwritten, and the store's other keys are kept. Use Overwrite to repeat a failed restore.
 	Overwrite bool
 	// KeysOnly skips the backup's users, roles, tokens and quotas. By default they are added to the
-	// store. If one of them already exists with different settings, Restore fails unless Overwrite
-	// is set.
+	// store. If the store already has one of these records with different settings, Restore fails
+	// unless Overwrite is set.
 	KeysOnly bool
 	// Name identifies the backup in errors, for example by its file name. Default "the backup".
 	Name string
@@ -75,9 +77,9 @@ type RestoreOptions struct {
 //
 // Before it writes keys, Restore calls [Store.RaiseRevision], which discards the store's history
 // and ends running watches with ErrCompacted. If the system clock is correct, the restored keys get
-// higher revisions than any in the original store. RaiseRevision can be refused if a member is
-// unreachable or runs a release that is too old. In that case Restore logs a warning and continues,
-// unless opts.MinRevision is set.
+// higher revisions than any key had in the store that was backed up. RaiseRevision can be refused
+// if a member is unreachable or runs a release that is too old. In that case Restore logs a warning
+// and continues, unless opts.MinRevision is set.
 //
 // Restore skips RaiseRevision if all of these conditions hold:
 //
@@ -85,9 +87,10 @@ type RestoreOptions struct {
 //   - The store has already reached the revision of that output.
 //   - opts.Overwrite is set, and opts.MinRevision is not.
 //
-// Leases are restored with their IDs and the TTLs that the backup records. Each TTL counts from the
-// end of the restore. Older releases wrote backups without a checksum and without leases. Keys
-// restored from such a backup never expire.
+// Leases are restored with the IDs and TTLs that are in the backup. Each TTL counts from the end of
+// the restore. If the store's entry format can't be raised to support leases, Restore logs a
+// warning and restores the keys without leases. Older releases wrote backups without a checksum and
+// without leases. Keys restored from such a backup never expire.
 //
 // Restore validates the whole backup before it writes anything. If r is not seekable, it is
 // buffered in a temporary file. The keys are written in many transactions, so an error can leave

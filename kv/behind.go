@@ -15,14 +15,15 @@ var ErrBehind = node.ErrBehind
 // keepUpInterval is how often WhileKeepingUp checks the replica.
 const keepUpInterval = time.Second
 
-// WhileKeepingUp calls the function do with a context that is canceled when this replica falls
-// behind (see ErrBehind) or stops. Use WhileKeepingUp to interrupt a wait that would otherwise last
-// until the replica recovers. The replica is checked once a second, beginning one second after the
-// call.
+// WhileKeepingUp calls the function "do" with a context derived from ctx. The derived context is
+// canceled when this replica falls behind (see [ErrBehind]) or stops. Use WhileKeepingUp to
+// interrupt a wait that would otherwise last until the replica recovers. The replica is checked
+// once a second, beginning one second after the call.
 //
-// WhileKeepingUp returns the error of do. If do fails after one of these checks has canceled its
-// context, WhileKeepingUp returns the cause of the cancellation instead: ErrBehind, ErrStateLost,
-// ErrClosed or *FailedError. If do's error matched ErrUncertain, so does the returned error.
+// WhileKeepingUp returns the function's error. If the function fails after WhileKeepingUp has
+// canceled its context, WhileKeepingUp returns the reason for the cancellation instead. The reason
+// is ErrBehind, ErrStateLost, ErrClosed or a *FailedError. If the function's error matches
+// ErrUncertain, the returned error also matches ErrUncertain.
 func (s *Store) WhileKeepingUp(ctx context.Context, do func(context.Context) error) error {
 	return fault.Guard(ctx, keepUpInterval, s.group.KeepingUp, do)
 }

@@ -15,22 +15,23 @@ import (
 // Deprecated: Use a Store, or a Factory if you open the node yourself with package node.
 type Machine = kvmachine.Machine
 
-// Deleted is the result of an entry that deleted keys.
+// Deleted is the result of applying a log entry that deletes keys.
 //
 // Deprecated: Use Store.Delete.
 type Deleted = kvmachine.Deleted
 
-// DeletedPart is the result of an entry that deleted a part of a range.
+// DeletedPart is the result of applying a range delete that removed only part of its key range.
 //
 // Deprecated: Use Store.DeleteRange.
 type DeletedPart = kvmachine.DeletedPart
 
-// MissingLeases is the result of a lease renewal.
+// MissingLeases lists the leases that a renewal did not find.
 //
 // Deprecated: Use Store.KeepAliveAll.
 type MissingLeases = kvmachine.MissingLeases
 
-// AccessVersion is the result of a change to users, roles, tokens or quotas.
+// AccessVersion is the version of the store's [access.State] after a change to users, roles, tokens
+// or quotas.
 //
 // Deprecated: Use Store.ChangeAccess.
 type AccessVersion = kvmachine.AccessVersion
@@ -55,7 +56,8 @@ const FormatLeases = kvmachine.FormatLeases
 // Deprecated: Use Store.ChangeAccess, which activates the entry format that it needs.
 const FormatAccess = kvmachine.FormatAccess
 
-// NewMachine returns a machine that owns engine.
+// NewMachine returns a [Machine] that keeps its keys in engine. The Machine takes ownership of the
+// engine.
 //
 // Deprecated: Use NewFactory.
 func NewMachine(engine statemachine.Engine) *Machine { return kvmachine.NewMachine(engine) }
@@ -106,8 +108,8 @@ func AppendRenew(dst []byte, ids ...LeaseID) []byte { return kvmachine.AppendRen
 // Deprecated: Use Store.Revoke.
 func AppendRevoke(dst []byte, id LeaseID) []byte { return kvmachine.AppendRevoke(dst, id) }
 
-// AppendClock appends to dst the entry that advances the clock by which leases expire. The argument
-// "reading" is the clock's new value, in milliseconds.
+// AppendClock appends to dst a log entry that advances the store's lease clock. That clock
+// determines when leases expire. The argument "reading" is the clock's new value, in milliseconds.
 //
 // Deprecated: Use a Store, which advances the lease clock by itself.
 func AppendClock(dst []byte, reading uint64) []byte { return kvmachine.AppendClock(dst, reading) }
@@ -119,16 +121,16 @@ func AppendAccess(dst []byte, seen uint64, changes ...access.Change) []byte {
 	return kvmachine.AppendAccess(dst, seen, changes...)
 }
 
-// InSession returns a copy of the entry body. The copy is marked as a write of the session with the
-// given id.
+// InSession returns a copy of body, which is an encoded log entry. The copy is marked as a write of
+// the session with the given id.
 //
 // Deprecated: Use the sessions of package kv/coord.
 func InSession(body []byte, id LeaseID, sequence, acknowledged uint64) []byte {
 	return kvmachine.InSession(body, id, sequence, acknowledged)
 }
 
-// AllowedBy returns a copy of the entry body. The copy takes effect only if the store's
-// [access.State] has the given version.
+// AllowedBy returns a copy of body, which is an encoded log entry. The copy takes effect only if
+// the store's [access.State] has the given version.
 //
 // Deprecated: Use package kv/server, which checks the rights of clients.
 func AllowedBy(body []byte, version uint64) []byte { return kvmachine.AllowedBy(body, version) }
@@ -162,7 +164,8 @@ func LeaseTTL(group *node.Group, id LeaseID) time.Duration { return kvmachine.Le
 // Deprecated: Use Store.Status.
 func Revisions(group *node.Group) (compacted, newest Revision) { return kvmachine.Revisions(group) }
 
-// NewWatcher starts a watch that calls wake when Watcher.Next may have a batch.
+// NewWatcher starts a watch. The watch calls the function "wake" whenever Watcher.Next may have new
+// changes to return.
 //
 // Deprecated: Use Store.Watch.
 func NewWatcher(group *node.Group, opts WatchOptions, wake func()) *Watcher {

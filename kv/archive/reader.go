@@ -13,20 +13,22 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Reader reads what is needed to restore one group to a [Target]: a snapshot, and the log entries
-// after LogBase. Reader's methods verify checksums, and report a damaged file as a *DamageError.
-// The methods can be called more than once.
+// Reader reads the snapshot and the log entries that are needed to restore one group to a [Target].
+// Reader's methods verify checksums, and report a damaged file as a *DamageError. Each call of
+// [Reader.Chunks] or [Reader.Records] starts reading from the beginning again.
 type Reader struct {
 	Group
-	// Base is the last entry that the snapshot includes, and LogBase is the entry after which
-	// Records starts; see [Snapshot]. Revision is the store's revision at Base.
+	// Base identifies the last log entry that the snapshot includes. LogBase identifies the entry
+	// just before the first one that [Reader.Records] yields. See [Snapshot] for why the two can
+	// differ. Revision is the store's revision at Base.
 	Base, LogBase raft.Base
 	Revision      int64
-	// HasSnapshot is false for a group of kind Log. It is also false if Base is entry 0, where the
-	// state is empty.
+	// HasSnapshot is false for a group of kind Log. It is also false if the backup has the group's
+	// log from index 1 instead of a snapshot.
 	HasSnapshot bool
-	// Last is the group's last archived entry in the Series that is being read, even if the target
-	// is earlier. LastRevision is a lower bound for the store's revision at that entry.
+	// Last identifies the group's last archived entry in the [Series] that is being read. It does
+	// not depend on the [Target]. LastRevision is a lower bound for the store's revision at that
+	// entry.
 	Last         ledger.Tip
 	LastRevision int64
 
@@ -95,7 +97,8 @@ func (r *Reader) Chunks(ctx context.Context) *Chunks {
 	return c
 }
 
-// Chunks is a statemachine.ChunkSource that reads from an archive.
+// Chunks reads a snapshot from an archive, one chunk at a time. It implements
+// statemachine.ChunkSource.
 type Chunks struct {
 	next  func() (content, bool)
 	stop  func()
@@ -132,9 +135,11 @@ func (c *content) cutChunk() (chunk []byte, err error) {
 }
 
 // Records yields the log records after LogBase in order, and stops after an error. If the [Target]
-// is a time, Records stops at that time or at Base, whichever is later. If the target is a
-// revision, Records continues past it: the caller must apply the records after Base, and stop when
-// the store reaches that revision. The caller may keep the records.
+// is a time, Records stops after the last entry appended by that time. However, it always yields
+// the entries up to Base, the last entry that the snapshot includes. If the target is a revision,
+// Records does not stop at that revision. The caller must apply the records after Base, and stop
+// when the store reaches the revision. A yielded record stays valid after the iteration has moved
+// on.
 func (r *Reader) Records(ctx context.Context) iter.Seq2[ledger.Record, error] {
 	return func(yield func(ledger.Record, error) bool) {
 		end, meter := baseOf(r.LogBase).tip, r.newMeter(r.logBytes)

@@ -7,33 +7,34 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Source is a cluster that [Archive.Backup] copies. Backup calls the Source from one goroutine, and
-// may call any Source method while a Snapshot is still being read.
+// Source is a cluster that [Archive.Backup] copies. Backup calls the Source's methods from one
+// goroutine. It may call any of them before it has finished reading a [Snapshot].
 type Source interface {
 	// Describe returns the cluster's groups and the commit index of each group.
 	Describe(ctx context.Context) (Cluster, error)
-	// Snapshot returns a snapshot of a group's state, which should be as recent as possible. The
-	// source should keep the log records after the snapshot's LogBase until Records has returned
-	// them.
+	// Snapshot returns a snapshot of a group's state. The snapshot should be as recent as possible.
+	// Backup also needs the log records that follow the snapshot's LogBase. The source should not
+	// trim those records until Records has returned them.
 	Snapshot(ctx context.Context, group string) (*Snapshot, error)
-	// Records returns about maxBytes of encoded log records, without the filler records that pad the
-	// log's segment files. The parameter "after" identifies the entry that precedes the first
-	// record. If Describe or Snapshot has reported an entry later than "after", Records must return
-	// at least one record or fail. The error wraps a *ledger.CompactedError if the records were
-	// trimmed, and ledger.ErrMismatch if the log has a different entry at after.Index. The result
-	// belongs to the caller.
+	// Records returns consecutive encoded log records. The argument maxBytes is an approximate
+	// limit on their total size. The result omits the filler records that pad the log's segment
+	// files. The parameter "after" identifies the entry that precedes the first record. If Describe
+	// or Snapshot has reported an entry later than "after", Records must return at least one record
+	// or fail. If the records were trimmed, the error wraps a *ledger.CompactedError. If the log
+	// has a different entry at after.Index, the error wraps ledger.ErrMismatch. The result belongs
+	// to the caller.
 	Records(ctx context.Context, group string, after raft.EntryID, maxBytes int) ([]byte, error)
 }
 
-// Cluster describes a Source.
+// Cluster describes the cluster that a [Source] reads.
 type Cluster struct {
 	Name string
 	// Timeline is 0 in a new cluster, and rises with each restore or recovery. Its value is normally
 	// the time of the last restore or recovery, in microseconds since the Unix epoch.
 	Timeline uint64
-	// Unconfirmed means that some group's data was read from a replica without a quorum confirming
-	// that the replica is up to date, for example because the group has no leader. The data may lack
-	// acknowledged writes, and include entries that were never committed.
+	// Unconfirmed means that, for at least one group, no quorum confirmed that the replica being
+	// read is up to date. For example, the group may have no leader. The data may lack acknowledged
+	// writes, and may include entries that were never committed.
 	Unconfirmed bool
 	Groups      []GroupState
 }
@@ -43,7 +44,7 @@ type GroupKind string
 
 // The kinds of groups.
 const (
-	// Log is a group without a state machine.
+	// Log is an append-only log, which has no state besides its entries.
 	Log GroupKind = "log"
 	// Store is a key-value store.
 	Store GroupKind = "store"
@@ -62,15 +63,15 @@ type Group struct {
 // GroupState is a group with its commit index and revision.
 type GroupState struct {
 	Group
-	// Commit is the commit index. It must be at least the index of every entry that was acknowledged
-	// or archived before Source.Describe was called. Unconfirmed backups (see Cluster.Unconfirmed)
-	// are exempt from this rule.
+	// Commit is the commit index. It must be at least the index of every entry that was
+	// acknowledged or archived before Source.Describe was called. This rule does not apply to
+	// backups for which Cluster.Unconfirmed is true.
 	Commit raft.Index
-	// Revision is a store's revision at Commit. Revision may be lower if the source has not yet
-	// applied the entry at Commit.
+	// Revision is a store's revision at Commit. If the source has not yet applied the entry at
+	// Commit, it may report an earlier revision.
 	Revision int64
-	// Err is why the group can't be read now. Backup treats a non-nil Err as a failure to copy the
-	// group.
+	// Err, if not nil, explains why the group can't be read now. Backup treats a non-nil Err as a
+	// failure to copy the group.
 	Err error
 }
 
@@ -79,13 +80,14 @@ type Snapshot struct {
 	// Base is the last entry that the state includes. For a group of kind Log, Base is the entry just
 	// before the first entry that the log retains.
 	Base raft.Base
-	// LogBase is the entry after which the log must be copied. LogBase must not be later than Base.
-	// LogBase is before Base if the state refers to data in the log, such as the messages of streams.
+	// LogBase identifies the entry just before the first log entry that a backup must copy. LogBase
+	// must not be later than Base. LogBase is before Base if the state refers to data in the log,
+	// such as the messages of streams.
 	LogBase raft.Base
 	// Revision is a store's revision at Base.
 	Revision int64
-	// Chunks supplies the group's state. It is nil for a group of kind Log, and may be nil if Base is
-	// entry 0.
+	// Chunks supplies the group's state. It is nil for a group of kind Log. It may also be nil if
+	// Base has index 0, because the state is then empty.
 	Chunks statemachine.ChunkSource
 	// Close, if set, releases the snapshot. Backup calls Close after copying the log up to Base, or
 	// after the copy has failed.

@@ -12,11 +12,12 @@ const MaxFileBytes = 128 << 20
 type Storage interface {
 	// Put creates or replaces a file, atomically and durably. It must not retain the data slice.
 	Put(ctx context.Context, name string, data []byte) error
-	// Get returns a file's content. The error wraps fs.ErrNotExist if there is no such file. Get
-	// need not read more than MaxFileBytes+1 bytes.
+	// Get returns a file's content. The error wraps fs.ErrNotExist if there is no such file. If a
+	// file is larger than MaxFileBytes, Get may return just its first MaxFileBytes+1 bytes.
 	Get(ctx context.Context, name string) ([]byte, error)
-	// List returns the full names of all files below a directory, such as "data", in any order. The
-	// list is empty if there is no such directory.
+	// List returns the names of all files in a directory and its subdirectories, in any order. Each
+	// name includes the directory, as in "data/file". The list is empty if there is no such
+	// directory.
 	List(ctx context.Context, dir string) ([]string, error)
 	// Delete removes a file. It returns nil if the file does not exist.
 	Delete(ctx context.Context, name string) error

@@ -23,9 +23,9 @@ type Verification struct {
 }
 
 // Verify reads every file that belongs to a backup in the archive. It checks the files' checksums.
-// It also checks that the log after each snapshot has no gaps. It reports up to 1,000 damaged
-// files, each as a *DamageError, joined by errors.Join. Files that Prune removes during the call
-// may be reported as missing.
+// It also checks that the log after each snapshot has no gaps. The returned error joins one
+// *DamageError for each damaged file, up to a limit of 1,000 (see errors.Join). Files that Prune
+// removes during the call may be reported as missing.
 func (a *Archive) Verify(ctx context.Context) (Verification, error) {
 	l, err := a.load(ctx)
 	if err != nil {

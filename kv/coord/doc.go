@@ -1,5 +1,5 @@
-// Package coord provides leader election, locks, sessions and sequentially numbered keys. It works
-// on an embedded store (*kv.Store), a remote one (*client.Client) and a [Session].
+// Package coord provides leader election, locks, sessions and sequentially numbered keys. You can
+// use it with an embedded store (*kv.Store), a remote store (*client.Client) or a [Session].
 //
 // [WhileLeader] runs a function in one instance of your program at a time:
 //
@@ -17,6 +17,6 @@
 // A process may be paused while its lock or leadership expires, and then continue as if it were
 // still the holder. To guard against this, each holder gets a fencing [Token], a number that is
 // higher for each new holder. Pass the token to the resource that you are protecting. The resource
-// must refuse tokens lower than the highest it has seen. If that resource is the store itself, add
-// [Fence] or [Mutex.Held] to each transaction that writes.
+// must refuse tokens lower than the highest it has seen. If that resource is the store itself, make
+// each writing transaction conditional on the comparison that [Fence] or [Mutex.Held] returns.
 package coord

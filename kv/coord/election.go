@@ -14,7 +14,7 @@ import (
 type Election struct{ queue queue }
 
 // NewElection returns the election with the given name. An election and a [Mutex] with the same
-// name share one queue of waiters.
+// name exclude each other: their candidates and waiters join the same queue.
 func NewElection(s *Session, name string) *Election { return &Election{newQueue(s, name)} }
 
 // Leader describes the current leader of an election.
@@ -32,8 +32,9 @@ type Leadership struct {
 	place place
 }
 
-// Campaign enters the election and blocks until the caller is elected. Observers then see value as
-// Leader.Value. The wait can fail with the same errors as [Mutex.Lock].
+// Campaign enters the election and blocks until the caller is elected. [Election.Leader] and
+// [Election.Observe] then report the given value in Leader.Value. The wait can fail with the same
+// errors as [Mutex.Lock].
 func (e *Election) Campaign(ctx context.Context, value []byte) (*Leadership, error) {
 	p, err := e.queue.enter(ctx, value)
 	if err != nil {
@@ -45,8 +46,8 @@ func (e *Election) Campaign(ctx context.Context, value []byte) (*Leadership, err
 // Token returns the leader's fencing token.
 func (l *Leadership) Token() Token { return l.place.created }
 
-// Held returns a comparison that is true until the key that represents this leader in the store is
-// deleted; see Mutex.Held.
+// Held returns a comparison that makes a transaction conditional on this leadership. The comparison
+// is true until the key that Campaign created in the store is deleted; see [Mutex.Held].
 func (l *Leadership) Held() model.Compare { return l.place.held() }
 
 // Proclaim changes the value that the leader publishes (Leader.Value). It returns

@@ -46,12 +46,14 @@ func All(ctx context.Context, store Store, opts model.RangeOptions) iter.Seq2[mo
 	}
 }
 
-// Floor returns the item with the greatest key at or below key, or model.ErrNotFound.
+// Floor returns the item with the greatest key that is less than or equal to the given key. If
+// there is no such item, Floor returns model.ErrNotFound.
 func Floor(ctx context.Context, store Store, key []byte) (model.Item, error) {
 	return first(store.Range(ctx, model.RangeOptions{To: append(bytes.Clone(key), 0), Reverse: true, Limit: 1}))
 }
 
-// Ceiling returns the item with the smallest key at or above key, or model.ErrNotFound.
+// Ceiling returns the item with the smallest key that is greater than or equal to the given key. If
+// there is no such item, Ceiling returns model.ErrNotFound.
 func Ceiling(ctx context.Context, store Store, key []byte) (model.Item, error) {
 	return first(store.Range(ctx, model.RangeOptions{From: key, Limit: 1}))
 }
@@ -66,13 +68,15 @@ func first(r model.RangeResult, err error) (model.Item, error) {
 	return r.Items[0], nil
 }
 
-// Update sets a key to the result of the function change, and returns the revision of the write.
-// The function receives the current item, whose version is 0 if the key does not exist. If another
-// writer changes the key first, Update calls the function again, so the function must have no side
-// effects. If change returns an error, Update returns that error and writes nothing.
+// Update sets a key to the value that the function "change" returns. Update returns the revision of
+// the write. The function receives the current item, whose version is 0 if the key does not exist.
+// If another writer changes the key first, Update calls the function again, so the function must
+// have no side effects. If the function returns an error, Update returns that error and writes
+// nothing.
 //
 // An error that matches kv.ErrUncertain means that the write may or may not have been applied. If
-// store is a [Session], it retries such a write without applying it twice; see [Session.Txn].
+// store is a [Session], the session retries such a write without applying it twice; see
+// [Session.Txn].
 func Update(
 	ctx context.Context, store Store, key []byte, change func(model.Item) ([]byte, error),
 ) (model.Revision, error) {
@@ -103,8 +107,9 @@ func Update(
 const sequenceDigits = 20
 
 // PutNext stores value under a new key, and returns that key. The key is prefix followed by the
-// next sequence number, as 20 decimal digits. PutNext keeps its counter in the key that equals
-// prefix, so deleting numbered keys does not cause numbers to be reused.
+// next sequence number, as 20 decimal digits. PutNext keeps the last number in a separate key,
+// whose name is exactly prefix. Deleting numbered keys therefore does not cause numbers to be
+// reused.
 func PutNext(ctx context.Context, store Store, prefix, value []byte, opts model.PutOptions) (key []byte, err error) {
 	read, err := store.Txn(ctx, model.Do(model.Get(prefix)))
 	if err != nil {

@@ -40,22 +40,23 @@ type LeaderOptions struct {
 	Logger *slog.Logger
 }
 
-// WhileLeader campaigns in the named election, and calls the function lead each time that the
+// WhileLeader campaigns in the named election, and calls the callback "lead" each time that the
 // caller is elected. Among all callers with that name on the same store, only one is the leader at
 // a time. WhileLeader blocks until ctx ends or a permanent error occurs.
 //
-// The context passed to lead is canceled when the leadership is lost or can't be confirmed for a
-// TTL (LeaderOptions.TTL). lead must then return promptly. Normally, the next leader starts once
-// lead has returned. If the next leader can't confirm that lead has returned, it starts after
-// waiting a little longer than the previous leader's TTL. By the end of that wait, lead's context
-// has been canceled. A paused process can resume after the next leader has started, so make sure
-// that a former leader's writes are refused. For writes to this store, use [Fence]. For other
-// resources, use the token passed to lead, which is higher for each new leader.
+// The callback's context is canceled when the leadership is lost. It is also canceled when the
+// store has not confirmed the leadership for the duration LeaderOptions.TTL. The callback must then
+// return promptly. Normally, the next leader starts once the callback has returned. If the next
+// leader can't confirm that the callback has returned, it first waits a little longer than the
+// previous leader's TTL. By the end of that wait, the previous leader's context has been canceled.
+// A paused process can resume after the next leader has started, so make sure that a former
+// leader's writes are refused. For writes to this store, use [Fence]. For other resources, use the
+// callback's fencing [Token], which is higher for each new leader.
 //
-// When lead returns, WhileLeader resigns and campaigns again, after a pause of up to a second. When
-// lead panics, WhileLeader resigns and the panic continues. When ctx ends or an embedded store
-// begins to close, WhileLeader cancels lead's context, waits for lead to return and resigns, so
-// that the next leader starts at once.
+// When the callback returns, WhileLeader resigns and campaigns again, after a pause of up to a
+// second. When the callback panics, WhileLeader resigns and the panic continues. When ctx ends or
+// an embedded store begins to close, WhileLeader cancels the callback's context and waits for the
+// callback to return. WhileLeader then resigns, so that the next leader starts at once.
 //
 // WhileLeader returns the error of ctx, or a permanent error, such as an invalid argument, a closed
 // or failed store, or missing access rights. WhileLeader logs other errors and retries. It opens
@@ -94,7 +95,7 @@ func WhileLeaderWith(
 //
 //	tx.Require(coord.Fence(ctx))
 //
-// For any other context, the comparison is always false.
+// If ctx does not come from WhileLeader, the comparison is always false.
 func Fence(ctx context.Context) model.Compare {
 	if p, ok := ctx.Value(fenceKey{}).(place); ok {
 		return p.unchanged()

@@ -15,8 +15,8 @@ type Token = model.Revision
 
 // Mutex is a distributed lock, shared by all mutexes with the same name on the same store. Waiters
 // acquire the lock in the order in which the store applies their requests. The lock is released
-// when the holder's session ends. A Mutex is not reentrant: Lock fails while the same Mutex holds
-// or waits for the lock.
+// when the holder's session ends. A Mutex is not reentrant: Lock fails if this Mutex value already
+// holds the lock or is waiting for it.
 type Mutex struct {
 	queue queue
 
@@ -65,8 +65,8 @@ func (m *Mutex) Lock(ctx context.Context) (Token, error) {
 	return p.created, err
 }
 
-// TryLock is like Lock, but does not wait. locked is false if the lock is already held, or if
-// another caller is waiting for it.
+// TryLock is like Lock, but does not wait. The result "locked" is false if the lock is already
+// held, or if another caller is waiting for it.
 func (m *Mutex) TryLock(ctx context.Context) (token Token, locked bool, err error) {
 	if !m.take() {
 		return 0, false, nil
@@ -101,11 +101,11 @@ func (m *Mutex) Unlock(ctx context.Context) error {
 	return err
 }
 
-// Held returns a comparison that is true until the holder's key is deleted. That key was created in
-// the store by the Lock or TryLock call that acquired the lock. Add the comparison to a transaction
-// on the same store, so that nothing is written without the lock. The comparison does not detect
-// that another client has overwritten the key. Held returns ErrNotLocked if the mutex is not
-// locked.
+// Held returns a comparison that makes a transaction conditional on holding the lock. Acquiring the
+// lock creates a key in the store, and the comparison is true until that key is deleted. Add the
+// comparison to a transaction on the same store, so that nothing is written without the lock. The
+// comparison stays true if another client overwrites the key. Held returns ErrNotLocked if the
+// mutex is not locked.
 func (m *Mutex) Held() (model.Compare, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

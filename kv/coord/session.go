@@ -57,11 +57,12 @@ type Session struct {
 	places map[Token]session.Place
 }
 
-// ErrLost means that the session could not be renewed in time, or that the store was restored to a
-// state without some of the session's writes.
+// ErrLost means that the session could not be renewed in time, or that a restore or recovery of the
+// store lost some of the session's writes.
 var ErrLost = errors.New("coord: the session could not be renewed within its TTL")
 
-// NewSession begins a session. It returns the errors of Store.Grant and Store.KeepAlive.
+// NewSession begins a session. If the session's lease can't be created or renewed, NewSession
+// returns the store's error.
 func NewSession(ctx context.Context, store Store, opts SessionOptions) (*Session, error) {
 	if opts.TTL == 0 {
 		opts.TTL = DefaultTTL
@@ -90,15 +91,15 @@ func (s *Session) ID() model.LeaseID { return s.id }
 // session's locks protect.
 func (s *Session) Done() <-chan struct{} { return s.done }
 
-// Err returns nil while the session is alive. Once the session has ended, Err always returns the
-// reason: ErrLost, model.ErrLeaseNotFound or, if Close ended the session, an error that matches
-// kv.ErrClosed and client.ErrClosed. Err checks the clock, so its result is accurate even
+// Err returns nil while the session is alive. Once the session has ended, Err returns the reason.
+// If Close ended the session, the error matches kv.ErrClosed and client.ErrClosed. Otherwise it
+// matches [ErrLost] or model.ErrLeaseNotFound. Err checks the clock, so its result is accurate even
 // immediately after the computer resumes from a suspend.
 //
-// If the store is restored to a state without some of the session's writes, locks that the session
-// holds may be gone, and locks that the session has released may be held again. After such a
-// restore, the session ends at its next renewal. If the restored store still has the lease, the
-// error matches both ErrLost and model.ErrRestored.
+// A restore or recovery of the store can lose some of the session's writes. Locks that the session
+// held may then be gone, and locks that it released may be held again. After such a loss, the
+// session ends at its next renewal. If the restored store still has the lease, the error matches
+// both ErrLost and model.ErrRestored.
 func (s *Session) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -37,7 +37,7 @@ func (s *Session) GetWith(ctx context.Context, key []byte, opts model.GetOptions
 	return model.GetResult{Item: item, Revision: r.Revision, Applied: r.Applied}, err
 }
 
-// Put is PutWith without options.
+// Put sets key to value, exactly once. It returns the same errors as [Session.Txn].
 func (s *Session) Put(ctx context.Context, key, value []byte) (model.Revision, error) {
 	return s.PutWith(ctx, key, value, model.PutOptions{})
 }
@@ -54,8 +54,9 @@ func (s *Session) PutWith(ctx context.Context, key, value []byte, opts model.Put
 // Txn executes a transaction, exactly once. A transaction that has a write operation may read at
 // most model.MaxSessionReadBytes.
 //
-// Txn retries while the outcome is unknown. It fails with kv.ErrUncertain only if it has to give
-// up: ctx or the session ends, the store is closed or has failed, or a node refuses the retry.
+// Txn retries while the outcome is unknown. It fails with kv.ErrUncertain only if it has to stop
+// retrying. Txn stops when ctx ends, the session ends, the store is closed or has failed, or a node
+// refuses the retry.
 func (s *Session) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
 	if txn.ReadOnly() {
 		return s.Store.Txn(ctx, txn)
@@ -68,16 +69,17 @@ func (s *Session) Delete(ctx context.Context, key []byte) (model.DeleteResult, e
 	return s.delete(ctx, model.Delete(key))
 }
 
-// DeleteRange removes the keys in [from, to), without an upper bound if the argument "to" is empty.
-// Up to model.MaxTxnVisits keys are removed at one revision. A larger range is removed in several
-// steps, in ascending key order. Each step happens exactly once, and also requires permission to
-// read the keys. If a step fails after earlier steps have removed keys, the error matches
-// kv.ErrUncertain.
+// DeleteRange removes the keys in [from, to). If "to" is empty, the range has no upper bound. Up to
+// model.MaxTxnVisits keys are removed at one revision. A larger range is removed in several steps,
+// in ascending key order. Each step happens exactly once. Removing a range in steps requires the
+// right to read the keys, in addition to the right to write them. If a step fails after earlier
+// steps have removed keys, the error matches kv.ErrUncertain.
 func (s *Session) DeleteRange(ctx context.Context, from, to []byte) (model.DeleteResult, error) {
 	return s.deleteRange(ctx, model.DeleteRange(from, to))
 }
 
-// DeletePrefix is DeleteRange for the keys that start with prefix (all keys if prefix is empty).
+// DeletePrefix is like [Session.DeleteRange], but removes the keys that begin with prefix. An empty
+// prefix selects all keys.
 func (s *Session) DeletePrefix(ctx context.Context, prefix []byte) (model.DeleteResult, error) {
 	return s.deleteRange(ctx, model.DeletePrefix(prefix))
 }
@@ -122,8 +124,9 @@ func (s *Session) deleteRange(ctx context.Context, op model.Op) (model.DeleteRes
 	return sum, nil
 }
 
-// CompareAndSwap sets key to value, exactly once, if the key's mod revision equals expected. Pass 0
-// to require that the key does not exist. If the comparison fails, the result has the current item.
+// CompareAndSwap sets key to value, exactly once, if the key's mod revision equals expected. Set
+// expected to 0 to require that the key does not exist. If the comparison fails and the key exists,
+// the result's Current field holds the key's item.
 func (s *Session) CompareAndSwap(
 	ctx context.Context, key []byte, expected model.Revision, value []byte,
 ) (model.SwapResult, error) {
@@ -146,8 +149,8 @@ func (s *Session) CompareAndSwap(
 	}
 }
 
-// KeepAlive renews a lease, and retries while the outcome of the renewal is unknown. The session
-// renews its own lease by itself.
+// KeepAlive renews a lease, and retries while the outcome of the renewal is unknown. You don't need
+// to call KeepAlive for the session's own lease, which is renewed automatically.
 func (s *Session) KeepAlive(ctx context.Context, id model.LeaseID) error {
 	return retryUncertain(ctx, func() error { return s.Store.KeepAlive(ctx, id) })
 }

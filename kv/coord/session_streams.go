@@ -11,8 +11,8 @@ import (
 // happen exactly once.
 func (s *Session) Stream(name string) *model.Stream { return model.NewStream(s, name) }
 
-// ReadStream returns a page of a stream's messages; see model.DB. It fails with model.ErrUnsupported
-// if the session's Store is not a model.DB.
+// ReadStream returns a page of a stream's messages; see [model.DB]. It fails with
+// model.ErrUnsupported if the store passed to [NewSession] does not implement model.DB.
 func (s *Session) ReadStream(ctx context.Context, name string, opts model.StreamReadOptions) (model.StreamPage, error) {
 	db, err := s.db()
 	if err != nil {
@@ -21,8 +21,8 @@ func (s *Session) ReadStream(ctx context.Context, name string, opts model.Stream
 	return db.ReadStream(ctx, name, opts)
 }
 
-// Streams returns a page of the store's streams; see model.DB. It fails with model.ErrUnsupported
-// if the session's Store is not a model.DB.
+// Streams returns a page of the store's streams; see [model.DB]. It fails with model.ErrUnsupported
+// if the store passed to [NewSession] does not implement model.DB.
 func (s *Session) Streams(ctx context.Context, opts model.StreamListOptions) (model.StreamList, error) {
 	db, err := s.db()
 	if err != nil {
