@@ -19,26 +19,29 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Store is a node's replica of a key-value store, which is one Raft group. Its methods are safe for
-// concurrent use and block until they have a result or ctx is done.
+// Store is one node's replica of a key-value store. Its methods are safe for concurrent use. They
+// block until they have a result or ctx is done.
 //
-// Keys have 1 to model.MaxKeyBytes bytes. Don't modify slices passed in until the call returns;
-// slices in results belong to the caller.
+// Keys have 1 to model.MaxKeyBytes bytes. Don't modify a slice that you pass to a method until the
+// method returns. Slices in results belong to the caller.
 //
-// Every replica accepts writes, and forwards them to the leader. When a write returns, every read
-// on the same node sees that write. Every replica serves reads, at the consistency level that the
-// caller requests ([ReadLevel]). Calls that need a leader wait until the group has one. The methods
-// share these errors:
+// Every replica accepts writes, and forwards them to the leader. Once a write has returned
+// successfully, every new read on the same node sees that write. Every replica serves reads, at the
+// consistency level that the caller requests ([ReadLevel]). Calls that need a leader wait until the
+// group has one. The methods share these errors:
 //
-//   - ErrUncertain: a write may have happened or may still happen. Test for it first, as it can
-//     wrap one of the errors below.
+//   - ErrUncertain: a write may have happened or may still happen. Test for ErrUncertain first,
+//     because it can wrap one of the errors below.
 //   - *InvalidError: the request is invalid. Nothing was done.
 //   - ErrBusy, ErrDiskFull, ErrStateLost, ErrClosed, *FailedError: nothing was done.
-//   - ErrNotReady: a read that needs no leader found that the replica has not recovered its state
-//     since a crash. Read on another node, or retry when the group has a leader.
-//   - *NotLeaderError (ErrNotLeader): nothing was done. It occurs only in three cases: with
-//     Options.LeaderOnly, while the leader runs an older version, or together with ctx's error.
-//   - ctx's error: the call was a read, or a write that was not proposed yet. Nothing was done.
+//   - ErrNotReady: the replica has restarted, and has not recovered its earlier state yet. This
+//     error affects reads that need no leader, such as [Local] reads. Read on another node, or
+//     retry when the group has a leader.
+//   - *NotLeaderError (ErrNotLeader): nothing was done. This error occurs if a write can't be
+//     forwarded, because Options.LeaderOnly is set or the leader runs an older version. If ctx ends
+//     while a call waits for a leader, the error can match both ErrNotLeader and ctx's error.
+//   - ctx's error: the call was a read, or a write that had not been submitted to Raft yet. Nothing
+//     was done.
 //
 // If no majority of the voters is reachable, a write can block until ctx is done, so give ctx a
 // deadline.
@@ -120,7 +123,7 @@ func (s *Store) Delete(ctx context.Context, key []byte) (DeleteResult, error) {
 	return s.delete(ctx, model.Delete(key))
 }
 
-// DeleteRange removes the keys in [from, to), without an upper bound if to is empty. Up to
+// DeleteRange removes the keys in [from, to). If "to" is empty, the range has no upper bound. Up to
 // model.MaxDeleteKeys keys are deleted at one revision. A larger range is deleted in several steps,
 // in ascending key order. Each step has its own revision, and the result has the revision of the
 // last step. Other requests can run between the steps. After ErrUncertain, the range may be partly
@@ -129,7 +132,8 @@ func (s *Store) DeleteRange(ctx context.Context, from, to []byte) (DeleteResult,
 	return s.delete(ctx, model.DeleteRange(from, to))
 }
 
-// DeletePrefix is DeleteRange for the keys that begin with prefix. An empty prefix selects all keys.
+// DeletePrefix is like [Store.DeleteRange], but removes the keys that begin with prefix. An empty
+// prefix selects all keys.
 func (s *Store) DeletePrefix(ctx context.Context, prefix []byte) (DeleteResult, error) {
 	return s.delete(ctx, model.DeletePrefix(prefix))
 }
@@ -197,7 +201,8 @@ func (s *Store) deleteInSteps(ctx context.Context, c *call, op model.Op) (Delete
 
 // CompareAndSwap sets key to value if the key's mod revision (the revision of its last change)
 // equals expected. Set expected to 0 to require that the key does not exist. If the comparison
-// fails, the result's Swapped is false, and its Current is the key's item if the key exists.
+// fails, the result's Swapped field is false. Its Current field then holds the key's current item,
+// if the key exists.
 func (s *Store) CompareAndSwap(ctx context.Context, key []byte, expected Revision, value []byte) (SwapResult, error) {
 	txn := model.If(model.ModRevision(key).Equals(expected)).Then(model.Put(key, value)).Else(model.Get(key))
 	if s.sampling() {
@@ -270,8 +275,8 @@ func (s *Store) checkEntrySize(field string, bytes int) error {
 	return nil
 }
 
-// Get reads the newest value of key, linearizably. It fails with ErrNotFound if the key does not
-// exist.
+// Get reads the newest value of key. The read is linearizable. Get fails with ErrNotFound if the
+// key does not exist.
 func (s *Store) Get(ctx context.Context, key []byte) (Item, error) {
 	result, err := s.GetWith(ctx, key, GetOptions{})
 	return result.Item, err
@@ -284,9 +289,9 @@ func (s *Store) GetWith(ctx context.Context, key []byte, opts GetOptions) (GetRe
 	return s.GetInto(ctx, nil, key, opts)
 }
 
-// GetInto is like GetWith, but avoids an allocation. If buf has enough capacity for the key and
-// value, they are copied to the start of buf, and the item is valid until buf is reused. Otherwise
-// new memory is allocated.
+// GetInto is like GetWith, but avoids an allocation. If buf has enough capacity, the key and value
+// are copied to the start of buf. The returned item is then valid only until buf is reused. If buf
+// is too small, GetInto allocates new memory.
 func (s *Store) GetInto(ctx context.Context, buf, key []byte, opts GetOptions) (result GetResult, err error) {
 	var c call
 	// A local get is so fast that even timing it for the slow log would add noticeable overhead.
@@ -351,9 +356,12 @@ func (s *Store) waitForReadLevel(ctx context.Context, level ReadLevel) error {
 	return s.replica.waitForReadLevel(ctx, level)
 }
 
-// Close calls [Host.Close] if [Open] returned this store. On a store from [Attach], Close leaves
-// the node running; afterwards, [Update] fails with ErrClosed if its transaction writes to this
-// store. On any other store, Close does nothing.
+// Close shuts down the store's node (see [Host.Close]) if the store came from [Open].
+//
+// If the store came from [Attach], Close leaves the node running. Later calls of [Update] on this
+// store fail with ErrClosed if they write anything.
+//
+// If the store came from neither Open nor Attach, Close does nothing.
 func (s *Store) Close() error {
 	if s.host == nil && s.implicit != nil {
 		s.implicit.Close(context.Background())

@@ -13,18 +13,20 @@ import (
 )
 
 // RaiseRevision advances the store's revision and returns the new revision. The new revision is no
-// lower than minimum, and no lower than the current Unix time in microseconds. Restores and imports
-// call RaiseRevision, so that revisions and the fencing tokens of locks (docs/coordination.md) do
-// not decrease when a store is replaced. If you copy data into a replacement store with your own
-// code, call RaiseRevision before you copy.
+// lower than minimum, and no lower than the current Unix time in microseconds.
+//
+// RaiseRevision keeps revisions from going backwards when a new store replaces an old one. The
+// fencing tokens of locks rely on increasing revisions (docs/coordination.md). If you copy data
+// into a replacement store with your own code, call RaiseRevision before you copy.
 //
 // The call changes no key. All earlier revisions are compacted, so running watches end with
 // ErrCompacted. Every lease is renewed. After ErrUncertain the call can be repeated.
 //
-// RaiseRevision first raises the store's entry format (the version of its Raft log entries; see
-// docs/upgrading.md) to 7, if the format is lower. If an unreachable or outdated member prevents
-// the format change, RaiseRevision returns an *InvalidError that wraps ErrUnsupported. It also
-// returns an *InvalidError if minimum is above 8.9e15.
+// RaiseRevision needs entry format 7 or later. The entry format is the version of the store's Raft
+// log entries (docs/upgrading.md). If the format is lower, RaiseRevision first upgrades it. If the
+// upgrade is refused because a member is unreachable or runs an older version, RaiseRevision
+// returns an *InvalidError that wraps ErrUnsupported. It also returns an *InvalidError if minimum
+// is above 8.9e15.
 func (s *Store) RaiseRevision(ctx context.Context, minimum Revision) (_ Revision, err error) {
 	var c call
 	effects := s.beginChange(ctx, &c, rpc.VerbRaiseRevision)

@@ -20,18 +20,19 @@ import (
 // whether the comparisons held. A read-only transaction is served like any other read, at the
 // [ReadLevel] in txn.Level.
 //
-// The store's entry format is the version of its Raft log entries (docs/upgrading.md). For a
-// transaction that writes, Txn raises the format if necessary, and returns a
-// *node.FormatRefusedError if a member of the group does not support the new format. The
-// transaction needs format 3 if it contains a nested transaction or compares a key's lease or a
-// range of keys. It needs format 5 for [model.Count] or [model.Add], and format 6 if it involves a
-// stream. It needs format 7 for model.StreamSeen, model.NextRevision, Op.KeepValue and
-// Op.KeepLease.
+// The store's entry format is the version of its Raft log entries (docs/upgrading.md). A
+// transaction that writes may need a newer format than the store uses. Txn then upgrades the format
+// first. If a member of the group does not support the new format, Txn returns a
+// *node.FormatRefusedError.
+//
+// Nested transactions need format 3, as do comparisons of a key's lease or of a range of keys.
+// [model.Count] and [model.Add] need format 5. Streams need format 6. model.StreamSeen,
+// model.NextRevision, Op.KeepValue and Op.KeepLease need format 7.
 //
 // A transaction that appends many messages to streams may have to wait, because the store limits
-// how many such transactions run at once. If the store falls behind in indexing appended messages,
-// it delays each transaction that appends by up to a second. If indexing falls further behind,
-// appends fail with ErrBusy.
+// how many such transactions run at once. The store also indexes messages after they are appended.
+// If indexing falls behind, each appending transaction waits for up to a second. If indexing falls
+// further behind, appends fail with ErrBusy.
 func (s *Store) Txn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
 	if once.Requested(ctx) && !txn.ReadOnly() {
 		return s.implicit.Txn(ctx, txn)

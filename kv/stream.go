@@ -20,13 +20,13 @@ func (s *Store) Stream(name string) *Stream { return model.NewStream(s, name) }
 
 // ReadStream reads a page of a stream's messages from this replica. It fails with ErrNoStream if
 // the stream does not exist and opts.Wait is not set. It fails with ErrStreamDeleted if the stream
-// is deleted during the wait. Setting opts.Generation or opts.Seen can also make ReadStream fail;
-// see model.StreamReadOptions.
+// is deleted during the wait. For the errors that opts.Generation and opts.Seen can cause, see
+// [model.StreamReadOptions].
 //
 // If retention has removed the message at opts.Offset, ReadStream fails with an *OffsetError, which
-// matches ErrCompacted. Setting opts.SkipRemoved or opts.Time prevents that error. If this replica
-// has not yet fetched the messages from a peer, ReadStream can fail with ErrStateLost; read on
-// another node.
+// matches ErrCompacted. Setting opts.SkipRemoved or opts.Time prevents that error. A replica that
+// is catching up from a snapshot may not have the messages yet. ReadStream can then fail with
+// ErrStateLost; read on another node.
 func (s *Store) ReadStream(ctx context.Context, name string, opts StreamReadOptions) (StreamPage, error) {
 	return s.ReadStreamInto(ctx, nil, name, opts)
 }

@@ -18,21 +18,22 @@ type Message = model.Message
 // delaying the commit of the messages that it has already handled.
 const maxBatchTime = 100 * time.Millisecond
 
-// Consume calls handle for each message of a stream, in order. The argument name identifies the
-// consumer, whose offset in the stream is kept in the store. The handler's writes and appends
-// commit together with the consumer's offset, exactly once. The consumer is created if necessary,
-// and the stream need not exist yet. A consumer's name has 1 to 128 ASCII letters, digits, '_', '-'
-// or '.'.
+// Consume calls handle for each message of a stream, in order. The "name" argument identifies the
+// consumer, a reader whose offset in the stream is kept in the store. The handler's writes and
+// appends commit together with the consumer's offset, exactly once. The consumer is created if
+// necessary, and the stream need not exist yet. A consumer's name has 1 to 128 ASCII letters,
+// digits, '_', '-' or '.'.
 //
-// Consecutive messages share a transaction. If the transaction does not commit, handle is called
-// for those messages again. As with txn.Update, handle should therefore have no effects outside tx.
-// handle may keep or modify the slices in msg.
+// Several consecutive messages can be handled in one transaction. If the transaction does not
+// commit, handle is called for those messages again. As with txn.Update, handle should therefore
+// have no effects outside tx. handle may keep or modify the slices in msg.
 //
 // A message fails if handle returns an error, panics or makes tx fail (see [txn.Tx.Fail]). The
-// consumer still commits the handler's work for the earlier messages. It records the error in
-// [ConsumerInfo.Error], and retries the failing message after a pause that grows from 100 ms to 5
-// s. The consumer also stops advancing if its next message no longer exists ([GapError]). To move
-// past a failing message, set Options.OnFailure. To move past missing messages, set Options.OnGap.
+// consumer still commits the handler's work for the earlier messages. The consumer records the
+// error in [ConsumerInfo.Error], and retries the failing message. The pause between retries grows
+// from 100 ms to 5 s. The consumer also stops advancing if its next message no longer exists
+// ([GapError]). To move past a failing message, set Options.OnFailure. To move past missing
+// messages, set Options.OnGap.
 //
 // Each call of Consume with the same stream and name is an instance of the same consumer. One
 // instance is active at a time, and the others wait. tx.Context() is canceled when the instance
@@ -40,8 +41,8 @@ const maxBatchTime = 100 * time.Millisecond
 // nothing, even if its handler is still running.
 //
 // Consume blocks until ctx ends or a permanent error occurs, such as an invalid argument, a closed
-// or failed store, or missing permissions. It logs other errors and retries. If db is a
-// [coord.Session], the end of that session is a permanent error.
+// or failed store, or missing permissions. After any other error, Consume logs the error and
+// retries. If db is a [coord.Session], the end of that session is a permanent error.
 func Consume(ctx context.Context, db model.DB, stream, name string, handle func(tx *txn.Tx, msg Message) error) error {
 	return ConsumeWith(ctx, db, stream, name, Options{}, handle)
 }
@@ -68,9 +69,9 @@ func ConsumeWith(
 	return consume(ctx, db, consumerID{stream, name}, opts, each)
 }
 
-// ConsumeBatches is like ConsumeWith, but passes handle a batch of messages to process in one
-// transaction. A batch is never empty. If the handler fails or the transaction exceeds a limit, the
-// batch is split until the parts commit or a single message fails.
+// ConsumeBatches is like ConsumeWith, but calls the handler with a batch of messages. Each batch is
+// processed in one transaction. A batch is never empty. If the handler fails or the transaction
+// exceeds a limit, the consumer retries with smaller batches, down to a single message.
 func ConsumeBatches(
 	ctx context.Context, db model.DB, stream, name string, opts Options, handle func(tx *txn.Tx, batch []Message) error,
 ) error {

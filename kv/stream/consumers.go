@@ -18,9 +18,9 @@ var (
 	// ErrNoConsumer means that the stream has no consumer of that name.
 	ErrNoConsumer = errors.New("the consumer does not exist")
 	// ErrConsumerRunning means that a consumer can't be deleted, because one of its instances is
-	// running. An instance is a call of Consume or one of its variants. The running instance would
-	// recreate the consumer. The instance of a crashed process counts as running until its
-	// Options.TTL has passed.
+	// running. An instance is a call of Consume or one of its variants. A running instance would
+	// recreate the consumer after the deletion. The instance of a crashed process counts as running
+	// until its Options.TTL has passed.
 	ErrConsumerRunning = errors.New("the consumer is running; stop its instances first")
 )
 
@@ -29,14 +29,16 @@ type ConsumerInfo struct {
 	Stream, Name string
 	// Offset is the offset of the next message to handle.
 	Offset uint64
-	// Lag is the number of messages from Offset to the end of the stream. If the stream was deleted
-	// and created again, Lag counts all messages of the new stream.
+	// Lag is the number of messages from Offset to the end of the stream. If Offset refers to a
+	// stream that has since been deleted and created again, Lag counts all messages appended to the
+	// new stream.
 	Lag uint64
-	// Skipped counts the messages that were skipped through Options.OnFailure or Options.OnGap,
-	// except those lost when the stream was deleted.
+	// Skipped counts the messages that were skipped through Options.OnFailure or Options.OnGap.
+	// Messages lost through the deletion of the stream are not counted.
 	Skipped uint64
 	// Instances is the number of running instances, that is, calls of Consume or its variants for
-	// this consumer. Active is the Options.Instance value of the active instance.
+	// this consumer. Only one instance handles messages at a time. Active is that instance's name
+	// (Options.Instance).
 	Instances int
 	Active    string
 	// Error describes why the consumer is not advancing, in at most 1 KiB. It is empty if no problem
@@ -157,8 +159,8 @@ func ResetConsumer(ctx context.Context, db model.DB, stream, name string, offset
 }
 
 // DeleteConsumer removes a consumer from the store. It fails with ErrNoConsumer if the consumer
-// does not exist, and with ErrConsumerRunning if one of its instances is running. Deleting a stream
-// does not delete its consumers.
+// does not exist, and with [ErrConsumerRunning] if the consumer is running in any process. Deleting
+// a stream does not delete its consumers.
 func DeleteConsumer(ctx context.Context, db model.DB, stream, name string) error {
 	id := consumerID{stream, name}
 	if err := id.validate(); err != nil {

@@ -6,10 +6,10 @@
 //		return nil
 //	})
 //
-// A consumer is a named offset in a stream, kept in the store. [Consume] calls your handler
-// function for each message. The handler's writes, the messages that it appends and the consumer's
-// new offset commit in one transaction. The handler may run again if that transaction does not
-// commit, so effects outside tx happen at least once.
+// A consumer is a named reader of a stream. The store keeps the offset that the consumer has
+// reached. [Consume] calls your handler function for each message. One transaction commits the
+// handler's writes and appends together with the consumer's new offset. The handler may run again
+// if that transaction does not commit, so side effects outside tx can happen more than once.
 //
 // You can run the same consumer in several processes. Each call of Consume is an instance of the
 // consumer. One instance is active, and another takes over when the active instance fails. A

@@ -33,10 +33,10 @@ type Options struct {
 	// use ResetConsumer.
 	StartAtEnd bool
 
-	// OnFailure is called for a message whose handling has failed MaxAttempts times; cause is the last
-	// error. OnFailure runs in a new transaction, which has none of the handler's writes. If OnFailure
-	// returns nil, that transaction also moves the consumer past the message. See Skip and DeadLetter.
-	// If OnFailure is nil, the consumer retries the message forever.
+	// OnFailure is called for a message whose handling has failed MaxAttempts times; cause is the
+	// last error. OnFailure runs in a new transaction, which has none of the handler's writes. If
+	// OnFailure returns nil, that transaction also moves the consumer past the message. See Skip
+	// and DeadLetter. If OnFailure is not set, the consumer retries the message forever.
 	OnFailure func(tx *txn.Tx, msg Message, cause error) error
 	// MaxAttempts is how many times the handling of a message must fail before OnFailure is called.
 	// Attempts that fail because of the store, for example during an outage, don't count. The default
@@ -47,12 +47,14 @@ type Options struct {
 	// not set, the consumer does not advance until you call [ResetConsumer].
 	OnGap func(tx *txn.Tx, gap *GapError) error
 
-	// TTL is how long the active instance stays active while it can't reach the store. If that
-	// instance crashes, another one takes over within about two TTLs. The default is 5 s, and the
-	// valid range is 1 s to 24 h.
+	// TTL controls failover between the consumer's instances, of which only one is active at a
+	// time. An active instance that can't reach the store stays active for up to TTL. If the active
+	// instance crashes, another instance takes over within about twice the TTL. The default is 5 s,
+	// and the valid range is 1 s to 24 h.
 	TTL time.Duration
-	// Instance is the name, of at most 256 bytes, that ConsumerInfo.Active shows for this instance.
-	// Default: the host name and the process ID.
+	// Instance is a name for this instance, of at most 256 bytes. ConsumerInfo.Active shows the
+	// name while this instance is the one that handles messages. Default: the host name and the
+	// process ID.
 	Instance string
 	// Logger logs failures and skipped messages. Default: slog.Default().
 	Logger *slog.Logger
@@ -97,8 +99,8 @@ func Skip(*txn.Tx, Message, error) error { return nil }
 // DeadLetter returns a function for [Options.OnFailure] that appends the failing message to the
 // named stream, which must not be the stream being consumed. The function adds the headers
 // "dead-letter-stream" (the original stream), "dead-letter-offset" (the original offset, in
-// decimal) and "dead-letter-error" (the error's text). If these headers make the message exceed a
-// limit, the consumer reports the error and does not move past the message.
+// decimal) and "dead-letter-error" (the error's text). If these headers make the message exceed one
+// of the store's limits, the consumer reports the error and does not move past the message.
 func DeadLetter(stream string) func(tx *txn.Tx, msg Message, cause error) error {
 	return func(tx *txn.Tx, msg Message, cause error) error {
 		if msg.Stream == stream {

@@ -23,12 +23,12 @@ const (
 // model.ErrStreamDeleted if Deleted is set, and model.ErrCompacted otherwise.
 type GapError struct {
 	Stream string
-	// From and To delimit the offsets [From, To) of the messages that were removed, for example by
+	// The missing messages have the offsets [From, To). They were removed, for example by
 	// retention, before the consumer handled them.
 	From, To uint64
 	// Deleted means that the stream was deleted while the consumer was at offset From. In that case
-	// the field To equals From, because the number of lost messages is unknown. A consumer that moves
-	// past the gap continues at offset 0 once a stream with that name exists again.
+	// the field To equals From, because the number of lost messages is unknown. If [Options.OnGap]
+	// accepts the gap, the consumer continues at offset 0 once the stream is created again.
 	Deleted bool
 
 	// end is the position after the gap.

@@ -36,8 +36,8 @@ type BuildOptions struct {
 // put a row. In a rolling deployment, update all writers before you call Build.
 //
 // Build stops at a row that it cannot index, for example with a *DuplicateError or a *DecodeError.
-// Replace or delete that row and call Build again. If the index is dropped meanwhile, Build fails
-// with ErrNotBuilt.
+// Replace or delete that row and call Build again. If the index is dropped during the build, Build
+// fails with ErrNotBuilt.
 func (x *Secondary[I, K, V]) Build(ctx context.Context, db model.DB) error {
 	return x.BuildWith(ctx, db, BuildOptions{})
 }
@@ -212,8 +212,8 @@ func (b *builder[K, V]) indexRow(tx *txn.Tx, rowKey []byte) error {
 	return err
 }
 
-// Rebuild drops the index and builds it again. Meanwhile, queries of the index fail with
-// ErrNotBuilt. If you have changed the index function, deploy the new function to every writer
+// Rebuild drops the index and builds it again. Until the build completes, queries of the index fail
+// with ErrNotBuilt. If you have changed the index function, deploy the new function to every writer
 // first. Call Rebuild from only one process. If Rebuild is interrupted after it has dropped the
 // index, call Build.
 func (x *Secondary[I, K, V]) Rebuild(ctx context.Context, db model.DB) error {
@@ -226,8 +226,8 @@ func (x *Secondary[I, K, V]) Rebuild(ctx context.Context, db model.DB) error {
 // DropIndex removes an index from the store, whether or not this program declares it. Programs that
 // still declare the index stop maintaining it, and their queries of it fail with ErrNotBuilt. If
 // DropIndex is interrupted, call it again. DropIndex fails with kv.ErrNotFound if the store has no
-// record of the index. The store records an index when a program that declares the index puts a row
-// or calls Build.
+// record of the index. That record is created the first time a program that declares the index puts
+// a row or calls Build.
 func (t *Table[K, V]) DropIndex(ctx context.Context, db model.DB, name string) error {
 	var dropped indexRecord
 	err := txn.Update(ctx, db, func(tx *txn.Tx) error {
@@ -267,9 +267,9 @@ func purge(ctx context.Context, db model.DB, keys indexKeys) error {
 }
 
 // Verify compares the index with the table's rows, reading both at the same store revision. It
-// fails with ErrIndexMismatch if an index entry is missing, wrong or left over, for example because
-// the index function has changed or the table's keys were written without using this package.
-// Rebuild repairs the index.
+// fails with ErrIndexMismatch if an index entry is missing, wrong or left over. Possible causes are
+// a changed index function, and writes to the table's keys that bypassed this package. Rebuild
+// repairs the index.
 func (x *Secondary[I, K, V]) Verify(ctx context.Context, db model.DB) error {
 	s, from := x.table.space, &snapshot{ctx: ctx, db: db}
 	keys, err := x.index.readable(s, from)

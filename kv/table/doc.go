@@ -1,5 +1,5 @@
-// Package table stores Go values under typed keys, with secondary indexes and TTLs. It works on an
-// embedded store, a remote client and a session (see package kv/coord) alike.
+// Package table stores Go values under typed keys, with secondary indexes and TTLs. It works with
+// an embedded store, a client of a remote store, or a session (see package kv/coord).
 //
 //	var (
 //		jobs    = table.New[string, Job]("jobs")
@@ -28,9 +28,9 @@
 // # Indexes
 //
 // A write updates the row and its index entries in one transaction. The indexes of a new table are
-// ready for queries at once. An index that is added to a table with rows needs [Secondary.Build].
-// The store records a table's indexes. A program can put rows only if it declares every index that
-// is ready or being built.
+// ready for queries at once. If you add an index to a table that already has rows, call
+// [Secondary.Build]. The store records which of a table's indexes are ready or being built. A
+// program must declare all those indexes, or its puts fail with [ErrIndexMismatch].
 //
 // A table owns all keys in the store that start with the table's name and a slash. Write these keys
 // only through the table.

@@ -37,17 +37,18 @@ type index[V any] struct {
 	decode func(encoded string) any
 }
 
-// Index declares an index of t. The argument value is a function that computes a row's index value,
-// by which queries find the row. Declare the index next to the table, before the first write. If
-// the table already has rows, call [Secondary.Build].
+// Index declares an index of t. The "value" argument is the index function, which computes a row's
+// index value. Queries find rows by their index values. Declare the index where you declare the
+// table, before your program writes to the table. If the table already has rows, call
+// [Secondary.Build].
 //
-// The function must depend only on its argument, which is the row's value after the table's [Codec]
-// has encoded and decoded it. To change what the function returns for existing rows, declare an
-// index with a new name, or call Rebuild.
+// The index function must depend only on its argument. The argument is the row's value as it would
+// be read back, that is, after the table's [Codec] has encoded and decoded it. To change what the
+// function returns for existing rows, declare an index with a new name, or call Rebuild.
 //
-// The name must be valid as a table name (see New), and I must be a valid key type. Index panics if
-// the name or I is invalid, if t already has an index with this name, or if t already has 64
-// indexes.
+// Index names follow the same rules as table names (see [New]). The type I must be one of the key
+// types listed in the package documentation. Index panics if the name or the type is invalid. It
+// also panics if t already has an index with this name, or already has 64 indexes.
 func Index[I, K, V any](t *Table[K, V], name string, value func(V) I) *Secondary[I, K, V] {
 	return declare(t, name, false, func(v V) []I { return []I{value(v)} })
 }
@@ -65,8 +66,8 @@ func MultiIndex[I, K, V any](t *Table[K, V], name string, values func(V) []I) *S
 }
 
 // UniqueMultiIndex is like MultiIndex, but no two rows may share an index value. You can also use
-// it for an optional unique field: make the function values return nil for a row in which the field
-// is unset.
+// it for an optional unique field. To do so, return nil from the index function for rows in which
+// the field is unset.
 func UniqueMultiIndex[I, K, V any](t *Table[K, V], name string, values func(V) []I) *Secondary[I, K, V] {
 	return declare(t, name, true, values)
 }

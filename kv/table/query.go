@@ -11,13 +11,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-// Query selects rows of a Table[K, V], ordered by key or by index value. S is the type of that key
-// or index value.
+// Query selects rows of a Table[K, V]. A query on a table is ordered by key, and S is the key type.
+// A query on an index is ordered by index value, and S is the type of the index values.
 //
-// Get a Query from Table.Query, Secondary.Query or Secondary.Where. From, To, Prefix, StartsWith,
-// After and Reverse return a modified copy; an invalid argument is reported when the query runs.
-// Rows, First, Count and Page run the query on a store. RowsIn, FirstIn and CountIn run it in a
-// transaction.
+// Get a Query from Table.Query, Secondary.Query or Secondary.Where. The methods From, To, Prefix,
+// StartsWith, After and Reverse return a modified copy of the query. An invalid argument to these
+// methods is reported only when the query runs. Rows, First, Count and Page run the query on a
+// store. RowsIn, FirstIn and CountIn run it in a transaction.
 //
 // A query fails with ErrNotBuilt if its index still needs [Secondary.Build].
 type Query[S, K, V any] struct {
@@ -69,8 +69,8 @@ func (q Query[S, K, V]) To(high S) Query[S, K, V] {
 }
 
 // Prefix selects the rows whose key (or index value, in an index query) begins with the given
-// fields. S must be a tuple, that is, a struct, with at least two fields. Pass the values of its
-// leading fields as separate arguments.
+// fields. The key or index value must be a struct with at least two fields. Pass the values of the
+// struct's leading fields as separate arguments.
 func (q Query[S, K, V]) Prefix(fields ...any) Query[S, K, V] {
 	prefix, count, err := q.order.encodeLeading(lowest, fields)
 	if err == nil && len(q.order.fields) == 1 {
@@ -82,8 +82,9 @@ func (q Query[S, K, V]) Prefix(fields ...any) Query[S, K, V] {
 	return q.narrow("Prefix", prefix, model.PrefixEnd(prefix), err)
 }
 
-// StartsWith is like Prefix, but its last argument is a string or byte slice that only has to match
-// the start of the corresponding field. StartsWith also works if S is not a tuple.
+// StartsWith is like [Query.Prefix], but the last argument only has to match the start of its
+// field. That argument must be a string or a byte slice. StartsWith also works if the key or index
+// value is a plain string or byte slice, rather than a struct.
 func (q Query[S, K, V]) StartsWith(fields ...any) Query[S, K, V] {
 	prefix, count, err := q.order.encodeLeading(lowest, fields)
 	switch {
@@ -138,8 +139,8 @@ func (q Query[S, K, V]) First(ctx context.Context, db model.DB) (Row[K, V], erro
 // FirstIn is like First, but runs in a transaction.
 func (q Query[S, K, V]) FirstIn(tx *txn.Tx) (Row[K, V], error) { return q.first(inTx{tx}) }
 
-// Count returns the number of selected rows, without reading their values. In an index query, a row
-// counts once for each of its distinct index values that the query selects.
+// Count returns the number of selected rows, without reading their values. A row with several index
+// values (see [MultiIndex]) counts once for each distinct value that the query selects.
 func (q Query[S, K, V]) Count(ctx context.Context, db model.DB) (int, error) {
 	return q.count(&snapshot{ctx: ctx, db: db})
 }
