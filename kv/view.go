@@ -15,10 +15,10 @@ type View struct {
 	applied  Index
 }
 
-// View returns a view of opts.Revision, or by default of the newest revision. opts.Level applies
-// only to this call; reads through the view use this replica without contacting other nodes. If the
-// revision is not available, View fails with a *RevisionError that wraps ErrCompacted or
-// ErrFutureRevision.
+// View returns a read-only view of the store at opts.Revision, or by default at the newest
+// revision. opts.Level applies only to the creation of the view. Reads through the view use this
+// replica, without contacting other nodes. If the revision is not available, View fails with a
+// *RevisionError that wraps ErrCompacted or ErrFutureRevision.
 func (s *Store) View(ctx context.Context, opts GetOptions) (*View, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
@@ -57,8 +57,9 @@ func (v *View) Get(key []byte) (Item, error) {
 	return result.Item, err
 }
 
-// Range reads the keys that opts select. opts.Revision and opts.Level have to be zero. Its errors
-// include ErrCompacted, and ctx's error if ctx ends during a long read.
+// Range reads the keys that opts select. opts.Revision and opts.Level have to be zero. Range fails
+// with ErrCompacted if the view's revision has been compacted. It returns ctx's error if ctx ends
+// during a long read.
 func (v *View) Range(ctx context.Context, opts RangeOptions) (RangeResult, error) {
 	if opts.Revision != Latest || opts.Level != Linearizable {
 		return RangeResult{}, &model.InvalidError{

@@ -11,8 +11,8 @@ import (
 const hashPageBytes = 1 << 20
 
 // Hash returns a SHA-256 hash of the view's revision number and of all items in the view. Healthy
-// replicas return the same hash for the same revision. The hash covers each item's lease ID, but
-// not the leases themselves, sessions or users.
+// replicas return the same hash for the same revision. The hash covers each item's lease ID. It
+// does not cover the state of leases, sessions or users.
 func (view *View) Hash(ctx context.Context) ([]byte, error) {
 	sum := sha256.New()
 	var head [8]byte

@@ -21,18 +21,18 @@ const progressInterval = time.Second
 //	for batch, err := range store.Watch(ctx, kv.WatchOptions{Prefix: []byte("topics/")}) { … }
 //
 // Revisions arrive in order, without gaps or duplicates, and all changes of a revision arrive
-// together. Unless opts set Revision or Initial, Watch first blocks until this replica has applied
-// every completed write. In that case, the watch includes every write made after Watch has
-// returned, even if the loop starts later. Slices in the batches belong to the caller.
+// together. If neither opts.Revision nor opts.Initial is set, Watch blocks until this replica has
+// applied every completed write. Such a watch includes every write made after Watch has returned,
+// even if you start iterating later. Slices in the batches belong to the caller.
 //
-// An error ends the sequence. Errors include ctx's error, *InvalidError, ErrStateLost, ErrClosed,
-// *FailedError, and ErrTooLarge if opts.Previous is set and the Event.Previous items of one
-// revision are too large. If the next revision is no longer in the history, the error is a
-// *RevisionError that wraps ErrCompacted. A slow reader can get that error; see
-// Options.KeepHistory.
+// An error ends the sequence. Errors include ctx's error, *InvalidError, ErrStateLost, ErrClosed
+// and *FailedError. With opts.Previous, the watch fails with ErrTooLarge if the Event.Previous
+// items of one revision total more than model.MaxWatchPreviousBytes. If the next revision to
+// deliver has been compacted, the error is a *RevisionError that wraps ErrCompacted. A slow reader
+// can get that error; see Options.KeepHistory.
 //
-// While this replica is partitioned or stalled, the watch waits and reports no error. With
-// opts.FailIfBehind, the watch ends with ErrBehind after a few seconds instead.
+// While this replica is stalled or cut off from the other nodes, the watch waits and reports no
+// error. With opts.FailIfBehind, the watch ends with ErrBehind after a few seconds instead.
 func (s *Store) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBatch, error] {
 	opts = kvmachine.WithOwnKeys(opts)
 	run := func(do func(context.Context) error) error {

@@ -12,9 +12,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-// Table is the declaration of a table with keys of type K and values of type V. It is safe for
-// concurrent use, with any number of stores. Its row operations take a transaction. To run these
-// operations directly on a store, use [Table.On].
+// Table is the declaration of a table with keys of type K and values of type V. A Table is safe for
+// concurrent use, and can be used with any number of stores. Its row operations take a transaction.
+// To run these operations directly on a store, use [Table.On].
 type Table[K, V any] struct {
 	space *keyspace
 	keys  keyCodec[K]
@@ -49,14 +49,15 @@ type PutOptions struct {
 type Row[K, V any] struct {
 	Key   K
 	Value V
-	// Revision is the revision of the row's last change. It is 0 if a transaction reads back a row
-	// that it has written.
+	// Revision is the revision of the row's last change. It is 0 for a row that the current
+	// transaction has written but not yet committed.
 	Revision model.Revision
 }
 
 // New declares a table. The name must have 1 to 128 ASCII letters, digits, '_', '-' or '.'. New
-// panics if the name is invalid, if K is not a key type (see the package's documentation), or if V
-// is a struct with only unexported fields and no marshaling method.
+// panics if the name is invalid, or if K is not one of the key types listed in the package
+// documentation. It also panics if V is a struct with only unexported fields and no marshaling
+// method.
 func New[K, V any](name string) *Table[K, V] { return NewWith[K, V](name, Options{}) }
 
 // NewWith is New with options.

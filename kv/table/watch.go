@@ -43,8 +43,8 @@ type Event[K, V any] struct {
 }
 
 // Watch yields the changes of the table's rows until ctx ends. An error ends the sequence. Watch
-// yields the same errors as a watch on keys, such as kv.ErrCompacted. To recover from
-// kv.ErrCompacted automatically, use [Table.Mirror] instead.
+// yields the same errors as db.Watch, such as kv.ErrCompacted. To recover from kv.ErrCompacted
+// automatically, use [Table.Mirror] instead.
 func (t *Table[K, V]) Watch(ctx context.Context, db model.DB, opts WatchOptions) iter.Seq2[Batch[K, V], error] {
 	changes := db.Watch(ctx, model.WatchOptions{
 		Prefix: []byte(t.space.rows), Initial: opts.Initial, Revision: opts.Revision, Previous: opts.Previous,
@@ -77,9 +77,9 @@ func (t *Table[K, V]) decodeEvent(raw model.Event) (e Event[K, V]) {
 	return e
 }
 
-// Mirror returns an in-memory copy of the table's rows, which is kept up to date until ctx ends,
-// the mirror is closed, or a permanent error occurs. Mirror does not block: the first read waits
-// until the rows are loaded.
+// Mirror returns an in-memory copy of the table's rows. The copy is kept up to date until ctx ends,
+// the mirror is closed, or a permanent error occurs. Mirror does not block: the first read of the
+// copy waits until the rows are loaded.
 func (t *Table[K, V]) Mirror(ctx context.Context, db model.DB) *mirror.Mirror[K, V] {
 	return mirror.NewTyped(ctx, db, mirror.Options{Prefix: []byte(t.space.rows)}, mirror.Codec[K, V]{
 		EncodeKey: t.storeKey,

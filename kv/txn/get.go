@@ -11,8 +11,8 @@ import (
 const maxCachedBytes = 4 << 20
 
 // Get reads key, and fails with ErrNotFound if it does not exist. When Update commits the
-// transaction's writes, a key that Get found must be unchanged, and a key that Get did not find
-// must still be missing. Otherwise the transaction conflicts and is retried. Reading back the
+// transaction's writes, it checks that the key is unchanged, or is still missing if Get did not
+// find it. If the check fails, the transaction conflicts and Update retries it. Reading back the
 // transaction's own put or delete causes no conflict.
 func (tx *Tx) Get(key []byte) (model.Item, error) {
 	if err := tx.readable(model.ValidateKey(key)); err != nil {
@@ -97,9 +97,9 @@ func (tx *Tx) charge(checks, visits int) {
 	}
 }
 
-// Revision returns the revision that the transaction reads. If nothing has been read yet, Revision
-// asks the store for the current revision, and later reads use that revision. If the request fails,
-// the transaction fails and Revision returns 0.
+// Revision returns the store revision at which the transaction reads. If nothing has been read yet,
+// Revision asks the store for the current revision, and later reads use that revision. If the
+// request fails, the transaction fails and Revision returns 0.
 func (tx *Tx) Revision() model.Revision {
 	if !tx.pinned && tx.Err() == nil {
 		_, _ = tx.read(model.RangeOptions{From: []byte{1}, To: []byte{0}}) // The error is kept in tx.

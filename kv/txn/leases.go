@@ -49,9 +49,9 @@ func (tx *Tx) grant(ttl time.Duration) (model.LeaseID, error) {
 	return tx.db.Grant(tx.ctx, ttl)
 }
 
-// Revoke revokes a lease after the transaction has committed, for example the old lease of a key
-// that now has a new lease. The revocation is not part of the commit: if the revocation fails, the
-// lease is left to expire.
+// Revoke arranges for a lease to be revoked after the transaction has committed. For example, use
+// Revoke for a key's old lease when you attach the key to a new one. The revocation is not part of
+// the commit: if the revocation fails, the lease is left to expire.
 func (tx *Tx) Revoke(id model.LeaseID) {
 	if tx.writable(model.ValidateLease(id)) {
 		tx.revokes = append(tx.revokes, id)

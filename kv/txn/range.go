@@ -25,11 +25,13 @@ type span struct {
 }
 
 // Range yields the items that opts select, reading them from the store in pages. The iteration ends
-// after Range yields an error. opts may set the bounds, Limit, Reverse and KeysOnly.
+// after Range yields an error. opts may set the fields From, To, Prefix, Limit, Reverse and
+// KeysOnly.
 //
-// When Update commits writes, the range must be unchanged; otherwise the transaction conflicts and
-// is retried. If Limit or a break ends the caller's loop early, only the part of the range up to
-// the last yielded key is checked.
+// When Update commits the transaction's writes, it checks that no key in the range has been
+// created, changed or deleted. If the check fails, the transaction conflicts and Update retries it.
+// If Limit or a break ends the caller's loop early, only the part of the range up to the last
+// yielded key is checked.
 //
 // The loop's body may write to the transaction. The loop sees the writes that the transaction made
 // before the loop began, and no later ones.
@@ -50,9 +52,9 @@ func (tx *Tx) Range(opts model.RangeOptions) iter.Seq2[model.Item, error] {
 	}
 }
 
-// Count returns the number of keys that opts select, up to opts.Limit if that is set. If that
-// number is different when Update commits the transaction's writes, the transaction conflicts. It
-// may also conflict if one of the counted keys changes.
+// Count returns the number of keys that opts select, up to opts.Limit if that is set. If the count
+// has changed by the time Update commits the transaction's writes, Update retries the transaction.
+// A change to one of the counted keys may also cause a retry.
 func (tx *Tx) Count(opts model.RangeOptions) (count int, err error) {
 	keys := intervalOf(opts)
 	if err := tx.readable(model.Range(opts).Validate()); err != nil || keys.empty() {

@@ -13,22 +13,24 @@ import (
 // returns nil. If fn returns an error or panics, nothing is written, and Update returns that error
 // or propagates the panic.
 //
-// If a key or range that fn has read changes before the commit, or the revision that fn reads is
-// compacted, Update calls fn again after a short pause. Only ctx limits the number of attempts.
-// Every call of fn sees one consistent revision, which includes all writes that completed before
-// Update was called.
+// If a key or range that fn has read changes before the commit, the transaction conflicts. Update
+// then calls fn again after a short pause. Update also calls fn again if a read fails because the
+// transaction's revision has been compacted. Only ctx limits the number of attempts. Every call of
+// fn sees one consistent revision, which includes all writes that completed before Update was
+// called.
 //
 // An Update that keeps conflicting reserves the keys that it reads. Other Updates that write those
-// keys, in any process, then queue behind it. Plain writes, such as Put and Txn, do not wait, so
-// they can make an Update conflict forever. In some cases the store ignores a reservation; see
-// [model.Reservation].
+// keys, in any process, then wait for their turn. Writes made without Update, such as db.Put and
+// db.Txn, do not wait. A steady flow of such writes can keep an Update from ever committing. In
+// some cases the store ignores a reservation; see [model.Reservation].
 //
 // The writes are applied exactly once. If the response to a commit is lost, Update resends the
-// commit until the outcome is known. The commit is sent in a session, which keeps the store from
-// applying it twice. Update returns ErrUncertain (of package kv or client) only if it has to stop
-// before it knows the outcome. Update has to stop when ctx ends, when db is closed or fails, when
-// db refuses the resent commit, or when the session expires or is revoked. If Update returns an
-// error other than ErrUncertain, nothing was written. A remote user needs the right to use leases.
+// commit until the outcome is known. The commit is sent in a session, a lease with which the store
+// recognizes resent writes. Update returns ErrUncertain (of package kv or client) only if it has to
+// stop before it knows the outcome. Update has to stop when ctx ends, when db is closed or fails,
+// when db refuses the resent commit, or when the session expires or is revoked. If Update returns
+// an error other than ErrUncertain, nothing was written. With authentication enabled, a client
+// needs the "lease" right to open the session.
 func Update(ctx context.Context, db model.DB, fn func(*Tx) error) error {
 	return run(&Tx{ctx: ctx, db: db}, fn)
 }

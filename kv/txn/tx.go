@@ -29,12 +29,13 @@ var (
 // assigns these fields. A Tx copies the slices that it is passed, and slices in results belong to
 // the caller.
 //
-// Write methods such as Put buffer the write and return no error. The first error in a read or
-// write, other than ErrNotFound, fails the transaction: later reads return that error, and later
-// writes do nothing. Update or Read returns the error even if the function ignores it. The
-// exception is ErrCompacted from a read, which causes a retry. Once the function has returned,
-// methods with an error result return ErrDone, and buffered writes such as Put panic with ErrDone,
-// because those writes would otherwise be lost unnoticed.
+// Write methods such as Put buffer the write and return no error. Any error in a read or write,
+// other than ErrNotFound, makes the transaction fail. Later reads return that error, and later
+// writes do nothing. Update or Read returns the error even if your function ignores it. However, if
+// a read has failed with ErrCompacted, the transaction is retried instead.
+//
+// After your function has returned, the Tx methods that have an error result return ErrDone.
+// Methods such as Put panic with ErrDone, so that no write is lost unnoticed.
 type Tx struct {
 	ctx      context.Context
 	db       model.DB
@@ -138,7 +139,8 @@ func (tx *Tx) Delete(key []byte) {
 // not read the keys, so it causes no conflict.
 func (tx *Tx) DeleteRange(from, to []byte) { tx.deleteRange(model.DeleteRange(from, to)) }
 
-// DeletePrefix is DeleteRange for the keys that start with prefix. An empty prefix removes all keys.
+// DeletePrefix is like [Tx.DeleteRange], but removes the keys that start with prefix. An empty
+// prefix removes all keys.
 func (tx *Tx) DeletePrefix(prefix []byte) { tx.deleteRange(model.DeletePrefix(prefix)) }
 
 func (tx *Tx) deleteRange(op model.Op) {
@@ -147,10 +149,11 @@ func (tx *Tx) deleteRange(op model.Op) {
 	}
 }
 
-// Add adds delta to the counter at key, whose value is a decimal int64. A missing key counts as 0.
-// An existing key keeps its lease. Add normally does not read the key, so transactions that only
-// add to it don't conflict. If the value is not a counter or the sum overflows, the transaction
-// fails with model.ErrBadCounter.
+// Add adds delta to the counter at key. A counter is an int64 stored as decimal text. A missing key
+// counts as 0. An existing key keeps its lease. The store does the addition at commit time, so
+// transactions that only add to the key don't conflict. Add reads the stored value only if the
+// transaction's deltas for the key together overflow an int64. If the value is not a counter or the
+// sum overflows, the transaction fails with model.ErrBadCounter.
 func (tx *Tx) Add(key []byte, delta int64) {
 	if !tx.writable(model.ValidateKey(key)) {
 		return
@@ -193,9 +196,9 @@ func (tx *Tx) AppendMessage(stream string, m model.Message) {
 
 // Require makes the commit depend on conditions, such as coord.Leadership.Held. The conditions are
 // checked atomically with the commit, before the transaction's writes are applied. If a condition
-// does not hold, the transaction fails with ErrConditionFailed. However, if the transaction also
-// conflicts with another write, Update retries it instead. A transaction that writes nothing checks
-// the conditions after its function has returned nil.
+// does not hold, the transaction fails with ErrConditionFailed. If data that the transaction read
+// has changed as well, Update retries the transaction instead of failing. The conditions are
+// checked even if the transaction writes nothing, provided that its function returns nil.
 func (tx *Tx) Require(conditions ...model.Compare) {
 	for i := 0; tx.active() && i < len(conditions); i++ {
 		c := conditions[i]
@@ -207,9 +210,10 @@ func (tx *Tx) Require(conditions ...model.Compare) {
 }
 
 // OnCommit registers f to be called once the transaction has committed, before Update or Read
-// returns. Only the functions that the successful attempt registered are called, in order of
-// registration. These functions receive the revision of the commit. If nothing was written, they
-// receive the revision that was read, or 0 if nothing was read either.
+// returns. If the transaction is retried, the callbacks from its earlier attempts are discarded.
+// Callbacks run in the order of registration, and receive the revision of the commit. If the
+// transaction only read, they receive the revision at which it read. If it neither read nor wrote,
+// they receive 0.
 func (tx *Tx) OnCommit(f func(model.Revision)) {
 	if tx.active() {
 		tx.onCommit = append(tx.onCommit, f)

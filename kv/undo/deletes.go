@@ -18,7 +18,8 @@ import (
 type DeletesOptions struct {
 	// Since is the earliest time to search. Default: 24 hours ago.
 	Since time.Time
-	// MinKeys is the smallest number of keys that a delete must have removed to be listed. Default 10.
+	// MinKeys is the size threshold: a [LargeDelete] is listed only if it removed at least this
+	// many keys. Default 10.
 	MinKeys uint64
 	// Limit is the largest number of deletes to return. If there are more, the newest deletes are
 	// returned. Default 100.
@@ -30,10 +31,11 @@ type DeletesOptions struct {
 // LargeDelete is one delete of many keys, or a series of small deletes that [Deletes] has combined.
 type LargeDelete struct {
 	// Revision and LastRevision are the delete's first and last revisions. To undo the delete, call
-	// the function Prefix with Options.Revision set to Revision - 1.
+	// [Prefix] with Options.Revision set to Revision - 1.
 	Revision, LastRevision model.Revision
-	// Time is when the leader appended the delete (or its first part) to the log. It is zero if the
-	// delete was found in the revision history of a snapshot rather than in the log.
+	// Time is when the leader appended the delete (or its first part) to the log. Time is zero if
+	// the delete was found in a snapshot, because a snapshot does not record when each change was
+	// made.
 	Time time.Time
 	// Keys is the number of keys that the delete removed. Prefix is their longest common prefix.
 	Keys   uint64
@@ -53,14 +55,16 @@ type Found struct {
 
 // Deletes lists recent large deletes, including those caused by the end of a lease. It replays the
 // part of the store's Raft log that the cluster retains. A client needs the admin right to read
-// that log. With opts.Archive, Deletes replays the backups of the archive's newest timeline
-// instead. A new timeline begins each time the cluster is restored from an archive or recovered.
+// that log. With opts.Archive, Deletes replays the backups in that archive instead. It searches
+// only the archive's newest timeline. A timeline is a stretch of the cluster's history, and a new
+// one begins each time the cluster is restored from an archive or recovered.
 //
-// A range delete that was applied over several revisions is normally listed as one delete. Deletes
-// of fewer than opts.MinKeys keys can be combined and listed as one [LargeDelete]. To be combined,
-// each must follow the previous delete within a second. Their keys must also share the first path
-// segment, such as "jobs/" or "/jobs/". Deletes whose own keys share no such segment are combined
-// with each other.
+// A range delete that was applied over several revisions is normally listed as one delete. A series
+// of small deletes, each of fewer than opts.MinKeys keys, can also be listed as one [LargeDelete].
+// Each delete in a series follows the previous one within a second. Deletes are grouped into series
+// by the first path segment of their keys, such as "jobs/" or "/jobs/". A delete may have no single
+// such segment, for example because its keys contain no slash. All deletes of that kind are treated
+// as if they had the same segment.
 func Deletes[S Store](ctx context.Context, store S, opts DeletesOptions) (Found, error) {
 	if opts.Limit < 0 {
 		return Found{}, &model.InvalidError{

@@ -1,6 +1,5 @@
-// Package undo reverts mistakes in a running store. [Deletes] finds the revision of a large delete,
-// and [Prefix] restores the keys that begin with a prefix to their state at a past revision or
-// time:
+// Package undo reverts mistakes in a running store. [Deletes] finds the revision of a large delete.
+// [Prefix] returns the keys under a prefix to the state that they had at a past revision or time:
 //
 //	found, err := undo.Deletes(ctx, store, undo.DeletesOptions{})
 //	last := found.Deletes[len(found.Deletes)-1]
@@ -8,7 +7,8 @@
 //
 // The past state comes from the store's history, from a backup archive, or from the part of the
 // store's Raft log that has not been trimmed. An archive or a log is replayed in a temporary
-// directory below os.TempDir, which needs space for the whole store. The keys are then changed by
-// ordinary transactions, so they get new revisions, watchers see the changes, and rights and quotas
-// apply. Streams, users and keys outside the prefix are not touched.
+// directory below os.TempDir, which needs space for the whole store. Prefix restores the keys with
+// ordinary transactions. The restored keys therefore get new revisions, and watchers see the
+// changes. Access rights and quotas apply as usual. Streams, users and keys outside the prefix are
+// not touched.
 package undo

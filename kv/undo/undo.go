@@ -15,36 +15,38 @@ import (
 // archive or the store's Raft log. Nothing was written.
 var ErrUnavailable = errors.New("undo: that state is not available")
 
-// Options are the settings of the function Prefix. Set exactly one of the fields Prefix and All,
-// and exactly one of Revision and Time.
+// Options are the settings of the function Prefix. Select the keys by setting exactly one of the
+// fields Prefix and All. Select the past state by setting exactly one of Revision and Time.
 type Options struct {
 	// Prefix selects the keys to restore, and All selects every key.
 	Prefix []byte
 	All    bool
 	// Revision is the revision to return to: the last revision before the mistake.
 	Revision model.Revision
-	// Time selects the last revision appended by that time, according to the leader's clock.
+	// Time is the time to return to. It selects the last revision that the leader had appended to
+	// its Raft log by then, according to the leader's clock.
 	Time time.Time
-	// Archive, if set, is a backup archive that is searched for the past state before the store's
-	// Raft log. The archive is not used if Revision is still in the store's history.
+	// Archive, if set, is a backup archive in which to look for the past state. The store's Raft
+	// log is then tried only if the archive lacks that state. The archive is not used if Revision
+	// is still in the store's history.
 	Archive *archive.Archive
 	// DryRun reports the changes without making them.
 	DryRun bool
-	// OnlyMissing limits the undo to recreating the keys that no longer exist. By default, changed
-	// keys are also reverted, and keys that were created after the selected revision or time are
-	// deleted.
+	// OnlyMissing limits the undo to recreating the keys that no longer exist. By default, the undo
+	// also reverts changed keys, and deletes keys that did not exist at the selected revision or
+	// time.
 	OnlyMissing bool
-	// DetachEnded also restores keys whose lease has ended, and attaches them to no lease. By default
-	// such keys are skipped.
+	// DetachEnded restores a key even if its former lease has expired or been revoked. Such a key
+	// is restored without a lease. By default it is skipped.
 	DetachEnded bool
 	// OnChange, if set, is called once for each key that differs from its past state. With
-	// OnlyMissing, it is called only for missing keys. In a dry run the calls are in key order.
-	// Otherwise each call is made once the key has been changed or skipped. If OnChange returns an
-	// error, the undo stops.
+	// OnlyMissing, it is called only for missing keys. In a dry run the calls are in key order. In
+	// a real run, each call is made after the key has been changed or skipped. If OnChange returns
+	// an error, the undo stops.
 	OnChange func(Change) error
 }
 
-// Validate reports every problem at once.
+// Validate checks the options. It returns one error that lists all problems, or nil.
 func (o Options) Validate() error {
 	all := []error{model.RangeOptions{Prefix: o.Prefix}.Validate()}
 	invalid := func(field, problem string) { all = append(all, &model.InvalidError{Field: field, Problem: problem}) }
@@ -76,8 +78,8 @@ const (
 const (
 	// SkipConflict means that the key changed after Prefix had read it.
 	SkipConflict Action = "conflict"
-	// SkipLeaseEnded means that the key's lease in the past state has since expired or been revoked;
-	// see Options.DetachEnded.
+	// SkipLeaseEnded means that the key was attached to a lease that has since expired or been
+	// revoked; see Options.DetachEnded.
 	SkipLeaseEnded Action = "lease-ended"
 	// SkipLock means that the key represents a holder or waiter of a lock or election. Restoring or
 	// deleting the key could block the lock, or give the lock two holders.
@@ -96,8 +98,9 @@ type Change struct {
 // Origin identifies where [Prefix] read the past state of the keys from.
 type Origin string
 
-// The origins, in the order in which [Prefix] tries them: the store's revision history (only with
-// Options.Revision), Options.Archive, and the store's Raft log.
+// [Prefix] tries the origins in this order. FromHistory is the store's revision history, which is
+// tried only if Options.Revision is set. FromArchive is Options.Archive. FromLog is the store's
+// Raft log.
 const (
 	FromHistory Origin = "history"
 	FromArchive Origin = "archive"
@@ -110,29 +113,34 @@ type Result struct {
 	// revision was read from.
 	Revision model.Revision `json:"revision"`
 	Origin   Origin         `json:"origin"`
-	// Before is the store's revision when Prefix last read the store before writing. To revert the
-	// undo, call Prefix again with this revision and without OnlyMissing.
+	// Before is the store's revision when Prefix finished reading the current keys, before it wrote
+	// anything. To revert the undo, call Prefix again with this revision and without OnlyMissing.
 	Before model.Revision `json:"before"`
 	// Keys counts the keys for each action. Unchanged counts the keys that already match their past
-	// state. With OnlyMissing, Unchanged counts all existing keys.
+	// state. With OnlyMissing, Unchanged counts every selected key that exists, whatever its value.
 	Keys      map[Action]uint64 `json:"keys"`
 	Unchanged uint64            `json:"unchanged"`
 }
 
-// Prefix restores the keys that begin with a prefix to the values and leases that they had at a
-// past revision or time.
+// Prefix restores the keys that opts select. The keys get back the values and leases that they had
+// at a past revision or time.
 //
 // Prefix first determines all the changes that are needed, and keeps them in a temporary file. It
-// then writes the changes in transactions of at most 4,096 keys and 1 MiB. A larger item is written
-// on its own. An undo is therefore atomic only if it fits into one transaction. Changes that need
-// no additional space in the store are written first. If another client writes a key after Prefix
-// has read it, that key is left alone (SkipConflict). For an item too large for a transaction,
-// Prefix detects such a conflict with a separate read just before the write. After an error, the
-// result counts the changes that are known to have been made, and the call can be repeated.
+// then writes the changes in transactions of at most 4,096 keys and 1 MiB. An item above that size
+// is written on its own. An undo is atomic only if it fits into one transaction. Changes that need
+// no additional space in the store are written first.
 //
-// A client needs the right to read and write the keys, and the lease right if the keys had leases.
-// Reading the past state from the store's Raft log needs the admin right. The errors of Prefix
-// include ErrUnavailable, *archive.DamageError, and those of Range, Txn and opts.OnChange.
+// If another client writes a key after Prefix has read it, that key is left alone (SkipConflict).
+// The check for such a conflict is atomic with the write, unless the item is too large for any
+// transaction. Prefix checks such an item with a separate read just before writing it.
+//
+// After an error, the result counts the changes that are known to have been made. Call Prefix again
+// to finish the undo.
+//
+// A client needs the right to read and write the keys. If the keys had leases, the client also
+// needs the "lease" right. Reading the past state from the store's Raft log needs the admin right.
+// Prefix can fail with ErrUnavailable or an *archive.DamageError. It also passes on errors from
+// opts.OnChange and from the store's Range and Txn methods.
 func Prefix[S Store](ctx context.Context, store S, opts Options) (Result, error) {
 	if err := opts.Validate(); err != nil {
 		return Result{}, err

@@ -3,11 +3,10 @@
 //
 // A state machine publishes its changes to a [Hub]. A [Watcher] remembers the first revision that
 // it has not delivered yet. The watcher reads recent changes from a buffer that all watchers of the
-// hub share, and older changes from the machine's [History]. A slow watcher therefore holds no
-// buffer of its own. The hub uses an interval index to find the watchers that a change affects, and
-// notifies each of them once.
+// hub share. It reads older changes from the state machine's [History]. A slow watcher therefore
+// needs no buffer of its own.
 //
-// The machine calls Hub.Collect, the methods of [Changes] and Hub.Publish on the goroutine that
-// applies entries. Everything else is safe for concurrent use, except that only one goroutine at a
-// time may use a Watcher.
+// Only the goroutine that applies the state machine's entries may call Hub.Collect, Hub.Publish and
+// the methods of [Changes]. Everything else is safe for concurrent use, except that only one
+// goroutine at a time may use a Watcher.
 package watch

@@ -82,10 +82,11 @@ func (h *Hub) Collect() *Changes {
 	return &h.changes
 }
 
-// Publish delivers to the affected watchers the changes recorded since the previous Publish. Call
-// Publish once the [History] that was passed to [NewHub] is readable up to the given revision. The
-// argument changes must be the result of [Hub.Collect], even if that result is nil. Collect must
-// have been called before the state machine made the first change that this call publishes.
+// Publish makes the state machine's new changes, up to the given revision, available to the
+// watchers. For each batch of changes, the state machine first calls [Hub.Collect]. It then makes
+// the changes, and records them in Collect's result. Once the changes can be read from its
+// [History], the state machine passes that result to Publish. It must call Publish even if Collect
+// returned nil.
 func (h *Hub) Publish(changes *Changes, revision statemachine.Revision) {
 	if changes == nil && !h.watched.Load() {
 		return
@@ -153,8 +154,9 @@ func (s *subject) wakeIdle(first, last model.Revision, told []*Watcher) []*Watch
 	return told
 }
 
-// Close notifies the hub's watchers that the state machine they watch is about to be closed,
-// because a snapshot replaces the machine or the node is closing. Close is idempotent.
+// Close wakes the hub's waiting watchers, and makes [Watcher.Next] return statemachine.ErrClosed.
+// Call it before the state machine is closed, for example when a snapshot replaces the machine.
+// Calling Close again does nothing.
 func (h *Hub) Close() {
 	var told []*Watcher
 	h.mu.Lock()

@@ -34,9 +34,9 @@ type Watcher struct {
 // the slices in opts. It returns a *model.RevisionError if the revision has been compacted, and
 // statemachine.ErrClosed if the hub is closed.
 //
-// After a call of [Watcher.Next] has found no changes, wake is called once, as soon as there may be
-// new changes. wake is called by [Hub.Publish] or Hub.Close, and must not block. One last call of
-// wake may arrive after [Watcher.Close].
+// The wake callback tells you when to call [Watcher.Next] again. After Next has found no changes,
+// wake is called once, as soon as there may be new changes. wake is called by [Hub.Publish] or
+// Hub.Close, and must not block. One last call of wake may arrive after [Watcher.Close].
 func (h *Hub) Watch(opts model.WatchOptions, wake func()) (*Watcher, error) {
 	from, to := opts.Bounds()
 	w := &Watcher{hub: h, wake: wake, previous: opts.Previous, next: opts.Revision}
@@ -67,9 +67,9 @@ func (h *Hub) Watch(opts model.WatchOptions, wake func()) (*Watcher, error) {
 // wait for changes, but may read older changes from the state machine's [History]. The returned
 // keys and values are shared and must not be modified.
 //
-// Next returns statemachine.ErrClosed once the [Hub] that created the watcher is closed, and a
-// *model.RevisionError if the next revision to deliver has been compacted. It returns
-// model.ErrTooLarge if the previous items (Event.Previous) in that revision's events exceed
+// Next returns statemachine.ErrClosed once the [Hub] that created the watcher is closed. It returns
+// a *model.RevisionError if the next revision to deliver has been compacted. It returns
+// model.ErrTooLarge if the Event.Previous items of one revision total more than
 // model.MaxWatchPreviousBytes. Other errors come from the History.
 func (w *Watcher) Next() (batch model.WatchBatch, ok bool, err error) {
 	for {
@@ -151,9 +151,9 @@ func (w *Watcher) advance(next model.Revision) {
 	w.next = next
 }
 
-// Cursor returns the first revision whose changes [Watcher.Next] may not have delivered yet. Use
-// that revision to resume the watch on another instance of the group's state machine, for example
-// after a snapshot has replaced the machine.
+// Cursor returns the revision from which to resume the watch. [Watcher.Next] has delivered all of
+// the watch's changes before that revision. Use Cursor to continue on a new [Hub], for example
+// after a snapshot has replaced the state machine.
 func (w *Watcher) Cursor() model.Revision {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
@@ -163,7 +163,8 @@ func (w *Watcher) Cursor() model.Revision {
 	return w.next
 }
 
-// Close ends the watch, and removes the watcher from the [Hub] that created it. It is idempotent.
+// Close ends the watch, and removes the watcher from the [Hub] that created it. Calling Close again
+// does nothing.
 func (w *Watcher) Close() {
 	h, s := w.hub, w.subject
 	h.mu.Lock()
