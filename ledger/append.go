@@ -46,14 +46,15 @@ type Placed struct {
 }
 
 // Append appends a new entry to the leader's log, in memory, and returns the entry's location. The
-// entry must directly follow the last one in the log. Append copies the entry's body. The argument
-// now is the current time in nanoseconds since the Unix epoch. The entry's timestamp is the later
-// of that argument and the previous entry's timestamp. bodyCRC must be BodyChecksum(e.Body).
+// entry must directly follow the last one in the log. Append copies the entry's body. The "now"
+// argument is the current time in nanoseconds since the Unix epoch. The entry's timestamp is the
+// later of that argument and the previous entry's timestamp. bodyCRC must be BodyChecksum(e.Body).
 //
-// After an error the log is unchanged. The error wraps ErrTooLarge if the record is too large,
-// ErrMismatch if its index or term does not follow the last entry's, or ErrNoSpace if a data entry
-// is refused for lack of space (see Room). Only the owner goroutine (see [Ledger]) may call Append.
-// It does not block.
+// After an error the log is unchanged. The error wraps ErrTooLarge if the entry's record would
+// exceed [Ledger.MaxRecordSize]. It wraps ErrMismatch if the entry's index is not the next one, or
+// its term is lower than the last entry's. It wraps ErrNoSpace if a data entry is refused for lack
+// of space (see [Ledger.Room]). Only the owner goroutine (see [Ledger]) may call Append. It does
+// not block.
 func (l *Ledger) Append(e raft.Entry, bodyCRC uint64, now int64) (Placed, error) {
 	if err := checkBodyLen(e.Kind, len(e.Body)); err != nil {
 		return Placed{}, fmt.Errorf("ledger: append %v: %w", e.ID, err)
@@ -79,11 +80,12 @@ func (l *Ledger) Append(e raft.Entry, bodyCRC uint64, now int64) (Placed, error)
 	return Placed{Position: r.Position, Length: size}, nil
 }
 
-// AppendRecord appends a copy of a record from the leader, unchanged. The record must have been
-// verified by DecodeRecord; AppendRecord checks that it follows the last entry.
+// AppendRecord appends an exact copy of a record that was received from the leader. The caller must
+// have verified the record with [DecodeRecord]. AppendRecord checks that the record follows the
+// log's last entry.
 //
-// AppendRecord returns the same errors as Append. Only the owner goroutine may call AppendRecord.
-// It does not block.
+// AppendRecord returns the same errors as Append. Only the owner goroutine (see [Ledger]) may call
+// AppendRecord. It does not block.
 func (l *Ledger) AppendRecord(r Record) error {
 	size := uint32(len(r.Raw))
 	l.mu.Lock()
@@ -165,11 +167,14 @@ func (o *ownerState) extend(pos raft.Position, n int, segmentSize uint64) *run {
 	return r
 }
 
-// Room returns the total size in bytes of the raft.KindData records that Append and AppendRecord
-// are guaranteed to accept, even if the disk fills up after the call. Call Room before passing
-// entries to the Raft core. The argument largest is the size in bytes of the largest record to be
-// appended. Room returns math.MaxInt64 while no resource is short (see [Ledger.Shortage]), and 0
-// while a failed write or flush has to be retried. Only the owner goroutine may call it.
+// Room returns how many more bytes of data records (raft.KindData) the log can take. Append and
+// AppendRecord accept that many bytes even if the disk fills up after the call. Call Room before
+// passing entries to [raft.Core]. Set "largest" to the size in bytes of the largest record to be
+// appended.
+//
+// Room returns math.MaxInt64 unless the ledger has run out of disk space or another resource (see
+// [Ledger.Shortage]). It returns 0 while a failed write or flush has to be retried. Only the owner
+// goroutine (see [Ledger]) may call Room.
 func (l *Ledger) Room(largest uint32) uint64 {
 	l.mu.Lock()
 	tip := l.ownerTip()
@@ -186,10 +191,10 @@ func (l *Ledger) Room(largest uint32) uint64 {
 	return freeDataBytes(tip, o.limit, largest, l.segmentSize)
 }
 
-// ReservedRoom is like Room, but is meant for data entries that the application must append before
-// the log can be trimmed. On a full disk, the ledger reserves 8 KiB for entries other than data
-// entries. ReservedRoom lets data entries use half of that reserve. Only the owner goroutine may
-// call ReservedRoom.
+// ReservedRoom is like [Ledger.Room], but lets data entries use half of the ledger's reserve. The
+// reserve is 8 KiB that is kept for Raft's internal entries when the disk is full. Use ReservedRoom
+// only for data entries that free space by allowing the log to be trimmed. Only the owner goroutine
+// (see [Ledger]) may call ReservedRoom.
 func (l *Ledger) ReservedRoom(largest uint32) uint64 {
 	if free := l.Room(largest); l.owner.limit == 0 {
 		return free

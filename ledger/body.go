@@ -3,10 +3,10 @@ package ledger
 import "github.com/ledgerkv/ledgerkv/raft"
 
 // ReadBody returns the body of a committed entry, given the body's position and length. The
-// argument checksum is the entry's header checksum (Record.Checksum). The checksum identifies the
-// record, so ReadBody normally needs only one disk read, whereas [Ledger.ReadAt] may have to scan
-// about 1 MiB of the log before the body. ReadBody returns the same errors as ReadAt. ReadBody is
-// safe for concurrent use.
+// "checksum" argument is the entry's header checksum (Record.Checksum). The checksum identifies the
+// record, so ReadBody normally needs only one disk read. In contrast, [Ledger.ReadAt] may have to
+// scan about 1 MiB of the log to find the record. ReadBody returns the same errors as ReadAt.
+// ReadBody is safe for concurrent use.
 func (l *Ledger) ReadBody(pos raft.Position, length int, checksum uint32) ([]byte, error) {
 	if body := l.readBody(pos, length, checksum); body != nil {
 		return body, nil

@@ -11,12 +11,12 @@ import (
 // chain of the log that needs them.
 
 // VerifyCopy decodes records that were copied from another replica or an archive. raw holds the
-// records back to back, without the fillers that mark unused space in segments. The argument after
-// describes the entry that must directly precede the first record. VerifyCopy verifies each record,
-// and fails with ErrMismatch if a record does not follow its predecessor (see Record.Follows). It
-// returns the records, whose slices point into raw, and the tip after the last record. The source
-// must provide only committed entries, because VerifyCopy cannot tell whether an entry is
-// committed.
+// records back to back, without the fillers that mark unused space in segments. The "after"
+// argument describes the entry that must directly precede the first record. VerifyCopy verifies
+// each record, and fails with ErrMismatch if a record does not follow its predecessor (see
+// Record.Follows). It returns the records and a [Tip] that describes the last record. The slices in
+// the records point into raw. The source must provide only committed entries, because VerifyCopy
+// cannot tell whether an entry is committed.
 func VerifyCopy(after Tip, raw []byte, segmentSize uint64) ([]Record, Tip, error) {
 	var records []Record
 	tip := after
@@ -33,12 +33,12 @@ func VerifyCopy(after Tip, raw []byte, segmentSize uint64) ([]Record, Tip, error
 	return records, tip, nil
 }
 
-// TipBefore returns the [Tip] of a prefix of the log that ends at or before pos, normally within
-// about 1 MiB of pos. To get the byte at pos from another replica, copy the records after that tip
-// (see VerifyCopy). The tip's Time may be earlier than the actual time of the tip's entry.
-// TipBefore never reads the disk, so it works even where the log is damaged. It returns a
-// *CompactedError if pos has been trimmed, or an error that wraps ErrMismatch if the log ends
-// before pos. It is safe for concurrent use.
+// TipBefore finds an entry boundary at or before pos, normally within about 1 MiB of pos. The
+// returned [Tip] describes the entry before that boundary. To fetch the data at pos from another
+// replica, copy the records after that entry, and check them with [VerifyCopy]. The tip's Time may
+// be earlier than the actual time of the tip's entry. TipBefore never reads the disk, so it works
+// even where the log is damaged. It returns a *CompactedError if pos has been trimmed. The error
+// wraps ErrMismatch if pos is at or past the log's end. TipBefore is safe for concurrent use.
 func (l *Ledger) TipBefore(pos raft.Position) (Tip, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

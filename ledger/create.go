@@ -15,11 +15,12 @@ const firstEpoch = 1
 // Create creates an empty ledger in o.Dir, with boot as the group's first Raft configuration. If
 // the replica is to learn the members from the leader, pass a configuration without members. The
 // last file that Create writes is the group file, which holds the replica's identity and Raft vote.
-// An interrupted Create can therefore be repeated as long as [Exists] returns false.
+// If Create is interrupted before it has written that file, [Exists] returns false and you can call
+// Create again.
 //
 // Create returns ErrExists if o.Dir already holds a group file. It returns a *CorruptionError if
-// the directory holds a used ledger whose group file is missing. Creating a new group file there
-// would lose the replica's Raft vote.
+// the group file is missing, but other files show that the ledger has been in use. Creating a new
+// group file there would lose the replica's Raft vote.
 func Create(o Options, boot raft.Configuration) error {
 	if o.SegmentSize == 0 {
 		o.SegmentSize = DefaultSegmentSize
@@ -63,8 +64,8 @@ func Create(o Options, boot raft.Configuration) error {
 	return nil
 }
 
-// Exists reports whether o.Dir holds a group file (see [Create]), which Open requires. Of the
-// options, Exists uses only o.FS and o.Dir.
+// Exists reports whether a ledger has been created in o.Dir. It looks for the group file, which is
+// the last file that [Create] writes. Of the options, Exists uses only o.FS and o.Dir.
 func Exists(o Options) (bool, error) {
 	_, err := o.withFS().FS.Stat(layout{o.Dir}.group())
 	if errors.Is(err, fs.ErrNotExist) {

@@ -3,8 +3,8 @@ package ledger
 import "github.com/ledgerkv/ledgerkv/raft"
 
 // Write is a unit of work for the syncer, the goroutine that writes the log to disk. It holds the
-// changes made to the log between two calls of [Ledger.Cut], and optionally a Raft hard state. A
-// Write refers to the log's bytes in memory without copying them.
+// changes made to the log between two calls of [Ledger.Cut], and optionally a [raft.HardState] to
+// store. A Write refers to the log's bytes in memory without copying them.
 type Write struct {
 	epoch uint32
 	// truncatedTo, when not nil: first truncate to this tip.
@@ -29,10 +29,10 @@ func (w *Write) Bytes() int {
 // Tip returns the end of the log after the write.
 func (w *Write) Tip() Tip { return w.tip }
 
-// Cut collects all appends and truncations since the last Cut into one [Write] for the syncer
-// goroutine. If hs is not nil, the Write also carries that Raft hard state. ok is false if there is
-// nothing to write. Pass the Writes to Ledger.Write in the order in which Cut returned them. Only
-// the owner goroutine may call Cut. It does not block.
+// Cut collects all appends and truncations since the last Cut into one [Write] for the goroutine
+// that writes the log to disk. If hs is not nil, the Write also carries that Raft hard state. ok is
+// false if there is nothing to write. Pass the Writes to Ledger.Write in the order in which Cut
+// returned them. Only the owner goroutine (see [Ledger]) may call Cut. It does not block.
 func (l *Ledger) Cut(hs *raft.HardState) (w Write, ok bool) {
 	o := &l.owner
 	l.mu.Lock()
@@ -53,15 +53,14 @@ func (l *Ledger) Cut(hs *raft.HardState) (w Write, ok bool) {
 	return w, true
 }
 
-// PrepareTruncate must be called before a peer's records are passed to the Raft core. If the
-// records conflict with the log, the core requests a truncation. Truncate then needs the position
-// at which the last remaining entry ends. PrepareTruncate finds that position in advance. The
-// lookup is done early because opening the segment file can fail temporarily, whereas a truncation
-// that the core has requested cannot be postponed.
+// PrepareTruncate does in advance the disk read that [Ledger.Truncate] may need. You must call it
+// with the records received from a peer, before you pass them to [raft.Core]. If the records
+// conflict with the log, the core requests a truncation, which cannot be postponed. A disk read,
+// however, can fail temporarily.
 //
 // If the error wraps ErrNoSpace, do not pass the records to the core yet. After any other error,
-// Truncate will repeat the failed read. Only the owner goroutine may call PrepareTruncate. It may
-// read the disk.
+// Truncate will repeat the failed read. Only the owner goroutine (see [Ledger]) may call
+// PrepareTruncate.
 func (l *Ledger) PrepareTruncate(records []Record) error {
 	if len(records) == 0 || records[0].ID.Index > l.Last().Index {
 		return nil
@@ -80,14 +79,14 @@ func (l *Ledger) PrepareTruncate(records []Record) error {
 	return nil
 }
 
-// Truncate removes the entries with index >= from. They are removed from memory immediately, and
-// from disk when the result of the next [Ledger.Cut] is written. The argument from must be above
-// the index of the log's base (see [Ledger.Base]). If from is above the last entry's index,
-// Truncate does nothing. Only the owner goroutine may call Truncate.
+// Truncate removes the entry at index "from" and all later entries. They are removed from memory
+// immediately. They are removed from disk when the result of the next [Ledger.Cut] is written. If
+// "from" is below the log's first index, Truncate fails with ErrMismatch. If "from" is above the
+// last index, Truncate does nothing. Only the owner goroutine (see [Ledger]) may call Truncate.
 //
-// Truncate reads the disk only if the last remaining entry is no longer in memory and
-// PrepareTruncate has not already found where that entry ends. That read can fail with a
-// *CorruptionError.
+// Truncate needs the position at which the last remaining entry ends. It reads that position from
+// disk, unless the entry is in memory or [Ledger.PrepareTruncate] has already found the position.
+// That read can fail with a *CorruptionError.
 func (l *Ledger) Truncate(from raft.Index) error {
 	l.mu.Lock()
 	tip, first := l.ownerTip(), l.idx.first()

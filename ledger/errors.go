@@ -24,8 +24,9 @@ var (
 	ErrClosed = fault.New(fault.Closed, "ledger: closed")
 )
 
-// CorruptionError reports that the disk does not hold what was written to it. Nothing has been
-// removed or truncated. To restore a ledger's files from other replicas, see [Repair].
+// CorruptionError reports that the disk does not hold what was written to it. The ledger does not
+// remove or truncate anything because of the damage. To restore a ledger's files from other
+// replicas, see [Repair].
 type CorruptionError struct {
 	// Path is the damaged file. Offset is the byte offset of the damaged record or structure in
 	// that file, or 0 if it is unknown.
@@ -59,8 +60,8 @@ func damage(path string, offset int64, i raft.Index, err error) error {
 
 // CompactedError reports that the requested entry or position has been trimmed from the ledger.
 type CompactedError struct {
-	// FirstIndex is the index of the ledger's first entry, or of its next entry if it is empty.
-	// FirstPosition is the position at which the ledger begins.
+	// FirstIndex is the index of the ledger's first entry. In an empty ledger, it is the index that
+	// the next entry will get. FirstPosition is the position at which the ledger begins.
 	FirstIndex    raft.Index
 	FirstPosition raft.Position
 }
@@ -123,8 +124,8 @@ func (e *FailedError) Unwrap() error { return e.Err }
 // is full or another resource is exhausted. It wraps ErrNoSpace.
 type NoSpaceError struct {
 	// For a refused entry, Need is the size of its record and Room is the space that was left, in
-	// bytes. For a write, Need is the number of bytes that could not be allocated, or 0 if unknown,
-	// and Room is 0.
+	// bytes. For a failed write, Need is the number of bytes that could not be allocated, or 0 if
+	// that number is unknown. Room is always 0 for a failed write.
 	Need, Room uint64
 	Err        error
 }

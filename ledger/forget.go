@@ -9,8 +9,8 @@ import (
 
 // ForgetMembers durably removes the Raft configuration that was passed to Create, so that the
 // replica learns the group's members from a leader. ForgetMembers does nothing if the log's last
-// index is above 0. After an error, ForgetMembers can be called again. No other method that writes
-// may run at the same time.
+// index is above 0. After an error, ForgetMembers can be called again. Don't call it concurrently
+// with another method that modifies the ledger.
 func (l *Ledger) ForgetMembers() error {
 	b := l.Base()
 	if l.Last().Index > 0 || len(b.Configuration.Members) == 0 {

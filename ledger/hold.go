@@ -13,10 +13,10 @@ type hold struct {
 }
 
 // HoldingReader is like [Ledger.Reader], but the reader can finish reading its current segment even
-// if that segment is trimmed. The reader holds one segment at a time, which keeps that segment's
-// file readable. A new reader holds the segment of the entry at which it starts. Later, the reader
-// holds the segment of the entry that was most recently read or passed to Seek. A read returns a
-// *CompactedError only if it needs another segment that has been removed, or if a snapshot has
+// if that segment is trimmed. The reader holds its current segment, which means that the segment's
+// file stays readable. At first, the current segment is the one that contains the entry at index
+// "from". Each read or Seek moves the hold to the segment of the entry concerned. A read returns a
+// *CompactedError only if it needs another segment that has been trimmed, or if a snapshot has
 // replaced the whole log (CommitReset).
 //
 // A holding reader never delays a trim, and keeps at most one trimmed segment file on disk.

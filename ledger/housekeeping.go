@@ -91,8 +91,8 @@ func (l *Ledger) removeOne() (more bool, err error) {
 type DiskSpace struct {
 	// Free is the space available to an unprivileged user. Total is Free plus the space in use.
 	Free, Total uint64
-	// Leaving is the approximate size of the trimmed segment files that are about to be removed or
-	// that a reader is still using.
+	// Leaving is the approximate size of the trimmed segment files that still take up space. Such a
+	// file is either waiting to be removed, or still in use by a reader.
 	Leaving uint64
 }
 

@@ -24,19 +24,20 @@ type Inspection struct {
 	// Base describes the entry just before the log's first entry. If the file that stores the base
 	// is damaged, Base is a placeholder with index 0, and Faults reports the damage.
 	Base raft.Base
-	// Durable is the entry up to which the log is known to be durable, according to a marker in the
-	// segment files, called the durable mark. An intact log reaches at least that entry. DurableEnd
-	// is the position at which that entry ends. If the mark is before the base, Durable and
-	// DurableEnd describe the base.
+	// Durable is the entry up to which the log is known to be durable. It comes from the durable
+	// mark, a marker in the segment files. An intact log reaches at least that entry. DurableEnd is
+	// the position at which that entry ends. If the log has been trimmed past the mark, Durable is
+	// Base.ID and DurableEnd is Base.Position.
 	Durable    raft.EntryID
 	DurableEnd raft.Position
-	// Truncations is the log's truncation counter, as stored in the durable mark.
+	// Truncations is a counter that grows when the log's newest entries are removed from disk
+	// ([Ledger.Truncate]). It is stored in the durable mark.
 	Truncations uint64
 	// Segments are the segment files, in ascending order.
 	Segments []SegmentFile
-	// Faults are the problems that were found before any record was read, such as *CorruptionError
-	// and *FormatError. Notes describe damage that is harmless because the data is redundant or
-	// will be rebuilt.
+	// Faults are the problems that [Inspect] found without reading any records. They include errors
+	// such as *CorruptionError and *FormatError. Notes describe damage that is harmless because the
+	// data is redundant or will be rebuilt.
 	Faults []error
 	Notes  []string
 	// Leftovers lists the data that the most recent Walk found after the end of the log.
@@ -57,8 +58,9 @@ type SegmentFile struct {
 }
 
 // Inspect opens a group's directory for inspection. A nil fsys selects the operating system's file
-// system. Inspect fails only if the group file (see [Create]) is missing, damaged, unreadable or in
-// an unknown format, or if any file temporarily cannot be read (ErrNoSpace).
+// system. Inspect fails if the ledger's metadata file (the group file) is missing, damaged,
+// unreadable or in an unknown format. It fails with ErrNoSpace if a resource shortage keeps it from
+// reading a file. It reports other problems in Inspection.Faults and Inspection.Notes.
 func Inspect(fsys vfs.FS, dir string) (*Inspection, error) {
 	fsys = cmp.Or(fsys, fs.OS)
 	names := layout{dir}
@@ -152,11 +154,11 @@ type Leftover struct {
 // record to visit. The record is valid only until visit returns. After damage, Walk continues at
 // the next intact record.
 //
-// The returned faults start with Inspection.Faults. Walk adds a *CorruptionError for damaged
-// records and missing segments, and a *FormatError for records of an unknown format. It is not a
-// fault if the log ends anywhere at or after the durable mark (Inspection.Durable). If visit
-// returns an error, Walk stops and returns that error as err. If a file temporarily cannot be read,
-// err wraps ErrNoSpace.
+// The faults result begins with a copy of Inspection.Faults. Walk adds a *CorruptionError for
+// damaged records and missing segments, and a *FormatError for records of an unknown format. After
+// the entry Inspection.Durable, a damaged record counts as the end of the log and not as a fault,
+// because its write may never have completed. If visit returns an error, Walk stops and returns
+// that error as err. If a file temporarily cannot be read, err wraps ErrNoSpace.
 func (in *Inspection) Walk(visit func(Record) error) (d Digest, faults []error, err error) {
 	w := &walk{in: in, visit: visit, tip: baseTip(in.Base), faults: slices.Clone(in.Faults), digest: in.baseDigest()}
 	w.lost = !in.baseKnown
@@ -175,11 +177,11 @@ func (in *Inspection) Walk(visit func(Record) error) (d Digest, faults []error, 
 	return w.digest, w.faults, err
 }
 
-// DigestAt returns the digest of the log up to and including the entry whose index is last. If last
-// is 0, the digest covers the whole log. If Inspection.Faults is not empty or the log is damaged up
-// to that entry, DigestAt returns the first fault as its error. If the log ends before that entry,
-// the error wraps ErrMismatch. If last is below the index of Inspection.Base, the error is a
-// *CompactedError.
+// DigestAt returns the digest of the log up to and including the entry at index "last". If "last"
+// is 0, the digest covers the whole log. If Inspection.Faults is not empty, DigestAt returns the
+// first fault as its error. DigestAt also fails if it finds damage at or before the requested
+// entry. If the log ends before that entry, the error wraps ErrMismatch. If "last" is below the
+// index of Inspection.Base, the error is a *CompactedError.
 func (in *Inspection) DigestAt(last raft.Index) (Digest, error) {
 	if last != 0 && last < in.Base.ID.Index {
 		return Digest{}, &CompactedError{FirstIndex: in.Base.ID.Index + 1, FirstPosition: in.Base.Position}

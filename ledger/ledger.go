@@ -10,8 +10,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Ledger is a replica's log on disk, as returned by Open. The package comment defines the owner,
-// syncer and provisioner goroutines, and says which methods each may call.
+// Ledger is a replica's log on disk, as returned by Open. Three goroutines modify a Ledger. The
+// owner appends and truncates entries in memory. The syncer writes those changes to disk. The
+// provisioner preallocates space and removes old files. The package comment lists the methods that
+// each goroutine may call.
 type Ledger struct {
 	// Set by Open and never changed.
 	opts        Options
@@ -58,19 +60,19 @@ type segmentID struct {
 	number uint64
 }
 
-// Restart returns the state from which the Raft core starts. The result's Commit is the index of
-// the log's base (see [Ledger.Base]). The result's hard state is the one that Open recovered, so
-// call Restart before a new hard state is written.
+// Restart returns the recovered state to pass to [raft.New]. It does not restart anything. The
+// result's Commit is the index of the log's base (see [Ledger.Base]). The result's hard state is
+// the one that Open recovered, so call Restart before a new hard state is written.
 func (l *Ledger) Restart() raft.Restart {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.idx.restart(l.hard)
 }
 
-// Configurations returns the log's Raft configurations. The first element holds the configuration
-// and entry ID of [Ledger.Base]. The other elements are the configuration entries in the log,
-// whether committed or not. The results are copies. Configurations is safe for concurrent use and
-// never reads the disk.
+// Configurations returns the log's Raft configurations. The first element is the configuration in
+// effect where the log begins, and its ID is [Ledger.BaseID]. The other elements are the
+// configuration entries in the log, whether committed or not. The results are copies.
+// Configurations is safe for concurrent use and never reads the disk.
 func (l *Ledger) Configurations() []raft.ConfigurationEntry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -90,8 +92,8 @@ func (l *Ledger) Trims() []TrimEntry {
 	return slices.Clone(l.idx.trims)
 }
 
-// EngineEpoch returns the number that identifies the active copy of the state machine's data, as
-// recorded in the group file. It is safe for concurrent use.
+// EngineEpoch returns the number that identifies the active copy of the state machine's data on
+// disk. It is safe for concurrent use.
 func (l *Ledger) EngineEpoch() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,11 +103,12 @@ func (l *Ledger) EngineEpoch() uint64 {
 // SegmentSize returns the size of a segment in bytes. It is safe for concurrent use.
 func (l *Ledger) SegmentSize() uint64 { return l.segmentSize }
 
-// MaxRecordSize returns the maximum size of a record in bytes: a quarter of a segment, but less
-// than 2 GiB. It is safe for concurrent use.
+// MaxRecordSize returns the maximum size of a record in bytes. The maximum is a quarter of the
+// segment size, capped at just under 2 GiB. MaxRecordSize is safe for concurrent use.
 func (l *Ledger) MaxRecordSize() uint32 { return uint32(min(l.segmentSize/4, maxBodyLen)) }
 
-// Base describes the entry after which the log currently begins. Base is safe for concurrent use.
+// Base describes the entry just before the log's first entry, such as the last entry that was
+// trimmed. In a new log, the base has index 0. Base is safe for concurrent use.
 func (l *Ledger) Base() raft.Base {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -114,7 +117,8 @@ func (l *Ledger) Base() raft.Base {
 	return b
 }
 
-// BaseID returns the ID of the entry after which the log begins. It is safe for concurrent use.
+// BaseID returns the ID of the entry just before the log's first entry; see [Ledger.Base]. It is
+// safe for concurrent use.
 func (l *Ledger) BaseID() raft.EntryID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -136,9 +140,9 @@ func (l *Ledger) Last() raft.EntryID { return l.Tip().ID }
 // End returns the position at which the last entry ends. It is safe for concurrent use.
 func (l *Ledger) End() raft.Position { return l.Tip().End }
 
-// ChecksumAt returns the header checksum of an entry, if the entry is the log's base (see
-// [Ledger.Base]), is the last entry, or is cached in memory. Otherwise ok is false. ChecksumAt is
-// safe for concurrent use and never reads the disk.
+// ChecksumAt returns an entry's header checksum (Record.Checksum), if the checksum is in memory.
+// Otherwise ok is false. The checksums of the last entry and of [Ledger.Base] are always in memory.
+// ChecksumAt is safe for concurrent use and never reads the disk.
 func (l *Ledger) ChecksumAt(id raft.EntryID) (checksum uint32, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -160,8 +164,8 @@ func (x *index) tipInMemory(i raft.Index) (Tip, bool) {
 	return Tip{}, false
 }
 
-// UnsyncedBytes returns the size of the appended records that are not known to be durable. A
-// truncation does not lower the result. UnsyncedBytes is safe for concurrent use.
+// UnsyncedBytes returns the size of the appended records that are not known to be durable. Removing
+// such records with Truncate does not lower the result. UnsyncedBytes is safe for concurrent use.
 func (l *Ledger) UnsyncedBytes() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,8 +1,9 @@
 package ledger
 
-// Loan tracks records that were read from memory and are needed only briefly. After Return, the
-// ledger can reuse their memory, which avoids most of the allocations of a busy log. The zero value
-// is ready for use. A Loan is not safe for concurrent use.
+// Loan lets a reader borrow records from the ledger's in-memory cache; see [Reader.BorrowBatch].
+// After [Loan.Return], the ledger can reuse the records' memory. This reuse avoids most of the
+// allocations of a busy log. The zero value is ready for use. A Loan is not safe for concurrent
+// use.
 //
 // The ledger reuses a buffer only if the buffer's records are durable and every reader of the
 // buffer has called Return. A buffer that was read without a Loan is never reused.

@@ -6,9 +6,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// TermAt returns the term of entry i. The index i may be that of the log's base (see
-// [Ledger.Base]). TermAt returns a *CompactedError if i is below the base, and ErrMismatch if i is
-// above the last entry. It is safe for concurrent use and never reads the disk.
+// TermAt returns the term of entry i. It also works for the entry just before the log's first entry
+// (see [Ledger.Base]). For an earlier index, TermAt returns a *CompactedError. For an index past
+// the last entry, it returns ErrMismatch. TermAt is safe for concurrent use and never reads the
+// disk.
 func (l *Ledger) TermAt(i raft.Index) (raft.Term, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -22,27 +23,29 @@ func (l *Ledger) TermAt(i raft.Index) (raft.Term, error) {
 }
 
 // FormatAt returns the entry format that is active after entry i, whether or not entry i is
-// committed. The active format is the value of the last raft.KindFormat entry up to i. If the log
-// holds no such entry, FormatAt returns the format recorded in [Ledger.Base]. FormatAt is safe for
-// concurrent use and never reads the disk.
+// committed. An entry format is a version number for the encoding of the group's entries. The last
+// raft.KindFormat entry at or before i sets the active format. If the log holds no such entry,
+// FormatAt returns the format recorded in [Ledger.Base]. FormatAt is safe for concurrent use and
+// never reads the disk.
 func (l *Ledger) FormatAt(i raft.Index) uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.idx.formatAt(i)
 }
 
-// Format returns the entry format that is active after the last entry. It is safe for concurrent
-// use and never reads the disk.
+// Format returns the entry format (see [Ledger.FormatAt]) that is active after the last entry. It
+// is safe for concurrent use and never reads the disk.
 func (l *Ledger) Format() uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.idx.formatAt(l.idx.tip.ID.Index)
 }
 
-// IndexAt returns the index of an entry that begins at or shortly before pos, or the log's first
-// index if pos precedes all entries. The result is approximate, because the in-memory index records
-// only about one position per 64 KiB in the last 16 segments, and about one per MiB in older ones.
-// IndexAt is safe for concurrent use and never reads the disk.
+// IndexAt returns the index of an entry that begins at or shortly before pos. If pos precedes all
+// entries, it returns the log's first index. The result is approximate, because the ledger keeps
+// only some entries' positions in memory. These positions are about 64 KiB apart in the newest 16
+// segments, and about 1 MiB apart in older segments. IndexAt is safe for concurrent use and never
+// reads the disk.
 func (l *Ledger) IndexAt(pos raft.Position) raft.Index {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,16 +8,16 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Open recovers the ledger in o.Dir. It verifies the directory's identity, and reads the log. The
-// durable mark is the point up to which the log is known to be durable. For the segments before
-// that mark, Open reads their index files. For the rest of the log, it reads the records. Open then
-// rewrites and flushes the records after the mark, and removes leftovers from a crash. It writes
-// nothing until everything has been read and verified.
+// Open opens the ledger in o.Dir, and recovers it after a crash. It first checks the directory's
+// identity, and verifies the newest part of the log. For older segments it relies on their index
+// files, so it does not detect every damaged record. Open writes nothing until these checks have
+// passed. It then rewrites and flushes the records that were not known to be durable, and cleans up
+// files left over from a crash.
 //
-// Open returns an *IdentityError if the directory belongs to another replica, a *FormatError if its
-// format is not supported, a *CorruptionError if it is damaged, or the file system's error. The
-// error wraps fs.ErrNotExist if there is no group file; see Create. After an error that wraps
-// ErrNoSpace, Open can be called again.
+// Open returns an *IdentityError if the directory belongs to another replica. It returns a
+// *FormatError for an unsupported format, and a *CorruptionError if it finds damage. It also passes
+// on errors from the file system. The error wraps fs.ErrNotExist if no ledger has been created in
+// the directory; see [Create]. After an error that wraps ErrNoSpace, Open can be called again.
 func Open(o Options) (*Ledger, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err

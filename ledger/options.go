@@ -42,15 +42,14 @@ const (
 // FormatInitial is the entry format of a new log, until a raft.KindFormat entry changes it.
 const FormatInitial = 1
 
-// Identity identifies the replica that a ledger belongs to. It is stored in the group file, and
-// Open refuses a directory with a different identity.
+// Identity identifies the replica that a ledger belongs to. [Create] stores the identity in the
+// ledger's directory, and Open refuses a directory with a different identity.
 type Identity struct {
 	// Cluster is the first 16 bytes of the SHA-256 of the cluster's name.
 	Cluster [16]byte
 	Group   raft.GroupID
-	// Incarnation distinguishes groups that had the same ID. The first incarnation is 1. Together
-	// with Cluster and Group, Incarnation determines the initial value of the records' checksum
-	// chain.
+	// Incarnation distinguishes a group from earlier groups that had the same ID. The first
+	// incarnation is 1. The records' header checksums depend on Cluster, Group and Incarnation.
 	Incarnation uint64
 	Node        raft.NodeID
 	// Directory is the UUID of the node's directory.
@@ -92,17 +91,19 @@ type Options struct {
 	// Identity identifies the replica. Group, Incarnation and Node are required.
 	Identity Identity
 	// SegmentSize is the size of a segment in bytes: a power of two from 64 KiB to 1 TiB. The
-	// default for Create is 64 MiB. Open accepts only 0 or the size in the group file.
+	// default for Create is 64 MiB. For Open, SegmentSize must be 0 or the size with which the
+	// ledger was created.
 	SegmentSize uint64
-	// Format is the highest entry format that the caller supports. Open returns a *FormatError if a
-	// higher format is active after the log's last entry, even if that entry is not committed.
-	// Default FormatInitial.
+	// Format is the highest entry format (see [Ledger.FormatAt]) that the caller supports. Open
+	// returns a *FormatError if the log has switched to a higher format, even if the switch is not
+	// committed yet. Default FormatInitial.
 	Format uint32
 	// ChunkBytes is how much space is preallocated and filled with zeros at a time, in bytes; a
 	// small log uses smaller chunks. The value is rounded up to a multiple of 4 KiB, and limited to
 	// one segment. Default 1 MiB or a quarter of a segment, whichever is less.
 	ChunkBytes uint64
-	// TailBytes limits how many bytes of the durable log are cached for readers. Default 4 MiB.
+	// TailBytes limits the in-memory cache of the log's newest records, in bytes. Records that are
+	// not durable yet stay in memory regardless of the limit. Default 4 MiB.
 	TailBytes int
 	// RecycleSegments limits how many trimmed segment files are kept for reuse. The default is 1. A
 	// negative value keeps no files.

@@ -4,9 +4,9 @@ import "github.com/ledgerkv/ledgerkv/raft"
 
 // Peek copies the bytes at pos into dst, and reports whether it succeeded. It does not verify the
 // bytes, so the caller needs its own checksum for them. Unlike ReadAt, it reads only those bytes,
-// with at most one disk read. It returns false for a range that is not within one segment. If Peek
-// returns false for another reason, or the caller's checksum does not match, call [Ledger.ReadAt],
-// which finds and reports the cause. Peek is safe for concurrent use.
+// with at most one disk read. It returns false if the bytes span two segments. For any other
+// failure, call [Ledger.ReadAt] to learn the cause. Also call ReadAt if the bytes do not match your
+// checksum. Peek is safe for concurrent use.
 func (l *Ledger) Peek(dst []byte, pos raft.Position) bool {
 	end := pos + raft.Position(len(dst))
 	l.mu.Lock()
