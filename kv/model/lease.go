@@ -18,12 +18,13 @@ const (
 	MaxLeaseKeys = 1 << 17
 	// MaxRenewals is how many leases can be renewed in one call.
 	MaxRenewals = 1 << 14
-	// MaxSessionWrites limits the concurrent writes of a session (coord.Session). Further writes
-	// wait.
+	// MaxSessionWrites limits the number of writes that a session (coord.Session) can have in
+	// progress. Further writes wait for the oldest write to finish.
 	MaxSessionWrites = 1 << 10
-	// MaxSessionReadBytes replaces [MaxTxnReadBytes] for a session's transactions that write. It
-	// applies even if the transaction has only one get. The limit is lower because the store keeps
-	// the result, in case the session resends the transaction.
+	// MaxSessionReadBytes limits the size of the items that a transaction returns, if the
+	// transaction writes and runs in a session. It applies instead of [MaxTxnReadBytes], even if
+	// the transaction has only one get. The limit is small because the store keeps the result, in
+	// case the session resends the transaction.
 	MaxSessionReadBytes = 64 << 10
 )
 
@@ -32,8 +33,9 @@ var (
 	ErrLeaseNotFound = errors.New("the lease does not exist")
 	// ErrLeaseExists means that a lease with this ID already exists.
 	ErrLeaseExists = errors.New("the lease exists already")
-	// ErrSessionEnded means that the caller's session has ended. Package coord also returns this
-	// error if the key that represents the caller in a lock or an election was deleted.
+	// ErrSessionEnded means that the caller's session has ended. The locks and elections of package
+	// coord keep a key for each participant. They also return this error if the caller's key was
+	// deleted.
 	ErrSessionEnded = errors.New("the session has ended")
 )
 
@@ -57,7 +59,7 @@ type LeaseStatus struct {
 // PutOptions are the options of a put.
 type PutOptions struct {
 	// Lease attaches the key to a lease, so that the key is deleted when the lease expires or is
-	// revoked. 0 detaches the key from any lease it had.
+	// revoked. If Lease is 0, the put detaches the key from its current lease.
 	Lease LeaseID
 }
 

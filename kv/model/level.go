@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// LevelKind is the kind of a ReadLevel. Its numbers are part of the client protocol.
+// LevelKind is the kind of a ReadLevel. Its numeric values are part of the client protocol.
 type LevelKind uint8
 
 // The values of ReadLevel.Kind. To select a level, use Linearizable, Local and so on instead of
@@ -21,11 +21,11 @@ const (
 )
 
 // ReadLevel selects how up to date a read must be. Use Linearizable (the zero value), Lease, Local,
-// AtLeastIndex, AtLeastRevision or MaxStaleness. Levels are comparable.
+// AtLeastIndex, AtLeastRevision or MaxStaleness. Levels can be compared with ==.
 type ReadLevel struct {
 	Kind LevelKind
-	// Bound is the argument of AtLeastIndex, AtLeastRevision or MaxStaleness (in nanoseconds). It
-	// is 0 for the other levels.
+	// Bound is the argument of AtLeastIndex, AtLeastRevision or MaxStaleness. For MaxStaleness, the
+	// unit is nanoseconds. Bound is 0 for the other levels.
 	Bound uint64
 }
 
@@ -35,22 +35,26 @@ var (
 	// round trip from the leader to a quorum. Concurrent reads share that round trip. A read on a
 	// follower also costs a round trip to the leader. Linearizable reads need a leader.
 	Linearizable = ReadLevel{Kind: LevelLinearizable}
-	// Local reads see whatever the replica has applied, however old. They work on a partitioned
-	// replica, except for remote clients when authentication is enabled. After a crash, Local reads
-	// may fail with node.ErrNotReady until the group has a leader.
+	// Local reads see whatever the replica has applied, however old. They work even if the replica
+	// is cut off from the other nodes. However, if authentication is enabled, such a replica may
+	// refuse remote clients. After a crash, Local reads may fail with node.ErrNotReady until the
+	// group has a leader.
 	Local = ReadLevel{Kind: LevelLocal}
-	// Lease reads are like Linearizable ones, but the leader serves them without contacting other
-	// nodes while it holds a leader lease: a quorum's time-limited promise to elect no other
-	// leader. Lease reads require that the rates of the nodes' monotonic clocks differ by less than
-	// 10%. On followers, and in groups without node.GroupOptions.Lease, Lease reads run as
-	// Linearizable reads.
+	// Lease reads are linearizable reads that use a leader lease. A leader lease is a quorum's
+	// time-limited promise to elect no other leader. While the leader holds that lease, it serves
+	// Lease reads without contacting other nodes. Lease reads require that the rates of the nodes'
+	// monotonic clocks differ by less than 10%. On followers, and in groups without
+	// node.GroupOptions.Lease, Lease reads run as Linearizable reads.
 	Lease = ReadLevel{Kind: LevelLease}
 )
 
 // AtLeastIndex returns a level that waits until the replica has applied the log up to index. For
 // example, pass [GetResult.Applied] from an earlier read. The read may wait indefinitely on a
-// partitioned replica. In a store that was restored to an earlier state, the read fails with
-// [ErrRestored] if the leader confirms that index is beyond the last committed entry.
+// partitioned replica.
+//
+// If the store was restored to an earlier state, index may refer to a lost entry. In such a store,
+// the read fails with [ErrRestored] once the leader confirms that index is beyond the last
+// committed entry.
 func AtLeastIndex(index Index) ReadLevel {
 	return ReadLevel{Kind: LevelAtLeastIndex, Bound: uint64(index)}
 }
@@ -61,9 +65,10 @@ func AtLeastRevision(revision Revision) ReadLevel {
 	return ReadLevel{Kind: LevelAtLeastRevision, Bound: uint64(revision)}
 }
 
-// MaxStaleness returns a level that sees every write that completed at least d before the read
-// began. If the replica has confirmed within the last d that it was up to date, the read contacts
-// no other node. Otherwise the read is Linearizable. d must not be negative.
+// MaxStaleness returns a level that lets a read be out of date by at most d. The read sees every
+// write that completed at least d before the read began. If the replica knows that it was up to
+// date at most d ago, the read contacts no other node. Otherwise the read is Linearizable. d must
+// not be negative.
 func MaxStaleness(d time.Duration) ReadLevel {
 	return ReadLevel{Kind: LevelMaxStaleness, Bound: uint64(d)}
 }
@@ -90,8 +95,8 @@ func (l ReadLevel) String() string {
 // Staleness returns the duration of a MaxStaleness level.
 func (l ReadLevel) Staleness() time.Duration { return time.Duration(l.Bound) }
 
-// OfReplica reports whether the level allows stale reads, that is, whether it is neither
-// [Linearizable] nor [Lease].
+// OfReplica reports whether the level allows stale reads. It returns false only for [Linearizable]
+// and [Lease].
 func (l ReadLevel) OfReplica() bool { return l.Kind != LevelLinearizable && l.Kind != LevelLease }
 
 // Validate fails with an *InvalidError if the level is unknown or its bound is invalid.

@@ -3,8 +3,7 @@ package model
 import "fmt"
 
 // These limits are part of the format of log entries, so all replicas refuse the same entries. The
-// group's segment size also limits the size of an entry: with the default segments of 16 MiB, the
-// limit is MaxEntryBytes.
+// size of an entry is also limited by the size of the log's segment files; see [MaxEntryBytes].
 const (
 	// MaxKeyBytes is the maximum length of a key. The minimum is 1.
 	MaxKeyBytes = 4 << 10
@@ -17,18 +16,21 @@ const (
 	MaxOps = 1 << 14
 	// MaxTxnDepth limits how deeply transactions can be nested.
 	MaxTxnDepth = 8
-	// MaxTxnReadBytes limits the total size of the items that a transaction's gets return; see
-	// ItemOverheadBytes. A transaction with several gets is refused if together they exceed the
+	// MaxTxnReadBytes limits the total size of the items that a transaction's [Get] operations
+	// return. An item's size is the length of its key and value, plus [ItemOverheadBytes]. A
+	// transaction with several Get operations is refused if their results together exceed the
 	// limit. The transaction's [Range] operations share a separate limit of the same size. A range
-	// that exceeds it is truncated, and sets [RangeResult.More].
+	// that would exceed that separate limit returns fewer items, and sets [RangeResult.More].
 	MaxTxnReadBytes = 4 << 20
-	// MaxTxnVisits limits the number of keys that a writing transaction scans for range deletes and
-	// for [Range] operations with CountOnly or Reverse. In any transaction, comparisons over key
-	// ranges share a separate limit of the same size. Longer scans are refused, as they could stall
-	// the replicas.
+	// MaxTxnVisits limits the number of keys that a transaction scans, because long scans could
+	// stall the replicas. In a transaction that writes, the limit covers range deletes, and [Range]
+	// operations that set CountOnly or Reverse. In any transaction, comparisons over key ranges
+	// share a separate limit of the same size. A transaction that exceeds either limit fails with
+	// [ErrTooLarge].
 	MaxTxnVisits = 1 << 17
-	// MaxDeleteKeys is the most keys that a range delete outside a transaction or session removes
-	// at one revision. A larger delete takes several revisions, so that no replica stalls.
+	// MaxDeleteKeys limits the number of keys that a range delete removes at one revision. A larger
+	// delete is split into several revisions, so that no replica stalls. For a delete in a
+	// transaction or a session, the limit is [MaxTxnVisits] instead.
 	MaxDeleteKeys = 1 << 14
 	// ItemOverheadBytes is added to the length of an item's key and value when the item is counted
 	// against MaxTxnReadBytes or RangeOptions.MaxBytes.
@@ -37,8 +39,9 @@ const (
 	MaxLimit = 1<<31 - 1
 )
 
-// These limits apply with segments of the default 16 MiB. MaxEntryBytes is the size of the largest
-// encoded write. A value of MaxValueBytes fits into a put even with the longest key.
+// These limits apply if the log's segment files have the default size, 16 MiB. MaxEntryBytes is the
+// maximum size of a write, once it is encoded as a log entry. A put can hold a value of
+// MaxValueBytes bytes even if its key has the maximum length.
 const (
 	MaxEntryBytes = 4<<20 - 64
 	MaxValueBytes = 4<<20 - 8<<10

@@ -18,8 +18,8 @@ type Log interface {
 	Append(ctx context.Context, body []byte) (Appended, error)
 	// AppendWith is Append with options.
 	AppendWith(ctx context.Context, body []byte, opts AppendOptions) (Appended, error)
-	// AppendBatch appends consecutive entries. It is not atomic: after ErrUncertain, the log may
-	// have only the batch's first entries.
+	// AppendBatch appends consecutive entries. It is not atomic: if it fails with ErrUncertain, the
+	// log may hold the whole batch, a prefix of the batch, or none of it.
 	AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptions) ([]Appended, error)
 	// Get returns a committed entry. It fails with ErrNoEntry if index is beyond the end of the
 	// log, and with *CompactedError if the entry was removed.
@@ -50,8 +50,8 @@ type Record struct {
 	Kind  Kind
 	// Position is where the record begins in the log, in bytes. It is the same on every replica.
 	Position uint64
-	// Time is when the entry was appended, by the leader's clock. If that clock was behind the
-	// previous entry's Time, the entry has that Time instead.
+	// Time is when the entry was appended, by the leader's clock. Time never decreases: if that
+	// clock shows an earlier time than the previous entry's Time, the previous Time is used again.
 	Time time.Time
 	Body []byte
 }
@@ -64,7 +64,8 @@ type Appended struct {
 	// padding.
 	Position uint64
 	Length   uint32
-	// Ack is the requested acknowledgement level if it was reached, and otherwise AckQuorum.
+	// Ack is the acknowledgement level that the append reached. It is either the requested level or
+	// AckQuorum.
 	Ack Ack
 }
 
@@ -75,10 +76,11 @@ const (
 	// AckQuorum waits for a majority of the voters.
 	AckQuorum Ack = 0
 	// AckLeader waits for the leader only. If the leader fails before a majority has the entry, the
-	// entry may be lost without an error.
+	// entry may be lost even though the append succeeded.
 	AckLeader Ack = 1
-	// AckAll waits for all voters. It can fall back to AckQuorum, for example if a voter lags for
-	// an election timeout (500 ms by default) or the leader changes.
+	// AckAll waits for all voters. The append can fall back to AckQuorum, for example if the leader
+	// changes or if a voter lags for an election timeout (500 ms by default). [Appended.Ack]
+	// reports the level that was reached.
 	AckAll Ack = 2
 )
 
@@ -94,8 +96,8 @@ func (a Ack) String() string {
 
 // AppendOptions configure an append.
 type AppendOptions struct {
-	// Ack is the acknowledgement level. A node that runs an older release without this option uses
-	// AckQuorum; see Appended.Ack.
+	// Ack is the acknowledgement level. If the node's release is too old to support this option,
+	// the node uses AckQuorum. [Appended.Ack] reports the level that was reached.
 	Ack Ack
 }
 
@@ -106,10 +108,10 @@ type FollowOptions struct {
 	From Index
 	// AllKinds selects entries of every Kind, not only KindData.
 	AllKinds bool
-	// Term, unless it is 0, is the Raft term of the entry before From. When you resume reading,
-	// pass the term of the last record that you received. If that entry was lost when the cluster
-	// was restored to an earlier state, reading fails with ErrRestored. If Term is 0, reading fails
-	// with ErrRestored only if the restored log ends before index From-1.
+	// Term lets a resumed read detect that the cluster was restored to an earlier state. Set it to
+	// the Term of the last record that you received, which is the entry before From. Reading fails
+	// with ErrRestored if that entry was lost in a restore. If Term is 0, the loss is detected only
+	// if the restored log ends before index From-1.
 	Term uint64
 }
 

@@ -21,7 +21,7 @@ type GetResult struct {
 	Item Item
 	// Revision is the store revision at which the key was read.
 	Revision Revision
-	// Applied is the index up to which the replica that answered had applied the log.
+	// Applied is the index of the last log entry that the responding replica had applied.
 	Applied Index
 }
 
@@ -38,11 +38,13 @@ type RangeOptions struct {
 	// limit. The first item is returned whatever its size. MaxBytes must be 0 in a transaction,
 	// where MaxTxnReadBytes applies instead.
 	MaxBytes int
-	// Reverse reads in descending order: with a limit, the read returns the greatest keys.
+	// Reverse returns the keys in descending order. If a limit applies, the read returns the
+	// highest keys of the range.
 	Reverse bool
 	// KeysOnly leaves Item.Value nil.
 	KeysOnly bool
-	// CountOnly makes the read return only the number of items, up to Limit.
+	// CountOnly makes the read return the number of keys instead of the items. If Limit is set,
+	// counting stops at Limit.
 	CountOnly bool
 	// Revision is the revision to read, or Latest (0) for the newest. It must be 0 in a transaction.
 	Revision Revision
@@ -50,7 +52,8 @@ type RangeOptions struct {
 	Level ReadLevel
 }
 
-// Bounds returns the selected interval [from, to). A nil to means no upper bound.
+// Bounds returns the selected interval [from, to). If there is no upper bound, the second result is
+// nil.
 func (o RangeOptions) Bounds() (from, to []byte) {
 	if len(o.Prefix) > 0 {
 		return o.Prefix, PrefixEnd(o.Prefix)
@@ -117,13 +120,13 @@ type RangeResult struct {
 	More bool
 	// Revision is the revision that was read. In a transaction's result, it is TxnResult.Revision.
 	Revision Revision
-	// Applied is the index up to which the replica that answered had applied the log. It is 0 in a
-	// transaction's result.
+	// Applied is the index of the last log entry that the responding replica had applied. It is 0
+	// in a transaction's result.
 	Applied Index
 }
 
-// PrefixEnd returns the smallest key that sorts after all keys that begin with prefix. It returns
-// nil if there is none, because prefix is empty or all 0xff.
+// PrefixEnd returns the smallest key that sorts after all keys that begin with prefix. If prefix is
+// empty or consists only of 0xff bytes, there is no such key, and PrefixEnd returns nil.
 func PrefixEnd(prefix []byte) []byte {
 	for i := len(prefix) - 1; i >= 0; i-- {
 		if prefix[i] != 0xff {

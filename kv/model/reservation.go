@@ -9,8 +9,8 @@ import (
 const (
 	// MaxReservationTTL is the longest Reservation.TTL.
 	MaxReservationTTL = 10 * time.Second
-	// MaxReservationSpans limits the number of a reservation's spans, and MaxReservationBytes the
-	// total length of their From and To keys.
+	// MaxReservationSpans limits the number of key ranges in Reservation.Spans. MaxReservationBytes
+	// limits the total length of the From and To keys of those ranges.
 	MaxReservationSpans = 1 << 10
 	MaxReservationBytes = 64 << 10
 )
@@ -19,18 +19,21 @@ const (
 // transactions can't starve it. Package kv/txn sets a Reservation for you; you need one only for a
 // retry loop of your own.
 //
-// The store keeps reservations in a queue. A transaction with a reservation ID yields if its
-// success branch could write a key that is reserved ahead of it. A transaction that is not in the
-// queue counts as last. A transaction that yields executes its failure branch and sets
+// The store keeps reservations in a queue. A transaction with a reservation ID must yield to the
+// reservations that are ahead of its own. If the transaction has no reservation in the queue, all
+// reservations are ahead of it. The transaction yields if its success branch could write a key that
+// one of those reservations covers. To yield means to execute the failure branch and set
 // [TxnResult.Ahead]. Writes without a reservation ID never yield.
 //
 // Only a transaction in a session (coord.Session) can reserve keys. If TTL is set, the transaction
 // reserves Spans when it executes its failure branch. If a later attempt with the same ID also
 // executes its failure branch, that attempt's spans replace the reserved ones. The reservation
-// keeps its place in the queue. However, once four attempts have failed while the reservation is at
-// the head of the queue, it moves to the back. The reservation ends when a transaction with its ID
-// succeeds, when TTL expires, or when the session ends. To end a reservation early, execute an
-// empty transaction with its ID in the same session.
+// keeps its place in the queue. However, a reservation moves to the back after four failed attempts
+// at the head of the queue.
+//
+// The reservation ends when a transaction with its ID succeeds or has a TTL of 0. It also ends when
+// its TTL expires or the session ends. To end a reservation early, execute an empty transaction
+// with its ID in the same session.
 //
 // A transaction's correctness never depends on reservations, so the store may ignore them. The
 // store ignores spans that the user has no right to write. It adds no reservation to the queue in

@@ -7,8 +7,10 @@ import "fmt"
 // The other operations of the branch must be puts and deletes of single keys, without
 // [Op.KeepValue] or [Op.KeepLease]. Those operations may write each key at most once per revision.
 // The transaction is still executed entirely or not at all, but watches and reads at a revision see
-// the intermediate states. Each put is checked against the store's quotas as if it were the
-// transaction's only write to that key.
+// the intermediate states.
+//
+// The quota check compares each put with the key's state before the transaction. For example, a new
+// key that is put twice counts as two new keys.
 //
 // NextRevision needs the admin right, and raises the entry format (docs/upgrading.md) to 7 if
 // necessary.

@@ -3,8 +3,8 @@ package model
 import "time"
 
 // NodeStatus is a node's status, as reported by its client port, its admin page /status, and
-// "ledgerkv status -o json". If a node's release is too old to report a field of NodeStatus or
-// GroupStatus, that field is zero.
+// "ledgerkv status -o json". A node that runs an older release may not know some fields of
+// NodeStatus and GroupStatus. Those fields are zero.
 type NodeStatus struct {
 	ID      string        `json:"id"`
 	PID     int64         `json:"pid"`
@@ -42,7 +42,8 @@ type GroupStatus struct {
 	Term   uint64 `json:"term"`
 	Leader string `json:"leader"`
 	// Commit is the index of the last entry that this node knows to be committed. Applied is the
-	// last index that the node has applied, and Synced is the last one on its disk.
+	// index of the last entry that the node has applied. Synced is the index of the last entry that
+	// the node has flushed to disk.
 	Commit  uint64 `json:"commit"`
 	Applied uint64 `json:"applied"`
 	Synced  uint64 `json:"synced"`
@@ -58,9 +59,9 @@ type GroupStatus struct {
 	DiskFull bool `json:"disk_full,omitempty"`
 	// Problem, if set, is why the replica is stopped, stalled or not yet in service.
 	Problem string `json:"problem,omitempty"`
-	// Engine, Revision and Compacted are set only for a store. Engine names its storage engine,
-	// Revision is its latest applied revision, and Compacted is its oldest readable revision (0
-	// before the first compaction).
+	// Engine, Revision and Compacted are set only for a store. Engine names the store's storage
+	// engine. Revision is the latest revision that the replica has applied. Compacted is the oldest
+	// readable revision, or 0 before the first compaction.
 	Engine    string   `json:"engine,omitempty"`
 	Revision  uint64   `json:"revision,omitempty"`
 	Compacted uint64   `json:"compacted,omitempty"`
@@ -79,25 +80,27 @@ type GroupStatus struct {
 // Member is a member of a group.
 type Member struct {
 	ID string
-	// Peer and Client are the node's addresses. Client is empty if unknown.
+	// Peer is the address to which other nodes connect. Client is the address to which clients
+	// connect. Client is empty if unknown.
 	Peer     string
 	Client   string
 	Voter    bool
 	Priority uint16
 	// WasVoter and Leaves describe a joint configuration, which is the transition from an old set
 	// of voters to a new set. WasVoter is true if the member is in the old set. Leaves is true if
-	// the member is removed when the joint configuration ends. Promote marks a learner that becomes
-	// a voter once it has caught up. Replaces, if set, names the member that is removed at that
-	// promotion.
+	// the member will be removed when the joint configuration ends.
+	//
+	// Promote is true for a learner that will become a voter once it has caught up. Replaces, if
+	// set, names another member, which will be removed when this learner becomes a voter.
 	WasVoter, Leaves, Promote bool
 	Replaces                  string
-	// Directory is the UUID of the node's directory. It is empty until the group's membership
-	// configuration records the UUID.
+	// Directory is the UUID that identifies the node's data directory. It is empty until the
+	// group's membership configuration records the UUID.
 	Directory []byte
 	// Known is true if Match and Heard are set. Only the leader reports those two fields. Match is
 	// the last index that the leader knows to be on the member's disk. Heard is the time since the
-	// member last answered the leader, and 0 for the leader itself. Heard also restarts from 0 when
-	// the leader changes or an idle group becomes active.
+	// member last answered the leader. For the leader itself, Heard is 0. Heard also restarts from
+	// 0 when the leader changes or an idle group becomes active.
 	Known bool
 	Match Index
 	Heard time.Duration

@@ -16,8 +16,8 @@ const (
 	MaxStreams = 1 << 20
 	// MaxStreamNameBytes is the maximum length of a stream's name.
 	MaxStreamNameBytes = 255
-	// MaxHeaders limits the number of a message's headers, and MaxHeaderBytes the total size of their
-	// names and values.
+	// MaxHeaders limits the number of a message's headers. MaxHeaderBytes limits the total size of
+	// the names and values of those headers.
 	MaxHeaders     = 255
 	MaxHeaderBytes = 32 << 10
 )
@@ -25,13 +25,13 @@ const (
 var (
 	// ErrNoStream means that the store has no stream with the requested name.
 	ErrNoStream = errors.New("the stream does not exist")
-	// ErrStreamDeleted means that the stream that was being read has been deleted. If a stream of
-	// that name exists now, it is a new one whose offsets began at 0 again.
+	// ErrStreamDeleted means that the stream has been deleted since the caller began to read it. A
+	// stream that now has the same name is a new stream, whose offsets start at 0.
 	ErrStreamDeleted = errors.New("the stream was deleted")
 )
 
 // Message is a message of a stream. The store sets Stream, Offset, Revision and Time; an append
-// ignores them.
+// ignores any values that you put in those fields.
 type Message struct {
 	Stream string
 	// Offset is the message's position in its stream. Offsets start at 0 and have no gaps.
@@ -64,10 +64,10 @@ func headerBytes(headers []Header) (n int) {
 	return n
 }
 
-// Retention determines when the oldest messages of a stream are removed. A message is kept until it
-// is older than KeepFor or is no longer within the stream's newest KeepBytes bytes. The zero value
-// keeps all messages. Messages are removed in batches, so a stream can hold somewhat more than its
-// limits allow.
+// Retention determines when the oldest messages of a stream are removed. A message can be removed
+// once it is older than KeepFor. It can also be removed once the newer messages add up to KeepBytes
+// bytes. The zero value keeps all messages. Messages are removed in batches, so a stream can hold
+// somewhat more than its limits allow.
 type Retention struct {
 	// KeepFor is how long a message is kept; 0 means no limit. A message ages only while the store
 	// has a leader, and changes of the wall clock have no effect.
@@ -122,8 +122,9 @@ func SetRetention(stream string, r Retention) Op {
 	return Op{Kind: OpSetRetention, Stream: stream, Retention: r}
 }
 
-// SetDefaultRetention returns an operation that sets the retention that streams get when an append
-// creates them. Existing streams keep their retention. Initially the default keeps all messages.
+// SetDefaultRetention returns an operation that sets the store's default retention. A stream that
+// is created by an append starts with the default retention. Existing streams keep their retention.
+// Initially the default keeps all messages.
 func SetDefaultRetention(r Retention) Op { return Op{Kind: OpSetDefaultRetention, Retention: r} }
 
 // DeleteStream returns an operation that removes a stream, its messages and its retention settings.
@@ -137,16 +138,18 @@ func (k OpKind) OnStreams() bool { return k >= OpAppend && k <= OpDeleteStream }
 // OnStreams reports whether the target is a property of a stream instead of a key.
 func (t Target) OnStreams() bool { return t >= TargetNextOffset && t <= TargetSeen }
 
-// NextOffset begins a comparison of the offset that a stream's next message will get. For a missing
-// stream, that offset is 0.
+// NextOffset returns the left side of a comparison: the offset that a stream's next message will
+// get. For a missing stream, that offset is 0.
 func NextOffset(stream string) StreamOf { return StreamOf{TargetNextOffset, stream} }
 
-// StreamGeneration begins a comparison of StreamInfo.Generation, which is 0 for a missing stream.
+// StreamGeneration returns the left side of a comparison: the stream's [StreamInfo.Generation]. For
+// a missing stream, the generation is 0.
 func StreamGeneration(stream string) StreamOf { return StreamOf{TargetGeneration, stream} }
 
-// StreamSeen returns a comparison that holds unless revision was lost when the cluster was restored
-// to an earlier state; see [ErrRestored]. Pass the revision at which you read the stream. Use the
-// comparison to avoid committing results computed from lost messages.
+// StreamSeen returns a comparison that detects lost messages. The comparison fails only if the
+// given revision was lost when the cluster was restored to an earlier state; see [ErrRestored].
+// Pass the revision at which you read the stream. Use the comparison to avoid committing results
+// computed from lost messages.
 func StreamSeen(stream string, revision Revision) Compare {
 	return StreamOf{TargetSeen, stream}.Equals(uint64(revision))
 }
@@ -157,16 +160,17 @@ type StreamOf struct {
 	stream string
 }
 
-// Equals holds when the next offset or generation is n.
+// Equals returns a comparison that holds if the stream's next offset or generation is n.
 func (v StreamOf) Equals(n uint64) Compare { return v.compare(Equal, n) }
 
-// NotEquals holds when the next offset or generation is not n.
+// NotEquals returns a comparison that holds if the stream's next offset or generation is not n.
 func (v StreamOf) NotEquals(n uint64) Compare { return v.compare(NotEqual, n) }
 
-// Less holds when the next offset or generation is less than n.
+// Less returns a comparison that holds if the stream's next offset or generation is less than n.
 func (v StreamOf) Less(n uint64) Compare { return v.compare(Less, n) }
 
-// Greater holds when the next offset or generation is greater than n.
+// Greater returns a comparison that holds if the stream's next offset or generation is greater than
+// n.
 func (v StreamOf) Greater(n uint64) Compare { return v.compare(Greater, n) }
 
 func (v StreamOf) compare(op Operator, n uint64) Compare {

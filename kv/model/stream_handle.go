@@ -9,22 +9,23 @@ import (
 )
 
 // Stream is a handle to a named stream of a DB. The stream need not exist, and the handle need not
-// be closed. A Stream is safe for concurrent use. Its methods return the errors of the DB.
+// be closed. A Stream is safe for concurrent use. Its methods call the [DB], and return the DB's
+// errors unchanged.
 type Stream struct {
 	db   DB
 	name string
 }
 
-// NewStream returns a stream whose methods call db.Txn and db.ReadStream. Use DB.Stream instead,
+// NewStream returns a Stream whose methods call db.Txn and db.ReadStream. Use DB.Stream instead,
 // unless you implement or wrap a DB.
 func NewStream(db DB, name string) *Stream { return &Stream{db: db, name: name} }
 
 // Name returns the stream's name.
 func (s *Stream) Name() string { return s.name }
 
-// Append appends a message and returns its offset. It creates the stream if necessary. After
-// ErrUncertain the message may have been appended. To append exactly once, get the Stream from a
-// coord.Session, or use txn.Tx.Append.
+// Append appends a message and returns its offset. It creates the stream if necessary. If Append
+// fails with ErrUncertain, the message may or may not have been appended. To append exactly once,
+// get the Stream from a coord.Session, or use txn.Tx.Append.
 func (s *Stream) Append(ctx context.Context, body []byte) (offset uint64, err error) {
 	return s.AppendMessage(ctx, Message{Body: body})
 }
@@ -64,8 +65,8 @@ func (s *Stream) Read(ctx context.Context, opts StreamReadOptions) (StreamPage, 
 }
 
 // OffsetAt returns the offset of the first retained message whose time is t or later. If there is
-// no such message, OffsetAt returns the stream's next offset. It fails with ErrNoStream if the
-// stream does not exist.
+// no such message, OffsetAt returns the offset that the next appended message will get. It fails
+// with ErrNoStream if the stream does not exist.
 func (s *Stream) OffsetAt(ctx context.Context, t time.Time) (uint64, error) {
 	page, err := s.Read(ctx, StreamReadOptions{Time: t, SkipRemoved: true, Limit: 1})
 	return page.Next - uint64(len(page.Messages)), err
@@ -74,9 +75,10 @@ func (s *Stream) OffsetAt(ctx context.Context, t time.Time) (uint64, error) {
 // followWait is the default wait of a follower's reads.
 const followWait = 30 * time.Second
 
-// Follow yields the messages from offset on, in order and without gaps or duplicates, and then waits
-// for new ones. If the stream does not exist, Follow waits until it is created. Each loop over the
-// result begins at offset. A slow loop delays neither appends nor retention.
+// Follow yields the messages from offset on, in order and without gaps or duplicates, and then
+// waits for new ones. If the stream does not exist, Follow waits until it is created. Each range
+// loop over the returned iterator starts again at offset. A slow reader does not delay appends, and
+// does not keep retention from removing messages.
 //
 // The sequence ends after it yields an error: ctx's error, an *OffsetError if retention has removed
 // the next message, ErrStreamDeleted, ErrRestored, or another error of DB.ReadStream.
@@ -84,11 +86,14 @@ func (s *Stream) Follow(ctx context.Context, offset uint64) iter.Seq2[Message, e
 	return s.FollowWith(ctx, StreamReadOptions{Offset: offset})
 }
 
-// FollowWith is Follow with options. Offset, SkipRemoved and Time select the first message, and
-// Level applies to the first read. Limit, MaxBytes and Wait apply to each page. To resume after a
-// restart, set [StreamReadOptions.Generation] and [StreamReadOptions.Seen] along with Offset.
-// FollowWith then fails if the stream was deleted in the meantime, or if revision opts.Seen was
-// lost when the cluster was restored to an earlier state.
+// FollowWith is Follow with options. It reads the stream one page at a time. In opts, Offset,
+// SkipRemoved and Time select the first message. Level applies to the first page, and later pages
+// are at least as up to date. Limit, MaxBytes and Wait apply to each page.
+//
+// To resume after your program restarts, set [StreamReadOptions.Generation] and
+// [StreamReadOptions.Seen] along with Offset. FollowWith then fails with ErrStreamDeleted if the
+// stream was deleted in the meantime. It fails with ErrRestored if revision opts.Seen was lost when
+// the cluster was restored to an earlier state.
 func (s *Stream) FollowWith(ctx context.Context, opts StreamReadOptions) iter.Seq2[Message, error] {
 	opts.Wait = cmp.Or(opts.Wait, followWait)
 	return func(yield func(Message, error) bool) {
