@@ -15,9 +15,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// Open starts an embedded node (a [Host]) with the store "kv" and any other groups listed in opts,
-// and returns the store "kv". It blocks while the groups' logs are recovered from disk. Closing the
-// store closes the host.
+// Open starts an embedded node (a [Host]) and returns its store named "kv". The node also runs any
+// other groups that opts lists. Open blocks while the groups' logs are recovered from disk. Closing
+// the returned store closes the whole node.
 //
 // A new cluster elects a leader once every initial member (Options.Peers) has been started; until
 // then, writes and linearizable reads wait. Open fails if the directory is in use or belongs to
@@ -66,9 +66,9 @@ func Open(opts Options) (*Store, error) {
 // Host returns the host that runs the store, or nil for a store from Attach.
 func (s *Store) Host() *Host { return s.host }
 
-// Other returns the additional store with the given name (see Options.Stores), or nil if there is
-// no such store or it is damaged. Call Other on the store that Open returned. Closing the result of
-// Other does nothing: that store closes when s closes.
+// Other returns another store of the same node, by name; see Options.Stores. It returns nil if
+// there is no such store or that store is damaged. Call Other on the store that Open returned.
+// Closing the result of Other does nothing: that store closes when s closes.
 func (s *Store) Other(name string) *Store {
 	if !s.ownsHost || name == groupName {
 		return nil
@@ -76,10 +76,10 @@ func (s *Store) Other(name string) *Store {
 	return s.host.Store(name)
 }
 
-// Log returns this node's replica of the log with the given name (see Options.Logs), or nil if
-// there is no such log or it is damaged. Call Log on the store that Open returned. Use the result
-// to inspect the replica's Raft role or its on-disk log (package ledger). The replica is closed
-// when s is closed. To append and read, use CommitLog.
+// Log returns this node's replica of the log with the given name (see Options.Logs). It returns nil
+// if there is no such log or the replica is damaged. Call Log on the store that Open returned. Use
+// the result to inspect the replica's Raft role or its on-disk log (package ledger). The replica is
+// closed when s is closed. To append and read, use CommitLog.
 func (s *Store) Log(name string) *node.Group {
 	if !s.ownsHost || s.host.Store(name) != nil {
 		return nil
@@ -89,12 +89,13 @@ func (s *Store) Log(name string) *node.Group {
 
 // AttachOptions configure a store on an existing node. Zero values mean the defaults.
 type AttachOptions struct {
-	// KeepHistory and HistoryBytes work like the fields of the same names in Options. They are
-	// shared by every [Store] attached to the group on this node. A call of AttachWith that sets
-	// either field replaces the earlier values of both fields.
+	// KeepHistory and HistoryBytes limit how long old revisions stay readable; see
+	// [Options.KeepHistory]. The limits are shared by every [Store] attached to the group on this
+	// node. If either field is nonzero, AttachWith replaces both of the group's earlier limits.
 	KeepHistory  time.Duration
 	HistoryBytes uint64
-	// LeaderOnly works like Options.LeaderOnly, and applies only to the Store being attached.
+	// LeaderOnly makes writes fail with *NotLeaderError while another node leads, instead of being
+	// forwarded. It applies only to the Store being attached.
 	LeaderOnly bool
 }
 
@@ -135,8 +136,9 @@ type Status struct {
 }
 
 // Status returns the state of this replica, leader or not. It fails with ErrClosed or ctx's error.
-// On an initial member with a new data directory, Status fails with node.ErrNotAdmitted until all
-// other initial members have accepted the node; see [node.Node.Admitted].
+// It also fails with node.ErrNotAdmitted while the node waits to be accepted. An initial member
+// (Options.Peers) with a new data directory must be accepted by all other initial members; see
+// [node.Node.Admitted].
 func (s *Store) Status(ctx context.Context) (Status, error) {
 	group, err := s.group.Status(ctx)
 	if err != nil {
@@ -146,8 +148,9 @@ func (s *Store) Status(ctx context.Context) (Status, error) {
 	return Status{Status: group, Revision: m.Revision(), Compacted: m.Compacted()}, nil
 }
 
-// Transfer hands this node's leadership to the given node, and blocks until that node leads. The
-// errors are those of node.Group.Transfer, and ErrBusy while the audit log's queue is full.
+// Transfer hands the leadership of the store from this node to the given node, and blocks until
+// that node leads. It returns the errors of [node.Group.Transfer]. It also fails with ErrBusy if
+// too many records are waiting to be written to the audit log (Options.Observe).
 func (s *Store) Transfer(ctx context.Context, to NodeID) error {
 	var err error
 	recorded := s.host.administer(ctx, rpc.VerbTransfer, s.group.Name(), "to "+string(to), func() error {

@@ -27,25 +27,27 @@ type Options struct {
 	// Dir is the node's directory, created if necessary. Required.
 	Dir string
 	// Node names this node in its cluster. Default "n1", which is meant for a single node. In a
-	// cluster of several nodes, an empty Node is an error if Seeds, AllowJoin, Rejoin or Frontends
-	// is set. Otherwise Open only logs a warning about it.
+	// cluster of several nodes, always set Node. Leaving it empty in such a cluster is an error if
+	// Seeds, AllowJoin, Rejoin or Frontends is set. If none of them is set, Open only logs a
+	// warning.
 	Node NodeID
 	// Cluster names the cluster; nodes of different clusters refuse each other. Default "ledgerkv".
 	Cluster string
-	// Peers are the initial members, including this node. They must be the same on every node. If
-	// none of Peers, Join and Seeds is set, the node forms a one-node cluster, and listens for
-	// other nodes only if Listen is set.
+	// Peers are the initial members, including this node. The list must be the same on every node.
+	// If none of Peers, Join and Seeds is set, the node forms a one-node cluster. It then listens
+	// for other nodes only if Listen is set.
 	Peers []Peer
-	// Join makes a new node wait until it is added to a running cluster, by Store.ChangeMembers on
-	// any member. With Join, Peers may be empty if Listen is set.
+	// Join makes a new node wait until it is added to a running cluster. To add the node, call
+	// Store.ChangeMembers on any member. With Join, Peers may be empty if Listen is set.
 	Join bool
-	// Seeds are the peer port addresses (see Listen) of some members of a running cluster. A new
-	// node that is not listed in Peers asks these members to add the node to every group and to
-	// promote it to a voter; see Host.WaitJoined. Such a node must set Node and Listen. Seeds can
-	// stay set after the node has joined.
+	// Seeds lets a new node join a running cluster by itself. It lists the peer addresses (see
+	// Listen) of some of the cluster's members. Unless the new node is listed in Peers, it asks
+	// those members to make it a voter in every group; see Host.WaitJoined. The joining node must
+	// set Node and Listen. Seeds can stay set after the node has joined.
 	Seeds []string
-	// Replace names a lost member for this node to replace when it joins through Seeds. That member
-	// is removed when this node becomes a voter. The join waits while that member is reachable.
+	// Replace names a member that is permanently lost. When this node joins through Seeds, it takes
+	// that member's place. The lost member is removed when this node becomes a voter. If the named
+	// member is still reachable, the join waits.
 	Replace NodeID
 	// Rejoin lets the node return to the cluster under the same name after losing its directory.
 	// The node catches up as a learner with a new ID, and then replaces its old ID in the
@@ -53,7 +55,7 @@ type Options struct {
 	// rejoin, the node contacts the nodes in Peers and Seeds; see node.Options.Rejoin and
 	// Host.WaitJoined.
 	Rejoin bool
-	// AllowJoin lets new nodes join through Seeds. Set it on every member. Without AllowJoin, a
+	// AllowJoin lets new nodes join through Seeds. Set it on every member. Without AllowJoin, a new
 	// node can join through Seeds only if its certificate permits joining; see
 	// docs/security/tls.md.
 	AllowJoin bool
@@ -64,14 +66,15 @@ type Options struct {
 	Engine EngineKind
 	// CacheBytes is the memory for Pebble's caches; see pebble.Options. Default 80 MiB; at least 1 MiB.
 	CacheBytes int64
-	// Lease, if not 0, is the duration of the leader lease, with which the leader can serve reads
-	// without contacting its followers. Lease must be the same on every node. See
-	// node.GroupOptions.Lease.
+	// Lease, if not 0, is the duration of the leader lease. While the leader holds that lease, it
+	// serves reads at the read level [Lease] without contacting its followers. Lease must be the
+	// same on every node. See node.GroupOptions.Lease.
 	Lease time.Duration
 	// KeepHistory and HistoryBytes limit how long old revisions stay readable; see
-	// Store.KeepHistory. A negative KeepHistory keeps them until Compact is called. With entry
-	// format 7 or higher (docs/upgrading.md), the largest values that any member has set apply,
-	// whichever node leads.
+	// Store.KeepHistory. A negative KeepHistory keeps old revisions until Compact is called. With
+	// entry format 7 or higher (docs/upgrading.md), the members share these settings. For each
+	// setting, the largest value among the members applies. A running call of Store.KeepHistory on
+	// the leader overrides both settings.
 	KeepHistory  time.Duration
 	HistoryBytes uint64
 	// LeaderOnly makes writes on this node fail with *NotLeaderError while another node leads. By
@@ -82,7 +85,8 @@ type Options struct {
 	Logger *slog.Logger
 
 	// NodeOptions are further settings of the node, such as ElectionTimeout, HeartbeatInterval,
-	// CommitTimeout and Hooks. Don't set the fields that Options also has.
+	// CommitTimeout and Hooks. If Options has its own field for a setting, such as Dir, leave that
+	// setting zero in NodeOptions.
 	NodeOptions node.Options
 	// GroupOptions are further settings of the store's log and snapshots, such as KeepBytes,
 	// ImageEveryBytes and ImageEveryEntries. Leave ID, Name, Factory and Lease zero.
@@ -92,16 +96,16 @@ type Options struct {
 	// node. Access a log through [Store.CommitLog], and any other group through [Store.Host].
 	Groups []GroupOptions
 	// Stores and Logs list additional key-value stores and logs on the same node; see Store.Other
-	// and Store.Log. Their names and IDs follow the rules for Groups. The stores use the same
-	// Engine and history limits as the store "kv".
+	// and Store.Log. Each needs a name, and an ID of at least 2. The name and ID must be the same
+	// on every node. Engine, KeepHistory, HistoryBytes and LeaderOnly apply to these stores too.
 	Stores, Logs []node.GroupOptions
 	// Frontends, such as server.Frontend and etcd.Frontend, serve the node's groups to other
 	// processes. Default: none.
 	Frontends []Frontend
 	// Archive configures continuous backups of all groups. Default: off.
 	Archive ArchiveOptions
-	// Observe configures the log of slow requests, the audit log and traces. By default only slow
-	// requests are logged.
+	// Observe configures the logging of slow requests, the audit log and traces. By default only
+	// slow requests are logged.
 	Observe ObserveOptions
 	// Serve opens a port that serves all groups to other processes. server.ClientPort(":7411")
 	// returns a function to use as Serve. Open calls Serve with the node's settings before it opens

@@ -9,9 +9,11 @@ import (
 )
 
 // Port is a network server that serves a node's groups to other processes; see Options.Serve. Open
-// calls Port.Serve once, after opening the groups. A group that is damaged or still under repair at
-// that time is never served. A Port from package kv/server is an exception: Open runs it as a
-// [Frontend] and does not call its Serve method.
+// calls Port.Serve once, after opening the groups. The Port never receives a group that is damaged
+// or still under repair at that time.
+//
+// A Port from package kv/server works differently. Open runs it as a [Frontend] and does not call
+// its Serve method. Such a Port also serves a group that is repaired later.
 type Port interface {
 	// Address returns the port's address, host:port. It is advertised to peers, unless
 	// Options.NodeOptions.Client is set.
@@ -19,7 +21,8 @@ type Port interface {
 	// Serve starts serving the groups, and does not block. groups[0] is the store that Open
 	// returns.
 	Serve(n *node.Node, groups []Served) error
-	// Close closes the port, even if Serve was never called. The host then closes the node.
+	// Close closes the port. It must work even if Serve was never called. The port is closed before
+	// the node.
 	Close() error
 }
 

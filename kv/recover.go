@@ -29,12 +29,12 @@ type RecoverOptions struct {
 	Others []string
 	// DryRun makes Recover change nothing, and return a report of what it would do.
 	DryRun bool
-	// AcceptDamage lets Recover discard log entries that damage has made unreadable on all
-	// surviving nodes. Without AcceptDamage, such damage makes Recover return
+	// AcceptDamage lets Recover discard damaged log entries of which no surviving node has a
+	// readable copy. Without AcceptDamage, such damage makes Recover return
 	// node.ErrDamageNotAccepted.
 	AcceptDamage bool
-	// Machines names the groups that run your own state machine (MachineGroup). All other groups
-	// with a state machine are assumed to be stores.
+	// Machines names the groups that run your own state machine (MachineGroup). Recover treats
+	// every other group as a store, unless the group is a log.
 	Machines []string
 	// MinRevision is a lower bound for the revision at which the stores continue after the
 	// recovery. By default that revision is derived from the system clock. Recover fails if that
@@ -43,11 +43,14 @@ type RecoverOptions struct {
 	MinRevision Revision
 }
 
-// Recover brings back a cluster that has lost a majority of its voters. It converts the directory
-// of a surviving node, in place, into a working one-node cluster. That node must be stopped. After
-// Recover, open the directory as usual. Other nodes can then join with empty directories. Each
-// store's new revisions are higher than every revision of the lost cluster, so a watch that resumes
-// from an old revision gets ErrCompacted. Each lease restarts with its full TTL.
+// Recover makes a cluster available again after it has lost a majority of its voters. It converts
+// the directory of a surviving node, in place, into a working one-node cluster. Stop that node
+// before you call Recover. After Recover, open the directory as usual. Other nodes can then join
+// with empty directories.
+//
+// Each store continues at a revision that is higher than every revision of the lost cluster. A
+// watch that resumes from an old revision fails with ErrCompacted. Each lease restarts with its
+// full TTL.
 //
 // node.Recover describes what may be lost, what happens to old members, and the errors.
 func Recover(ctx context.Context, opts RecoverOptions) (*node.Recovery, error) {

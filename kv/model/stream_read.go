@@ -23,24 +23,26 @@ type StreamReadOptions struct {
 	// SkipRemoved applies if the message at Offset has been removed. The read then starts at the
 	// oldest retained message (StreamInfo.First) instead of failing.
 	SkipRemoved bool
-	// Time, unless it is zero, skips the messages before that time. It implies SkipRemoved.
+	// Time, unless it is zero, skips the messages that were appended before that time. It implies
+	// SkipRemoved.
 	Time time.Time
-	// Generation, unless it is 0, makes the read fail with ErrStreamDeleted if the stream is
-	// missing or has a different StreamInfo.Generation, as it does after being deleted and
-	// recreated. A replica that lags may not have the stream yet, so set Level to Linearizable, or
-	// to AtLeastIndex with the Applied field of an earlier page.
+	// Generation is the [StreamInfo.Generation] that you expect the stream to have, or 0 for no
+	// check. The read fails with ErrStreamDeleted if the stream is missing or has another
+	// generation. A lagging replica that does not have the stream yet returns the same error. To
+	// avoid that case, set Level to Linearizable, or to AtLeastIndex(page.Applied) for an earlier
+	// page.
 	Generation uint64
 	// Seen is the Revision of the last message or page that you have read, or 0. The read fails
-	// with ErrRestored if that revision was lost when the cluster was restored or recovered,
-	// because Offset could then refer to a different message.
+	// with ErrRestored if that revision was lost when the cluster was restored or recovered.
+	// Without this check, Offset could refer to a different message than before the restore.
 	Seen Revision
-	// Limit is the most messages to return; 0 means MaxPageMessages.
+	// Limit is the maximum number of messages to return; 0 means MaxPageMessages.
 	Limit int
 	// MaxBytes limits the page's size, which is roughly the sum of Message.Size; 0 means
 	// DefaultPageBytes. The first message is returned whatever its size.
 	MaxBytes int
-	// Wait is how long to wait for a message if there is none yet, even if the stream does not
-	// exist yet. The page is empty if no message arrives in that time.
+	// Wait is how long to wait for a message if there is none to return. The read also waits if the
+	// stream does not exist yet. The page is empty if no message arrives in that time.
 	Wait time.Duration
 	// Level selects how up to date the replica must be when the read begins.
 	Level ReadLevel
@@ -66,8 +68,8 @@ type StreamPage struct {
 	Messages []Message
 	// Next is the offset at which to continue reading.
 	Next uint64
-	// Info describes the stream at the moment of the read. Its Generation is 0 if a read with Wait has
-	// found no stream.
+	// Info describes the stream at the moment of the read. If the read set Wait and the stream
+	// still does not exist, Info.Generation is 0.
 	Info StreamInfo
 	// Applied is the index of the last log entry that the replica had applied. Pass it to
 	// AtLeastIndex so that a later read never sees an older state.
@@ -81,9 +83,10 @@ type StreamPage struct {
 type StreamListOptions struct {
 	// Prefix selects the streams whose names begin with it.
 	Prefix string
-	// After selects only the names that sort after it. Pass the last name of the previous page.
+	// After selects only the streams whose names sort after this string. To get the next page, set
+	// After to the last name on the previous page.
 	After string
-	// Limit is the most streams to return; 0 means MaxPageStreams.
+	// Limit is the maximum number of streams to return; 0 means MaxPageStreams.
 	Limit int
 	Level ReadLevel
 }

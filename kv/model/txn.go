@@ -70,15 +70,15 @@ func (k OpKind) String() string {
 type Op struct {
 	Kind OpKind
 	// KeepValue makes an OpPut keep the key's current value, and Value must then be empty.
-	// KeepLease makes an OpPut keep the key's current lease, and Lease must then be 0. With either
-	// field set, a missing key fails the transaction with an *InvalidError that wraps ErrNotFound.
-	// Only an embedded store supports these two fields. Using either field raises the store's entry
-	// format (docs/upgrading.md) to 7.
+	// KeepLease makes an OpPut keep the key's current lease, and Lease must then be 0. If either
+	// field is set and the key does not exist, the transaction fails with an *InvalidError that
+	// wraps ErrNotFound. Only an embedded store supports these two fields. Using either field
+	// raises the store's entry format (docs/upgrading.md) to 7.
 	KeepValue, KeepLease bool
-	// Key is the key of OpPut, OpDelete, OpGet and OpAdd, or the message key of OpAppend.
+	// Key is the key of OpPut, OpDelete, OpGet and OpAdd. For OpAppend, it is the message's key.
 	Key []byte
-	// Value is the value that OpPut sets, or the message body of OpAppend. Lease is the lease to
-	// which OpPut attaches the key.
+	// Value is the value that OpPut sets. For OpAppend, it is the message's body. Lease is the
+	// lease to which OpPut attaches the key.
 	Value []byte
 	Lease LeaseID
 	// Range selects the keys that OpDeleteRange removes or OpRange reads.
@@ -106,8 +106,9 @@ func PutWith(key, value []byte, opts PutOptions) Op {
 // Delete removes key. Deleting a missing key is not an error.
 func Delete(key []byte) Op { return Op{Kind: OpDelete, Key: key} }
 
-// DeleteRange removes the keys in [from, to). An empty "to" means no upper bound. The operation
-// counts towards [MaxTxnVisits] in the same way as a [Range] with CountOnly.
+// DeleteRange removes the keys in [from, to). An empty "to" means no upper bound. The keys in the
+// range count towards the transaction's scan limit, [MaxTxnVisits]. Each earlier Put or Add in the
+// branch counts as one more key.
 func DeleteRange(from, to []byte) Op {
 	return Op{Kind: OpDeleteRange, Range: RangeOptions{From: from, To: to}}
 }
@@ -120,13 +121,13 @@ func DeletePrefix(prefix []byte) Op {
 // Get reads key.
 func Get(key []byte) Op { return Op{Kind: OpGet, Key: key} }
 
-// Range reads the keys that opts select, including the transaction's earlier writes. In opts,
+// Range reads the keys that opts select. It sees the transaction's earlier writes. In opts,
 // Revision, Level and MaxBytes must be zero.
 //
 // With CountOnly or Reverse, the store may have to scan the whole range. In a transaction that
-// writes, such a Range counts towards MaxTxnVisits. The amount counted is the number of keys in the
-// range before the transaction, plus the number of earlier puts and adds in the branch. With
-// CountOnly and a Limit, the amount counted is at most Limit.
+// writes, such a Range counts towards the scan limit, [MaxTxnVisits]. Each key that was in the
+// range before the transaction is counted. Each earlier Put or Add in the branch counts as one more
+// key. If both CountOnly and Limit are set, at most Limit keys are counted.
 func Range(opts RangeOptions) Op { return Op{Kind: OpRange, Range: opts} }
 
 // Nested executes a transaction within another one. The comparisons of t see the state before the
@@ -189,14 +190,14 @@ func (o Op) validate(depth int) error {
 
 // Txn is an atomic transaction with comparisons and two lists of operations, called branches. If
 // all comparisons hold, the success branch is executed. Otherwise the failure branch is executed.
-// Comparisons see the state before the transaction; each operation sees the effects of those before
-// it. A branch may write a key only once, unless a NextRevision separates the writes.
+// Comparisons see the state before the transaction; each operation sees the effects of the earlier
+// operations. A branch may write a key only once, unless a NextRevision separates the writes.
 //
 // Begin a transaction with If or Do; the zero value is an empty transaction. A read-only
 // transaction (ReadOnly) adds no entry to the log, and any replica can execute it.
 //
-// A Txn, an Op and a Compare refer to the slices that they were built from. A store or client reads
-// those slices only during the call that executes the transaction.
+// A Txn, an Op and a Compare may share memory with the slices that they are built from. A store or
+// client reads those slices only during the call that executes the transaction.
 type Txn struct {
 	Compares []Compare
 	Success  []Op
@@ -326,12 +327,12 @@ type OpResult struct {
 	// Found and Item are the result of OpGet.
 	Found bool
 	Item  Item
-	// Deleted is the number of keys that OpDelete or OpDeleteRange removed, or of streams that
-	// OpDeleteStream removed.
+	// Deleted is the number of keys that OpDelete or OpDeleteRange removed. For OpDeleteStream, it
+	// is 1 if the stream existed, and otherwise 0.
 	Deleted uint64
-	// Range is the result of OpRange, otherwise nil.
+	// Range is the result of OpRange. It is nil for other operations.
 	Range *RangeResult
-	// Txn is the result of OpTxn, otherwise nil.
+	// Txn is the result of OpTxn. It is nil for other operations.
 	Txn *TxnResult
 	// Sum is the counter's value after OpAdd.
 	Sum int64
@@ -350,9 +351,10 @@ type TxnResult struct {
 	// Applied is the index of the last log entry that the replica had applied when it executed a
 	// read-only transaction. It is 0 if the transaction writes.
 	Applied Index
-	// Ahead is the number of reservations that are ahead of this transaction in the store's queue
-	// and conflict with the writes of its success branch; see [Reservation]. If Ahead is not 0, the
-	// failure branch was executed regardless of the comparisons.
+	// Ahead is the number of reservations that kept this transaction from succeeding; see
+	// [Reservation]. Each of them is ahead of the transaction in the store's queue, and covers a
+	// key that the success branch could write. If Ahead is not 0, the failure branch was executed
+	// regardless of the comparisons.
 	Ahead int
 }
 
@@ -368,7 +370,7 @@ type DeleteResult struct {
 type SwapResult struct {
 	// Swapped reports that the key had the expected mod revision and now has the new value.
 	Swapped bool
-	// Revision is the store's revision afterwards.
+	// Revision is the store's revision after the compare-and-swap.
 	Revision Revision
 	// If nothing was swapped, Found reports whether the key exists, and Current is its item.
 	Found   bool
