@@ -29,12 +29,12 @@ type RestoreArchiveOptions struct {
 	Node NodeID
 	// Cluster is the new cluster's name. Default: the name in the archive.
 	Cluster string
-	// Time limits the restore to the entries appended up to that time, by the clock of the leader
-	// that appended them. Default: the latest state.
+	// Time is the point in time to restore. Entries that were appended later are left out. An
+	// entry's time comes from the clock of the leader that appended it. Default: the latest state.
 	Time time.Time
-	// Revision is an alternative to Time. One store, selected by the Store field, is restored to this
-	// revision. The other groups are restored to about the time of that revision. To find that time,
-	// RestoreArchive replays the store in a temporary directory below os.TempDir.
+	// Revision is an alternative to Time. One store, selected by the Store field, is restored to
+	// this revision. The other groups are restored to about the time of that revision. To find that
+	// time, RestoreArchive replays the store's log in a temporary directory below os.TempDir.
 	Revision Revision
 	// Store names the store that Revision refers to. Default: the store with the lowest ID.
 	Store string
@@ -43,8 +43,9 @@ type RestoreArchiveOptions struct {
 	// RestoreArchive fails if that clock is more than a minute behind the latest time that the
 	// archive covers. Setting MinRevision skips that check.
 	MinRevision Revision
-	// Step, if set, is called as each step begins: "locating" (only with Revision), "verifying" and
-	// "restoring". For progress in bytes, use archive.Options.Progress.
+	// Step, if set, is called with the name of each step as that step begins. The steps are
+	// "locating" (only if Revision is set), "verifying" and "restoring". For progress in bytes, use
+	// archive.Options.Progress.
 	Step func(name string)
 	// FS is the file system that holds Dir. Default: the operating system's.
 	FS vfs.FS
@@ -72,8 +73,8 @@ func (o RestoreArchiveOptions) Validate() error {
 type RestoredNode struct {
 	Node    NodeID `json:"node"`
 	Cluster string `json:"cluster"`
-	// Unconfirmed means that the backup was taken from a replica without a quorum confirming that the
-	// replica was up to date. Such a backup may lack acknowledged writes.
+	// Unconfirmed means that the backup came from a replica that may have been out of date, because
+	// no quorum confirmed the replica's state. Such a backup may lack acknowledged writes.
 	Unconfirmed bool `json:"unconfirmed"`
 	// RevisionFloor is a lower bound: every store continues at this revision or a higher one.
 	RevisionFloor Revision `json:"revision_floor"`
@@ -94,14 +95,15 @@ type RestoredGroup struct {
 // Once opened, that node is a single-node cluster. Further nodes can join the cluster with empty
 // data directories, and need not reuse the old node names.
 //
-// Log indexes, positions and stream offsets are preserved. New revisions are higher than any that
-// the archived cluster can have reached, so a watch that resumes from an old revision gets
-// ErrCompacted. Each lease restarts with its full TTL.
+// Log indexes, positions and stream offsets are preserved. Each store continues at a revision that
+// is higher than every revision of the archived cluster. A watch that resumes from an old revision
+// fails with ErrCompacted. Each lease restarts with its full TTL.
 //
 // RestoreArchive verifies the data before it writes to Dir, and so reads the data at least twice.
-// The error wraps an *archive.DamageError for a bad file, archive.ErrOutOfRange if no backup covers
-// the time or revision, and fs.ErrExist if Dir already holds a node. A failed or interrupted call
-// can be repeated, and leaves no partly restored node that could be started.
+// If a file in the archive is damaged, the error wraps an *archive.DamageError. If no backup covers
+// the time or revision, it wraps archive.ErrOutOfRange. If Dir already holds a node, it wraps
+// fs.ErrExist. You can retry a call that failed or was interrupted. A node cannot be started from a
+// partly restored directory.
 func RestoreArchive(ctx context.Context, from *archive.Archive, opts RestoreArchiveOptions) (RestoredNode, error) {
 	if err := opts.Validate(); err != nil {
 		return RestoredNode{}, err

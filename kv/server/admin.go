@@ -17,11 +17,11 @@ import (
 //	/          a view of the whole cluster
 //	/console/  keys, changes, streams, logs, leases, locks and backups; see AdminAccess.Data
 //	/cluster   the view of the cluster as JSON: overview.Cluster
-//	/healthz   503 with the reasons if Unhealthy has any, otherwise 200
-//	/livez     503 with the reasons if NeedsRestart has any, otherwise 200
-//	/readyz    503 with the reasons if Unready has any, otherwise 200
+//	/healthz   503 with the problems that Server.Unhealthy returns, or 200 if there are none
+//	/livez     503 with the problems that Server.NeedsRestart returns, or 200 if there are none
+//	/readyz    503 with the problems that Server.Unready returns, or 200 if there are none
 //	/metrics   Prometheus metrics
-//	/status    Report as JSON
+//	/status    the result of Server.Report as JSON
 //	/debug/pprof/
 func (s *Server) Admin() http.Handler {
 	mux, access, monitored := http.NewServeMux(), &s.opts.AdminAccess, s.monitor.Handler()

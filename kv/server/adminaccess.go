@@ -16,8 +16,9 @@ import (
 type Access string
 
 const (
-	// AccessOpen allows anyone who can reach the port, and is the default. Different rules apply to
-	// the pages under /console/; see [AdminAccess.Data].
+	// AccessOpen allows anyone who can reach the port. It is the default, except for the pages
+	// under /console/. Those pages can require a login even with AccessOpen; see
+	// [AdminAccess.Data].
 	AccessOpen Access = "open"
 	// AccessIdentity allows callers that Options.Identify authenticates.
 	AccessIdentity Access = "identity"
@@ -41,9 +42,9 @@ type AdminAccess struct {
 	Data Access `json:"data,omitempty"`
 }
 
-// Validate returns an error that lists all invalid fields, named as in the server's configuration
-// file. AccessIdentity is valid only if canIdentify is true. Pass true if [Options.TLS] or
-// [Options.Identify] is set.
+// Validate returns an error that lists all invalid fields. The error uses the field names of the
+// server's configuration file, such as admin_access.metrics. AccessIdentity is valid only if
+// canIdentify is true. Pass true if [Options.TLS] or [Options.Identify] is set.
 func (a AdminAccess) Validate(canIdentify bool) error {
 	var faults []error
 	for _, part := range []struct {

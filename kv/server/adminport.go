@@ -47,8 +47,8 @@ var defaultAdminTimeouts = adminTimeouts{
 	header: 5 * time.Second, body: 10 * time.Second, answer: time.Minute, idle: time.Minute,
 }
 
-// ServeAdmin serves [Server.Admin] on a listener, and closes the listener when it returns. It
-// limits the number of connections, so that they cannot exhaust the node's file descriptors, and
+// ServeAdmin serves the pages of [Server.Admin] on l, and closes l before returning. It limits the
+// number of connections, so that they cannot exhaust the node's file descriptors. It also
 // disconnects slow clients. It blocks until Close is called, and then returns nil. If the listener
 // fails first, ServeAdmin returns that error.
 func (s *Server) ServeAdmin(l net.Listener) error {

@@ -56,8 +56,8 @@ func (s *Server) clientPort() rpc.ServerOptions {
 		Surplus: s.monitor.RefusedClient}
 }
 
-// EtcdLimits returns the connection limit of the etcd port, which is 0 unless Options.Etcd is set.
-// Call the returned function to count a refused etcd connection in the node's metrics.
+// EtcdLimits returns the connection limit of the etcd port. The limit is 0 unless Options.Etcd is
+// set. Call the returned function to count a refused etcd connection in the node's metrics.
 func (s *Server) EtcdLimits() (conns int, refused func()) {
 	return s.limits.etcd, func() { s.monitor.Refused(monitor.Etcd) }
 }

@@ -67,8 +67,8 @@ func (s *Server) Status(ctx context.Context) NodeStatus {
 	return out
 }
 
-// Foreign is a request that arrived over another protocol, such as etcd's, translated into
-// LedgerKV's client protocol.
+// Foreign describes a request that arrived over another protocol, such as etcd's. Its fields hold
+// the equivalent request in LedgerKV's client protocol.
 //
 // Deprecated: it exposes internal types, and package kv/etcd no longer needs it.
 type Foreign struct {
@@ -93,9 +93,9 @@ func (f Foreign) request() service.Request {
 	return r
 }
 
-// Allow calls the function do if the request is allowed. If a concurrent change of rights keeps the
-// function from taking effect, Allow checks the request again. If the request is still allowed,
-// Allow calls the function again.
+// Allow calls the function do if the client has the rights that request f needs. The function can
+// fail without effect because access rights changed in the meantime. In that case, Allow checks the
+// request again. If the request is still allowed, Allow calls the function again.
 //
 // Deprecated: see Foreign.
 func (s *Server) Allow(ctx context.Context, f Foreign, do func(ctx context.Context) error) error {
@@ -107,8 +107,8 @@ func (s *Server) Allow(ctx context.Context, f Foreign, do func(ctx context.Conte
 	return err
 }
 
-// AllowStream returns a value that rechecks the caller's rights during a streaming response, after
-// [Server.Allow] has accepted the request.
+// AllowStream returns a value that rechecks the caller's rights during a streaming response. Call
+// AllowStream after [Server.Allow] has accepted the request.
 //
 // Deprecated: see Foreign.
 func (s *Server) AllowStream(f Foreign) *rights.Stream {

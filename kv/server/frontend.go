@@ -20,21 +20,21 @@ import (
 // PortOptions configure the client port and the admin port of a kv.Host.
 type PortOptions struct {
 	// Client is the address of the client port, host:port; port 0 selects a free one. Required,
-	// unless ClientListener is set. Other nodes also fetch this node's status from this port, to show
-	// it on their admin ports.
+	// unless ClientListener is set. Other nodes also fetch this node's status from this port, and
+	// show that status on their admin pages.
 	Client string
 	// Admin is the address of the admin port, host:port, which serves the pages of Server.Admin.
 	// Default: no admin port.
 	Admin string
-	// ClientListener and AdminListener are ports that are already bound, to use instead of Client and
-	// Admin. The host closes these listeners.
+	// ClientListener and AdminListener are listeners that you have already opened. Set them instead
+	// of the addresses Client and Admin. The host closes these listeners.
 	ClientListener, AdminListener net.Listener
-	// Serving, if set, is called once with the server, after the host has tried to open every group.
-	// At that time, a group that does not set [kv.GroupOptions.Required] may still be damaged or
-	// under repair. See also Of.
+	// Serving, if set, is called once with the server, after the host has tried to open every
+	// group. At that time, a group that does not set [kv.GroupOptions.Required] may still be
+	// damaged or under repair. [Of] is another way to get the server.
 	Serving func(*Server)
-	// Users names the store that holds the cluster's user accounts. Default: the store "kv", or else
-	// the first store.
+	// Users names the store that holds the cluster's user accounts. The default is the store named
+	// "kv". If there is no such store, the default is the host's first store.
 	Users string
 	// Members lists the client and admin addresses of the nodes, where they are known in advance.
 	// It is optional, as peers announce their client addresses when they connect.
@@ -52,7 +52,8 @@ type PortOptions struct {
 	MemoryBudget int64
 }
 
-// Frontend serves the groups of a kv.Host to package client and to the command line:
+// Frontend returns a [kv.Frontend] that opens a client port and, optionally, an admin port. The
+// client port serves the host's groups to package client and the ledgerkv command:
 //
 //	Frontends: []kv.Frontend{server.Frontend(server.PortOptions{Client: ":7411", Admin: ":7413"})}
 //

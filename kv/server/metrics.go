@@ -70,7 +70,8 @@ func (s *Server) restrictMetrics() {
 }
 
 // Describe and Collect make a Server a prometheus.Collector of the node's ledgerkv_* metrics. To
-// add several servers to one registry, label each with prometheus.WrapRegistererWith.
+// add several servers to one registry, give each server distinct labels with
+// prometheus.WrapRegistererWith.
 func (s *Server) Describe(out chan<- *prometheus.Desc) { s.monitor.Describe(out) }
 
 // Collect implements prometheus.Collector. It waits at most a second for the replicas to report
@@ -80,12 +81,16 @@ func (s *Server) Collect(out chan<- prometheus.Metric) { s.monitor.Collect(out) 
 // Unready returns the reasons why the node should get no requests at the moment, or nil.
 func (s *Server) Unready() []string { return s.monitor.Problems(monitor.Unready) }
 
-// Unhealthy returns the problems that usually need an operator, or nil. The problems are: a stalled
-// internal event loop; a lost data directory ([node.Node.DirectoryLost]); a cloned node
-// ([node.Node.Cloned]); and a replica that has stopped, could not be opened or has lost its state.
+// Unhealthy returns the problems that usually need an operator, or nil. It reports these problems:
+//
+//   - An internal event loop has stalled.
+//   - The data directory was removed or replaced ([node.Node.DirectoryLost]).
+//   - Another process runs on a copy of the data directory ([node.Node.Cloned]).
+//   - A replica has stopped or could not be opened.
+//   - A replica's state is damaged or incomplete.
 func (s *Server) Unhealthy() []string { return s.monitor.Problems(monitor.Unhealthy) }
 
 // NeedsRestart returns the problems that a restart may fix, or nil: stalled internal event loops
-// and stopped replicas. It omits a group that could not be opened, because the node's other groups
-// keep running.
+// and stopped replicas. A group that could not be opened is not reported, because a restart would
+// interrupt the node's working groups.
 func (s *Server) NeedsRestart() []string { return s.monitor.Problems(monitor.NeedsRestart) }

@@ -20,8 +20,9 @@ import (
 type Member struct {
 	ID   node.NodeID
 	Peer string
-	// Client is the address to which clients are redirected, unless the member has announced its own
-	// client address (node.Options.Client). Admin is the address of the admin port, and may be empty.
+	// Client is the address of the member's client port, to which clients are redirected. An
+	// address that the member announces itself (node.Options.Client) takes precedence. Admin is the
+	// address of the admin port, and may be empty.
 	Client string
 	Admin  string
 }
@@ -30,14 +31,15 @@ type Member struct {
 type Group struct {
 	ID   node.GroupID
 	Name string
-	// Group is this node's replica. It is nil if the group could not be opened; Err then holds the
-	// reason, and the other groups are still served. Group and Err are both nil while the group is
-	// being opened; see Options.Node.
+	// Group is this node's replica. If the group could not be opened, Group is nil and Err holds
+	// the reason. The server still serves the other groups. Group and Err are both nil while the
+	// group is being opened; see Options.Node.
 	Group *node.Group
 	Err   error
 	// Store is the group's key-value store, or nil for another kind of group.
 	Store *kv.Store
-	// Engine is the name of the store's engine, for [Server.Report]. It is empty for a log group.
+	// Engine is the name of the store's engine, for [Server.Report]. Leave it empty if the group is
+	// not a store.
 	Engine string
 }
 
@@ -70,14 +72,15 @@ type Options struct {
 	// Bearer TOKEN"). If the request has no token, the user is the result of CertifiedUser.
 	Identify func(r *http.Request) (user string, err error)
 	// Users names the store that holds the user accounts, which apply to all groups; see package
-	// kv/access. Default: the first of Groups that has a Store when the server is created.
+	// kv/access. The default is the first element of Groups whose Store field is set when New is
+	// called.
 	Users string
-	// Etcd is the address of the node's etcd port, as returned by [Server.Report]. It is empty if the
-	// node has no etcd port.
+	// Etcd is the address of the node's etcd port. [Server.Report] includes this address. Leave
+	// Etcd empty if the node has no etcd port.
 	Etcd string
 	// Dir is the node's directory and Version is the program's version. Both appear in
-	// [Server.Report]. The server also records in Dir whether authentication is enabled, and looks
-	// there for the request file that Recover writes.
+	// [Server.Report]. The server also records in Dir whether authentication is enabled. [Recover]
+	// needs Dir too, because it passes its request to the server through a file in that directory.
 	Dir     string
 	Version string
 	// LeaderWait is how long a request waits for a leader. Default 1 s, which normally covers an
@@ -89,7 +92,7 @@ type Options struct {
 	MemoryBudget int64
 	// QuietInterval is how often a client that follows an idle log gets a keep-alive message. It is
 	// also the interval between progress notifications for idle watches. Default 2 s. Keep it well
-	// below 6 s, the shortest timeout that such a client can have.
+	// below 6 s, because a client may give up on a node that is silent for that long.
 	QuietInterval time.Duration
 	// Tables returns additional tables for the cluster page, which is "/" on the admin port. It is
 	// called every second while the page is being viewed, and must return soon after ctx is done.

@@ -13,7 +13,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// ClientPort serves an embedded store to package client and the command line, at host:port:
+// ClientPort returns a value for kv.Options.Serve that opens a client port at address (host:port).
+// The port serves the node's groups to package client and the ledgerkv command:
 //
 //	kv.Open(kv.Options{Dir: "data", Serve: server.ClientPort(":7411")})
 //
@@ -22,7 +23,8 @@ func ClientPort(address string) func(node.Options) (kv.Port, error) {
 	return Ports(PortOptions{Client: address})
 }
 
-// Ports is like Frontend, but returns a value for kv.Options.Serve.
+// Ports returns a value for kv.Options.Serve that opens a client port and, optionally, an admin
+// port. They work like the ports of [Frontend].
 func Ports(ports PortOptions) func(node.Options) (kv.Port, error) {
 	return func(opts node.Options) (kv.Port, error) {
 		opts.Logger = cmp.Or(opts.Logger, slog.Default())

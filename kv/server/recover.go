@@ -32,14 +32,16 @@ type recovery struct {
 // maxRecoverBytes limits the size of recoverFile.
 const maxRecoverBytes = 4096
 
-// ErrNoNode means that no node is running in the directory.
+// ErrNoNode means that no running node uses the data directory that was passed to [Recover].
 var ErrNoNode = errors.New("server: no node is running in the directory")
 
-// Recover restores administrative access to a cluster. It asks the node that runs in dir to give
-// the named user the admin role and a new token. The caller generates the token and passes its
-// hash; see [access.HashToken]. The user is created if necessary. Recover blocks until the node has
-// made the change. If ctx is done first, Recover withdraws the request, but the node may already
-// have started the change. Recover returns ErrNoNode if no node is running, and an error if
+// Recover restores administrative access to a cluster. It asks the running node whose data
+// directory is dir to give the named user the admin role and a new token. The caller generates the
+// token and passes its hash; see [access.HashToken]. The user is created if necessary. Recover
+// blocks until the node has made the change. If ctx is done first, Recover withdraws the request,
+// but the node may already have started the change.
+//
+// Recover fails with ErrNoNode if no running node uses dir. It fails with another error if
 // authentication is disabled. On Unix, the caller must run as root or as the system user that runs
 // the node. The caller needs no rights in the cluster.
 func Recover(ctx context.Context, dir, user string, token access.TokenHash) error {

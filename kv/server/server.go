@@ -141,8 +141,8 @@ func (s *Server) SetNode(n *node.Node) {
 // SetGroup tells the server that a group has opened (g.Group is set) or has failed to open (g.Err
 // is set). Options.Groups must have listed the group with Group and Err both nil. The group is
 // served immediately, even if other groups are still being opened. If g.Err is a
-// *node.RepairingError, call SetGroup again once the repair has ended and the group has opened or
-// failed to open. Call SetNode before the first SetGroup.
+// *node.RepairingError, open the group again after the repair, and call SetGroup again with the
+// outcome. Call SetNode before the first SetGroup.
 func (s *Server) SetGroup(g Group) error {
 	place, named := s.groupIndex[g.Name]
 	switch {
@@ -189,9 +189,9 @@ func (s *Server) all() []*served {
 	return all
 }
 
-// Serve accepts connections on a listener, and closes the listener when it returns. It blocks until
-// Shutdown or Close is called, and then returns nil. If other code closes the listener first, Serve
-// returns an error.
+// Serve serves the client port on l, and closes l before returning. It blocks until Shutdown or
+// Close is called, and then returns nil. If other code closes the listener first, Serve returns an
+// error.
 func (s *Server) Serve(l net.Listener) error {
 	if s.opts.TLS.OpenToClients() && !s.svc.HadUsers() && listen.Reachable(l) {
 		s.opts.Logger.Warn("other machines can reach this port, it needs no certificate (open_to_clients), "+

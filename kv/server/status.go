@@ -14,7 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// The roles that the status reports for a replica that is not running.
+// The values of [model.GroupStatus.Role] for a replica that is not running.
 const (
 	// RoleStopped means that the replica has stopped or could not be opened.
 	RoleStopped = "stopped"

@@ -18,8 +18,8 @@ type Cluster struct {
 	Nodes  []Node  `json:"nodes"`
 	Groups []Group `json:"groups"`
 	// EntriesPerSecond and BytesPerSecond are the rates at which the logs grow, summed over all
-	// groups. RequestsPerSecond is summed over all nodes. It counts requests on the client and etcd
-	// ports and calls to embedded stores, except requests for status or metrics.
+	// groups. RequestsPerSecond is summed over all nodes. It counts requests to the client and etcd
+	// ports, as well as calls to embedded stores. Requests for status or metrics are not counted.
 	EntriesPerSecond  float64 `json:"entries_per_second"`
 	BytesPerSecond    float64 `json:"bytes_per_second"`
 	RequestsPerSecond float64 `json:"requests_per_second"`
@@ -39,8 +39,9 @@ const (
 	StateUnready = "unready"
 	// StateAway means that the node is unreachable.
 	StateAway = "away"
-	// StateUnknown means that the node has not been polled yet for its status. A node is also in this
-	// state if it exchanges Raft messages but cannot be polled; see Node.Error.
+	// StateUnknown means that the node's status is not available. Either the node has not been
+	// polled yet, or polling fails although the node still sends Raft messages. Node.Error says why
+	// polling fails.
 	StateUnknown = "unknown"
 )
 
@@ -54,7 +55,8 @@ type Node struct {
 	Error string `json:"error,omitempty"`
 	// Leads is the number of groups that the node leads.
 	Leads int `json:"leads"`
-	// Behind is the highest Replica.Behind of the node's replicas.
+	// Behind is the largest number of log entries by which any of the node's replicas lags; see
+	// [Replica.Behind].
 	Behind            uint64  `json:"behind"`
 	RequestsPerSecond float64 `json:"requests_per_second"`
 	// Answered is when the node last reported its Status. Until the first report, Status holds only
@@ -72,7 +74,7 @@ type Node struct {
 type Group struct {
 	ID   uint64 `json:"id"`
 	Name string `json:"name"`
-	// Engine is the storage engine of a store. It is empty for a log.
+	// Engine is the storage engine of a store. It is empty if the group is not a store.
 	Engine string `json:"engine,omitempty"`
 	// Leader is the leader's node ID, or empty if no responding node is the current leader.
 	Leader           string    `json:"leader"`
@@ -90,13 +92,13 @@ type Group struct {
 // Replica is one node's replica of a group.
 type Replica struct {
 	Node string `json:"node"`
-	// Role is the replica's last known role, such as leader or follower. Up is true if the node
-	// responds.
+	// Role is the replica's last known role, such as leader or follower. Up is true if the
+	// replica's node answers status requests.
 	Role string `json:"role"`
 	Up   bool   `json:"up"`
-	// Behind is the number of entries in the leader's log that are not durable on this replica. If
-	// the group has no leader, the replica is compared with the longest log among the group's
-	// replicas.
+	// Behind is the number of entries in the leader's log that this replica has not flushed to
+	// disk. If the group has no leader, the replica is compared with the longest log among the
+	// group's replicas.
 	Behind uint64 `json:"behind"`
 
 	late bool

@@ -8,7 +8,7 @@ import (
 
 // plot is the last window of a rate, as SVG paths of size plotWidth by plotHeight.
 type plot struct {
-	// Line is the SVG path of the curve, and Area that of the area below the curve.
+	// Line is the SVG path of the curve. Area is the SVG path of the area below the curve.
 	Line, Area string
 	// Peak is the highest plotted rate. The vertical axis ends at max(Peak, 1).
 	Peak float64

@@ -24,7 +24,8 @@ type view struct {
 	web.Frame
 	// State is SeverityProblem, SeverityWarning or StateReady. Headline summarizes the cluster.
 	State, Headline string
-	// Asked is when the nodes were polled. Stale is how long ago, if longer than maxGap.
+	// Asked is when the nodes were polled. Stale is the time since then, and is set only if that
+	// time exceeds maxGap.
 	Asked, Stale string
 	// All is set if the request has the query parameter "all". Otherwise MoreProblems and
 	// MoreGroups count the problems and groups that the page omits.

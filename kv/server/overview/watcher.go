@@ -20,15 +20,16 @@ const (
 	idleAfter = 10 * time.Second
 )
 
-// Member is a node of the cluster, as seen by the local node, which runs the [Watcher].
+// Member is a node of the cluster, as seen by the local node. The local node is the one that runs
+// the [Watcher].
 type Member struct {
 	ID string
-	// The addresses are empty if they are not known.
+	// Client, Peer and Admin are the addresses of the member's ports. An unknown address is empty.
 	Client, Peer, Admin string
-	// Linked is true if the local node has or is trying to establish a Raft connection to this
-	// member. Connected, Silent and Problem apply only if Linked is true. Connected reports whether
-	// the connection between the two nodes is up. Silent is the time since the member's last message.
-	// Problem is why there is no connection.
+	// Linked is true if the local node has a Raft connection to this member, or is trying to
+	// establish one. Connected, Silent and Problem apply only if Linked is true. Connected reports
+	// whether the connection between the two nodes is up. Silent is the time since the member's
+	// last message. Problem is why there is no connection.
 	Linked, Connected bool
 	Silent            time.Duration
 	Problem           string
