@@ -68,8 +68,7 @@ func (c *connection) define(flags *flag.FlagSet, group string) {
 		"`file` containing a user's token (or set $"+userTokenVariable+" to the token)")
 	flags.StringVar(&c.token, "token", "", "a user's `token`; visible in the process list, so prefer --token-file")
 	flags.DurationVar(&c.timeout, "timeout", 10*time.Second, "how long to wait for the cluster, including retries; "+
-		`"bench" workloads ignore this limit; once running, "watch", "lease keepalive", `+
-		`"log tail --follow" and "stream tail --follow" retry without limit`)
+		`long-running commands, such as "watch", "lock" and "bench", can wait longer`)
 }
 
 // named reports whether the endpoints were set explicitly, by the flag or the variable.

@@ -22,9 +22,9 @@ func (r *readFlags) define(flags *flag.FlagSet, conn *connection) {
 	flags.BoolVar(&r.lease, "lease", false,
 		"let the leader answer without contacting a quorum while it holds a leader lease; see docs/configuration.md")
 	flags.Uint64Var(&r.atLeast, "at-least", 0,
-		"accept stale data from any node, but wait until that node has reached this `revision`")
+		"accept stale data, but wait until the contacted node has reached this `revision`")
 	flags.DurationVar(&r.staleness, "max-staleness", 0,
-		"accept data from any node if it is stale by at most this `duration`; see docs/guarantees.md")
+		"accept data that is stale by at most this `duration`; see docs/guarantees.md")
 	flags.BoolVar(&conn.nearest, "nearest", false,
 		"prefer to read from the first endpoint listed, even if it is not the leader; consistency is not affected")
 }
