@@ -26,8 +26,8 @@ first users are imported or restored from a cluster with authentication disabled
 also stays disabled when the first user is added through the etcd port of a node that sets
 etcd_explicit_auth.
 
-To prevent a lockout, the command fails unless an administrator can log in. Either an administrator
-must have a password or an unexpired token, or you must connect with an administrator's certificate.`,
+To guard against a lockout, either an administrator must have a password or an unexpired token, or
+you must connect with an administrator's certificate.`,
 		Examples: [][2]string{{"@ auth enable", "enable authentication"}},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand

@@ -63,13 +63,13 @@ func userAddVerb() cli.Verb {
 		Name: "user add", Args: "NAME[=ROLE,...]...", Min: 1, Max: -1,
 		Short: "add users",
 		Long: `Adds users, each with the roles listed after its name. A user can authenticate with a token from
-"token create". If the cluster asks for client certificates, a user can instead present a
-certificate from "cert client NAME".
+"token create", over TLS or loopback. If the cluster asks for client certificates, a user can
+instead present a certificate from "cert client NAME".
 
 Adding the first user enables authentication, so add a user for every active client in the same
-command. One of the first users must have the role admin. When it adds the first users, the command
-prints a token for one administrator, unless your client certificate authenticates you as an
-administrator. If you pass no certificate, the token belongs to the first administrator listed.`,
+command. One of the first users must have the role admin. The command prints a token for one such
+user, unless your client certificate already authenticates you as one. If you pass no certificate,
+the token is for the first such user listed.`,
 		Examples: [][2]string{
 			{"(umask 077; @ user add root=admin > root.token)",
 				"add the first user; then pass --token-file root.token"},
@@ -320,7 +320,7 @@ replaces one that is still waiting in DIR.`,
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var out format
 			out.define(flags)
-			dir := flags.String("dir", "", "data `directory` of a running node (required)")
+			dir := flags.String("dir", "", "data `directory` of a running node that has the store of users (required)")
 			timeout := flags.Duration("timeout", 30*time.Second, "how long to wait for the node")
 			return func(ctx context.Context, call *cli.Call) error {
 				user, err := userArgument(call.Args[0])
