@@ -10,20 +10,20 @@ var (
 	// later.
 	ErrBusy = errors.New("raft: too many uncommitted bytes or reads in flight; nothing was done, try again")
 	// ErrNotVoter means that the target of a leadership transfer is not a voter in the active
-	// configuration, or is losing its vote in the current membership change (see Member.WasVoter).
-	// Nothing was done.
+	// configuration. A member that is losing its vote in a membership change does not count as a
+	// voter. Nothing was done.
 	ErrNotVoter = errors.New("raft: the node has no vote in the active configuration; name a voter")
 	// ErrTargetFull means that the target of a leadership transfer has no disk space for entries,
 	// although a quorum has space. Nothing was done.
 	ErrTargetFull = errors.New("raft: the node has no space for writes, and others have; " +
 		"nothing was done, free some space there or name another node")
-	// ErrNoSpace means that fewer than a quorum of voters are reachable and have disk space.
+	// ErrNoSpace means that the reachable voters that have disk space are too few to form a quorum.
 	// Nothing was done; try again once space has been freed.
 	ErrNoSpace = errors.New("raft: no majority of the group has space for writes; " +
 		"nothing was done, free some space and try again")
 	// ErrConfigurationPending means that an earlier membership change is not complete yet, or that
 	// the leader has not yet committed an entry in its term. [Core.ChangeChecked] also returns this
-	// error if no check from [Core.CheckChange] is running. Nothing was done; try again later.
+	// error if no membership change is being checked. Nothing was done; try again later.
 	ErrConfigurationPending = errors.New("raft: a configuration change is in progress or the term has just begun; " +
 		"nothing was done, try again")
 	// ErrUnchanged means that the requested configuration is already active. Nothing was done.
@@ -33,16 +33,16 @@ var (
 		"nothing was done, add another voter first")
 	// ErrNoMajority means that a membership change would leave the group without a majority of
 	// voters that respond and can store entries. Nothing was done. The returned error wraps
-	// ErrNoMajority and names the voters that failed the check (see [Core.CheckChange]).
-	// MemberChange.Force skips the check.
+	// ErrNoMajority and names the voters that do not respond or cannot store entries.
+	// [Core.CheckChange] starts the check for this condition, unless MemberChange.Force is set.
 	ErrNoMajority = errors.New("raft: the change would leave the group without a reachable majority")
 )
 
 // ChangeError reports which of the requested membership changes is invalid, and why. Nothing was
 // done.
 type ChangeError struct {
-	// Position is the index of the change in the request. It is always 0 in an error from
-	// Core.ChangeChecked.
+	// Position is the index of the invalid change in the caller's slice of changes. Position is
+	// always 0 in an error from Core.ChangeChecked.
 	Position int
 	Change   MemberChange
 	// Reason says why the change was refused.
@@ -76,8 +76,8 @@ var ErrNotLeader = errors.New("raft: not the leader")
 // NotLeaderError reports that a request must go to the leader. Nothing was done. With errors.Is, a
 // NotLeaderError matches ErrNotLeader.
 type NotLeaderError struct {
-	// Leader is the current leader, or None if this replica knows of no leader. A leader that is
-	// transferring leadership names the target of the transfer instead.
+	// Leader is the current leader, or None if this replica knows of no leader. If this replica is
+	// transferring leadership, Leader is the target of the transfer.
 	Leader NodeID
 }
 
@@ -114,7 +114,8 @@ func protocolError(m *Message, format string, args ...any) error {
 
 // EntryError reports that an entry of a batch can't be proposed. Nothing was done.
 type EntryError struct {
-	// Position is the index of the entry in the batch. Kind and Size are copied from the entry.
+	// Position is the entry's index in the batch slice, not a position in the log. Kind and Size
+	// are copied from the entry.
 	Position int
 	Kind     Kind
 	Size     uint32

@@ -33,10 +33,12 @@ func (f *forwardedReads) count() int {
 // the leader to confirm its leadership with a round of heartbeats. Several reads can share one
 // round. The id must be unique; see ReadID.
 //
-// The index appears in Output.Reads; serve the read once that index is applied. The id appears in
-// Output.ReadsFailed instead if the leader changes, refuses the request, or does not respond within
-// an ElectionTimeout. ForwardRead returns a *NotLeaderError if no leader is known or this node is
-// not a member, and ErrBusy if 65,536 reads are pending.
+// The index appears in Output.Reads. Serve the read once the entry at that index is applied. The
+// read fails if the leader changes, refuses the request, or does not respond within an
+// ElectionTimeout. The id then appears in Output.ReadsFailed.
+//
+// ForwardRead returns a *NotLeaderError if no leader is known or this node is not a member. It
+// returns ErrBusy if 65,536 reads are pending.
 func (c *Core) ForwardRead(id ReadID) error {
 	switch {
 	case c.role == Leader:

@@ -11,10 +11,10 @@ func (c *Core) requestSnapshot(p *peer) {
 	c.send(m)
 }
 
-// SnapshotSent reports the outcome of a MsgSnapshot from Output.Send. If ok is true, the peer has
-// received the snapshot that ends at entry id, and the leader resumes replication after that entry.
-// Otherwise the transfer has failed, and the leader retries after the peer's next heartbeat
-// response.
+// SnapshotSent tells the core whether a peer has received a snapshot. Call it after a transfer that
+// the core requested with a MsgSnapshot in Output.Send. If ok is true, the peer has received the
+// snapshot that ends at entry id, and the leader resumes replication after that entry. Otherwise
+// the transfer has failed, and the leader retries after the peer's next heartbeat response.
 func (c *Core) SnapshotSent(to NodeID, id EntryID, ok bool) {
 	p := c.peer(to)
 	if c.role != Leader || p == nil || p.state != Snapshot {
@@ -53,9 +53,10 @@ func (c *Core) handleSnapshot(m *Message) error {
 	return nil
 }
 
-// Installed reports the outcome of Output.Install. If ok is true, the snapshot has durably replaced
-// the whole log; otherwise the log is unchanged. In either case the core accepts entries again.
-// Installed panics unless b.ID equals the Base.ID of the pending Output.Install.
+// Installed tells the core whether the snapshot in Output.Install was installed. If ok is true, the
+// snapshot has durably replaced the whole log; otherwise the log is unchanged. In either case the
+// core accepts entries again. Installed panics unless b.ID equals the Base.ID of the pending
+// Output.Install.
 func (c *Core) Installed(b Base, ok bool) {
 	c.assert(c.installing != nil && c.out.Install == nil && b.ID == c.installing.ID,
 		"Installed answers the Install that was given out")

@@ -60,13 +60,16 @@ func (c *Core) mustWithholdVote(term Term, force bool, round uint64) bool {
 	return p.unstarted > 0 || c.now < p.until
 }
 
-// LeaseRead returns the index at which a linearizable read may be served without a heartbeat round.
-// Such a read is safe while the leader holds a lease: a quorum's promise to vote for no other node
-// for a limited time (Config.LeaseDuration; Raft thesis §6.4.1). The argument now must come from
-// the same clock as Tick's argument. Read that clock after the read request has arrived, so that a
-// process that was paused notices that its lease has expired. LeaseRead returns false if this
-// replica is not the leader, has no lease, is transferring leadership, or has not committed an
-// entry in its term. Use ReadIndex in those cases.
+// LeaseRead returns the index at which a linearizable read may be served without contacting other
+// replicas. Such a read is safe while the leader holds a read lease. A read lease is a quorum's
+// promise not to vote for another node for Config.LeaseDuration (Raft thesis §6.4.1).
+//
+// The argument now must come from the same clock as Tick's argument. Read that clock after the read
+// request has arrived. With an earlier reading, a process that was paused could use an expired
+// lease.
+//
+// LeaseRead returns false if this replica is not the leader, has no lease, is transferring
+// leadership, or has not committed an entry in its term. Use ReadIndex in those cases.
 func (c *Core) LeaseRead(now Monotonic) (Index, bool) {
 	if c.role != Leader || c.transfer.target != None || c.commit < c.termStart || max(now, c.now) >= c.leaseUntil() {
 		return 0, false
@@ -74,13 +77,13 @@ func (c *Core) LeaseRead(now Monotonic) (Index, bool) {
 	return c.commit, true
 }
 
-// LeaseUntil returns the time, on Tick's clock, at which the leader's lease (see [Core.LeaseRead])
-// ends unless another heartbeat is acknowledged. That time is in the past whenever LeaseRead would
-// return false.
+// LeaseUntil returns the time at which the leader's read lease ends unless heartbeats renew it (see
+// [Core.LeaseRead]). The time uses the clock passed to [Core.Tick]. If this replica may not serve
+// reads under a lease, the returned time is not in the future.
 //
-// A caller may share the result and the commit index with readers on other goroutines. The caller
-// must then update both values after each Output, before it sends that output's messages, because
-// one of the messages may transfer leadership.
+// To serve reads on other goroutines, you may share the returned time and the commit index with
+// those goroutines. Update both values after each call of [Core.Output], before you send the
+// output's messages. The order matters because one of the messages may transfer leadership.
 func (c *Core) LeaseUntil() Monotonic {
 	if c.role != Leader || c.transfer.target != None || c.commit < c.termStart {
 		return distantPast

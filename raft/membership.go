@@ -1,19 +1,22 @@
 package raft
 
 // ChangeMembers applies the changes to the active configuration, appends the result to the log, and
-// returns the ID of the new entry. The configuration takes effect immediately, before it is
-// committed (Raft thesis §4.1). If more than one voter is added or removed, the new entry holds a
-// joint configuration, which requires a majority of both the old and the new voters. Once that
-// entry is committed, the leader appends the final configuration automatically. The change is
-// complete when the final, non-joint configuration is committed; see Output.Configuration and
-// Output.Commit. The change may be lost if the leader changes before the returned entry is
-// committed. A leader that is removed or demoted steps down when the change is complete. The core
-// does not retain the changes slice.
+// returns the ID of the new entry. The new configuration takes effect immediately, before it is
+// committed (Raft thesis §4.1).
+//
+// If more than one voter is added or removed, the new entry holds a joint configuration. In a joint
+// configuration, a quorum needs a majority of the old voters and a majority of the new voters. Once
+// the joint configuration is committed, the leader appends the final configuration automatically.
+//
+// The change is complete when the final, non-joint configuration is committed; see
+// Output.Configuration and Output.Commit. The change may be lost if the leader changes before the
+// returned entry is committed. A leader that is removed or demoted steps down when the change is
+// complete. The core does not retain the changes slice.
 //
 // If seen is not nil, the change is a compare-and-swap. The configuration that was active at the
 // entry *seen must still be active, or the call fails with a *ConfigurationChangedError. To keep a
-// request from taking effect twice, take seen from Core.Configuration before the first attempt, and
-// pass the same ID with every retry.
+// request from taking effect twice, call [Core.Configuration] once, before the first attempt. Pass
+// the ID from that result as seen in every attempt.
 //
 // After an error, nothing was done. The error is a *NotLeaderError, ErrConfigurationPending, a
 // *ConfigurationChangedError, a *ChangeError, ErrNoVoterLeft, ErrUnchanged if the changes have no
@@ -53,9 +56,9 @@ func (c *Core) nextConfiguration(changes []MemberChange, seen *EntryID) (Configu
 }
 
 // MayReconfigure returns nil if a membership change may start now. This replica must be the leader,
-// with no leadership transfer in progress; otherwise the error is a *NotLeaderError. The active
-// configuration must be committed and not joint, and an entry of the leader's own term must be
-// committed; otherwise the error is ErrConfigurationPending.
+// with no leadership transfer in progress; otherwise the error is a *NotLeaderError. The error is
+// ErrConfigurationPending if an earlier membership change is not complete, or if the leader has not
+// yet committed an entry in its term.
 func (c *Core) MayReconfigure() error {
 	if err := c.mayPropose(); err != nil {
 		return err

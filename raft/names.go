@@ -13,7 +13,8 @@ import (
 const idSuffixBytes = 1 + 8
 
 // WithDirectory returns the ID that the node named id uses when it rejoins its cluster with a new
-// data directory. The argument is that directory's UUID. For example, "n2" becomes "n2~5f0c91ab".
+// data directory. The argument directory is the UUID of the new data directory. For example, "n2"
+// becomes "n2~5f0c91ab".
 func (id NodeID) WithDirectory(directory [16]byte) NodeID {
 	return NodeID(fmt.Sprintf("%s~%x", id.Name(), directory[:idSuffixBytes/2]))
 }
@@ -29,9 +30,8 @@ func (id NodeID) Name() NodeID {
 }
 
 // Find returns the member whose ID equals name. If there is none, Find returns the member whose
-// [NodeID.Name] equals name. While a node rejoins, the configuration can list both its old ID and
-// its new ID, which have the same Name. If neither ID equals name, Find prefers the member that
-// votes.
+// [NodeID.Name] equals name. If several members have that name, Find prefers a voter. Two members
+// can share a name while a node rejoins with a new data directory.
 func (c Configuration) Find(name NodeID) (found Member, ok bool) {
 	if m, exact := c.Member(name); exact {
 		return m, true
@@ -44,8 +44,8 @@ func (c Configuration) Find(name NodeID) (found Member, ok bool) {
 	return found, ok
 }
 
-// Label returns the name to display for a member. The label is id.Name(), unless Find resolves that
-// name to a different member. In that case, the label is the full ID.
+// Label returns the name to display for a member. The label is id.Name(). However, if
+// [Configuration.Find] returns a different member for that name, the label is the full ID.
 func (c Configuration) Label(id NodeID) NodeID {
 	if m, ok := c.Find(id.Name()); ok && m.ID != id {
 		return id

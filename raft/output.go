@@ -14,13 +14,15 @@ type Output struct {
 	// Send holds the messages that may be sent immediately, such as appends, heartbeats and
 	// heartbeat responses.
 	Send []Message
-	// SendSynced holds the messages that may be sent only once this output and all earlier ones are
-	// durable: vote and pre-vote requests, their responses, MsgAppendResp and MsgStateResp.
+	// SendSynced holds the messages that may be sent only once this output and all earlier outputs
+	// are durable. These messages are vote and pre-vote requests, their responses, MsgAppendResp
+	// and MsgStateResp.
 	SendSynced []Message
 	// Commit is the commit index. It never decreases.
 	Commit Index
-	// Each read in Reads may be served once its Index is applied. The reads in ReadsFailed must not
-	// be served, for example because leadership was lost.
+	// Reads holds the results of ReadIndex and ForwardRead. Each read may be served once the entry
+	// at its Index is applied. The reads in ReadsFailed must not be served, for example because
+	// leadership was lost.
 	Reads       []Read
 	ReadsFailed []ReadID
 	// Install, if not nil, is a snapshot that must replace the whole log. Perform the rest of this
@@ -35,16 +37,17 @@ type Output struct {
 	// Leader.
 	TermStart Index
 	// Quiet is true if this replica has stopped its timers because the group is idle; see
-	// Config.QuietAfter. A quiet follower cannot detect that its leader has failed. If the caller
-	// considers the leader's node dead, it must therefore call [Core.Unreachable] immediately.
+	// Config.QuietAfter. A quiet follower cannot detect that its leader has failed. The caller must
+	// detect that failure instead. Call [Core.Unreachable] as soon as the follower is quiet and you
+	// consider the leader's node dead.
 	Quiet bool
-	// Removed is true if this node has learned that a committed configuration excludes it, and no
-	// leader has contacted the node since.
+	// Removed is true if this node has learned that its removal from the group is committed.
+	// Removed becomes false again if a leader replicates to the node or sends it a heartbeat.
 	Removed bool
 	// Configuration is the active configuration and the ID of the entry that contains it. If that
-	// entry has been compacted, the ID can instead be that of a later compacted entry.
-	// ConfigurationChanged is true in the first output, and whenever Configuration has changed
-	// since the previous output.
+	// entry has been trimmed from the log, the ID may refer to a later entry that has also been
+	// trimmed. ConfigurationChanged is true in the first output, and whenever Configuration has
+	// changed since the previous output.
 	Configuration        ConfigurationEntry
 	ConfigurationChanged bool
 }

@@ -11,12 +11,12 @@ const (
 	Probe ProgressState = iota
 	// Replicate means that the leader sends appends without waiting for each response.
 	Replicate
-	// Snapshot means that the peer needs entries that are compacted or unreadable, and the caller
-	// has been asked to send it a snapshot.
+	// Snapshot means that the peer needs entries that the leader has trimmed or cannot read. The
+	// core has asked its caller to send the peer a snapshot.
 	Snapshot
 )
 
-// String returns "probe", "replicate" or, for Snapshot, "image".
+// String returns "probe" for Probe, "replicate" for Replicate, and "image" for Snapshot.
 func (s ProgressState) String() string {
 	switch s {
 	case Replicate:

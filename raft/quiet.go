@@ -14,10 +14,10 @@ type quiescence struct {
 	round     uint64
 }
 
-// Wake wakes a quiet group, which has stopped its heartbeats because it is idle
-// (Config.QuietAfter). A leader resumes sending heartbeats. A follower asks its leader for a
-// heartbeat, and restarts its election timer. If the replica is already awake, Wake only restarts
-// the QuietAfter timer. Calls such as Propose and ReadIndex also wake the replica.
+// Wake reactivates a group that has stopped its heartbeats because it is idle (Config.QuietAfter).
+// A leader resumes sending heartbeats. A follower asks its leader for a heartbeat, and restarts its
+// election timer. If the replica is already active, Wake only resets its idle time to zero. Calls
+// such as Propose and ReadIndex also wake the replica.
 func (c *Core) Wake() {
 	asleep := c.quiescence.quiet
 	c.recordActivity()

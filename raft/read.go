@@ -48,8 +48,8 @@ func (r *pendingReads) count() int {
 // The index appears in Output.Reads once a quorum has responded to a heartbeat round that began
 // after this call. If leadership is lost first, the id appears in Output.ReadsFailed. Several reads
 // can share one round. Reads also wait until the leader has committed an entry in its term.
-// ReadIndex returns a *NotLeaderError if this replica is not the leader, and ErrBusy if 65,536
-// reads are pending.
+// ReadIndex returns a *NotLeaderError if this replica is not the leader. It returns ErrBusy if
+// 65,536 reads are pending.
 func (c *Core) ReadIndex(id ReadID) error {
 	if c.role != Leader {
 		return &NotLeaderError{Leader: c.leader}
@@ -62,11 +62,13 @@ func (c *Core) ReadIndex(id ReadID) error {
 	return nil
 }
 
-// LeadsAlone reports whether this leader is the only voter and has committed an entry of its term.
-// Such a leader is a quorum by itself, so a linearizable read may be served at the commit index.
+// LeadsAlone reports whether this replica is the leader, is the only voter, and has committed an
+// entry in its term. Such a leader is a quorum by itself, so a linearizable read may be served at
+// the commit index.
 //
-// A caller may share the result and the commit index with readers on other goroutines. The caller
-// must then update both values after each Output, before it sends that output's messages.
+// To serve reads on other goroutines, you may share the result of LeadsAlone and the commit index
+// with those goroutines. Update both values after each call of [Core.Output], before you send the
+// output's messages.
 func (c *Core) LeadsAlone() bool {
 	return c.role == Leader && c.commit >= c.termStart && c.self.Voter &&
 		!slices.ContainsFunc(c.peers, func(p *peer) bool { return p.votes() })

@@ -50,10 +50,10 @@ func (c *Core) propose(batch []Entry, reserved bool) error {
 }
 
 // ProposeAsync is like Propose, but is meant for entries whose commit latency does not matter. The
-// leader may delay sending these entries to a peer. The delay ends when the peer has acknowledged
-// all earlier appends, when the delayed entries fill a message, when an entry is appended other
-// than by ProposeAsync, or when a leadership transfer starts. The delay lets more entries share one
-// message and one flush.
+// leader may delay sending these entries to a peer, so that more entries share one message and one
+// flush. The delay ends when the peer has acknowledged all earlier appends, or when the delayed
+// entries fill a message. The delay also ends if the leader appends an entry that is not from
+// ProposeAsync, or starts a leadership transfer.
 func (c *Core) ProposeAsync(batch []Entry) error {
 	from := c.asyncFrom
 	if from == 0 {

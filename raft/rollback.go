@@ -29,8 +29,10 @@ type stateQuery struct {
 
 // ForgetVotes tells the core that the replica may have lost votes that it cast or entries that it
 // acknowledged, for example because its disk was reset to an earlier copy. ForgetVotes sets
-// HardState.VotesLost, and makes a leader step down. The core calls ForgetVotes itself if a
-// heartbeat shows that this replica has lost an acknowledged entry above HardState.VoteFloor.
+// HardState.VotesLost, and makes a leader step down.
+//
+// The core calls ForgetVotes itself if a heartbeat reveals that this replica has lost an
+// acknowledged entry. The exception is a loss that is already recorded in [HardState.VoteFloor].
 func (c *Core) ForgetVotes() {
 	c.recordActivity()
 	c.becomeFollower(c.term, None, "it may have lost votes and entries")

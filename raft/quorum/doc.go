@@ -1,7 +1,8 @@
-// Package quorum computes majorities: the highest value, such as a log index, that a majority of
-// voters has reached, and the outcome of a vote.
+// Package quorum computes majorities. [Reached] finds the highest value, such as a log index, that
+// a majority of voters has reached. [Tally] determines the outcome of a vote.
 //
-// The package has no notion of nodes or configurations. For a joint configuration, package raft
-// computes a result for each of the two sets of voters. Package raft then uses the lower of the two
-// results of [Reached], or combines the two outcomes of a vote with [Both] (Raft thesis §4.3).
+// The package has no notion of nodes or configurations. During a membership change, a decision may
+// need majorities of both the old and the new voters (joint consensus, Raft thesis §4.3). In that
+// case, call [Reached] for each set of voters and use the lower result. For a vote, combine the two
+// outcomes with [Both].
 package quorum

@@ -57,8 +57,8 @@ func (t Tally) Outcome() Outcome {
 	return Pending
 }
 
-// Both returns the outcome of a vote that must be won in two sets of voters, given the outcomes a
-// and b in those sets.
+// Both returns the outcome of a vote that must be won in two sets of voters. The argument a is the
+// outcome in one set, and b is the outcome in the other set.
 func Both(a, b Outcome) Outcome {
 	switch {
 	case a == Lost || b == Lost:

@@ -18,8 +18,8 @@ type Core interface {
 	Propose(batch []raft.Entry) error
 	// ChangeMembers asks the leader to change the membership.
 	ChangeMembers(changes []raft.MemberChange, seen *raft.EntryID) (raft.EntryID, error)
-	// ReadIndex asks a leader for an index at which a read may be served. ForwardRead does the same
-	// on any member.
+	// ReadIndex asks a leader for an index at which a read may be served. ForwardRead is like
+	// ReadIndex, but also works on followers and learners.
 	ReadIndex(id raft.ReadID) error
 	ForwardRead(id raft.ReadID) error
 	// LeaseRead returns an index at which a read may be served now, if the leader's lease allows such
@@ -29,7 +29,7 @@ type Core interface {
 	Transfer(to raft.NodeID) error
 	// Resign gives up leadership.
 	Resign(reason string) error
-	// Wake wakes a quiet group, which has stopped its heartbeats because it is idle.
+	// Wake reactivates a group that has stopped its heartbeats because it is idle.
 	Wake()
 	// DiskStalled tells the core whether the disk is too slow for this replica to lead.
 	DiskStalled(stalled bool)
@@ -78,15 +78,15 @@ type Schedule struct {
 	// Steps is the number of random actions to perform before the simulation heals all faults and
 	// checks that the replicas agree.
 	Steps int
-	// Static disables membership changes, read leases, the pausing of heartbeats in idle groups,
-	// full disks, compaction and snapshots.
+	// Static restricts the simulation to basic Raft. There are then no membership changes, read
+	// leases, full disks, log compactions or snapshots. Idle groups keep sending heartbeats.
 	Static bool
 	// Start creates a replica's core from the replica's durable state and log entries. The core
 	// must not modify the entries. Start is called again for each restart after a crash. By
 	// default, raft.New creates the core.
 	Start func(cfg raft.Config, at raft.Restart, entries []raft.Entry) (Core, error)
 	// Observe, if not nil, is called with each output of a replica's core, after the output has
-	// been written and has passed the invariant checks. The argument committed lists the entries in
-	// the replica's log that this output commits.
+	// passed the invariant checks. The argument committed lists the entries in the replica's log
+	// that are newly committed as of this output.
 	Observe func(id raft.NodeID, o *raft.Output, committed []raft.EntryID)
 }

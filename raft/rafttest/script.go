@@ -5,14 +5,15 @@ import (
 	"strings"
 )
 
-// Run executes a script and returns the script's text, with each command's actual output in place
-// of the expected output. The result equals the script if all output was as expected. A line that
-// begins with "> " is a command. The lines below a command, up to an empty line, are that command's
-// output. Everything else is a comment. Run fails if an invariant is violated or the script is
-// invalid.
+// Run executes a script of commands and their expected output. It returns a copy of the script in
+// which each command's actual output replaces the expected output. The result equals the script if
+// all output was as expected. A line that begins with "> " is a command. The lines below a command,
+// up to an empty line, are that command's output. Everything else is a comment. Run fails if an
+// invariant is violated or the script is invalid.
 //
 // In the commands below, D is a duration, N is a node, L is a link N->N, P is a leader priority,
-// and I(tT) is the entry with index I and term T. Nothing happens unless a command causes it.
+// and I(tT) is the entry with index I and term T. Clocks advance and messages are delivered only as
+// the result of a command.
 //
 //	cluster N... [leader=N] [learners=N,N] [spare=N,N] [priority=N:P] [append=BYTES]
 //	        [inflight=BYTES] [messages=COUNT] [uncommitted=BYTES] [logonly] [lease=D] [quiet=D]

@@ -9,7 +9,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Stats counts the events of a simulation, so that a test can require that they happened.
+// Stats counts the events of a simulation, so that a test can check that each kind of event
+// occurred.
 type Stats struct {
 	Elections, Commits, Crashes, Truncations, Installs, Reads, ReadsFailed,
 	Configurations, Transfers, Partitions, Forwarded, Leases, Quiet, Removed int
