@@ -14,9 +14,10 @@ const spaceTimeout = time.Second
 //
 // After one second without space, a leader tries to transfer leadership to a voter that has space,
 // provided that a quorum has space. A replica without space reports the shortage in its heartbeat
-// responses, declines leadership transfers unless the request sets [Message.Force], and waits an
-// extra [Config.ElectionTimeout] before it starts an election. Such a replica can still be elected,
-// because reads, trims and membership changes need a leader even if all disks are full.
+// responses. The replica declines a leadership transfer unless the request sets [Message.Force]. It
+// also waits an extra [Config.ElectionTimeout] before it starts an election. Such a replica can
+// still be elected, because reads, trims and membership changes need a leader even if all disks are
+// full.
 func (c *Core) DiskFull(full bool) {
 	if full == c.disk.noSpace {
 		return
@@ -25,11 +26,12 @@ func (c *Core) DiskFull(full bool) {
 	c.Wake() // the leader learns of it from an answer to a heartbeat, and a quiet one sends none
 }
 
-// LeaderBase returns the highest index up to which a leader has reported trimming its log (the
-// index of its [Base]), or 0 if there was no report. A leader reports this index in heartbeats, and
-// only to replicas without disk space. Such a replica may be unable to append the [KindTrim] entry
-// that would free space, so LeaderBase is another way to learn which entries it may remove. The
-// returned index may be above this replica's commit index, and even above its last entry.
+// LeaderBase returns the index of the last entry that a leader has reported as trimmed from its
+// log. It returns 0 if no leader has reported such an index. A leader reports this index in
+// heartbeats, and only to replicas without disk space. Such a replica may be unable to append the
+// [KindTrim] entry that would free space. LeaderBase lets the replica find out without that entry
+// how far the leader has trimmed. The returned index may be above this replica's commit index, and
+// even above its last entry.
 func (c *Core) LeaderBase() Index { return c.leaderBase }
 
 // quorumHasSpace reports whether a quorum is in contact and has space for entries. Without one the

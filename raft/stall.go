@@ -34,9 +34,10 @@ type leadership struct {
 
 // DiskStalled tells the core whether this replica's disk is stalled. A stalled leader tries to
 // transfer leadership to an up-to-date voter. A stalled replica declines leadership transfers and
-// waits an extra [Config.ElectionTimeout] before it starts an election. Even without this call, the
-// core treats the disk as stalled if an [Output] is waiting to be flushed and [Core.Synced] reports
-// no progress for [Config.StallTimeout].
+// waits an extra [Config.ElectionTimeout] before it starts an election.
+//
+// The core also detects stalls itself. While an [Output] is waiting to be flushed, the disk counts
+// as stalled if no output becomes durable ([Core.Synced]) for [Config.StallTimeout].
 func (c *Core) DiskStalled(stalled bool) {
 	if stalled == c.disk.reportedStalled {
 		return
@@ -84,12 +85,13 @@ func (c *Core) stepDownStalled() {
 }
 
 // Unreadable tells the core that the next entry to send to the given peer cannot be read from disk.
-// Set haveSnapshot if this replica has a snapshot that covers the unreadable entry. Another
-// up-to-date voter probably has the entry, so the leader tries to transfer leadership to such a
-// voter. If no transfer is in progress and none can start, the leader falls back to sending the
-// peer a snapshot. That fallback requires haveSnapshot to be true and Config.LogOnly to be false.
-// If it sends no snapshot, the leader resumes replication after the peer's next response.
-// Unreadable does nothing unless this replica is the leader.
+// Set haveSnapshot if this replica has a snapshot that covers the unreadable entry.
+//
+// The leader tries to transfer leadership to an up-to-date voter, which can probably read its own
+// copy of the entry. If no leadership transfer is in progress and none can start, the leader falls
+// back to sending the peer a snapshot. That fallback requires haveSnapshot to be true and
+// Config.LogOnly to be false. If the leader sends no snapshot, it resumes replication after the
+// peer's next response. Unreadable does nothing unless this replica is the leader.
 func (c *Core) Unreadable(to NodeID, haveSnapshot bool) {
 	p := c.peer(to)
 	if c.role != Leader || p == nil || p.state == Snapshot {

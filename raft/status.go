@@ -8,7 +8,7 @@ type Status struct {
 	State  HardState
 	Base   EntryID
 	Last   EntryID
-	// Synced is the last entry of this replica known to be durable.
+	// Synced is the index of the last entry that is known to be durable on this replica.
 	Synced  Index
 	Commit  Index
 	Applied Index
@@ -23,12 +23,12 @@ type Status struct {
 	// entry that the snapshot covers.
 	Installing EntryID
 	// Reads is the number of reads that are waiting for a read index (see [Core.ReadIndex]). A
-	// leader counts its own reads and the requests from followers (MsgReadIndex) that are waiting
-	// for a quorum to acknowledge a heartbeat. Any other replica counts its ForwardRead calls that
-	// are waiting for the leader's response.
+	// leader counts its own reads, plus one for each pending request from another replica
+	// (MsgReadIndex). Any other replica counts its ForwardRead calls that are waiting for the
+	// leader's response.
 	Reads int
 	// StepDown is the reason why this replica last gave up leadership. It is empty if the replica
-	// has not given up leadership since New.
+	// has not given up leadership since the core was created.
 	StepDown string
 	// Stalled is true if the replica's disk is stalled, as reported by DiskStalled or detected by
 	// the core.
@@ -42,8 +42,9 @@ type Status struct {
 	// heartbeats renew it. The time uses the clock passed to [Core.Tick], and is in the past if
 	// this replica has no lease.
 	LeaseUntil Monotonic
-	// Awaited lists the nodes that have yet to report their term and last entry to this replica. It
-	// is empty unless [HardState.VotesLost] is set in State.
+	// Awaited is empty unless this replica may have lost its vote (see [HardState.VotesLost]). To
+	// recover, such a replica asks other nodes for their term and last entry. Awaited lists the
+	// nodes whose answers are still needed.
 	Awaited []NodeID
 	// Peers holds the leader's view of each other member, sorted by ID. It is nil unless Role is
 	// Leader.
@@ -54,16 +55,16 @@ type Status struct {
 type PeerStatus struct {
 	ID    NodeID
 	State ProgressState
-	// Match is the last entry known to be durable on the peer. Next is the next entry to send to
-	// the peer.
+	// Match is the index up to which the peer's log is known to be durable and to match the
+	// leader's log. Next is the index of the next entry to send to the peer.
 	Match, Next Index
-	// InflightMessages and InflightBytes are the number and estimated size of the pipelined appends
-	// that the peer has not acknowledged yet.
+	// InflightMessages is the number of appends with entries that await the peer's acknowledgement.
+	// InflightBytes is the estimated size of those entries.
 	InflightMessages int
 	InflightBytes    uint64
-	// Heard is the time of the peer's last response, on the clock passed to [Core.Tick]. It is also
-	// reset to the current time when the leader starts tracking the peer, and when an idle group
-	// resumes its heartbeats (see [Config.QuietAfter]).
+	// Heard is the time of the peer's last response, on the clock passed to [Core.Tick]. Heard is
+	// also set to the current time when this replica becomes leader, when the peer is added to the
+	// group, and when an idle group resumes its heartbeats (see [Config.QuietAfter]).
 	Heard Monotonic
 	// Full is true if the peer reports that it has no disk space for entries.
 	Full bool

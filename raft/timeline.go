@@ -1,12 +1,14 @@
 package raft
 
 // EnterTimeline tells the core that it belongs to a new cluster that continues an old cluster's
-// log, after a restore from a backup or a recovery from the loss of a quorum. The argument start is
-// the first term of the new cluster. The log still holds the old cluster's configuration entries,
-// because removing them would change the positions of later entries. The members that those entries
-// list do not belong to the new cluster, even if the new cluster uses the same IDs. The core
-// therefore treats each configuration entry from a term before start as having no members. The core
-// also raises its own term to at least start.
+// log. Such a cluster results from restoring a backup, or from recovering after the loss of a
+// quorum. The argument start is the first term of the new cluster.
+//
+// The log still holds the old cluster's configuration entries, because removing them would change
+// the positions of later entries. The members that those entries list do not belong to the new
+// cluster, even if the new cluster uses the same node IDs. The core therefore treats each
+// configuration entry from a term before start as having no members. The core also raises its own
+// term to at least start.
 //
 // Call EnterTimeline before passing the first message of the new cluster to Step. The call has no
 // effect unless start is higher than in all earlier calls.

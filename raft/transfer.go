@@ -20,8 +20,10 @@ type transfer struct {
 // tells the target to start an election (Raft thesis §3.10). During the transfer, proposals fail
 // with a *NotLeaderError that names the target. The transfer ends when the target takes over or
 // declines, or after one ElectionTimeout. Calling Transfer again replaces the transfer in progress.
-// Passing this node's own ID cancels the transfer in progress. Transfer returns a *NotLeaderError,
-// ErrNotVoter or ErrTargetFull if the transfer cannot start.
+// Passing this node's own ID cancels the transfer in progress. A target that was already told to
+// start an election may still take over.
+//
+// Transfer returns a *NotLeaderError, ErrNotVoter or ErrTargetFull if the transfer cannot start.
 func (c *Core) Transfer(to NodeID) error {
 	if c.role != Leader {
 		return &NotLeaderError{Leader: c.leader}

@@ -9,7 +9,7 @@ import (
 // record: a header followed by the entry's body (docs/format/log.md, "Record").
 const RecordHeaderSize = 64
 
-// Index numbers the entries of a group's log. The first entry has index 1; 0 is "before the log".
+// Index numbers the entries of a group's log. The first entry has index 1; 0 refers to no entry.
 type Index uint64
 
 // Term numbers elections. Terms start at 1; 0 is "no term yet".
@@ -18,9 +18,9 @@ type Term uint64
 // Position is a byte offset in a group's log. An entry has the same position on every replica.
 type Position uint64
 
-// NodeID identifies a node within its cluster, and has 1 to 64 bytes of UTF-8. It is the name that
-// the operator chose, plus a suffix if the node has rejoined with a new data directory (see
-// [NodeID.WithDirectory]).
+// NodeID identifies a node within its cluster. An ID consists of 1 to 64 bytes of UTF-8, and is the
+// name that the operator chose. If the node has rejoined with a new data directory, the ID also has
+// a suffix (see [NodeID.WithDirectory]).
 type NodeID string
 
 // None is the NodeID that refers to no node.
@@ -64,8 +64,8 @@ type Kind uint8
 const (
 	// KindEmpty is the no-op entry that a leader appends at the start of its term. It has no body.
 	KindEmpty Kind = 1
-	// KindData carries an opaque body: a command for the state machine, or the application's data
-	// in a group without a state machine.
+	// KindData carries a body that the core does not interpret. In a store or your own state
+	// machine, the body is a command. In a log group, the body is the application's data.
 	KindData Kind = 2
 	// KindConfig carries an encoded Configuration, which takes effect when the entry is appended.
 	KindConfig Kind = 3
@@ -85,8 +85,8 @@ type Entry struct {
 	// the end of a segment is not counted.
 	Size uint32
 	// Body is the entry's content, which the core passes on from Propose or Step to Output.Append.
-	// The core reads Body only for KindConfig, so a caller that holds bodies elsewhere may leave it
-	// nil for every other kind.
+	// The core reads Body only for KindConfig. For other kinds, a caller that stores the content
+	// elsewhere may leave Body nil.
 	Body []byte
 }
 
@@ -99,18 +99,20 @@ func RecordSize(bodyLen int) uint32 { return uint32(RecordHeaderSize+bodyLen+7) 
 type HardState struct {
 	Term Term
 	Vote NodeID
-	// VoteFloor, unless zero, means that the replica may have lost entries that it had
-	// acknowledged. VoteFloor is an upper bound on the IDs of those entries, in the order of
-	// [EntryID.Less]. Until its log reaches VoteFloor, the replica starts no election, and votes
-	// only for candidates whose logs reach VoteFloor. Make VoteFloor durable before removing
-	// acknowledged entries. The core clears VoteFloor once the durable log has reached it.
+	// A nonzero VoteFloor means that the replica may have lost entries that it had acknowledged.
+	// VoteFloor is an upper bound on the IDs of those entries, in the order of [EntryID.Less]. A
+	// log reaches VoteFloor when its last entry is not less than VoteFloor. While VoteFloor is set,
+	// the replica starts no election, and votes only for candidates whose logs reach VoteFloor.
+	//
+	// Make VoteFloor durable before removing acknowledged entries. The core clears VoteFloor once
+	// the durable log has reached it.
 	VoteFloor EntryID
 	// VotesLost means that the replica may have lost its latest term, its vote and any number of
 	// entries. The replica does not vote, start an election or follow a leader until every other
 	// voter has reported its term and last entry (MsgStateResp). If there is no other voter, the
-	// learners must report instead. Once all reports have arrived, the core clears VotesLost. It also
-	// raises VoteFloor to the highest reported entry, unless the durable log already reaches that
-	// entry.
+	// learners must report instead. Once all reports have arrived, the core clears VotesLost. The
+	// core also raises VoteFloor to the highest reported entry, unless the durable log already
+	// reaches that entry.
 	VotesLost bool
 }
 
@@ -121,17 +123,17 @@ type Waypoint struct {
 	End   Position
 }
 
-// Base describes where a ledger, a replica's stored log, begins. All entries up to and including
-// the entry Base.ID have been removed or replaced by a snapshot.
+// Base describes where a replica's stored log begins. All entries up to and including the entry
+// Base.ID have been removed or replaced by a snapshot.
 type Base struct {
-	// ID is the entry just before the ledger's first one. It is zero if the ledger holds the log
-	// from its start.
+	// ID identifies the entry just before the first stored entry. ID is zero if the stored log
+	// begins at index 1.
 	ID EntryID
-	// Position is either where the entry Base.ID ends or where the ledger's first record begins. The
+	// Position is either where the entry Base.ID ends or where the first stored entry begins. The
 	// two positions differ only if the padding at the end of a segment lies between them.
 	Position Position
-	// Checksum is the header checksum of the entry Base.ID. Each record's checksum depends on the
-	// previous record's, so this value is needed to verify the ledger's first record.
+	// Checksum is the checksum in the header of the entry Base.ID. Each entry's checksum depends on
+	// the previous entry's checksum, so this value is needed to verify the first stored entry.
 	Checksum uint32
 	// Format is the entry format that is active after the entry Base.ID.
 	Format uint32
@@ -142,24 +144,26 @@ type Base struct {
 	Configuration Configuration
 }
 
-// Restart is the durable state from which a core starts, as recovered from the ledger, the
-// replica's stored log.
+// Restart is the durable state from which a core starts. The caller reads this state from the
+// replica's disk and passes it to [New].
 type Restart struct {
 	State HardState
 	Base  Base
-	// Last is the last entry of the ledger. It equals Base.ID if the ledger is empty.
+	// Last is the last entry of the stored log. It equals Base.ID if that log is empty.
 	Last EntryID
-	// Terms holds, for each term in the ledger, the ID of that term's first entry after Base. The
-	// IDs are in ascending order.
+	// Terms holds, for each term in the stored log, the ID of that term's first entry after Base.
+	// The IDs are in ascending order.
 	Terms []EntryID
-	// Waypoints holds the end positions of some entries, in ascending order, about one per 64 KiB of
-	// log. Include a waypoint for the log's last entry. Otherwise the core underestimates the log's
-	// size, because it counts the entries after the final waypoint as empty. Waypoints may be empty.
+	// Waypoints is optional. It holds the end positions of some entries, in ascending order, about
+	// one per 64 KiB of log. Include a waypoint for the log's last entry. Otherwise the core
+	// underestimates the log's size, because it counts the entries after the final waypoint as
+	// empty.
 	Waypoints []Waypoint
 	// Configurations holds the configuration entries after Base, in ascending order.
 	Configurations []ConfigurationEntry
 	// Commit is an index known to be committed, for instance because the state machine has durably
-	// applied it. Commit must be at least Base.ID.Index and at most Last.Index.
+	// applied the entry at that index. Commit must be at least Base.ID.Index and at most
+	// Last.Index.
 	Commit Index
 }
 

@@ -207,15 +207,15 @@ func (c *Conn) peer() *x509.Certificate {
 func (c *Conn) plain() bool { return c.secured.Load() == nil }
 
 // Port is a kind of listener, not a port number. It selects how [Identity.Listener] authenticates
-// callers that use TLS.
+// incoming TLS connections.
 type Port uint8
 
 const (
-	// ForPeers requires callers to present a node certificate.
+	// ForPeers requires the connecting side to present a node certificate.
 	ForPeers Port = iota
-	// ForClients requires callers to present a certificate, unless Options.OpenToClients is set.
+	// ForClients requires clients to present a certificate, unless Options.OpenToClients is set.
 	ForClients
-	// ForAnybody does not ask callers for a certificate.
+	// ForAnybody does not ask clients for a certificate.
 	ForAnybody
 	// ForHTTP2 is like ForClients, and also negotiates HTTP/2 or HTTP/1.1.
 	ForHTTP2
@@ -356,8 +356,8 @@ func (m *material) peerConfig() *tls.Config {
 	return c
 }
 
-// DialPeer connects to another node. It does not verify the host name, because nodes are identified
-// by their IDs. Call CheckNode to verify the ID.
+// DialPeer connects to another node. It does not check the certificate against the host in address.
+// Call [Identity.CheckNode] afterwards to verify that the certificate belongs to the expected node.
 func (i *Identity) DialPeer(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := i.dial(ctx, address, i.current().peerConfig())
 	var noTLS tls.RecordHeaderError

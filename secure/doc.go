@@ -4,7 +4,7 @@
 //	id, err := secure.Load(secure.Options{Cert: "n1.crt", Key: "n1.key", CA: "ca.crt"})
 //	store, err := kv.Open(kv.Options{…, NodeOptions: node.Options{TLS: id}})
 //
-// A node's certificate contains the node's ID; see [Identity.CheckNode]. Connections between nodes
-// use mutual TLS. Whether clients need a certificate depends on the listener's [Port] and on
-// Options.OpenToClients. Options.AcceptPlain also allows connections without TLS.
+// A node's certificate contains the node's name; see [Identity.CheckNode]. Connections between
+// nodes use mutual TLS. Whether clients need a certificate depends on the kind of listener ([Port])
+// and on Options.OpenToClients. Options.AcceptPlain also allows connections without TLS.
 package secure

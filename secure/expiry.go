@@ -32,8 +32,8 @@ func (i *Identity) Expires() time.Time {
 
 // Ending returns warnings about certificates that have expired or expire within the given duration.
 // It checks this identity's own certificates and the authorities in Options.CA. An authority that
-// has already expired is reported only if it issued this identity's certificate, because other
-// expired authorities may no longer be needed.
+// has already expired is reported only if it issued this identity's certificate. Other expired
+// authorities are ignored, because they may no longer be in use.
 func (i *Identity) Ending(within time.Duration) (warnings []string) {
 	return i.ending(func(*x509.Certificate) time.Duration { return within })
 }
@@ -49,9 +49,9 @@ func warningPeriod(c *x509.Certificate) time.Duration {
 
 // Warnings describes what an operator has to fix: files that could not be reloaded, an expired
 // revocation list, the revocation of this identity's own certificate, and certificates that expire
-// soon. Warnings checks the expiry of the same certificates as [Identity.Ending]. A certificate
-// expires soon if it is in the last fifth of its lifetime and has at most 30 days left. A nil
-// Identity has no warnings.
+// soon. The expiry check covers this identity's own certificates and the authorities in Options.CA;
+// see [Identity.Ending] for details. A certificate expires soon if it is in the last fifth of its
+// lifetime and has at most 30 days left. A nil Identity has no warnings.
 func (i *Identity) Warnings() []string {
 	if i == nil {
 		return nil

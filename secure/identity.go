@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Options name the PEM files of an [Identity], and select which callers the identity's listeners
-// accept.
+// Options name the PEM files of an [Identity], and select which connections the identity's
+// listeners accept.
 type Options struct {
 	// Cert is the file with the certificate, followed by its intermediate certificates. Key is the
 	// file with the certificate's private key. A client can omit Cert and Key if the nodes do not
@@ -22,21 +22,22 @@ type Options struct {
 	// CA is the file with the certificate authorities that are trusted for nodes and clients. A
 	// client can omit CA to use the system's authorities.
 	CA string
-	// CRL is a file with certificate revocation lists: one in DER, or one or more in PEM. Each list
-	// must be signed by an authority in CA or an intermediate in Cert. A revoked certificate is
-	// refused. Each open Conn whose other side presented a revoked certificate is closed within a
-	// few seconds. An expired list still applies. CRL can't be used with Config. Default: none.
+	// CRL is the file with the certificate revocation lists. A DER file holds one list, and a PEM
+	// file can hold several. Each list must be signed by an authority in CA or by an intermediate
+	// certificate in Cert. A revoked certificate is refused. If the other side's certificate is
+	// revoked while a Conn is open, the Conn is closed within a few seconds. An expired list still
+	// applies. CRL can't be used with Config. Default: none.
 	CRL string
 	// Config is an alternative to Cert, Key and CA, for certificates that do not come from files.
-	// For a node, Config must have RootCAs, and either Certificates or both GetCertificate and
-	// GetClientCertificate. Config.ClientCAs is used only to verify clients, not other nodes, and
-	// defaults to RootCAs. [Identity.Expires] and the expiry warnings cover only
+	// For a node, Config must have RootCAs. It must also have either Certificates or both
+	// GetCertificate and GetClientCertificate. Config.ClientCAs is used only to verify clients, not
+	// other nodes, and defaults to RootCAs. [Identity.Expires] and the expiry warnings cover only
 	// Config.Certificates[0].
 	//
-	// Load copies Config, and fails if InsecureSkipVerify or GetConfigForClient is set. Connections
-	// use no session tickets, and require TLS 1.3 except on a [ForHTTP2WithTLS12] listener. Each
-	// listener overrides ClientAuth and NextProtos according to its [Port]. When a node dials a
-	// peer, Config's verification callbacks receive no verified chains.
+	// Load copies Config, and fails if InsecureSkipVerify or GetConfigForClient is set. Session
+	// tickets are disabled. Connections require TLS 1.3, except on a [ForHTTP2WithTLS12] listener.
+	// Each listener overrides ClientAuth and NextProtos according to its [Port]. When a node dials
+	// a peer, Config's verification callbacks receive no verified chains.
 	Config *tls.Config `json:"-"`
 	// AcceptPlain makes listeners accept plaintext connections as well as TLS. It also makes
 	// DialPeer fall back to plaintext if the peer does not use TLS or disconnects during the
@@ -260,9 +261,9 @@ func (i *Identity) reload(done chan struct{}) {
 	}
 }
 
-// Failure returns the error from reloading the identity's files after they changed, or nil if there
-// is no such error. After such an error, the identity keeps using the previous certificates or the
-// previous revocation list.
+// Failure returns an error if the identity's files have changed but could not be reloaded.
+// Otherwise it returns nil. After a failed reload, the identity keeps using the previous
+// certificates or the previous revocation list.
 func (i *Identity) Failure() error {
 	i.current()
 	i.mu.Lock()

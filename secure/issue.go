@@ -57,8 +57,8 @@ func OpenAuthority(p Pair) (*Authority, error) {
 	return &Authority{cert: pair.Leaf, key: key}, nil
 }
 
-// Node issues a node certificate. hosts are the DNS names and IP addresses that clients use to
-// reach the node.
+// Node issues a node certificate. The argument hosts lists the DNS names and IP addresses that
+// clients use to reach the node.
 func (a *Authority) Node(id string, hosts []string, validFor time.Duration) (Pair, error) {
 	return a.sign(a.nodeLeaf(id, hosts), validFor)
 }

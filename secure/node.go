@@ -8,9 +8,10 @@ import (
 	"strings"
 )
 
-// CheckFiles returns an error if the identity lacks a certificate or explicitly configured
-// certificate authorities. A node needs both. A node cannot use the system's authorities, because
-// they would admit anyone with a web site certificate. CheckFiles returns nil for a nil Identity.
+// CheckFiles returns an error if the identity lacks something that a node needs. A node needs a
+// certificate of its own, and certificate authorities from Options.CA or Options.Config. A node
+// cannot use the system's authorities, because they would admit anyone with a web site certificate.
+// CheckFiles returns nil for a nil Identity.
 func (i *Identity) CheckFiles() error {
 	if i != nil && i.opts.Config != nil {
 		return checkNodeConfig(i.current().given)
@@ -23,9 +24,10 @@ func (i *Identity) CheckFiles() error {
 }
 
 // CheckNode verifies that the other side of a connection is the given node of a cluster. The other
-// side's certificate must have the node's ID as its common name, as a DNS name, or as the first
-// label of a DNS name (n1 in "n1.ledgerkv.svc"). If the certificate lists organizations, they must
-// include the cluster's name. A plaintext connection (Options.AcceptPlain) always passes the check.
+// side's certificate must have the value of the argument node as its common name, as a DNS name, or
+// as the first label of a DNS name (n1 in "n1.ledgerkv.svc"). If the certificate lists
+// organizations, they must include the cluster's name. A plaintext connection (Options.AcceptPlain)
+// always passes the check.
 func (i *Identity) CheckNode(conn net.Conn, node, cluster string) error {
 	c, ok := conn.(*Conn)
 	if !ok {

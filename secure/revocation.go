@@ -192,10 +192,10 @@ func (i *Identity) closeRevoked(r *revocations) {
 	}
 }
 
-// Revoke returns a certificate revocation list in PEM, for Options.CRL. The new list has the given
-// serial numbers and all entries of the previous list. The argument "previous" must be empty, or
-// hold exactly one list signed by this authority. The new list expires when the authority's
-// certificate does.
+// Revoke returns a certificate revocation list in PEM, for Options.CRL. The new list revokes the
+// certificates with the given serial numbers, and keeps all entries of the previous list. The
+// argument "previous" must be empty, or hold exactly one list signed by this authority. The new
+// list expires when the authority's certificate does.
 func (a *Authority) Revoke(previous []byte, serials ...*big.Int) ([]byte, error) {
 	now := time.Now()
 	next := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: now.Add(-time.Hour), NextUpdate: a.cert.NotAfter}

@@ -13,8 +13,8 @@ import (
 // CheckSelf returns an error if a peer would not accept this identity as the given node of a
 // cluster. It assumes that the peer has the same authorities and revocation list as this identity.
 // CheckSelf also checks that the certificate is valid for each of the given hosts, as clients
-// require. It does not use the network, and does not check certificates that come from callbacks in
-// Options.Config. It returns nil for a nil Identity.
+// require. Certificates that come from callbacks in Options.Config are not checked. CheckSelf does
+// not use the network. It returns nil for a nil Identity.
 func (i *Identity) CheckSelf(node, cluster string, hosts ...string) error {
 	if err := i.CheckFiles(); err != nil || i == nil {
 		return err

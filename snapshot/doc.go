@@ -5,8 +5,8 @@
 // (statemachine.Image). [Meta] describes a snapshot, and Meta.Digest identifies its contents. A
 // snapshot's base (raft.Base) describes the last entry that the snapshot includes. The log
 // continues after that entry. Two replicas' snapshots as of the same entry may differ in their
-// bytes, so files and transfers are keyed by the digest. A transfer can resume from another sender
-// only if both senders' snapshots have the same digest.
+// bytes. Files and transfers are therefore identified by the digest, not only by the entry. A
+// transfer can resume from another sender only if both senders' snapshots have the same digest.
 //
 // On disk (docs/format/snapshots.md, "Snapshot file"):
 //
@@ -21,12 +21,13 @@
 //     and timeouts.
 //   - [Fetches] is the receiving side, which requests the chunks that it lacks.
 //
-// Offers and Fetches take protocol messages, called frames, and the current time as input, and
-// return frames. They have no goroutine, clock or socket, so LedgerKV's test simulator runs the
-// same code as a node. They do read and write files synchronously.
+// The messages of the transfer protocol are called frames. The caller passes incoming frames and
+// the current time to Offers and Fetches, and sends the frames that they return. Neither type has a
+// goroutine, clock or socket of its own, but their methods can block on the disk.
 //
-// Finding damage in a stored snapshot does not remove any file. Store.Problems reports the damage,
-// and Store.Newest falls back to an older snapshot. The node fetches a replacement if it needs one.
+// A stored snapshot is not removed when it is found to be damaged. Store.Problems reports the
+// damage, and Store.Newest falls back to an older snapshot. The node fetches a replacement if it
+// needs one.
 //
 // Store is safe for concurrent use. Writer, Reader, Receiver, Offers and Fetches are not.
 package snapshot

@@ -10,13 +10,15 @@ import (
 
 var (
 	// ErrNoSpace means that the disk is full, or that a resource such as file descriptors is
-	// exhausted or denied. No snapshot is marked as damaged. After this error, a Writer must be
-	// aborted. A Receiver keeps its chunks, unless the error came from flushing them to disk.
+	// exhausted or denied. This error does not cause a snapshot to be marked as damaged. After this
+	// error, a Writer must be aborted. A Receiver keeps its chunks, unless the error came from
+	// flushing them to disk.
 	ErrNoSpace = fs.ErrNoSpace
-	// ErrNotFound means that the [Store] has no such snapshot, or only a damaged one.
+	// ErrNotFound means that the [Store] does not have the requested snapshot, or that the snapshot
+	// is damaged.
 	ErrNotFound = errors.New("snapshot: not found")
-	// ErrIdentity means that a snapshot belongs to another cluster or group, or to another
-	// incarnation of the group (see [Identity]).
+	// ErrIdentity means that a snapshot belongs to another cluster or group. Two groups with the
+	// same ID are different groups if their [Identity.Incarnation] differs.
 	ErrIdentity = errors.New("snapshot: it belongs to another group")
 	// ErrOrder means that Receiver.Put was given a chunk out of order, or that Receiver.Commit was
 	// called while chunks were missing.
