@@ -11,13 +11,14 @@ import (
 
 // FetchesOptions are the settings for receiving snapshots. Zero values mean the defaults.
 type FetchesOptions struct {
-	// Window is how many chunks of a snapshot may be requested but not yet received, at most 64.
-	// Default 8.
+	// Window is how many chunks of a snapshot may be requested but not yet received. Values above
+	// 64 are treated as 64. Default 8.
 	Window int
 	// MaxTransfers limits how many snapshots are received concurrently. An offer that would exceed
 	// the limit fails with ErrBusy at the sender. Default 8.
 	MaxTransfers int
-	// RetryAfter is how often a request to a silent sender is repeated. Default 2 s.
+	// RetryAfter is how long to wait for the sender's response before repeating a request. Default
+	// 2 s.
 	RetryAfter time.Duration
 	// QuietTimeout is how long a sender may be silent before the transfer is abandoned. The chunks
 	// received so far are kept. Default 20 s.
@@ -36,13 +37,14 @@ func (o FetchesOptions) withDefaults() FetchesOptions {
 // Target tells [Fetches] where to store the snapshots that it receives for a group.
 type Target struct {
 	Identity Identity
-	// Store is nil for a group without a state machine. Such a group receives no snapshot data,
-	// only the base at which its log must begin (see BaseOnly).
+	// Store is the group's snapshot store. It is nil for a log group, which has no state machine. A
+	// log group receives no snapshot data, and is only told where its log must begin (see
+	// [BaseOnly]).
 	Store *Store
 }
 
-// Arrival is a received snapshot that is complete and durable in the group's Store. For a group
-// without a state machine, an Arrival carries only the point at which the group's log must begin
+// Arrival is a received snapshot that is complete and durable in the group's snapshot store. A log
+// group has no snapshots, so its Arrival carries only the point at which the group's log must begin
 // (see [BaseOnly]). The caller reports the Arrival to the group's [raft.Core] in a
 // [raft.MsgSnapshot] message.
 type Arrival struct {
@@ -50,8 +52,8 @@ type Arrival struct {
 	From  raft.NodeID
 	Term  raft.Term
 	Meta  Meta
-	// LogBase is the sender's Offer.LogBase. If it is not nil, use LogBase instead of Meta.Base in
-	// the MsgSnapshot.
+	// LogBase, if not nil, means that the log must begin before the snapshot's last entry (see
+	// [Offer.LogBase]). In that case, use LogBase instead of Meta.Base in the MsgSnapshot.
 	LogBase *raft.Base
 }
 
@@ -71,7 +73,8 @@ type FetchesOutput struct {
 	Frames  []Frame
 	Arrived []Arrival
 	Failed  []Failure
-	// Wake is when Turn must be called again even if no frame arrives, or 0 if no call is due.
+	// Wake is the time at which to call Turn again, even if no frame has arrived by then. Wake is 0
+	// if no such call is needed.
 	Wake raft.Monotonic
 }
 
@@ -101,9 +104,9 @@ type fetch struct {
 	heard, asked raft.Monotonic
 }
 
-// NewFetches returns a [Fetches], which receives snapshots for all groups of a node. lookup returns
-// the destination of a group's snapshots, or false if the node does not host the group. lookup is
-// called on the goroutine that calls Handle.
+// NewFetches returns a [Fetches], which receives snapshots for all groups of a node. The lookup
+// function must return where to store a group's snapshots, or false if the node does not host the
+// group. The function runs on the goroutine that calls Handle.
 func NewFetches(opts FetchesOptions, lookup func(raft.GroupID) (Target, bool)) *Fetches {
 	return &Fetches{opts: opts.withDefaults(), lookup: lookup}
 }
@@ -121,11 +124,12 @@ func (f *Fetches) send(to raft.NodeID, m message) {
 	f.out.Frames = append(f.out.Frames, Frame{To: to, Head: appendFrame(nil, m)})
 }
 
-// Handle processes a frame of type "offer", "chunk", "sent" or "abort" from a peer. head and body
-// are the Head and Body of the peer's [Frame]. Handle does not retain body. Handle ignores a frame
-// that belongs to an unknown transfer, unless the frame is an offer. Handle returns ErrFrame for a
-// frame that is malformed or of another type. The next call of Turn returns any reply frames and
-// the outcomes of finished transfers. Handle blocks on the disk.
+// Handle processes a frame from a peer that is sending a snapshot. The frame's type must be
+// "offer", "chunk", "sent" or "abort"; see [ForOffers] for how to route frames. The arguments head
+// and body are the Head and Body of the peer's [Frame]. Handle does not retain body. Handle ignores
+// a frame that belongs to an unknown transfer, unless the frame is an offer. Handle returns
+// ErrFrame for a frame that is malformed or of another type. The next call of Turn returns any
+// reply frames and the outcomes of finished transfers. Handle blocks on the disk.
 func (f *Fetches) Handle(now raft.Monotonic, from raft.NodeID, head, body []byte) error {
 	m, err := decodeFrame(head)
 	if err != nil {
@@ -368,10 +372,10 @@ func (f *Fetches) Close() {
 	}
 }
 
-// Turn returns the pending frames, arrivals and failures. It repeats the requests to silent
-// senders, and abandons transfers that have timed out. When a transfer resumes, Turn verifies the
-// chunks already stored, about 1 MiB per transfer in each call. Turn blocks on the disk while it
-// verifies them.
+// Turn returns the frames to send, and the transfers that have completed or failed since the last
+// call. It repeats the requests to silent senders, and abandons transfers that have timed out. When
+// a transfer resumes, Turn verifies the chunks already stored, about 1 MiB per transfer in each
+// call. Turn blocks on the disk while it verifies them.
 func (f *Fetches) Turn(now raft.Monotonic) FetchesOutput {
 	for i := len(f.active) - 1; i >= 0; i-- {
 		t := f.active[i]

@@ -12,7 +12,7 @@ import (
 type Frame struct {
 	To   raft.NodeID
 	Head []byte
-	// Body is the data of a "chunk" frame. It is nil in every other frame.
+	// Body is the chunk's data if the frame carries a chunk of a snapshot. Otherwise Body is nil.
 	Body []byte
 }
 

@@ -11,8 +11,8 @@ import (
 
 // Limits of a snapshot, checked before anything is allocated.
 const (
-	// MaxChunkBytes is the maximum size of a chunk. It exceeds statemachine.ImageChunkBytes because
-	// a large item of the state is not split across chunks.
+	// MaxChunkBytes is the maximum size of a chunk. It is larger than the target size,
+	// statemachine.ImageChunkBytes, because a large key and its value must fit in one chunk.
 	MaxChunkBytes = 64 << 20
 	// maxBaseBytes bounds an encoded base, which holds a configuration.
 	maxBaseBytes = 1 << 20
@@ -62,9 +62,9 @@ func (m Meta) clone() Meta {
 	return m
 }
 
-// BaseOnly returns a Meta that has no snapshot data, for a group without a state machine. Such a
-// Meta tells a lagging replica to replace its log with an empty one that continues after the entry
-// base.ID.
+// BaseOnly returns a Meta that has no snapshot data. Use it for a log group, which has no state
+// machine. Such a Meta tells a lagging replica to replace its log with an empty one that continues
+// after the entry base.ID.
 func BaseOnly(id Identity, base raft.Base) Meta { return Meta{Identity: id, Base: base} }
 
 // HasImage reports whether m describes a snapshot. It returns false for a Meta from [BaseOnly].

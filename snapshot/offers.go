@@ -11,7 +11,8 @@ import (
 // These errors appear in Sent.Err and Failure.Err, and say why a transfer failed. Those fields can
 // also hold errors from reading or storing the snapshot.
 var (
-	// ErrQuiet means that the peer was silent for the QuietTimeout of OffersOptions or FetchesOptions.
+	// ErrQuiet means that a transfer timed out because the peer sent nothing. See QuietTimeout in
+	// [OffersOptions] and [FetchesOptions].
 	ErrQuiet = errors.New("snapshot: the peer stopped responding")
 	// ErrRefused means that the peer declined the snapshot.
 	ErrRefused = errors.New("snapshot: the peer refused it")
@@ -38,23 +39,26 @@ type OffersOptions struct {
 	// Boot is the starting point for the IDs of this node's transfers, which count up from Boot+1.
 	// Choose Boot so that the node does not reuse an ID after a restart.
 	Boot uint64
-	// BytesPerSecond limits the sending rate over all peers. 0 means no limit.
+	// BytesPerSecond limits the combined rate at which chunks are sent to all peers. 0 means no
+	// limit.
 	BytesPerSecond uint64
 	// MaxTransfers limits the concurrent transfers in total (default 4). MaxPerPeer limits the
 	// concurrent transfers to one peer (default 1). Further transfers are queued.
 	MaxTransfers int
 	MaxPerPeer   int
-	// MaxTurnBytes limits the chunk data that one call of [Offers.Turn] returns. The last chunk may
-	// exceed the limit. Default 1 MiB.
+	// MaxTurnBytes limits the chunk data that one call of [Offers.Turn] returns. The total may
+	// exceed the limit by up to one chunk. Default 1 MiB.
 	MaxTurnBytes int
-	// RetryAfter is how often an offer to a silent peer is repeated. Default 2 s.
+	// RetryAfter is how long to wait for the peer's response before repeating an offer. Default 2
+	// s.
 	RetryAfter time.Duration
 	// QuietTimeout is how long a peer may be silent before the transfer fails. Default 20 s.
 	QuietTimeout time.Duration
 	// Busy reports whether the caller still has unsent frames queued for a peer. Leave Busy nil if
-	// frames are sent immediately. While a peer is busy, it is sent no chunks, and its transfers do
-	// not time out. Offers to a busy peer are not repeated either, because the peer would then
-	// request the queued chunks again. Call Turn once the queued frames have been sent.
+	// frames are sent immediately. While Busy returns true for a peer, Turn returns no chunks for
+	// that peer, and the peer's transfers do not time out. Offers to a busy peer are not repeated
+	// either, because the peer would then request the queued chunks again. Call Turn once the
+	// queued frames have been sent.
 	Busy func(peer raft.NodeID) bool
 }
 
@@ -93,17 +97,19 @@ type Offer struct {
 	// statemachine.Retainer). LogBase must be before the snapshot's last entry, and must not be
 	// modified. Only peers that support entry format 6 accept an offer with a LogBase.
 	LogBase *raft.Base
-	// Source provides the chunks, and is closed by Offers. Leave it nil if Meta is from BaseOnly.
+	// Source provides the chunks. [Offers] takes ownership of Source and closes it. Leave Source
+	// nil if there is no snapshot data (see [BaseOnly]).
 	Source ChunkReader
 }
 
-// Sent is the outcome of an offer, to be reported to raft.Core.SnapshotSent.
+// Sent is the outcome of an [Offer], whether the transfer succeeded or failed. The caller reports
+// the outcome to [raft.Core.SnapshotSent].
 type Sent struct {
 	Peer  raft.NodeID
 	Group raft.GroupID
 	ID    raft.EntryID
-	// Began is when the transfer left the queue of waiting offers and started, or 0 if it never
-	// started.
+	// Began is the time at which the transfer started. It is 0 if the offer failed before the
+	// transfer could start.
 	Began raft.Monotonic
 	// Err is nil if the peer has the whole snapshot. A *CorruptionError means that this node's
 	// snapshot is damaged.
@@ -116,7 +122,8 @@ type OffersOutput struct {
 	// Frames must be sent in this order.
 	Frames []Frame
 	Sent   []Sent
-	// Wake is when Turn must be called again even if no frame arrives, or 0 if no call is due.
+	// Wake is the time at which to call Turn again, even if no frame has arrived by then. Wake is 0
+	// if no such call is needed.
 	Wake raft.Monotonic
 }
 
@@ -155,14 +162,15 @@ func NewOffers(opts OffersOptions) *Offers {
 // SetRate changes OffersOptions.BytesPerSecond, from the next chunk on.
 func (o *Offers) SetRate(bytesPerSecond uint64) { o.pace.bytesPerSecond = bytesPerSecond }
 
-// Offer queues an offer, and Turn starts the transfer once the limits in OffersOptions allow. Each
-// call of Offer eventually produces one [Sent] in Turn's output, unless Cancel or Close is called.
+// Offer queues a snapshot to be sent to a peer. Turn starts the transfer once the limits in
+// OffersOptions allow. Each call of Offer eventually produces one [Sent] in Turn's output, unless
+// Cancel or Close is called.
 //
 // If there is already an offer for the same peer, group and term, the new offer is not sent, and
 // shares the outcome of the existing offer. The existing offer is kept even if the new offer has a
-// newer snapshot, so that a transfer can finish when snapshots are created faster than they are
-// sent. If an existing offer has the same peer and group but a different term, the existing offer
-// fails with ErrSuperseded.
+// newer snapshot. Otherwise no transfer would finish while snapshots are created faster than they
+// are sent. If an existing offer has the same peer and group but a different term, the existing
+// offer fails with ErrSuperseded.
 func (o *Offers) Offer(offer Offer) {
 	for i, s := range o.queue {
 		if s.Peer != offer.Peer || s.group() != offer.Meta.Identity.Group {
@@ -220,8 +228,8 @@ func (o *Offers) send(s *sending, m message, body []byte) {
 	o.out.Frames = append(o.out.Frames, Frame{To: s.Peer, Head: appendFrame(nil, m), Body: body})
 }
 
-// Cancel abandons the offers of a group that this node no longer leads. Turn returns no Sent for
-// those offers.
+// Cancel abandons all offers of a group. Call it when this node stops leading the group. Turn
+// reports no outcome ([Sent]) for the abandoned offers.
 func (o *Offers) Cancel(group raft.GroupID, reason string) {
 	for i := len(o.queue) - 1; i >= 0; i-- {
 		if s := o.queue[i]; s.group() == group {
@@ -250,10 +258,11 @@ func (o *Offers) Close() {
 	}
 }
 
-// Handle processes a frame of type "fetch" or "done" from a peer. If the transfer is unknown,
-// Handle answers a "fetch" with an "abort" and ignores a "done". It returns ErrFrame for a frame
-// that is malformed or of another type. The next call of Turn returns any reply frames and the
-// outcomes of finished transfers.
+// Handle processes a frame from a peer that was offered a snapshot. The frame must be a request for
+// chunks ("fetch") or the result of a transfer ("done"); see [ForOffers]. If a request belongs to
+// an unknown transfer, the peer is told to abort. The result of an unknown transfer is ignored.
+// Handle returns ErrFrame for a frame that is malformed or of another type. The next call of Turn
+// returns any reply frames and the outcomes of finished transfers.
 func (o *Offers) Handle(now raft.Monotonic, from raft.NodeID, head []byte) error {
 	m, err := decodeFrame(head)
 	if err != nil {
@@ -312,8 +321,8 @@ func (o *Offers) fetch(s *sending, m message) {
 	}
 }
 
-// Turn starts queued transfers, returns the frames that are due, and fails transfers that have
-// timed out.
+// Turn starts queued transfers, returns the frames to send now, and fails transfers that have timed
+// out.
 func (o *Offers) Turn(now raft.Monotonic) OffersOutput {
 	o.begin(now)
 	o.retrySilentPeers(now)

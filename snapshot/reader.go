@@ -25,8 +25,8 @@ type Reader struct {
 	closed     bool
 }
 
-// Open opens a snapshot for reading. It fails with ErrNotFound when the store has no such snapshot
-// or only a damaged one. It blocks on the disk.
+// Open opens a snapshot for reading. It fails with ErrNotFound if the snapshot is not in the
+// snapshot store, or is known to be damaged. It blocks on the disk.
 func (s *Store) Open(m Meta) (*Reader, error) {
 	s.mu.Lock()
 	img := s.find(m)
@@ -97,8 +97,8 @@ func (r *Reader) read(number uint32, buf []byte) (Chunk, []byte, error) {
 }
 
 // SkipDigest makes Next faster: Next then verifies each chunk's checksum, but not the snapshot's
-// digest. SkipDigest is for callers, such as image.Reader, that verify a hash of their own over all
-// chunks. SkipDigest has no effect once Next has returned a chunk.
+// digest. Use SkipDigest only if you verify your own hash of all chunks, as the Reader of package
+// statemachine/image does. SkipDigest has no effect once Next has returned a chunk.
 func (r *Reader) SkipDigest() {
 	if r.next == 0 {
 		r.skipDigest = true

@@ -27,8 +27,8 @@ type leftover struct {
 
 // Receive starts or resumes receiving a snapshot. When it resumes, it verifies the stored chunks.
 // It also rewrites those chunks, because a process that crashed may not have flushed them to disk.
-// Receive returns ErrBusy if another Receiver is receiving the same snapshot, and ErrIdentity for
-// another group's snapshot. It blocks on the disk.
+// Receive returns ErrBusy if another Receiver is receiving the same snapshot. It returns
+// ErrIdentity if the snapshot belongs to another group. Receive blocks on the disk.
 func (s *Store) Receive(m Meta) (*Receiver, error) {
 	r, err := s.receive(m.clone())
 	for more := err == nil; more; {
@@ -219,7 +219,8 @@ func (r *Receiver) find(s *Store, f fs.File, name string) error {
 // Meta describes the snapshot.
 func (r *Receiver) Meta() Meta { return r.meta.clone() }
 
-// Have returns the number of chunks received, which is also the number of the next chunk.
+// Have returns the number of chunks received. Chunks are numbered from 0, so the result is also the
+// Chunk.Number that Put expects next.
 func (r *Receiver) Have() uint32 { return uint32(len(r.sink.table)) }
 
 // Put stores the next chunk, and does not retain its data. It returns ErrOrder if c is not the next
@@ -241,10 +242,10 @@ func (r *Receiver) Put(c Chunk) error {
 	return r.sink.put(c)
 }
 
-// Commit verifies the snapshot against its digest, makes it durable and adds it to the store. If
-// chunks are missing, Commit returns ErrOrder and changes nothing. If the digest does not match,
-// Commit removes the chunks and returns a *CorruptionError. Commit also removes the chunks if
-// flushing them to disk fails. After any other error, call Store.Receive to try again. Commit
+// Commit verifies the snapshot against its digest, makes it durable and adds it to the snapshot
+// store. If chunks are missing, Commit returns ErrOrder and changes nothing. If the digest does not
+// match, Commit removes the chunks and returns a *CorruptionError. Commit also removes the chunks
+// if flushing them to disk fails. After any other error, call Store.Receive to try again. Commit
 // blocks on the disk.
 func (r *Receiver) Commit() error {
 	switch {
@@ -276,8 +277,9 @@ func (r *Receiver) removeAfterFailedFlush(err error) error {
 
 func (r *Receiver) store() *Store { return r.sink.store }
 
-// Close stops receiving. Unless flushing the chunks to disk has failed, Close keeps them, so that
-// Store.Receive can resume even after a restart. Close does nothing after Commit or Abort.
+// Close stops receiving. It keeps the received chunks, so that Store.Receive can resume even after
+// a restart. However, Close removes the chunks if an earlier attempt to flush them to disk failed.
+// Close does nothing after Commit or Abort.
 func (r *Receiver) Close() error {
 	if r.done {
 		return nil

@@ -21,7 +21,8 @@ const (
 	tmpSuffix   = ".tmp"
 )
 
-// Store is a directory with the snapshots of one group. It is safe for concurrent use.
+// Store is a snapshot store: a directory with the snapshots of one group. It is safe for concurrent
+// use.
 type Store struct {
 	fsys     fs.FS
 	dir      string
@@ -49,12 +50,12 @@ type image struct {
 	pins int
 }
 
-// Open opens a group's snapshot directory, and creates it if necessary. It removes the unfinished
-// snapshots that a [Writer] left, but keeps those that a [Receiver] left. Open checks the header
-// and trailer of each complete snapshot. Chunks are checked when they are read, or by Verify.
-// Snapshots that are damaged or belong to another group are left in place and reported by Problems.
-// Open returns ErrNoSpace if it cannot open a snapshot for lack of a resource, such as file
-// descriptors.
+// Open opens a group's snapshot directory, and creates it if necessary. It removes the snapshots
+// that a [Writer] did not finish. It keeps partially received snapshots, so that their transfers
+// can resume. Open checks the header and trailer of each complete snapshot. Chunks are checked when
+// they are read, or by Verify. Snapshots that are damaged or belong to another group are left in
+// place and reported by Problems. Open returns ErrNoSpace if it cannot open a snapshot for lack of
+// a resource, such as file descriptors.
 func Open(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 	s := &Store{fsys: fsys, dir: dir, identity: id, receiving: map[string]bool{}}
 	if err := fsys.MkdirAll(dir); err != nil {
@@ -193,7 +194,7 @@ func (s *Store) List() []Meta {
 }
 
 // End returns the highest log index at which any snapshot ends, including damaged snapshots. It
-// returns 0 if the store has no snapshot. It does not read the disk.
+// returns 0 if there is no snapshot. It does not read the disk.
 func (s *Store) End() raft.Index {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -203,7 +204,8 @@ func (s *Store) End() raft.Index {
 	return s.images[len(s.images)-1].index
 }
 
-// Has reports whether the store holds the snapshot that m describes, with no known damage.
+// Has reports whether the snapshot that m describes is in the snapshot store and has no known
+// damage.
 func (s *Store) Has(m Meta) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -220,16 +222,16 @@ func (s *Store) find(m Meta) *image {
 	return nil
 }
 
-// Problems returns the damage that was found since the store was opened, in order of discovery.
-// Unlike Damaged, it includes snapshots that have since been removed.
+// Problems returns the damage that was found since the snapshot store was opened, in order of
+// discovery. Unlike Damaged, it includes snapshots that have since been removed.
 func (s *Store) Problems() []error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return append([]error(nil), s.problems...)
 }
 
-// Damaged returns an error for each damaged snapshot that the store still holds, oldest first. It
-// does not read the disk.
+// Damaged returns an error for each damaged snapshot that is still in the snapshot store, oldest
+// first. It does not read the disk.
 func (s *Store) Damaged() (faults []error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -262,9 +264,10 @@ func (s *Store) Verify(m Meta) error {
 	return r.drain()
 }
 
-// Retain keeps the given number of the newest intact snapshots, and removes all older snapshots. A
-// count below 1 is treated as 1. Retain also removes partially received snapshots that are no newer
-// than the newest intact one. A snapshot that is being read or received is left for a later call.
+// Retain removes old snapshots. The argument count says how many intact snapshots to keep, starting
+// with the newest. Snapshots that are older than the kept snapshots are removed. A count below 1 is
+// treated as 1. Retain also removes partially received snapshots that are no newer than the newest
+// intact one. A snapshot that is being read or received is not removed by this call.
 //
 // The count applies separately to two sets of snapshots: those that end at or before index upTo,
 // and those that end after upTo. Set upTo to the index of the newest snapshot that the replica has
@@ -285,7 +288,7 @@ func (s *Store) Retain(count int, upTo raft.Index) error {
 }
 
 // RemoveDamaged removes the damaged snapshots that end at or before log index upTo. Call it only if
-// the store has an intact snapshot that ends at upTo or later. It blocks on the disk.
+// the snapshot store has an intact snapshot that ends at upTo or later. It blocks on the disk.
 func (s *Store) RemoveDamaged(upTo raft.Index) error {
 	s.names.Lock()
 	defer s.names.Unlock()

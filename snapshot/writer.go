@@ -14,8 +14,8 @@ type Writer struct {
 	done bool
 }
 
-// Create starts a snapshot of the state as of the log entry base.ID. The snapshot is not part of
-// the store until [Writer.Commit]. Create blocks on the disk.
+// Create starts a snapshot of the state as of the log entry base.ID. The snapshot is not added to
+// the snapshot store until you call [Writer.Commit]. Create blocks on the disk.
 func (s *Store) Create(base raft.Base) (*Writer, error) {
 	m := Meta{Identity: s.identity, Base: base}.clone()
 	if err := m.check(); err != nil {
@@ -59,10 +59,10 @@ func (w *Writer) Chunk(data []byte) error {
 	return nil
 }
 
-// Commit makes the snapshot durable and adds it to the store, unless the store already has an
-// identical snapshot. After an error the snapshot has not been added. However, if only the
-// directory sync failed, the snapshot may appear when the store is reopened. Commit blocks on the
-// disk.
+// Commit makes the snapshot durable and adds it to the snapshot store. If an identical snapshot is
+// already stored, Commit keeps that copy instead. After an error the snapshot has not been added.
+// However, if the error came from flushing the directory, the snapshot may appear when the snapshot
+// store is reopened. Commit blocks on the disk.
 func (w *Writer) Commit() (Meta, error) {
 	if w.done {
 		return Meta{}, fmt.Errorf("snapshot: committing: %w", ErrClosed)

@@ -21,8 +21,8 @@ type AttributeEngine interface {
 // AttributeBatch is a Batch of an AttributeEngine.
 type AttributeBatch interface {
 	Batch
-	// SetAttribute sets an attribute when the batch commits, or removes it if value is nil. The
-	// engine may retain key and value, so do not modify them afterwards. If a batch sets the same
-	// key more than once, the last call wins.
+	// SetAttribute sets an attribute, or removes the attribute if value is nil. The change takes
+	// effect when the batch commits. The engine may retain key and value, so do not modify them
+	// afterwards. If a batch sets the same key more than once, the last call wins.
 	SetAttribute(key, value []byte) error
 }

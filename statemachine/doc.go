@@ -1,7 +1,8 @@
 // Package statemachine defines the interfaces for replicated state machines and their storage.
 //
-// A [Machine] turns committed entries into state. The node applies entries from one goroutine at a
-// time. An [Engine] is a versioned, ordered map in which a machine can keep its state. Package
-// statemachine/btree provides an in-memory engine, and statemachine/pebble provides an on-disk
-// engine. Package statemachine/smtest has a reference model and the conformance tests for engines.
+// A [Machine] builds its state by applying committed log entries. The node applies entries from one
+// goroutine at a time. An [Engine] is an ordered map that also keeps past versions of its keys. A
+// Machine can store its state in an Engine. Package statemachine/btree provides an in-memory
+// engine, and statemachine/pebble provides an on-disk engine. Package statemachine/smtest has a
+// reference model and the conformance tests for engines.
 package statemachine

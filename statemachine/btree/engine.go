@@ -48,11 +48,11 @@ func New() *Engine {
 }
 
 // ReuseMemory makes this engine recycle the memory that compaction frees, which reduces garbage
-// collection. Any engine of this package can then use that memory for new versions of keys. An
-// item's key and value may therefore be overwritten once the item is no longer valid.
-// [statemachine.View] and [statemachine.Batch] say how long items are valid. Also, the item that
-// Batch.Put returns is valid only until the next call of a method of the batch. Call ReuseMemory
-// from the goroutine that writes to the engine.
+// collection. Any engine of this package can then use that memory for new versions of keys. The key
+// and value slices of a returned [statemachine.Item] may therefore be overwritten later. The
+// methods of [statemachine.View] and [statemachine.Batch] say how long you may use those slices.
+// Also, the item that Batch.Put returns is valid only until the next call of a method of the batch.
+// Call ReuseMemory from the goroutine that writes to the engine.
 func (e *Engine) ReuseMemory() { e.reuse = true }
 
 // Begin starts a batch. It panics if a batch is already open.
@@ -82,7 +82,8 @@ func (e *Engine) View(rev statemachine.Revision) (statemachine.View, error) {
 type Lookup struct {
 	Item  statemachine.Item
 	Found bool
-	// Revision is the revision that was read, and Applied is the engine's applied index.
+	// Revision is the revision that was read. Applied is the index of the last log entry that the
+	// engine had applied at the time of the read.
 	Revision statemachine.Revision
 	Applied  statemachine.Index
 }
@@ -94,9 +95,9 @@ func (e *Engine) Get(buf, key []byte, rev statemachine.Revision, found *Lookup) 
 	return e.GetIf(buf, key, rev, found, nil)
 }
 
-// GetIf is like Get, for callers that limit their memory use. If the key exists and admit is not
-// nil, GetIf calls admit with the combined size of key and value in bytes before it copies them. If
-// admit returns false, the key is reported as not found.
+// GetIf is like Get, for callers that limit their memory use. Before GetIf copies a key and its
+// value, it calls admit with their combined size in bytes. If admit returns false, the key is
+// reported as not found. A nil admit accepts any size.
 func (e *Engine) GetIf(buf, key []byte, rev statemachine.Revision, found *Lookup, admit func(bytes int) bool) error {
 	s, rev, err := e.pinAt(rev)
 	if err != nil {

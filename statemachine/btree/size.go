@@ -13,10 +13,11 @@ func (e *Engine) Size() (bytes uint64, settled bool) {
 	return e.bytes + e.attributes.bytes, ev == nil || ev.mod > e.Compacted()
 }
 
-// Reclaim frees some of the key versions that compaction has made unreadable, and reports whether
-// another call might free more now. Commits also free such versions, so only an idle engine needs
-// Reclaim. Reclaim leaves the memory to the garbage collector, even after ReuseMemory. Call Reclaim
-// from the goroutine that writes to the engine, while no batch is open.
+// Reclaim frees some of the key versions that compaction has made unreadable. It returns true if
+// calling Reclaim again immediately might free more versions. Commits also free such versions, so
+// only an idle engine needs Reclaim. Reclaim leaves the memory to the garbage collector, even if
+// [Engine.ReuseMemory] was called. Call Reclaim from the goroutine that writes to the engine, while
+// no batch is open.
 func (e *Engine) Reclaim() (more bool) { return e.reclaim(reclaimStep, false) }
 
 // weight is what a version adds to Engine.Size. It fits into the padding of an event.
