@@ -94,9 +94,9 @@ func (l *Ledger) Record(i raft.Index) (Record, error) {
 	return rec, err
 }
 
-// RecordAt returns a copy of the record that begins at byte position pos of the log. It returns the
-// same errors as [Ledger.Record], and ErrMismatch if no record begins at pos. It is safe for
-// concurrent use, and may read the disk.
+// RecordAt returns a copy of the record that begins at byte position pos of the log. It returns
+// ErrMismatch if no record begins at pos. Its other errors are those of [Ledger.Record]. It is safe
+// for concurrent use, and may read the disk.
 func (l *Ledger) RecordAt(pos raft.Position) (Record, error) {
 	recs, err := l.recordsOver(pos, 1)
 	if err != nil {
@@ -108,11 +108,11 @@ func (l *Ledger) RecordAt(pos raft.Position) (Record, error) {
 	return recs[0], nil
 }
 
-// ReadAt returns length bytes of the log, starting at pos. It verifies the records that it reads
-// from disk. The caller must not modify the bytes. The error wraps ErrMismatch if the range is
-// longer than a segment, overlaps a filler (the unused end of a segment), or extends past the log's
-// end. ReadAt can also return the errors of [Ledger.Record]. The bytes are guaranteed to be the
-// same on other replicas only if their entries are committed. ReadAt is safe for concurrent use,
+// ReadAt returns the bytes of the log in the range [pos, pos+length). It verifies the checksums of
+// the records that it reads from disk. The caller must not modify the bytes. The error wraps
+// ErrMismatch if the range is longer than a segment, overlaps a filler (the unused end of a
+// segment), or extends past the log's end. ReadAt can also return the errors of [Ledger.Record].
+// The bytes of uncommitted entries may differ between replicas. ReadAt is safe for concurrent use,
 // and may read the disk.
 func (l *Ledger) ReadAt(pos raft.Position, length int) ([]byte, error) {
 	if length < 0 || uint64(length) > l.segmentSize {

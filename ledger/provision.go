@@ -55,15 +55,15 @@ func (p *space) closeFile() error {
 	return err
 }
 
-// Provision does one piece of background work: it preallocates the next chunk of a segment (see
-// Options.ChunkBytes), creates or recycles the next segment file, writes a sidecar (a segment's
-// index file), or removes trimmed files. It reports whether more work is pending. Only one
-// goroutine, the provisioner, may call Provision.
+// Provision does one piece of the ledger's background work, and reports whether more work is
+// pending. The work is to preallocate disk space for the log, to write the segments' index files,
+// and to remove or recycle obsolete files. Only one goroutine, called the provisioner, may call
+// Provision.
 //
 // An error that wraps ErrNoSpace means that no space can be preallocated for now (see
 // [Ledger.Room]). After that error, call Provision periodically until it succeeds. A *FailedError
-// means that the ledger has stopped. A failure to write a sidecar or to remove a file does not stop
-// the ledger, and a later call retries that work.
+// means that the ledger has stopped. A failure to write an index file or to remove a file does not
+// stop the ledger. A later call retries the failed operation.
 func (l *Ledger) Provision() (more bool, err error) {
 	if err := l.usable(); err != nil {
 		return false, err
@@ -92,10 +92,10 @@ func (l *Ledger) Provision() (more bool, err error) {
 	return more, errors.Join(err, cleanupError(discarding))
 }
 
-// NeedsProvision reports whether Provision needs to preallocate space, write the newest sidecar (a
-// segment's index file), or remove files. Call NeedsProvision after a flush, to decide whether to
-// wake the goroutine that calls [Ledger.Provision]. It is safe for concurrent use and does not
-// block.
+// NeedsProvision reports whether [Ledger.Provision] needs to preallocate space, write the index
+// file of the newest completed segment, or remove files. Call NeedsProvision after a flush, to
+// decide whether to wake the goroutine that calls Provision. NeedsProvision is safe for concurrent
+// use and does not block.
 func (l *Ledger) NeedsProvision() bool {
 	if l.shortage.space.Load() != nil || l.preallocationTarget() > l.space.end.Load() {
 		return true

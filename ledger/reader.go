@@ -8,11 +8,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Reader reads the log in order. Each read takes a limit, which is the highest index that it may
-// return. If the next entry is above the limit, the read returns io.EOF. A later read with a higher
-// limit continues at that entry. A read fails if the next entry has been trimmed, unless the reader
-// still holds that entry's segment (see [Ledger.HoldingReader]). A Reader is not safe for
-// concurrent use.
+// Reader reads the log in order. Each read takes a limit, and returns no entry with an index above
+// that limit. If the next entry is above the limit, the read returns io.EOF. A later read with a
+// higher limit continues at that entry. A read fails if the next entry has been trimmed. As an
+// exception, a reader from [Ledger.HoldingReader] can finish reading its current segment. A Reader
+// is not safe for concurrent use.
 type Reader struct {
 	l    *Ledger
 	next raft.Index
@@ -56,10 +56,10 @@ func (r *Reader) Close() error {
 }
 
 // Next returns the next record, provided that its index is at most limit. Pass a committed index as
-// limit, because later entries may be truncated. Next returns io.EOF if there is no such record
-// yet, a *CompactedError if the record has been trimmed, or a *CorruptionError if it is damaged.
-// The record's slices must not be modified, and are valid until the next call of Next or Batch.
-// Next may read the disk.
+// limit, because uncommitted entries may still be replaced. Next returns io.EOF if the next record
+// is above limit or does not exist yet. It returns a *CompactedError if the record has been
+// trimmed, and a *CorruptionError if the record is damaged. The record's slices must not be
+// modified, and are valid until the next call of Next or Batch. Next may read the disk.
 func (r *Reader) Next(limit raft.Index) (Record, error) {
 	recs, err := r.Batch(limit, 0, r.one[:0])
 	if err != nil {
@@ -69,15 +69,16 @@ func (r *Reader) Next(limit raft.Index) (Record, error) {
 }
 
 // Batch appends one or more of the next records to recs, with indexes up to and including limit. It
-// may stop before limit even if more records exist. The records total at most maxBytes, unless the
-// batch is a single larger record. Batch returns the same errors as Next. The records are valid
-// until the next call of Next or Batch. After an error, recs is returned unchanged. Batch does not
-// allocate per record.
+// may stop before limit even if more records exist. The records total at most maxBytes, except that
+// a larger first record is appended alone. Batch returns the same errors as Next. The records are
+// valid until the next call of Next or Batch. After an error, recs is returned unchanged. Batch
+// does not allocate per record.
 func (r *Reader) Batch(limit raft.Index, maxBytes int, recs []Record) ([]Record, error) {
 	return r.BorrowBatch(nil, limit, maxBytes, recs)
 }
 
-// BorrowBatch is like Batch, but the records also become invalid when loan.Return is called.
+// BorrowBatch is like [Reader.Batch], but lets the ledger reuse the records' memory. The records
+// are valid until the next read or until you call loan.Return, whichever comes first.
 func (r *Reader) BorrowBatch(loan *Loan, limit raft.Index, maxBytes int, recs []Record) ([]Record, error) {
 	return retryStale(func() ([]Record, error) {
 		r.l.mu.Lock()
@@ -173,11 +174,10 @@ func (c *diskCursor) unread(r *Record) {
 	c.at.tip = Tip{ID: raft.EntryID{Index: r.ID.Index - 1}, End: r.Position, Checksum: r.PrevChecksum, Time: minTime}
 }
 
-// BaseAt returns what [Ledger.Base] would return if the log began after entry i. Entry i may be in
-// the log, or just before the log's first entry. The result holds entry i's ID, end position,
-// checksum and time, and the entry format and Raft configuration that are active after entry i.
-// BaseAt returns the same errors as [Ledger.Record]. It is safe for concurrent use, and may read
-// the disk.
+// BaseAt describes the state of the log at entry i. The result holds that entry's ID, end position,
+// checksum and time. It also holds the entry format and Raft configuration that are active after
+// the entry. Entry i must be in the log, or directly precede the log's first entry. BaseAt returns
+// the same errors as [Ledger.Record]. It is safe for concurrent use, and may read the disk.
 func (l *Ledger) BaseAt(i raft.Index) (raft.Base, error) {
 	for {
 		t, err := l.tipAt(i)

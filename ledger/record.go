@@ -42,12 +42,13 @@ type Record struct {
 	Flags uint32
 	// Position is where the record begins in the log.
 	Position raft.Position
-	// Time is when the leader appended the entry, in nanoseconds since the Unix epoch. It never
-	// decreases along the log.
+	// Time is when the leader appended the entry, in nanoseconds since the Unix epoch. A later
+	// entry never has an earlier Time.
 	Time int64
 	// Body is the entry's content. It is a subslice of Raw.
 	Body []byte
-	// BodyCRC is the body's BodyChecksum. In records from older releases, the upper 32 bits are 0.
+	// BodyCRC is the checksum of Body, as computed by [BodyChecksum]. In records from older
+	// releases, the upper 32 bits are 0.
 	BodyCRC uint64
 	// PrevChecksum is the header checksum of the previous record. Checksum is the header checksum
 	// of this record.
@@ -60,7 +61,7 @@ type Record struct {
 // End returns the position at which the record ends.
 func (r *Record) End() raft.Position { return r.Position + raft.Position(len(r.Raw)) }
 
-// Entry returns the record as a Raft entry, which shares the record's body.
+// Entry returns the record as a Raft entry, without copying the body.
 func (r *Record) Entry() raft.Entry {
 	return raft.Entry{ID: r.ID, Kind: r.Kind, Size: uint32(len(r.Raw)), Body: r.Body}
 }
@@ -71,8 +72,8 @@ type Tip struct {
 	ID raft.EntryID
 	// End is the position at which the last entry ends.
 	End raft.Position
-	// Checksum is the last entry's header checksum. Header checksums are chained, so Checksum also
-	// covers all earlier entries.
+	// Checksum is the last entry's header checksum. Each header includes the previous header's
+	// checksum, so Checksum also covers all earlier entries.
 	Checksum uint32
 	// Time is the last entry's Record.Time.
 	Time int64
@@ -117,9 +118,9 @@ func putRecord(dst []byte, r *Record) (checksum uint32) {
 	return checksum
 }
 
-// AppendRecord appends the encoding of a record to dst and returns the extended slice. It ignores
-// r.Raw and r.Checksum and computes the header checksum. All other fields, including BodyCRC, are
-// used as they are.
+// AppendRecord appends the encoding of a record to dst and returns the extended slice. It computes
+// the header checksum itself, and ignores r.Checksum and r.Raw. It does not compute r.BodyCRC: set
+// that field with [BodyChecksum].
 func AppendRecord(dst []byte, r *Record) []byte {
 	n, size := len(dst), int(raft.RecordSize(len(r.Body)))
 	dst = append(dst, make([]byte, size)...)
@@ -232,9 +233,10 @@ func DecodeRecord(raw []byte) (r Record, n int, err error) {
 	return r, n, nil
 }
 
-// Follows checks that the record can follow prev in a log with the given segment size. It returns
-// ErrMismatch if the record's index, term, position, time or PrevChecksum is inconsistent with
-// prev, and ErrTooLarge if the record is too large.
+// Follows checks that the record can be appended to a log that ends at prev and has the given
+// segment size. It returns ErrMismatch if the record's index, term, position, time or PrevChecksum
+// is inconsistent with prev. It returns ErrTooLarge if the record is larger than a quarter of a
+// segment.
 func (r *Record) Follows(prev Tip, segmentSize uint64) error {
 	return r.follows(prev, uint32(len(r.Raw)), segmentSize)
 }

@@ -7,15 +7,17 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Records appends to bufs the encoded records after prev, up to and including last. It omits the
-// fillers that mark unused space in segments. Each appended slice holds one or more whole records.
-// The call may stop before last, but appends at least one record if the interval is not empty. The
-// records total at most maxBytes, unless a single record is larger. Records returns the extended
-// slice, the ID of the last entry appended, and the number of bytes appended.
+// Records reads the entries in the interval (prev, last], and appends their encoded records to
+// bufs. The unused space at the end of a segment is left out. Each appended slice holds one or more
+// whole records. The call may stop before last, but appends at least one record if the interval is
+// not empty. The records total at most maxBytes, except that a larger first record is appended
+// alone. Records returns the extended slice, the ID of the last entry appended, and the number of
+// bytes appended.
 //
-// The error wraps ErrMismatch if prev or last is not in the log, and is a *CompactedError if the
-// entry after prev has been trimmed. The caller must not modify the records. Any record that is
-// read from disk is verified. Records is safe for concurrent use.
+// Records returns a *CompactedError if the entry after prev has been trimmed. The error wraps
+// ErrMismatch if prev or last does not match the log. The caller must not modify the records.
+// Checksums are verified for the records that are read from disk. Records is safe for concurrent
+// use.
 func (l *Ledger) Records(
 	prev, last raft.EntryID, maxBytes int, bufs [][]byte,
 ) (recs [][]byte, got raft.EntryID, size int, err error) {

@@ -11,13 +11,13 @@ import (
 )
 
 // Repair restores the damaged files of a ledger by copying from other replicas, whose logs hold the
-// same bytes. Package node runs repairs; docs/adr/0013-repair.md has the design. A Repair is not
-// safe for concurrent use.
+// same bytes. Package node runs repairs automatically. The design is described in
+// docs/adr/0013-repair.md. A Repair is not safe for concurrent use.
 //
 // Call Step until it reports that the repair is done. Whenever Request returns a request, send it
 // to the other replicas. Each replica answers with AnswerRepair; pass the answers to Receive. If
-// Request still returns a request once you have passed the answers to Receive, call EndRound. It is
-// safe to stop a repair at any point, even by a crash.
+// Request still returns a request once you have passed the answers to Receive, call EndRound. A
+// repair can safely be interrupted at any point, even by a crash.
 type Repair struct {
 	opts  Options
 	names layout
@@ -59,9 +59,8 @@ var ErrUnrepairable = errors.New("ledger: this damage can't be repaired")
 
 // Step does the next piece of the repair's disk work, and reports whether the repair is complete.
 // Step makes no progress while the repair needs an answer from another replica (see Request). After
-// an error other than ErrUnrepairable, Step may be called again. For an open ledger, only the
-// syncer (the goroutine that calls [Ledger.Write]) may call Step, and only after flushing all its
-// writes.
+// an error other than ErrUnrepairable, Step may be called again. If the ledger is open, call Step
+// only from the goroutine that calls [Ledger.Write], and flush all writes first.
 func (r *Repair) Step() (done bool, err error) {
 	if r.l != nil {
 		if err := r.l.usable(); err != nil {
@@ -177,8 +176,9 @@ func (r *Repair) ask(q repairRequest) {
 	r.request, r.answers = &q, map[raft.NodeID]repairAnswer{}
 }
 
-// Request returns the encoded request to send to the other replicas (see [AnswerRepair]), or nil if
-// Step can proceed without an answer.
+// Request returns an encoded request for data that the repair needs. Send the request to the other
+// replicas, which answer with [AnswerRepair]. Request returns nil if [Repair.Step] can proceed
+// without an answer.
 func (r *Repair) Request() []byte {
 	if r.request == nil {
 		return nil
@@ -186,8 +186,8 @@ func (r *Repair) Request() []byte {
 	return r.request.encode()
 }
 
-// Receive processes a replica's answer to the current request. It returns an error if the answer is
-// malformed. Receive does not block.
+// Receive processes another replica's answer to the request that [Repair.Request] returned. It
+// returns an error if the answer is malformed. Receive does not block.
 func (r *Repair) Receive(from raft.NodeID, answer []byte) error {
 	a, err := decodeRepairAnswer(answer)
 	if err != nil || r.request == nil {
@@ -212,12 +212,13 @@ func (r *Repair) Receive(from raft.NodeID, answer []byte) error {
 func (r *Repair) proceed(action func() error) { r.request, r.action = nil, action }
 
 // EndRound ends the wait for answers to [Repair.Request]. Call it when no replica has supplied the
-// requested data. The repair proceeds with the answers so far if possible. Otherwise Request
-// returns a request again, now or after some calls of Step. The returned string describes the data
-// that is needed, and says why each replica in peers did not supply it.
+// requested data. Then continue to call Step and Request. If the repair still needs the data, it
+// requests the data again. The returned string describes the missing data, and says why each
+// replica in peers did not supply that data.
 //
-// If the ledger is open, EndRound may also return the [Ledger.Base] of a peer that has already
-// trimmed the damaged entry. Pass that base to [Ledger.TrimTo]. EndRound does not block.
+// The second result is nil unless the ledger is open and a peer has already trimmed the damaged
+// entry. That result then describes where the peer's log begins. Pass it to [Ledger.TrimTo] to trim
+// the damaged entry from this log too. EndRound does not block.
 func (r *Repair) EndRound(peers []raft.NodeID) (missing string, trimmed *raft.Base) {
 	if r.request == nil {
 		return "", nil

@@ -32,11 +32,13 @@ type RepairOptions struct {
 	// Applied is the last index that the replica's state machine has applied. The repaired log must
 	// reach that index.
 	Applied raft.Index
-	// EngineEpoch is the value to give [Ledger.EngineEpoch] if the file that stores that value must
-	// be recreated. Default 1.
+	// EngineEpoch identifies the active copy of the state machine's data (see
+	// [Ledger.EngineEpoch]). It is used only if the repair has to recreate the ledger's metadata
+	// file. Default 1.
 	EngineEpoch uint32
-	// Joined is set if the replica was created without a list of the group's members. Such a
-	// replica's [Ledger.Base] may have an empty Raft configuration.
+	// Joined must be true if the replica was created to join an existing group, without a list of
+	// the group's members. The repair may then make the log begin at a point where the members are
+	// unknown.
 	Joined bool
 }
 
@@ -401,8 +403,8 @@ func (r *Repair) uncommitted() bool {
 }
 
 // Members returns the newest Raft configuration that it finds in a closed ledger, or an empty
-// configuration if it finds none. It searches the log up to the first damage, and also the last 16
-// segments. Do not call Members when repairing an open ledger.
+// configuration if it finds none. It searches the log from the beginning up to the first damaged
+// record. It also searches the last 16 segments. Do not call Members when repairing an open ledger.
 func (r *Repair) Members() raft.ConfigurationEntry {
 	rec := r.closed.rec
 	newest := raft.ConfigurationEntry{ID: rec.idx.base.ID, Configuration: rec.idx.base.Configuration}

@@ -14,9 +14,9 @@ import (
 // An open ledger knows its log from the index, so its repair only restores bytes.
 
 // BeginRepair starts repairing a file of an open ledger. The file argument is the Path of a
-// [*CorruptionError]. BeginRepair returns nil unless that file is a segment, the base file (which
-// stores [Ledger.Base]) or the group file (which stores the Raft hard state). BeginRepair is safe
-// for concurrent use and does not block.
+// [*CorruptionError]. Three kinds of file can be repaired: a segment, the file that records where
+// the log begins, and the metadata file that stores the Raft term and vote. For any other file,
+// BeginRepair returns nil. BeginRepair is safe for concurrent use and does not block.
 func (l *Ledger) BeginRepair(file string) *Repair {
 	dir, name := path.Split(file)
 	isSegment := path.Dir(path.Clean(dir)) == path.Clean(l.names.dir) && scanName(name, "%016x.seg", new(uint64))
@@ -156,10 +156,11 @@ func (s *syncerState) patchPage(pos raft.Position, b []byte) {
 	}
 }
 
-// TrimTo is like [Ledger.Trim], but sets [Ledger.Base] to exactly b, the base of another replica.
-// Use it to remove damaged entries that the other replicas have trimmed. The entry b.ID must be
-// committed. TrimTo returns false and does nothing if it cannot begin the log at b, for example
-// because entry b.ID is not durable in this log or has already been trimmed.
+// TrimTo is like [Ledger.Trim], but removes exactly the entries up to and including b.ID. Use
+// TrimTo to remove damaged entries that another replica has already trimmed, and pass that
+// replica's [Ledger.Base] as b. The entry b.ID must be committed. If the log cannot be trimmed at
+// that entry, TrimTo does nothing and returns false. For example, the entry may not be durable in
+// this log, or may already have been trimmed.
 func (l *Ledger) TrimTo(b raft.Base) (bool, error) {
 	if err := l.usable(); err != nil {
 		return false, err

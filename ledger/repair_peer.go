@@ -104,8 +104,8 @@ type RepairSource struct {
 	// FS and Dir locate the replica's files. The files may be damaged or in use.
 	FS  vfs.FS
 	Dir string
-	// Ledger is the replica's ledger if it is open. If the ledger is closed for repair, leave
-	// Ledger nil and set Repair to the repair in progress.
+	// Ledger is the replica's open ledger. If the ledger is closed for repair, leave Ledger nil and
+	// set Repair to the repair in progress.
 	Ledger *Ledger
 	Repair *Repair
 	// LeaderTerm is the term in which the replica is the leader, or 0 if it is not the leader. The
@@ -114,10 +114,10 @@ type RepairSource struct {
 	LeaderTerm raft.Term
 }
 
-// RepairTerm returns the Raft term of the replica that sent a request (Repair.Request). It returns
-// 0 if that replica's ledger is open or the request is malformed. A leader whose term is below the
-// returned term must step down: the repair may need a leader to say where the log ends, and does
-// not accept that answer from an older term.
+// RepairTerm decodes a request from [Repair.Request], and returns the Raft term of the replica that
+// sent the request. It returns 0 if that replica's ledger is open or the request is malformed. If
+// the receiver is a leader with a lower term, it must step down. The repair may need to ask a
+// leader where the log ends, and ignores what a leader with a lower term says about that.
 func RepairTerm(request []byte) raft.Term {
 	q, err := decodeRepairRequest(request)
 	if err != nil {
@@ -126,9 +126,10 @@ func RepairTerm(request []byte) raft.Term {
 	return q.term
 }
 
-// AnswerRepair answers the Request of another replica's Repair. The answer holds up to 1 MiB of
-// records or one larger record. The records need not be committed. AnswerRepair writes nothing, and
-// fails only if the request is malformed.
+// AnswerRepair returns the answer to a request that another replica created with [Repair.Request].
+// The answer holds up to 1 MiB of records, or a single record that is larger than 1 MiB. The
+// records need not be committed. AnswerRepair writes nothing, and fails only if the request is
+// malformed.
 func AnswerRepair(s RepairSource, request []byte) ([]byte, error) {
 	q, err := decodeRepairRequest(request)
 	if err != nil {

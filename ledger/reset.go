@@ -19,8 +19,8 @@ type Reset struct {
 func (r *Reset) Base() raft.Base { return r.base }
 
 // PrepareReset durably creates an empty ledger that begins after entry b.ID. The old ledger stays
-// active until CommitReset, even after a crash. On a full disk, PrepareReset deletes sidecars
-// (segment index files) of the old log to free space. PrepareReset can be retried after an error
+// active until CommitReset, even after a crash. On a full disk, PrepareReset frees space by
+// deleting index files of the old ledger's segments. PrepareReset can be retried after an error
 // that wraps ErrNoSpace. It may be called from any goroutine.
 func (l *Ledger) PrepareReset(b raft.Base) (*Reset, error) {
 	if err := checkBase(b); err != nil {
@@ -50,7 +50,8 @@ func (l *Ledger) PrepareReset(b raft.Base) (*Reset, error) {
 	return r, nil
 }
 
-// DropReset discards a reset that will not be committed. It may be called from any goroutine.
+// DropReset discards the empty ledger that [Ledger.PrepareReset] created. Call it if you will not
+// pass r to [Ledger.CommitReset]. It may be called from any goroutine.
 func (l *Ledger) DropReset(r *Reset) {
 	l.removeOld(l.names.base(r.baseEpoch))
 	l.mu.Lock()
@@ -58,15 +59,16 @@ func (l *Ledger) DropReset(r *Reset) {
 	l.oldLedgers = append(l.oldLedgers, r.ledgerEpoch)
 }
 
-// CommitReset durably activates a prepared reset, and sets [Ledger.EngineEpoch] to engineEpoch.
-// Both changes take effect atomically. Afterwards the ledger is empty, and a read at or below the
-// new base gets a *CompactedError. A [Write] that [Ledger.Cut] returned before the reset may still
-// be passed to [Ledger.Write], which then ignores the records and keeps only the Raft hard state.
+// CommitReset durably replaces the ledger with the empty ledger that [Ledger.PrepareReset] created.
+// In the same atomic step, it sets [Ledger.EngineEpoch] to engineEpoch. Afterwards, reading an
+// index up to and including that of r.Base() fails with a *CompactedError. You may still call
+// [Ledger.Write] with changes that [Ledger.Cut] collected before the reset. That call discards the
+// records, but keeps any [raft.HardState].
 //
-// Only the syncer (the goroutine that calls [Ledger.Write]) may call CommitReset. While the
-// goroutine that appends entries waits for the reset, it may call Cut, but not Append, AppendRecord
-// or Truncate. CommitReset fails if engineEpoch does not fit in 32 bits, and can also return the
-// errors of Flush. It waits for any running [Ledger.Provision] call.
+// Only the syncer (the goroutine that calls [Ledger.Write]) may call CommitReset. The goroutine
+// that appends entries must not call Append, AppendRecord or Truncate during the reset. That
+// goroutine may call Cut. CommitReset fails if engineEpoch does not fit in 32 bits, and can also
+// return the errors of Flush. It waits for any running [Ledger.Provision] call.
 func (l *Ledger) CommitReset(r *Reset, engineEpoch uint64) error {
 	if err := l.usable(); err != nil {
 		return err
@@ -89,9 +91,10 @@ func (l *Ledger) CommitReset(r *Reset, engineEpoch uint64) error {
 	return nil
 }
 
-// CommitEngineEpoch durably sets the value of [Ledger.EngineEpoch], and leaves the log as it is. It
-// fails if epoch does not fit in 32 bits, and can also return the errors of Flush. Only the syncer
-// (the goroutine that calls [Ledger.Write]) may call CommitEngineEpoch.
+// CommitEngineEpoch durably records which copy of the state machine's data is active (see
+// [Ledger.EngineEpoch]). It does not change the log. It fails if epoch does not fit in 32 bits, and
+// can also return the errors of Flush. Only the syncer (the goroutine that calls [Ledger.Write])
+// may call CommitEngineEpoch.
 func (l *Ledger) CommitEngineEpoch(epoch uint64) error {
 	if err := l.usable(); err != nil {
 		return err

@@ -9,9 +9,9 @@ import (
 )
 
 // Scrubber rereads the sealed (completed) segments, to find damage while other replicas still have
-// the entries. It verifies each record's checksums, and that each header holds the previous
-// header's checksum. It also compares the records with the ledger's in-memory index. A Scrubber is
-// not safe for concurrent use.
+// the entries. It verifies each record's checksums, including the checksum that links the record to
+// the previous record. It also compares the records with the ledger's in-memory index. A Scrubber
+// is not safe for concurrent use.
 type Scrubber struct {
 	l    *Ledger
 	next raft.Index
@@ -30,11 +30,11 @@ type fullPass struct {
 // goroutine.
 func (l *Ledger) Scrubber() *Scrubber { return &Scrubber{l: l} }
 
-// FullScrubber returns a scrubber that checks all the data that [Open] needs. Each pass over the
-// ledger first reads the files that store the Raft hard state and [Ledger.Base], and each segment's
-// header and sidecar (index file). The pass then reads all records that were durable when the pass
-// began, even in segments that are not complete. Provision rewrites damaged sidecars. FullScrubber
-// may be called from any goroutine.
+// FullScrubber returns a scrubber that checks all the data that [Open] needs. Each pass first
+// checks the ledger's metadata files, and each segment's header and index file. The pass then reads
+// all records that were durable when the pass began, even in the segment that is still being
+// filled. If the scrubber finds a damaged index file, [Ledger.Provision] later rewrites that file.
+// FullScrubber may be called from any goroutine.
 func (l *Ledger) FullScrubber() *Scrubber { return &Scrubber{l: l, full: true} }
 
 // scrubPiece is a part of a segment from one waypoint to the next, or to the segment's end.
@@ -46,14 +46,13 @@ type scrubPiece struct {
 	endsSegment bool
 }
 
-// Next verifies the next piece of the log, and returns the piece's approximate size in bytes. A
-// piece of a segment is at most one interval of the ledger's sparse index (see [Ledger.IndexAt]).
-// At the end of a pass over the log, Next returns 0 and a nil error, and the next call starts over.
+// Next verifies the next piece of the log, and returns the piece's approximate size in bytes. At
+// the end of a pass over the log, Next returns 0 and a nil error, and the next call starts over.
 //
 // If a piece is damaged, Next returns a *CorruptionError or *FormatError, and the next call
-// continues after that piece. An error that wraps ErrNoSpace does not indicate damage; n is then 0,
-// and the next call retries the piece. Next reads through the operating system's page cache, and
-// may block on the disk.
+// continues after that piece. An error that wraps ErrNoSpace reports a lack of resources, such as
+// file descriptors, rather than damage. In that case n is 0, and the next call retries the piece.
+// Next reads through the operating system's page cache, and may block on the disk.
 func (s *Scrubber) Next() (n int, err error) {
 	if s.full && s.pass == nil {
 		files, err := s.l.fileChecks()

@@ -22,9 +22,9 @@ func (s *shortage) current() *NoSpaceError {
 }
 
 // Shortage returns a *NoSpaceError while the ledger cannot preallocate space or write, for example
-// because the disk is full or file descriptors are exhausted. During a shortage, the ledger refuses
-// data entries that exceed [Ledger.Room]. If there is no shortage, Shortage returns nil. It is safe
-// for concurrent use.
+// because the disk is full or file descriptors are exhausted. During a shortage, [Ledger.Room]
+// reports how many more bytes of data entries the ledger accepts. If there is no shortage, Shortage
+// returns nil. It is safe for concurrent use.
 func (l *Ledger) Shortage() error {
 	if e := l.shortage.current(); e != nil {
 		return e

@@ -82,14 +82,13 @@ func (l *Ledger) datasync(f fs.File, path string) error {
 }
 
 // Flush ensures that everything that was passed to Write is durable. It syncs each segment file
-// that was written, normally one or two. If the Raft hard state changed, Flush also syncs the file
-// that stores that state. Before syncing, Flush may update the durable mark, which records on disk
-// how much of the log earlier flushes made durable. Only the syncer (the goroutine that calls
+// that was written, normally one or two. If Write was given a [raft.HardState], Flush also writes
+// and syncs the file that stores that state. Only the syncer (the goroutine that calls
 // [Ledger.Write]) may call Flush.
 //
-// After an error, nothing that was written since the last Flush may be considered durable. If the
-// error wraps ErrNoSpace, Flush can be retried. Any other error is ErrClosed, or a *FailedError
-// that stops the ledger.
+// After an error, do not treat anything that was written since the last successful Flush as
+// durable. If the error wraps ErrNoSpace, Flush can be retried. The other possible errors are
+// ErrClosed and *FailedError. A *FailedError means that the ledger has stopped.
 func (l *Ledger) Flush() (Synced, error) {
 	files, err := l.BeginFlush(nil)
 	if err != nil {
@@ -150,10 +149,10 @@ func (l *Ledger) beginFlush(files []fs.File) ([]fs.File, error) {
 	return files, nil
 }
 
-// EndFlush is the second half of a Flush. Call it once the files from BeginFlush are durable. Do
-// not call Write between BeginFlush and EndFlush. EndFlush returns a *FailedError if the ledger has
-// stopped meanwhile. Only the goroutine that called BeginFlush may call EndFlush, which does not
-// block.
+// EndFlush completes a flush that [Ledger.BeginFlush] started. Call it once the files from
+// BeginFlush are durable. Do not call Write between BeginFlush and EndFlush. EndFlush returns a
+// *FailedError if the ledger has stopped meanwhile. Only the goroutine that called BeginFlush may
+// call EndFlush. EndFlush does not block.
 func (l *Ledger) EndFlush() error {
 	if err := l.Failed(); err != nil {
 		return err
@@ -259,10 +258,10 @@ func (l *Ledger) adoptGroup() {
 	s.hard, s.nextGroup = nil, nil
 }
 
-// Idle records on disk how much of the log is durable, and releases memory and files that an idle
-// ledger does not need. It does nothing if anything was written since the last Flush. It syncs at
-// most one file. Idle returns the same errors as Flush. Only the syncer (the goroutine that calls
-// [Ledger.Write]) may call Idle.
+// Idle releases the cached records and open files that an idle ledger does not need. It also saves
+// on disk how much of the log is durable. It does nothing if anything was written since the last
+// Flush. It syncs at most one file. Idle returns the same errors as Flush. Only the syncer (the
+// goroutine that calls [Ledger.Write]) may call Idle.
 func (l *Ledger) Idle() error {
 	if err := l.usable(); err != nil {
 		return err

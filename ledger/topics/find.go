@@ -188,9 +188,10 @@ func (x *Index) At(q Queue, offset int64) (p Place, err error) {
 	return p, err
 }
 
-// From looks up a queue's messages in order, starting with the first message at or above offset. It
-// appends at most limit message locations to the slice places. If no message is at or above offset,
-// From appends nothing. It can fail with ErrRebuilding or ErrClosed.
+// From looks up a queue's messages in order, starting at the given offset. If no message has that
+// offset, From starts at the next higher offset that a message has. It appends at most limit
+// message locations to the slice places. If the offset is past the queue's last message, From
+// appends nothing. It can fail with ErrRebuilding or ErrClosed.
 func (x *Index) From(q Queue, offset int64, limit int, places []Place) ([]Place, error) {
 	n := len(places)
 	err := x.withView(q, func(v *view) error {
@@ -242,8 +243,9 @@ func (x *Index) Range(q Queue) (first, next int64, err error) {
 	return first, next, err
 }
 
-// Count returns how many of a queue's messages in the log are at or above offset. Gaps in the
-// offsets are not counted. Count can fail with ErrRebuilding or ErrClosed.
+// Count returns the number of messages in queue q that have the given offset or a higher one, and
+// have not been trimmed. Gaps in the offsets are not counted. Count can fail with ErrRebuilding or
+// ErrClosed.
 func (x *Index) Count(q Queue, offset int64) (n int64, err error) {
 	err = x.withView(q, func(v *view) error {
 		begin, err := v.begin()
@@ -266,9 +268,9 @@ func (v *view) countFrom(s spot) int64 {
 	return n
 }
 
-// OffsetAt returns the offset of a queue's first message that was appended at or after t. If there
-// is none, it returns the offset after the last message, or 0 if the log holds no message of the
-// queue. It can fail with ErrRebuilding or ErrClosed.
+// OffsetAt returns the offset of a queue's first message that was appended at or after t. If all of
+// the queue's messages are older, it returns the offset after the last message. If the log holds no
+// message of the queue, it returns 0. It can fail with ErrRebuilding or ErrClosed.
 func (x *Index) OffsetAt(q Queue, t time.Time) (offset int64, err error) {
 	since := nanoseconds(t)
 	err = x.withView(q, func(v *view) error {
@@ -307,9 +309,9 @@ func nanoseconds(t time.Time) int64 {
 	return t.UnixNano()
 }
 
-// Queues returns the queues of a topic that have messages in the log, sorted by topic and then by
-// Queue.ID. The topic "" selects all topics. Queues may read the disk, and can fail with
-// ErrRebuilding or ErrClosed.
+// Queues returns the queues of the given topic, or of all topics if topic is "". It omits queues
+// that have no message in the log. The result is sorted by topic and then by Queue.ID. Queues may
+// read the disk, and can fail with ErrRebuilding or ErrClosed.
 func (x *Index) Queues(topic string) ([]Queue, error) {
 	x.mu.RLock()
 	err := x.checkReady()

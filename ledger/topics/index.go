@@ -40,7 +40,7 @@ type Place struct {
 	// Both are the same on every replica. Index.Body reads the body.
 	Position raft.Position
 	Length   int
-	// Time is when the leader appended the entry. It never decreases along the log.
+	// Time is when the leader appended the entry. A later entry never has an earlier Time.
 	Time time.Time
 
 	// checksum is that of the entry's header.
@@ -215,14 +215,14 @@ func (x *Index) release() error {
 
 // Status is the state of an Index.
 type Status struct {
-	// Indexed is the last entry of the log that is indexed.
+	// Indexed is the Raft index of the last log entry that has been indexed.
 	Indexed raft.Index
-	// Queues is the number of queues in the index, which may include queues whose messages were all
-	// trimmed. InMemory is the number of messages that are not in an index file yet. Files is the
-	// number of index files.
+	// Queues is the number of queues in the index. The number may include queues whose messages
+	// were all trimmed. InMemory is the number of messages that are not in an index file yet. Files
+	// is the number of index files.
 	Queues, InMemory, Files int
-	// LeftOut counts the messages that were skipped since Open because Options.Parse reported an
-	// invalid topic, queue or offset, including an offset that is out of order.
+	// LeftOut counts the messages that the index has skipped since Open. A message is skipped if
+	// its topic, queue or offset breaks the rules of [Message].
 	LeftOut uint64
 	// Err is the error that has paused indexing or prevents writing index files, or nil.
 	Err error

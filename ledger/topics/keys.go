@@ -30,8 +30,9 @@ type keySearch struct {
 }
 
 // ByKey returns the locations of up to k.Limit messages in k.Topic that have the key k.Key, newest
-// first. It compares keys by a 64-bit hash, and may have to search every index file that overlaps
-// the time range. It can fail with ErrRebuilding or ErrClosed.
+// first. ByKey compares only 64-bit hashes of the keys, so a hash collision can return a message
+// with another key. It may have to search every index file that covers part of the time range from
+// k.From to k.To. It can fail with ErrRebuilding or ErrClosed.
 func (x *Index) ByKey(k KeyQuery) ([]Place, error) {
 	s := keySearch{
 		x: x, topic: k.Topic, hash: hashKey(k.Topic, k.Key),
