@@ -5,18 +5,19 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Trim removes the segments before the one that holds entry keepFrom-1. It returns the log's new
-// base, which describes the last removed entry. Pass the base to [raft.Core.Compacted]. keepFrom
-// must be at most one above the commit index. The segment with the last durable entry is always
-// kept. Trim returns false if there is no segment to remove, or if the replica does not know the
-// group's members as of the new base.
+// Trim removes the log's oldest segments. It keeps the segment that holds entry keepFrom-1, and all
+// later segments. Trim returns the log's new base, which describes the last removed entry. Pass the
+// base to [raft.Core.Compacted]. All entries before keepFrom must be committed. The segment with
+// the last durable entry is always kept. Trim returns false if there is no segment to remove. It
+// also removes nothing and returns false if the replica does not know who the group's members were
+// at the last entry to be removed.
 //
-// Trim first makes the new base durable. From then on, a read of a removed entry gets a
-// *CompactedError, unless the reader holds that entry's segment (see [Ledger.HoldingReader]).
-// [Ledger.Provision] later deletes or recycles the files of the removed segments.
+// When Trim succeeds, the trim is durable. Reading a removed entry then fails with a
+// *CompactedError. As an exception, a reader from [Ledger.HoldingReader] can finish reading its
+// current segment. [Ledger.Provision] later deletes or recycles the files of the removed segments.
 //
-// An error that wraps ErrNoSpace leaves the log untrimmed. A *FailedError stops the ledger. Only
-// the syncer, the goroutine that calls [Ledger.Flush], may call Trim.
+// An error that wraps ErrNoSpace leaves the log untrimmed. A *FailedError means that the ledger has
+// stopped. Only the syncer, the goroutine that calls [Ledger.Flush], may call Trim.
 func (l *Ledger) Trim(keepFrom raft.Index) (raft.Base, bool, error) {
 	if err := l.usable(); err != nil {
 		return raft.Base{}, false, err
@@ -138,8 +139,8 @@ func (l *Ledger) retryAfterFreeing(segments []uint64, write func() error) error 
 	return write()
 }
 
-// RemoveSpares deletes the segment files that are kept for recycling, to free their space. It
-// reports whether it deleted any. Only the provisioner, the goroutine that calls
+// RemoveSpares frees disk space by deleting the files of trimmed segments that the ledger has kept
+// for reuse. It reports whether it deleted any. Only the provisioner, the goroutine that calls
 // [Ledger.Provision], may call RemoveSpares.
 func (l *Ledger) RemoveSpares() bool {
 	l.space.mu.Lock()

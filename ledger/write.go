@@ -8,13 +8,12 @@ import (
 
 // Write writes the records of w to the preallocated space of the segment files, in whole pages. It
 // does not make the records durable. Any Raft hard state in w, such as the term and vote, is kept
-// in memory until the next Flush. If w truncates the log, Write first writes and flushes a durable
-// mark, which records how much of the log is durable. That mark is at or before the truncation
-// point. Only the syncer, the goroutine that calls [Ledger.Flush], may call Write.
+// in memory until the next Flush. If w truncates the log, Write waits for a disk sync before it
+// overwrites any record. Only the syncer, the goroutine that calls [Ledger.Flush], may call Write.
 //
 // After an error that wraps ErrNoSpace, call Write again with the same w once [Ledger.Provision]
-// has succeeded. A partial write is harmless, because it is not considered durable and is
-// overwritten. Any other error is ErrClosed, or a *FailedError that stops the ledger.
+// has succeeded. The retry overwrites anything that the failed call wrote. The other possible
+// errors are ErrClosed and *FailedError. A *FailedError means that the ledger has stopped.
 func (l *Ledger) Write(w Write) error {
 	err := l.write(w)
 	l.noteShortage(&l.shortage.write, err)

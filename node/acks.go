@@ -21,9 +21,9 @@ const (
 	// notice. Readers see the entry only once it is committed.
 	AckLeader
 	// AckAll waits until all of the group's current voters have flushed the entry; learners do not
-	// count. Once the entry is committed, the wait for the remaining voters can end early: for
-	// example, if ctx is done, the leader steps down, or a voter lags for an ElectionTimeout. If the
-	// wait ends early, the append still succeeds, and reports AckQuorum.
+	// count. Once the entry is committed, the leader can stop waiting for the remaining voters. For
+	// example, it stops waiting if it steps down, or if a voter lags for Options.ElectionTimeout.
+	// The append then still succeeds, with Proposed.Ack set to AckQuorum.
 	AckAll
 )
 
@@ -37,8 +37,8 @@ func (a Ack) String() string {
 	return ackNames[a]
 }
 
-// ErrLogOnly means that the request is valid only for groups without a state machine. Nothing was
-// done.
+// ErrLogOnly means that the request is valid only for logs, not for stores or your own state
+// machines. Nothing was done.
 var ErrLogOnly = errors.New("node: only a group without a state machine supports this")
 
 // checkAck returns an error if the group can't acknowledge at level a.

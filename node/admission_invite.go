@@ -10,17 +10,18 @@ import (
 
 // Invite connects to a node that you intend to add to groups, and blocks until that node responds
 // or ctx is done. The invited node must have been started with Options.Join, or already be a
-// member. If the invited node is not added, the invitation expires after 60,000 times
-// [Options.TickInterval] (10 minutes by default).
+// member. If the invited node is not added to a group, the invitation expires after 60,000 ticks.
+// That is 10 minutes with the default [Options.TickInterval].
 //
-// Invite returns the UUID of the invited node's data directory. ChangeMembers on the inviting node
-// uses that UUID automatically. If you call ChangeMembers on another node, pass the UUID in
-// MemberChange.Directory.
+// Invite returns the UUID of the invited node's data directory. A leader needs that UUID to add the
+// node. If the inviting node is the leader, it remembers the UUID. Otherwise you can pass the UUID
+// in MemberChange.Directory. You need not call Invite before [Group.ChangeMembers], which invites
+// new nodes itself.
 //
 // Invite returns ErrBusy if 64 other nodes are already invited, and ErrAlone if this node does not
 // listen for peers. If ctx is done first, the error wraps ctx's error and says why the node could
-// not be invited. Invite can also return ErrClosed. If the invited node is refused because the
-// cluster has recorded a different data directory for its ID, give that node a new ID.
+// not be invited. Invite can also return ErrClosed. A node is refused if the cluster has recorded a
+// different data directory for the node's ID. Give such a node a new ID.
 func (n *Node) Invite(ctx context.Context, id NodeID, address string) (UUID, error) {
 	if err := n.StartInvite(id, address); err != nil {
 		return UUID{}, err

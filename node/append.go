@@ -11,35 +11,38 @@ import (
 // AppendOptions configure Group.Append. With the zero value, Append works only on the leader and
 // waits until a quorum has the entries.
 type AppendOptions struct {
-	// Ack selects which nodes must flush the entries. A group with a state machine accepts only
-	// AckQuorum.
+	// Ack selects which nodes must flush the entries. Stores and your own state machines accept
+	// only AckQuorum.
 	Ack Ack
 	// Forward lets Append be called on any replica. A follower sends the entries to the leader.
-	// Except with AckLeader, Append then returns once the follower has applied the entries too. While
-	// no leader can be reached, a synchronous Append waits. With Forward, a synchronous Append fails
-	// with *NotLeaderError in only three cases: if ctx is done during that wait, if the leader's
-	// release is too old to accept the forwarded entry or batch, or if the group's state machine does
-	// not implement statemachine.ResultCodec.
+	// Append then also waits until the follower has applied the entries, unless Ack is AckLeader.
+	// While no leader can be reached, a synchronous Append waits. If ctx is done during the wait
+	// for a leader, Append fails with *NotLeaderError.
+	//
+	// Append also fails with *NotLeaderError if forwarding is not supported. That happens if the
+	// leader's release is too old, or if the group's state machine does not implement
+	// statemachine.ResultCodec.
 	Forward bool
-	// Async makes Append return as soon as the entries are queued; Receipt.Wait returns the outcome.
-	// Entries get their indexes in the order of the calls. If an entry is refused after it was
-	// queued, later entries may still be committed, even in the same term. With Forward, the entries
-	// are sent only to the currently known leader, and are not retried on a new leader. If the leader
-	// changes, a forwarded entry that is still in transit can be appended after the entries of later
-	// calls. The bodies must not be changed until the outcome is known or Wait has returned.
+	// Async makes Append return as soon as the entries are queued; Receipt.Wait returns the
+	// outcome. Entries get their indexes in the order of the calls. A queued entry can still be
+	// refused. Entries that were queued after it may be committed anyway, even without a leader
+	// change. With Forward, the entries are sent only to the currently known leader, and are not
+	// retried on a new leader. If the leader changes, a forwarded entry that is still in transit
+	// can be appended after the entries of later calls. Do not modify the bodies that you passed to
+	// Append until the outcome is known or Wait has returned.
 	Async bool
 }
 
 // Receipt is the result of Group.Append.
 type Receipt struct {
-	// Proposed describes the last entry that the call appended. After an asynchronous Append, Wait
-	// sets this field.
+	// Proposed describes the last entry that the call appended. After an asynchronous Append, this
+	// field is empty until you call [Receipt.Wait].
 	Proposed
 	// Pending is set by an asynchronous Append. Call [Pending.Poll] to check the outcome without
 	// blocking.
 	Pending *Pending
-	// Timing splits the duration of a synchronous Append into phases. It is set even if Append fails
-	// while waiting.
+	// Timing records how long each phase of a synchronous Append took. It is set even if Append
+	// fails while waiting for a leader or for the outcome.
 	Timing Timing
 	batch  *batch
 }
@@ -67,14 +70,16 @@ func (r Receipt) Entry(i int) Proposed {
 }
 
 // Append adds one entry for each body to the group's log. By default it blocks until the entries
-// are applied or ctx is done, and does not retain the bodies. In a group without a state machine,
-// committed entries count as applied. If the group has no quorum, Append can wait until ctx is
-// done, so set a deadline. With AckAll on the leader, if ctx is done after the entries are
-// committed, Append succeeds and the receipt reports AckQuorum.
+// are committed or ctx is done. In a store or your own state machine, it also waits until they are
+// applied. Unless o.Async is set, you may reuse the bodies once Append returns. If the group has no
+// quorum, Append can wait until ctx is done, so set a deadline. With AckAll, ctx may end while the
+// entries are committed but some voter has yet to flush them. An Append on the leader then
+// succeeds, and the receipt's Ack is AckQuorum.
 //
-// Several bodies form a batch, which only groups without a state machine accept. The entries of a
-// batch are consecutive, and Append reports one outcome for all of them. A batch is not atomic: a
-// crash may keep only its first entries, and the error is then ErrUncertain.
+// Several bodies form a batch. Logs accept batches, but stores and your own state machines do not.
+// The entries of a batch are consecutive, and Append reports one outcome for all of them. A batch
+// is not atomic: a crash or a leader change can leave its first entries committed and the rest
+// lost. Append then returns ErrUncertain.
 //
 // ErrUncertain means that the outcome is unknown. Check for ErrUncertain first, because it can wrap
 // one of the other errors. After any other error nothing was done. Those errors include ErrBusy,

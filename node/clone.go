@@ -102,9 +102,9 @@ func (w *cloneWatch) connected(peer raft.NodeID) {
 	w.certain = w.certain && len(w.refusedBy) > 0
 }
 
-// Cloned returns an error while a peer keeps refusing this process as a duplicate. Such a refusal
-// means that the peer is connected to another process that runs on a copy of this node's data
-// directory. Cloned does not block.
+// Cloned returns an error if two processes are running as this node, on copies of one data
+// directory. The error is returned only while a peer is connected to the other process, and keeps
+// refusing this process. Cloned does not block.
 func (n *Node) Cloned() error {
 	w, now := n.clones, n.opts.Clock.Monotonic()
 	w.mu.Lock()

@@ -29,10 +29,11 @@ const (
 
 // CopyLog fetches committed entries from a peer's replica, starting with the entry that follows
 // after.ID. It also returns a ledger.Tip that marks the end of the fetched records. To fetch the
-// following entries, pass that tip to the next call. The records total at most maxBytes and at most
-// 1 MiB, unless a single record is larger. CopyLog returns no records if the peer knows of no later
-// committed entry. The records are verified with ledger.VerifyCopy, and belong to the caller.
-// CopyLog blocks until the peer has answered or ctx is done, and changes neither replica.
+// following entries, pass that tip to the next call. The records' total size is limited to maxBytes
+// or 1 MiB, whichever is less. A first record that exceeds the limit is returned alone. CopyLog
+// returns no records if the peer knows of no later committed entry. The records are verified with
+// ledger.VerifyCopy, and belong to the caller. CopyLog blocks until the peer has answered or ctx is
+// done, and changes neither replica.
 //
 // CopyLog returns a *ledger.CompactedError if the peer has trimmed the entries, and
 // ledger.ErrMismatch if the fetched records do not continue from the given tip. Other errors
@@ -140,12 +141,12 @@ func (r *replica) committedRecords(after EntryID, maxBytes int) ([]byte, error) 
 	return r.copyRecords(after, last, maxBytes)
 }
 
-// ReadAt reads length bytes of the group's log at the byte offset pos. Unlike
+// ReadAt returns the bytes of the group's log in the range [pos, pos+length). Unlike
 // [ledger.Ledger.ReadAt], it can fall back to other replicas. The requested byte range must lie
 // within committed entries. If this replica's copy is damaged, ReadAt requests the bytes from the
-// other members, one after the other, for up to 5 s each or until ctx is done. If every member
-// fails, ReadAt returns this replica's *ledger.CorruptionError, joined with the members' errors.
-// The node also tries to repair the damage in the background.
+// other members, one after the other. It waits up to 5 s for each member, and gives up when ctx is
+// done. If every member fails, ReadAt returns this replica's *ledger.CorruptionError, joined with
+// the members' errors. The node also tries to repair the damage in the background.
 func (g *Group) ReadAt(ctx context.Context, pos Position, length int) ([]byte, error) {
 	b, err := g.r.ledger.ReadAt(pos, length)
 	if !errors.As(err, new(*ledger.CorruptionError)) {

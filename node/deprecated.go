@@ -44,7 +44,8 @@ func (g *Group) ImageBytes() uint64 { return g.SnapshotBytes() }
 // Deprecated: Group.Append computes it.
 func Checksum(body []byte) uint64 { return ledger.BodyChecksum(body) }
 
-// ProposeOptions holds the equivalents of AppendOptions.Ack and AppendOptions.Forward.
+// ProposeOptions are the options of [Group.ProposeWith] and related methods. Ack corresponds to
+// [AppendOptions.Ack], and Anywhere corresponds to [AppendOptions.Forward].
 //
 // Deprecated: use AppendOptions.
 type ProposeOptions struct {
@@ -52,7 +53,8 @@ type ProposeOptions struct {
 	Anywhere bool
 }
 
-// Propose appends one entry on the leader.
+// Propose appends one entry to the group's log, and waits for the outcome. It works only on the
+// leader.
 //
 // Deprecated: use Append.
 func (g *Group) Propose(ctx context.Context, body []byte) (Proposed, error) {
@@ -102,7 +104,7 @@ func entriesOf(r Receipt, n int, err error) (all []Proposed, _ error) {
 	return all, err
 }
 
-// Submit is like [Group.Propose], but does not wait for the outcome. crc is the body's Checksum.
+// Submit is like [Group.Propose], but does not wait for the outcome. Pass Checksum(body) as crc.
 //
 // Deprecated: use Append with Async.
 func (g *Group) Submit(body []byte, crc uint64) (*Pending, error) {
@@ -153,8 +155,8 @@ func (p *PendingBatch) Wait(ctx context.Context) ([]Proposed, error) {
 	return entriesOf(Receipt{Proposed: last, batch: p.batch}, len(p.batch.crcs), err)
 }
 
-// Poll returns the outcome of appending the batch. While the append is in progress, Poll returns
-// known == false. Poll never blocks.
+// Poll returns the outcome of appending the batch. The second result is false while the append is
+// in progress. Poll never blocks.
 func (p *PendingBatch) Poll() (out []Proposed, known bool, err error) {
 	if _, known, _ = p.pending.Poll(); known {
 		out, err = p.Wait(context.Background())
@@ -168,8 +170,8 @@ func (p *PendingBatch) Poll() (out []Proposed, known bool, err error) {
 // Deprecated: it is an implementation detail of the server.
 func Furthest(addresses ...string) string { return listen.MostReachable(addresses...) }
 
-// SpareFiles returns how many files the process may open in addition to those that a node with the
-// given numbers of peers and groups needs. It also returns the process's limit on open files.
+// SpareFiles estimates how many file descriptors a node leaves for the rest of the process, given
+// the node's numbers of peers and groups. The second result is the process's limit on open files.
 //
 // Deprecated: it is an implementation detail of the server.
 func SpareFiles(peers, groups int) (spare, limit int) { return fs.SpareFiles(peers, groups) }

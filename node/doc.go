@@ -1,5 +1,5 @@
-// Package node runs one node of a LedgerKV cluster. A node hosts any number of groups, each a
-// replicated log with or without a state machine. For a key-value store, use package kv.
+// Package node runs one node of a LedgerKV cluster. A node hosts any number of Raft groups. Each
+// group has a replicated log, and may have a state machine. For a key-value store, use package kv.
 //
 //	n, err := node.Open(node.Options{Dir: "data"})
 //	group, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "orders"})
@@ -7,9 +7,10 @@
 //	record, err := group.Record(at.Index)
 //
 // Write with [Group.Append]. Read entries with [Group.Record] or [Group.Ledger]. To read a state
-// machine, call [Group.Read] and then [Group.Machine]. Watch leadership with [Group.AwaitRole],
-// move it with [Group.Transfer], and change the members with [ChangeMembers]. [Salvage] reads a
-// group's state from a stopped node's directory when the group has permanently lost its quorum.
+// machine, call [Group.Read] and then [Group.Machine]. Wait for leader changes with
+// [Group.AwaitRole], and transfer leadership with [Group.Transfer]. Add and remove members with
+// [ChangeMembers]. [Salvage] reads a group's state from a stopped node's directory when the group
+// has permanently lost its quorum.
 //
 // After [ErrUncertain] a write may or may not have been committed. After any other error the write
 // was not committed.

@@ -30,17 +30,17 @@ func (n *Node) DeclineLeadership(decline bool) {
 // this node avoids being a leader. The initial value is false.
 func (n *Node) DeclinesLeadership() bool { return n.declines.Load() }
 
-// Drain prepares the node for [Node.Close], so that closing it does not make any write in the
+// Drain prepares the node for [Node.Close]. Closing a drained node does not make any write in the
 // cluster fail with ErrUncertain. After the call, this node avoids being a leader (see
-// [Node.DeclineLeadership]) and refuses new writes. Writes that are made on this node fail with
-// ErrClosed, and other nodes send their forwarded writes to the next leader. The node keeps
-// replicating and serving reads. Drain can't be undone.
+// [Node.DeclineLeadership]) and refuses new writes. A write that this node would otherwise accept
+// or forward fails with ErrClosed. Other nodes forward their writes to the next leader. The node
+// keeps replicating and serving reads. Drain can't be undone.
 //
-// Drain blocks until the writes that this node has accepted or forwarded have finished. It also
-// waits, for a limited time, until other nodes have the responses to their forwarded writes. Drain
-// fails if ctx is done before the writes finish, which can happen in a group without a quorum.
-// Transfer leadership before you call Drain, because a group accepts no writes while its leader is
-// draining.
+// Drain blocks until the writes that this node has accepted or forwarded have finished. If other
+// nodes have forwarded writes to this node, Drain also waits a limited time for those nodes to
+// receive the responses. Drain fails if ctx is done before the writes finish, which can happen in a
+// group without a quorum. Transfer leadership before you call Drain, because a group accepts no
+// writes while its leader is draining.
 func (n *Node) Drain(ctx context.Context) error {
 	replicas := n.replicas()
 	errs := make([]error, len(replicas))

@@ -25,24 +25,26 @@ var (
 	// MaxBody, or a batch exceeds MaxBatchBytes. Nothing was done.
 	ErrTooLarge = errors.New("node: the body exceeds the maximum entry size of this group")
 	// ErrDiskFull means that a write was refused for lack of disk space or another resource, such
-	// as file descriptors; the error says which. Nothing was done. Reads continue, and writes
-	// resume once the resource is available.
+	// as file descriptors. The error message names the resource. Nothing was done. Reads continue,
+	// and writes resume once the resource is available.
 	ErrDiskFull = fault.New(fault.DiskFull,
 		"node: the disk is full; nothing was written, free some space and try again")
 	// ErrAlone means that the node does not listen for connections from other nodes. Set
 	// Options.Listen.
 	ErrAlone = errors.New("node: this node has no peer port; give it a Listen address")
-	// ErrStateLost means that this replica's state is damaged, and has not been rebuilt yet from its
-	// own files or the leader's snapshot. ErrStateLost is also returned while the replica is fetching
-	// the log entries that its new snapshot refers to (see statemachine.Retainer). During that fetch,
-	// the error also wraps ErrBehind. Nothing was done; use another replica.
+	// ErrStateLost means that the data of this replica's state machine is damaged or incomplete.
+	// The replica rebuilds damaged data from its own files or from the leader's snapshot. The data
+	// is incomplete while the replica fetches log entries that a newly installed snapshot refers to
+	// (see statemachine.Retainer). During that fetch, the error also wraps ErrBehind. Nothing was
+	// done; use another replica.
 	ErrStateLost = errors.New(
 		"node: this replica has lost the state of its machine and is rebuilding it; ask another one")
 	// ErrNoMajority means that a membership change would leave the group without a reachable majority
 	// of voters. Nothing was done. See Group.ChangeMembers.
 	ErrNoMajority = raft.ErrNoMajority
-	// ErrNotAdmitted means that this node has a new data directory, and is waiting for the cluster to
-	// accept it. Meanwhile, the node takes part in no group (see [Node.Admitted]). Retry later.
+	// ErrNotAdmitted means that this node has a new data directory, and the cluster has not
+	// accepted the node yet. Meanwhile, the node takes part in no group (see [Node.Admitted]).
+	// Retry later.
 	ErrNotAdmitted = errors.New("node: waiting for every initial member to recognise this new directory")
 )
 
@@ -72,8 +74,8 @@ type NotLeaderError = raft.NotLeaderError
 // ErrNotLeader means that the request must go to the leader. See NotLeaderError.
 var ErrNotLeader = raft.ErrNotLeader
 
-// FailedError reports that a replica has stopped because of Err, such as a failed flush, corruption
-// or a state machine error.
+// FailedError reports that a replica has stopped. Err is the cause, such as a failed flush,
+// corruption or a state machine error.
 type FailedError struct {
 	Group string
 	Err   error
@@ -87,7 +89,8 @@ func (e *FailedError) Error() string {
 // Unwrap returns Err, the error that stopped the replica.
 func (e *FailedError) Unwrap() error { return e.Err }
 
-// Is marks the error as permanent, so that packages such as kv/mirror and kv/coord stop retrying.
+// Is makes errors.Is match LedgerKV's internal marker for permanent errors. Packages such as
+// kv/mirror and kv/coord do not retry after a permanent error.
 func (e *FailedError) Is(target error) bool { return target == fault.ErrPermanent }
 
 // uncertain is ErrUncertain with its reason.

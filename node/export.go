@@ -11,9 +11,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
-// Export reads a replica's snapshots and log records for a backup. It delays the trimming of the
-// entries that it has yet to read (see LogHold), and needs neither a leader nor a quorum. An Export
-// is not safe for concurrent use.
+// Export reads a replica's snapshots and log records for a backup. An Export delays the trimming of
+// the entries that it has not read yet (see [LogHold]). It needs neither a leader nor a quorum. An
+// Export is not safe for concurrent use.
 type Export struct {
 	g    *Group
 	hold *LogHold
@@ -21,7 +21,7 @@ type Export struct {
 
 // Export returns an [Export], which reads this replica's snapshots and log records for a backup.
 // The caller must close the result. If the log is being trimmed, Export blocks until the trim has
-// ended or ctx is done. Export also works on a replica that has stopped.
+// ended or ctx is done. Export also works on a replica that has stopped with a [FailedError].
 func (g *Group) Export(ctx context.Context) (*Export, error) {
 	e := &Export{g: g, hold: g.HoldLog(g.r.ledger.BaseID().Index)}
 	for {
@@ -55,9 +55,9 @@ func (e *Export) pause(ctx context.Context) error {
 
 // Records returns consecutive records of the log, starting at index after.Index+1 and ending at or
 // before last.Index. Decode them with [ledger.VerifyCopy]. The records total at most maxBytes,
-// unless a single record is larger. The caller owns the result. Records does not check that the
-// entries are committed. Once Records is called, the export no longer delays the trimming of
-// entries up to and including after.Index. The errors are those of ledger.Ledger.Records.
+// except that a larger first record is returned alone. The caller owns the result. Records does not
+// check that the entries are committed. Each call allows the replica to trim the entries that
+// precede the requested records. The errors are those of ledger.Ledger.Records.
 func (e *Export) Records(after, last EntryID, maxBytes int) ([]byte, error) {
 	e.hold.after.Store(uint64(after.Index))
 	return e.g.r.copyRecords(after, last, maxBytes)
@@ -71,9 +71,10 @@ func (r *replica) copyRecords(after, last EntryID, maxBytes int) ([]byte, error)
 	return bytes.Join(runs, nil), err
 }
 
-// OldestSnapshot opens the oldest stored snapshot whose last entry has an index >= from. That entry
-// must also be in this replica's log, or directly precede the log's first entry. OldestSnapshot
-// returns nil if there is no such snapshot. The caller must close the reader.
+// OldestSnapshot opens the oldest stored snapshot that covers the log at least up to the given
+// index. It skips a snapshot if this replica's log does not continue from it, for example because
+// the next entry has been trimmed. OldestSnapshot returns nil if no snapshot qualifies. The caller
+// must close the reader.
 func (e *Export) OldestSnapshot(from Index) (*snapshot.Reader, error) {
 	r := e.g.r
 	if r.snapshots.store == nil {
@@ -95,8 +96,8 @@ func (e *Export) OldestSnapshot(from Index) (*snapshot.Reader, error) {
 
 // NewSnapshot opens a snapshot that includes every entry that the replica has applied, and creates
 // such a snapshot if necessary. It blocks until the snapshot is written or ctx is done. It returns
-// nil if the replica can't create a snapshot, for example on a full disk or without a state
-// machine. The caller must close the reader.
+// a nil reader and no error if the replica can't create a snapshot, for example because the disk is
+// full or the group is a log. The caller must close the reader.
 func (e *Export) NewSnapshot(ctx context.Context) (*snapshot.Reader, error) {
 	r, s, applied := e.g.r, &e.g.r.snapshots, e.g.Applied()
 	if s.store == nil || applied == 0 {

@@ -21,18 +21,18 @@ import (
 // Group.RaiseFormat.
 type Laggard struct {
 	ID NodeID
-	// Knows is the highest format that the member supports, or 0 if the leader is not connected to
-	// the member.
+	// Knows is the highest entry format that the member supports, or 0 if the leader is not
+	// connected to the member.
 	Knows uint32
 }
 
 // FormatRefusedError reports that a group's entry format was not raised (see [Group.RaiseFormat]).
 // Nothing was done.
 type FormatRefusedError struct {
-	// Asked is the requested format, and InForce is the active one.
+	// Asked is the requested entry format. InForce is the group's current entry format.
 	Asked, InForce uint32
-	// Laggards are the members that do not support the format or are unreachable. The list is empty
-	// if Asked is below InForce, because a format cannot be lowered.
+	// Laggards are the members that do not support the requested format or are unreachable. The
+	// list is empty if Asked is below InForce, because a format cannot be lowered.
 	Laggards []Laggard
 }
 
@@ -63,15 +63,15 @@ func (g *Group) Format() uint32 { return g.r.committedFormat() }
 
 // RaiseFormat activates a higher entry format (see [Group.Format]), and blocks until the change is
 // committed or ctx is done. It works on the leader, and on any replica that can forward writes (see
-// AppendOptions.Forward). If the requested format is 0, RaiseFormat selects the highest format that
-// this node supports, and works only on the leader. RaiseFormat returns the requested or selected
-// format, and does nothing if that format is already active. Raising the format is permanent:
-// members cannot be downgraded to a version that does not support the format.
+// AppendOptions.Forward). On the leader, you can pass 0 to select the highest format that this node
+// supports. RaiseFormat returns the requested or selected format, and does nothing if that format
+// is already active. Raising the format is permanent: members cannot be downgraded to a LedgerKV
+// release that does not support the format.
 //
 // After ErrUncertain the call can be repeated. After these errors nothing was done:
 // *NotLeaderError, *FormatRefusedError, ErrNotAdmitted, ErrClosed, *FailedError, and
 // raft.ErrConfigurationPending. ErrConfigurationPending means that a membership change or another
-// format change is in progress, or that the Raft term has just begun; retry later.
+// format change is in progress, or that the leader was only just elected. Retry later in that case.
 func (g *Group) RaiseFormat(ctx context.Context, to uint32) (uint32, error) {
 	if role := g.Role(); to != 0 && g.forwardsTo(role) {
 		return to, g.raiseOnLeader(ctx, role, to)

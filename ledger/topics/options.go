@@ -16,12 +16,12 @@ import (
 type Log interface {
 	// Ledger returns this replica's log.
 	Ledger() *ledger.Ledger
-	// Applied returns the Raft index of the last entry that the Index may read. The entries up to
-	// that entry must be committed and durable on this replica.
+	// Applied returns the Raft index of the last entry that the Index may read. That entry and all
+	// earlier entries must be committed and durable on this replica.
 	Applied() raft.Index
-	// WaitApplied blocks until Applied has reached index, or ctx is done. If WaitApplied returns an
-	// error that matches ErrClosed, the Index stops. After any other error the Index calls
-	// WaitApplied again.
+	// WaitApplied blocks until Applied returns at least the given Raft index, or ctx is done. If
+	// WaitApplied returns an error that matches ErrClosed, the Index stops. After any other error
+	// the Index calls WaitApplied again.
 	WaitApplied(ctx context.Context, index raft.Index) error
 }
 
@@ -45,16 +45,19 @@ type Options struct {
 	Dir string
 	// Log is the log to index. Close the index before you close the node. Required.
 	Log Log
-	// Parse fills m from the body of an entry that the application appended, or returns false if the
-	// body is not a message. The result must depend only on the body. Parse receives an empty m, and
-	// may append to m.Keys. The slices that Parse stores in m may point into body. Parse is never
-	// called concurrently. Required.
+	// Parse extracts a message's metadata from the body of a log entry, and stores the metadata in
+	// m. It returns false if the body is not a message. Parse is not called for Raft's internal
+	// entries. The result must depend only on the body. Parse receives an empty m, and may append
+	// to m.Keys. The slices that Parse stores in m may point into body. Parse is never called
+	// concurrently. Required.
 	Parse func(body []byte, m *Message) bool
-	// Version is the version of Parse. Increase it when Parse's result changes for existing
-	// messages. Index files that were written with another Version are rebuilt.
+	// Version is a version number that you choose for your Parse function. Increase it when Parse's
+	// result changes for existing messages. Index files that were written with another Version are
+	// rebuilt.
 	Version uint32
-	// FileBytes is how many bytes of the log one index file normally covers. After a crash, up to
-	// about FileBytes of the log are read again. The default is 512 MiB, and the minimum is 64 KiB.
+	// FileBytes is how many bytes of the log one index file normally covers. After a crash, the
+	// index rereads up to about that many bytes of the log. The default is 512 MiB, and the minimum
+	// is 64 KiB.
 	FileBytes uint64
 	// FS is the file system. Default: the operating system's.
 	FS vfs.FS

@@ -15,8 +15,9 @@ type waiting struct {
 	calls int
 }
 
-// WaitMessage blocks until q has a message at or above offset, or ctx is done. The queue need not
-// exist yet. Use WaitMessage for long polling. It can fail with ErrClosed or ctx's error.
+// WaitMessage blocks until queue q has a message with the given offset or a higher one, or ctx is
+// done. The queue need not exist yet. Use WaitMessage for long polling. It can fail with ErrClosed
+// or ctx's error.
 func (x *Index) WaitMessage(ctx context.Context, q Queue, offset int64) error {
 	for {
 		x.mu.Lock()
@@ -46,11 +47,14 @@ func (x *Index) WaitMessage(ctx context.Context, q Queue, offset int64) error {
 	}
 }
 
-// WaitIndexed blocks until entry i is indexed, or ctx is done. Call it before you look up a message
-// that you have just appended. Before a new leader assigns queue offsets to messages, it should
-// append an entry and wait until that entry is indexed, so that the index includes the messages of
-// earlier leaders. WaitIndexed can fail with ErrClosed, or with an error that matches ctx's error.
-// An error that matches ctx's error also wraps the index's [Status.Err], if that field is set.
+// WaitIndexed blocks until the log entry with Raft index i has been indexed, or ctx is done. Call
+// it before you look up a message that you have just appended.
+//
+// A new leader needs the messages of earlier leaders in its index before it assigns offsets. The
+// new leader should therefore append an entry and call WaitIndexed for that entry.
+//
+// WaitIndexed can fail with ErrClosed. If ctx is done first, the error matches ctx's error, and
+// also any indexing error that [Status.Err] reports.
 func (x *Index) WaitIndexed(ctx context.Context, i raft.Index) error {
 	for {
 		x.mu.Lock()
