@@ -62,9 +62,9 @@ func (g *Group) usable() error {
 	return nil
 }
 
-// Serving returns an error that wraps ErrStateLost while this replica's state is damaged or
-// incomplete, and nil otherwise. Call Serving before you read directly from the state machine (see
-// [Group.Machine]). Serving does not block.
+// Serving returns nil unless the data of this replica's state machine is damaged or incomplete. In
+// that case, it returns an error that wraps [ErrStateLost]. Call Serving before you read directly
+// from the state machine (see [Group.Machine]). Serving does not block.
 func (g *Group) Serving() error {
 	if l := g.r.snapshots.lostState.Load(); l != nil {
 		return l.err
@@ -72,9 +72,9 @@ func (g *Group) Serving() error {
 	return nil
 }
 
-// AppendError returns an error while this replica refuses the leader's entries for one of two
-// reasons: the entries contradict the replica's log, or they need a newer entry format (see
-// [Group.Format]) than this node supports. AppendError does not block.
+// AppendError returns an error while this replica refuses the leader's entries as incompatible.
+// Such entries either contradict the replica's log, or need an entry format (see [Group.Format])
+// that this node does not support. AppendError does not block.
 func (g *Group) AppendError() error {
 	if refused := g.r.status.refusedBecause.Load(); refused != nil {
 		return *refused
@@ -82,9 +82,10 @@ func (g *Group) AppendError() error {
 	return nil
 }
 
-// MismatchedPeers returns the peers that are known to use this group's ID with a different name,
-// kind (log-only or with a state machine) or segment size. This node ignores those peers' messages
-// for this group. MismatchedPeers does not block.
+// MismatchedPeers returns the peers that are known to have opened a different group under this
+// group's ID. Two groups differ if their names or segment sizes differ, or if only one of them has
+// a state machine. This node ignores those peers' messages for this group. MismatchedPeers does not
+// block.
 func (g *Group) MismatchedPeers() (peers []NodeID) {
 	g.r.mismatchedPeers.Range(func(id, _ any) bool {
 		peers = append(peers, id.(NodeID))
@@ -93,8 +94,9 @@ func (g *Group) MismatchedPeers() (peers []NodeID) {
 	return peers
 }
 
-// Self returns this node's record in the group's current membership (see [Group.Members]). The
-// second result is false if this node is not listed there. Self does not block.
+// Self returns the Member that describes this node in the group's current membership (see
+// [Group.Members]). The second result is false if this node is not listed there. Self does not
+// block.
 func (g *Group) Self() (Member, bool) {
 	return g.r.configuration.Load().Configuration.Member(g.r.node.ID())
 }
@@ -152,7 +154,7 @@ func (g *Group) Synced() Index { return Index(g.r.progress.synced.Load()) }
 // none.
 func (g *Group) SnapshotBytes() uint64 { return g.r.snapshots.newest().bytes }
 
-// Machine returns the group's state machine, or nil in a log-only group. Do not keep the result,
+// Machine returns the group's state machine, or nil if the group is a log. Do not keep the result,
 // because installing a snapshot replaces the machine.
 func (g *Group) Machine() statemachine.Machine {
 	if m := g.r.snapshots.current.Load(); m != nil {
@@ -165,14 +167,14 @@ func (g *Group) Machine() statemachine.Machine {
 // [Group.AwaitRole] waits for the role to change.
 func (g *Group) Role() RoleState { return g.r.roles.load() }
 
-// AwaitRole waits for this replica's [RoleState] to change. It blocks until RoleState.Seq is
-// greater than the argument after, or ctx is done, so pass the last Seq that you saw. AwaitRole
-// returns the latest state, and may skip intermediate states.
+// AwaitRole waits for this replica's [RoleState] to change. Pass the Seq field of the last
+// RoleState that you saw. AwaitRole blocks until the current Seq is greater, or ctx is done.
+// AwaitRole returns the latest state, and may skip intermediate states.
 //
-// AwaitRole returns ErrClosed if the node is closed. If the replica has stopped, AwaitRole returns
-// the final state, whose Err field is set. If you call AwaitRole again with the final state's Seq,
-// the call also returns that Err as its error. After any error other than ctx's, this replica is
-// not the leader.
+// AwaitRole returns ErrClosed if the node is closed. If the replica has stopped because of a
+// failure, AwaitRole first returns a nil error and a final state, whose Err field holds the
+// failure. A call with the final state's Seq returns the failure as its error. Any error other than
+// ctx's error means that this replica is not the leader.
 func (g *Group) AwaitRole(ctx context.Context, after uint64) (RoleState, error) {
 	return g.r.roles.await(ctx, g.r.node.stop, after)
 }
@@ -223,11 +225,13 @@ func (r *replica) askOwner(f func(*driver) error) <-chan error {
 	return answer
 }
 
-// Transfer transfers leadership to another voter, given by ID or name (see [Node.ID]), and blocks
-// until this replica sees a new leader or ctx is done. The leader refuses writes in the meantime.
-// Transfer fails with a *NotLeaderError if this replica is not the leader, with ErrNotTransferred
-// if the transfer is abandoned or another node is elected, or with an error that says why the
-// target cannot take over.
+// Transfer transfers leadership to another voter. It blocks until this replica sees a new leader or
+// ctx is done. You can identify the voter by its [Node.ID] or by its Options.ID. The leader refuses
+// writes in the meantime.
+//
+// Transfer returns a *NotLeaderError if this replica is not the leader. It returns
+// ErrNotTransferred if the leader gives up the transfer, or if a node other than the target is
+// elected. If the target cannot become the leader, the error says why.
 func (g *Group) Transfer(ctx context.Context, to NodeID) error {
 	before := g.Role()
 	if m, member := g.r.configuration.Load().Configuration.Find(to); member {
@@ -305,20 +309,22 @@ type Status struct {
 	DiskFull bool
 	// Format is the active entry format as of the last committed entry; see [Group.Format].
 	Format uint32
-	// StateLost is non-nil while the replica's state is damaged or incomplete; see [Group.Serving].
+	// StateLost is non-nil while the data of the replica's state machine is damaged or incomplete;
+	// see [Group.Serving].
 	StateLost error
 	// RetainedFrom is the lowest log index that the state machine needs; see [Group.RetainedFrom].
 	// FetchingTo is 0 unless the replica is fetching the log entries that its snapshot refers to.
-	// During that fetch, the replica serves no reads until its last entry (Last) has reached the
-	// index FetchingTo.
+	// During that fetch, FetchingTo is the index that the log must reach before the replica serves
+	// reads again.
 	RetainedFrom, FetchingTo Index
-	// Damaged is the number of damaged locations in the replica's files, as found by reads or by the
-	// scrubber, which checks the files in the background. Damage in a shared file counts for every
-	// replica that uses the file.
+	// Damaged is the number of damaged locations that reads or background checks have found in the
+	// replica's files. If several groups on this node share a file, damage in that file counts for
+	// each of them.
 	Damaged int
 	Members raft.ConfigurationEntry
-	// Peers is the leader's view of the other members; it is nil unless the replica is the leader.
-	// Now is the time at which the status was taken, on the same clock as PeerStatus.Heard.
+	// Peers describes the other members as the leader sees them. It is nil unless this replica is
+	// the leader. Now is the node's monotonic time when the status was taken. Compare it with a
+	// peer's Heard field to see how long that peer has been silent.
 	Peers []raft.PeerStatus
 	Now   raft.Monotonic
 }

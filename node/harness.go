@@ -10,11 +10,12 @@ import (
 // Node.Tick and turns Node.Loops. As it must not block, it starts work and polls the outcome.
 
 // Woken returns the number of the node's event loops that have been woken since their last call of
-// [Loop.Turn]. Woken counts only with Options.Manual. The count includes the loops that served
-// former peers, although [Node.Loops] no longer returns those loops.
+// [Loop.Turn]. Without Options.Manual, Woken returns 0. The count can include loops that
+// [Node.Loops] no longer returns because their peer was removed.
 func (n *Node) Woken() int { return int(n.woken.Load()) }
 
-// Ready reports whether the loop has been woken since the last call of [Loop.Turn].
+// Ready reports whether the loop may have work to do: that is, whether it has been woken since the
+// last call of [Loop.Turn] began.
 func (l *Loop) Ready() bool { return len(l.wake) > 0 }
 
 // Turn does a bounded amount of the loop's pending work, and reports whether work remains. Turn is
@@ -32,9 +33,9 @@ func (l *Loop) Turn() bool {
 	return more
 }
 
-// Met returns the UUID of the data directory of the peer with the given id, if known. The second
-// result reports whether this node has an open connection to that peer, for example after
-// [Node.StartInvite].
+// Met returns the UUID of the given peer's data directory, or the zero UUID if this node does not
+// know it. The second result reports whether this node has an open connection to that peer, for
+// example after [Node.StartInvite].
 func (n *Node) Met(id NodeID) (UUID, bool) {
 	n.knownNodes.mu.Lock()
 	defer n.knownNodes.mu.Unlock()
@@ -43,8 +44,8 @@ func (n *Node) Met(id NodeID) (UUID, bool) {
 }
 
 // StartTransfer starts transferring the group's leadership to another voter. Unlike
-// [Group.Transfer], it does not wait, and accepts only the target's ID, not its name. Use
-// [Group.Role] to see whether leadership has moved.
+// [Group.Transfer], it does not wait. Identify the voter by its [Node.ID], which can differ from
+// its Options.ID. Use [Group.Role] to see whether leadership has moved.
 func (g *Group) StartTransfer(to NodeID) error {
 	if err := g.usable(); err != nil {
 		return err
@@ -73,8 +74,9 @@ func (p *PendingChange) Poll() (entry raft.ConfigurationEntry, known bool, err e
 	}
 }
 
-// JoinRound makes one attempt to join the cluster through Options.Seeds and known members. A test
-// harness calls it instead of [Node.StartJoin]. It does nothing if the node has already joined.
+// JoinRound sends one round of join requests to Options.Seeds and to the members that this node
+// knows. Joining takes several rounds. A test harness calls it instead of [Node.StartJoin]. It does
+// nothing if the node has already joined.
 func (n *Node) JoinRound() {
 	if j := n.join.joiner; j != nil && (!j.begin() || j.round(context.Background())) {
 		n.join.joiner = nil
@@ -82,8 +84,8 @@ func (n *Node) JoinRound() {
 }
 
 // SubmitChangeAnywhere starts a change of the group's membership without waiting. Unlike
-// [Group.SubmitChange], it works on any member. It makes a single attempt, with the currently known
-// leader.
+// [Group.SubmitChange], it works on any member. It sends the change to the currently known leader,
+// and does not retry.
 func (g *Group) SubmitChangeAnywhere(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
 	return g.submitChangeAnywhere(changeRequest{changes: changes, seen: cloneID(seen)}, 0)
 }

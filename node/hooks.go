@@ -11,7 +11,7 @@ const (
 	// SnapshotSent means that a peer has received the whole snapshot.
 	SnapshotSent
 	// SnapshotInstalled means that a snapshot has replaced this replica's state. The snapshot came
-	// from a leader or, during a repair, possibly from the replica's own files.
+	// from a leader, or was read from the replica's own disk during a repair.
 	SnapshotInstalled
 )
 

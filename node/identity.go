@@ -37,7 +37,8 @@ func ClusterID(name string) [16]byte {
 type Identity struct {
 	// Cluster is the ClusterID of the cluster's name.
 	Cluster [16]byte
-	// Node is the node's name (Options.ID), which can differ from [Identity.MemberID].
+	// Node is the node's name (Options.ID). If Rejoined is set, groups list the node under a
+	// different ID; see [Identity.MemberID].
 	Node      NodeID
 	Directory UUID
 	// Rejoined is set if this directory replaces the lost directory of a node with the same name. If
@@ -47,23 +48,23 @@ type Identity struct {
 	// directory's UUID in a [Pin]. A node takes part in its groups only if Admitted or Joined is
 	// set.
 	Admitted bool
-	// Joined is set if the directory was created to join a running cluster. Such a node is never an
-	// initial member, whatever its ID.
+	// Joined is set if the directory was created to join a running cluster. Such a node does not
+	// count as one of the cluster's initial members, even if Options.Peers lists its ID.
 	Joined bool
-	// Journaled is set if the directory has a journal, a write-ahead log that its groups share. The
-	// directory's other files may be incomplete without that journal.
+	// Journaled is set if the directory has a journal, a write-ahead log that the node's groups
+	// share. The directory's other files may be incomplete without that journal.
 	Journaled bool
 	// Pins holds the recorded directory UUIDs of this node's peers, sorted by node ID.
 	Pins []Pin
-	// Groups lists the groups that have a replica in the directory, sorted by ID. A group is listed
-	// only once its replica is durable. If a listed group has no replica in the directory, the
-	// replica has therefore been lost.
+	// Groups lists the groups for which a replica was created in the directory, sorted by ID. A
+	// group stays listed even if its files are lost, so that the node can detect the loss.
 	Groups []HeldGroup
-	// Timeline is the Raft term in which the cluster was last restored or recovered (see Restore
-	// and Recover), or 0 if it never was.
+	// Timeline is the Raft term in which the cluster began after the latest [Restore] or [Recover].
+	// It is 0 if the cluster was never restored or recovered.
 	Timeline Term
-	// SupersededBy is the term in which the cluster was later restored or recovered without this
-	// node, or 0 if the node knows of no such event. See ErrSuperseded.
+	// SupersededBy is 0 unless this node has learned that the cluster was recovered without it (see
+	// [Recover]). SupersededBy is then the Raft term in which the recovered cluster began. See
+	// ErrSuperseded.
 	SupersededBy Term
 
 	// restoring is set while Restore has not finished. recoveringFrom is not 0 while Recover has
@@ -91,7 +92,7 @@ type Pin struct {
 type HeldGroup struct {
 	ID   GroupID
 	Name string
-	// Machine is true if the group has a state machine, and false if it is log-only.
+	// Machine is true for a store or your own state machine, and false for a log.
 	Machine bool
 	// SegmentSize is the size of the log's segments, in bytes.
 	SegmentSize uint64
@@ -227,7 +228,8 @@ func (e *GroupMismatchError) Error() string {
 }
 
 // MembersMismatchError reports that Options.Peers differs from the members that a group was created
-// with, although the group's membership has never changed. Nothing was changed.
+// with. The node makes this comparison only until the group's first membership change. Nothing was
+// changed.
 type MembersMismatchError struct {
 	// Made lists the group's original members. Asked lists the members in Options.Peers. Both are
 	// sorted by ID.

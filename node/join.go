@@ -28,9 +28,9 @@ import (
 // The only state is in the groups' configurations, so a crash of any node just repeats a step. Once
 // the node votes in every group it writes the join file, and never asks again.
 
-// ErrJoinRefused means that this node cannot join the cluster, at least until you change the
-// settings of this node or of the members. The returned error wraps ErrJoinRefused and names the
-// cause.
+// ErrJoinRefused means that the cluster refuses to let this node join. Waiting does not help: the
+// settings of this node or of the existing members have to change. [Node.Joining] and
+// [Node.WaitJoined] wrap ErrJoinRefused in an error that names the cause.
 var ErrJoinRefused = errors.New("node: the cluster refuses this node")
 
 var errNotAsked = errors.New("node: joining: the other nodes have not been asked yet")
@@ -155,9 +155,9 @@ func (n *Node) checkFirstNode() error {
 	return nil
 }
 
-// StartJoin makes a new node with Options.Seeds or Options.Rejoin start joining its cluster. Call
-// StartJoin after you have opened all groups. It does not block, and does nothing if the node does
-// not need to join.
+// StartJoin starts joining the cluster in the background. Use it on a node that was opened with
+// Options.Seeds or Options.Rejoin. Call StartJoin after you have opened all groups. It does not
+// block, and does nothing if the node does not need to join.
 func (n *Node) StartJoin() {
 	n.groupsMu.Lock()
 	defer n.groupsMu.Unlock()

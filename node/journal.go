@@ -44,11 +44,11 @@ func asLedgerCorruption(err error) error {
 	return err
 }
 
-// View returns a file system for reading a stopped node's directory. The files appear as they will
-// once the node's next start has replayed the journal, the write-ahead log that the node's groups
-// share. View modifies nothing on disk. A nil fsys selects the operating system's file system.
-// View's errors include those of ReadIdentity, and a *ledger.CorruptionError if the journal is
-// damaged or missing.
+// View returns a file system for reading a stopped node's directory. The node's groups share a
+// write-ahead log, called the journal, which the node replays when it starts. The returned file
+// system shows the files as they would be after that replay. View modifies nothing on disk. A nil
+// fsys selects the operating system's file system. View's errors include those of ReadIdentity, and
+// a *ledger.CorruptionError if the journal is damaged or missing.
 func View(fsys vfs.FS, dir string) (vfs.FS, error) {
 	fsys = cmp.Or(fsys, fs.OS)
 	id, err := ReadIdentity(fsys, dir)

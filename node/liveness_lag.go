@@ -134,14 +134,14 @@ func (w *lagWatch) obstacle() *error {
 }
 
 // KeepingUp returns nil while entries that the group commits reach this replica and are applied.
-// Readiness probes, and callers that wait for changes, use KeepingUp to decide when to switch to
-// another replica. KeepingUp does not block.
+// Use KeepingUp in a readiness probe, or to decide when a watcher should switch to another replica.
+// KeepingUp does not block.
 //
-// The error wraps ErrBehind if the node does not take part in its groups yet (see [Node.Admitted]),
-// or if for about 3 s the replica has:
-//   - lacked an entry that the leader has committed,
-//   - had no leader, not been a member, or been unable to accept the leader's entries, or
-//   - applied nothing although it holds committed entries to apply.
+// The error wraps ErrBehind if the node does not take part in its groups yet (see [Node.Admitted]).
+// It also wraps ErrBehind once one of these conditions has lasted for about 3 s:
+//   - The replica lacks an entry that the leader has committed.
+//   - The replica has no leader, is not a member, or cannot accept the leader's entries.
+//   - The replica applies nothing, although it holds committed entries that are not applied yet.
 //
 // Other errors are ErrStateLost, ErrClosed and *FailedError.
 func (g *Group) KeepingUp() error {

@@ -188,8 +188,8 @@ func (r *replica) missesEntriesForSpace() bool {
 // NoSpace reports a lack of disk space. The first result, full, is true if this replica has had no
 // space for writes for about a second, or if a storage engine on this node is waiting for space.
 // The second result, behind, is true if the lack of space keeps the replica from storing its
-// leader's entries. The replica's linearizable reads then stall too. To detect a replica that is
-// behind for other reasons as well, use [Group.KeepingUp].
+// leader's entries. While behind is true, linearizable reads on this replica stall. To detect a
+// replica that is behind for other reasons as well, use [Group.KeepingUp].
 func (g *Group) NoSpace() (full, behind bool) { return g.r.noSpace(), g.r.missesEntriesForSpace() }
 
 // reportDisk tells the core whether another node should lead instead: this replica's disk stalls or

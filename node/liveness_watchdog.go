@@ -34,8 +34,8 @@ func (n *Node) waitsForSpace(t *watchdog.Task) bool {
 // LoopState reports whether one of a node's event loops (see [Loop]) or callbacks (see [Hooks]) is
 // making progress.
 type LoopState struct {
-	// Name is the loop's name, such as owner-0, syncer or ticker. For a hook, Name is "hook "
-	// followed by the field's name in Hooks.
+	// Name is the loop's name, such as owner-0, syncer or ticker. For a callback in [Hooks], Name
+	// has the form "hook RoleChanged".
 	Name string
 	// Stalled is how long the loop has made no progress. It stays 0 until the loop has been stuck
 	// for longer than its work can normally take.

@@ -8,7 +8,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/watchdog"
 )
 
-// Loop is one of a node's event loops. In a running node, each loop has its own goroutine. With
+// Loop is one of a node's event loops. By default, each loop has its own goroutine. With
 // Options.Manual, a test harness calls each loop's Turn method instead, in any order.
 type Loop struct {
 	// task is the loop's watchdog task in a running node.

@@ -9,22 +9,23 @@ import (
 )
 
 // Maintainer does periodic work for a group's state machine, such as compacting a store's history.
-// The node's event loops (see [Loop]) call the Maintainer, which therefore needs no goroutine of
-// its own. The calls end when the replica stops. A Maintainer's methods must not block.
+// The node calls the Maintainer's methods, so a Maintainer needs no goroutine of its own. The calls
+// end when the replica stops. A Maintainer's methods must not block.
 type Maintainer interface {
-	// Urgent reports whether Maintain should be called immediately. The loop that applies entries
-	// calls Urgent after each batch.
+	// Urgent reports whether Maintain should be called immediately. The node calls Urgent after it
+	// applies each batch of entries.
 	Urgent() bool
 	// Maintain returns the body of an entry to propose, or nil to propose nothing. It also returns
 	// the delay until the node should call Maintain again. With a delay of 0, the next call comes
 	// after more entries have been committed. Maintain is also called when this replica becomes a
-	// ready leader (RoleState.Ready). Maintain runs on the goroutine that runs Raft for the group.
-	// The argument clock is the node's clock.
+	// ready leader, which is a leader that has applied all entries of earlier leaders. Maintain
+	// runs on the goroutine that runs Raft for the group. It receives the node's clock.
 	//
-	// The argument leads is true only on a ready leader. The returned entry is dropped if leads is
-	// false, if this Maintainer's previous entry is still in flight, or if the node cannot queue
-	// the entry promptly. The Maintainer never learns the outcome of an entry. Maintain must
-	// therefore keep returning an entry for as long as that entry is needed.
+	// The "leads" argument is true only on a ready leader. If "leads" is false, the node discards
+	// the returned entry. The node also discards the entry if the outcome of this Maintainer's
+	// previous entry is not known yet, or if the entry cannot be queued promptly. The Maintainer
+	// never learns the outcome of an entry. Maintain must therefore keep returning an entry for as
+	// long as that entry is needed.
 	Maintain(clock Clock, leads bool) (entry []byte, wait time.Duration)
 }
 
@@ -72,12 +73,13 @@ type maintenance struct {
 	proposed *Pending
 }
 
-// Maintain sets this replica's [Maintainer], which does periodic work for the state machine, unless
-// the replica already has one. Maintain returns the Maintainer that is in use.
+// Maintain registers m to do periodic work for this replica's state machine. If an earlier call of
+// Maintain has registered a [Maintainer], m is ignored. Maintain returns the Maintainer that is in
+// use.
 func (g *Group) Maintain(m Maintainer) Maintainer { return g.r.setMaintainer(0, m) }
 
-// MaintainAlso is like [Group.Maintain], but sets a second Maintainer. Each Maintainer has its own
-// schedule and its own entry in flight, so a busy Maintainer does not starve the other.
+// MaintainAlso is like [Group.Maintain], but sets a second Maintainer. The two Maintainers are
+// scheduled separately, and neither waits for the other's entry to be committed.
 func (g *Group) MaintainAlso(m Maintainer) Maintainer { return g.r.setMaintainer(1, m) }
 
 func (r *replica) setMaintainer(i int, m Maintainer) Maintainer {

@@ -9,8 +9,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Members returns a copy of this replica's current configuration (the group's membership),
-// committed or not, and the ID of the entry that contains it.
+// Members returns a copy of the group's latest membership that this replica knows. That membership
+// may not be committed yet. The result includes the ID of the log entry that contains the
+// membership.
 func (g *Group) Members() raft.ConfigurationEntry { return cloneEntry(*g.r.configuration.Load()) }
 
 func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
@@ -21,33 +22,35 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 // ChangeMembers applies all the given changes to the group's membership atomically. It blocks until
 // the resulting configuration (list of members) is committed or ctx is done, and returns that
 // configuration. If the change uses Raft's joint consensus, the call waits for both phases. If the
-// changes have already been made, ChangeMembers returns the active configuration. An [AddLearner]
-// change with Promote set is complete when the learner is added; the learner becomes a voter later,
-// when it has caught up. This method changes only this group; the package-level function
-// ChangeMembers changes several groups.
+// changes have already been made, ChangeMembers returns the active configuration. For an
+// [AddLearner] change with Promote set, the call waits only until the learner is added. The learner
+// becomes a voter later, when it has caught up. This method changes only this group; the
+// package-level function ChangeMembers changes several groups.
 //
 // You can call ChangeMembers on any member of the cluster; a member that is not the leader forwards
 // the changes to the leader. The call waits while there is no leader or another change is under
-// way. If a change adds a node, the call also waits until that node answers at its Address.
+// way. If a change adds a node without setting MemberChange.Directory, the call also waits until
+// that node answers at MemberChange.Address.
 //
 // A member ID belongs to one data directory forever, so a node that has lost its directory rejoins
-// under a new ID (docs/adr/0005). A change may identify a rejoined member by its name (NodeID.Name)
-// instead of its new ID.
+// under a new ID (docs/adr/0005). In a change, you can identify a rejoined member either by its new
+// ID or by its Options.ID.
 //
-// The argument seen, if not nil, is the entry ID of a configuration, as returned by [Group.Members]
-// or [Group.Status]. The changes are then made only if that configuration is still active.
+// To make the changes conditional, set "seen" to the entry ID of a configuration from
+// [Group.Members] or [Group.Status]. The changes are then made only if that configuration is still
+// active. Pass nil for no condition.
 //
 // If the voters change, the leader first checks that a majority of the resulting voters answers and
-// can store entries. The check takes one round trip. If there is no such majority within two
-// ElectionTimeouts, the call fails with ErrNoMajority. The check is skipped if any of the changes
-// has Force set.
+// can store entries. The check takes one round trip. If the check has not passed after twice
+// Options.ElectionTimeout, the call fails with ErrNoMajority. See [raft.Core.ChangeChecked] for the
+// exact conditions. The check is skipped if any of the changes has Force set.
 //
 // ErrUncertain means that the outcome is unknown; the same request may be repeated on any node.
 // After any other error nothing was done. Those errors include *raft.ChangeError,
 // *raft.ConfigurationChangedError, raft.ErrNoVoterLeft, ErrNoMajority, ErrBusy, ErrClosed and
 // *FailedError. If ctx is done while the call waits, the error wraps both ctx's error and the
-// reason for the wait. A *NotLeaderError that does not come with ctx's error means that this node
-// was removed, or that the leader's release is too old to accept forwarded changes.
+// reason for the wait. If the call returns a *NotLeaderError before ctx is done, either this node
+// was removed, or the leader's release is too old to accept forwarded changes.
 func (g *Group) ChangeMembers(
 	ctx context.Context, changes []MemberChange, seen *raft.EntryID,
 ) (raft.ConfigurationEntry, error) {
@@ -55,8 +58,8 @@ func (g *Group) ChangeMembers(
 }
 
 // CheckMemberChanges returns the error with which [Group.ChangeMembers] would refuse the changes
-// now, or nil. It waits as ChangeMembers does, and leaves the members as they are. The leader may
-// contact the nodes that would be added, as Node.Invite does, and send heartbeats to the nodes that
+// now, or nil. It does not change the membership. Like ChangeMembers, it waits while there is no
+// leader or another change is under way. The leader may contact the nodes that would be added or
 // would be voters.
 func (g *Group) CheckMemberChanges(ctx context.Context, changes []MemberChange) error {
 	_, err := g.requestChange(ctx, changeRequest{changes: changes, checkOnly: true})

@@ -12,14 +12,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// ChangeMembers makes the same changes in several groups of one node, as Group.ChangeMembers does
-// in one group. It first checks the changes in every group. If any group refuses them during that
-// check, no group is changed.
+// ChangeMembers makes the same membership changes in several groups of one node. See
+// [Group.ChangeMembers] for how each group is changed. It first checks the changes in every group.
+// If any group refuses them during that check, no group is changed.
 //
-// The argument seen, if not nil, identifies the configuration (membership) that you expect
-// groups[0] to have; see [Group.ChangeMembers]. The returned configuration is also that of
-// groups[0]. If groups[0] already has the changes but another group does not, seen is ignored. You
-// can therefore repeat an interrupted call with the same arguments.
+// ChangeMembers returns the configuration (membership) of groups[0]. If "seen" is not nil, it is
+// the entry ID of the configuration that you expect groups[0] to have. The call fails if groups[0]
+// has another configuration. This check is skipped if groups[0] already has the changes but another
+// group does not, so that you can repeat an interrupted call with the same arguments.
 //
 // If the call fails after it has changed a group, the error is ErrUncertain and names the groups
 // that were changed. Repeat the call to change the remaining groups. After any other error nothing

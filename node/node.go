@@ -30,8 +30,8 @@ import (
 // records which format is active (docs/format.md, "Format entries").
 const HighestFormat = 7
 
-// ProtocolVersion is the lowest version of the peer protocol that this release speaks. Nodes can
-// only connect if they have a version in common.
+// ProtocolVersion is the lowest version of the node-to-node protocol that this release supports.
+// Nodes can only connect if they have a version in common.
 const ProtocolVersion = transport.ProtocolVersion
 
 // Node is one instance of LedgerKV in a cluster. It hosts groups, and runs the event loops that do
@@ -344,8 +344,8 @@ const admissionTicks = 100
 // retryTicks is the interval at which loops retry work that ran out of space.
 const retryTicks = 16
 
-// Tick wakes each of the node's event loops (see [Loop]) whose timer is due. A running node wakes
-// its loops itself, so call Tick only with Options.Manual.
+// Tick wakes each of the node's event loops (see [Loop]) whose timer is due. Call Tick only with
+// Options.Manual. Without that option, the node wakes its loops itself.
 func (n *Node) Tick() { n.runTicks(1) }
 
 // runTicks does the work of the ticks that have passed since the last call. Ticker.
@@ -406,8 +406,8 @@ func (n *Node) Loops() []*Loop {
 }
 
 // ID returns the ID under which the node is a member of its groups. That ID is Options.ID, unless
-// the node has rejoined with a new directory (see NodeID.Name). The ID does not change once
-// [Node.Admitted] is true.
+// the node has rejoined the cluster with a new data directory. A rejoined node's ID has a suffix,
+// as in "n2~5f0c91ab". The ID does not change once [Node.Admitted] is true.
 func (n *Node) ID() NodeID { return *n.id.Load() }
 
 // Directory returns the UUID of the node's directory.
@@ -416,8 +416,8 @@ func (n *Node) Directory() UUID { return n.directory }
 // Format returns the highest entry format that the node supports; see [Group.Format].
 func (n *Node) Format() uint32 { return n.opts.Format }
 
-// Space returns the free and total bytes of the device that holds the node's directory. It may
-// block on the device.
+// Space returns the free and total bytes of the device that holds the node's directory. It blocks
+// if the device does not respond.
 func (n *Node) Space() (free, total uint64, err error) { return n.opts.FS.Space(n.opts.Dir) }
 
 // Addr returns the address on which the node listens for peers, or "" if it has no peer port.
@@ -492,8 +492,8 @@ func (n *Node) WaitAdmitted(ctx context.Context) error {
 }
 
 // Close stops the node and waits for all its goroutines. It flushes the logs and state machines,
-// and unlocks the directory. Calls that are still waiting fail with ErrClosed, or with ErrUncertain
-// if their entry has already been assigned a log index. A concurrent call of [Node.OpenGroup] is
+// and unlocks the directory. Calls that are still waiting fail with ErrClosed. A waiting write that
+// may still be committed fails with ErrUncertain. A concurrent call of [Node.OpenGroup] is
 // interrupted and fails with ErrClosed. All diagnostic log messages have been written when Close
 // returns, unless the handler of Options.Logger blocks.
 //

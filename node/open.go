@@ -17,10 +17,10 @@ import (
 // change later, but you can add groups.
 //
 // These errors mean that nothing was changed: *GroupMismatchError, *MembersMismatchError,
-// *ledger.IdentityError, *ledger.FormatError and *ledger.CorruptionError. A replica whose files
-// have disappeared counts as corrupt. OpenGroup returns ErrClosed if the node is closed before or
-// during the call. After ledger.ErrNoSpace or statemachine.ErrNoSpace, you can call OpenGroup again
-// once the resource that the error names is available.
+// *ledger.IdentityError, *ledger.FormatError and *ledger.CorruptionError. OpenGroup treats the
+// missing files of an existing replica as corruption. OpenGroup returns ErrClosed if the node is
+// closed before or during the call. After ledger.ErrNoSpace or statemachine.ErrNoSpace, you can
+// call OpenGroup again once the resource that the error names is available.
 //
 // If the replica is damaged and can be repaired from its peers, the error is a *RepairingError
 // whose Err describes the damage. The node then repairs the replica in the background; see
