@@ -222,7 +222,7 @@ func (l *quotaLimits) define(flags *flag.FlagSet) {
 	flags.Uint64Var(&l.leases, "leases", 0, "maximum `number` of the user's leases and sessions in each store")
 	flags.Uint64Var(&l.watches, "watches", 0, "maximum `number` of the user's watches on each node")
 	flags.Var(&l.writeRate, "write-rate",
-		"average `size` of the data that the user may write per second on each node, including overhead")
+		"limit the user's writes on each node to this `size` per second on average, such as 64KiB")
 }
 
 func (l *quotaLimits) validate(call *cli.Call, forUser bool) error {
@@ -254,11 +254,11 @@ func quotaSetVerb() cli.Verb {
 use "quota remove".
 
 For a prefix or the whole store, you can set --bytes, --keys and --rate. A write is refused if it
-would increase the usage beyond --bytes or --keys, but an administrator's transaction that uses
-NextRevision can exceed --bytes. A request that only deletes is exempt from both limits.
+would increase the usage beyond --bytes or --keys. A request that only deletes is exempt. A
+transaction with the administrative operation NextRevision can exceed --bytes.
 
-The --rate limit counts network requests that name a key with the prefix, or a range that overlaps
-the prefix. Listing locks does not count. The limit applies to each user separately; without
+The --rate limit counts remote reads, writes and watches that name a key with the prefix, or a key
+range that overlaps the prefix. The limit applies to each user separately; without
 authentication, all clients count as one user. Streams whose names start with PREFIX count toward
 --bytes, --keys and --rate, and each stream counts as one key.
 
@@ -313,7 +313,7 @@ func quotaRemoveVerb() cli.Verb {
 		Name: "quota remove", Args: "[PREFIX]", Max: 1,
 		Short: "remove a quota",
 		Long: `Removes the quota of PREFIX, of the whole store (--all), or of a user (--user). The quotas of other
-prefixes remain, even those that overlap PREFIX. With --user, select the store that holds the users.`,
+prefixes remain, even those that overlap PREFIX. With --user, --group must name the store of users.`,
 		Examples: [][2]string{
 			{"@ quota remove tenants/a/", "remove a quota"},
 		},

@@ -184,13 +184,13 @@ func tokenRevokeVerb() cli.Verb {
 	return cli.Verb{
 		Name: "token revoke", Args: "ID...", Min: 1, Max: -1,
 		Short: "revoke tokens",
-		Long: `Revokes tokens. Each argument is the ID or the full text of a token in "token list". With
+		Long: `Revokes tokens. Each argument is an ID from "token list", or the token itself. With
 authentication enabled, each node rejects the token as soon as that node has applied the revocation.
 From then on, watches and log reads that use the token get no newer data. They end within about a
 second, unless the node is still waiting to send older data.
 
 While authentication is enabled, the command fails if no administrator would be left with an
-unexpired token or a password. This check is skipped if your client certificate names a user.`,
+unexpired token or a password. Passing a certificate from "cert client" skips this check.`,
 		Examples: [][2]string{
 			{"@ token revoke 3f9a01c4", "revoke a token by its ID"},
 		},
