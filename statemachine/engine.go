@@ -29,12 +29,12 @@ var (
 	ErrNoSpace        = errors.New("statemachine: no space left on device")
 )
 
-// ErrDamaged means that a file is damaged or missing. If the damage stops the engine, the error
-// also matches ErrFailed.
+// ErrDamaged means that a file of an engine or state machine is damaged or missing. If the damage
+// stops the engine, the error also matches ErrFailed.
 var ErrDamaged = errors.New("statemachine: a file is damaged")
 
 // Item is a key's value at a revision. A key is any byte string, including the empty one, and keys
-// are ordered by bytes.Compare. A nil value equals an empty one.
+// are ordered by bytes.Compare. A nil Value is equivalent to an empty Value.
 type Item struct {
 	Key   []byte
 	Value []byte
@@ -43,7 +43,7 @@ type Item struct {
 	Create  Revision
 	Mod     Revision
 	Version uint64
-	// Lease is the lease that the key is attached to, or 0.
+	// Lease is the ID of the lease that the key is attached to, or 0 if the key has no lease.
 	Lease uint64
 }
 
@@ -51,24 +51,26 @@ type Item struct {
 // Key and Mod.
 type Event struct {
 	Item Item
-	// Sub orders the changes within one revision, starting at 0. Deleting a missing key is not a
-	// change.
+	// Sub is the sequence number of the change within its revision, starting at 0. Deleting a key
+	// that does not exist produces no Event.
 	Sub     uint32
 	Deleted bool
 }
 
-// Engine is a versioned, ordered map of byte strings. One goroutine writes, with Begin and Restore.
-// Any number of goroutines can read, each through its own [View].
+// Engine is a versioned, ordered map of byte strings. Only one goroutine at a time may write to it,
+// through a [Batch] or by calling Restore. Any number of goroutines can read, each through its own
+// [View].
 type Engine interface {
 	// Begin starts a batch. Only one batch may be open at a time.
 	Begin() Batch
 	// View opens a view at a revision, or at the last committed revision if the argument is
 	// [Latest]. A view never sees a partly committed batch. View fails with ErrCompacted or
-	// ErrFutureRevision if the revision is not available. It is safe for concurrent use.
+	// ErrFutureRevision if the revision is not available. Any goroutine may call this method.
 	View(Revision) (View, error)
 	// Applied returns the applied index, which is the log index passed to Batch.Commit. Revision
 	// returns the newest revision, and Compacted returns the lowest revision that can be read. All
-	// three are as of the last committed batch, and are safe for concurrent use.
+	// three methods describe the state after the last committed batch. They are safe for concurrent
+	// use.
 	Applied() Index
 	Revision() Revision
 	Compacted() Revision
@@ -86,8 +88,8 @@ type Engine interface {
 	// returns ErrNoSpace instead of waiting for disk space. If loading fails, the engine must not
 	// be used.
 	Restore(ChunkSource) error
-	// Close releases the engine's resources. Afterwards, do not use the engine's batches, and call
-	// only Close on its views and snapshots.
+	// Close releases the engine's resources. Do not use a batch after its engine is closed. Views
+	// and snapshots of a closed engine may be closed, but must not be read.
 	Close() error
 }
 
@@ -98,21 +100,24 @@ type Batch interface {
 	// Advance starts the next revision and returns it. Call it before Put and Delete. A batch can
 	// hold many revisions, typically one per transaction.
 	Advance() Revision
-	// Get returns a key's item, taking the writes of this batch into account. The item is valid
-	// until the next call of a method of the batch, and must not be modified.
+	// Get returns a key's item and reports whether the key exists. It sees the uncommitted writes
+	// of this batch. The item is valid until the next method call on the batch, and must not be
+	// modified.
 	Get(key []byte) (Item, bool, error)
 	// Put sets a key at the batch's current revision (see Advance) and returns the new item. The
-	// engine copies key and value. The caller must put or delete a key at most once per revision.
+	// engine copies key and value. The caller must not change the same key twice in one revision,
+	// whether with Put or Delete.
 	Put(key, value []byte, lease uint64) (Item, error)
 	// Delete removes a key at the batch's current revision and reports whether the key existed.
 	Delete(key []byte) (bool, error)
 	// Range calls fn for the existing keys in [from, to) in ascending order, until fn returns
-	// false. It takes the writes of this batch into account. If to is nil, there is no upper bound.
-	// fn must not write to the batch.
+	// false. Range sees the uncommitted writes of this batch. If to is nil, there is no upper
+	// bound. fn must not write to the batch.
 	Range(from, to []byte, fn func(Item) bool) error
 	// Compact makes the revisions below rev unreadable when the batch commits. It returns
-	// ErrCompacted if an earlier compaction had a higher rev, and ErrFutureRevision if rev is above
-	// the batch's current revision. Space is reclaimed gradually, which has no effect on reads.
+	// ErrCompacted if an earlier compaction has already made rev unreadable. It returns
+	// ErrFutureRevision if rev is above the batch's current revision. The engine frees the space of
+	// compacted revisions gradually. The results of reads do not depend on how much it has freed.
 	Compact(rev Revision) error
 	// Commit makes the batch visible and records the applied index, which must not be below
 	// Engine.Applied. Commit may wait for disk space. After an error the engine must not be used.
@@ -129,20 +134,19 @@ type RangeOptions struct {
 	KeysOnly bool
 }
 
-// View reads an engine at one revision. Its items and events stay readable until the view is
-// closed, even if the engine is compacted meanwhile. If history is compacted while a view is open,
-// the engine cannot reclaim that history's space until the view is closed. A View is not safe for
-// concurrent use.
+// View reads an engine at one revision. A compaction does not affect what an already open view can
+// read. The engine therefore cannot free the compacted history until that view is closed. A View is
+// not safe for concurrent use.
 type View interface {
 	// Revision returns the view's revision.
 	Revision() Revision
-	// Applied returns the engine's applied index at the time the view was opened.
+	// Applied returns the value that Engine.Applied had when the view was opened.
 	Applied() Index
-	// Get returns the item of a key. The item is valid until the view is closed and must not be
-	// changed.
+	// Get returns a key's item and reports whether the key exists. The item is valid until the view
+	// is closed and must not be changed.
 	Get(key []byte) (Item, bool, error)
-	// Range calls fn for the keys that exist at the view's revision, in the range and order that
-	// opts selects, until fn returns false. An item is valid only until fn returns.
+	// Range calls fn for the keys that exist at the view's revision, until fn returns false. opts
+	// selects the range of keys and their order. An item is valid only until fn returns.
 	Range(opts RangeOptions, fn func(Item) bool) error
 	// Events calls fn for every change with a revision in the closed interval [from, Revision()],
 	// until fn returns false. The changes are ordered by revision and then by Event.Sub. Events

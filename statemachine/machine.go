@@ -19,11 +19,11 @@ type Entry struct {
 	Format uint32
 	// Body is the entry's command. It is valid only until Apply returns, and must not be modified.
 	Body []byte
-	// Position is where Body begins in the log, in bytes. It is the same on every replica.
+	// Position is the byte offset in the log at which Body begins. It is the same on every replica.
 	Position raft.Position
-	// If Unheard is true, no caller on this node waits for the entry's Result, for example on
-	// followers and while the log is replayed. In that case, leave Result.Data nil if setting it
-	// would need an allocation, because a batch can have thousands of entries.
+	// If Unheard is true, no caller on this node waits for the entry's Result. That happens, for
+	// example, on followers and while the log is replayed. Avoid allocating a Result.Data for such
+	// an entry, because one call of Apply can receive thousands of entries.
 	Unheard bool
 }
 
@@ -31,37 +31,39 @@ type Entry struct {
 type Result struct {
 	// Value is a number that the machine defines, such as a revision or a count.
 	Value uint64
-	// Data is any further result. The caller that proposed the entry owns Data. Leave Data nil in
-	// the common case, to avoid an allocation.
+	// Data is an optional result in addition to Value. The caller that proposed the entry owns
+	// Data. Leave Data nil when Value is enough, to avoid an allocation.
 	Data any
 }
 
-// Machine is a deterministic state machine: its state is a function of the entries alone (no clock,
-// random source, map order or environment). All methods but Durable and Flush are called from one
-// goroutine at a time. For state that is kept in memory, package kv/fsm builds a Machine from a
-// type that implements the simpler interface fsm.Machine.
+// Machine is a deterministic state machine. Its state must depend only on the applied entries,
+// never on a clock, random numbers, map iteration order or the environment. All methods but Durable
+// and Flush are called from one goroutine at a time. For state that is kept in memory, package
+// kv/fsm builds a Machine from a type that implements the simpler interface fsm.Machine.
 type Machine interface {
 	// Apply applies entries in order and stores the outcome of entries[i] in results[i]. The two
-	// slices have the same length. Apply may split the entries into several steps, each of which
-	// must update the state and the applied index atomically. After Apply succeeds, the Applied
-	// method must return the parameter applied. The node omits Raft's internal entries, so that
-	// parameter can exceed the last entry's index, and the entries slice can be empty.
+	// slices have the same length. Apply may process the entries in several steps. Each step must
+	// atomically update both the state and the applied index (see Applied). The second argument is
+	// the index that Applied must return once Apply has succeeded. That index can exceed the last
+	// entry's index, because the node does not pass Raft's internal entries to Apply. For the same
+	// reason, the entries slice can be empty.
 	//
 	// Return an error only if the machine's storage has failed. An error stops the replica, unless
-	// the node can repair the damage (see [Discarder]). Report an invalid or impossible command in
-	// its Result, identically on every replica.
+	// the node can repair the damage (see [Discarder]). If a command is invalid or cannot be
+	// carried out, report that in the command's Result. Every replica must reject the same commands
+	// in the same way.
 	Apply(entries []Entry, applied Index, results []Result) error
-	// Applied returns the index of the last entry that the state includes. A machine that keeps its
-	// state across restarts must store this index atomically with the state, because the node
-	// resumes with the entry after this index. If Applied returns 0 when the machine is opened, the
-	// node may delete whatever the machine has stored (Factory.Drop) and rebuild the state from a
-	// snapshot and the log.
+	// Applied returns the applied index: the index of the last entry that the state includes. A
+	// machine that keeps its state across restarts must store this index atomically with the state,
+	// because the node resumes with the entry after this index. If Applied returns 0 when the
+	// machine is opened, the node may delete whatever the machine has stored (Factory.Drop) and
+	// rebuild the state from a snapshot and the log.
 	Applied() Index
 	// Durable returns a lower bound for what Applied would return after a crash and restart. It may
 	// be called from any goroutine.
 	Durable() Index
-	// Flush makes durable the effects of all entries that were applied before the call. It may be
-	// called from any goroutine, concurrently with Apply. If it fails on a full disk, the node
+	// Flush makes the state durable, including every entry that was applied before the call. It may
+	// be called from any goroutine, concurrently with Apply. If it fails on a full disk, the node
 	// calls it again. In an in-memory machine, Flush does nothing and Durable always returns 0.
 	Flush() error
 	// Image returns a consistent snapshot of the current state. The snapshot's Next may be called
@@ -85,52 +87,54 @@ type ResultCodec interface {
 	// AppendResult appends the encoding of a Result's Data to dst. If data is nil, it appends
 	// nothing.
 	AppendResult(dst []byte, data any) []byte
-	// DecodeResult decodes what AppendResult wrote. The returned data must not refer to b.
+	// DecodeResult decodes what AppendResult wrote. The returned data must not share memory with b.
 	DecodeResult(b []byte) (data any, err error)
 }
 
 // Retainer is a Machine whose state refers to log entries, which the machine's users read directly
-// from the log. The node keeps those entries, regardless of the retention options, until the state
-// no longer refers to them. A replica that catches up by snapshot fetches the retained entries
-// before it restores the snapshot. Fetching them requires entry format 6 (see Entry.Format), so a
-// machine must retain only entries whose Format is at least 6.
+// from the log. The node keeps those entries, regardless of the log's retention settings, until a
+// committed command removes the references to them. A replica that catches up by snapshot fetches
+// the retained entries before it restores the snapshot. Fetching them requires entry format 6 or
+// later, so a machine must not retain an entry whose Entry.Format is below 6.
 type Retainer interface {
 	// FirstRetained returns the lowest log index that the current state refers to, or 0 if there is
-	// none. That index must depend only on the entries that were applied. An applied entry is
-	// released once FirstRetained returns 0 or an index above the entry's index. The state must
-	// never refer to a released entry again. The node calls FirstRetained after Apply and Restore,
-	// never concurrently with them. FirstRetained must be fast.
+	// none. That index must depend only on the entries that were applied. Returning an index
+	// releases the applied entries before that index, which allows the node to trim them. Returning
+	// 0 releases all applied entries. The state must never refer to a released entry again. The
+	// node calls FirstRetained after Apply and Restore, never concurrently with them. FirstRetained
+	// must be fast.
 	FirstRetained() Index
 }
 
-// Releaser is a Retainer that can tell which commands release retained entries. A leader with a
-// full disk still accepts such commands, up to 4 KiB of log in total, so that space can be freed.
+// Releaser is a [Retainer] that can tell which commands release retained log entries for trimming.
+// A leader with a full disk still accepts such commands, so that space can be freed. Together, the
+// accepted commands can take up to 4 KiB of the log.
 type Releaser interface {
-	// Releases reports whether a command does nothing but release retained entries, or take a step
-	// toward releasing them, such as lowering a retention limit. The answer must depend on body
-	// alone. Releases may be called from any goroutine, even after Close.
+	// Releases reports whether a command's only purpose is to release retained entries. The command
+	// may do so indirectly, for example by lowering a retention limit. The answer must depend on
+	// body alone. Releases may be called from any goroutine, even after Close.
 	Releases(body []byte) bool
-	// WouldRelease reports whether a command would help to release entries in the current state.
-	// The node calls it only with commands for which Releases returns true. If WouldRelease returns
-	// false, a leader with a full disk refuses the command. The refusal keeps the command from
-	// using up the 4 KiB allowed for releasing entries. WouldRelease may be called from any
-	// goroutine, even after Close.
+	// WouldRelease reports whether a command would help to release retained entries if it were
+	// applied to the current state. The node calls it only with commands for which Releases returns
+	// true. If WouldRelease returns false, a leader with a full disk refuses the command. The
+	// refusal keeps the command from using up the 4 KiB allowed for releasing entries. WouldRelease
+	// may be called from any goroutine, even after Close.
 	WouldRelease(body []byte) bool
 }
 
 // Image is a snapshot of a machine's state, as a stream of chunks. Entries that are applied later
 // must not affect the snapshot, and the snapshot's encoding must not depend on the storage engine.
-// If the same state yields the same chunks on every replica, an interrupted transfer can resume
-// from any sender that has a snapshot at the same index. Otherwise the transfer starts over when
-// the sender changes.
+// If the same state yields the same chunks on every replica, a node can resume an interrupted
+// snapshot transfer from any peer that has a snapshot at the same index. Otherwise the transfer
+// starts over when a different peer sends the snapshot.
 type Image interface {
-	// Applied returns the applied index of the snapshot's state.
+	// Applied returns the index of the last log entry that the snapshot includes.
 	Applied() Index
 	// Next returns the next chunk, or io.EOF. The chunk is valid until the next call. Chunks other
 	// than the last should be about ImageChunkBytes long, and their boundaries should depend only
 	// on the state.
 	Next() ([]byte, error)
-	// Close releases the state that the snapshot holds.
+	// Close releases the snapshot's resources.
 	Close() error
 }
 
@@ -145,16 +149,16 @@ type ChunkSource interface {
 	Next() ([]byte, error)
 }
 
-// Place is a location in which a machine may store its state. Epoch is a number that distinguishes
-// a group's successive places. The node installs each snapshot from the leader in an empty Place
-// with a new Epoch. The node records which epoch is active, and drops the places of the other
-// epochs.
+// Place is a location in which a machine may store its state. A group uses different places over
+// time, and Epoch numbers them. When the node receives a snapshot from the leader, it restores the
+// snapshot into an empty Place with a new Epoch. The node records which epoch is active, and
+// deletes the state of the group's other epochs.
 type Place struct {
 	Group uint64
 	Epoch uint64
-	// Dir is a directory reserved for this group and epoch. The directory might not exist yet. A
-	// machine whose engine is shared by many groups can instead use a namespace derived from Group
-	// and Epoch.
+	// Dir is a directory reserved for this group and epoch. The directory might not exist yet.
+	// Machines that share one database can ignore Dir and use a key prefix derived from Group and
+	// Epoch.
 	Dir string
 }
 
@@ -166,8 +170,9 @@ type Factory interface {
 	Open(Place) (Machine, error)
 	// Drop deletes the state at a place. It returns nil if the place holds no state.
 	Drop(Place) error
-	// Epochs returns the Epoch of each of the group's places that holds state, so that the node can
-	// drop what a crash left behind. dir is the parent of the group's Place.Dir directories.
+	// Epochs returns the epochs (see [Place]) for which the group has stored state. The node uses
+	// the list to delete obsolete state that a crash left behind. dir is the parent of the group's
+	// Place.Dir directories.
 	Epochs(group uint64, dir string) ([]uint64, error)
 }
 
@@ -182,33 +187,34 @@ type Stopper interface {
 // Scrubber is a Factory whose machines have files that can be verified while in use. The node's
 // background scrubber verifies those files periodically.
 type Scrubber interface {
-	// Scrub starts a pass over the files of all machines. Each call of the returned function, next,
-	// checks one more piece of those files, and returns roughly how many bytes it read. next
-	// returns 0 and nil at the end of the pass. After an error that wraps ErrNoSpace, the following
-	// call retries the same piece. Any other error reports damage, and the following call continues
-	// after the damage. The node may abandon a pass, so a pass must hold no resources between
-	// calls.
+	// Scrub starts a pass that checks the files of all the factory's machines for damage. Each call
+	// of the returned function, next, checks one more piece of those files. The call returns
+	// roughly how many bytes it read. next returns 0 and nil at the end of the pass. After an error
+	// that wraps ErrNoSpace, the following call retries the same piece. Any other error reports
+	// damage, and the following call continues past the damaged piece. The node may abandon a pass,
+	// so a pass must hold no resources between calls.
 	Scrub() (next func() (n int, err error))
 }
 
 // Discarder is a Factory that can discard the state of all its machines when a file is damaged
-// ([ErrDamaged]). The node rebuilds the factory's machines without a restart, provided that every
-// one of them can be rebuilt from snapshots and logs. Those snapshots and logs may be on this node
-// or on a peer.
+// ([ErrDamaged]). The node then rebuilds the machines from its own or a peer's snapshots and logs,
+// without a restart. A running node starts this repair only if it has such a source for every
+// machine of the factory.
 type Discarder interface {
-	// Discard durably sets the files of all machines aside, for example by renaming their
-	// directory, so that every [Place] is empty. The node closes the factory's machines before it
-	// calls Discard. Discard may be called again after an error.
+	// Discard sets the files of all the factory's machines aside, for example by renaming their
+	// directory. Afterwards every [Place] must be empty, even after a crash. The node closes the
+	// factory's machines before it calls Discard. If Discard fails, the node may retry it.
 	Discard() error
 	// RemoveDiscarded deletes what Discard has set aside. The node calls RemoveDiscarded once every
-	// rebuilt machine has caught up.
+	// rebuilt machine has caught up with its group's log.
 	RemoveDiscarded() error
 }
 
-// Waiter is a Factory that can report that its machines are waiting for disk space. Once the
-// machines have waited for about a second, the node tries to hand leadership to other nodes.
+// Waiter is a Factory that can report that its machines are waiting for disk space. If Waits keeps
+// returning an error for about a second, the node tries to transfer the leadership of its groups to
+// other nodes.
 type Waiter interface {
-	// Waits returns an error if Apply is waiting or would wait for a resource, such as disk space,
-	// and otherwise nil. The error names the resource. Waits does not block.
+	// Waits returns an error if Machine.Apply is waiting or would wait for a resource, such as disk
+	// space. Otherwise it returns nil. The error names the resource. Waits does not block.
 	Waits() error
 }

@@ -33,18 +33,18 @@ const (
 // magic begins a snapshot. Its last byte is the version of the encoding.
 const magic = "LKVIMG\x00\x01"
 
-// Header holds an engine's applied index, newest revision and compacted revision as of a snapshot.
+// Header holds the results of an engine's Applied, Revision and Compacted methods at the time a
+// snapshot was taken.
 type Header struct {
 	Applied   statemachine.Index
 	Revision  statemachine.Revision
 	Compacted statemachine.Revision
 }
 
-// Cursor iterates over the versions in an engine, in ascending order of key and then of revision. A
-// version is a [statemachine.Event]: either a put with its complete item, or a delete. A cursor may
-// also return versions that do not belong in the snapshot: those above the snapshot's
-// Header.Revision, and those that are compacted but not yet removed. This package skips those
-// versions.
+// Cursor iterates over the versions of an engine's keys, sorted by key and then by revision, both
+// ascending. A version is a [statemachine.Event]: either a put with its complete item, or a delete.
+// A cursor may return versions that are newer than Header.Revision. It may also return compacted
+// versions that the engine has not yet removed. The snapshot that [New] returns omits both kinds.
 type Cursor interface {
 	// Next returns the next version, or io.EOF. The version's slices are valid until the next call.
 	Next() (statemachine.Event, error)
@@ -61,8 +61,8 @@ type AttributeCursor interface {
 	NextAttribute() (statemachine.Attribute, error)
 }
 
-// New returns a snapshot of the versions that a cursor returns. Closing the snapshot closes the
-// cursor. Only the snapshot's Next method advances the cursor.
+// New returns a snapshot that encodes head and the data from cursor. Closing the snapshot closes
+// the cursor. The cursor is read lazily, during calls of the snapshot's Next method.
 func New(head Header, cursor Cursor) statemachine.Image {
 	return &encoder{
 		head:     head,

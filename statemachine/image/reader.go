@@ -10,7 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// ErrFormat means that the stream is not a snapshot, or uses an encoding that this release does not
+// ErrFormat means that the input is not a snapshot, or uses an encoding that this release does not
 // support.
 var ErrFormat = errors.New("image: unknown encoding")
 
@@ -20,8 +20,8 @@ type CorruptError struct {
 	// Chunk is the number of the chunk in which the damage was detected, starting at 0. Offset is
 	// the byte offset that the Reader had reached in that chunk.
 	Chunk, Offset int
-	// Err says what was expected and what was found. It wraps io.ErrUnexpectedEOF if the source has
-	// too few chunks.
+	// Err says what was expected and what was found. It wraps io.ErrUnexpectedEOF if the input ends
+	// before the snapshot's last chunk.
 	Err error
 }
 
@@ -52,12 +52,12 @@ type Reader struct {
 	attributes   uint64
 }
 
-// NewReader reads a snapshot's header from the first chunk. It fails with ErrFormat, a
-// *CorruptError, or the source's error.
+// NewReader returns a Reader for the snapshot in src. It reads the snapshot's header from the first
+// chunk. It can fail with ErrFormat, a *CorruptError, or an error from src.
 //
-// If the source has a method SkipDigest(), as snapshot.Reader does, NewReader calls that method
-// before reading. The Reader verifies a hash of all chunks, so the source need not compute a hash
-// of its own.
+// If src has a method SkipDigest(), as snapshot.Reader does, NewReader calls that method before
+// reading. The call tells src not to hash the chunks, because the returned Reader verifies their
+// hash itself.
 func NewReader(src statemachine.ChunkSource) (*Reader, error) {
 	if s, ok := src.(interface{ SkipDigest() }); ok {
 		s.SkipDigest()
@@ -88,14 +88,14 @@ func (r *Reader) Header() Header { return r.head }
 
 // OnAttribute makes Next call fn for each [statemachine.Attribute], in ascending key order. In a
 // snapshot, the attributes are stored after all versions of keys, so fn runs during the final call
-// of Next. An attribute's slices are valid only until fn returns. If fn fails, Next returns its
+// of Next. An attribute's slices are valid only until fn returns. If fn fails, Next returns fn's
 // error.
 func (r *Reader) OnAttribute(fn func(statemachine.Attribute) error) { r.attribute = fn }
 
-// Next returns the next version (a put or delete of a key), in ascending order of key and then of
-// revision. After the last version, it verifies the whole snapshot and returns io.EOF. The
-// version's slices are valid until the next call. Next fails with a *CorruptError, the source's
-// error, or the error of the OnAttribute callback.
+// Next returns the next version (a put or delete of a key), sorted by key and then by revision,
+// both ascending. After the last version, Next verifies the whole snapshot and returns io.EOF. The
+// version's slices are valid until the next call. Next returns a *CorruptError if the snapshot is
+// damaged. It also passes on errors from the chunk source and from the OnAttribute callback.
 func (r *Reader) Next() (statemachine.Event, error) {
 	if r.err != nil {
 		return statemachine.Event{}, r.err

@@ -14,9 +14,10 @@ import (
 // asideSuffix and a number are appended to the name of a directory that is set aside.
 const asideSuffix = ".damaged-"
 
-// SetAside durably renames the directory of a damaged store to DIR.damaged-N, so that Open creates
-// an empty store. N is the lowest unused number, starting at 1. The store must be closed. SetAside
-// does nothing if the directory does not exist.
+// SetAside durably renames dir, the directory of a damaged Pebble database, by appending
+// ".damaged-N" to its name. N is the lowest unused number, starting at 1. The next [Open] of dir
+// creates an empty database. Close the database before you call SetAside. SetAside does nothing if
+// the directory does not exist.
 func SetAside(dir string, opts Options) error {
 	fs := opts.withDefaults().FS
 	for n := 1; ; n++ {
@@ -44,7 +45,8 @@ func syncParent(disk vfs.FS, dir string) error {
 	return errors.Join(fs.DirSynced(name, parent.Sync()), parent.Close())
 }
 
-// RemoveAside deletes the DIR.damaged-N directories that [SetAside] created from dir.
+// RemoveAside deletes the damaged databases that [SetAside] moved away from dir. Their directories
+// are named like dir, with the suffix ".damaged-N".
 func RemoveAside(dir string, opts Options) error {
 	fs := opts.withDefaults().FS
 	names, err := fs.List(fs.PathDir(dir))

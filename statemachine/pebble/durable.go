@@ -57,11 +57,11 @@ func (e *Engine) raiseDurable(to statemachine.Index) {
 }
 
 // Durable returns a lower bound for what [Engine.Applied] would return after a crash and restart.
-// The result may lag briefly after a background flush.
+// The result may take a moment to reflect a background flush.
 func (e *Engine) Durable() statemachine.Index { return statemachine.Index(e.durable.Load()) }
 
 // Flush makes all batches that were committed before the call durable, and updates the result of
-// [Engine.Durable]. It blocks on the disk, and may be called from any goroutine. After ErrNoSpace
+// [Engine.Durable]. It blocks on disk I/O, and may be called from any goroutine. After ErrNoSpace
 // the engine remains usable, and Flush can be retried. After statemachine.ErrFailed or
 // statemachine.ErrClosed, the engine is unusable.
 func (e *Engine) Flush() error {

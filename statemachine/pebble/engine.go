@@ -11,7 +11,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Engine implements statemachine.Engine in one namespace (key prefix) of a Store.
+// Engine implements [statemachine.Engine]. It keeps its data under its own key prefix in a shared
+// Pebble database ([Store]).
 type Engine struct {
 	store *Store
 	at    place
@@ -139,13 +140,13 @@ func (e *Engine) enter() error {
 	return nil
 }
 
-// Applied returns the applied index of the last committed batch.
+// Applied returns the index of the last log entry that the engine's committed state includes.
 func (e *Engine) Applied() statemachine.Index { return e.current().applied }
 
-// Revision returns the revision of the last committed batch.
+// Revision returns the newest committed revision.
 func (e *Engine) Revision() statemachine.Revision { return e.current().revision }
 
-// Compacted returns the revision below which nothing can be read.
+// Compacted returns the lowest revision that can still be read.
 func (e *Engine) Compacted() statemachine.Revision { return e.current().compacted }
 
 func (e *Engine) current() state {

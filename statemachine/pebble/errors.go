@@ -15,23 +15,24 @@ import (
 // Errors in addition to those of package statemachine.
 var (
 	// ErrNoSpace means that the disk is full or that another resource is exhausted. Nothing is
-	// lost. The call can be retried, unless it was Restore or a snapshot's Next. The store resumes
-	// automatically once the resource is available.
+	// lost. The call can be retried, unless it was Restore or a snapshot's Next. The Pebble
+	// database resumes writing automatically once the resource is available.
 	ErrNoSpace = statemachine.ErrNoSpace
 	// ErrInUse means that an [Engine] is already open for the given group and epoch. Close that
 	// engine first.
 	ErrInUse = errors.New("statemachine/pebble: the namespace is in use")
-	// ErrNotEmpty means that Restore was called on an engine that is not empty. Restore into the
-	// engine of a new epoch instead (see Store.Engine).
+	// ErrNotEmpty means that Restore was called on an engine that is not empty. To get an empty
+	// engine, call [Store.Engine] with an unused epoch.
 	ErrNotEmpty = errors.New("statemachine/pebble: the namespace is not empty")
 )
 
-// CorruptionError reports that a file is damaged or a record in it does not decode. When the damage
-// stops the store, the returned error also wraps statemachine.ErrFailed.
+// CorruptionError reports that a file of the Pebble database is damaged, or holds a record that
+// cannot be decoded. When the damage stops the database, the returned error also wraps
+// statemachine.ErrFailed.
 type CorruptionError struct {
-	// Path is the damaged file, or the store's directory if the damaged file is unknown.
+	// Path is the damaged file, or the database's directory if the damaged file is unknown.
 	Path string
-	// Err says what was found.
+	// Err describes the damage.
 	Err error
 }
 

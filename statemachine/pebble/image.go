@@ -16,9 +16,9 @@ import (
 // and memtables, and a snapshot may take minutes to send.
 const cursorBytes = 8 << 20
 
-// Image returns a stable snapshot as of the last committed batch. The snapshot's Next may be called
-// on another goroutine while batches are committed. History that is compacted while the snapshot is
-// open is not removed until the snapshot is closed.
+// Image returns a consistent snapshot as of the last committed batch. The snapshot's Next may be
+// called on another goroutine while batches are committed. History that is compacted while the
+// snapshot is open is not removed until the snapshot is closed.
 func (e *Engine) Image() (statemachine.Image, error) {
 	e.writer.Lock()
 	defer e.writer.Unlock()
@@ -159,11 +159,12 @@ func (c *cursor) closeIter() error {
 // Close releases the cursor's resources. It is idempotent.
 func (c *cursor) Close() error { return c.close() }
 
-// Restore loads a snapshot into an empty engine and makes it durable. If the process exits during
-// Restore, reopening the engine may fail with statemachine.ErrIncomplete. In that case, call
-// Store.Drop. If Restore returns an error other than ErrNotEmpty, close the engine and then call
-// Store.Drop. For an invalid snapshot, Restore returns the error of image.NewReader or
-// image.Reader.Next. On a full disk, it returns ErrNoSpace instead of waiting.
+// Restore loads a snapshot into an empty engine and makes the restored state durable. If the
+// process exits during Restore, reopening the engine may fail with statemachine.ErrIncomplete. In
+// that case, delete the partial state with [Store.Drop]. If Restore returns an error other than
+// ErrNotEmpty, close the engine and then call Store.Drop. For an invalid snapshot, Restore returns
+// the error of image.NewReader or image.Reader.Next. On a full disk, Restore returns ErrNoSpace
+// instead of waiting.
 func (e *Engine) Restore(chunks statemachine.ChunkSource) error {
 	e.writer.Lock()
 	defer e.writer.Unlock()
