@@ -2,7 +2,7 @@ package vfs
 
 import "io"
 
-// FS is a file system. All methods may be called from any goroutine and may block on the device.
+// FS is a file system. All methods may be called from any goroutine and may block on disk I/O.
 // Names are slash-separated paths.
 type FS interface {
 	// Create creates a new, empty file for reading and writing. It fails with fs.ErrExist if the
@@ -45,14 +45,14 @@ type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
-	// WritevAt writes the buffers consecutively at off, with as few system calls as possible. It
-	// does not retain the buffers.
+	// WritevAt writes the buffers one after another, starting at byte offset off, with as few
+	// system calls as possible. It does not retain the buffers.
 	WritevAt(bufs [][]byte, off int64) (n int, err error)
 	// Datasync makes the file's contents and length durable. After an error, nothing that was
 	// written since the last successful Datasync can be trusted, even if a retry succeeds.
 	Datasync() error
-	// Zero writes zeros to [off, off+n), growing the file if necessary. An implementation must not
-	// merely reserve the space.
+	// Zero writes zeros to [off, off+n), growing the file if necessary. An implementation must
+	// actually write the zeros, not just preallocate the space.
 	Zero(off, n int64) error
 	// DropCache hints that the file's synced data will not be read soon, so the system can evict it
 	// from the page cache.

@@ -58,10 +58,11 @@ func (e *Engine) preload() error {
 	return err
 }
 
-// GetCached tries to read a key at the latest revision from the store's cache. It returns the item,
-// the latest revision and the engine's applied index. It copies the key and the value into buf if
-// they fit. The item's Mod is 0 if the key does not exist. If ok is false, the cache has no answer;
-// read the key through [Engine.View] instead. GetCached is safe for concurrent use.
+// GetCached tries to read a key at the latest revision from the in-memory cache. It returns the
+// item, the latest revision and the engine's applied index (see [Engine.Applied]). It copies the
+// key and the value into buf if they fit. If ok is true and item.Mod is 0, the key does not exist.
+// If ok is false, ignore the other results and read the key through [Engine.View] instead.
+// GetCached is safe for concurrent use.
 func (e *Engine) GetCached(buf, key []byte) (
 	item statemachine.Item, rev statemachine.Revision, applied statemachine.Index, ok bool,
 ) {

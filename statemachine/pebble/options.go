@@ -18,17 +18,19 @@ type Options struct {
 	// CacheBytes is the total size of the caches, whose memory is allocated on demand. Two fifths
 	// of CacheBytes hold the latest values of keys. Another two fifths hold the revision numbers of
 	// keys whose values were evicted, at 32 bytes per key, so that writes need not read the disk.
-	// One fifth is Pebble's block cache. The default is 80 MiB, and the minimum 1 MiB.
+	// One fifth is Pebble's block cache. CacheBytes defaults to 80 MiB and must be at least 1 MiB.
 	CacheBytes int64
-	// MemTableBytes is the size of a Pebble memtable and of the store's write buffer. In addition
-	// to CacheBytes, the store uses about seven times MemTableBytes of memory. The default is
-	// 8 MiB, and the valid range 64 KiB to 1 GiB.
+	// MemTableBytes is the size of a Pebble memtable (in-memory table). It is also the size of the
+	// buffer that collects commits before they reach Pebble. In addition to CacheBytes, the
+	// database uses about seven times MemTableBytes of memory. The default is 8 MiB, and the valid
+	// range is 64 KiB to 1 GiB.
 	MemTableBytes int64
-	// Logger receives the store's errors and warnings, and Pebble's informational messages at debug
-	// level. By default, nothing is logged. Messages reach the logger's handler asynchronously.
+	// Logger receives the database's errors and warnings. Pebble's informational messages are
+	// logged at debug level. By default, nothing is logged. Messages reach the logger's handler
+	// asynchronously.
 	Logger *slog.Logger
-	// FS is the file system, for tests that simulate a power failure or a full disk. Default: the
-	// operating system's.
+	// FS replaces the file system in tests that simulate a power failure or a full disk. The
+	// default is the operating system's file system.
 	FS vfs.FS
 	// NoCompactions disables Pebble's automatic compaction of SSTables. It is for tests.
 	NoCompactions bool

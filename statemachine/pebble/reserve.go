@@ -28,9 +28,9 @@ const (
 )
 
 // MakeRoom frees space if the disk has less than 2 MiB available. It does so by deleting a reserve
-// file, which the store in dir keeps for that purpose. Call MakeRoom at startup before the node
-// writes any file, because on a copy-on-write file system even overwriting a file needs free space.
-// MakeRoom does nothing if dir holds no store.
+// file, which the Pebble database in dir keeps for that purpose. Call MakeRoom at startup before
+// the node writes any file, because on a copy-on-write file system even overwriting a file needs
+// free space. MakeRoom does nothing if dir holds no reserve file.
 func MakeRoom(dir string) {
 	if enough, _ := hasSpaceToStart(vfs.Default, dir); !enough {
 		_ = vfs.Default.Remove(vfs.Default.PathJoin(dir, reserveName)) // it may already be gone

@@ -73,9 +73,10 @@ type scrub struct {
 }
 
 // Scrub starts a pass that checks Pebble's marker files, manifest, options file and SSTables for
-// damage. Each call of next performs one step of the pass; see [statemachine.Scrubber]. The pass
-// bypasses Pebble's block cache. Damage is reported as a *CorruptionError and does not stop the
-// store. The pass ends early if the store is closed or has failed.
+// damage. Each call of the returned function performs one step of the pass; see
+// [statemachine.Scrubber]. The pass bypasses Pebble's block cache. Damage is reported as a
+// *CorruptionError and does not stop the database. The pass ends early if the database is closed or
+// has failed.
 func (s *Store) Scrub() (next func() (n int, err error)) { return (&scrub{store: s}).next }
 
 func (p *scrub) next() (n int, err error) {

@@ -48,8 +48,9 @@ func (s *space) noteSweep(added, deleted uint64) {
 }
 
 // Size estimates the uncompressed size of the engine's records, including compacted history that is
-// still on disk. The second result, settled, is true once the store has measured the engine's size
-// and has finished cleaning up the compacted history. Size is safe for concurrent use.
+// still on disk. The second result, settled, is false until the engine's files have first been
+// measured in the background. It is also false while the cleanup of compacted history is
+// unfinished. Size is safe for concurrent use.
 func (e *Engine) Size() (bytes uint64, settled bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

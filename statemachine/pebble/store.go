@@ -49,10 +49,11 @@ type Store struct {
 // place names a namespace.
 type place struct{ group, epoch uint64 }
 
-// Open opens the store in a directory, and creates it if necessary. The directory must not be in
-// use by another store. Open returns a *CorruptionError for damage that it detects, and ErrNoSpace
-// if the disk is too full to start. If a write fails and Open returns statemachine.ErrFailed, the
-// directory may stay locked until the process exits.
+// Open opens the Pebble database in dir, creating the directory and the database if necessary. The
+// directory must not be in use by another [Store]. Open returns a *CorruptionError if it detects
+// damage. It returns ErrNoSpace if the disk is too full to open the database. If Open returns
+// statemachine.ErrFailed because a disk write failed, the directory may stay locked until the
+// process exits.
 func Open(dir string, opts Options) (*Store, error) {
 	s, err := openStore(dir, opts)
 	if err == nil {
@@ -168,10 +169,10 @@ func (s *Store) enter() error {
 
 func (s *Store) leave() { s.life.RUnlock() }
 
-// Engine opens the engine of a group and epoch (see [statemachine.Place]). If the store has no
-// namespace (key prefix) for that pair yet, the engine is empty. The call fails with ErrInUse while
-// another Engine has the namespace open. It can also fail with ErrIncomplete, ErrNoSpace, ErrClosed
-// or ErrFailed from package statemachine. The caller must close the engine.
+// Engine opens the engine of a group and epoch (see [statemachine.Place]). If the database has no
+// data for that group and epoch, the engine is empty. The call fails with ErrInUse if that engine
+// is already open. It can also fail with ErrIncomplete, ErrNoSpace, ErrClosed or ErrFailed from
+// package statemachine. The caller must close the engine.
 func (s *Store) Engine(group, epoch uint64) (*Engine, error) {
 	if err := s.enter(); err != nil {
 		return nil, err
@@ -249,8 +250,8 @@ func (s *Store) erase(at place, ns namespace) (there bool, err error) {
 	return there, s.health.check(err)
 }
 
-// Epochs returns the epochs (see [statemachine.Place]) for which a group has data in the store, in
-// ascending order.
+// Epochs returns the epochs (see [statemachine.Place]) for which a group has data in the database,
+// in ascending order.
 func (s *Store) Epochs(group uint64) ([]uint64, error) {
 	if err := s.enter(); err != nil {
 		return nil, err
@@ -283,18 +284,20 @@ func (s *Store) Epochs(group uint64) ([]uint64, error) {
 }
 
 // Stop makes batch commits fail instead of waiting for the disk. Every commit that is waiting, or
-// that would wait later, returns [statemachine.ErrClosed]. Other commits are unaffected.
+// that would wait later, returns [statemachine.ErrClosed]. Commits that do not have to wait are
+// unaffected.
 func (s *Store) Stop() {
 	s.stop.Do(func() { close(s.health.stopping) })
 }
 
-// Close flushes and closes the store and its engines. Open views and snapshots then fail with
-// statemachine.ErrClosed, as does any Commit or Flush that is waiting for the disk. Apart from a
-// Commit that is waiting for the disk, no call on a batch may run concurrently with Close.
+// Close flushes and closes the Pebble database and its engines. Open views and snapshots then fail
+// with statemachine.ErrClosed, as does any Commit or Flush that is waiting for the disk. Do not
+// call Close while a method of a batch is running, unless that method is a Commit that is waiting
+// for the disk.
 //
 // If the last commits could not be flushed, Close returns the reason (ErrNoSpace or
-// statemachine.ErrFailed). The store is closed regardless, and the Raft log entries after each
-// engine's durable index ([Engine.Durable]) must be replayed. A second call of Close returns
+// statemachine.ErrFailed). The database is closed regardless. After reopening an engine, replay the
+// Raft log entries that follow [Engine.Applied]. A second call of Close returns
 // statemachine.ErrClosed.
 func (s *Store) Close() error {
 	s.mu.Lock()

@@ -14,13 +14,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Verify checks the files of the store in a directory, as Store.Scrub does, and changes nothing.
-// The store should not be open, because a file that is being written may look damaged. If the
-// directory holds no store, Verify reports no faults.
+// Verify checks the files of the Pebble database in dir for damage, as [Store.Scrub] does. It
+// changes nothing. The database should not be open, because a file that is being written may look
+// damaged. If the directory holds no database, Verify reports no faults.
 //
-// Each element of faults reports damage (a *CorruptionError) or a failed read. Verify sets err only
-// if ctx ends. If faults and err are nil, applied[i] is the applied index of the engine at
-// places[i], or 0 if that engine has no state. Verify blocks on disk I/O.
+// Each element of faults reports damage (a *CorruptionError) or a failed read. The result err is
+// non-nil only if ctx is canceled or expires. If faults and err are nil, applied[i] is the index of
+// the last log entry applied to the engine at places[i]. That index is 0 if the engine is empty or
+// was only partly restored. Verify blocks on disk I/O.
 func Verify(
 	ctx context.Context, dir string, places []statemachine.Place,
 ) (applied []statemachine.Index, faults []error, err error) {

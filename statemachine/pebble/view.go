@@ -18,8 +18,8 @@ type view struct {
 
 var _ statemachine.View = (*view)(nil)
 
-// View opens a read-only view of the keys at revision rev, which can be [statemachine.Latest],
-// without touching the disk. The caller must close the view.
+// View opens a read-only view of the keys at revision rev, which can be [statemachine.Latest].
+// Opening a view does no disk I/O. The caller must close the view.
 func (e *Engine) View(rev statemachine.Revision) (statemachine.View, error) {
 	v, err := e.view(rev)
 	if err != nil {

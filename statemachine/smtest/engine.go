@@ -199,7 +199,7 @@ func Chunks(tb testing.TB, img statemachine.Image) [][]byte {
 }
 
 // Last reads a snapshot to its end and closes it. It returns the snapshot's header and the newest
-// version of the last key in the snapshot.
+// change (a put or delete) to the key that sorts last in the snapshot.
 func Last(tb testing.TB, img statemachine.Image) (head image.Header, last statemachine.Event) {
 	r, err := image.NewReader(Source(Chunks(tb, img)))
 	require.NoError(tb, err)

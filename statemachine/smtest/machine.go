@@ -19,12 +19,12 @@ type MachineKit struct {
 	// Open returns a new, empty machine.
 	Open func(tb testing.TB) statemachine.Machine
 	// Command returns a random, valid command, encoded as the body of a log entry. Across a few
-	// thousand calls, the bodies should exercise all of the machine's behavior.
+	// thousand calls, the commands should exercise all of the machine's behavior.
 	Command func(rng *rand.Rand) []byte
-	// Format is the statemachine.Entry.Format of the generated entries.
+	// Format is the entry format that the tests set in each [statemachine.Entry] they generate.
 	Format uint32
-	// Crash simulates a power failure of a persistent machine, and reopens it. Leave Crash nil for
-	// an in-memory machine.
+	// Crash simulates a power failure for a persistent machine, and returns the reopened machine.
+	// Leave Crash nil for an in-memory machine.
 	Crash func(tb testing.TB, m statemachine.Machine, rng *rand.Rand) statemachine.Machine
 }
 

@@ -10,9 +10,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine/image"
 )
 
-// Model is the in-memory reference engine, which is simple rather than fast. A Model is a handle to
-// a simulated disk, whose data remains after the handle is closed. Crash and Reopen return a new
-// handle, and calls on the old handle then fail with ErrClosed.
+// Model is the in-memory reference engine, which is simple rather than fast. A Model keeps its data
+// on a simulated disk, and the data remains after the Model is closed. Crash and Reopen close the
+// Model and return a new Model on the same disk. Reads and writes of keys in a closed Model fail
+// with [statemachine.ErrClosed].
 type Model struct {
 	content    *content
 	generation uint64
@@ -76,15 +77,14 @@ func (m *Model) usable() error {
 
 func (c *content) newest() boundary { return c.boundaries[len(c.boundaries)-1] }
 
-// Applied returns the log index with which the last batch was committed, or 0 if the handle is
-// closed.
+// Applied returns the index of the last log entry that the committed state includes. It returns 0
+// if m is closed.
 func (m *Model) Applied() statemachine.Index { return m.newest().applied }
 
-// Revision returns the revision of the last committed batch, or 0 if the handle is closed.
+// Revision returns the newest committed revision, or 0 if m is closed.
 func (m *Model) Revision() statemachine.Revision { return m.newest().revision }
 
-// Compacted returns the lowest revision that can be read as of the last committed batch, or 0 if
-// the handle is closed.
+// Compacted returns the lowest revision that can still be read, or 0 if m is closed.
 func (m *Model) Compacted() statemachine.Revision { return m.newest().compacted }
 
 func (m *Model) newest() boundary {
@@ -96,7 +96,7 @@ func (m *Model) newest() boundary {
 	return c.newest()
 }
 
-// Durable returns the applied index that is guaranteed to survive Crash.
+// Durable returns a lower bound for what [Model.Applied] would return after [Model.Crash].
 func (m *Model) Durable() statemachine.Index {
 	c, err := m.rlock()
 	defer c.mu.RUnlock()
@@ -116,8 +116,8 @@ func (m *Model) Flush() error {
 	return err
 }
 
-// Settle makes a random number of committed batches durable, possibly none, like the background
-// flushes of an engine on disk.
+// Settle simulates a background flush. It makes a random number of committed batches durable,
+// oldest first. That number can be zero.
 func (m *Model) Settle(rng *rand.Rand) {
 	c, err := m.lock()
 	defer c.mu.Unlock()
@@ -126,17 +126,17 @@ func (m *Model) Settle(rng *rand.Rand) {
 	}
 }
 
-// Crash simulates a power failure. It keeps the durable batches, discards a random number of the
-// other committed batches, newest first, and returns a new handle. The old handle and its views and
-// batches become unusable.
+// Crash simulates a power failure. It discards a random number of the most recently committed
+// batches, but never a durable batch. It returns a new Model with the remaining data. The old Model
+// and its views and batches become unusable.
 func (m *Model) Crash(rng *rand.Rand) *Model {
 	c, _ := m.lock()
 	defer c.mu.Unlock()
 	return c.fallBack(rng.IntN(len(c.boundaries)))
 }
 
-// Reopen simulates a clean restart. It makes all committed batches durable and returns a new
-// handle.
+// Reopen simulates a clean restart. It makes all committed batches durable, closes m, and returns a
+// new Model with the same data.
 func (m *Model) Reopen() *Model {
 	c, _ := m.lock()
 	defer c.mu.Unlock()
@@ -275,7 +275,7 @@ func (l *versionList) Next() (statemachine.Event, error) {
 
 func (l *versionList) Close() error { return nil }
 
-// Restore loads a snapshot into an empty model and makes it durable.
+// Restore loads a snapshot into an empty model and makes the restored state durable.
 func (m *Model) Restore(src statemachine.ChunkSource) error {
 	c, err := m.lock()
 	defer c.mu.Unlock()
@@ -319,7 +319,7 @@ func (m *Model) Restore(src statemachine.ChunkSource) error {
 	return nil
 }
 
-// Close closes the handle. Reopen and Crash still work afterwards.
+// Close closes m but keeps its data. You can still call Reopen or Crash to get a new, open Model.
 func (m *Model) Close() error {
 	c, err := m.lock()
 	defer c.mu.Unlock()

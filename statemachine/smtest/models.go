@@ -33,7 +33,7 @@ func (s *Models) find(group, epoch uint64) (int, bool) {
 }
 
 // Open reopens the model for p's group and epoch (see Model.Reopen), or creates an empty one. It
-// ignores p.Dir. Any earlier handle to that model becomes unusable.
+// ignores p.Dir. Any Model that Open returned earlier for that group and epoch becomes unusable.
 func (s *Models) Open(p statemachine.Place) *Model {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -46,7 +46,7 @@ func (s *Models) Open(p statemachine.Place) *Model {
 	return s.models[i].model
 }
 
-// Drop removes the model for p's group and epoch, if there is one. The handle to that model becomes
+// Drop removes the model for p's group and epoch, if there is one. The removed Model becomes
 // unusable.
 func (s *Models) Drop(p statemachine.Place) {
 	s.mu.Lock()
@@ -80,7 +80,8 @@ func (s *Models) Settle(rng *rand.Rand) {
 	}
 }
 
-// Crash calls Model.Crash on each model. All handles become unusable; Open returns new ones.
+// Crash calls Model.Crash on each model. Every Model that Open has returned becomes unusable. Call
+// Open again to access the surviving data.
 func (s *Models) Crash(rng *rand.Rand) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
