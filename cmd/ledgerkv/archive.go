@@ -23,8 +23,8 @@ func backupListVerb() cli.Verb {
 	return cli.Verb{
 		Name: "backup list", Args: "ARCHIVE", Min: 1, Max: 1,
 		Short: "show the times and revisions that an archive covers",
-		Long: `Prints the time ranges that the archive covers for each group. For a store, it also prints the
-revisions in each range. Log entries between two ranges may be missing from the archive. The ranges
+		Long: `Prints the time ranges that the archive covers for each group, and the revisions that it covers
+for each store. Log entries between two ranges may be missing from the archive. The ranges
 are listed by timeline: each "backup restore" or "recover" starts a new timeline. The command needs
 neither a cluster nor a decryption key.`,
 		Examples: [][2]string{{"@ backup list s3://backups/orders", "list an archive in S3"}},
@@ -99,9 +99,9 @@ func backupVerifyVerb() cli.Verb {
 		Name: "backup verify", Args: "ARCHIVE", Min: 1, Max: 1,
 		Short: "check an archive for damage",
 		Long: `Verifies the checksums of the archive's backups, and checks that no log entries are missing within
-the ranges that "backup list" shows. The command reports damaged or missing files, up to the limit
-in docs/limits.md. If an .index file is damaged or missing, the files that it lists are not checked.
-The command needs no cluster.
+the ranges that "backup list" shows. The command lists damaged or missing files (docs/limits.md says
+how many), but stops at any other error. If an .index file is damaged or missing, the files that it
+lists are not checked. No cluster is needed.
 
 With --identity, the command also checks that your private key decrypts the archive's files. If an
 archived log or snapshot is damaged, "backup create --full" writes a backup that does not depend on
@@ -186,9 +186,9 @@ func backupPruneVerb() cli.Verb {
 	return cli.Verb{
 		Name: "backup prune", Args: "ARCHIVE", Min: 1, Max: 1,
 		Short: "remove old backups from an archive",
-		Long: `Removes old backups. --keep sets a period, counted back from the latest backup. The command keeps
-that backup, and the files needed to restore the whole cluster to times in that period. It also
-removes the data files of interrupted backups that are older than the limit in docs/limits.md.
+		Long: `Removes old backups. --keep sets a period that ends at the latest backup to include all groups. The
+command keeps that backup, and the files needed to restore the cluster to times in that period. An
+interrupted backup's data files are removed if they exceed the age limit in docs/limits.md.
 
 The command needs neither a cluster nor a decryption key, and may run during a backup. A concurrent
 restore or verification fails if it needs a file that this command has removed.`,
@@ -196,7 +196,7 @@ restore or verification fails if it needs a file that this command has removed.`
 		Exits:    map[int]string{cli.ExitNotFound: exitNoBackup},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var out format
-			keep := flags.Duration("keep", 0, "how far before the latest backup to keep data (required)")
+			keep := flags.Duration("keep", 0, "how far before the latest complete backup to keep data (required)")
 			out.define(flags)
 			return func(ctx context.Context, call *cli.Call) error {
 				if !call.AnyGiven("keep") || *keep < 0 {

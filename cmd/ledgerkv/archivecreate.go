@@ -17,9 +17,8 @@ const backupCreateHelp = "" +
 	`Backs up every store, stream and log of a running cluster, with revisions, leases, sessions, users
 and quotas. The backups are kept in ARCHIVE. You need a role with the rule "admin *".
 
-A group's first backup in an archive is a full backup. An incremental backup adds the new log
-entries, and a snapshot if one is due (see --snapshot-every). Later backups are incremental, except
-in these cases:
+A group's first backup in an archive is a full backup. Later backups are incremental: they add the
+new log entries, and a snapshot if one is due (see --snapshot-every). The exceptions are:
 
   - You pass --full.
   - The backup is the first since "backup restore" or "recover".
@@ -41,9 +40,9 @@ ARCHIVE is a directory or an S3 URL. In the URL, everything after BUCKET is opti
 
 The endpoint defaults to $AWS_ENDPOINT_URL_S3, then $AWS_ENDPOINT_URL, then Amazon S3. The region
 defaults to $AWS_REGION, then $AWS_DEFAULT_REGION. Credentials come from $AWS_ACCESS_KEY_ID and
-$AWS_SECRET_ACCESS_KEY, or else from your AWS profile ($AWS_PROFILE or "default"), which is read
-from ~/.aws by default. If the URL has credentials=role, the credentials come from the IAM role of
-the instance or pod instead.`
+$AWS_SECRET_ACCESS_KEY, or else from your AWS profile ($AWS_PROFILE or "default"). A profile's
+role_arn is ignored. With credentials=role, the command uses the IAM role of the instance or pod
+instead.`
 
 func backupCreateVerb() cli.Verb {
 	return cli.Verb{
@@ -70,7 +69,7 @@ func backupCreateVerb() cli.Verb {
 			flags.BoolVar(&opts.AllowUnconfirmed, "allow-unconfirmed", false,
 				"if a group has lost the majority of its voters, copy a surviving node's data")
 			flags.DurationVar(&opts.SnapshotEvery, "snapshot-every", 0,
-				"archive a new snapshot of a changed store if its last snapshot is at least this old, so "+
+				"if above 0, archive a new snapshot of a changed store once the last one is this old, so "+
 					"that\n\"backup prune\" can remove more old data (log growth also triggers snapshots;\n"+
 					"see \"Archived snapshots\" in docs/configuration.md)")
 			return func(ctx context.Context, call *cli.Call) error {
