@@ -14,6 +14,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 func compareVerb() cli.Verb {
@@ -117,7 +118,7 @@ func checkAllCompared(replicas []nodeJSON, compared []string) error {
 		return cmp.Compare(a.Groups[0].Commit, b.Groups[0].Commit)
 	})
 	for _, m := range newest.Groups[0].Members {
-		if !slices.Contains(compared, m.ID) {
+		if !slices.Contains(compared, m.ID) && !slices.Contains(compared, string(node.NodeID(m.ID).Name())) {
 			return fmt.Errorf("the member %s was not compared; add its client address to --endpoints", m.ID)
 		}
 	}

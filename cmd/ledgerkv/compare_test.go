@@ -96,7 +96,7 @@ func TestCompareFailsIfAMemberWasNotAsked(t *testing.T) {
 	t.Parallel()
 	replicas := &scriptedReplicas{of: map[string]*scriptedReplica{"n1": {"k", []client.StateHash{{}}}}}
 	status := model.NodeStatus{ID: "n1", Client: "n1", Groups: []model.GroupStatus{
-		{Revision: 3, Members: []model.Member{{ID: "n1"}, {ID: "n2"}}},
+		{Revision: 3, Members: []model.Member{{ID: "n1~5f0c91ab"}, {ID: "n2"}}}, // n1 has rejoined
 	}}
 	_, err := compareReplicas(t.Context(), replicas, []nodeJSON{{Reachable: true, NodeStatus: status}})
 	require.ErrorContains(t, err, "the member n2 was not compared")
