@@ -258,17 +258,24 @@ func TestARestoreUnderANewNameDropsTheSettingsForJoining(t *testing.T) {
 
 func TestARestoreKeepsTheAddressesOfTheNamedMember(t *testing.T) {
 	t.Parallel()
-	s, backups, source := oneNode(t), t.TempDir(), config.Source{Dir: t.TempDir()}
+	s, backups := oneNode(t), t.TempDir()
 	s.good("put", "k", "v")
 	require.Zero(t, s.createBackup(backups).status)
-	old := `{"id": "n1", "peers": [{"id": "n1", "peer": "127.0.0.1:9012"},
-		{"id": "n2", "peer": "127.0.0.1:9022", "client": "127.0.0.1:9021"}]}`
-	require.NoError(t, os.WriteFile(source.Path(), []byte(old), 0o600))
-	succeed(t, "backup", "restore", backups, "--dir", source.Dir, "--id", "n2")
-	c, err := source.Load()
-	require.NoError(t, err)
-	require.Empty(t, c.Peers)
-	require.Equal(t, []string{"127.0.0.1:9022", "127.0.0.1:9021", "127.0.0.1:29022"}, []string{c.Peer, c.Client, c.Admin})
+	const peers = `"peers": [{"id": "n1", "peer": "127.0.0.1:9012"},
+		{"id": "n2", "peer": "127.0.0.1:9022", "client": "127.0.0.1:9021"}]`
+	for _, c := range []struct{ own, flag, seed, client string }{
+		{`"id": "n1"`, "--id=n2", "127.0.0.1:9022", "127.0.0.1:9021"},
+		{`"id": "n2", "peer": "0.0.0.0:9022"`, "--id=n2", "127.0.0.1:9022", "127.0.0.1:9021"},
+		{`"id": "n2"`, "--peer=127.0.0.1:9032", "127.0.0.1:9032", "127.0.0.1:7411"},
+	} {
+		source := config.Source{Dir: t.TempDir()}
+		require.NoError(t, os.WriteFile(source.Path(), []byte("{"+c.own+","+peers+"}"), 0o600))
+		require.Contains(t, succeed(t, "backup", "restore", backups, "--dir", source.Dir, c.flag), "--seeds "+c.seed)
+		saved, err := source.Load()
+		require.NoError(t, err)
+		require.LessOrEqual(t, len(saved.Peers), 1)
+		require.Equal(t, c.client, saved.Client)
+	}
 }
 
 // TestAFileMayBeNamedLikeAnArchiveCommand runs the released "backup FILE".

@@ -35,8 +35,8 @@ docs/coordination.md describes the effects on watches, locks and log readers.
 The archive does not contain the nodes' settings, such as TLS and log retention. To keep those
 settings, put the old config.json into --dir first, or name it with --config. The command creates or
 updates the configuration file, unless an archived group runs your own state machine. With --id or
---peer, the command removes the list "peers" from the file. Addresses that are not set elsewhere are
-copied from the node's entry in that list, unless the node's peer address changes.
+--peer, the command removes the other nodes from the list "peers". It also removes this node's entry
+if the peer address changes.
 
 The command refuses a directory that already holds a node's groups. If the command is interrupted,
 run it again with a new directory.`
@@ -191,13 +191,13 @@ func (r *archiveRestore) configure(catalog *archive.Catalog, moved bool) (c conf
 	return c, missing || !reflect.DeepEqual(c, saved), nil
 }
 
-// keepAddresses fills in the addresses that the node had through its entry in the old list of
-// members, unless it has moved to another peer address.
+// keepAddresses keeps the node's own entry in the old list of members, unless the node has moved to
+// another peer address.
 func keepAddresses(c *config.Config, saved config.Config) {
-	old := config.Config{ID: c.ID, Peers: slices.Clone(saved.Peers)}
-	old.SetDefaults()
-	if c.Peer == "" || c.Peer == old.Peer || c.ID == saved.ID && c.Peer == saved.Peer {
-		c.Peer, c.Client, c.Admin = cmp.Or(c.Peer, old.Peer), cmp.Or(c.Client, old.Client), cmp.Or(c.Admin, old.Admin)
+	for _, p := range saved.Peers {
+		if p.ID == c.ID && (c.Peer == "" || c.Peer == p.Peer || c.ID == saved.ID && c.Peer == saved.Peer) {
+			c.Peers = []config.Peer{p}
+		}
 	}
 }
 
