@@ -96,6 +96,7 @@ func holdLock(ctx context.Context, call *cli.Call, session *coord.Session) error
 		case <-session.Done():
 			lose()
 		case <-held.Done():
+			_ = session.Err() // ends a session that has expired while the machine was suspended
 		}
 	}()
 	if len(call.Args) == 1 {
