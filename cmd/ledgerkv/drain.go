@@ -27,10 +27,10 @@ a group that no other node can lead.
 In each group where NODE votes, the other ready voters must be a majority of the group's voters.
 Otherwise the command fails, because stopping NODE could stall that group. A voter is ready if it is
 reachable and passes its readiness checks. While a group's voters are changing, the command checks
-both the old and the new set of voters.
+each set, old or new, that includes NODE.
 
-With --force, a missing majority causes only a warning. Each group where NODE votes still needs at
-least one other ready voter.
+With --force, a missing majority causes only a warning. Each group where NODE's role is "voter"
+still needs another ready voter.
 
 You need a role with the rule "members *" or "admin *".`,
 		Examples: [][2]string{{"@ drain n2", "prepare n2 for a reboot"}},
@@ -192,8 +192,9 @@ func drainRisks(self *client.NodeStatus, nodes []client.NodeStatus) (noLeader, n
 			}
 		}
 		leader, quorum := voterRisks(self.ID, g.Name, voters, nodes)
-		if leader == nil && quorum == nil { // A joint configuration also needs a majority of the old voters.
-			quorum = errors.Join(voterRisks(self.ID, g.Name, oldVoters, nodes))
+		if leader == nil && quorum == nil && errors.Join(voterRisks(self.ID, g.Name, oldVoters, nodes)) != nil {
+			quorum = fmt.Errorf("group %s is changing its voters, and without %s the old voters (%s) have no quorum",
+				g.Name, self.ID, strings.Join(oldVoters, ", "))
 		}
 		noLeader, noQuorum = errors.Join(noLeader, leader), errors.Join(noQuorum, quorum)
 	}

@@ -25,5 +25,5 @@ func TestDrainNeedsBothMajoritiesOfAJointConfiguration(t *testing.T) {
 
 	noLeader, noQuorum = drainRisks(&nodes[0], nodes[:3])
 	require.NoError(t, noLeader)
-	require.ErrorContains(t, noQuorum, "1 of 3 voters, which is no quorum (down, unready or drained: old)")
+	require.ErrorContains(t, noQuorum, "without n1 the old voters (n1, n2, old) have no quorum")
 }
