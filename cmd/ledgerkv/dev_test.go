@@ -272,9 +272,6 @@ func TestDevSaysWhyANodeDidNotStart(t *testing.T) {
 func TestASecureClusterToTry(t *testing.T) {
 	t.Parallel()
 	dir, base := filepath.Join(t.TempDir(), "a dir"), freeBase(t)
-	// A first start has failed after it wrote the settings.
-	_, err := (&layout{dir: dir, nodes: 3, basePort: base, engine: "pebble", secure: true}).create()
-	require.NoError(t, err)
 	dev, leader := startDev(t, dir, base, "--secure")
 	dev.line(t, "Ctrl-C")
 	var exports strings.Builder
@@ -305,4 +302,17 @@ func TestASecureClusterToTry(t *testing.T) {
 
 	_, _ = startDev(t, dir, 0)
 	require.Equal(t, "v", shell("get k"))
+}
+
+func TestASecureClusterGetsItsUserAfterAFailedFirstStart(t *testing.T) {
+	t.Parallel()
+	l := layout{dir: t.TempDir(), nodes: 3, basePort: freeBase(t), engine: "btree", secure: true}
+	_, err := l.create()
+	require.NoError(t, err)
+	files, err := l.files()
+	require.NoError(t, err)
+	startDev(t, l.dir, l.basePort, "--secure")
+	users := newSession(t, l.basePort, 3).
+		good("user", "list", "--tls-ca", files.CA, "--tls-cert", files.Cert, "--tls-key", files.Key)
+	require.Contains(t, users, "root  admin")
 }

@@ -63,8 +63,8 @@ func (l *layout) files() (secure.Options, error) {
 	}, err
 }
 
-// addFirstUser enables authentication so that the cluster behaves like one in production. It leaves
-// a cluster alone whose users or roles have ever been changed.
+// addFirstUser enables authentication so that the cluster behaves like one in production. It does
+// nothing if the access state has ever been changed.
 func (c *cluster) addFirstUser(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWait)
 	defer cancel()
