@@ -1,6 +1,7 @@
 package config_test
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -31,7 +32,8 @@ func TestTheTutorialsFile(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, config.Config{
 		Cluster: "RaftCluster", Name: "RaftNode00", Port: 30911, HAPort: 30912, NameServers: []string{"127.0.0.1:9876"},
-		Dir: "/tmp/rmqstore/node00/commitlog", Root: "/tmp/rmqstore/node00", Role: config.Elected, Self: "n0", Rejoin: true,
+		Dir:  filepath.FromSlash("/tmp/rmqstore/node00/commitlog"),
+		Root: "/tmp/rmqstore/node00", Role: config.Elected, Self: "n0", Rejoin: true,
 		Peers: []config.Peer{
 			{ID: "n0", Address: "127.0.0.1:40911"},
 			{ID: "n1", Address: "127.0.0.1:40912"},
@@ -129,5 +131,5 @@ func TestATrailingSlashIsNotPartOfTheDirectorysName(t *testing.T) {
 	t.Parallel()
 	c, err := config.Parse(strings.Replace(tutorial, "/commitlog\n", "/commitlog/\n", 1))
 	require.NoError(t, err)
-	require.Equal(t, "/tmp/rmqstore/node00/commitlog", c.Dir)
+	require.Equal(t, "/tmp/rmqstore/node00/commitlog", filepath.ToSlash(c.Dir))
 }
