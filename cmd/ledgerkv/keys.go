@@ -76,7 +76,8 @@ func getVerb() cli.Verb {
 		Long: `Prints the value of KEY. By default, a file or pipe gets the value byte for byte. On a terminal, the
 command escapes invalid UTF-8 and control characters other than tab and newline, and ends the output
 with a newline. With -o json the command also prints the key's version (a write counter), and the
-revisions at which the key was created and last changed.
+revisions at which the key was created and last changed. With --msgpack, a value that is not decoded
+is an error.
 
 The read is linearizable by default: it sees every write that completed before it began.`,
 		Examples: [][2]string{

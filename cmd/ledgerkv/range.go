@@ -31,8 +31,8 @@ func rangeVerb() cli.Verb {
 		Short: "list keys by prefix or range",
 		Long: `Prints the keys that start with PREFIX, in byte order. By default, each line has a key, a tab and
 the key's value. A key or value is quoted as a Go string if it is empty, has an unprintable
-character or starts with a double quote. Without PREFIX, the command prints the keys from --from up
-to, but not including, --to. You can omit either bound, or both to print all keys.
+character or starts with a double quote. Without PREFIX, --from and --to select the keys. Omit both
+to print all keys.
 
 All results come from one revision. An empty result is not an error. Values that --msgpack does not
 decode are printed as they would be without the flag.`,
