@@ -28,7 +28,7 @@ do not keep your own data there. Log workloads run only if you name them in --wo
 entries that they append stay in the log.
 
 A load level is a number of concurrent callers (--workers) or a request rate (--rates). Some
-workloads in --list, such as those for streams and failover, cannot use a running cluster and are
+workloads, such as those for streams and failover, cannot use a running cluster and are
 skipped. Ctrl-C stops the benchmark early. bench/README.md explains the figures and the full
 benchmark suite.`,
 		Examples: [][2]string{
@@ -50,8 +50,8 @@ benchmark suite.`,
 			flags.Lookup("workers").Usage = "comma-separated `numbers` of concurrent callers, " +
 				"for workloads that vary that number (default depends on the workload)"
 			flags.Lookup("runs").Usage = "`number` of times to run each workload; the report shows medians"
-			flags.Lookup("scale").Usage = "`factor`, at most 1, that scales each workload's data set, " +
-				"down to a minimum of 100 keys or log entries"
+			flags.Lookup("scale").Usage = "`factor`, at most 1, for the size of each data set; " +
+				"a data set keeps at least 100 keys or log entries"
 			quick := map[string]string{"window": "1s", "warm-up": "500ms", "runs": "2", "scale": "0.2"}
 			for name, value := range quick {
 				flags.Lookup(name).Usage += "; --quick lowers the default to " + value

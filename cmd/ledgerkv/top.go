@@ -25,8 +25,8 @@ func topVerb() cli.Verb {
 		Long: `Counts a store's requests on every reachable node for the duration of --for, and prints the keys and
 clients with the most reads and the most writes. The counts include requests on the client port and
 the etcd port. They also include embedded calls such as Get, Put and Txn on the stores of a kv.Host,
-but not reads through a kv.View. A transaction adds to the count of each key or range that it names,
-whether in a condition or in either branch. The command requires admin rights.
+but not reads through a kv.View. A transaction counts for each key in its conditions and in both
+branches. A range is listed by its start key. The command requires admin rights.
 
 A redirected request counts on each node that it reaches. Long keys are truncated to the length
 given in docs/limits.md. With many different keys or clients, counts can be too low; the output then
