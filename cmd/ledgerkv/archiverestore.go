@@ -20,21 +20,21 @@ import (
 )
 
 const backupRestoreHelp = "" +
-	`Creates the data directory of a new node from an archive. All groups are restored as of the last
+	`Creates the data directory of a new node from an archive. Each group is restored as of its last
 backup, or as of --time. With --revision, one store is restored to that revision, and the other
-groups to about the time of that revision. The new node forms a cluster by itself. Other nodes can
-then join that cluster, starting with empty data directories. The archive's data is verified before
-it is written to --dir.
+groups to about the last archived time at which that revision was current. The new node forms a
+cluster by itself. Nodes with empty data directories can then join it. The archive's data is
+verified before it is written to --dir.
 
 Log indexes and stream offsets are preserved. Each store's revision jumps to at least a value
 derived from this machine's clock. That value is above every revision of the original cluster,
 unless the clock is wrong or that cluster's revisions were raised ahead of the clock. In those
-cases, pass --min-revision. Every lease restarts with its full TTL. "After a restore" in
-docs/coordination.md describes the effects on watches, locks and log readers.
+cases, set --min-revision above the original revisions. Every lease restarts with its full TTL.
+"After a restore" in docs/coordination.md describes the effects on watches, locks and log readers.
 
 The archive does not contain the nodes' settings, such as TLS and log retention. To keep those
 settings, put the old config.json into --dir first, or name it with --config. The command creates or
-updates the configuration file, unless an archived group runs your own state machine. With --id or
+updates the configuration file, unless a restored group runs your own state machine. With --id or
 --peer, the command removes the other nodes from the list "peers". It also removes this node's entry
 if the peer address changes.
 
