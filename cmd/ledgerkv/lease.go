@@ -84,8 +84,8 @@ func leaseKeepaliveVerb() cli.Verb {
 		Short: "renew a lease until interrupted",
 		Long: `Renews LEASE immediately, and then at intervals of a third of its TTL, until the command is
 interrupted or finds that the lease has ended. If the first renewal fails, the command exits. If a
-later renewal fails, the command retries it. The command also looks up the lease, so you need the
-right to read or write each key attached to it.`,
+later renewal fails, the command retries it. You need the right to read or write each key attached
+to the lease.`,
 		Examples: [][2]string{
 			{"@ lease keepalive 5577006791947779410", "keep the lease's keys alive"},
 		},
@@ -177,7 +177,7 @@ func leaseListVerb() cli.Verb {
 		Short: "list leases, or one lease's keys",
 		Long: `Prints leases, each with its TTL and remaining time. With authentication enabled, the command
 requires the right "lease". To see every lease in the store, including those of other users, you
-also need the right to read all keys or to write all keys. With LEASE, the command prints only that
+also need the right "read" or "write" on the whole store. With LEASE, the command prints only that
 lease, and then its keys, one per line; you need the right to read or write each of those keys.`,
 		Examples: [][2]string{
 			{"@ lease list", "list all leases"},

@@ -23,18 +23,17 @@ func lockVerb() cli.Verb {
 		Name: "lock", Args: "NAME [COMMAND...]", Min: 1, Max: -1, Closes: true,
 		Short: "hold a lock while a command runs, or until interrupted",
 		Long: `Waits for the lock NAME, prints its fencing token, and runs COMMAND with the token in
-$` + tokenVariable + `. The wait for the lock is not limited by --timeout.
+$` + tokenVariable + `. --timeout does not limit the wait for other holders.
 
-When COMMAND exits, ledgerkv releases the lock. Without COMMAND, ledgerkv holds the lock until you
-interrupt ledgerkv or the lock is lost. The lock is attached to a lease that ledgerkv renews. If the
-release does not reach the cluster, the lock stays held until that lease expires.
+When COMMAND exits, ledgerkv releases the lock. Without COMMAND, an interrupt releases the lock.
 
-If ledgerkv can't renew the lease within --ttl of the last renewal, the lock is lost. COMMAND is
-then killed at once.
+The lock is attached to a lease that ledgerkv renews. A lock that ledgerkv fails to release is freed
+when the lease expires. If ledgerkv finds that the lease has ended, or that --ttl has passed without
+a renewal, it treats the lock as lost and kills COMMAND at once.
 
-If ledgerkv is interrupted, COMMAND gets SIGTERM and five seconds to exit; on Windows, COMMAND is
-killed at once. If ledgerkv crashes, or is ended by SIGKILL or a second interrupt, COMMAND can keep
-running. The next waiter then gets the lock when the lease expires.
+If ledgerkv is interrupted, COMMAND gets SIGTERM and up to five seconds to exit; on Windows, COMMAND
+is killed at once. If ledgerkv crashes, or is ended by SIGKILL or a second interrupt, COMMAND can
+still be running when the next waiter gets the lock.
 
 The fencing token is a number that increases with each new holder of the lock. Tokens can go
 backwards after a restore that does not raise the store's revision (see "restore"). The resource
@@ -43,7 +42,9 @@ that the lock protects should reject a token lower than the highest it has seen.
 			{"@ lock jobs/billing", "hold the lock until Ctrl-C"},
 			{"@ lock jobs/billing -- ./bill.sh --all", "run bill.sh while holding the lock"},
 		},
-		Exits: map[int]string{cli.ExitFailed: "the lock was not acquired or was lost, or COMMAND failed or was stopped"},
+		Exits: map[int]string{
+			cli.ExitFailed: "the lock was not acquired or was found to be lost, or COMMAND failed or was stopped",
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			conn.define(flags, "kv")
