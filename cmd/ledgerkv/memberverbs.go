@@ -149,8 +149,8 @@ func memberRemoveVerb() cli.Verb {
 		Name: "member remove", Args: "NODE", Max: 1,
 		Short: "remove a node",
 		Long: `Removes a node. You can remove a node that is down, but a majority of the group's voters must be
-working. If the node leads a group, it hands over leadership once its removal is committed. When the
-node has left all groups, stop its process. Do not reuse the node's ID with another data directory.`,
+working. If the node leads a group, it steps down once its removal is committed. When the node has
+left all groups, stop its process. Do not reuse the node's ID with another data directory.`,
 		Examples: [][2]string{{"@ member remove n3", "remove n3 from all groups"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is not a member of any selected group"},
 	}, func(args []string) (goal, error) { return removeNode(args[0]), nil })
@@ -188,10 +188,10 @@ func memberAddressVerb() cli.Verb {
 	return memberVerb(cli.Verb{
 		Name: "member address", Args: "NODE=HOST:PORT", Max: 1,
 		Short: "change a node's peer address",
-		Long: `Changes the peer address of a node that has moved with its data directory. Start the node with
---peer, --client and --admin set to its new addresses, or set those addresses in its config.json. If
-the node's --peers, --clients or config.json still lists its old addresses, update those too. The
-node then announces its new client address to the other nodes.`,
+		Long: `Changes the peer address of a node that has moved with its data directory. Before you restart the
+node, replace its old peer, client and admin addresses everywhere in its flags and config.json,
+including --peers, --clients and --seeds. The node announces its client address when it connects to
+the other nodes.`,
 		Examples: [][2]string{{"@ member address n3=host-e:7412", "n3 has moved to host-e"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is missing from a selected group"},
 	}, func(args []string) (goal, error) {
@@ -231,11 +231,11 @@ func priorityVerb() cli.Verb {
 	return memberVerb(cli.Verb{
 		Name: "priority", Args: "NODE=N...", Max: -1,
 		Short: "set the preferred leaders",
-		Long: `Sets the leader priority of nodes, from 0 (the default) to 255. While a group can accept writes,
-its leader looks for voters that have a higher priority and have been up to date for a few seconds.
-The leader tries to transfer leadership to the one with the highest priority. A voter that is out of
-disk space is skipped, and a drained voter declines the transfer. If the transfer fails or
-leadership soon comes back, the leader doubles its delay between attempts, up to a limit.`,
+		Long: `Sets the leader priority of nodes, from 0 (the default) to 255. While a group can accept writes, a
+healthy, undrained leader tries to transfer leadership to the voter with the highest priority above
+its own. Only voters that have disk space and have been up to date for a few seconds count. A
+drained voter declines the transfer. If the transfer fails or leadership soon comes back, the leader
+doubles its delay between attempts, up to a limit.`,
 		Examples: [][2]string{{"@ priority n1=10 n2=5", "prefer n1 as leader, then n2"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is missing from a selected group"},
 	}, func(args []string) (goal, error) {
