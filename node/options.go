@@ -79,34 +79,35 @@ type Options struct {
 	Peers []Peer
 	// Join starts a new node that is to be added to a running cluster; see Node.Invite and
 	// Group.ChangeMembers. The node takes part in no group until it is added. With Join, Peers may be
-	// empty. If Peers lists members, the node also tries to reach those members at the listed
-	// addresses. Join has no effect on a directory that has taken part in a cluster.
+	// empty. If Peers lists this node and other members, the node also tries to reach those members
+	// at the listed addresses. Join has no effect on a directory that has taken part in a cluster.
 	Join bool
 	// Seeds are the peer addresses of up to 64 members of the cluster to join. A new node joins
-	// through Seeds if Join is set or if Peers does not list the node. The node asks the members at
-	// those addresses to add it to every group and make it a voter; see Node.StartJoin. Seeds can
-	// stay set after the node has joined.
+	// through Seeds if Join is set. It also joins through Seeds if Peers does not list the node, and
+	// Peers is then ignored. To join, the node asks the members to add it to every group as a voter;
+	// see [Node.StartJoin]. Seeds can stay set after the node has joined.
 	Seeds []string
-	// Replace names a lost member that this node replaces when it joins through Seeds. The lost
-	// member is removed from each group when this node becomes a voter in that group. This node
-	// joins only after every reachable member has gone ten ElectionTimeouts without hearing from the
-	// lost member.
+	// Replace names a permanently lost member. This node takes that member's place when joining
+	// through Seeds. The lost member is removed from each group when this node becomes a voter in
+	// that group. This node joins only after every reachable member has gone ten ElectionTimeouts
+	// without hearing from the lost member.
 	Replace NodeID
 	// Rejoin lets the node rejoin the cluster under its old name (Options.ID) after it has lost its
 	// directory. A rejoin happens if the node starts with an empty directory and a running member
 	// knows the node's name. The node takes a new member ID, which is its name with a suffix
-	// ([raft.NodeID.WithDirectory]). The node then catches up as a learner, and replaces the member
-	// that has its old ID; see Node.StartJoin. The other members need no setting to allow a rejoin.
-	// The node contacts the addresses in Peers and Seeds, so at least one of those lists must
-	// include another node. With Rejoin, ID may have at most 55 bytes.
+	// ([raft.NodeID.WithDirectory]). The node then catches up as a learner under the new ID, and the
+	// old ID is removed from its groups; see [Node.StartJoin]. The other members need no setting to
+	// allow a rejoin. The node contacts the addresses in Peers and Seeds, so at least one of those
+	// lists must include another node. With Rejoin, ID may have at most 55 bytes.
 	//
 	// Rejoin can stay set, because a member that still has its directory keeps its ID. When a new
-	// cluster first starts, Rejoin only makes the node wait until all Seeds have answered.
+	// cluster first starts, a node with Rejoin keeps its ID too, but waits until the nodes at all
+	// addresses in Seeds have answered.
 	Rejoin bool
-	// AllowJoin lets any node that can reach the peer port join through Seeds. If TLS is set, the
-	// joining node still needs a node certificate. Set AllowJoin on every member. Without
-	// AllowJoin, a new member can join through Seeds only if its certificate permits joining
-	// (secure.Authority.JoiningNode).
+	// AllowJoin lets new nodes add themselves to the cluster (see Seeds). Any node that can reach
+	// this node's peer port may then join. If TLS is set, the joining node still needs a node
+	// certificate. Set AllowJoin on every member. Without AllowJoin, a new member can join through
+	// Seeds only if its certificate permits joining (secure.Authority.JoiningNode).
 	AllowJoin bool
 	// Listen is the address to listen on for peers, host:port. Default: this node's address in Peers.
 	// The node normally advertises Listen to its peers. Behind a proxy or NAT, listen on 0.0.0.0 or a
@@ -130,8 +131,8 @@ type Options struct {
 	Clock Clock
 	// Seed seeds the randomization of election timeouts. Default: random.
 	Seed uint64
-	// Owners is the number of owner loops, the goroutines that run the Raft protocol for the groups,
-	// from 1 to 64. Default: GOMAXPROCS, but at most 64.
+	// Owners is the number of goroutines that run the Raft protocol for the node's groups, from 1 to
+	// 64. These goroutines are called owner loops. Default: GOMAXPROCS, but at most 64.
 	Owners int
 	// TickInterval is the resolution of the node's timers. Default 10 ms.
 	TickInterval time.Duration
@@ -159,10 +160,10 @@ type Options struct {
 	// ScrubInterval is the minimum time between the starts of two scrubbing passes over a group's
 	// files. The first pass starts when the group is opened. Default 24 h.
 	ScrubInterval time.Duration
-	// Format is the highest entry format that this node supports. An entry format is a version
-	// number that determines the kinds of entries in a log. The node announces Format to its
-	// peers, and refuses a log with a higher active format. Default HighestFormat. Set Format only
-	// in tests, to simulate another version.
+	// Format is the highest entry format that this node supports. An entry format is a version number
+	// that determines the kinds of entries in a log. The node announces Format to its peers, and
+	// refuses to open a log that uses a higher format. Default HighestFormat. Set Format only in
+	// tests, to simulate another release of LedgerKV.
 	Format uint32
 	// Manual makes the node start no goroutines for its background loops (see [Loop]). A test
 	// harness then calls Node.Tick and each Loop's Turn method itself.
@@ -178,8 +179,8 @@ type Options struct {
 }
 
 // Hooks are optional callbacks for observing a node. They may be called concurrently, from any
-// goroutine, and must not block. If a hook other than Opening blocks, Node.LoopStates and
-// Options.Logger report that hook.
+// goroutine, and must not block. A hook that blocks is reported by [Node.LoopStates] and logged to
+// Options.Logger. The Opening hook is not monitored in this way.
 type Hooks struct {
 	// RoleChanged is called when a replica's role, term, leader or readiness (RoleState.Ready)
 	// changes, and when the replica fails.
@@ -208,8 +209,8 @@ type Hooks struct {
 	// broken connection or a full queue.
 	Dropped func(peer NodeID, n int)
 	// Image is called when a snapshot has been created, sent or installed. index is the last entry
-	// that the snapshot covers. In a group without a state machine, a snapshot only says where the
-	// log begins.
+	// that the snapshot covers. In a log-only group (see GroupOptions.Factory), a snapshot holds no
+	// application data, and only tells a replica where the log begins.
 	Image func(group GroupID, event SnapshotEvent, index Index)
 	// Opening is called when OpenGroup starts or makes progress. It runs on the goroutine that
 	// called OpenGroup.
@@ -227,9 +228,9 @@ type Opening struct {
 
 // Clock is a node's source of time.
 type Clock interface {
-	// Monotonic returns a time that never decreases. That time must keep advancing while the
-	// computer is suspended, or else a leader would trust an expired lease (GroupOptions.Lease)
-	// after the computer resumes.
+	// Monotonic returns a time that never decreases. That time must keep advancing while the computer
+	// is suspended. Otherwise a leader could serve stale reads under an expired leader lease
+	// (GroupOptions.Lease) after the computer resumes.
 	Monotonic() Monotonic
 	// Wall returns the wall-clock time in nanoseconds since the Unix epoch. That time may jump.
 	Wall() int64
@@ -242,29 +243,31 @@ type GroupOptions struct {
 	// other in that group.
 	ID   GroupID
 	Name string
-	// Factory opens the group's state machine. If Factory is nil, the group is log-only: it has a log
-	// but no state machine.
+	// Factory opens the group's state machine: a key-value store or a state machine of your own. If
+	// Factory is nil, the group is log-only: it has a log but no state machine.
 	Factory statemachine.Factory
 	// SegmentSize is the size of the log's segments in bytes: a power of two, 64 KiB to 1 TiB. It
 	// must be the same on every node, and is fixed when the group is created. Default 64 MiB for a
 	// log-only group, and 16 MiB for one with a state machine.
 	SegmentSize uint64
-	// ImageEveryBytes triggers a snapshot when the log's growth since the last snapshot reaches both
-	// this many bytes and the size of that snapshot. The second threshold limits write
-	// amplification when the state is large. The setting applies only to groups with a state
-	// machine. Default 256 MiB.
+	// ImageEveryBytes triggers a snapshot when the log has grown by this many bytes since the last
+	// snapshot. If the last snapshot is larger than ImageEveryBytes, the log must grow by that
+	// snapshot's size instead, which limits write amplification. The setting applies only to stores
+	// and your own state machines. Default 256 MiB.
 	ImageEveryBytes uint64
-	// ImageEveryEntries also triggers a snapshot when the log has grown by this many entries,
-	// regardless of their size. It applies only to groups with a state machine. Default: off.
+	// ImageEveryEntries triggers a snapshot when the log has grown by this many entries since the
+	// last snapshot, even if ImageEveryBytes has not been reached. The setting applies only to stores
+	// and your own state machines. Default: off.
 	ImageEveryEntries uint64
 	// KeepImages is how many snapshots are kept on disk. Default 2. If KeepImages is left at 0, the
-	// older of the two snapshots may be removed early, once the state has shrunk to a quarter of its
-	// peak size (docs/disk-space.md).
+	// older snapshot may be removed early to free disk space. That happens when a store's data has
+	// shrunk to a quarter of its peak size (docs/disk-space.md).
 	KeepImages int
-	// KeepBytes is how much of the log to keep. In a group with a state machine, KeepBytes is
-	// measured backward from the latest snapshot. The kept entries let a peer catch up without a
-	// snapshot after a short outage. The default for such a group is 64 MiB. That default is
-	// temporarily limited to the snapshot's size after the state has shrunk (see KeepImages).
+	// KeepBytes is how much of the log to keep. For stores and your own state machines, KeepBytes is
+	// measured backward from the last entry that the latest snapshot covers. The kept entries let a
+	// peer catch up without a snapshot after a short outage. The default for such a group is 64 MiB.
+	// After a store's data has shrunk to a quarter of its peak size, the default is temporarily
+	// capped at the size of the latest snapshot.
 	//
 	// In a log-only group, KeepBytes is measured backward from the end of the log. If both KeepBytes
 	// and KeepFor are 0, the log is not trimmed by size or age.
@@ -273,21 +276,21 @@ type GroupOptions struct {
 	// the node is down does not count. With 0, an entry's age does not matter.
 	KeepFor time.Duration
 	// TrimHours are the hours of the day, in the leader's local time, in which a log-only group
-	// removes entries older than KeepFor. Only the leader's setting counts. TrimHours[4] is 4:00 to
-	// 4:59. If no element is true, any hour is allowed.
+	// removes entries older than KeepFor. Only the leader's setting counts. For example, TrimHours[4]
+	// allows trimming from 4:00 to 4:59. If no element is true, any hour is allowed.
 	TrimHours [24]bool
 	// TrimAnyHourFrom and TrimAnyAgeFrom are disk usage thresholds for log-only groups. Each is a
 	// fraction of the disk's capacity, from 0 to 1. A threshold of 0 is disabled. While the leader's
 	// disk usage exceeds TrimAnyHourFrom, TrimHours is ignored. While that usage exceeds
-	// TrimAnyAgeFrom, the oldest segments are removed regardless of KeepBytes, KeepFor and
-	// TrimHours, even if other files filled the disk. The last segment is always kept. A follower
-	// removes only what its leader allows, even if the follower's disk is full.
+	// TrimAnyAgeFrom, the oldest segments are removed regardless of KeepBytes, KeepFor and TrimHours,
+	// even if other files filled the disk. The last segment is always kept. A follower removes only
+	// the entries that its leader has decided to trim, even if the follower's disk is full.
 	TrimAnyHourFrom, TrimAnyAgeFrom float64
 	// QueueBytes limits the size of the queued proposals, the entries that wait to be appended to the
 	// log. Beyond the limit, proposals fail with ErrBusy. Default 16 MiB.
 	QueueBytes int
-	// TailBytes is how much of the durable log is cached in memory for readers and followers.
-	// Default 4 MiB.
+	// TailBytes is the size of the in-memory cache of the newest flushed entries. The cache serves
+	// reads of the log and replication to followers. Default 4 MiB.
 	TailBytes int
 	// AppendBytes is the approximate size of the entries in one message to a follower. The default
 	// and maximum is 1 MiB.
@@ -295,9 +298,10 @@ type GroupOptions struct {
 	// InflightBytes limits the unacknowledged data sent to one follower. The default and maximum is
 	// 16 MiB.
 	InflightBytes uint64
-	// UnappliedBytes limits the size of the entries that are appended but not yet applied, in a group
-	// with a state machine. Once the limit is exceeded, no more proposals are appended as long as the
-	// state machine has committed entries to apply. Default 64 MiB.
+	// UnappliedBytes limits the total size of the entries that are appended but not yet applied.
+	// Above the limit, new writes wait until the backlog is within the limit again, or until no entry
+	// is ready to be applied. The setting applies only to stores and your own state machines. Default
+	// 64 MiB.
 	UnappliedBytes uint64
 	// UnsyncedBytes limits the size of the entries that are appended but not yet flushed. Default
 	// 64 MiB.
@@ -311,11 +315,12 @@ type GroupOptions struct {
 	// Lease must be the same on every node and at most ElectionTimeout. To allow for clock drift,
 	// 90% of Lease must exceed HeartbeatInterval. Default 0: off.
 	Lease time.Duration
-	// NewestFormat makes a new group raise its entry format (see Options.Format) from 1 as soon as
-	// the group has a leader. In a new cluster, the group gets the highest format that all initial
-	// members support. In an existing cluster, the group gets the highest format that is active in
-	// the other groups on the leader's node, provided that all members of the new group support that
-	// format. NewestFormat has no effect if the group already has entries when it is opened.
+	// NewestFormat makes a new group upgrade its entry format (see Options.Format) as soon as the
+	// group has a leader. Without NewestFormat, a new group starts in format 1. In a new cluster, the
+	// group gets the highest format that all initial members support. In an existing cluster, the
+	// group gets the highest format that any other group on the leader's node uses. If a member of
+	// the new group does not support that format, the group gets the highest format that all its
+	// members support. NewestFormat has no effect if the group already has entries when it is opened.
 	NewestFormat bool
 
 	// defaultKeepImages and defaultKeepBytes are set by setDefaults if those fields were 0.

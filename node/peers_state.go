@@ -16,15 +16,15 @@ type PeerState struct {
 	// Recognised is true if the peer has accepted a connection from this node since this node was
 	// opened, even if that connection has since broken.
 	Recognised bool
-	// Connected is true if this node's connection to the peer is up. Heard is false while the peer
-	// has been silent for longer than ElectionTimeout.
+	// Connected is true if this node's connection to the peer is up. Heard is false if no message
+	// from the peer has arrived for longer than Options.ElectionTimeout.
 	Connected, Heard bool
 	// Silent is the time since the peer's last message. If no message has arrived, Silent is the time
 	// since this process began to dial the peer.
 	Silent time.Duration
 	// Problem says why there is no connection: which node refuses the other, or why each address
-	// failed. It is empty while there is a connection, and until the first attempt to connect has
-	// ended.
+	// failed. Problem is empty while there is a connection. It is also empty until the first attempt
+	// to connect has ended.
 	Problem string
 }
 

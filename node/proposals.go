@@ -11,12 +11,12 @@ import (
 )
 
 // Proposed describes an entry that was appended successfully. Unless Ack is AckLeader, the entry is
-// committed and, in a group with a state machine, applied.
+// committed, and the group's state machine, if any, has applied the entry.
 type Proposed struct {
 	Index raft.Index
 	Term  raft.Term
-	// Position is the offset of the entry's record in the log. Length is the record's size,
-	// including its header and padding.
+	// Position is the byte offset in the log of the entry's record (the encoded entry). Length is the
+	// record's size, including its header and padding.
 	Position raft.Position
 	Length   uint32
 	// Ack is the acknowledgement level that was reached: either the requested level or AckQuorum.
@@ -95,11 +95,12 @@ func failAll(proposals []*Pending, err error) {
 	}
 }
 
-// Wait blocks until the outcome of the proposal or read is known or ctx is done. If ctx is done
-// first, a proposal fails with ErrUncertain, which wraps ctx's error. The following requests end
-// differently when ctx is done. A read fails with ctx's error alone, and so does a proposal that is
-// still waiting to be forwarded to the leader. On the leader, an [AckAll] proposal that is already
-// committed succeeds, with Proposed.Ack set to AckQuorum.
+// Wait blocks until the outcome of the proposal or read is known or ctx is done.
+//
+// If ctx is done first, a read fails with ctx's error. A proposal fails with an error that wraps
+// both [ErrUncertain] and ctx's error, with two exceptions. A proposal that was still waiting to be
+// forwarded to the leader has no effect, and fails with ctx's error alone. On the leader, an
+// [AckAll] proposal that is already committed succeeds, with Proposed.Ack set to AckQuorum.
 func (p *Pending) Wait(ctx context.Context) (Proposed, error) {
 	if !p.finished {
 		select {

@@ -13,8 +13,8 @@ import (
 
 // Read is a read barrier: after it succeeds, the caller's next read of this replica's data is
 // linearizable. Read blocks until the replica has applied every entry that was committed when Read
-// was called. The returned index, called the read index, is at least the index of the last such
-// entry. Read works on leaders, followers and learners.
+// was called. Read returns the read index, a log index that is at or above the indexes of all those
+// entries. Read works on leaders, followers and learners.
 //
 // Read costs one heartbeat round, in which a quorum confirms that the leader still leads.
 // Concurrent reads share a round. On a replica that is not the leader, Read also costs a round trip
@@ -36,8 +36,8 @@ func (g *Group) Read(ctx context.Context) (Index, error) {
 }
 
 // Barrier is a read barrier like [Group.Read], but it waits while no leader is known and retries
-// when the leader changes. It returns *NotLeaderError or ErrNotAdmitted only once ctx is done, and
-// the error then also wraps ctx's error.
+// when the leader changes. If ctx is done while Barrier waits for a leader, the error wraps ctx's
+// error and either a *NotLeaderError or [ErrNotAdmitted].
 func (g *Group) Barrier(ctx context.Context) (Index, error) {
 	for role := (RoleState{}); ; {
 		index, err := g.Read(ctx)
@@ -96,8 +96,9 @@ func (g *Group) queueRead() (joined, error) {
 // LeaseRead returns a read index (see [Group.Read]) without contacting other nodes, if this replica
 // is the leader and holds a lease (GroupOptions.Lease). Once that index is applied
 // ([Group.WaitApplied]), the replica can serve a linearizable read for any request that arrived
-// before LeaseRead was called. LeaseRead returns false on other replicas, without a lease, and
-// during a leadership transfer. Use Read in those cases. LeaseRead does not block.
+// before LeaseRead was called. LeaseRead returns false if this replica is not the leader, holds no
+// valid lease, or is transferring its leadership. Use Read in those cases. LeaseRead does not
+// block.
 func (g *Group) LeaseRead() (Index, bool) {
 	r := g.r
 	until := raft.Monotonic(r.lease.until.Load())
@@ -109,11 +110,14 @@ func (g *Group) LeaseRead() (Index, bool) {
 	return index, true
 }
 
-// Fresh blocks until this replica has applied every entry that was committed at least d ago. The
-// returned index is at least the index of the last such entry. Fresh contacts no other node while
-// this replica holds a leader lease (GroupOptions.Lease), or if a successful [Group.Read] on this
-// replica began at most d ago. Otherwise Fresh costs as much as Read. The duration d must not be
-// negative. The errors are those of Read.
+// Fresh prepares a read whose result may be stale by at most the duration d. It blocks until this
+// replica has applied every entry that was committed at least d before the call. The returned index
+// is at or above the indexes of all those entries.
+//
+// Fresh contacts no other node while this replica holds a leader lease (GroupOptions.Lease). It
+// also contacts no other node if a quorum has confirmed a [Group.Read] that began on this replica
+// at most d ago. Otherwise Fresh costs as much as Read. The duration d must not be negative. The
+// errors are those of Read.
 func (g *Group) Fresh(ctx context.Context, d time.Duration) (Index, error) {
 	index, ok := g.FreshIndex(d)
 	if !ok {
@@ -122,9 +126,10 @@ func (g *Group) Fresh(ctx context.Context, d time.Duration) (Index, error) {
 	return index, g.WaitApplied(ctx, index)
 }
 
-// FreshIndex returns the index that [Group.Fresh] would wait for, if that index is known without
-// contacting other nodes. That index is at or above every entry that was committed at least d
-// before the call. If FreshIndex returns false, use [Group.Read]. FreshIndex does not block.
+// FreshIndex returns an index for a read whose result may be stale by at most the duration d. Every
+// entry that was committed at least d before the call is at or below that index. Wait for the index
+// with [Group.WaitApplied] before you read. FreshIndex returns false if it cannot determine the
+// index without contacting other nodes. Use [Group.Read] in that case. FreshIndex does not block.
 func (g *Group) FreshIndex(d time.Duration) (Index, bool) {
 	if index, ok := g.LeaseRead(); ok {
 		return index, true

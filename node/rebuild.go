@@ -28,25 +28,27 @@ type ReplicaData struct {
 	// without the fillers that pad the end of a segment. Records is nil if the log has no records.
 	Records statemachine.ChunkSource
 	// Snapshot yields the chunks of a snapshot of the state as of the entry SnapshotAt. SnapshotAt
-	// must be Base.ID or the ID of one of the records. Records is read first, and then Snapshot. A
-	// group with a state machine needs a snapshot, unless the log begins at entry 1.
+	// must be Base.ID or the ID of one of the records. Restore reads all of Records before it reads
+	// Snapshot. Stores and your own state machines need a snapshot, unless the log begins at entry 1.
 	Snapshot   statemachine.ChunkSource
 	SnapshotAt EntryID
 }
 
-// FirstCommand is the first command that a group's state machine applies after Restore or Recover.
+// FirstCommand is a command for a group's state machine. [Restore] or [Recover] appends it to the
+// group's log, after the existing entries and ahead of all new writes.
 type FirstCommand struct {
-	// Format is the entry format (see Options.Format) that Body needs. If the group's format is
-	// lower, it is raised to Format.
+	// Format is the entry format (see Options.Format) that Body needs. A group that uses a lower
+	// format is upgraded to Format.
 	Format uint32
 	// Body is the command, which becomes the body of a log entry. If Body is nil, no first command
 	// is appended.
 	Body []byte
 }
 
-// BeginFunc is a callback of [Restore] and [Recover]. It returns the first command that the state
-// machine of group g applies afterward. The argument now is the time of the restore or recovery.
-// The argument written is the time of the group's last entry, or zero if the group has no entries.
+// BeginFunc is a callback of [Restore] and [Recover]. It returns a command to append to the log of
+// group g, ahead of all new writes. The argument "now" is the time of the restore or recovery. The
+// argument "written" is the timestamp of the group's last entry, or zero if the group has no
+// entries.
 type BeginFunc func(g HeldGroup, now, written time.Time) (FirstCommand, error)
 
 const (

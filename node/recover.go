@@ -52,19 +52,20 @@ type RecoverOptions struct {
 	Others []string
 	// DryRun makes Recover change nothing, and only report what it would do.
 	DryRun bool
-	// AcceptDamage lets a group continue without entries that damage has made unreadable on all
-	// survivors. A group with no readable data starts empty.
+	// AcceptDamage lets Recover proceed even if some entries are unreadable on all surviving nodes.
+	// The affected group loses those entries. A group with no readable data starts empty.
 	AcceptDamage bool
 	// FS, Clock, Begin and TrustClock are as in [RestoreOptions].
 	FS         vfs.FS
 	Clock      Clock
 	Begin      BeginFunc
 	TrustClock bool
-	// Applied, if not nil, reads the state machines that are stored in the survivor's directory dir.
-	// Each element of places locates one state machine. For each place, Applied returns the index of
-	// the last applied entry, or 0 if the place holds no state. Applied must not modify anything.
-	// Recover keeps a stored state only if its applied index lies within the recovered log. Any
-	// other state is rebuilt from a snapshot and the log when the node starts.
+	// Applied, if not nil, reports how far the on-disk state machines of a surviving node have
+	// applied their logs. dir is that node's data directory. Each element of places locates one state
+	// machine. For each place, Applied returns the index of the last applied entry, or 0 if the place
+	// holds no state. Applied must not modify anything. Recover keeps a state machine's on-disk state
+	// only if its applied index lies within the recovered log. A state that is not kept is rebuilt
+	// from a snapshot and the log when the node starts.
 	Applied func(ctx context.Context, dir string, places []statemachine.Place) ([]Index, error)
 }
 
@@ -108,7 +109,7 @@ type RecoveredGroup struct {
 	// acknowledged to their writers.
 	Last EntryID
 	Time time.Time
-	// From is the surviving node that had the entry Last.
+	// From is the surviving node whose data supplied the last recovered entry.
 	From NodeID
 	// Missing are the voters whose replicas were not available, or were known to have lost data.
 	// Any entries that they acknowledged after Last are lost.
@@ -119,11 +120,13 @@ type RecoveredGroup struct {
 
 // Recover restarts a cluster that has permanently lost its quorum. It converts the directory of one
 // stopped, surviving node, in place, into a single-node cluster with all groups. Each group
-// continues from the most advanced usable log among the survivors, and damaged entries in that log
-// are copied from the other survivors. You can then start the node with its old options. Other
-// nodes join the new cluster with empty directories, under any names. The recovered node refuses
-// members that still use their old directories. If such a member dials the recovered node and
-// recognizes it as a fellow member, the dialing member stops permanently with [ErrSuperseded].
+// continues from the most up-to-date usable log among the surviving nodes. Damaged entries in that
+// log are replaced with intact copies from the other survivors.
+//
+// After Recover, you can start the node with its old options. Other nodes join the new cluster with
+// empty directories, and can have any IDs. The recovered node refuses members that still use their
+// old directories. Such a member stops permanently with [ErrSuperseded] once it has dialed the
+// recovered node and recognized that node as a member of the old cluster.
 //
 // Writes that only the lost nodes held are gone. Make sure that those nodes stay down. Recover does
 // not notify them. If a majority of the old members runs and cannot contact the recovered node,
