@@ -30,7 +30,7 @@ type RepairKind uint8
 const (
 	// RepairedLog means that the files of a log are intact again.
 	RepairedLog RepairKind = iota
-	// RepairedSnapshot means that an intact snapshot has replaced the damaged ones.
+	// RepairedSnapshot means that an intact snapshot has replaced the replica's damaged snapshots.
 	RepairedSnapshot
 	// RepairedEngine means that a state machine was rebuilt after its storage engine was found damaged.
 	RepairedEngine
@@ -49,8 +49,8 @@ func (k RepairKind) String() string {
 type RepairingError struct {
 	// Err describes the damage that was found.
 	Err error
-	// Missing explains a stalled repair: what it still needs, and how each peer has responded. It is
-	// empty while the repair makes progress.
+	// Missing describes the data that a stalled repair still needs, and how each peer has responded
+	// to the request for that data. Missing is empty while the repair makes progress.
 	Missing string
 }
 
@@ -157,9 +157,9 @@ func (n *Node) Repairing(group GroupID) error {
 	return found
 }
 
-// AwaitRepair waits for the repair of this node's replica of the group: it blocks until
-// [Node.Repairing] returns nil. If ctx is done first, it returns ctx's error joined with the
-// *RepairingError. It returns ErrClosed if the node is closed.
+// AwaitRepair blocks while this node is repairing the group's log, or while any other repair
+// prevents the group from being opened (see [Node.Repairing]). If ctx is done first, it returns
+// ctx's error joined with the *RepairingError. It returns ErrClosed if the node is closed.
 func (n *Node) AwaitRepair(ctx context.Context, group GroupID) error {
 	t := time.NewTicker(n.opts.TickInterval)
 	defer t.Stop()

@@ -59,17 +59,18 @@ func (p *replay) limit(index raft.Index) {
 }
 
 // WaitReplayed returns nil once this replica's state machine is at least as up to date as it was
-// before the node was last stopped. To read from [Group.Machine] without [Group.Read], first check
-// that WaitReplayed and [Group.Serving] return nil. WaitReplayed normally returns at once in a new
-// group, in a group without a state machine, and after an earlier call has succeeded. However, a
-// state machine that implements [statemachine.Retainer] can be so far behind that its state refers
-// to entries that have been removed from the log. WaitReplayed then waits until the state no longer
-// refers to them.
+// before the node was last stopped. Before you read from [Group.Machine] without a read barrier
+// ([Group.Read]), check that WaitReplayed and [Group.Serving] both return nil. WaitReplayed returns
+// at once in a group without a state machine.
+//
+// The state of a [statemachine.Retainer] refers to old log entries. If some of those entries are
+// already trimmed, WaitReplayed also waits until the state has advanced and no longer refers to
+// them. Apart from that wait, WaitReplayed returns at once after an earlier call has succeeded.
 //
 // WaitReplayed blocks while the log is being replayed. After a crash, the replica needs a leader to
-// learn which entries are committed. If the group has other voters but the replica knows no leader,
-// WaitReplayed then returns ErrNotReady. It also returns ErrNotReady if the replay stalls for two
-// election timeouts plus GroupOptions.Lease.
+// learn which entries are committed. If the replica needs a leader and knows none, WaitReplayed
+// returns ErrNotReady, unless the replica is the group's only voter. WaitReplayed also returns
+// ErrNotReady if no entry is applied for 2*Options.ElectionTimeout + GroupOptions.Lease.
 //
 // Other errors: ErrStateLost, ErrClosed, *FailedError, or ctx's error.
 func (g *Group) WaitReplayed(ctx context.Context) error {

@@ -26,8 +26,8 @@ type RestoreOptions struct {
 	Clock   Clock
 	// Replicas are the groups to restore. At least one is required. Restore reads them in order.
 	Replicas []ReplicaData
-	// Begin, if not nil, is called for each group with a state machine, and returns the first command
-	// that the state machine applies after the restore.
+	// Begin, if not nil, is called for each store and each of your own state machines. It returns a
+	// command that Restore appends to the group's log, after the restored entries.
 	Begin BeginFunc
 	// TrustClock lets Restore proceed even if Clock is more than a minute behind the timestamp of a
 	// group's last entry. Set it if the clock is right and the timestamp is wrong.
@@ -66,9 +66,9 @@ func (o RestoreOptions) Validate() error {
 
 // Restore builds a node's directory from backed-up replicas. It returns the restored cluster's
 // timeline, which is the Raft term in which that cluster begins (see [Node.Timeline]). Entries keep
-// their indexes and positions. The node is the only member of each group, so it is a working
-// cluster once it is opened. Other nodes join the restored cluster with empty directories, and can
-// have any IDs. Nodes that still hold the original cluster's data are refused.
+// their indexes and positions. The restored node is the only member of each group, so opening the
+// node starts a working single-node cluster. Other nodes join the restored cluster with empty
+// directories, and can have any IDs. Nodes that still hold the original cluster's data are refused.
 //
 // Restore streams its input and verifies the log's checksum chain. If Restore fails, it removes the
 // data that it has written. If a crash leaves the restore incomplete, Open refuses the directory;

@@ -34,8 +34,8 @@ func (p *progress) noteFloor(machine statemachine.Machine, applied raft.Index) {
 }
 
 // RetainedFrom returns the index of the oldest log entry that the state machine still refers to
-// (see [statemachine.Retainer]). It returns 0 if the machine needs no entries, or if
-// [Group.Serving] returns an error. It does not block.
+// (see [statemachine.Retainer]). It returns 0 if the state machine refers to no entries. It also
+// returns 0 while the replica's state is lost (see [Group.Serving]). It does not block.
 func (g *Group) RetainedFrom() Index {
 	applied := g.Applied() // first: the floor is published before it
 	if floor := Index(g.r.progress.floor.load()); floor <= applied && g.Serving() == nil {

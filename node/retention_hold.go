@@ -34,8 +34,9 @@ func (g *Group) HoldLog(after Index) *LogHold {
 	return h
 }
 
-// Move makes the hold keep the entries that follow the given index. It also recomputes the hold's
-// size limit (see [LogHold]) from the current free disk space. It may block on the disk.
+// Move changes where the hold begins: from now on, the hold keeps the entries that follow the given
+// index. It also recomputes the hold's size limit (see [LogHold]) from the current free disk space.
+// It may block on the disk.
 func (h *LogHold) Move(after Index) {
 	limit := uint64(maxHeldBytes)
 	if space, err := h.r.ledger.DiskSpace(); err == nil && space.Total > 0 {

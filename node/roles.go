@@ -11,9 +11,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// RoleState is a replica's role in its group. A program that embeds the node, such as a message
-// broker, can derive its own role from the RoleState: the leader is the master, and the other
-// replicas are slaves.
+// RoleState is a replica's role in its group. A program that embeds the node can derive its own
+// role from the RoleState. For example, a message broker can act as master while its replica is the
+// leader.
 type RoleState struct {
 	// Seq increases with every change of the RoleState.
 	Seq    uint64
@@ -125,10 +125,10 @@ func (r *roles) await(ctx context.Context, stop <-chan struct{}, after uint64) (
 
 // WaitReady blocks until this replica is the leader and RoleState.Ready is true, and returns that
 // RoleState. The program can then start work that only the leader may do, such as acting as a
-// message broker's master. It must stop that work when [Group.AwaitRole] returns an error, a state
-// that is not Ready, or a state with a higher Term. Term can serve as an epoch number, because each
-// new leader has a higher Term than all earlier ones. WaitReady returns the same errors as
-// AwaitRole.
+// message broker's master. While that work runs, watch for role changes with [Group.AwaitRole].
+// Stop the work when AwaitRole returns an error, a state that is not Ready, or a state with a
+// higher Term. Term can serve as an epoch number, because each new leader has a higher Term than
+// all earlier ones. WaitReady returns the same errors as AwaitRole.
 func (g *Group) WaitReady(ctx context.Context) (RoleState, error) {
 	s := g.Role()
 	for !s.Ready {
@@ -141,11 +141,11 @@ func (g *Group) WaitReady(ctx context.Context) (RoleState, error) {
 }
 
 // AwaitLeader blocks until this replica knows a leader, possibly itself. On the first call, pass 0
-// as the argument "after". If the leader refuses a request, call AwaitLeader again with the
-// returned RoleState.Seq to wait for a newer state. If nothing changes within
-// Options.HeartbeatInterval, AwaitLeader returns the same leader again, because that leader may
-// accept requests by then. On a joining node, AwaitLeader waits until the node is added to the
-// group.
+// as the argument "after". If that leader then refuses a request, call AwaitLeader again, and pass
+// the RoleState.Seq of the previous result. AwaitLeader then waits for a newer RoleState. If
+// nothing changes within Options.HeartbeatInterval, AwaitLeader returns the same leader again,
+// because that leader may accept requests by then. On a joining node, AwaitLeader waits until the
+// node is added to the group.
 //
 // AwaitLeader fails with ErrClosed if the node is closed, and with a *FailedError if the replica
 // has stopped. Once ctx is done, it returns an error that wraps ctx's error and either

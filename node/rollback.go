@@ -16,9 +16,11 @@ const rollbackManual = `see docs/recovery.md, "A node was reset to an older copy
 // disk was reset to an earlier copy. The node then recovers by itself; see Group.Recovering.
 func (n *Node) Rollbacks() uint64 { return n.runs.rollbacks.Load() }
 
-// Recovering returns an error while the replica needs other nodes to recover from a loss of data on
-// its disk: the record of its Raft votes, or entries that it had acknowledged (see
-// [Node.Rollbacks]). The error says what the replica is waiting for. Recovering does not block.
+// Recovering returns an error while the replica waits for other nodes after losing data on its
+// disk, for example in a rollback (see [Node.Rollbacks]). A replica that may have lost its Raft
+// votes waits for all other voters to answer. A replica that has lost acknowledged entries waits
+// until it knows a leader. The error says what the replica is waiting for. Recovering does not
+// block.
 func (g *Group) Recovering() error {
 	switch s := g.r.status.loss.Load(); {
 	case s == nil:

@@ -23,8 +23,8 @@ type Salvaged struct {
 	Machine statemachine.Machine
 	// Last is the last entry that was applied to Machine.
 	Last EntryID
-	// Complete is true if Last appears to be the last entry that the directory held: no later entry
-	// is known, and no damage could hide a later entry.
+	// Complete is true if Machine appears to include every entry that the directory held. Complete is
+	// false if an entry after Last is known to have existed, or if damage could hide such an entry.
 	Complete bool
 	// Faults lists all damage that was found, even in files that were not needed.
 	Faults []error
@@ -40,9 +40,10 @@ type Salvaged struct {
 // the entries were committed, so the state can include uncommitted writes. Salvage modifies nothing
 // in the directory.
 //
-// The argument named "in" must be the result of ledger.Inspect for the same directory. The factory
-// should create in-memory machines. A nil fsys selects the operating system's file system. Salvage
-// fails if the group had entries but none of its state can be read, or if ctx is done.
+// dir is the group's own directory, inside the node's data directory. The argument named "in" must
+// be the result of [ledger.Inspect] for dir. The factory should create in-memory state machines. A
+// nil fsys selects the operating system's file system. Salvage fails if the group had entries but
+// none of its state can be read, or if ctx is done.
 func Salvage(
 	ctx context.Context, fsys vfs.FS, dir string, in *ledger.Inspection, factory statemachine.Factory,
 ) (*Salvaged, error) {

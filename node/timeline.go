@@ -19,7 +19,7 @@ import (
 
 // ErrSuperseded means that [Recover] was run on another member's directory, and has created a new
 // cluster that excludes this node. This node has stopped permanently, and Open refuses its
-// directory. You can still pass this node's directory to Recover.
+// directory. The directory's data is kept, and can still be an input to Recover.
 var ErrSuperseded = errors.New("node: the cluster was recovered without this node")
 
 // rejoinAdvice says what to do with a node of an earlier timeline.

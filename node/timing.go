@@ -28,9 +28,9 @@ const (
 	forwardedToLeader
 )
 
-// Phases yields the name of each phase of the append, in order, with the time since that phase
-// ended, as measured by the node's clock. The last phase ended when Append returned, and is yielded
-// with a duration of 0. The phases are:
+// Phases yields the name of each phase of the append, in order, with a duration. The duration is
+// not the length of the phase: it is how long ago the phase ended, by the node's clock. The last
+// phase ends when Append returns, and its duration is always reported as 0. The phases are:
 //
 //   - "leader": waiting for a leader, if that was necessary.
 //   - "queue": until the leader takes the entries from its queue, as part of a batch.

@@ -1,15 +1,16 @@
 // Package transport carries frames (see [Frame]) between the nodes of a cluster. Package node uses
 // it; most programs do not need it directly.
 //
-// A [Transport] has one outgoing connection, called a link, to each peer for each [Class] of
-// traffic, so heartbeats do not queue behind large appends. A link is one-directional: a peer sends
-// on a connection that it dialed itself. Every connection starts with a handshake, in which both
-// sides check the protocol and format versions, the cluster, the node IDs and the UUID of the
-// peer's data directory (docs/format/peer-protocol.md, "Handshake"). A node that fails a check is
-// refused with a reason that both sides can log.
+// A [Transport] opens a separate connection to each peer for each [Class] of traffic, so heartbeats
+// do not queue behind large appends. Such a connection is called a link. A link carries frames in
+// one direction only, from the node that dialed it. Every connection starts with a handshake, in
+// which both sides check the protocol and format versions, the cluster, the node IDs and the UUID
+// of the peer's data directory (docs/format/peer-protocol.md, "Handshake"). A node that fails a
+// check is refused with a reason that both sides can log.
 //
 // Frames are never modified, and stay in order within a link. When a connection breaks, the frames
-// in flight are lost. The transport does not resend them, because Raft does.
+// in flight are lost. The transport does not resend them, because Raft retries lost messages
+// itself.
 //
 // [TCP] is the production transport. For tests, [Network] connects the nodes of one process in
 // memory. [ManualNetwork] connects them without goroutines, and delivers one frame at a time in an
@@ -17,6 +18,6 @@
 // node/transport/transporttest.
 //
 // [AppendMessage] and [MessageReader] encode and decode Raft messages. A [Frame] can carry messages
-// of many groups. The frame's Head holds the messages, and its Body holds the messages' log
-// records.
+// of many groups. The frame's Head holds the messages, and its Body holds the encoded log entries
+// that the messages carry.
 package transport

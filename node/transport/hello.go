@@ -31,8 +31,8 @@ func (r Range) Overlaps(other Range) bool {
 
 // Hello is the handshake message with which a node identifies itself when a connection begins.
 type Hello struct {
-	// Protocol is the range of peer protocol versions that the node supports. Transport.Start
-	// replaces a zero value with ProtocolVersion.
+	// Protocol is the range of peer protocol versions that the node supports. If the range is zero,
+	// Transport.Start sets both Min and Max to ProtocolVersion.
 	Protocol Range
 	// Format is the range of entry formats that the node can read.
 	Format Range
@@ -56,8 +56,9 @@ type Hello struct {
 	// new cluster.
 	Newcomer bool
 	// Timeline is the Raft term in which the cluster began after its latest node.Restore or
-	// node.Recover, or 0 if there was none. Blank is true if the node is joining a cluster and has
-	// received no data yet. Such a node adopts its peer's Timeline.
+	// node.Recover. Timeline is 0 if the cluster was never restored or recovered. Blank is true if
+	// the node is joining a cluster and has received no data yet. Such a node adopts its peer's
+	// Timeline.
 	Timeline raft.Term
 	Blank    bool
 	// Adopted is true if the node got its Timeline from a peer, and was not restored or recovered
@@ -68,9 +69,9 @@ type Hello struct {
 	// Protocol.Max is below 7.
 	Process  uint64
 	PeerMark Mark
-	// At is the address that was dialed. At is not sent to the peer. The TCP transport sets At in the
-	// hello that Handler.Admit receives for an outgoing connection. The in-memory transports leave it
-	// empty.
+	// At is the address that was dialed. At is not sent to the peer. For an outgoing connection, the
+	// transports of [NewTCP] and [Network] set At in the hello that Handler.Admit receives. The
+	// transports of a [ManualNetwork] leave At empty.
 	At string
 }
 

@@ -107,12 +107,13 @@ func (n *ManualNetwork) SetFaults(f ManualFaults) {
 	}
 }
 
-// SetClassFaults is SetFaults for the frames of one class.
+// SetClassFaults sets the probabilities of dropping and duplicating frames of class c only.
 func (n *ManualNetwork) SetClassFaults(c Class, f ManualFaults) { n.faults[c] = f }
 
-// SetDelay sets the delay of each frame that is sent from now on. A frame becomes due (ready for
-// delivery) once its delay has passed (see SetNow), but not before the previous frame on its link.
-// Only Due and DeliverDue take delays into account.
+// SetDelay sets the function that chooses the delay of each frame that is sent from now on. A frame
+// becomes due (ready for delivery) once its delay has passed in simulated time (see
+// [ManualNetwork.SetNow]). A frame never becomes due before the previous frame on its link. Only
+// Due and DeliverDue take delays into account.
 func (n *ManualNetwork) SetDelay(delay func(from, to raft.NodeID, c Class) time.Duration) {
 	n.delay = delay
 }
@@ -130,8 +131,9 @@ func (n *ManualNetwork) Heal(from, to raft.NodeID) {
 	n.nothingToDial = false
 }
 
-// Hold delays all frames from one node to another until Release, like a connection that is
-// retransmitting. Neither node can dial the other meanwhile. Existing links stay up.
+// Hold suspends the delivery of frames from one node to another until Release is called. The frames
+// stay queued, as on a stalled TCP connection. Neither node can dial the other meanwhile. Existing
+// links stay up.
 func (n *ManualNetwork) Hold(from, to raft.NodeID) { n.hold(from, to, true) }
 
 // Release undoes Hold.
@@ -303,8 +305,8 @@ func (n *ManualNetwork) Pending() int {
 	return pending
 }
 
-// Waiting returns the links that have undelivered frames and are not held (see
-// [ManualNetwork.Hold]), sorted by sender, receiver and class.
+// Waiting returns the links that have undelivered frames, sorted by sender, receiver and class. It
+// omits links that [ManualNetwork.Hold] or HoldClass has suspended.
 func (n *ManualNetwork) Waiting() []Waiting {
 	var waiting []Waiting
 	for _, l := range n.links {
@@ -315,8 +317,9 @@ func (n *ManualNetwork) Waiting() []Waiting {
 	return waiting
 }
 
-// Step delivers or drops the first frame of a link chosen at random from the result of Waiting. It
-// returns false if there is no such link.
+// Step picks a random link that has undelivered frames, and delivers that link's oldest frame. An
+// injected fault (Cut or SetFaults) can drop the frame instead. Step ignores links that Hold or
+// HoldClass has suspended. It returns false if there is no link to pick.
 func (n *ManualNetwork) Step() bool {
 	_, count := n.busy(-1)
 	if count == 0 {
@@ -327,7 +330,9 @@ func (n *ManualNetwork) Step() bool {
 	return true
 }
 
-// DeliverNext delivers or drops the first frame of the i-th link that Waiting returns.
+// DeliverNext delivers the oldest undelivered frame of one link. i is the link's index in the
+// result of [ManualNetwork.Waiting]. An injected fault (Cut or SetFaults) can drop the frame
+// instead. DeliverNext returns an error if i is out of range.
 func (n *ManualNetwork) DeliverNext(i int) error {
 	l, count := n.busy(i)
 	if l == nil {
@@ -337,10 +342,10 @@ func (n *ManualNetwork) DeliverNext(i int) error {
 	return nil
 }
 
-// Due examines the first frame of each link that Waiting returns. It returns the number of these
-// frames that are due, meaning that their delay has passed (see [ManualNetwork.SetDelay]). If some
-// of the frames are not due yet, ok is true and next is the earliest time at which one of them
-// becomes due. Otherwise ok is false.
+// Due returns the number of links whose oldest undelivered frame is due. A frame is due once its
+// delay has passed (see [ManualNetwork.SetDelay]). ok reports whether any other link has
+// undelivered frames. If ok is true, next is the earliest time at which a frame on those other
+// links becomes due. Due ignores links that Hold or HoldClass has suspended.
 func (n *ManualNetwork) Due() (count int, next time.Duration, ok bool) {
 	left := n.linksWithFrames
 	for _, l := range n.links {
@@ -362,8 +367,9 @@ func (n *ManualNetwork) Due() (count int, next time.Duration, ok bool) {
 	return count, next, ok
 }
 
-// DeliverDue delivers or drops the first frame of the i-th link, counting only the links whose
-// first frame is due (see Due). It returns that link and the frame's size in bytes.
+// DeliverDue delivers one frame whose delay has passed. i selects the link, and must be less than
+// the count that [ManualNetwork.Due] returns. DeliverDue takes that link's oldest frame, which an
+// injected fault (Cut or SetFaults) can drop. It returns the link and the frame's size in bytes.
 func (n *ManualNetwork) DeliverDue(i int) (w Waiting, bytes int) {
 	for _, l := range n.links {
 		if len(l.waiting) == 0 || l.held || l.waiting[0].due > n.now {
@@ -380,10 +386,10 @@ func (n *ManualNetwork) DeliverDue(i int) (w Waiting, bytes int) {
 	return w, bytes
 }
 
-// Flush delivers or drops frames on a node's outgoing links, without waiting for the frames'
-// delays. It skips links that are held (see [ManualNetwork.Hold]). The function limit returns the
-// maximum number of frames to take from a link. Flush models frames that a node sent just before it
-// died.
+// Flush delivers the frames that are queued on a node's outgoing links, without waiting for the
+// frames' delays. Use it to simulate the arrival of frames that a node sent just before it crashed.
+// The callback "limit" returns the maximum number of frames to take from a link. Injected faults
+// (Cut and SetFaults) still apply. Flush skips links that Hold or HoldClass has suspended.
 func (n *ManualNetwork) Flush(from raft.NodeID, limit func(to raft.NodeID, c Class, waiting int) int) {
 	for _, l := range slices.Clone(n.links) {
 		if l.from.id != from || l.held {

@@ -30,10 +30,10 @@ var ErrMessage = errors.New("transport: bad message frame")
 
 // AppendMessage appends the encoding of m, a message of group g, to dst, and returns the extended
 // slice. dst is the head of a frame (docs/format/peer-protocol.md, "Messages"). fingerprint is a
-// hash that distinguishes the group from another group with the same ID. recordBytes is the size of
-// the log records that m carries. The caller puts those records in the frame's body, after the
-// records of earlier messages. m.From and m.To are not encoded, because the connection implies
-// them.
+// hash that distinguishes the group from another group with the same ID. recordBytes is the total
+// size of the records (encoded log entries) that m carries. The caller puts those records in the
+// frame's body, after the records of earlier messages. m.From and m.To are not encoded, because the
+// connection implies them.
 func AppendMessage(dst []byte, g raft.GroupID, fingerprint uint16, m *raft.Message, recordBytes uint32) []byte {
 	var flags byte
 	for i, set := range [...]bool{m.Reject, m.Force, m.Image != nil, m.Quiet, m.Lease != 0, m.Read != raft.ReadID{}} {
@@ -85,9 +85,9 @@ func appendImage(dst []byte, b *raft.Base) []byte {
 //	}
 //	… r.Err() …
 //
-// The reader checks the encoding, and that the sizes of the messages' records add up to the size of
-// the frame's body. It does not check the meaning of a message. It allocates memory only for
-// snapshot metadata (raft.Message.Image) and for errors.
+// The reader checks the encoding of each message. It also checks that the frame's body is exactly
+// as large as the log records that the messages declare. It does not check the meaning of a
+// message. It allocates memory only for snapshot metadata (raft.Message.Image) and for errors.
 type MessageReader struct {
 	head, body  []byte
 	offset      int
@@ -244,11 +244,12 @@ func decodeImage(b []byte) (*raft.SnapshotMeta, int, error) {
 // Group returns the group of the current message.
 func (r *MessageReader) Group() raft.GroupID { return r.group }
 
-// Mark returns the group fingerprint that was passed to AppendMessage for the current message.
+// Mark returns the current message's group fingerprint, a hash that distinguishes groups with the
+// same ID (see [AppendMessage]). It is unrelated to the type [Mark].
 func (r *MessageReader) Mark() uint16 { return r.fingerprint }
 
 // Message returns the current message, which is valid until the next call of Next. The snapshot
-// metadata that its Image field points to stays valid after that call.
+// metadata that the message's Image field points to stays valid even after Next is called.
 func (r *MessageReader) Message() *raft.Message { return &r.message }
 
 // Records returns the encoded log records that the current message carries. The result is a

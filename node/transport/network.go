@@ -48,7 +48,7 @@ func (n *Network) Transport(id raft.NodeID) Transport {
 }
 
 // SetLoss makes the network drop each frame with the given probability, from 0 to 1, without
-// breaking the frame's link. seed seeds the random choice of frames to drop.
+// breaking the frame's link. The random choice of frames to drop is derived from seed.
 func (n *Network) SetLoss(probability float64, seed uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -78,7 +78,7 @@ func (n *Network) HealAll() {
 }
 
 // Break closes the links between two nodes in both directions. Frames in flight are lost, and both
-// nodes are notified. The links reconnect unless Cut applies to either direction.
+// nodes are notified. The nodes then reconnect, unless [Network.Cut] has blocked either direction.
 func (n *Network) Break(a, b raft.NodeID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -10,9 +10,9 @@ import (
 // (see Greeter). A node needs a new ID to rejoin a cluster with an empty data directory. All
 // transports in this package implement Reconnector.
 type Reconnector interface {
-	// Reconnect closes every connection, even one whose handshake is in progress, so that no frame is
-	// sent or delivered on a connection that used an earlier Hello. The transport then dials its peers
-	// again. Reconnect does not block.
+	// Reconnect closes every connection, including those whose handshake is in progress. Afterward,
+	// frames travel only on new connections, whose handshakes use the node's current [Hello]. The
+	// transport then dials its peers again. Reconnect does not block.
 	Reconnect()
 }
 

@@ -32,8 +32,9 @@ type TCPOptions struct {
 	// Dial to return.
 	Listen func(address string) (net.Listener, error)
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
-	// TLS, if not nil, secures the connections of the default Listen and Dial, and verifies the peers'
-	// certificates. If secure.Options.AcceptPlain is set, peers without TLS are allowed too.
+	// TLS, if not nil, encrypts the connections that the default Listen and Dial functions create.
+	// The transport then also verifies the peers' certificates. If secure.Options.AcceptPlain is set,
+	// peers without TLS are allowed too.
 	TLS *secure.Identity
 	// Limits are the maximum sizes of a frame's head and body. They must be the same on all nodes.
 	//

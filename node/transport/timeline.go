@@ -39,15 +39,16 @@ func (h *Hello) cutTimeline(b []byte) (rest []byte, err error) {
 // runs. All transports in this package call Greet if their handler is a Greeter.
 type Greeter interface {
 	// Greet is called at least once per handshake, and may modify h, a copy of the hello that was
-	// passed to Start. h.To is set if the peer is known. Greet may be called concurrently, and may
-	// block like Handler.Admit.
+	// passed to Start. h.To is the recipient's ID, or empty if that ID is not known yet. Greet may be
+	// called concurrently, and may block, but should return within the handshake timeout.
 	Greet(h *Hello)
 }
 
-// ErrOldTimeline means that a dialing node's Hello.Timeline is older than the local node's.
-// Handler.Admit returns this error, possibly wrapped, to refuse such a node. The transport then
-// replies with the local node's hello instead of a reason for the refusal, and closes the
-// connection. The refused node verifies that hello as usual, and learns the new timeline from it.
+// ErrOldTimeline means that a dialing node has data from before the cluster's latest restore or
+// recovery: its Hello.Timeline is lower than the local node's. Handler.Admit returns this error,
+// possibly wrapped, to refuse such a node. The transport then replies with the local node's hello
+// instead of a reason for the refusal, and closes the connection. The refused node verifies that
+// hello as usual, and learns the new timeline from it.
 var ErrOldTimeline = errors.New("its cluster was restored or recovered without it")
 
 // withCalledID returns h under the ID that a caller knows. A member that had rejoined gets its plain name
