@@ -17,16 +17,16 @@ import (
 
 var errTrimLogOnly = fmt.Errorf("%w: a trim", ErrLogOnly)
 
-// Trim removes old entries from a group that has no state machine. The argument first is the index
-// of the first entry to keep. Trim can be called on any replica. It blocks until this replica knows
-// that the trim is committed, or until ctx is done. After a successful Trim, [Group.Record] fails
-// for the removed entries. Their disk space is freed in whole segments, and a reader of
-// [Group.Ledger] still sees an entry until its segment is freed. Trimming entries that are already
-// trimmed does nothing.
+// Trim removes the oldest entries of a log-only group (a group without a state machine). The
+// argument "first" is the index of the first entry to keep. Trim can be called on any replica. It
+// blocks until this replica knows that the trim is committed, or until ctx is done. After a
+// successful Trim, [Group.Record] fails for the removed entries. Their disk space is freed in whole
+// segments. A removed entry can still be read through [Group.Ledger] until its segment is freed.
+// Trimming entries that are already trimmed does nothing.
 //
-// Trim returns ErrLogOnly if the group has a state machine, and ErrNotCommitted if first is more
-// than one above the index of the last committed entry. Trim's other errors are those of
-// [Group.Append] with AppendOptions.Forward set. After ErrUncertain the call can be repeated.
+// Trim returns ErrLogOnly for stores and your own state machines. It returns ErrNotCommitted if
+// "first" is greater than the commit index plus 1. Trim's other errors are those of [Group.Append]
+// with AppendOptions.Forward set. It is safe to retry Trim after ErrUncertain.
 func (g *Group) Trim(ctx context.Context, first Index) error {
 	if g.r.opts.Factory != nil {
 		return errTrimLogOnly
@@ -124,8 +124,8 @@ func (rt *retention) freesSegment(first Index) bool {
 	return uint64(rt.ledger.End()) > second && rt.segmentAt(second) < first
 }
 
-// First returns the lowest log index that this replica has not yet trimmed, whether through
-// [Group.Trim], through retention or after a snapshot. It does not block.
+// First returns the index at which this replica's log begins. Earlier entries have been trimmed,
+// either by [Group.Trim] or automatically. First does not block.
 func (g *Group) First() Index { return max(g.r.ledger.BaseID().Index+1, g.trimmedTo()) }
 
 func (g *Group) trimmedTo() Index { return Index(g.r.progress.trimmedTo.load()) }

@@ -9,11 +9,12 @@ import (
 type ChangeKind uint8
 
 const (
-	// AddLearner adds a non-voting member. With MemberChange.Promote, it becomes a voter once it
-	// has caught up.
+	// AddLearner adds a non-voting member. If MemberChange.Promote is set, the member becomes a voter
+	// once it has caught up.
 	AddLearner ChangeKind = 1
-	// AddVoter adds a voter, or promotes a learner, without waiting for it to catch up. The group
-	// may be unable to commit until the new voter has caught up, so prefer AddLearner with Promote.
+	// AddVoter adds a voter or promotes a learner. It does not wait for the member to catch up. The
+	// group may be unable to commit until the new voter has caught up, so prefer AddLearner with
+	// Promote.
 	AddVoter ChangeKind = 2
 	// RemoveMember removes a voter or learner from the group.
 	RemoveMember ChangeKind = 3
@@ -26,7 +27,8 @@ const (
 	SetAddress ChangeKind = 6
 	// SetPriority changes how much a member is preferred as leader.
 	SetPriority ChangeKind = 7
-	// SetDirectory sets Member.Directory of a member that has none yet.
+	// SetDirectory records the UUID of a member's data directory (Member.Directory). A UUID that is
+	// already recorded cannot be changed.
 	SetDirectory ChangeKind = 8
 )
 
@@ -42,7 +44,7 @@ func (k ChangeKind) String() string {
 	return names[k]
 }
 
-// MemberChange is one requested change to a group's membership, its [Configuration]. Repeating a
+// MemberChange is one requested change to a group's membership (see [Configuration]). Repeating a
 // change that is already in effect does nothing.
 type MemberChange struct {
 	Kind ChangeKind
@@ -55,7 +57,8 @@ type MemberChange struct {
 	// MaxPriority. Priority is ignored if the node to add is already a member.
 	Priority uint16
 	// Promote applies to AddLearner. If it is set, the leader makes the learner a voter once the
-	// learner has caught up. A node that is already a voter stays one.
+	// learner has caught up. With Promote, adding a node that is already a voter does not demote that
+	// node.
 	Promote bool
 	// Replaces applies to AddLearner with Promote. It names the member to remove when the learner is
 	// promoted. If Replaces is [None], no member is removed.
@@ -65,8 +68,8 @@ type MemberChange struct {
 	Directory [16]byte
 	// Force skips the check that a majority of the new voters is reachable (Core.CheckChange).
 	// Setting Force on one change skips the check for all changes that are passed in the same call.
-	// If a forced change leaves no such majority, the group is unavailable until enough voters
-	// return.
+	// If a majority of the new voters is unreachable after a forced change, the group is unavailable
+	// until enough voters return.
 	Force bool
 }
 

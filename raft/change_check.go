@@ -45,10 +45,11 @@ const (
 	voterHealthy                     // it can store entries
 )
 
-// CheckChange starts checking whether the group could still commit entries after a call of
-// [Core.ChangeMembers] with the same arguments: a majority of the new voters must respond and be
-// able to store entries. CheckChange does not change the membership. ChangeChecked returns the
-// result. Starting another check replaces the running check.
+// CheckChange starts checking whether the group could still commit entries after a membership
+// change. The arguments are those of [Core.ChangeMembers]. For the check to pass, a majority of the
+// new voters must respond and be able to store entries. The new voters are all members that would
+// vote after the change. CheckChange does not change the membership. Call [Core.ChangeChecked] to
+// get the result. Starting another check replaces the running check.
 //
 // CheckChange returns false if there is nothing to check, because the voters stay the same or a
 // change has Force set. CheckChange's errors are those of ChangeMembers. The core does not retain
@@ -80,12 +81,14 @@ func (c *Core) CheckChange(changes []MemberChange, seen *EntryID) (begun bool, e
 	return true, nil
 }
 
-// RequireWholeLog makes the check that CheckChange started stricter. Use it for a group whose state
-// machine refers to old log entries (statemachine.Retainer). A new member can take hours to fetch
-// those entries, so a voter counts toward the majority only if it has every entry that was
-// committed when the check began. Each learner that the change promotes must also have all those
-// committed entries before the check times out. Otherwise the check fails with a [*ChangeError].
-// RequireWholeLog does nothing unless CheckChange has started a check.
+// RequireWholeLog adds conditions to the running check of a membership change (see
+// [Core.CheckChange]). Use it for a group whose state machine refers to old log entries
+// (statemachine.Retainer). A new member can take hours to fetch those entries.
+//
+// With RequireWholeLog, a voter counts toward the majority only if it has caught up: it must have
+// every entry that was committed when the check began. Each learner that the change promotes must
+// catch up too. If such a learner is still behind when the check times out, the check fails with a
+// [*ChangeError]. RequireWholeLog does nothing unless CheckChange has started a check.
 func (c *Core) RequireWholeLog() {
 	if c.check != nil {
 		c.check.wholeLog = true
@@ -105,18 +108,19 @@ func (c *Core) promotedTooEarly() *peer {
 
 // ChangeChecked reports whether the check that CheckChange started has finished. Call ChangeChecked
 // after each Step and Tick until done is true. The check passes as soon as a majority of the new
-// voters has responded and can store entries. If more than one voter is added or removed, a
-// majority of the old voters must meet the same conditions. [Core.RequireWholeLog] adds further
-// conditions. Once the check has passed, call ChangeMembers immediately.
+// voters (all members that would vote after the change) has responded and can store entries. If
+// more than one voter is added or removed, a majority of the old voters must meet the same
+// conditions. [Core.RequireWholeLog] adds further conditions. Once the check has passed, call
+// ChangeMembers immediately.
 //
-// If there is no such majority after two ElectionTimeouts, the check fails with an error that wraps
-// ErrNoMajority and names the missing voters. ChangeChecked returns a *NotLeaderError if this
-// replica is no longer the leader. It returns ErrConfigurationPending if the configuration has
+// If a required majority is still missing after two ElectionTimeouts, the check fails with an error
+// that wraps ErrNoMajority and names the missing voters. ChangeChecked returns a *NotLeaderError if
+// this replica is no longer the leader. It returns ErrConfigurationPending if the configuration has
 // changed meanwhile, or if no check is running.
 //
-// A voter without disk space normally does not count toward the majority. The exception is a group
-// whose current voters would fail the check too. The change may be needed to repair such a group,
-// so voters without disk space count once the two ElectionTimeouts have passed.
+// A voter without disk space normally does not count toward the majority. However, the change may
+// be needed to repair a group that already lacks a majority of voters that can store entries. In
+// such a group, voters without disk space count once the two ElectionTimeouts have passed.
 func (c *Core) ChangeChecked() (done bool, err error) {
 	k := c.check
 	switch {

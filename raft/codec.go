@@ -23,8 +23,8 @@ const (
 )
 
 // AppendConfiguration appends the encoding of a configuration (docs/format/log.md, "Configuration")
-// to dst and returns the extended slice. It accepts the empty configuration, which has no members
-// and is not joint. It panics on any other configuration that fails Validate.
+// to dst and returns the extended slice. It panics if c fails [Configuration.Validate], unless c is
+// the empty configuration (no members, and Joint is false).
 func AppendConfiguration(dst []byte, c Configuration) []byte {
 	if err := encodable(c); err != nil {
 		panic(err)

@@ -53,7 +53,8 @@ func (c *Core) advanceCommit() {
 }
 
 // SyncedByVoters returns the last index that every voter is known to have made durable, or 0 if
-// this replica is not the leader. In a joint configuration, both the old and the new voters count.
+// this replica is not the leader. During a membership change that uses a joint [Configuration],
+// both the old and the new voters count.
 func (c *Core) SyncedByVoters() Index {
 	if c.role != Leader {
 		return 0

@@ -25,15 +25,15 @@ type Config struct {
 	ID NodeID
 	// Seed seeds the core's only source of randomness, which picks the election timeouts.
 	Seed uint64
-	// Boot identifies this run of the replica, and must differ from the Boot of every earlier run. It
-	// is part of every ReadID that the core creates, and varies the election timeouts from run to
-	// run.
+	// Boot distinguishes the restarts of a replica: use a new value each time that the replica
+	// starts. Boot is part of every [ReadID] that the core creates, and is mixed into the random
+	// election timeouts.
 	Boot uint64
-	// ElectionTimeout determines how soon a failure is detected in a group that is sending heartbeats
-	// (see QuietAfter). A voter starts an election if it has not heard from a leader for a random
-	// time between one and two timeouts. The voter waits longer if other voters have a higher
-	// priority, or if its disk is stalled or full. A leader steps down if it has not heard from a
-	// quorum for one timeout. Default 500 ms.
+	// ElectionTimeout determines how soon a failure is detected. It does not apply while an idle
+	// group has stopped its heartbeats (see QuietAfter). A voter starts an election if it has not
+	// heard from a leader for a random time between one and two timeouts. The voter waits longer if
+	// other voters have a higher priority, or if its disk is stalled or full. A leader steps down if
+	// it has not heard from a quorum for one timeout. Default 500 ms.
 	ElectionTimeout time.Duration
 	// HeartbeatInterval is the time between a leader's periodic heartbeats. It must not exceed a
 	// third of ElectionTimeout. Default 75 ms.
@@ -41,9 +41,9 @@ type Config struct {
 	// MaxAppendBytes limits the total size of the encoded entries in one append message. The size is
 	// an estimate (docs/safety.md, "Sizes"), and a single entry may exceed the limit. Default 1 MiB.
 	MaxAppendBytes uint64
-	// A leader pauses sending entries to a peer while at least MaxInflightBytes bytes or
-	// MaxInflightMessages appends are unacknowledged by that peer. MaxInflightBytes defaults to
-	// 16 MiB, and MaxInflightMessages to 256.
+	// MaxInflightBytes and MaxInflightMessages limit the total size and the number of the append
+	// messages that one peer has not acknowledged. At either limit, the leader pauses sending entries
+	// to that peer. MaxInflightBytes defaults to 16 MiB, and MaxInflightMessages to 256.
 	MaxInflightBytes    uint64
 	MaxInflightMessages int
 	// MaxUncommittedBytes limits the estimated size of a leader's uncommitted entries. Propose
@@ -69,9 +69,9 @@ type Config struct {
 	CommitTimeout time.Duration
 	// PreferenceDelay is how long a leader waits before it transfers leadership to a voter of higher
 	// priority. That voter must have been reachable and caught up for this long, and the leader must
-	// have led for this long. If such a transfer fails, or leadership soon returns to this node, the
-	// time for which this node must lead before the next attempt doubles. That time grows to at most
-	// 64 times PreferenceDelay. Default 5 s.
+	// have led for this long. The leader backs off if the transfer fails, or if leadership soon
+	// returns to this node. Each backoff doubles the wait before the next attempt, up to 64 times
+	// PreferenceDelay. Default 5 s.
 	PreferenceDelay time.Duration
 	// LeaseDuration, if not 0, enables leader leases, which [Core.LeaseRead] requires. The leader
 	// then uses heartbeats to ask its followers not to vote for another node for this long.
@@ -82,11 +82,11 @@ type Config struct {
 	// ClockDrift is how far the monotonic clocks of two nodes may drift apart during one
 	// LeaseDuration. The default is a tenth of LeaseDuration.
 	ClockDrift time.Duration
-	// QuietAfter, if not 0, is how long a group must be idle before it becomes quiet (quiesces). For
-	// the group to become quiet, all peers must also be caught up, and no voter may have a higher
-	// priority than the leader. A quiet group has no heartbeats or election timers, so the caller
-	// must detect dead nodes itself; see docs/safety.md, "Quiet groups". QuietAfter must be 0 or at
-	// least HeartbeatInterval.
+	// QuietAfter, if not 0, is how long a group must be idle before it becomes quiet, which means
+	// that it stops sending heartbeats. For the group to become quiet, all peers must also be caught
+	// up, and no voter may have a higher priority than the leader. A quiet group has no heartbeats or
+	// election timers, so the caller must detect dead nodes itself; see docs/safety.md, "Quiet
+	// groups". QuietAfter must be 0 or at least HeartbeatInterval.
 	QuietAfter time.Duration
 }
 

@@ -24,11 +24,12 @@ type Member struct {
 	ID NodeID
 	// Address is the node's peer address, as host:port. The core does not interpret it.
 	Address string
-	// Voter is true if the member votes. In a joint configuration, it is true if the member is one
-	// of the incoming (new) voters.
+	// Voter is true if the member votes. In a joint configuration (see [Configuration]), Voter is
+	// true if the member votes after the membership change. Such members are the incoming (new)
+	// voters.
 	Voter bool
-	// WasVoter is true if the member is one of the outgoing (old) voters. It is valid only in a
-	// joint configuration.
+	// WasVoter is true if the member voted before the membership change in progress. Such members are
+	// the outgoing (old) voters. WasVoter may be set only in a joint configuration.
 	WasVoter bool
 	// Leaves is true if the member is removed when the joint configuration ends. It requires
 	// WasVoter to be true and Voter to be false.
@@ -52,14 +53,15 @@ type Member struct {
 	Directory [16]byte
 }
 
-// Configuration is a group's membership. It can represent a joint configuration, the intermediate
-// step of a membership change in which elections and commits need majorities of both the outgoing
-// (old) and the incoming (new) voters (Raft thesis §4.3). A member with neither Voter nor WasVoter
-// set is a learner. A replica that joins a group starts with the zero Configuration, which has no
-// members, and learns the membership from the leader.
+// Configuration is a group's membership. A change that adds or removes more than one voter passes
+// through an intermediate step, called a joint configuration (Raft thesis §4.3). In a joint
+// configuration, elections and commits need a majority of the outgoing (old) voters and a majority
+// of the incoming (new) voters. A member with neither Voter nor WasVoter set is a learner. A
+// replica that joins a group starts with the zero Configuration, which has no members, and learns
+// the membership from the leader.
 type Configuration struct {
-	// Joint is true if decisions need both a majority of the Voter members and a majority of the
-	// WasVoter members.
+	// Joint is true in a joint configuration. Member.WasVoter then marks the old voters, and
+	// Member.Voter marks the new voters.
 	Joint bool
 	// Members is sorted by ID and has no duplicates.
 	Members []Member
@@ -204,8 +206,8 @@ func (c Configuration) Clone() Configuration {
 	return Configuration{Joint: c.Joint, Members: slices.Clone(c.Members)}
 }
 
-// String lists the voters, the outgoing voters if the configuration is joint, and the learners:
-// "(n1 n2 n3)&&(n1 n2) learners=(n4)".
+// String lists the voters and then the learners. In a joint configuration, the outgoing (old)
+// voters follow "&&", as in "(n1 n2 n3)&&(n1 n2) learners=(n4)".
 func (c Configuration) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%v", c.Voters())

@@ -131,7 +131,7 @@ type Core struct {
 	lastHandedOut Index
 }
 
-// New returns a core that resumes from the replica's durable state, given in the argument at. New
+// New returns a core that resumes from the replica's durable state, given in the argument "at". New
 // fails if cfg is invalid or the state is inconsistent. The core retains at.Base.Configuration and
 // at.Configurations, which must not be modified.
 func New(cfg Config, at Restart) (*Core, error) {
@@ -229,9 +229,9 @@ func (at *Restart) validateTables() (errs []error) {
 // the entries, but not their bodies. It uses the time of the latest Tick as the current time.
 //
 // Step returns a *ProtocolError if it detects that a correct peer would not have sent the message.
-// The core discards that message, but may already have adopted its term. For an invalid
-// configuration entry, Step returns an error of another type. That error wraps [ErrMalformed] if
-// the entry cannot be decoded. No message makes Step panic.
+// The core discards that message, but may already have adopted its term. If the message carries an
+// invalid configuration entry, Step returns an error that is not a *ProtocolError. That error wraps
+// [ErrMalformed] if the entry cannot be decoded. No message makes Step panic.
 func (c *Core) Step(m Message, entries []Entry) error {
 	if err := c.checkMessage(&m, entries); err != nil {
 		return err

@@ -9,11 +9,11 @@ import (
 const Forever Monotonic = math.MaxInt64
 
 // Deadline returns the time at which the next Tick is due. An earlier Tick would only record the
-// time, so the caller may skip such a Tick. The deadline is in the past while the core has
-// something to check on every Tick. The deadline is [Forever] while an idle group has stopped its
-// timers (see Config.QuietAfter). Otherwise the deadline is at most an eighth of an ElectionTimeout
-// away, because the core treats a long gap between Ticks as a process pause. A call of any other
-// method may change the deadline.
+// time, so the caller may skip such a Tick. A deadline in the past means that no Tick may be
+// skipped for now. The deadline is [Forever] while an idle group has stopped its timers (see
+// Config.QuietAfter). Otherwise the deadline is at most an eighth of an ElectionTimeout away,
+// because the core treats a long gap between Ticks as a process pause. A call of any other method
+// may change the deadline.
 //
 // The core uses the time of the latest Tick as the current time. A caller that has skipped Ticks
 // must therefore call Tick before any other method.

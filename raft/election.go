@@ -9,11 +9,14 @@ import (
 // maxRank bounds how far a low priority delays an election.
 const maxRank = 5
 
-// Tick advances the core's clock to the time now, and runs the core's timers. Call Tick about every
-// 10 ms, or use Deadline to skip calls. Read the clock only after the previous call to the core has
-// returned. With leader leases, a follower promises not to vote for another node for
-// Config.LeaseDuration. That period starts at the time passed to the next Tick, so a stale reading
-// would end the period too early. A Tick with an earlier time than a previous Tick is ignored.
+// Tick advances the core's clock to the given time, and runs the core's timers. Call Tick about
+// every 10 ms, or use Deadline to skip calls.
+//
+// Read the time that you pass to Tick only after the previous call to the core has returned. Leader
+// leases depend on this order. On receiving a heartbeat, a follower promises not to vote for
+// another node for Config.LeaseDuration. The promise is timed from the next Tick, so a stale clock
+// reading would end the promise too early. A Tick with an earlier time than a previous Tick is
+// ignored.
 func (c *Core) Tick(now Monotonic) {
 	if !c.started {
 		c.start(now)
@@ -102,11 +105,13 @@ func (c *Core) hasActiveLeader() bool {
 }
 
 // Unreachable reports to the core that the connection to a peer broke. A leader then sends that
-// peer no appends until the peer responds. In a group without leader leases (Config.LeaseDuration),
-// a voter that loses the connection to its leader starts an election early, unless it hears from
+// peer no appends until the peer responds.
+//
+// A voter that loses the connection to its leader starts an election early, unless it hears from
 // the leader first. Before that election, the voter waits 0.1 to 0.3 ElectionTimeouts, or longer if
-// it has a low priority or a stalled or full disk. With leases, the voter waits for the normal
-// timeout, because an earlier election would fail.
+// it has a low priority or a stalled or full disk. In a group with leader leases
+// (Config.LeaseDuration), the voter waits for the normal election timeout instead, because an
+// earlier election would fail.
 func (c *Core) Unreachable(id NodeID) {
 	if c.leader == id || c.role == Leader && c.peer(id) != nil {
 		c.recordActivity()

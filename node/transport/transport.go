@@ -14,7 +14,8 @@ type Class uint8
 const (
 	// Control carries small messages that must not be delayed, such as heartbeats and votes.
 	Control Class = 1
-	// Bulk carries Raft's append messages, which replicate log entries, and [KindCall] frames.
+	// Bulk carries the Raft messages that replicate log entries. It also carries requests between
+	// replicas, such as forwarded writes ([KindCall]).
 	Bulk Class = 2
 	// Image carries snapshots.
 	Image Class = 3
@@ -49,8 +50,8 @@ const (
 	// KindBeat is a heartbeat of a whole node rather than of one group. It has no body, and its head
 	// is empty or holds a [Mark].
 	KindBeat uint8 = 3
-	// KindCall is a request from one replica to another, such as a write that is forwarded to the
-	// leader, or the response to such a request.
+	// KindCall is a request from one replica to another, or the response to that request. An example
+	// is a write that is forwarded to the leader.
 	KindCall uint8 = 4
 	// MaxKind is the highest kind that Send accepts.
 	MaxKind uint8 = 239
@@ -79,10 +80,10 @@ var (
 	ErrRemoved = errors.New("transport: the peer was removed")
 )
 
-// Handler receives a transport's frames and events. Its methods are called in order for one
-// connection, and may be called concurrently for different connections. The methods may call Send
-// and Disconnect, and must not call Start or Close. No method is called after Transport.Close has
-// returned.
+// Handler receives a transport's frames and events. For one connection, its methods are called in
+// the order of the events. Calls for different connections may be concurrent. The methods may call
+// Send and Disconnect, and must not call Start or Close. No method is called after Transport.Close
+// has returned.
 type Handler interface {
 	// Admit decides whether to accept a peer whose handshake message, h, has passed the transport's
 	// own checks. dialed is true if this node opened the connection. Admit may block, for example to
@@ -100,23 +101,25 @@ type Handler interface {
 	Connected(peer raft.NodeID, c Class)
 	// Disconnected is called when an established connection with the peer has broken. Frames in
 	// flight on that connection are lost. dialed is true if this node had opened the connection.
-	// Disconnected is called at most once per connection, before any frame is delivered from the
-	// connection that replaces it. If dialed is true, Disconnected is also called before Admit is
-	// called for the replacement. If dialed is false, Admit may be called first.
+	//
+	// Disconnected is called at most once per connection. If a new connection replaces the broken
+	// one, Disconnected is called before the new connection delivers any frame. For an outgoing
+	// connection, Disconnected also precedes the new connection's Admit call. For an incoming
+	// connection, those two calls can come in either order.
 	Disconnected(peer raft.NodeID, c Class, dialed bool, err error)
-	// Refused is called when either side refuses a handshake; reason says which side refused and
-	// why. peer is the ID that this node dialed or, for an incoming connection, the ID that the
-	// other side claims. peer is raft.None if no ID is known. Refused peers retry, so Refused can
-	// be called often.
+	// Refused is called when either side refuses a handshake; reason says which side refused and why.
+	// For an outgoing connection, peer is the ID of the node that was dialed. For an incoming
+	// connection, peer is the ID that the other side claims. peer is raft.None if no ID is known.
+	// Refused peers retry, so Refused can be called often.
 	Refused(peer raft.NodeID, reason string)
 }
 
 // Transport sends frames to peers and receives frames from them. An implementation must be safe for
 // concurrent use; only the transports of a [ManualNetwork] are exempt.
 type Transport interface {
-	// Start starts listening and dialing as the node that hello describes. hello.To and hello.Class
-	// are ignored. Call Start only once. Start fails if hello is invalid, for example if it lacks
-	// Node, ClusterName, Format or Directory.
+	// Start starts accepting connections and dialing peers. hello identifies this node in the
+	// handshakes. hello.To and hello.Class are ignored. Call Start only once. Start fails if hello is
+	// invalid, for example if it lacks Node, ClusterName, Format or Directory.
 	Start(hello Hello, handler Handler) error
 	// SetPeers replaces the set of peers to dial. Each peer's addresses are tried in order. A wrong
 	// address only costs time, because the handshake verifies the peer's identity. Links to nodes
@@ -128,9 +131,9 @@ type Transport interface {
 	SetPeers(peers map[raft.NodeID][]string)
 	// Send writes the frames to a peer, in order, as one batch. It may block until they are written
 	// or the write times out, and does not retain the frames. Nothing was sent if Send returns
-	// ErrNotConnected, ErrClosed, or a *wire.FrameError for a frame that is too large or has an
-	// invalid Kind. After any other error the link is broken, and any number of the frames may have
-	// arrived.
+	// ErrNotConnected or ErrClosed. Send also sends nothing if a frame is too large or has an invalid
+	// Kind, and then returns a *wire.FrameError. After any other error the link is broken, and any
+	// number of the frames may have arrived.
 	Send(to raft.NodeID, c Class, frames []Frame) error
 	// Disconnect closes the connection on which peer sends frames of class c to this node, for
 	// example after a malformed frame. err is passed to Handler.Disconnected, and the peer

@@ -28,7 +28,7 @@ type Fabric struct {
 // waitTimeout is how long the kit waits for an expected event.
 const waitTimeout = 30 * time.Second
 
-// Run runs the conformance tests. newFabric is called for each case.
+// Run runs the conformance tests. It calls newFabric once for each subtest.
 func Run(t *testing.T, newFabric func(t testing.TB) Fabric) {
 	cases := []struct {
 		name string
@@ -126,7 +126,7 @@ func (b *Bench) peers(ids ...raft.NodeID) map[raft.NodeID][]string {
 	return peers
 }
 
-// Recorder returns a new recorder for StartAs.
+// Recorder returns a new [Recorder] to pass to [Bench.StartAs].
 func (b *Bench) Recorder() *Recorder { return NewRecorder(b.board) }
 
 // Pair starts two nodes that dial each other and waits until they are connected in both directions
@@ -152,8 +152,9 @@ func (b *Bench) AwaitLinks(n *Node, peer raft.NodeID) {
 	})
 }
 
-// Await waits until cond returns true, and fails the test after 30 s. cond should depend only on
-// the bench's recorders, because Await might not call cond again until a recorder records a call.
+// Await waits until cond returns true, and fails the test after 30 s. Await may sleep until one of
+// the bench's Recorders records a handler call, so cond should depend only on what those Recorders
+// have recorded.
 func (b *Bench) Await(what string, cond func() bool) {
 	b.Helper()
 	deadline := time.NewTimer(waitTimeout)

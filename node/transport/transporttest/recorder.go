@@ -7,7 +7,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Board wakes the goroutines that wait for a Recorder to record a call.
+// Board notifies waiting goroutines whenever a [Recorder] records a call of one of its
+// transport.Handler methods. Several Recorders can share a Board.
 type Board struct {
 	mu      sync.Mutex
 	changed chan struct{} // guarded by mu
@@ -31,13 +32,13 @@ func (b *Board) change() {
 	b.changed = make(chan struct{})
 }
 
-// Admission holds the arguments of a call of Admit.
+// Admission holds the arguments of a call of [Recorder.Admit].
 type Admission struct {
 	Hello  transport.Hello
 	Dialed bool
 }
 
-// Received holds the arguments of a call of Receive.
+// Received holds the arguments of a call of [Recorder.Receive].
 type Received struct {
 	From       raft.NodeID
 	Class      transport.Class
@@ -67,7 +68,8 @@ type Recorder struct {
 
 var _ transport.Handler = (*Recorder)(nil)
 
-// NewRecorder returns a recorder that admits all peers and signals board after each call.
+// NewRecorder returns a recorder that admits all peers by default. The recorder notifies board
+// after each call that it records.
 func NewRecorder(board *Board) *Recorder {
 	return &Recorder{
 		board:        board,
