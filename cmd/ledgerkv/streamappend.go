@@ -46,8 +46,8 @@ func streamAppendVerb() cli.Verb {
 		Name: "stream append", Args: "NAME BODY...", Min: 2, Max: -1,
 		Short: "append messages to a stream",
 		Long: `Appends each BODY to the stream NAME as one message, all in one transaction, and prints the offset
-and the revision of each message. The stream is created if it does not exist. A BODY of - is read
-from standard input.
+and the revision of each message. The stream is created if it does not exist. One BODY may be -,
+for standard input.
 
 To write keys in the same transaction, or to make the append conditional, use "txn".`,
 		Examples: [][2]string{
