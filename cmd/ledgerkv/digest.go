@@ -40,7 +40,7 @@ func ledgerDigestVerb() cli.Verb {
 	return cli.Verb{
 		Name: "ledger digest", Args: "DIR", Min: 1, Max: 1,
 		Short: "print the log checksums of stopped nodes, to compare replicas",
-		Long: `Prints one line for each log under DIR. The line shows the indexes of the first and last entries,
+		Long: `Prints one line for each log under DIR. For a nonempty log, the line shows the first and last index,
 the byte positions at which the log begins and ends, and the chained checksum of the last entry.
 That checksum also covers all earlier entries, so equal checksums at the same index indicate that
 two replicas agree up to that index. Use --at to compare replicas that stopped at different indexes.
@@ -52,7 +52,7 @@ a log's checksum, it exits with an error and skips the remaining logs.`,
 			{"@ ledger digest ledgerkv-dev --group kv --at 1000", "print the checksum of one group at entry 1000"},
 		},
 		Exits: map[int]string{
-			cli.ExitNotFound: "a log has no checksum for the index given by --at, or an entry is out of sequence",
+			cli.ExitNotFound: "the --at index is outside a log, or a damaged log has an entry out of sequence",
 			cli.ExitFailed:   "a log could not be read, or another error occurred",
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {

@@ -47,8 +47,8 @@ several nodes. A line shows the entry's index, term, kind, byte position in the 
 time. The next fields are the lengths in bytes of the whole stored entry and of its body, and the
 body's CRC. After the CRC comes a chained checksum, which covers this entry and all earlier entries.
 
-The node must be stopped, unless you pass --live. The command changes no files. If it finds a
-damaged entry, it reports the damage and exits with an error; run "ledger verify" for details.`,
+The node must be stopped, unless you pass --live. The command changes no files. If it reports
+damage, it exits with an error; run "ledger verify" for details.`,
 		Examples: [][2]string{
 			{"@ ledger dump ledgerkv-dev/n1 --group log --bodies", "print a log with its bodies"},
 			{"@ ledger dump ledgerkv-dev/n1 --from 100 --to 110 -o json", "print a range of entries as JSON lines"},

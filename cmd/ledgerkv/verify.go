@@ -126,12 +126,12 @@ func ledgerVerifyVerb() cli.Verb {
 several nodes. For each group, the command checks the log records and their checksum chain, the
 GROUP file, the base file (which records where the log begins), the segment indexes and the
 snapshots. For a node, it checks the NODE file, the journal, the syntax of config.json, and Pebble's
-files if the node uses that engine. docs/format.md describes the directory's files.
+files if the node uses that engine. docs/format.md describes these files.
 
-The command prints each problem that it finds; docs/recovery.md explains the repairs. For a run of
-damaged log records, it prints the file, byte offset and entry index at which the run begins.
-Nonzero bytes past the end of a log do not count as damage, because power failures, truncations and
-reused files leave such bytes. Stop the nodes first, or pass --live.`,
+The command prints the problems that it finds; docs/recovery.md explains the repairs. One problem
+can hide others. After a crash, a damaged recent record can look like the end of the log. Nonzero
+bytes past the end do not count as damage, because power failures, truncations and reused files
+leave such bytes. Stop the nodes first, or pass --live.`,
 		Examples: [][2]string{
 			{"@ ledger verify ledgerkv-dev/n1", "check one node"},
 			{"@ ledger verify ledgerkv-dev", "check all nodes"},
