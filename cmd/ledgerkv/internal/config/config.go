@@ -21,7 +21,7 @@ const FileName = "config.json"
 type Config struct {
 	// The node's permanent ID, unique in its cluster. Default: `n1`.
 	ID string `json:"id"`
-	// The cluster's permanent name. Nodes of different clusters refuse each other. Default:
+	// The cluster's permanent name. Nodes refuse peers with another cluster name. Default:
 	// `ledgerkv`.
 	Cluster string `json:"cluster"`
 	// The address to listen on for clients. Default: see [default addresses](#default-addresses).
