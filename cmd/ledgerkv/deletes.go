@@ -20,18 +20,18 @@ func deletesVerb() cli.Verb {
 		Short: "list recent large deletes, and the revisions to pass to undo",
 		Long: `Lists recent deletes of at least --min-keys keys, oldest first. Each line shows the revision and
 time of the delete, the number of keys, the revision to pass to "undo", and the keys' common prefix.
-Keys removed because their lease ended count as deleted. Deletes of fewer than --min-keys keys can
-be combined into one line if they are at most a second apart and their keys share the first path
-segment, such as topics/.
+Keys removed because their lease ended count as deleted. A series of smaller deletes can count as
+one delete if no pause in the series exceeds a second and the keys share their first path segment,
+such as topics/.
 
 To find the deletes, the command replays the part of the store's Raft log that the cluster retains.
 With authentication, reading the log requires a role with the rule "admin *". With --archive, the
-command instead searches the backups under the last "timeline" heading that "backup list" prints.
+command searches only the backups under the last "timeline" heading that "backup list" prints.
 $TMPDIR needs space for the whole store.
 
 When the replay starts from a snapshot, earlier deletes are found only if they are still in the
-snapshot's revision history. Deletes found in that history have no timestamp, and can be older than
---since. The command does not detect a series of small deletes there.`,
+snapshot's revision history. Those deletes have no timestamp, can be older than --since, and are not
+combined into a series.`,
 		Examples: [][2]string{
 			{"@ deletes", "list recent large deletes"},
 			{`@ deletes --since "72h ago" --min-keys 1000 --archive /backups/prod`, "search an archive"},

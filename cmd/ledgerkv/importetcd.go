@@ -44,8 +44,8 @@ its revision, the import prints a warning and continues.
 
 With --follow, the command keeps running after the initial copy. It copies changes to keys and
 renews the copied leases until you interrupt it. To switch over, wait for the first "carried over"
-line, and stop etcd's clients. Interrupt the command once it stops printing output. Only then start
-the clients on LedgerKV. When interrupted, the command exits with an error if etcd has revisions
+line, and stop etcd's clients. Interrupt the command once it has printed nothing for a few seconds.
+Only then start the clients on LedgerKV. When interrupted, the command fails if etcd has revisions
 that were not copied.
 
 --timeout does not limit the total duration of the import. After the initial copy, an import with

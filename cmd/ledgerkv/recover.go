@@ -32,12 +32,12 @@ command then discards the first entry after each gap, and keeps only the longest
 consecutive entries.
 
 Use this command only if a majority of the voters is permanently lost. Keep the other old members
-stopped; the recovered node refuses their connections. Old members that restart and cannot reach the
-recovered node keep running. If they form a majority of the old cluster, they can elect a leader and
-continue as a second cluster.
+stopped; the recovered node refuses their connections. If a majority of the old voters restart and
+cannot reach the recovered node, they can elect a leader and continue as a second cluster.
 
 Afterwards, start the recovered node with --allow-join. Then start each further node with an empty
-directory and its usual settings, except "replace". Add the flags that this command prints.
+directory and its usual settings, but without the "replace" setting. Add --allow-join, --join, and
+--seeds with the recovered node's peer address.
 
 The clock of the machine that runs this command must be correct, because the command uses the time
 to raise each store's revision above the lost cluster's revisions. A watch that resumes from a

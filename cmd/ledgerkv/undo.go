@@ -30,7 +30,7 @@ The changes are ordinary writes with new revisions. A large undo takes several t
 is not atomic. You can repeat an interrupted undo while the past state is still available. Pass the
 same revision or absolute time. The command skips and reports keys for these reasons:
 
-  conflict     another client wrote the key after the command had read it
+  conflict     the key changed after the command had read it
   lease-ended  the key had a lease that has ended; --detach-ended restores the key without a lease
   lock         the key belongs to a lock or an election
 
