@@ -17,8 +17,8 @@
 //
 // # Using a store
 //
-//   - Read with [Store.Get] and [Store.Range], or at one revision with [Store.View]. Reads are
-//     linearizable by default; a [ReadLevel] selects a weaker level.
+//   - Read with [Store.Get] and [Store.Range]. Use [Store.View] to make several reads at the same
+//     revision. Reads are linearizable by default; a [ReadLevel] selects a weaker level.
 //   - Write with [Store.Put], [Store.Delete] and [Store.CompareAndSwap], on any node.
 //   - Build a transaction with [If] or [Do], and run it with [Store.Txn].
 //   - Follow changes with [Store.Watch]. By default, old revisions are compacted by age and size;
@@ -27,15 +27,15 @@
 //     Package kv/coord adds locks, elections and exactly-once writes.
 //   - Copy all keys with [Store.Backup] and [Restore].
 //
-// After [ErrUncertain] a write may or may not have happened. [Store] lists the other errors.
-// Requests and results are aliases of the types in package kv/model. Package client uses the same
-// types.
+// If a write returns [ErrUncertain], you can't tell whether the write takes effect. [Store] lists
+// the other errors. The request and result types are aliases of types in package kv/model. Package
+// client uses the same types.
 //
 // Package kv/kvtest runs a cluster in memory for your tests.
 //
 // # Names that most programs don't need
 //
 // [NewFactory] and [Attach] run a store on a node that was opened with package node. [Frontend] and
-// [Port] are for serving a protocol of your own. [Machine], [Watcher], [Demand] and the functions
-// that encode log entries, such as [AppendPut], are deprecated.
+// [Port] are for serving a protocol of your own. [Machine], [Watcher] and [Demand] are deprecated.
+// So are the functions that encode log entries, such as [AppendPut].
 package kv

@@ -32,8 +32,8 @@ func (k EngineKind) Validate() error {
 
 // EngineOptions are the settings of a node's engines. Zero values mean the defaults.
 type EngineOptions struct {
-	// Dir is the directory for Pebble, shared by all groups of the node and created when needed.
-	// Required for Pebble.
+	// Dir is the directory of the Pebble database, which the node's stores share. The directory is
+	// created when needed. Required for Pebble.
 	Dir string
 	// CacheBytes is the memory for Pebble's caches; see pebble.Options. Default 80 MiB; at least 1 MiB.
 	CacheBytes int64
@@ -48,7 +48,7 @@ type EngineOptions struct {
 // pebbleDisk is a node's file system that can also hold Pebble's files, as in package kvtest.
 type pebbleDisk interface{ ConfigurePebble(*pebble.Options) }
 
-// Factory opens the state machines of a node's key-value groups. It implements
+// Factory opens the state machines of a node's key-value stores. It implements
 // statemachine.Factory, and is safe for concurrent use.
 type Factory struct {
 	kind EngineKind
@@ -67,9 +67,10 @@ var (
 	_ statemachine.Discarder = (*Factory)(nil)
 )
 
-// NewFactory returns a [Factory] for the given kind of engine. It does not open the engine yet. The
-// Pebble engine reserves disk space with a placeholder file. If the disk is nearly full, NewFactory
-// deletes that file so that the node can start.
+// NewFactory returns a [Factory] for the given kind of engine. It does not open the engine yet.
+//
+// A Pebble database keeps a placeholder file to reserve disk space. If the disk is nearly full,
+// NewFactory deletes the placeholder file so that the node can start.
 func NewFactory(kind EngineKind, opts EngineOptions) (*Factory, error) {
 	if err := kind.Validate(); err != nil {
 		return nil, err
@@ -86,8 +87,8 @@ func NewFactory(kind EngineKind, opts EngineOptions) (*Factory, error) {
 	return &Factory{kind: kind, opts: opts}, nil
 }
 
-// Open opens a state machine; see statemachine.Factory. With Pebble, Open fails if that state
-// machine is already open.
+// Open opens the state machine of one store; see [statemachine.Factory]. With Pebble, Open fails if
+// that state machine is already open.
 func (f *Factory) Open(at statemachine.Place) (statemachine.Machine, error) {
 	if f.kind == BTree {
 		return kvmachine.NewMachine(btree.New()), nil
@@ -115,9 +116,9 @@ func (f *Factory) Drop(at statemachine.Place) error {
 	return store.Drop(at.Group, at.Epoch)
 }
 
-// Epochs lists the epochs for which a group has data; see [statemachine.Factory]. An epoch is the
-// generation number of a replica's state machine. It increases whenever the node installs a
-// snapshot from the leader.
+// Epochs returns the numbers of the copies of a group's state that are in the Pebble database.
+// These numbers are called epochs; see [statemachine.Place]. With the BTree engine, Epochs returns
+// nil.
 func (f *Factory) Epochs(group uint64, _ string) ([]uint64, error) {
 	if f.kind == BTree {
 		return nil, nil
@@ -177,8 +178,9 @@ func (f *Factory) RemoveDiscarded() error {
 	return pebble.RemoveAside(f.opts.Dir, f.pebbleOptions())
 }
 
-// Stop makes writes to Pebble fail with [statemachine.ErrClosed] if they would otherwise wait for a
-// resource such as disk space; see [statemachine.Stopper].
+// Stop keeps a full disk from blocking the node's shutdown; see [statemachine.Stopper]. After Stop,
+// a write to Pebble that has to wait for a resource, such as disk space, fails with
+// [statemachine.ErrClosed].
 func (f *Factory) Stop() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -200,8 +202,8 @@ func (f *Factory) Waits() error {
 	return f.store.Waits()
 }
 
-// Scrub returns a function that checks Pebble's files for corruption, one piece per call; see
-// [statemachine.Scrubber].
+// Scrub returns a function that checks Pebble's files for corruption. Each call of the function
+// checks the next part of the files; see [statemachine.Scrubber].
 func (f *Factory) Scrub() (next func() (int, error)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

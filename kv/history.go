@@ -13,7 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// How much history a store keeps by default.
+// The default limits on the age and size of a store's history; see [Store.KeepHistory].
 const (
 	DefaultKeepHistory  = 10 * time.Minute
 	DefaultHistoryBytes = 128 << 20
@@ -32,18 +32,22 @@ const (
 )
 
 // KeepHistory compacts the store periodically. An overwritten or deleted value stays readable for
-// the duration keep, or up to about 10% longer. The value is compacted sooner if the keys and
-// values written since it was replaced exceed a size limit. That limit is the argument bytes or
-// half the size of the store's latest snapshot, whichever is larger. A zero keep means
-// DefaultKeepHistory, and a zero bytes means DefaultHistoryBytes. A negative keep disables
-// compaction. A snapshot that is being written delays freeing the space of compacted values.
+// the duration keep, or up to about 10% longer. Heavy writing can shorten that time: an old value
+// is also compacted once enough data has been written since it was replaced. The argument bytes
+// sets this amount, counting keys and values. If half the size of the store's latest snapshot is
+// more than bytes, that amount applies instead.
+//
+// A zero keep means DefaultKeepHistory, and a zero bytes means DefaultHistoryBytes. A negative keep
+// disables automatic compaction. The space of compacted values may not be freed until a snapshot in
+// progress is complete.
 //
 // While KeepHistory is running, this node uses keep and bytes as its history limits. The node
 // ignores the limits in Options or AttachOptions, and the limits that other members have set. If
-// several calls run at once, the strictest limits apply. If the store has no [Host] and was
-// attached without history limits (see [Attach]), the first call of KeepHistory turns the default
-// limits off. From then on, this node compacts such a store automatically only while KeepHistory is
-// running.
+// several calls run at once, the strictest limits apply.
+//
+// A store from [Attach] uses the default limits until the first call of KeepHistory. So does a
+// store from [AttachWith] that was given no limits. On such a store, the default limits stay off
+// after KeepHistory returns.
 //
 // Call KeepHistory on every replica, because only the current leader proposes compactions.
 // KeepHistory blocks until ctx is done or the replica closes or fails, and returns the

@@ -83,8 +83,8 @@ type HostedGroup struct {
 	// Engine is the store's storage engine, or empty for another kind of group.
 	Engine EngineKind
 	// Err is set if the replica is damaged and was not opened. Err is a *node.RepairingError if the
-	// host will open the group after a repair. Otherwise Err normally wraps a
-	// *ledger.CorruptionError.
+	// replica is being repaired, after which the host opens the group. Otherwise Err normally wraps
+	// a *ledger.CorruptionError.
 	Err error
 }
 
@@ -105,7 +105,8 @@ func OpenHost(ctx context.Context, opts HostOptions) (*Host, error) {
 // NewHost does not modify the node's data directory. A port that can't be bound is reported as a
 // *ListenError.
 //
-// The caller must call [Host.Close] or [Host.Stop], unless [Host.Open] fails.
+// The caller must call [Host.Close] or [Host.Stop]. If [Host.Open] fails, it closes the host
+// itself.
 func NewHost(opts HostOptions) (*Host, error) {
 	if err := opts.Validate(); err != nil {
 		closeListeners(opts.Frontends)
@@ -160,8 +161,10 @@ func (h *Host) Groups() []HostedGroup {
 }
 
 // Store returns the named store. It returns nil if there is no such store, or if the store is
-// damaged or not open yet. Use Host.Groups to tell these cases apart. Calling [Store.Close] on the
-// result does nothing, except on the store that [Open] returned, where it closes the host.
+// damaged or not open yet. Use Host.Groups to tell these cases apart.
+//
+// If the result is the store that the function [Open] returned, [Store.Close] closes the whole
+// host. For the host's other stores, Store.Close does nothing.
 func (h *Host) Store(name string) *Store { return h.hosted(name).Store }
 
 // Group returns the named group, of any kind. It returns nil if there is no such group, or if the

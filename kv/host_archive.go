@@ -21,20 +21,21 @@ import (
 // lowest ID backs up all groups. After a failover, that group's new leader takes over.
 //
 // The cluster keeps accepting writes if archiving fails. The failure is logged, counted in the
-// metrics and shown as a warning in the node's status. While archiving fails, each replica keeps up
-// to 1 GiB of log that it would otherwise trim.
+// metrics and shown as a warning in the node's status. So that archiving can catch up later, each
+// replica delays trimming up to 1 GiB of log entries that are not archived yet.
 type ArchiveOptions struct {
 	// Storage is the destination, which all nodes must share. Default: no archiving.
 	Storage archive.Storage
-	// Encrypt and KeyID work like the fields of the same names in archive.Options. Default: no
-	// encryption.
+	// Encrypt encrypts the data before it is archived, and KeyID identifies the encryption key; see
+	// [archive.Options]. Default: no encryption.
 	Encrypt func(plain []byte) ([]byte, error)
 	KeyID   string
 	// Interval is the time from the start of one backup to the start of the next. Default 5 s; at
 	// least 100 ms.
 	Interval time.Duration
-	// SnapshotEvery controls how often a backup copies a new snapshot of a group's state in
-	// addition to its log entries; see archive.BackupOptions.SnapshotEvery. Default 24 hours.
+	// SnapshotEvery is how old a group's last archived snapshot may get before a backup takes a new
+	// one. In between, backups copy the group's new log entries. For details, see
+	// [archive.BackupOptions.SnapshotEvery]. Default 24 hours.
 	SnapshotEvery time.Duration
 	// Keep is how long backups are retained; see archive.Archive.Prune. Keep also applies to manual
 	// backups in the same archive. Default: nothing is removed.

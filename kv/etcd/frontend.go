@@ -24,8 +24,8 @@ type PortOptions struct {
 	Address string
 	// Listener is an open listener to use instead of Address. The host closes the listener.
 	Listener net.Listener
-	// Advertise is the address that etcd's member list reports for this port, host:port. Default:
-	// the listener's address.
+	// Advertise is the host:port at which clients can reach this port. It appears in the response
+	// to etcd's MemberList RPC. Default: the listener's address.
 	Advertise string
 	// Store names the store to serve. Default: the store with the lowest group ID.
 	Store string
@@ -33,7 +33,8 @@ type PortOptions struct {
 	MaxConns int
 	// Limits bound the size of requests.
 	Limits Limits
-	// ExplicitAuth and TLS12 work like the fields of the same names in Options.
+	// ExplicitAuth keeps authentication disabled when the first user is added through this port;
+	// see [Options.ExplicitAuth]. TLS12 makes the port accept TLS 1.2 in addition to TLS 1.3.
 	ExplicitAuth, TLS12 bool
 }
 
@@ -44,7 +45,7 @@ type PortOptions struct {
 // The port uses the node's TLS certificate, if the node has one. If the host also has a port for
 // LedgerKV's own clients (see [server.Frontend]), the two ports share users, quotas and metrics.
 // Until the host has opened the store, the port closes each connection at once, so that clients try
-// another member. The port's kv.Endpoint is named "etcd".
+// another member. To get the port's advertised address, pass "etcd" to [kv.Host.Addr].
 func Frontend(port PortOptions) kv.Frontend {
 	return kv.Frontend{
 		Endpoints: []kv.Endpoint{

@@ -43,13 +43,14 @@ const (
 // Limits bound the requests of etcd's clients. Zero values mean the defaults, which are the same as
 // etcd's defaults. Give all nodes the same limits, because each node enforces only its own limits.
 type Limits struct {
-	// MaxTxnOps is etcd's --max-txn-ops: the maximum number of comparisons in a transaction, and of
-	// operations in each branch. The range is 1 to 16,384; default 128. All branches together,
-	// nested ones included, can have at most 16,384 operations.
+	// MaxTxnOps corresponds to etcd's --max-txn-ops. It limits the number of comparisons in a
+	// transaction. It also limits the number of operations in each branch (Then or Else). The range
+	// is 1 to 16,384; default 128. Regardless of MaxTxnOps, a transaction can have at most 16,384
+	// operations in total, including those of nested transactions.
 	MaxTxnOps int
-	// MaxRequestBytes is etcd's --max-request-bytes: the size of the largest put or transaction. It
-	// can be from 1 KiB to 4,088 KiB, and a request of that size must fit into a log entry of the
-	// store. Default 1.5 MiB.
+	// MaxRequestBytes is etcd's --max-request-bytes: the size of the largest put or transaction.
+	// The range is 1 KiB to 4,088 KiB; default 1.5 MiB. The upper bound is lower if the store has a
+	// small SegmentSize, because a request must fit into one Raft log entry.
 	MaxRequestBytes int
 }
 

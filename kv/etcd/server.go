@@ -39,25 +39,27 @@ type Options struct {
 	Address string
 	// TLS secures the connections. If TLS is nil, the connections are not encrypted.
 	TLS *secure.Identity
-	// TLS12 makes the port accept TLS 1.2 as well, for clients without TLS 1.3.
+	// TLS12 makes the port accept TLS 1.2 in addition to TLS 1.3.
 	TLS12 bool
 	// ExplicitAuth keeps authentication disabled when the first user is added through this port, as
 	// etcd does. A client then enables authentication with etcd's AuthEnable RPC, and an
 	// administrator can disable it with AuthDisable. Enabling or disabling authentication is a
-	// replicated change, and applies to all ports. ExplicitAuth needs the store's log to use entry
-	// format 7; see docs/upgrading.md.
+	// replicated change, and applies to all ports. ExplicitAuth needs version 7 or later of the
+	// store's log entry format; see docs/upgrading.md.
 	ExplicitAuth bool
 	// Server is the node's server for LedgerKV's own protocol. The etcd port uses it to
-	// authenticate clients and check their rights; see package kv/access. If Server is nil, all
-	// clients are anonymous, and can access keys only while authentication is disabled in Store.
-	// Without a Server, users that are kept in other stores are ignored.
+	// authenticate clients and check their rights; see package kv/access.
+	//
+	// If Server is nil, all clients are anonymous. They can access keys only while authentication
+	// is disabled in [Options.Store]. Enabling authentication in another store of the node does not
+	// keep them out.
 	Server *server.Server
 	// Members returns the members of the cluster and their addresses. By default only this node is
 	// listed.
 	Members func(ctx context.Context) []Member
-	// MaxConns limits the connections of each listener. Default: about half of the file descriptors
-	// that remain after the node has reserved some for its data files and peer connections, but at
-	// most 16,384.
+	// MaxConns limits the connections of each listener. The default is about half of the spare file
+	// descriptors, but at most 16,384. Spare descriptors are those that the node does not reserve
+	// for data files and peer connections.
 	MaxConns int
 	// Limits bound the size of requests.
 	Limits Limits

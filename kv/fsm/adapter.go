@@ -15,8 +15,8 @@ import (
 
 // Factory returns a state machine factory to use in kv.MachineGroup or node.GroupOptions. The node
 // may call newMachine repeatedly and on any goroutine, for example to install a snapshot. Each call
-// must return a new machine in the initial state, which shares no mutable memory with earlier
-// machines.
+// must return a new machine in the initial state. The new machine must not share mutable memory
+// with earlier machines.
 func Factory[M Machine](newMachine func() M) statemachine.Factory {
 	return &factory{newMachine: func() Machine { return newMachine() }}
 }

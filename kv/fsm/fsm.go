@@ -12,24 +12,25 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// Machine is a deterministic state machine whose state is in memory. While Apply or Restore runs,
-// no other method of the machine runs, and neither does a function passed to Replica.Read or
-// Replica.ReadLocal. Snapshot may run at the same time as reads.
+// Machine is a deterministic state machine whose state is in memory. Apply and Restore have
+// exclusive access to the machine. They never overlap with another method, or with a function
+// passed to Replica.Read or Replica.ReadLocal. Snapshot may run at the same time as reads.
 //
-// If a method panics, or returns an error other than those described below, the replica stops. The
-// methods of Replica then fail with a *kv.FailedError that wraps the cause. The node's other groups
-// keep running.
+// If a method panics or returns an error, the replica stops. The exceptions are [ErrRejected] from
+// Apply, and failures of the io.Writer or io.Reader that the node passes to the method. The methods
+// of Replica then fail with a *kv.FailedError that wraps the cause. The node's other groups keep
+// running.
 type Machine interface {
-	// Apply applies a committed entry. It is called at most once per entry on each Machine value,
-	// in log order. The result can have at most MaxResultBytes bytes. Replica.Propose returns a
-	// copy of the result.
+	// Apply applies a committed entry. A Machine value receives entries in log order, and never
+	// receives the same entry twice. The result can have at most MaxResultBytes bytes.
+	// Replica.Propose returns a copy of the result.
 	//
 	// Apply must depend only on the state and the entry, and not on a clock, random numbers, map
 	// iteration order or I/O. Apply must not block, because one goroutine applies the entries of all
 	// groups of a node. To refuse an entry, return an error that wraps ErrRejected.
 	Apply(entry Entry) (result []byte, err error)
-	// Snapshot writes the whole state to w, and must not modify the state. Replicas may encode the
-	// same state as different bytes, as happens with a gob-encoded map. w is buffered and streams to
+	// Snapshot writes the whole state to w, and must not modify the state. The encoding need not be
+	// deterministic, so you can encode a map with gob, for example. w is buffered and streams to
 	// disk. If a write to w fails, the snapshot is abandoned and the error that Snapshot returns is
 	// ignored.
 	//
@@ -41,12 +42,12 @@ type Machine interface {
 }
 
 // Freezer is a Machine that keeps applying entries while a snapshot is written. Implement Freezer
-// if Snapshot would delay [Replica.Propose] for too long.
+// if Snapshot is slow, because [Replica.Propose] waits while Snapshot runs.
 type Freezer interface {
 	Machine
 	// Freeze is called in place of Snapshot, while Apply is not running. It must quickly capture
-	// the state, for example by copying a map. The returned function writes that state as Snapshot
-	// would, while Apply continues.
+	// the state, for example by copying a map. The returned function must write the captured state
+	// in the same format as Snapshot. It can run concurrently with Apply.
 	Freeze() (write func(w io.Writer) error)
 }
 
@@ -62,8 +63,8 @@ type Entry struct {
 	Body []byte
 }
 
-// MaxResultBytes limits the size of the result of Machine.Apply, and of the text of an error that
-// wraps ErrRejected.
+// MaxResultBytes is the maximum size of a result of Machine.Apply. If Apply returns an error that
+// wraps ErrRejected, the error's text is truncated to this size.
 const MaxResultBytes = 4 << 20
 
 // ErrRejected lets a [Machine] refuse an entry without stopping the replica. If Machine.Apply
@@ -108,10 +109,12 @@ func Attach[M Machine](group *node.Group) (*Replica[M], error) {
 // to the leader. When Propose succeeds, this replica has applied the entry. Propose does not keep
 // body.
 //
-// After kv.ErrUncertain the entry may have been applied, or may be applied later. An error that
-// wraps ErrRejected comes from the machine. After any other error the proposal has had no effect. A
-// body of more than min(SegmentSize/4, 16 MiB) - 64 bytes fails with kv.ErrTooLarge, where
-// SegmentSize is the group's setting.
+// If Propose returns kv.ErrUncertain, the entry may have been applied, or may be applied later. An
+// error that wraps ErrRejected means that Machine.Apply refused the entry. After any other error
+// the proposal has had no effect.
+//
+// The maximum size of body is min(SegmentSize/4, 16 MiB) - 64 bytes, where SegmentSize is the size
+// of the group's log files. A larger body fails with kv.ErrTooLarge.
 func (r *Replica[M]) Propose(ctx context.Context, body []byte) ([]byte, error) {
 	if limit := r.group.MaxBody(); len(body) > limit {
 		problem := fmt.Sprintf("expected at most %d bytes, found %d", limit, len(body))
@@ -138,7 +141,8 @@ func (r *Replica[M]) Propose(ctx context.Context, body []byte) ([]byte, error) {
 //
 // Several reads can run at once, but this replica applies no entries while a read is running. So
 // the function read should return quickly, and must not call the Replica's methods. The function
-// must not modify the machine, nor keep the machine or its maps and slices after it returns.
+// must not modify the machine. It must not keep references to the machine, or to the machine's maps
+// and slices.
 func (r *Replica[M]) Read(ctx context.Context, read func(M) error) error {
 	if _, err := r.group.Barrier(ctx); err != nil {
 		return err
@@ -149,7 +153,7 @@ func (r *Replica[M]) Read(ctx context.Context, read func(M) error) error {
 // ReadLocal is like Read, but does not contact other nodes, so the state may be out of date. After
 // a restart, ReadLocal waits until the replica has replayed its log, so that the state is not older
 // than it was before the restart. After a crash, the replica may need a leader to tell it which
-// entries are committed. If the group has no leader in that case, ReadLocal fails with
+// entries are committed. If the replica needs a leader and knows of none, ReadLocal fails with
 // kv.ErrNotReady.
 func (r *Replica[M]) ReadLocal(ctx context.Context, read func(M) error) error {
 	if err := r.group.WaitApplied(ctx, 0); err != nil && !errors.Is(err, node.ErrNotAdmitted) {

@@ -29,8 +29,8 @@ type DialOptions struct {
 	Endpoints []string
 	// TLS secures the connections. If TLS is nil, the connections are not encrypted.
 	TLS *tls.Config
-	// User and Password are the credentials of a user who can read all keys, or empty if
-	// authentication is disabled. To copy all users and roles, log in as root.
+	// User and Password are the credentials of a user who can read all keys. Leave them empty if
+	// authentication is disabled in etcd. To copy all users and roles, log in as root.
 	User, Password string
 	// Timeout limits each attempt at a request. After a temporary failure, the request is retried
 	// until Timeout has passed and every endpoint has been tried. Default 10 s.

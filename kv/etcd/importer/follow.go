@@ -55,16 +55,16 @@ func sizeOf(events []*mvccpb.Event) (bytes int64) {
 // initial copy, Follow waits until etcd is reachable again.
 //
 // Follow runs until ctx is done, and then returns ctx's error. It also returns the last etcd
-// revision that was copied, which is 0 if the initial copy is incomplete. Follow fails with
+// revision that was copied, or 0 if the initial copy is incomplete. Follow fails with
 // model.ErrCompacted if etcd has compacted changes that Follow has not read yet. It fails with
-// model.ErrLeaseNotFound if a copied lease has expired because the store was unreachable for longer
-// than the lease's TTL.
+// model.ErrLeaseNotFound if a copied lease expires in the store. A lease can expire if Follow can't
+// reach the store for longer than the lease's TTL.
 //
-// When ctx is done, Follow copies etcd's users and roles before it returns. It skips them if the
-// initial copy is incomplete.
+// When ctx is done, Follow copies etcd's users and roles before it returns. If the initial copy is
+// incomplete, users and roles are not copied.
 //
-// Stop Follow before clients move to the store. Otherwise their leases expire in etcd, and Follow
-// copies the resulting deletes.
+// Stop Follow before clients move to the store. Otherwise the clients' leases expire in etcd, and
+// Follow deletes the attached keys from the store.
 func Follow(ctx context.Context, from *Etcd, to Store, opts Options) (revision int64, err error) {
 	f := &follower{from: from, backlog: &backlog{revisions: make(chan []*mvccpb.Event, maxBacklog)}}
 	err = withWriter(ctx, to, opts, func(ctx context.Context, w *writer) error {

@@ -24,42 +24,44 @@ type Store interface {
 	LeaseStatus(ctx context.Context, id model.LeaseID) (model.LeaseStatus, error)
 }
 
-// Options are the settings of an import. The callbacks are optional. They are called one at a time,
-// and block the import.
+// Options are the settings of an import. The callbacks are optional. The import calls them one at a
+// time, and waits for each to return.
 type Options struct {
 	// Overwrite allows importing into a store that has keys. The import deletes all existing keys
 	// before it writes etcd's keys.
 	Overwrite bool
-	// SkipUsers leaves out etcd's users and roles. The import then never enables authentication. Set
-	// SkipUsers if the destination is an embedded store and the cluster keeps its users in a
-	// different store. The import can't detect that the users belong in a different store, and the
-	// imported users would have no effect on access control.
+	// SkipUsers leaves out etcd's users and roles. The import then never enables authentication.
+	//
+	// A cluster with several stores keeps its users in only one of them. Set SkipUsers if you
+	// import into one of the other stores through a *kv.Store. Otherwise the users are copied
+	// without an error, but have no effect on access control.
 	SkipUsers bool
 	// Users is called at the end of the import with a summary of the copied users and roles. If the
 	// import has enabled authentication, the summary has the new token of the user root. That token
 	// is not reported anywhere else. If Users is nil, the import skips users and roles with a
 	// warning, to avoid locking you out.
 	Users func(Users)
-	// Progress is called after each batch of keys is written, with the completed fraction of the
-	// copy, up to 1. Follow calls it only during the initial copy.
+	// Progress is called as batches of keys are written. The argument is the fraction of the copy
+	// that is complete, from 0 to 1. Follow calls it only during the initial copy.
 	Progress func(done float64)
 	// Reached is called by Follow with the last etcd revision that has been copied. The first call
 	// follows the initial copy. Further calls are made every second if the revision has changed.
 	Reached func(revision int64)
-	// Waiting is called with the last error while Follow waits for an unreachable etcd, at most
-	// once per DialOptions.Timeout.
+	// Waiting is called while Follow can't reach etcd, at most once per DialOptions.Timeout. The
+	// argument is the error of the latest attempt.
 	Waiting func(err error)
-	// Warn is called for problems that don't stop the import. For example, the store's revision
-	// could not be raised, some users were not copied, or the store allows unauthenticated access
-	// although etcd does not. By default, warnings go to slog's default logger.
+	// Warn is called for problems that don't stop the import. For example, it is called if the
+	// store's revision could not be raised or some users were not copied. It is also called if etcd
+	// requires authentication but the store does not. By default, warnings go to slog's default
+	// logger.
 	Warn func(err error)
 }
 
 var (
 	// ErrNotEmpty means that the store holds keys and Options.Overwrite is not set.
 	ErrNotEmpty = errors.New("the store is not empty")
-	// ErrSameStore means that the source is the destination store itself, served through package
-	// kv/etcd.
+	// ErrSameStore means that the import would copy a store into itself: the source address is an
+	// etcd port of the destination store.
 	ErrSameStore = errors.New("the source is the store itself")
 )
 
@@ -79,10 +81,10 @@ func FromSnapshot(ctx context.Context, path string, to Store, opts Options) (rev
 	return c.revision, withWriter(ctx, to, opts, func(ctx context.Context, w *writer) error { return w.copy(ctx, c) })
 }
 
-// FromEtcd copies the latest revision of a running etcd into a store, and returns that revision. No
-// key was written if the error is ErrSameStore or ErrNotEmpty. A key or value larger than
-// [model.MaxKeyBytes] or [model.MaxValueBytes] causes [model.ErrTooLarge] before any key is
-// written.
+// FromEtcd copies the current contents of a running etcd into a store. It returns the etcd revision
+// at which it read the keys. No key was written if the error is ErrSameStore or ErrNotEmpty. A key
+// or value larger than [model.MaxKeyBytes] or [model.MaxValueBytes] causes [model.ErrTooLarge]
+// before any key is written.
 func FromEtcd(ctx context.Context, from *Etcd, to Store, opts Options) (revision int64, err error) {
 	err = withWriter(ctx, to, opts, func(ctx context.Context, w *writer) error {
 		c, err := readOther(ctx, from, w)

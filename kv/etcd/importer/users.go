@@ -27,8 +27,8 @@ type Users struct {
 	// Users and Roles are the numbers of users and roles that the import added to the store.
 	Users, Roles int
 	// Token is a new token for the user root, and may be the only way to log in. It is set if the
-	// import has enabled authentication. It is also set if the import has tried to enable
-	// authentication and does not know whether that succeeded.
+	// import has enabled authentication. It is also set if the outcome of the request to enable
+	// authentication is unknown.
 	Token string
 }
 
