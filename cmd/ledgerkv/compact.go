@@ -19,11 +19,12 @@ func compactVerb() cli.Verb {
 		Short: "discard a store's old history, by revision or age",
 		Long: `Makes the revisions before REVISION unreadable, and frees their space in the background. Current
 values are not affected. You can no longer start a read or a watch at a discarded revision.
-A watch that has fallen behind can fail. Compaction can't be undone, and requires admin rights.
+A running watch that still needs such a revision can fail. Compaction can't be undone, and requires
+admin rights.
 
-Instead of REVISION, you can pass --older-than with a duration. The command then discards only
-history that is older than that duration. At least one reachable replica must have been running for
-that long, because a replica that restarts no longer knows how old its revisions are.`,
+To discard history by age, pass --older-than DURATION instead of REVISION. A reachable replica must
+have been running for at least DURATION, because a replica that restarts no longer knows how old its
+revisions are.`,
 		Examples: [][2]string{
 			{"@ compact 1500", "keep revision 1500 and later ones"},
 			{"@ compact --older-than 1h --dry-run", "preview a compaction by age"},

@@ -44,12 +44,12 @@ missing key. "count" compares the number of keys with the prefix. "offset" compa
 the stream's next message will get. "generation" compares a number that changes when the stream is
 deleted and created again. For a missing stream, "offset" and "generation" are 0.
 
-"add" adds NUMBER to the value of KEY and prints the sum. NUMBER, the value and the sum must be
-signed 64-bit decimal integers. A missing key counts as 0. "append" appends a message to a stream
-and prints the message's offset. A branch may write each key only once.
+"add" adds NUMBER to the value of KEY and prints the sum. Both operands must be decimal int64
+values, and the sum must not overflow. A missing key counts as 0. "append" appends a message to a
+stream and prints the message's offset. A branch may write each key only once.
 
 An unquoted word that starts with # begins a comment. Put a word in double quotes if it contains a
-space or a double quote. Go's escapes work inside the quotes, as in "a\"b\"\n\xff".
+space or a double quote. Go string escapes work inside the quotes, as in "a\"b\"\n\xff".
 
 Flags that select a read level, such as --local, require a read-only transaction.`
 
