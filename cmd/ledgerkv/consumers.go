@@ -105,9 +105,9 @@ func streamForgetVerb() cli.Verb {
 		Name: "stream forget", Args: "NAME CONSUMER", Min: 2, Max: 2,
 		Short: "delete a consumer",
 		Long: `Deletes CONSUMER of the stream NAME, including its saved offset. First stop every process that runs
-the consumer: the command fails while "stream consumers" counts any under INSTANCES. A process that
-was killed or cannot reach the cluster is counted until its session expires (see stream.Options.TTL
-in the Go API). If the consumer runs again later, it behaves like a new consumer.`,
+the consumer: the command fails while "stream consumers" shows INSTANCES above 0. A process that was
+killed or cannot reach the cluster is counted until its lease expires (see stream.Options.TTL in the
+Go API). If the consumer runs again, it behaves like a new consumer.`,
 		Examples: [][2]string{{"@ stream forget orders billing", "delete a consumer"}},
 		Exits:    map[int]string{cli.ExitNotFound: "the consumer does not exist"},
 		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out format) error {

@@ -65,7 +65,7 @@ time. Not every entry holds data; for example, each leader starts its term with 
 			{"@ log get 7", "print an entry"},
 			{"@ log get 7 -o json", "include the entry's position and time"},
 		},
-		Exits: map[int]string{cli.ExitNotFound: "the entry does not exist yet, or has been trimmed"},
+		Exits: map[int]string{cli.ExitNotFound: "no entry is committed at INDEX yet, or the entry was trimmed"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format
@@ -123,7 +123,7 @@ entry.`,
 			{"@ log tail --from 1 --follow=false", "print a log that was never trimmed, and exit"},
 			{"@ log tail --from 1 --count 100", "print the first 100 data entries of a log that was never trimmed"},
 		},
-		Exits: map[int]string{cli.ExitNotFound: "the next entry to print has been trimmed"},
+		Exits: map[int]string{cli.ExitNotFound: "the next entry to read has been trimmed"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var t tail
 			t.conn.define(flags, "log")
