@@ -22,9 +22,9 @@ func devVerb() cli.Verb {
 		Name: "dev", Closes: true,
 		Short: "run a local cluster for development",
 		Long: `Starts a cluster of server processes on this machine, with a store "kv" and a log "log". In a new
-cluster, node i uses the port base+10i+1 for clients, base+10i+2 for peers, and base+10i+3 for
-health checks and metrics (the admin port), where i counts from 1 and base is --base-port. The log
-messages of the nodes that "dev" starts go to server.log in each node's directory.
+cluster, node n1 listens on --base-port plus 11 for clients, plus 12 for peers, and plus 13 for
+health checks and metrics (the admin port). Each further node's ports are 10 higher. Each node that
+"dev" starts writes its log messages to server.log in its own directory.
 
 Once "dev" prints "ready", you can kill nodes to see what happens. A killed node stays down, and
 "dev" prints the command that restarts it. Ctrl-C stops all nodes except those that you restarted

@@ -76,13 +76,13 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 			"n1=host:port,n2=host:port or DLedger's n0-host:port;n1-host:port")
 	flags.Var(&f.join, "join", "start a new node that will be added to an existing cluster")
 	flags.StringVar(&f.seeds, "seeds", "",
-		"peer `addresses` of some members, host:port,...; a new node that is not in --peers joins through them")
+		"peer `addresses` of some members, host:port,...; a new node not in --peers asks them to add it")
 	flags.StringVar(&f.replace, "replace", "", "`ID` of a lost member that this node replaces; needs --seeds")
 	flags.Var(&f.rejoin, "rejoin", "if the data directory was lost, rejoin the cluster under the same ID")
 	flags.Var(&f.allowJoin, "allow-join", "accept new nodes that ask to join with --seeds")
 	flags.StringVar(&f.clients, "clients", "",
 		"client addresses of the `members`, in the syntax of --peers\n(default derived from each "+
-			"member's peer address; this node's address defaults to --client, if set)")
+			"member's peer address and, for this node, from --client)")
 	flags.StringVar(&f.engine, "engine", "", "storage `engine` of the stores: pebble or btree (default pebble)")
 	flags.StringVar(&f.groups, "groups", "",
 		"the cluster's `groups`, as id:name:kind,..., where kind is kv or log (default 1:kv:kv,2:log:log)")
