@@ -31,7 +31,7 @@ var families = []family{
 			"initial members. A node that joins a cluster reports 1 even before it is added.",
 		func(m *Monitor) float64 { return float64(oneIf(m.node.Load() != nil && m.node.Load().Admitted())) }),
 	ofNode("node_rollbacks_total",
-		"Times that this node detected that its data directory was cloned or reset to an older copy. "+
+		"Times that this node confirmed that its data directory was cloned or reset to an older copy. "+
 			"A missing or damaged RUNS file in that directory can also count as a reset.", rollbacks),
 	metric("problems", "check",
 		"Number of problems and warnings that /readyz lists, by health check. A check of the whole "+
@@ -68,8 +68,8 @@ var families = []family{
 		"1 for the replica's current role, 0 for the other roles. All are 0 unless the replica is running.",
 		replicaRoles),
 	metric("replica_up", "group",
-		"0 if the replica has stopped, failed to open, or lost its state machine's data. 1 while the "+
-			"replica runs, including while it fetches older log entries after receiving a snapshot.",
+		"1 while the replica works; 0 if it has stopped, failed to open, or lost its state machine's "+
+			"data. Fetching older log entries after receiving a snapshot counts as working.",
 		replicasUp),
 	ofReplicas("replica_has_leader", "1 while the replica knows a leader.",
 		func(s *Status) int { return oneIf(s.Role.Leader != "") }),
@@ -90,7 +90,7 @@ var families = []family{
 		"1 while the replica, or a storage engine on this node, lacks disk space or another resource for writing.",
 		func(s *Status) int { return oneIf(s.DiskFull) }),
 	ofReplicas("replica_refuses_entries",
-		"1 while the replica falls behind because of a lasting lack of space for the leader's entries.",
+		"1 while a lasting lack of space keeps the replica from storing the leader's entries.",
 		func(s *Status) int { return oneIf(fallsBehind(nil, &s.Group) != "") }),
 	ofReplicas("replica_format", "Version of the log entry format that the group uses.",
 		func(s *Status) int { return int(s.Format) }),
@@ -135,11 +135,11 @@ var families = []family{
 		func(s *ConsumerSummary) uint64 { return s.Count }),
 	ofConsumers("stream_consumer_max_lag_messages",
 		"Largest number of messages between a consumer's saved offset and the end of its stream, "+
-			"including messages that retention has removed. If the offset is invalid or belongs to a "+
+			"including messages that retention has removed. If the offset is malformed or belongs to a "+
 			"deleted stream, the count starts at offset 0.",
 		func(s *ConsumerSummary) uint64 { return s.MaxLag }),
 	ofConsumers("stream_consumers_failing",
-		"Consumers with a recorded error or an invalid saved offset, or whose stream or next message was removed.",
+		"Consumers with a recorded error or a malformed saved offset, or whose stream or next message was removed.",
 		func(s *ConsumerSummary) uint64 { return s.Failing }),
 	ofConsumers("stream_consumers_truncated",
 		"1 if the scrape reached its limit on reading consumer state, so the other consumer gauges "+
@@ -186,9 +186,9 @@ var families = []family{
 	ofGroups("images_installed_total", "Deprecated name of ledgerkv_snapshots_installed_total.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotInstalled] }),
 
-	ofPeers("peer_connections_total", "Replication connections that this node established to the peer.",
+	ofPeers("peer_connections_total", "Raft and snapshot connections that this node established to the peer.",
 		func(p *peerCounters) *atomic.Uint64 { return &p.connected }),
-	ofPeers("peer_disconnections_total", "Replication connections to or from the peer that broke or were closed.",
+	ofPeers("peer_disconnections_total", "Raft and snapshot connections to or from the peer that have ended.",
 		func(p *peerCounters) *atomic.Uint64 { return &p.disconnected }),
 	ofPeers("peer_messages_dropped_total",
 		"Raft messages to or from the peer that were dropped because a send failed or a queue was full.",
@@ -209,8 +209,7 @@ var families = []family{
 	metric("memory_budget_used_bytes", "pool", "Bytes reserved in each pool of the memory budget.",
 		func(at *scrape) { byPool(at, at.budgetStats().Used) }),
 	ofNode("memory_budget_refusals_total",
-		"Requests refused because too little of the memory budget was available to their connection, "+
-			"or because the response could never fit.",
+		"Requests and responses refused because of the limits of the memory budget.",
 		func(m *Monitor) float64 { return float64(m.budgetStats().Refusals) }),
 	ofNode("memory_budget_evictions_total", "Connections of slow clients closed to make room in the memory budget.",
 		func(m *Monitor) float64 { return float64(m.budgetStats().Evictions) }),
