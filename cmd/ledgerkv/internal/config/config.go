@@ -44,8 +44,8 @@ type Config struct {
 	EtcdTLS12 bool `json:"etcd_tls12,omitempty"`
 	// The maximum number of comparisons in a transaction at the etcd port, and of operations in each
 	// branch, like etcd's `--max-txn-ops`. The value can be from 1 up to the [native limit on
-	// operations in a branch](limits.md#data-and-requests). At the etcd port, the native limit applies
-	// to all branches together. Default: 128.
+	// operations in a branch](limits.md#data-and-requests). [Other limits](limits.md#the-etcd-port)
+	// also apply. Default: 128.
 	EtcdMaxTxnOps int64 `json:"etcd_max_txn_ops,omitempty"`
 	// The maximum size of a put or a transaction at the etcd port, like etcd's
 	// `--max-request-bytes`. If set, it must be between 1 KiB and the
@@ -172,10 +172,10 @@ type Peer struct {
 	// The address at which other nodes reach the member. To change it, see [how to move a
 	// node](membership.md#other-changes). Required.
 	Peer string `json:"peer"`
-	// The address at which clients reach the member. An address that the member announces itself takes
+	// The address at which clients reach the member. An address announced by the member takes
 	// precedence. Default: see [default addresses](#default-addresses).
 	Client string `json:"client,omitempty"`
-	// The address of the member's admin port. An address that the member reports itself takes
+	// The address of the member's admin port. An address reported by the member takes
 	// precedence. Default: see [default addresses](#default-addresses).
 	Admin string `json:"admin,omitempty"`
 }
@@ -197,8 +197,8 @@ type Group struct {
 	// The size of each segment (log file) in bytes: a power of two from 64 KiB to 1 TiB. It must be
 	// the same on every node and cannot be changed. Default: 16 MiB for a store, 64 MiB for a log.
 	SegmentSize uint64 `json:"segment_size,omitempty"`
-	// How many bytes of log [automatic trimming](#retention) keeps. A store keeps this many bytes
-	// before its latest snapshot, and all of the log after that snapshot. Default: 64 MiB for a store,
+	// The least amount of log that [automatic trimming](#retention) keeps, unless `trim_any_age_from`
+	// applies. A store counts back from its latest snapshot. Default: 64 MiB for a store,
 	// or less [after a large delete](disk-space.md#after-a-large-delete); off for a log.
 	KeepBytes uint64 `json:"keep_bytes,omitempty"`
 	// Logs only. The age after which entries [can be trimmed](#retention), such as `"24h"`. Default:
@@ -236,8 +236,8 @@ type Group struct {
 type Timings struct {
 	// The resolution of Raft's timers, from 1 ms up to `heartbeat`. Default: `"10ms"`.
 	Tick Duration `json:"tick,omitempty"`
-	// The interval between a leader's periodic heartbeats while its group is not idle. It can be at
-	// most a third of `election`. Default: `"75ms"`.
+	// The interval between a leader's periodic heartbeats, at most a third of `election`. An idle group
+	// can pause them. Default: `"75ms"`.
 	Heartbeat Duration `json:"heartbeat,omitempty"`
 	// The [election timeout](#timeouts-and-lease-reads). Default: `"500ms"`.
 	Election Duration `json:"election,omitempty"`
