@@ -16,8 +16,8 @@ import (
 //
 // If a group has no leader for 5 s, Backup fails with archive.ErrNoMajority. With
 // opts.AllowUnconfirmed, Backup instead copies this node's replica of that group, including
-// uncommitted entries. Backup fails with ErrClosed if the host closes. Other errors are those of
-// archive.Archive.Backup.
+// uncommitted entries. Backup fails with ErrClosed if the host closes. For other errors, see
+// [archive.Archive.Backup].
 func (h *Host) Backup(ctx context.Context, a *archive.Archive, opts archive.BackupOptions) (archive.Result, error) {
 	if h.closing.ctx.Err() != nil {
 		return archive.Result{}, ErrClosed

@@ -25,9 +25,11 @@ const (
 // Close shuts the host down gracefully. It cancels the running calls of [Store.WhileOpen], and
 // transfers leadership to other nodes ([Host.HandOver]). It then lets client requests and writes in
 // flight finish, stops the background jobs ([Host.Go]), and closes the node. Later reads and writes
-// fail with ErrClosed. Close waits a limited time for each of these: the WhileOpen calls, the
-// leadership transfers, the requests and the writes (docs/hosting.md). If no wait times out and
-// each group keeps a quorum, no write on any node ends with ErrUncertain because of Close.
+// fail with ErrClosed.
+//
+// The waits for WhileOpen calls, leadership transfers, requests and writes each have a timeout; see
+// docs/hosting.md. Unless a timeout expires or a group loses its quorum, Close makes no write fail
+// with ErrUncertain, on this node or any other.
 //
 // Close interrupts a running [Host.Open]. Further calls of Close wait for the first call and return
 // the same error.
@@ -36,8 +38,8 @@ func (h *Host) Close() error {
 	return h.closeErr
 }
 
-// Stop shuts the host down like [Host.Close], but does not transfer leadership and may interrupt
-// requests, so writes in flight may end with ErrUncertain. No acknowledged write is lost. Use Stop
+// Stop shuts the host down like [Host.Close], but does not transfer leadership. It may interrupt
+// requests, so writes in flight may fail with ErrUncertain. No acknowledged write is lost. Use Stop
 // when the whole cluster stops, or to cut a running Close short.
 func (h *Host) Stop() error {
 	h.graceful.end()
@@ -84,15 +86,16 @@ func (h *Host) close() error {
 	return errors.Join(errs...)
 }
 
-// WhileOpen calls the function do with a context that is canceled when the store's host begins to
-// close. Host.Close waits up to two seconds for the function to return. The store still works
-// during that wait, so the function can release what it holds in the store, such as a lock.
-// coord.WhileLeader uses WhileOpen to resign from its election before the store closes.
+// WhileOpen runs the given function, do. The function's context is canceled when ctx is done or the
+// store's host begins to close. Host.Close waits up to two seconds for the function to return. The
+// store still works during that wait, so the function can release what it holds in the store, such
+// as a lock.
 //
-// WhileOpen returns the function's error. If the function fails because the host is closing, any
-// error other than ErrUncertain is replaced by ErrClosed. If the host is already closing, WhileOpen
-// returns ErrClosed without calling the function. A store that [Attach] returned has no host, so
-// its WhileOpen just calls do(ctx).
+// WhileOpen returns the function's error. If the host's shutdown cancels the function and the
+// function then fails, WhileOpen returns ErrClosed instead. An ErrUncertain from the function is
+// still reported as ErrUncertain. If the host is already closing, WhileOpen returns ErrClosed
+// without calling the function. A store that [Attach] returned has no host, so its WhileOpen just
+// calls do(ctx).
 func (s *Store) WhileOpen(ctx context.Context, do func(context.Context) error) error {
 	h := s.host
 	if h == nil {

@@ -17,15 +17,16 @@ const drainPoll = 50 * time.Millisecond
 
 // Drain prepares the node for maintenance. The node transfers the leadership of its groups to other
 // nodes. Until [Host.Undrain] or a restart, the node avoids becoming a leader, and [Host.Ready]
-// returns an error. The node keeps voting, replicating and serving, and it still leads a group if
-// no other node can.
+// returns an error. The node keeps voting, replicating and serving requests. It still leads a group
+// if no other node can.
 //
 // Drain blocks until the node leads no group. If ctx ends during that wait, Drain returns ctx's
-// error and the node stays drained. Drain fails with ErrNotReady and changes nothing if the node is
-// not open. Drain fails in the same way if a group in which the node votes has no other voter
-// connected to the node. Drain fails with ErrBusy while the audit log's queue is full (see
-// [ObserveOptions]). Drain does not check that the other nodes have a quorum without this node; the
-// command "ledgerkv drain" makes that check.
+// error and the node stays drained.
+//
+// The node must be open. In each group in which the node votes, it must also be connected to
+// another voter. Otherwise Drain fails with ErrNotReady and changes nothing. Drain fails with
+// ErrBusy while the audit log's queue is full (see [ObserveOptions]). Drain does not check that the
+// other nodes have a quorum without this node; the command "ledgerkv drain" makes that check.
 func (h *Host) Drain(ctx context.Context) error {
 	n := h.Node()
 	if n == nil {

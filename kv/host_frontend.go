@@ -16,16 +16,16 @@ import (
 type Frontend struct {
 	// Endpoints are the ports that the host binds for the frontend.
 	Endpoints []Endpoint
-	// Validate, if set, reports every problem with the frontend's settings. Its argument is the
-	// options of the host that is to run the frontend.
+	// Validate, if set, reports every problem with the frontend's settings. It receives the host's
+	// options.
 	Validate func(HostOptions) error
 	// Start creates the server, and is required. The host calls Start after binding the ports of
 	// all frontends and before opening any group. The server must secure its ports with the node's
 	// TLS configuration, if the node has one (node.Options.TLS).
 	Start func(*Host) (FrontendServer, error)
-	// Reload, if set, applies this Frontend's settings to a running server. [Host.Reload] matches
-	// each Frontend in its new options to a running frontend by endpoint name, and calls the new
-	// Frontend's Reload function. The function must not block.
+	// Reload, if set, applies this Frontend's settings to the server that is already running. It is
+	// called when you pass this Frontend to [Host.Reload], provided that a running frontend shares
+	// an endpoint name with this Frontend. The function must not block.
 	Reload func(*Host)
 }
 
@@ -49,9 +49,9 @@ type FrontendServer interface {
 	// Serve accepts connections on l, the listener of the named endpoint. It blocks until Shutdown
 	// or Close is called, or until l fails.
 	Serve(endpoint string, l net.Listener) error
-	// Update is called whenever the result of Host.Node or Host.Groups has changed: during
-	// Host.Open, and later when a damaged group has been repaired and is opened. If Update returns
-	// an error during Host.Open, Host.Open fails.
+	// Update tells the server that the result of Host.Node or Host.Groups has changed. The host
+	// calls Update during Host.Open. It calls Update again when it opens a damaged group after a
+	// repair. If Update returns an error during Host.Open, Host.Open fails.
 	Update() error
 	// Shutdown refuses new requests and waits for the running ones, until ctx is done. The groups
 	// are still open during the call. Host.Stop does not call Shutdown.
@@ -81,9 +81,9 @@ func (h *Host) Addr(endpoint string) string { return h.addrs[endpoint] }
 // HostOptions.Frontends.
 func (h *Host) Servers() []FrontendServer { return slices.Clone(h.servers) }
 
-// Failed returns a channel that receives the first error with which a [Frontend] stops serving a
-// port. The host logs the error and keeps running; a program that is useless without its ports
-// should close the host.
+// Failed returns a channel that receives an error if a [Frontend] unexpectedly stops serving a
+// port. While one error is waiting in the channel, further errors are only logged. The host keeps
+// running, so close it yourself if your program needs the port.
 func (h *Host) Failed() <-chan error { return h.failed }
 
 // startFrontends binds all ports before it starts any server, so that each knows every address.

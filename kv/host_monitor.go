@@ -31,9 +31,10 @@ func (h *Host) Handler() http.Handler { return h.monitor.Handler() }
 // returns an error while the node is starting, stopping or drained ([Host.Drain]).
 func (h *Host) Ready() error { return h.problems(monitor.Unready) }
 
-// Healthy is like [Host.Ready], but reports only the serious problems that fail the /healthz probe:
-// stalled internal event loops, a data directory that was cloned or lost, and replicas that have
-// stopped, could not be opened or have lost their state.
+// Healthy is like [Host.Ready], but reports only the serious problems that fail the /healthz probe.
+// It returns an error if the node's event loops have stalled, or if the data directory was cloned
+// or lost. It also returns an error if a replica has stopped, could not be opened or has lost its
+// state machine's data.
 func (h *Host) Healthy() error { return h.problems(monitor.Unhealthy) }
 
 func (h *Host) problems(level monitor.Level) error {

@@ -13,17 +13,17 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
-// ObserveOptions select what a host records about requests, both those that arrive at its ports and
-// the program's own calls. See docs/logging.md.
+// ObserveOptions select what a host records about requests. They apply both to requests that arrive
+// at the host's ports and to your program's direct calls. See docs/logging.md.
 type ObserveOptions struct {
 	// SlowRequest is the duration after which a request counts as slow and is logged. The log
 	// message shows how long each phase of the request took. Default 500 ms. A negative value
 	// disables the logging of slow requests.
 	SlowRequest time.Duration
-	// AuditLog is the path of the audit log, a file that records changes such as puts and
-	// administrative operations as JSON lines. A relative path is relative to the node's data
-	// directory. While 4 MiB of lines are waiting to be written, further audited changes fail with
-	// ErrBusy. Default: no audit log.
+	// AuditLog is the path of the audit log. This file records changes, such as puts and
+	// administrative operations, in JSON Lines format. A relative path is relative to the node's
+	// data directory. While 4 MiB of lines are waiting to be written, further audited changes fail
+	// with ErrBusy. Default: no audit log.
 	AuditLog string
 	// Tracer, if set, traces requests, except for streaming ones such as watches.
 	Tracer Tracer
@@ -32,16 +32,16 @@ type ObserveOptions struct {
 const defaultSlowRequest = 500 * time.Millisecond
 
 // Tracer connects a host to a tracing system. The host calls the Tracer when a request begins, with
-// the request's context and an operation such as "put". The Tracer returns nil if the request is
-// not sampled. Otherwise it returns a function, which the host calls once when the request has
-// ended. The Tracer and that function run on the request's goroutine, so they must be safe for
-// concurrent use and must not block.
+// the request's context and the operation's name, such as "put". The Tracer returns nil if the
+// request is not sampled. Otherwise it returns a function, which the host calls once when the
+// request has ended. The Tracer and that function run on the request's goroutine, so they must be
+// safe for concurrent use and must not block.
 type Tracer func(ctx context.Context, op string, start time.Time) (end func(Trace))
 
 // Trace describes a request that has ended. It contains no keys, values or user names.
 type Trace struct {
-	// Port is where the request arrived: "client", "etcd" or "admin", or "embedded" for a call in
-	// the host's own process. Group is the name of the request's group, if any.
+	// Port is where the request arrived: "client", "etcd" or "admin". Port is "embedded" for a
+	// direct call in the host's own process. Group is the name of the request's group, if any.
 	Port, Group string
 	// Outcome is "ok", or the kind of error as it appears in metric labels, such as "uncertain" or
 	// "not found".
@@ -51,8 +51,8 @@ type Trace struct {
 	Phases []TracePhase
 }
 
-// TracePhase is a timed stage in the handling of a request, such as "queue", "flush", "quorum" or
-// "apply".
+// TracePhase is a timed stage in the handling of a request. For example, the phase "flush" is the
+// wait for the leader's disk. docs/logging.md lists the phases.
 type TracePhase struct {
 	Name       string
 	Start, End time.Time

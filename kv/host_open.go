@@ -19,16 +19,18 @@ import (
 // recovered, but does not wait for a leader. Each group is served as soon as it is open.
 //
 // If this node's replica of a group is damaged, it is repaired from the other nodes and then
-// opened. By default, Open waits at most 5 s for the repair. For a group with
-// GroupOptions.Required, Open keeps waiting, checks the repair once a minute, and fails if the
-// repair is stuck. A damaged group without Required stays closed until it is repaired, or
-// permanently if it has no peers. Host.Groups reports the error of such a group.
+// opened. By default, Open waits at most 5 s for the repair. If the repair takes longer, Open
+// continues without the group. The group stays closed until the repair is complete, and Host.Groups
+// reports the damage. A group with no other replicas can't be repaired.
 //
-// Open fails if every group is damaged and has no peers. It also fails if the data directory is in
-// use, belongs to another node or cluster, or holds a group that HostOptions.Groups omits. If ctx
-// ends or the host is closed while Open is running, Open fails as soon as the current disk
-// operation returns. The error of an interrupted Open wraps ErrClosed. Once Open has returned, ctx
-// has no effect.
+// If the damaged group has GroupOptions.Required set, Open waits for the whole repair. Open checks
+// the repair once a minute, and fails if the repair is stuck.
+//
+// Open fails if all groups are damaged and none has another replica to repair it from. It also
+// fails if the data directory is in use, belongs to another node or cluster, or holds a group that
+// HostOptions.Groups omits. If ctx ends or the host is closed while Open is running, Open fails as
+// soon as the current disk operation returns. The error of an interrupted Open wraps ErrClosed.
+// Once Open has returned, ctx has no effect.
 //
 // Call Open only once. If Open fails, it closes the host.
 func (h *Host) Open(ctx context.Context) error {
@@ -183,8 +185,8 @@ func (h *Host) checkOmittedGroups() error {
 	return err
 }
 
-// ErrGroupOmitted is wrapped by the error of [Host.Open] if the data directory holds a replica of a
-// group that HostOptions.Groups does not list.
+// ErrGroupOmitted means that the data directory holds a replica of a group that HostOptions.Groups
+// does not list. [Host.Open] then returns an error that wraps ErrGroupOmitted.
 var ErrGroupOmitted = errors.New("which the configuration does not name")
 
 // logLeaders logs each change of a group's leader.

@@ -19,8 +19,9 @@ type HostOptions struct {
 	// Node.Dir is required, and a cluster of several nodes also requires Node.ID. Node.TLS also
 	// applies to the ports of Frontends.
 	Node node.Options
-	// Groups are opened in this order. At least one is required. All nodes of a cluster must list
-	// groups with the same IDs, names and kinds.
+	// Groups lists the host's stores, logs and state machines, in the order in which they are
+	// opened. At least one is required. All nodes of a cluster must list groups with the same IDs,
+	// names and kinds.
 	Groups []GroupOptions
 	// Engine is the storage engine of all the host's stores: [BTree] (the default) or [Pebble].
 	// Nodes of one cluster may use different engines. Pebble uses the operating system's files even
@@ -64,9 +65,9 @@ func StoreGroup(id node.GroupID, name string) GroupOptions {
 // LogGroup returns the default options of a group that is an append-only log; see [Log].
 func LogGroup(id node.GroupID, name string) GroupOptions { return MachineGroup(id, name, nil) }
 
-// MachineGroup returns the default options of a group with the program's own state machine.
-// fsm.Factory creates a factory for any fsm.Machine. If the factory has to be closed, close the
-// host first.
+// MachineGroup returns the default options of a group with the program's own state machine. To
+// create the factory, use fsm.Factory. The host does not close the factory. If your factory needs
+// closing, close it after the host.
 func MachineGroup(id node.GroupID, name string, factory statemachine.Factory) GroupOptions {
 	return GroupOptions{GroupOptions: node.GroupOptions{ID: id, Name: name, Factory: factory}}
 }

@@ -13,9 +13,9 @@ import (
 
 // Reload changes the settings listed below to their values in opts, without a restart. All other
 // settings keep their values. Reload returns the names of changed settings that need a restart,
-// such as "Node.ElectionTimeout". A setting that holds a function, interface, logger or TLS
-// configuration is reported only if it changes to or from nil. If opts is invalid, nothing changes.
-// Reload does not block, and may be called before or during [Host.Open].
+// such as "Node.ElectionTimeout". Reload can't compare functions, interfaces, loggers or TLS
+// configurations. It names such a setting only if the setting changes to or from nil. If opts is
+// invalid, nothing changes. Reload does not block, and may be called before or during [Host.Open].
 //
 //	opts := host.Options()
 //	opts.Groups[0].KeepFor = 48 * time.Hour

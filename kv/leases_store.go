@@ -50,11 +50,12 @@ func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions)
 // Grant creates a lease and returns its ID. The lease expires if it is not renewed
 // ([Store.KeepAlive]) within ttl, and the keys attached to it are then deleted. ttl must be at
 // least one second. A lease expires at most a few milliseconds early. It normally expires less than
-// a second late. Any time during which the store cannot commit writes adds to that delay.
+// a second late. If the store can't commit writes for a while, expiry is postponed by about that
+// long.
 //
-// Leases need entry format 2 (see [Store.RaiseFormat]), so Grant raises the store's format if it is
-// lower. If raising the format fails because a member is unreachable or runs too old a release,
-// Grant returns a *node.FormatRefusedError that names the member.
+// Leases need version 2 or later of the store's log entry format. Grant raises the format if
+// necessary; see [Store.RaiseFormat]. If raising the format fails because a member is unreachable
+// or runs too old a release, Grant returns a *node.FormatRefusedError that names the member.
 func (s *Store) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 	id := once.NewLeaseID()
 	var earlier error // the error of the previous attempt, whose outcome is unknown
@@ -198,10 +199,10 @@ const (
 	connectTimeout = 5 * time.Second
 )
 
-// RaiseFormat raises the store's entry format, the version number that determines which kinds of
-// entries its Raft log may hold (docs/upgrading.md). It does nothing if the given format or a
-// higher one is already active. It returns a *node.FormatRefusedError if it can't activate the
-// format because a member is unreachable or runs too old a release.
+// RaiseFormat raises the store's entry format. The entry format is a version number that determines
+// which kinds of entries the store's Raft log may hold (docs/upgrading.md). It does nothing if the
+// given format or a higher one is already active. It returns a *node.FormatRefusedError if it can't
+// activate the format because a member is unreachable or runs too old a release.
 func (s *Store) RaiseFormat(ctx context.Context, format uint32) error {
 	if s.group.Format() >= format {
 		return nil

@@ -30,12 +30,12 @@ type Options struct {
 	Seed uint64
 	// Latency is the one-way delay of the simulated network. Default 1 ms.
 	Latency time.Duration
-	// Configure, if set, is called each time that node i starts, and may change that node's options:
-	// groups, timeouts, hooks and the logger, for example. By default the logger's output is
-	// discarded. The default groups are the store "kv" (Groups[0], ID 1) and the log "log"
+	// Configure, if set, is called each time that node i starts, and may change that node's
+	// options: groups, timeouts, hooks and the logger, for example. By default the logger's output
+	// is discarded. The default groups are the store "kv" (Groups[0], ID 1) and the log "log"
 	// (Groups[1], ID 2). Both groups have a SegmentSize of 1 MiB, which also limits the size of a
-	// write. If Configure changes Node.FS, Node.Transport or Node.Clock, the new value must
-	// delegate to the original.
+	// write. Configure may wrap Node.FS, Node.Transport and Node.Clock, but each wrapper must
+	// forward its calls to the original value.
 	Configure func(i int, opts *kv.HostOptions)
 }
 
@@ -120,8 +120,9 @@ func nodeID(i int) kv.NodeID { return kv.NodeID(fmt.Sprintf("n%d", i+1)) }
 // in-memory network, so connect to it with [Link.Dial]. Safe for concurrent use.
 func (c *Cluster) Address(i int) string { return address(c.member(i).index, clientPort) }
 
-// Host returns the kv.Host of node i. While the node is down, that host is closed. A restart
-// creates a new host, so don't keep the result. Safe for concurrent use.
+// Host returns the kv.Host of node i. While the node is down, Host returns the node's previous
+// host, which is closed. A restart creates a new host, so don't keep the result. Safe for
+// concurrent use.
 func (c *Cluster) Host(i int) *kv.Host { return c.member(i).host.Load() }
 
 // Store returns the store named "kv" on node i. Call Store again after the node restarts.

@@ -37,16 +37,16 @@ func await(t testing.TB, what string, attempt func(context.Context) error) {
 	}
 }
 
-// Leader returns the number of the node that leads the cluster's first group, by default the store
-// "kv"; see [Cluster.LeaderOf].
+// Leader waits until the cluster's first group has a leader, and returns the leader's node number.
+// By default the first group is the store "kv". See [Cluster.LeaderOf].
 func (c *Cluster) Leader() int {
 	c.t.Helper()
 	return c.LeaderOf(c.Host(0).Groups()[0].Name)
 }
 
 // LeaderOf waits until a majority of the group's voters confirms a leader, and returns the leader's
-// node number. After [Cluster.Isolate] has cut off a leader, LeaderOf therefore waits for a new
-// leader. The test fails if no leader is confirmed within a minute.
+// node number. A leader that [Cluster.Isolate] has cut off from the majority is not returned;
+// LeaderOf waits for its successor. The test fails if no leader is confirmed within a minute.
 func (c *Cluster) LeaderOf(group string) (leader int) {
 	c.t.Helper()
 	if c.Host(0).Group(group) == nil {

@@ -22,8 +22,8 @@ type Link struct {
 	dead bool
 }
 
-// Link creates a simulated network path from one client to the cluster's nodes, on which a test can
-// stall or break connections. To use the link, pass [Link.Dial] as opts.Dial to
+// Link creates a simulated network path from one client to the cluster's nodes. A test can stall or
+// break the connections that use this path. To use the link, pass [Link.Dial] as opts.Dial to
 // [Cluster.ClientWith]. Safe for concurrent use.
 func (c *Cluster) Link() *Link {
 	return &Link{network: c.network, blocked: map[int]chan struct{}{}}
@@ -95,9 +95,12 @@ func (l *Link) each(f func(*connection)) {
 // affected.
 func (l *Link) StallRequests() { l.each(func(c *connection) { c.stall(requests) }) }
 
-// StallAnswers holds back the bytes that the nodes send over this link's open connections, and
-// otherwise works like [Link.StallRequests]. To make a committed write fail with ErrUncertain,
-// connect the client, call StallAnswers, start the write, and call [Link.Break] after the commit.
+// StallAnswers holds back the bytes that the nodes send over this link's open connections.
+// [Link.Heal] delivers the held bytes, and [Link.Break] drops them. New connections are not
+// affected.
+//
+// You can use StallAnswers to make a committed write fail with ErrUncertain. Once the client is
+// connected, call StallAnswers and start the write. When the write is committed, call Break.
 func (l *Link) StallAnswers() { l.each(func(c *connection) { c.stall(answers) }) }
 
 // Block makes node i unreachable over this link until [Link.Heal] is called. Open connections to

@@ -146,9 +146,9 @@ func (c *Cluster) Crash(i int) {
 	_ = m.host.Load().Stop() // It fails, as the disk has no power.
 }
 
-// Wipe crashes node i, if it is running, and gives it an empty disk. After [Cluster.Restart] the
-// other nodes refuse the wiped node, unless Options.Configure sets Node.Rejoin, which lets a node
-// that has lost its data join the cluster again.
+// Wipe crashes node i, if it is running, and gives it an empty disk. By default, the other nodes
+// refuse a wiped node when it restarts. To let it join the cluster again, set Node.Rejoin in
+// Options.Configure.
 func (c *Cluster) Wipe(i int) {
 	c.Crash(i)
 	m := c.member(i)
@@ -156,8 +156,8 @@ func (c *Cluster) Wipe(i int) {
 }
 
 // FillDisk makes every write to the logs and snapshots of node i fail for lack of space, until
-// [Cluster.FreeDisk] is called. [Cluster.Restart] frees the disk while the node starts, and then
-// fills it again. The files of the Pebble engine are not affected.
+// [Cluster.FreeDisk] is called. The disk is still full after [Cluster.Restart], although writes
+// succeed while the node is starting. The files of the Pebble engine are not affected.
 func (c *Cluster) FillDisk(i int) { c.member(i).disk.fill() }
 
 // FreeDisk makes space available again on the disk of node i, after [Cluster.FillDisk].

@@ -25,12 +25,14 @@ import (
 // ProcessOptions configure Processes. Zero values mean the defaults.
 type ProcessOptions struct {
 	// Engine selects the store's engine, and Seed determines the faults of [Processes.RunFaults].
-	// Their defaults are as in [Options].
+	// The default engine is kv.BTree. The default seed is the environment variable KVTEST_SEED, or
+	// else a random seed.
 	Engine kv.EngineKind
 	Seed   uint64
-	// Command returns the command that runs a node, such as your own service. Command is called each
-	// time that a node starts. The program must serve the store "kv" at a client port without TLS,
-	// and exit on SIGTERM. By default the test binary runs the nodes, so TestMain must call Main.
+	// Command returns the command that runs a node, such as your own service. Command is called
+	// each time that a node starts. The program must serve the store "kv" at the address
+	// ProcessConfig.Client, without TLS. It must exit on SIGTERM. By default the test binary runs
+	// the nodes, so TestMain must call Main.
 	Command func(ProcessConfig) *exec.Cmd
 }
 
@@ -241,8 +243,8 @@ func (p *Processes) Stop(i int) {
 	p.end(i, syscall.SIGTERM)
 }
 
-// Crash kills node i with SIGKILL, if it is running. Unlike with Cluster.Crash, data that the node
-// has written but not flushed survives.
+// Crash kills node i with SIGKILL, if it is running. Data that the node has written but not flushed
+// survives, whereas [Cluster.Crash] can lose such data.
 func (p *Processes) Crash(i int) {
 	p.t.Helper()
 	p.end(i, syscall.SIGKILL)
