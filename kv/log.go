@@ -45,9 +45,9 @@ var (
 // Both types implement model.Log. See docs/logs.md.
 //
 // A replica that is not the leader forwards appends and trims to the leader. The methods are safe
-// for concurrent use and block until they have a result or ctx is done. Don't modify slices passed
-// in until the call returns; slices in results belong to the caller. [Store] describes the errors
-// that logs and stores have in common.
+// for concurrent use and block until they have a result or ctx is done. Don't modify a slice
+// argument until the call returns. Slices in results belong to the caller. [Store] describes the
+// errors that logs and stores have in common.
 type Log struct {
 	host *Host
 	// group is nil if err is set.
@@ -59,7 +59,8 @@ var _ model.Log = (*Log)(nil)
 
 // Log returns the named log. It never returns nil: if the host has no group of that name, the log's
 // methods fail with ErrNoGroup. If the group is not a log, they fail with an *InvalidError. If the
-// replica is damaged, they fail with the error that describes the damage. Call Log after Open.
+// replica is damaged, they fail with the error that describes the damage. Call Log after
+// [Host.Open] has returned. After a damaged replica has been repaired, call Log again.
 func (h *Host) Log(name string) *Log {
 	switch g := h.hosted(name); {
 	case g.Name == "":
@@ -77,7 +78,8 @@ func (h *Host) Log(name string) *Log {
 }
 
 // CommitLog returns the named log on the node that runs this store. Declare the log in
-// Options.Groups. [Host.Log] describes the errors.
+// Options.Groups. CommitLog never returns nil. If the log is missing or damaged, its methods return
+// errors; see [Host.Log].
 func (s *Store) CommitLog(name string) *Log {
 	if s.host == nil {
 		return &Log{err: fmt.Errorf("kv: %w: %q; a store from Attach has no logs", ErrNoGroup, name)}
@@ -87,13 +89,16 @@ func (s *Store) CommitLog(name string) *Log {
 
 // Append appends an entry, and returns its index and position once a majority of the voters has
 // flushed the entry to disk. The indexes of your entries are not always consecutive, because Raft's
-// internal entries also take indexes. A body of more than min(SegmentSize/4, 16 MiB) - 64 bytes
-// fails with ErrTooLarge, where SegmentSize is the size of the log's segment files.
+// internal entries also take indexes.
+//
+// The maximum size of body is min(SegmentSize/4, 16 MiB) - 64 bytes, where SegmentSize is the size
+// of the log's segment files. A larger body fails with ErrTooLarge.
 func (l *Log) Append(ctx context.Context, body []byte) (Appended, error) {
 	return l.AppendWith(ctx, body, AppendOptions{})
 }
 
-// AppendWith is Append with options. Appended.Ack is the acknowledgement level that was reached.
+// AppendWith is Append with options. The result's Ack field reports the acknowledgement level that
+// the entry reached, such as AckQuorum; see [model.Ack].
 func (l *Log) AppendWith(ctx context.Context, body []byte, opts AppendOptions) (_ Appended, err error) {
 	if l.err != nil {
 		return Appended{}, l.err
@@ -118,9 +123,9 @@ func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptio
 }
 
 // Get returns the committed entry at index, even if it is one of Raft's internal entries. Get needs
-// a leader only if this replica does not know yet that the entry is committed. It fails with
-// ErrNoEntry if index is beyond the end of the log, and with ErrCompacted (*CompactedError) if the
-// entry was removed.
+// a leader only if this replica does not know yet that the entry is committed. Get fails with
+// ErrNoEntry if index is beyond the end of the log. If the entry was trimmed, Get fails with a
+// *CompactedError, which matches ErrCompacted.
 func (l *Log) Get(ctx context.Context, index Index) (_ Record, err error) {
 	if l.err != nil {
 		return Record{}, l.err
@@ -153,8 +158,9 @@ func (l *Log) check(ctx context.Context) error {
 // exactly once, and then waits for new ones. Each loop over the result begins at opts.From.
 //
 // The iterator stops after it has yielded an error, such as ctx's error, ErrClosed or *FailedError.
-// If the next entry was trimmed, the error is a *CompactedError. For ErrRestored, see the Term
-// field of [model.FollowOptions]. While this replica is cut off from the other replicas, the loop
+// If the next entry was trimmed, the error is a *CompactedError. ErrRestored means that the entry
+// before opts.From was lost when the cluster was restored to an earlier state; see
+// [model.FollowOptions.Term]. While this replica is cut off from the other replicas, the loop
 // waits. A slow loop delays neither appends nor trims.
 func (l *Log) Records(ctx context.Context, opts FollowOptions) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
@@ -204,10 +210,10 @@ func (l *Log) follow(ctx context.Context, opts FollowOptions, yield func(Record,
 	}
 }
 
-// Trim removes the entries whose index is below first, on all replicas. Reading them then fails
-// with ErrCompacted: on this replica once Trim has returned, and on each other replica once it has
-// caught up. Disk space is freed in whole segments. If the leader's disk is full, Trim fails unless
-// it frees a segment.
+// Trim removes the entries whose index is below first, on all replicas. Once Trim has returned,
+// reading those entries on this replica fails with ErrCompacted. Another replica may still return
+// them until it has caught up. Disk space is freed in whole segments. If the leader's disk is full,
+// Trim fails unless it frees a segment.
 //
 // Trim fails with ErrNoEntry if first is greater than the last committed index plus 1. Trimming
 // what is already trimmed does nothing, so the call can be repeated after ErrUncertain.

@@ -35,14 +35,14 @@ const (
 // knows it.
 func (s *Store) Members() ConfigurationEntry { return s.group.Members() }
 
-// ChangeMembers applies membership changes, atomically within each Raft group, and blocks until
-// they are committed. If s was returned by [Open], the call changes every group of the node, as
-// Host.ChangeMembers does. Otherwise it changes only the store's own group. In both cases, the
-// argument seen (described below) and the result refer to the store's own group.
+// ChangeMembers applies membership changes, and blocks until they are committed. Each Raft group
+// applies the changes atomically. If s was returned by [Open], the call changes every group of the
+// node, as Host.ChangeMembers does. Otherwise it changes only the store's own group. The result is
+// the new configuration (list of members) of the store's own group.
 //
-// To make the change conditional, set seen to the entry ID of a configuration that Members
-// returned. The call then fails unless that configuration is still active, so that concurrent
-// administrators don't overwrite each other's changes.
+// The argument seen keeps concurrent administrators from overwriting each other's changes. Pass the
+// ID field of a result of [Store.Members]. The store's members are then changed only if that
+// configuration is still active. Pass nil to skip this check.
 //
 // With Options.LeaderOnly, ChangeMembers fails with *NotLeaderError if another node leads the
 // store.
@@ -67,11 +67,11 @@ func (s *Store) ChangeMembers(ctx context.Context, changes []MemberChange, seen 
 // finish earlier changes. Changes that are already in effect are skipped, so you can repeat a call.
 // Start a new node with Options.Join before you add it.
 //
-// ChangeMembers checks the changes against all groups before it changes any group. A change of the
-// voters fails with ErrNoMajority unless a majority of the resulting voters responds and can store
-// entries; MemberChange.Force skips that check. After ErrUncertain some groups may have changed;
-// repeat the call to change the rest. After any other error nothing was done; see
-// node.Group.ChangeMembers.
+// ChangeMembers checks the changes against all groups before it changes any group. If the set of
+// voters changes, a majority of the resulting voters must respond and be able to store entries.
+// Otherwise the call fails with ErrNoMajority. MemberChange.Force lifts this requirement. After
+// ErrUncertain some groups may have changed; repeat the call to change the rest. After any other
+// error nothing was done; see node.Group.ChangeMembers.
 func (h *Host) ChangeMembers(ctx context.Context, changes []MemberChange) error {
 	_, err := h.changeMembers(ctx, changes, nil)
 	return err
@@ -94,16 +94,18 @@ func (h *Host) changeMembers(ctx context.Context, changes []MemberChange, seen *
 	return entry, err
 }
 
-// ErrJoinRefused is wrapped by the error of Host.WaitJoined if the cluster refuses the node, for
-// example because joining is not permitted, the ID is taken or the node was removed.
+// ErrJoinRefused means that the cluster has refused to let this node join; see [Host.WaitJoined].
+// For example, joining is not permitted, the node's ID is taken, or the node was removed.
 var ErrJoinRefused = node.ErrJoinRefused
 
-// WaitJoined blocks until a node that joins through Options.Seeds is a voter in every group. On a
-// node with Options.Rejoin and an empty directory, it blocks until the node has rejoined its
-// cluster, or has started a new cluster with the other initial members. On any other node, or on a
-// node that has already joined, WaitJoined returns at once. Its errors match ErrJoinRefused,
-// ErrClosed or ctx's error. After an error the node keeps trying to join, unless it was removed
-// from the cluster. Call WaitJoined after Open.
+// WaitJoined blocks until this node has joined its cluster. If the node joins through
+// Options.Seeds, the wait ends when the node is a voter in every group. If the node started with
+// Options.Rejoin and an empty directory, the wait ends when the node has rejoined. That wait also
+// ends if the node forms a new cluster with the other initial members. On any other node, or on a
+// node that has already joined, WaitJoined returns at once.
+//
+// An error from WaitJoined wraps ErrJoinRefused, ErrClosed or ctx's error. After an error the node
+// keeps trying to join, unless it was removed from the cluster. Call WaitJoined after Open.
 func (h *Host) WaitJoined(ctx context.Context) error {
 	n := h.Node()
 	if n == nil {
@@ -114,8 +116,8 @@ func (h *Host) WaitJoined(ctx context.Context) error {
 
 // Invite contacts the nodes that the given changes would add, and learns the UUIDs of their data
 // directories. You need not call Invite before ChangeMembers, which contacts the new nodes itself.
-// Invite fails with *NotLeaderError if n does not lead group. Its other errors are those of
-// node.Node.Invite.
+// Invite fails with *NotLeaderError if the node n is not the group's leader. For other errors, see
+// [node.Node.Invite].
 func Invite(ctx context.Context, n *node.Node, group *node.Group, changes []MemberChange) error {
 	if role := group.Role(); role.Leader != n.ID() {
 		return &NotLeaderError{Leader: role.Leader}

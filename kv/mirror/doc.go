@@ -13,9 +13,9 @@
 // transaction is therefore visible completely or not at all.
 //
 // A mirror lags behind the store. [Mirror.Wait] waits until the mirror reaches a given revision,
-// such as the revision that your Put returned, and [Mirror.Sync] waits for the store's newest
-// revision. While the store is unreachable, reads use the last snapshot, and [Mirror.Stale] reports
-// whether that snapshot may be too old.
+// such as the revision that your Put returned. [Mirror.Sync] waits until the mirror reaches the
+// store's newest revision. While the store is unreachable, reads use the last snapshot, and
+// [Mirror.Stale] reports whether that snapshot may be too old.
 //
 // The whole range is held in memory, in decoded form. All readers share the decoded keys and
 // values, so don't modify them.

@@ -26,8 +26,8 @@ type Options struct {
 	// Prefix, From and To select the keys, as in model.RangeOptions.
 	Prefix, From, To []byte
 	// StaleAfter is how far the mirror may lag behind the store before Stale returns an error. To
-	// measure its lag, the mirror reads the store's revision up to three times per StaleAfter.
-	// Default 5 s; at least 100 ms.
+	// measure its lag, the mirror reads the store's revision up to three times in each period of
+	// this length. Default 5 s; at least 100 ms.
 	StaleAfter time.Duration
 }
 
@@ -43,21 +43,22 @@ func (o Options) validate() error {
 // Codec converts between the store's items and a mirror's keys and values. Both functions are
 // required.
 type Codec[K, V any] struct {
-	// EncodeKey converts a mirror's key to the full key in the store, including the prefix. Readers
-	// call it concurrently.
+	// EncodeKey converts a mirror's key to the full key in the store, including the prefix. It must
+	// be safe for concurrent use.
 	EncodeKey func(K) ([]byte, error)
-	// Decode is called on the mirror's goroutine for each item that is loaded or changed, and may
-	// keep the item's slices. An error does not stop the mirror: the error is stored in Entry.Err.
-	// If possible, return the decoded key along with the error.
+	// Decode converts an item of the store to a mirror's key and value. It is called on the
+	// mirror's goroutine for each item that is loaded or changed. Decode may keep the item's
+	// slices. An error does not stop the mirror: the error is stored in Entry.Err. If possible,
+	// return the decoded key along with the error.
 	Decode func(model.Item) (K, V, error)
 }
 
 // Mirror is a local copy of a range of keys. Its methods are safe for concurrent use.
 //
-// A mirror retries after every failure except a permanent one, such as invalid options, a store
-// that is closed or has failed, a denied permission, or a store whose revision has decreased. After
-// a permanent failure the mirror stops, and its reads return that error. The mirror also stops when
-// it is closed or its context ends.
+// A mirror retries after a temporary failure. Invalid options and denied permissions are permanent
+// failures. A failure is also permanent if the store is closed, has failed, or has gone back to a
+// lower revision. After a permanent failure the mirror stops, and its reads return that error. The
+// mirror also stops when it is closed or its context ends.
 type Mirror[K, V any] struct {
 	db    model.DB
 	opts  Options
@@ -74,9 +75,9 @@ type Mirror[K, V any] struct {
 	health health
 }
 
-// New starts a mirror of raw keys and values. Keys include the prefix. New does not block: the
-// first read waits until the range is loaded. If opts are invalid, reads return the error. The
-// mirror runs until ctx ends or Close is called.
+// New starts a mirror of raw keys and values. The mirror uses the store's full keys: it does not
+// strip opts.Prefix. New does not block: the first read waits until the range is loaded. If opts
+// are invalid, reads return the error. The mirror runs until ctx ends or Close is called.
 func New(ctx context.Context, db model.DB, opts Options) *Mirror[string, []byte] {
 	return NewTyped(ctx, db, opts, Codec[string, []byte]{
 		EncodeKey: func(key string) ([]byte, error) { return []byte(key), nil },

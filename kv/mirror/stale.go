@@ -15,9 +15,10 @@ import (
 // ErrStale means that a mirror may be out of date. Every error from [Mirror.Stale] wraps it.
 var ErrStale = errors.New("mirror: stale")
 
-// Stale returns nil if the newest snapshot is known to include every write that completed more than
-// Options.StaleAfter ago. Otherwise, or if the mirror has stopped, it returns an error that wraps
-// ErrStale and describes the mirror's state. Stale does not block, so it suits a readiness check.
+// Stale checks whether the mirror lags behind the store by more than Options.StaleAfter. It returns
+// nil if the newest snapshot is known to include every write that completed longer ago than that.
+// Otherwise, or if the mirror has stopped, it returns an error that wraps ErrStale and describes
+// the mirror's state. Stale does not block, so it suits a readiness check.
 func (m *Mirror[K, V]) Stale() error {
 	if m.life.Err() != nil {
 		return fmt.Errorf("%w: stopped: %w", ErrStale, context.Cause(m.life))

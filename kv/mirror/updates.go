@@ -18,7 +18,8 @@ type Update[K, V any] struct {
 // Change describes how one key differs between two snapshots.
 type Change[K, V any] struct {
 	Key K
-	// Old is nil if the key was added, and New is nil if it was deleted. Don't modify them.
+	// Old and New are the key's entries in the earlier and the later snapshot. Old is nil if the
+	// key was added. New is nil if the key was deleted. Don't modify the entries.
 	Old, New *Entry[K, V]
 }
 

@@ -6,7 +6,8 @@ import (
 	"fmt"
 )
 
-// Target is the property that a comparison tests. The numeric values are part of the log format.
+// Target is the property that a comparison tests. The constants' numeric values are stored in the
+// Raft log, so they must not change.
 type Target uint8
 
 const (
@@ -22,14 +23,15 @@ const (
 	TargetLease Target = 5
 	// TargetCount is the number of keys in the comparison's interval.
 	TargetCount Target = 6
-	// TargetNextOffset is StreamInfo.Next of the stream that Compare.Key names, 0 for a missing
-	// stream.
+	// TargetNextOffset is the offset that a stream's next message will get, or 0 if the stream does
+	// not exist. Compare.Key holds the stream's name.
 	TargetNextOffset Target = 7
-	// TargetGeneration is StreamInfo.Generation of the stream that Compare.Key names, 0 for a
-	// missing stream.
+	// TargetGeneration is a stream's generation, or 0 if the stream does not exist. The generation
+	// distinguishes a stream from deleted streams of the same name. Compare.Key holds the stream's
+	// name.
 	TargetGeneration Target = 8
-	// TargetSeen detects data that was lost when the cluster was restored; see [StreamSeen]. It
-	// evaluates to the revision in Compare.Number, or to 0 if that revision was lost.
+	// TargetSeen tests whether the revision in Compare.Number survived restores of the cluster; see
+	// [StreamSeen]. With the operator Equal, the comparison holds unless that revision was lost.
 	TargetSeen Target = 9
 )
 
@@ -58,7 +60,8 @@ func (t Target) String() string {
 	return fmt.Sprintf("target(%d)", uint8(t))
 }
 
-// Operator is a comparison's operator. The numeric values are part of the log format.
+// Operator is a comparison's operator. The constants' numeric values are stored in the Raft log, so
+// they must not change.
 type Operator uint8
 
 const (
@@ -96,8 +99,8 @@ type Compare struct {
 	Key      []byte
 	// Interval applies the comparison to the keys in [Key, To), without an upper bound if To is
 	// empty. The comparison must hold for each of those keys. If the interval has no keys, the
-	// comparison is evaluated as for a missing key. With TargetCount, the number of keys is
-	// compared instead.
+	// comparison is evaluated as for a missing key. TargetCount is an exception: it compares the
+	// number of keys in the interval.
 	Interval bool
 	To       []byte
 	// Number is the number to compare with. It must be 0 if Target is TargetValue.
@@ -124,13 +127,13 @@ func Value(key []byte) ValueOf { return ValueOf{key} }
 func KeyLease(key []byte) LeaseOf { return LeaseOf{key} }
 
 // Count begins a comparison of the number of keys in [from, to), without an upper bound if to is
-// empty. Use it to detect deletions. If an interval had n keys at revision r, the following two
-// comparisons both hold as long as none of its keys is created, changed or deleted:
+// empty. Use it to detect deletions. Suppose that an interval had n keys at revision r. These two
+// comparisons both hold as long as no key in the interval is created, changed or deleted:
 //
 //	ModRevision(from).Less(r + 1).ForRange(to), Count(from, to).Equals(n)
 //
-// If a Count directly follows a ForRange or ForPrefix comparison of the same interval, the keys
-// count only once towards [MaxTxnVisits], the limit on the keys that a transaction visits.
+// A transaction may examine at most [MaxTxnVisits] keys. Put a Count directly after a ForRange or
+// ForPrefix comparison of the same interval, as above, so that the keys are examined only once.
 func Count(from, to []byte) CountOf { return CountOf{from, to} }
 
 // ForPrefix returns a copy of c that applies to all keys that begin with c.Key.
@@ -190,16 +193,16 @@ func (v RevisionOf) compare(op Operator, r Revision) Compare {
 // ValueOf is the left side of a comparison; see Value.
 type ValueOf struct{ key []byte }
 
-// Equals holds when the key exists and its value is value.
+// Equals holds when the key exists and its value equals the argument.
 func (v ValueOf) Equals(value []byte) Compare { return v.compare(Equal, value) }
 
-// NotEquals holds when the key exists and its value is not value.
+// NotEquals holds when the key exists and its value differs from the argument.
 func (v ValueOf) NotEquals(value []byte) Compare { return v.compare(NotEqual, value) }
 
-// Less holds when the key exists and its value sorts before value.
+// Less holds when the key exists and its value sorts before the argument.
 func (v ValueOf) Less(value []byte) Compare { return v.compare(Less, value) }
 
-// Greater holds when the key exists and its value sorts after value.
+// Greater holds when the key exists and its value sorts after the argument.
 func (v ValueOf) Greater(value []byte) Compare { return v.compare(Greater, value) }
 
 func (v ValueOf) compare(op Operator, value []byte) Compare {
@@ -282,9 +285,9 @@ func (c Compare) validateKeys() error {
 // nil if there is no upper bound.
 func (c Compare) Bounds() (from, to []byte) { return RangeOptions{From: c.Key, To: c.To}.Bounds() }
 
-// Holds reports whether the comparison holds for one key. Set found if the key exists. If found is
-// false, item is ignored. For TargetCount, the count is 1 if found is set and 0 otherwise. c must
-// be valid, and not be a comparison of a stream.
+// Holds reports whether the comparison holds for one key. The argument found says whether the key
+// exists. If found is false, item is ignored. For TargetCount, the count is 1 if found is set and 0
+// otherwise. The comparison must pass [Compare.Validate], and must not refer to a stream.
 func (c Compare) Holds(item Item, found bool) bool {
 	if !found {
 		item = Item{}

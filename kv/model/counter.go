@@ -8,8 +8,9 @@ import (
 // maxCounterBytes is the length of the lowest int64 as text.
 const maxCounterBytes = len("-9223372036854775808")
 
-// Add adds delta, which may be negative, to the counter at key. A counter is an int64 stored as
-// decimal text; a missing key counts as 0. The key keeps its lease. OpResult.Sum has the new value.
+// Add returns an operation that adds delta to the counter at key. delta may be negative. A counter
+// is an int64 stored as decimal text; a missing key counts as 0. The key keeps its lease.
+// OpResult.Sum has the new value.
 //
 // If the key's value is not a decimal int64, or the sum overflows, the whole transaction is refused
 // with ErrBadCounter. A remote user needs both read and write access to the key.

@@ -10,15 +10,16 @@ import (
 // *coord.Session implement it, so code that takes a DB works with all three. All methods are safe
 // for concurrent use, and block until they have a result or ctx ends.
 //
-// If packages kv and client both declare an error that a DB method returns, errors.Is matches it
-// under either name, such as kv.ErrUncertain or client.ErrUncertain. ErrUncertain means that a
-// write may have happened. After any other error, the write has not happened. An invalid request
-// fails with an *InvalidError.
+// You can test a DB's errors in the same way for all three implementations. For example, errors.Is
+// accepts either kv.ErrUncertain or client.ErrUncertain. The same holds for other errors of DB
+// methods that both packages declare. ErrUncertain means that a write may or may not take effect.
+// After any other error, the write has not happened. An invalid request fails with an
+// *InvalidError.
 //
 // A DB does not keep the slices that it is passed. Slices in results belong to the caller.
 //
 // To add behavior to a DB, embed it in a struct and override methods. Pass ctx on to the embedded
-// DB, because exactly-once writes carry their session and sequence number in ctx.
+// DB. A coord.Session stores values in ctx that keep a retried write from being applied twice.
 type DB interface {
 	// Get reads the newest value of key, linearizably. It fails with ErrNotFound if the key does
 	// not exist.
@@ -60,8 +61,9 @@ type DB interface {
 	// the wrapper's Txn and ReadStream.
 	Stream(name string) *Stream
 	// ReadStream returns a page of a stream's messages. By default it fails with ErrNoStream if the
-	// stream does not exist, and with ErrCompacted (*OffsetError) if opts.Offset is below the
-	// stream's first offset. StreamReadOptions describes the options that prevent these errors.
+	// stream does not exist. Set opts.Wait to wait for the stream instead. If the message at
+	// opts.Offset has been removed, ReadStream fails with an *OffsetError that matches
+	// ErrCompacted. Set opts.SkipRemoved to start at the oldest remaining message instead.
 	ReadStream(ctx context.Context, name string, opts StreamReadOptions) (StreamPage, error)
 	// Streams returns a page of the store's streams, sorted by name.
 	Streams(ctx context.Context, opts StreamListOptions) (StreamList, error)
@@ -70,7 +72,7 @@ type DB interface {
 	Grant(ctx context.Context, ttl time.Duration) (LeaseID, error)
 	// KeepAlive renews a lease. It fails with ErrLeaseNotFound if the lease does not exist.
 	KeepAlive(ctx context.Context, id LeaseID) error
-	// Revoke ends a lease and deletes its keys at one revision. It fails with ErrLeaseNotFound if
-	// the lease does not exist.
+	// Revoke ends a lease and deletes the keys attached to it, all in a single revision. It fails
+	// with ErrLeaseNotFound if the lease does not exist.
 	Revoke(ctx context.Context, id LeaseID) error
 }

@@ -15,14 +15,15 @@ var (
 	ErrFutureRevision = errors.New("the revision has not been reached yet")
 	// ErrTooLarge means that a key, value, transaction or result exceeds a limit. See InvalidError.
 	ErrTooLarge = errors.New("over the limit")
-	// ErrDuplicateWrite means that two writes of a transaction cover the same key in one revision.
-	// See InvalidError.
+	// ErrDuplicateWrite means that a transaction would write the same key twice in one revision. A
+	// range delete counts as a write of every key in its range. See InvalidError.
 	ErrDuplicateWrite = errors.New("written twice in one transaction")
-	// ErrUnsupported means that the request uses a feature that is not available, for example
-	// because a node runs an older release, or the store's Raft log uses an older entry format
+	// ErrUnsupported means that the request uses a feature that is not available. For example, a
+	// node runs an older release, or the store's Raft log uses an older entry format
 	// (docs/upgrading.md). See InvalidError.
 	ErrUnsupported = errors.New("not supported in this format")
-	// ErrQuota means that the request would exceed a quota or MaxStreams. See InvalidError.
+	// ErrQuota means that the request would exceed a quota, or the limit on the number of streams
+	// ([MaxStreams]). See InvalidError.
 	ErrQuota = errors.New("over the quota")
 	// ErrAccessChanged means that users, roles, tokens or quotas have changed since the caller read
 	// them. See InvalidError.
@@ -70,8 +71,8 @@ func within(place string, err error) error {
 type RevisionError struct {
 	// Asked is the revision in the request.
 	Asked Revision
-	// Bound is the lowest readable revision if Err is ErrCompacted, or the newest revision if Err
-	// is ErrFutureRevision.
+	// Bound is the nearest available revision. If Err is ErrCompacted, Bound is the oldest readable
+	// revision. If Err is ErrFutureRevision, Bound is the newest revision.
 	Bound Revision
 	// Err is ErrCompacted or ErrFutureRevision.
 	Err error

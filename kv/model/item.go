@@ -3,8 +3,9 @@ package model
 import "github.com/ledgerkv/ledgerkv/statemachine"
 
 // Revision is a counter that numbers the successive states of a store. A new store is at revision
-// 0. A write that changes keys or streams normally adds 1 to the revision. A transaction with
-// [NextRevision], a very large range delete or a restore can add more.
+// 0. A write that changes keys or streams normally adds 1 to the revision. The revision can grow by
+// more than 1 in a restore, in a very large range delete, or in a transaction that contains
+// [NextRevision].
 type Revision = statemachine.Revision
 
 // Latest selects the newest revision when it is passed as the revision to read.
@@ -17,7 +18,8 @@ type Index = statemachine.Index
 type Item struct {
 	Key   []byte
 	Value []byte
-	// CreateRevision is the revision at which the key was created, or created again after a delete.
+	// CreateRevision is the revision at which the key was created. A key that is deleted and put
+	// again gets a new CreateRevision.
 	CreateRevision Revision
 	// ModRevision is the revision of the last change.
 	ModRevision Revision
