@@ -266,6 +266,7 @@ func TestARestoreKeepsTheAddressesOfTheNamedMember(t *testing.T) {
 	for _, c := range []struct{ own, flag, seed, client string }{
 		{`"id": "n1"`, "--id=n2", "127.0.0.1:9022", "127.0.0.1:9021"},
 		{`"id": "n2", "peer": "0.0.0.0:9022"`, "--id=n2", "127.0.0.1:9022", "127.0.0.1:9021"},
+		{`"engine": "btree"`, "--peer=127.0.0.1:9012", "127.0.0.1:9012", "127.0.0.1:19012"},
 		{`"id": "n2"`, "--peer=127.0.0.1:9032", "127.0.0.1:9032", "127.0.0.1:7411"},
 	} {
 		source := config.Source{Dir: t.TempDir()}

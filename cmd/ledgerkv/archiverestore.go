@@ -194,8 +194,10 @@ func (r *archiveRestore) configure(catalog *archive.Catalog, moved bool) (c conf
 // keepAddresses keeps the node's own entry in the old list of members, unless the node has moved to
 // another peer address.
 func keepAddresses(c *config.Config, saved config.Config) {
+	id := cmp.Or(c.ID, "n1")
+	unchanged := id == cmp.Or(saved.ID, "n1") && c.Peer == saved.Peer
 	for _, p := range saved.Peers {
-		if p.ID == c.ID && (c.Peer == "" || c.Peer == p.Peer || c.ID == saved.ID && c.Peer == saved.Peer) {
+		if p.ID == id && (c.Peer == "" || c.Peer == p.Peer || unchanged) {
 			c.Peers = []config.Peer{p}
 		}
 	}
