@@ -50,17 +50,29 @@ func checkStorable[V any](codec Codec) error {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	if _, isJSON := codec.(JSON); codec != nil && !isJSON || t.Kind() != reflect.Struct || t.NumField() == 0 {
+	_, isJSON := codec.(JSON)
+	if codec != nil && !isJSON || t.Kind() != reflect.Struct || t.NumField() == 0 {
 		return nil
 	}
-	switch reflect.New(t).Interface().(type) {
-	case encoding.BinaryMarshaler, encoding.TextMarshaler, json.Marshaler, msgpack.Marshaler, msgpack.CustomEncoder:
+	if marshalsItself(reflect.New(t).Interface(), isJSON) ||
+		slices.ContainsFunc(reflect.VisibleFields(t), reflect.StructField.IsExported) {
 		return nil
 	}
-	if slices.ContainsFunc(reflect.VisibleFields(t), reflect.StructField.IsExported) {
-		return nil
+	return fmt.Errorf("expected exported fields in %v, or a marshaling method for its codec; only those are stored", t)
+}
+
+// marshalsItself reports whether a value has a marshaling method that the built-in codec calls.
+func marshalsItself(value any, isJSON bool) bool {
+	switch value.(type) {
+	case encoding.TextMarshaler:
+		return true
+	case encoding.BinaryMarshaler, msgpack.Marshaler, msgpack.CustomEncoder:
+		if !isJSON {
+			return true
+		}
 	}
-	return fmt.Errorf("expected exported fields or a marshaling method in %v; only those are stored", t)
+	_, hasJSON := value.(json.Marshaler)
+	return isJSON && hasJSON
 }
 
 // msgpackCodec is the default. It encodes a struct as a map from field names to values.

@@ -165,3 +165,18 @@ func TestInvalidDeclarationsPanic(t *testing.T) {
 		}()
 	}
 }
+
+type onlyJSON struct{ text []byte }
+
+func (v onlyJSON) MarshalJSON() ([]byte, error) { return v.text, nil }
+
+type onlyBinary struct{ data []byte }
+
+func (v onlyBinary) MarshalBinary() ([]byte, error) { return v.data, nil }
+
+func TestAMarshalingMethodCountsOnlyForItsOwnCodec(t *testing.T) {
+	require.Panics(t, func() { New[string, onlyJSON]("t") })
+	require.Panics(t, func() { NewWith[string, onlyBinary]("t", Options{Codec: JSON{}}) })
+	require.NotPanics(t, func() { New[string, onlyBinary]("t") })
+	require.NotPanics(t, func() { NewWith[string, onlyJSON]("t", Options{Codec: JSON{}}) })
+}

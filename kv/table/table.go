@@ -57,7 +57,7 @@ type Row[K, V any] struct {
 // New declares a table. The name must have 1 to 128 ASCII letters, digits, '_', '-' or '.'. New
 // panics if the name is invalid, or if K is not one of the key types listed in the package
 // documentation. It also panics if V is a struct with only unexported fields and no marshaling
-// method.
+// method that the table's codec calls.
 func New[K, V any](name string) *Table[K, V] { return NewWith[K, V](name, Options{}) }
 
 // NewWith is New with options.
