@@ -93,10 +93,8 @@ func (r *archiveRestore) defineSettings(flags *flag.FlagSet) {
 	describe("cluster", "`name` of the new cluster", "from the archive")
 	describe("etcd", "`host:port` to listen on for etcd clients", "off")
 	describe("engine", "storage `engine` of the stores: pebble or btree", "pebble")
-	for name, port := range map[string]int{
-		"client": config.DefaultClientPort, "peer": config.DefaultPeerPort, "admin": config.DefaultAdminPort,
-	} {
-		describe(name, "`host:port` of the node's "+name+" port", fmt.Sprintf("127.0.0.1:%d", port))
+	for _, name := range []string{"client", "peer", "admin"} {
+		describe(name, "`host:port` of the node's "+name+" port", "the default port on 127.0.0.1")
 	}
 }
 
