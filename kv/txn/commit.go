@@ -60,18 +60,21 @@ func (tx *Tx) unchanged() []model.Compare {
 	return compares
 }
 
-// checkRequired returns nil if the conditions of Require hold now. Otherwise it fails with
-// ErrConditionFailed, or with errConflict if they may have been derived from an outdated read.
+// checkRequired returns nil if the conditions of Require hold now, and ErrConditionFailed if they
+// don't. If an Update's reads are outdated, it returns errConflict instead, because the reads and
+// the conditions must see the same state.
 func (tx *Tx) checkRequired() error {
 	if len(tx.required) == 0 {
 		return nil
 	}
-	result, err := tx.db.Txn(tx.ctx, model.If(tx.required...).Else(model.Nested(model.If(tx.unchanged()...))))
+	result, err := tx.db.Txn(tx.ctx, model.If(tx.unchanged()...).Then(model.Nested(model.If(tx.required...))))
 	switch {
-	case err != nil || result.Succeeded:
+	case err != nil:
 		return err
-	case result.Results[0].Txn.Succeeded:
+	case !result.Succeeded:
+		return errConflict
+	case !result.Results[0].Txn.Succeeded:
 		return fmt.Errorf("%w (the first is on %.200q)", ErrConditionFailed, tx.required[0].Key)
 	}
-	return errConflict
+	return nil
 }

@@ -19,10 +19,10 @@ import (
 // fn sees one consistent revision, which includes all writes that completed before Update was
 // called.
 //
-// An Update that keeps conflicting reserves the keys that it reads. Other Updates that write those
-// keys, in any process, then wait for their turn. Writes made without Update, such as db.Put and
-// db.Txn, do not wait. A steady flow of such writes can keep an Update from ever committing. In
-// some cases the store ignores a reservation; see [model.Reservation].
+// If an Update writes and keeps conflicting, it reserves the keys that it reads. Other Updates that
+// write those keys, in any process, then wait for their turn. Writes made without Update, such as
+// db.Put and db.Txn, do not wait. A steady flow of such writes can keep an Update from ever
+// committing. In some cases the store ignores a reservation; see [model.Reservation].
 //
 // The writes are applied exactly once. If the response to a commit is lost, Update resends the
 // commit until the outcome is known. The commit is sent in a session, a lease with which the store

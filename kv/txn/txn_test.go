@@ -281,6 +281,22 @@ func TestRequire(t *testing.T) {
 	})
 }
 
+func TestAnUpdateWithoutWritesSeesOneStateInItsReadsAndConditions(t *testing.T) {
+	withStore(t, []string{"x"}, func(f fixture) {
+		var x model.Item
+		attempts, err := f.update(func(tx *txn.Tx, attempt int) (err error) {
+			if x, err = tx.Get(b("x")); attempt == 1 {
+				f.do(model.Put(b("x"), b("new")), model.Put(b("y"), b("new")))
+			}
+			tx.Require(model.Value(b("y")).Equals(b("new")))
+			return err
+		})
+		require.NoError(f, err)
+		require.Equal(f, "new", string(x.Value))
+		require.Equal(f, 2, attempts)
+	})
+}
+
 func TestRetriesEndWithTheContext(t *testing.T) {
 	withStore(t, []string{"a"}, func(f fixture) {
 		ctx, cancel := context.WithTimeout(f.ctx, time.Second)
