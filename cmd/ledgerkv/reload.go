@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/internal/fields"
@@ -75,7 +76,10 @@ func (r *reloader) reload(ctx context.Context) error {
 
 // report logs the outcome of a reload, at a level that is high enough to be seen.
 func (r *reloader) report(ctx context.Context, level slog.Level, message string, args ...any) {
-	r.log.Log(ctx, max(level, r.level.Level()), message, args...)
+	// Logger.Log would ask the log queue, which may still remember the previous level.
+	record := slog.NewRecord(time.Now(), max(level, r.level.Level()), message, 0)
+	record.Add(args...)
+	_ = r.log.Handler().Handle(ctx, record) // The queue counts lines that it can't write.
 }
 
 // requireFile returns load, changed to fail if a file that exists now has been removed. Otherwise a node
