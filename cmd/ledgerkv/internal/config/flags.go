@@ -230,8 +230,8 @@ func (f *Flags) applyLists(c *Config) (err error) {
 	for _, x := range clients {
 		i := slices.IndexFunc(c.Peers, func(p Peer) bool { return p.ID == x.ID })
 		if i < 0 {
-			return fmt.Errorf("--clients has an address for %q, but no peer has that id: add it to --peers",
-				x.ID)
+			return fmt.Errorf("--clients has an address for %q, but no peer has that id: add it to --peers, "+
+				"or omit --clients and give this node's own address with --client", x.ID)
 		}
 		c.Peers[i].Client = x.Peer
 	}
