@@ -22,7 +22,7 @@ const (
 func backupListVerb() cli.Verb {
 	return cli.Verb{
 		Name: "backup list", Args: "ARCHIVE", Min: 1, Max: 1,
-		Short: "show the times and revisions that an archive covers",
+		Short: "show the times and revisions that a backup archive covers",
 		Long: `Prints the time ranges that the archive covers for each group, and the revisions that it covers
 for each store. Log entries between two ranges may be missing from the archive. The ranges
 are listed by timeline: each "backup restore" or "recover" starts a new timeline. The command needs
@@ -97,7 +97,7 @@ func describeInstant(t time.Time, roundUp bool) string {
 func backupVerifyVerb() cli.Verb {
 	return cli.Verb{
 		Name: "backup verify", Args: "ARCHIVE", Min: 1, Max: 1,
-		Short: "check an archive for damage",
+		Short: "check a backup archive for damage",
 		Long: `Verifies the checksums of the archive's backups, and checks that no log entries are missing within
 the ranges that "backup list" shows. The command lists damaged or missing files (docs/limits.md says
 how many), but stops at any other error. If an .index file is damaged or missing, the files that it

@@ -44,7 +44,7 @@ run it again with a new directory.`
 func backupRestoreVerb() cli.Verb {
 	return cli.Verb{
 		Name: "backup restore", Args: "ARCHIVE", Min: 1, Max: 1, Closes: true,
-		Short: "create a new cluster's first node from an archive",
+		Short: "create a new cluster's first node from a backup archive",
 		Long:  backupRestoreHelp,
 		Examples: [][2]string{
 			{"@ backup restore /mnt/backups/orders --dir data",

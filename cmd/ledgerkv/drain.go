@@ -47,7 +47,7 @@ You need a role with the rule "members *" or "admin *".`,
 func undrainVerb() cli.Verb {
 	return cli.Verb{
 		Name: "undrain", Args: "NODE", Min: 1, Max: 1,
-		Short:    "let a drained node lead and pass readiness checks again",
+		Short:    "allow a drained node to lead and to report itself ready again",
 		Long:     `Reverses "ledgerkv drain". To move leadership back to NODE, use "ledgerkv transfer".`,
 		Examples: [][2]string{{"@ undrain n2", "put n2 back into service"}},
 		Exits:    map[int]string{cli.ExitNotFound: "there is no such node"},

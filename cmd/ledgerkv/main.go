@@ -32,11 +32,11 @@ func program() *cli.Program {
 		},
 		About: `LedgerKV is a replicated commit log and a consistent key-value store. This program is both its
 server and its client. To get started, run "ledgerkv dev".`,
-		Epilogue: `Client commands connect to --endpoints, or else to $LEDGERKV_ENDPOINTS, or else to the default ports
-of "ledgerkv dev". In JSON output, a key, value or body that is not UTF-8 is base64-encoded by
-default. The name of such a field ends in _base64. If a VALUE, BODY or DATA argument is -, it is
-read from standard input. If an argument starts with a dash, put the flags first, then --, then the
-arguments.
+		Epilogue: `Client commands connect to the addresses in --endpoints, which defaults to $LEDGERKV_ENDPOINTS. If
+neither is set, they connect to the default ports of "ledgerkv dev". In JSON output, a key, value or
+body that is not UTF-8 is base64-encoded by default. The name of an encoded field ends in _base64.
+If a VALUE, BODY or DATA argument is -, it is read from standard input. If an argument starts with a
+dash, put the flags first, then --, then the arguments.
 
 The rights and roles that a command requires are checked only when authentication is enabled.
 

@@ -42,10 +42,10 @@ type memberCommand struct {
 
 func (c *memberCommand) define(flags *flag.FlagSet) {
 	c.conn.define(flags, "")
-	flags.Lookup("timeout").Usage = "how long to try each request; the wait for a node to catch up has no limit"
+	flags.Lookup("timeout").Usage = "time limit for each request; it does not limit the wait for a node to catch up"
 	c.out.define(flags)
 	flags.BoolVar(&c.wait, "wait", true,
-		"wait until the change is complete; --wait=false does not wait for a node to catch up")
+		"wait until the change is complete; use --wait=false to skip waiting for a node to catch up")
 }
 
 // defineForce declares --force, for the verbs that may change the voters.

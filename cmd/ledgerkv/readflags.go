@@ -17,10 +17,10 @@ type readFlags struct {
 
 func (r *readFlags) define(flags *flag.FlagSet, conn *connection) {
 	flags.BoolVar(&r.local, "local", false,
-		"read the contacted node's state, even if it is stale; the read may still need a leader after "+
-			"the node has crashed, or if authentication is enabled")
+		"read the contacted node's state, even if it is stale; the read may still need a leader if "+
+			"the node has restarted after a crash, or if authentication is enabled")
 	flags.BoolVar(&r.lease, "lease", false,
-		"let the leader answer without contacting a quorum while it holds a leader lease; see docs/configuration.md")
+		"if the leader holds a leader lease, let it answer without contacting a quorum; see docs/configuration.md")
 	flags.Uint64Var(&r.atLeast, "at-least", 0,
 		"accept stale data, but wait until the contacted node has reached this `revision`")
 	flags.DurationVar(&r.staleness, "max-staleness", 0,
