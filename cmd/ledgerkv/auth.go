@@ -21,13 +21,13 @@ func authEnableVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "auth enable",
 		Short: "enable authentication in a cluster that already has users",
-		Long: `Enables authentication in a cluster that already has users. Authentication stays disabled when the
-first users are imported or restored from a cluster with authentication disabled. Authentication
-also stays disabled when the first user is added through the etcd port of a node that sets
-etcd_explicit_auth.
+		Long: `Enables authentication in a cluster that already has users. Normally, adding the first user enables
+authentication. However, it stays disabled when you import or restore the first users from a cluster
+that had authentication disabled. Authentication also stays disabled when the first user is added
+through the etcd port of a node that sets etcd_explicit_auth.
 
-To guard against a lockout, either an administrator must have a password or an unexpired token, or
-you must connect with an administrator's certificate.`,
+To prevent a lockout, at least one administrator must have a password or an unexpired token. This is
+not required if you connect with an administrator's certificate.`,
 		Examples: [][2]string{{"@ auth enable", "enable authentication"}},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd accessCommand

@@ -222,7 +222,7 @@ func (l *quotaLimits) define(flags *flag.FlagSet) {
 	flags.Uint64Var(&l.leases, "leases", 0, "maximum `number` of the user's leases and sessions in each store")
 	flags.Uint64Var(&l.watches, "watches", 0, "maximum `number` of the user's watches on each node")
 	flags.Var(&l.writeRate, "write-rate",
-		"limit the user's writes on each node to this `size` per second on average, such as 64KiB")
+		"average bytes per second that the user may write on each node, as a `size` such as 64KiB")
 }
 
 func (l *quotaLimits) validate(call *cli.Call, forUser bool) error {
@@ -250,17 +250,17 @@ func quotaSetVerb() cli.Verb {
 		Name: "quota set", Args: "[PREFIX]", Max: 1,
 		Short: "set a quota for a key prefix or a user",
 		Long: `Sets limits for the keys that start with PREFIX, for the whole store (--all), or for a user
-(--user). Limits that you omit are unchanged, and 0 removes a limit. To remove a quota's last limit,
-use "quota remove".
+(--user). Limits that you omit are unchanged, and 0 removes a limit. To remove a quota's only
+remaining limit, use "quota remove".
 
 For a prefix or the whole store, you can set --bytes, --keys and --rate. A write is refused if it
 would increase the usage beyond --bytes or --keys. A request that only deletes is exempt. A
 transaction with the administrative operation NextRevision can exceed --bytes.
 
-The --rate limit counts remote reads, writes and watches that name a key with the prefix, or a key
-range that overlaps the prefix. The limit applies to each user separately; without
-authentication, all clients count as one user. Streams whose names start with PREFIX count toward
---bytes, --keys and --rate, and each stream counts as one key.
+The --rate limit counts reads, writes and watches from remote clients. A request counts if its key
+starts with the prefix, or if its key range overlaps the prefix. The limit applies to each user
+separately; without authentication, all clients count as one user. Streams whose names start with
+PREFIX count toward --bytes, --keys and --rate, and each stream counts as one key.
 
 For a user, you can set --leases, --watches and --write-rate. Set these limits in the store that
 holds the users. The limits apply while authentication is enabled. If the store's entry format is
@@ -313,7 +313,8 @@ func quotaRemoveVerb() cli.Verb {
 		Name: "quota remove", Args: "[PREFIX]", Max: 1,
 		Short: "remove a quota",
 		Long: `Removes the quota of PREFIX, of the whole store (--all), or of a user (--user). The quotas of other
-prefixes remain, even those that overlap PREFIX. With --user, --group must name the store of users.`,
+prefixes remain, even those that overlap PREFIX. If you pass --user, then --group must name the
+store that holds the users.`,
 		Examples: [][2]string{
 			{"@ quota remove tenants/a/", "remove a quota"},
 		},

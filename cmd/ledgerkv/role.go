@@ -104,8 +104,9 @@ The rights are:
 
 In a store, KEYS restricts the rule's read and write rights to the matching keys and stream names.
 In a log, KEYS is ignored. A rule with KEYS must grant read or write, and cannot grant members or
-admin. A transaction requires the read right on the keys and streams in its comparisons, and the
-rights for the operations in both of its branches. The role admin is built in and cannot be changed.`,
+admin. A transaction requires the read right on the keys and streams in its comparisons. It also
+requires the rights for every operation in both branches, whichever branch runs. The role admin is
+built in and cannot be changed.`,
 		Examples: [][2]string{
 			{"@ role set orders 'read,write kv:topics/*'", "create a role with one rule"},
 			{"@ role set orders --add 'write log'", "add a rule"},

@@ -147,9 +147,9 @@ func tokenListVerb() cli.Verb {
 	return cli.Verb{
 		Name: "token list", Args: "[USER]", Max: 1,
 		Short: "list tokens",
-		Long: `Prints the ID, user, creation time and expiry of every token, or only of USER's tokens. The
-tokens themselves are not stored. Passwords are listed too: an entry with the ID password:USER is
-that user's password for the etcd port and the console.`,
+		Long: `Prints the ID, user, creation time and expiry of every token. If you name a USER, only that user's
+tokens are listed. The tokens themselves are not stored. Passwords are listed too: an entry with the
+ID password:USER is that user's password for the etcd port and the console.`,
 		Examples: [][2]string{
 			{"@ token list", "print a table"},
 			{"@ token list alice -o json", `prints {"tokens":[{"id","user","created","expires"}]}`},
@@ -186,11 +186,12 @@ func tokenRevokeVerb() cli.Verb {
 		Short: "revoke tokens",
 		Long: `Revokes tokens. Each argument is an ID from "token list", or the token itself. With
 authentication enabled, each node rejects the token as soon as that node has applied the revocation.
-From then on, watches and log reads that use the token get no newer data. They end within about a
-second, unless the node is still waiting to send older data.
+From then on, watches and log reads that use the token get no newer data. Those watches and reads
+end within about a second, unless the node is still waiting to send older data.
 
 While authentication is enabled, the command fails if no administrator would be left with an
-unexpired token or a password. Passing a certificate from "cert client" skips this check.`,
+unexpired token or a password. This check is skipped if you connect with a certificate from "cert
+client".`,
 		Examples: [][2]string{
 			{"@ token revoke 3f9a01c4", "revoke a token by its ID"},
 		},

@@ -29,7 +29,7 @@ func userListVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "user list",
 		Short: "list users",
-		Long: `Prints each user's name, roles and number of tokens, counting a password as a token. The command
+		Long: `Prints each user's name, roles and number of tokens. A password counts as a token. The command
 requires admin rights.`,
 		Examples: [][2]string{
 			{"@ user list", "print a table"},
@@ -66,10 +66,11 @@ func userAddVerb() cli.Verb {
 "token create", over TLS or loopback. If the cluster asks for client certificates, a user can
 instead present a certificate from "cert client NAME".
 
-Adding the first user enables authentication, so add a user for every active client in the same
-command. One of the first users must have the role admin. The command prints a token for one such
-user, unless your client certificate already authenticates you as one. If you pass no certificate,
-the token is for the first such user listed.`,
+Adding the first user enables authentication. In that same command, add a user for every active
+client, so that none is locked out. One of the first users must have the role admin. The command
+prints a token for one of the new administrators. It prints no token if your client certificate
+already authenticates you as one of them. If you pass no certificate, the token is for the first
+administrator that you list.`,
 		Examples: [][2]string{
 			{"(umask 077; @ user add root=admin > root.token)",
 				"add the first user; then pass --token-file root.token"},
@@ -320,7 +321,8 @@ replaces one that is still waiting in DIR.`,
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var out format
 			out.define(flags)
-			dir := flags.String("dir", "", "data `directory` of a running node that has the store of users (required)")
+			dir := flags.String("dir", "",
+				"data `directory` of a running node; it must host the store that holds the users (required)")
 			timeout := flags.Duration("timeout", 30*time.Second, "how long to wait for the node")
 			return func(ctx context.Context, call *cli.Call) error {
 				user, err := userArgument(call.Args[0])
