@@ -99,9 +99,9 @@ func backupVerifyVerb() cli.Verb {
 		Name: "backup verify", Args: "ARCHIVE", Min: 1, Max: 1,
 		Short: "check a backup archive for damage",
 		Long: `Verifies the checksums of the archive's backups, and checks that no log entries are missing within
-the ranges that "backup list" shows. The command lists damaged or missing files (docs/limits.md says
-how many), but stops at any other error. If an .index file is damaged or missing, the files that it
-lists are not checked. No cluster is needed.
+the ranges that "backup list" shows. The command lists damaged or missing files, up to the limit in
+docs/limits.md. Any other error stops the command. If an .index file is damaged or missing, the
+files that it lists are not checked. No cluster is needed.
 
 With --identity, the command also checks that your private key decrypts the archive's files. If an
 archived log or snapshot is damaged, "backup create --full" writes a backup that does not depend on
@@ -186,9 +186,10 @@ func backupPruneVerb() cli.Verb {
 	return cli.Verb{
 		Name: "backup prune", Args: "ARCHIVE", Min: 1, Max: 1,
 		Short: "remove old backups from an archive",
-		Long: `Removes old backups. --keep sets a period that ends at the latest backup to include all groups. The
-command keeps that backup, and the files needed to restore the cluster to times in that period. An
-interrupted backup's data files are removed if they exceed the age limit in docs/limits.md.
+		Long: `Removes old backups. The command keeps the latest backup that includes all groups. It also keeps the
+files needed to restore the cluster to earlier times, going back the --keep duration from that
+backup. An interrupted backup's data files are removed if they exceed the age limit in
+docs/limits.md.
 
 The command needs neither a cluster nor a decryption key, and may run during a backup. A concurrent
 restore or verification fails if it needs a file that this command has removed.`,
@@ -196,7 +197,8 @@ restore or verification fails if it needs a file that this command has removed.`
 		Exits:    map[int]string{cli.ExitNotFound: exitNoBackup},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var out format
-			keep := flags.Duration("keep", 0, "how far before the latest complete backup to keep data (required)")
+			keep := flags.Duration("keep", 0,
+				"how much history to keep, counted back from the latest complete backup (required)")
 			out.define(flags)
 			return func(ctx context.Context, call *cli.Call) error {
 				if !call.AnyGiven("keep") || *keep < 0 {

@@ -18,7 +18,8 @@ const backupCreateHelp = "" +
 and quotas. The backups are kept in ARCHIVE. You need a role with the rule "admin *".
 
 A group's first backup in an archive is a full backup. Later backups are incremental: they add the
-new log entries, and a snapshot if one is due (see --snapshot-every). The exceptions are:
+new log entries, and a snapshot if one is due (see --snapshot-every). A later backup is not
+incremental in these cases:
 
   - You pass --full.
   - The backup is the first since "backup restore" or "recover".
@@ -69,9 +70,9 @@ func backupCreateVerb() cli.Verb {
 			flags.BoolVar(&opts.AllowUnconfirmed, "allow-unconfirmed", false,
 				"if a group has lost the majority of its voters, copy a surviving node's data")
 			flags.DurationVar(&opts.SnapshotEvery, "snapshot-every", 0,
-				"if above 0, archive a new snapshot of a changed store once the last one is this old, so "+
-					"that\n\"backup prune\" can remove more old data (log growth also triggers snapshots;\n"+
-					"see \"Archived snapshots\" in docs/configuration.md)")
+				"archive a new snapshot of a store if the store has changed and its last archived snapshot\n"+
+					"is this old; 0 turns this off. Newer snapshots let \"backup prune\" remove more old data.\n"+
+					"Log growth also triggers snapshots (see \"Archived snapshots\" in docs/configuration.md)")
 			return func(ctx context.Context, call *cli.Call) error {
 				if opts.SnapshotEvery < 0 {
 					return cli.Misuse("--snapshot-every can't be %v: expected 0 or more", opts.SnapshotEvery)

@@ -21,22 +21,23 @@ import (
 
 const backupRestoreHelp = "" +
 	`Creates the data directory of a new node from an archive. Each group is restored as of its last
-backup, or as of --time. With --revision, one store is restored to that revision, and the other
-groups to about the last archived time at which that revision was current. The new node forms a
-cluster by itself. Nodes with empty data directories can then join it. The archive's data is
-verified before it is written to --dir.
+backup, or as of --time. With --revision, one store is restored to that revision. The command finds
+the last time in the archive at which the store was at that revision, and restores the other groups
+to about that time. The new node forms a cluster by itself. Nodes with empty data directories can
+then join it. The archive's data is verified before it is written to --dir.
 
-Log indexes and stream offsets are preserved. Each store's revision jumps to at least a value
-derived from this machine's clock. That value is above every revision of the original cluster,
-unless the clock is wrong or that cluster's revisions were raised ahead of the clock. In those
-cases, set --min-revision above the original revisions. Every lease restarts with its full TTL.
-"After a restore" in docs/coordination.md describes the effects on watches, locks and log readers.
+Log indexes and stream offsets are preserved. The command computes a revision from this machine's
+clock, and raises each store to at least that revision. The computed revision is normally above
+every revision of the original cluster. It may be too low if the clock is wrong, or if that
+cluster's revisions were raised past the clock-based value. In those cases, set --min-revision above
+the original revisions. Every lease restarts with its full TTL. "After a restore" in
+docs/coordination.md describes the effects on watches, locks and log readers.
 
 The archive does not contain the nodes' settings, such as TLS and log retention. To keep those
 settings, put the old config.json into --dir first, or name it with --config. The command creates or
 updates the configuration file, unless a restored group runs your own state machine. With --id or
---peer, the command removes the other nodes from the list "peers". It also removes this node's entry
-if the peer address changes.
+--peer, the command removes the other nodes from the "peers" list in that file. It also removes this
+node's entry if the peer address changes.
 
 The command refuses a directory that already holds a node's groups. If the command is interrupted,
 run it again with a new directory.`

@@ -23,14 +23,14 @@ func backupVerb() cli.Verb {
 		Short: "back up a store to a file",
 		Long: `Writes all keys and values of a running store, as of one revision, to FILE or standard output. The
 backup is JSON with a checksum; load it with "restore". The backup includes the keys' leases, unless
-the command warns that it can't list them. If you have admin rights, the backup also includes the
-store's users, roles, quotas and token hashes, except with --local. Streams are not included. For an
-incremental backup, or a backup of the whole cluster, use "backup create".
+the command warns that it can't list them. If you have admin rights and do not pass --local, the
+backup also includes the store's users, roles, quotas and token hashes. Streams are not included.
+For an incremental backup, or a backup of the whole cluster, use "backup create".
 
 Unless FILE is a pipe, a device or "-", it is written under a temporary name ending in .tmp, and
 renamed once it is complete and flushed. The command reads the keys in pages, and --timeout applies
-to each page, not to the whole backup. The last page must be read before the backup's revision is
-compacted (see the settings keep_history and keep_history_bytes).`,
+to each page, not to the whole backup. The command must read the last page before compaction removes
+the revision being backed up (see the settings keep_history and keep_history_bytes).`,
 		Examples: [][2]string{
 			{"@ backup store.json", "back up the store"},
 			{"@ backup --local store.json", "back up one replica, which may be out of date; this can fail without a leader"},

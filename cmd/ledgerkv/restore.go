@@ -24,29 +24,30 @@ buffered in $TMPDIR. The --timeout flag applies to each batch of writes.
 
 The command first raises the store's revision, so that revisions and the fencing tokens of locks do
 not go backwards. This step ends the store's watches, discards its history, and needs admin rights.
-If the store's entry format (see "ledgerkv format") is below 7, the step also activates format 7,
-which requires every member to be reachable and to support that format. If you lack the rights or
-format 7 can't be activated, the command skips the step with a warning. With --min-revision, it
-fails rather than skip the step.
+If the store's entry format (see "ledgerkv format") is below 7, the step also activates format 7.
+For that, every member must be reachable and must support format 7. If you lack the rights or format
+7 can't be activated, the command skips the step with a warning. With --min-revision, it fails
+rather than skip the step.
 
-Restoring the output of "range" with --overwrite is a special case, unless you pass --min-revision.
-The step is silently skipped if the store has already reached the output's revision, or if you lack
-the right to read all keys.
+When you restore the output of "range" with --overwrite and without --min-revision, the command does
+not always raise the revision. It silently skips that step if the store has already reached the
+revision recorded in the file, or if you lack the right to read all keys.
 
 Leases are created with the TTLs in the file; a lease that already exists is renewed instead, if you
 have the right to renew it. Keys are restored without their leases if you lack the right "lease", if
 the cluster does not support leases, or if the file has no TTLs ("range" prints none).
 
-The store must have no keys unless you pass --overwrite, which overwrites the keys that the backup
-contains and keeps all others. Use --overwrite to repeat a restore that failed or was interrupted.
+The store must have no keys unless you pass --overwrite. With that flag, the command overwrites the
+keys that the backup contains, and keeps the store's other keys. Use --overwrite to repeat a restore
+that failed or was interrupted.
 
 Users, roles, tokens and quotas are restored last, and are added to the existing ones. If a user,
 role, token or quota already exists and differs from the backup, the restore needs --overwrite.
-Restoring these records requires admin rights. Users, roles and tokens can be restored only into the
-store that holds the cluster's users. Restoring users enables authentication if it is enabled in the
-backup. Users and tokens that were removed after the backup was taken are recreated. If a user
-has one password in the store and another in the backup, both work after the restore. To skip users,
-roles, tokens and quotas, pass --keys-only.`
+Restoring users, roles, tokens or quotas requires admin rights. Users, roles and tokens can be
+restored only into the store that holds the cluster's users. Restoring users enables authentication
+if it is enabled in the backup. Users and tokens that were removed after the backup was taken are
+recreated. If a user has one password in the store and another in the backup, both work after the
+restore. To skip users, roles, tokens and quotas, pass --keys-only.`
 
 const streamsNotRestored = "the original store had streams, which the backup does not include; " +
 	`"stream consumers" lists the consumers that were restored without them`
@@ -66,7 +67,7 @@ func restoreVerb() cli.Verb {
 			conn.define(flags, "kv")
 			keysOnly := flags.Bool("keys-only", false, "skip users, roles, tokens and quotas")
 			overwrite := flags.Bool("overwrite", false,
-				"allow a store that has keys, and let the backup overwrite keys, users, roles, tokens and quotas")
+				"restore even if the store has keys, and overwrite matching keys, users, roles, tokens and quotas")
 			skipChecksum := flags.Bool("skip-checksum", false,
 				`accept a file written by "backup" even if it does not match its checksum`)
 			minRevision := flags.Uint64("min-revision", 0,
