@@ -26,11 +26,11 @@ a group that no other node can lead.
 
 In each group where NODE votes, the other ready voters must be a majority of the group's voters.
 Otherwise the command fails, because stopping NODE could stall that group. A voter is ready if it is
-reachable and passes its readiness checks. While a group's voters are changing, the command checks
-each set, old or new, that includes NODE.
+reachable and passes its readiness checks. While a group's voters are changing, the group has an old
+and a new set of voters. The command then requires this majority in each set that includes NODE.
 
-With --force, a missing majority causes only a warning. Each group where NODE's role is "voter"
-still needs another ready voter.
+With --force, the command only warns if the other ready voters are not a majority. It still fails if
+NODE has the role "voter" in a group that has no other ready voter.
 
 You need a role with the rule "members *" or "admin *".`,
 		Examples: [][2]string{{"@ drain n2", "prepare n2 for a reboot"}},

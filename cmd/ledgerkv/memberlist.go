@@ -48,8 +48,8 @@ its leader priority and the UUID of its data directory. The UUID is shown as a d
 recorded in the group's membership.
 
 LAG is the number of entries that the member has not confirmed to this leader. HEARD is the time
-since the member last responded or the leader reset its timers, for example after an election or an
-idle period.
+since the member last responded. HEARD also restarts from zero when the leader resets its timers,
+for example after an election or an idle period.
 
 Changing several voters at once, as in a replacement, takes an intermediate step (Raft's joint
 configuration). During that step, a voter that is being removed is shown as "leaving", and a voter

@@ -15,7 +15,7 @@ import (
 // repeatable is part of the help of every verb that changes members.
 const repeatable = `
 
-The command changes each group in turn, or only the group named by --group. If the command is
+The command changes all groups, one at a time, unless you select one with --group. If the command is
 interrupted, run it again to finish.`
 
 // checksMajority is part of the help of every verb that may change the voters.
@@ -87,7 +87,7 @@ func memberReplaceVerb() cli.Verb {
 		Short: "replace a lost node",
 		Long: `Replaces OLD, a node that has lost its directory or its machine. Start NEW first with "ledgerkv
 server --join", under an ID that was never used. Once NEW has caught up, it becomes a voter and OLD
-is removed, in one membership change. That change waits while NEW's disk is full. If OLD is a
+is removed, in one membership change. That change is postponed while NEW's disk is full. If OLD is a
 learner, it is removed at once, and NEW takes its place as a learner.
 
 If NEW is a voter already, the command only removes OLD. If both OLD and NEW are voters, the leader
@@ -231,11 +231,12 @@ func priorityVerb() cli.Verb {
 	return memberVerb(cli.Verb{
 		Name: "priority", Args: "NODE=N...", Max: -1,
 		Short: "set the preferred leaders",
-		Long: `Sets the leader priority of nodes, from 0 (the default) to 255. While a group can accept writes, a
-healthy, undrained leader tries to transfer leadership to the voter with the highest priority above
-its own. Only voters that have disk space and have been up to date for a few seconds count. A
-drained voter declines the transfer. If the transfer fails or leadership soon comes back, the leader
-doubles its delay between attempts, up to a limit.`,
+		Long: `Sets the leader priority of nodes, from 0 (the default) to 255. If any voters have a higher priority
+than the leader, the leader tries to transfer leadership to the one with the highest priority. It
+does so only while it is healthy and not drained, and the group can accept writes. The leader
+considers only voters that have disk space and have been up to date for a few seconds. A drained
+voter declines the transfer. If the transfer fails, or if the old leader soon becomes leader again,
+that leader doubles its delay between attempts, up to a limit.`,
 		Examples: [][2]string{{"@ priority n1=10 n2=5", "prefer n1 as leader, then n2"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is missing from a selected group"},
 	}, func(args []string) (goal, error) {

@@ -153,10 +153,11 @@ func transferVerb() cli.Verb {
 	return cli.Verb{
 		Name: "transfer", Args: "--to NODE",
 		Short: "transfer leadership to a node",
-		Long: `Makes NODE the leader of every group, or only of the group that --group names, and returns when NODE
-leads. NODE must be a reachable voter that can catch up with the leader within one election timeout.
-A drained node (see "ledgerkv drain") declines to take over. A leader does not hand over to a node
-with a full disk while a majority of the voters is reachable and has disk space.`,
+		Long: `Makes NODE the leader of every group, and waits until NODE has taken over. --group limits the
+command to one group. NODE must be a reachable voter that can catch up with the leader within one
+election timeout. A drained node (see "ledgerkv drain") declines to take over. If NODE's disk is
+full, the leader refuses the transfer as long as a majority of the voters is reachable and has disk
+space.`,
 		Examples: [][2]string{
 			{"@ transfer --to n2", "make n2 the leader of all groups"},
 			{"@ transfer --to n2 --group log", "make n2 the leader of the group log"},
