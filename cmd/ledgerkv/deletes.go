@@ -20,18 +20,19 @@ func deletesVerb() cli.Verb {
 		Short: "list recent large deletes, and the revisions to pass to undo",
 		Long: `Lists recent deletes of at least --min-keys keys, oldest first. Each line shows the revision and
 time of the delete, the number of keys, the revision to pass to "undo", and the keys' common prefix.
-Keys removed because their lease ended count as deleted. A series of smaller deletes can count as
-one delete if no pause in the series exceeds a second and the keys share their first path segment,
-such as topics/.
+Keys removed because their lease ended count as deleted. The command can also combine a series of
+smaller deletes into one line. Each delete in the series must follow the previous one within a
+second, and all the keys must have the same first path segment, such as topics/.
 
 To find the deletes, the command replays the part of the store's Raft log that the cluster retains.
 With authentication, reading the log requires a role with the rule "admin *". With --archive, the
-command searches only the backups under the last "timeline" heading that "backup list" prints.
-$TMPDIR needs space for the whole store.
+command replays backups instead, but only those of the archive's newest timeline. Each "backup
+restore" or "recover" starts a new timeline, and "backup list" prints the newest one last. $TMPDIR
+needs space for the whole store.
 
-When the replay starts from a snapshot, earlier deletes are found only if they are still in the
-snapshot's revision history. Those deletes have no timestamp, can be older than --since, and are not
-combined into a series.`,
+The replay may start from a snapshot of the store. The command then finds deletes from before the
+snapshot only if the snapshot's revision history still holds them. Those deletes have no timestamp,
+can be older than --since, and are not combined into a series.`,
 		Examples: [][2]string{
 			{"@ deletes", "list recent large deletes"},
 			{`@ deletes --since "72h ago" --min-keys 1000 --archive /backups/prod`, "search an archive"},

@@ -32,9 +32,9 @@ are not copied. The store must have no keys unless you pass --overwrite.
 Users and roles are copied last. With --follow, they are copied when you interrupt the command after
 the initial copy of the keys. If etcd requires authentication, the import tries to enable
 authentication in the store too, unless you pass --skip-users. When the import enables
-authentication, it prints a token for the user root. The only password that can be copied is the one
-given for --etcd-user. The command reports if it could not copy a user or role, or could not enable
-authentication.
+authentication, it prints a token for the user root. The import cannot copy users' passwords, except
+the password that you supply for --etcd-user. The command reports if it could not copy a user or
+role, or could not enable authentication.
 
 The keys get new create and mod revisions, in the same order as in etcd. The store's revision is
 raised above etcd's, so a client that resumes a watch from one of etcd's revisions is told that the
@@ -43,10 +43,10 @@ revision is compacted. Raising the revision needs admin rights and entry format 
 its revision, the import prints a warning and continues.
 
 With --follow, the command keeps running after the initial copy. It copies changes to keys and
-renews the copied leases until you interrupt it. To switch over, wait for the first "carried over"
-line, and stop etcd's clients. Interrupt the command once it has printed nothing for a few seconds.
-Only then start the clients on LedgerKV. When interrupted, the command fails if etcd has revisions
-that were not copied.
+renews the copied leases until you interrupt it. To move etcd's clients to LedgerKV, wait until the
+command prints its first "carried over" line, and then stop the clients. Interrupt the command once
+it has printed nothing for a few seconds. Only then start the clients on LedgerKV. If you interrupt
+the command before it has copied etcd's latest revision, it exits with an error.
 
 --timeout does not limit the total duration of the import. After the initial copy, an import with
 --follow waits indefinitely if etcd becomes unreachable.`,

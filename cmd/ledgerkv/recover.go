@@ -27,17 +27,17 @@ belong to other surviving nodes and are only read. Each group continues from the
 usable copy of its log in any of the directories. The command prints the index, term and time of
 each group's last recovered entry. Later writes that only the lost nodes held are gone.
 
-In a group of kind "log", damage can leave gaps that no copy can fill. With --accept-damage, the
-command then discards the first entry after each gap, and keeps only the longest remaining run of
-consecutive entries.
+In a group of kind "log", some entries may be damaged or missing in every copy, which leaves gaps in
+the log. With --accept-damage, the command keeps only the longest run of consecutive entries. A run
+that follows a gap loses its first entry before the runs are compared.
 
 Use this command only if a majority of the voters is permanently lost. Keep the other old members
 stopped; the recovered node refuses their connections. If a majority of the old voters restart and
 cannot reach the recovered node, they can elect a leader and continue as a second cluster.
 
 Afterwards, start the recovered node with --allow-join. Then start each further node with an empty
-directory and its usual settings, but without the "replace" setting. Add --allow-join, --join, and
---seeds with the recovered node's peer address.
+directory and its usual settings, but without the "replace" setting. On each of these nodes, also
+pass --allow-join and --join, and set --seeds to the recovered node's peer address.
 
 The clock of the machine that runs this command must be correct, because the command uses the time
 to raise each store's revision above the lost cluster's revisions. A watch that resumes from a

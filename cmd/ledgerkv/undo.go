@@ -20,15 +20,16 @@ const undoHelp = `In a running store, restores the keys that start with PREFIX t
 The command recreates deleted keys, reverts changed keys, and deletes keys that were created since
 then. The "deletes" command lists large deletes, each with the revision to pass to --revision.
 
-The command looks for the past state first in the store's history, then in --archive, and then in
-the retained part of the store's Raft log. With authentication, reading the log requires a role with
-the rule "admin *". When using an archive or the log, the command rebuilds the past state in
-$TMPDIR, which needs space for the whole store. The history has no timestamps, so --time always uses
-an archive or the log.
+The command looks for the past state first in the store's history, then in the backup archive given
+by --archive, and then in the retained part of the store's Raft log. With authentication, reading
+the log requires a role with the rule "admin *". When using an archive or the log, the command
+rebuilds the past state in $TMPDIR, which needs space for the whole store. The history has no
+timestamps, so --time always uses an archive or the log.
 
-The changes are ordinary writes with new revisions. A large undo takes several transactions, so it
-is not atomic. You can repeat an interrupted undo while the past state is still available. Pass the
-same revision or absolute time. The command skips and reports keys for these reasons:
+The command restores keys with ordinary writes, which get new revisions. A large undo takes several
+transactions, so it is not atomic. You can repeat an interrupted undo while the past state is still
+available. Pass the same revision or absolute time. The command skips and reports keys for these
+reasons:
 
   conflict     the key changed after the command had read it
   lease-ended  the key had a lease that has ended; --detach-ended restores the key without a lease
