@@ -42,15 +42,16 @@ type Config struct {
 	EtcdExplicitAuth bool `json:"etcd_explicit_auth,omitempty"`
 	// Accepts TLS 1.2 as well as 1.3 at the etcd port. Requires `tls` and `etcd`. Default: `false`.
 	EtcdTLS12 bool `json:"etcd_tls12,omitempty"`
-	// The maximum number of comparisons in a transaction at the etcd port, and of operations in each
-	// branch, like etcd's `--max-txn-ops`. The value can be from 1 up to the [native limit on
-	// operations in a branch](limits.md#data-and-requests). [Other limits](limits.md#the-etcd-port)
-	// also apply. Default: 128.
+	// Limits transactions at the etcd port, like etcd's `--max-txn-ops`. A transaction can have at
+	// most this many comparisons, and each of its branches can have at most this many operations. The
+	// value can be from 1 up to the
+	// [native limit on operations in a branch](limits.md#data-and-requests).
+	// [Other limits](limits.md#the-etcd-port) also apply. Default: 128.
 	EtcdMaxTxnOps int64 `json:"etcd_max_txn_ops,omitempty"`
 	// The maximum size of a put or a transaction at the etcd port, like etcd's
 	// `--max-request-bytes`. If set, it must be between 1 KiB and the
-	// [size limit of a value](limits.md#data-and-requests), and at least 8 KiB below a quarter of
-	// the store's `segment_size`. Default: 1.5 MiB.
+	// [size limit of a value](limits.md#data-and-requests). The size that you set, plus 8 KiB, must
+	// also fit in a quarter of the store's `segment_size`. Default: 1.5 MiB.
 	EtcdMaxRequestBytes int64 `json:"etcd_max_request_bytes,omitempty"`
 	// The initial members, including this node unless it joins through `seeds`. Leave the list as it
 	// is when members are added or removed. Default: this node alone.
@@ -113,12 +114,14 @@ type Archive struct {
 	// The time between the starts of backups, at least 100 ms. A slow or failed backup can delay the
 	// next one. Default: `"5s"`.
 	Interval Duration `json:"interval,omitempty"`
-	// Archives a new snapshot of a changed store once the store's last archived snapshot is this old,
-	// or [sooner](#archived-snapshots). Default: `"24h"`.
+	// Once a store's last archived snapshot is this old, the node archives a new one if the store has
+	// changed. Growth of the store's log can trigger a snapshot [sooner](#archived-snapshots).
+	// Default: `"24h"`.
 	SnapshotEvery Duration `json:"snapshot_every,omitempty"`
-	// How far back you want to be able to restore, such as `"168h"`. Backups that are not needed
-	// for this period are pruned hourly, after a successful backup. Pruning also applies to backups
-	// that `backup create` wrote to this archive. Default: no pruning.
+	// How far back you want to be able to restore, such as `"168h"`. Once an hour, after a successful
+	// backup, the archive is pruned. Pruning deletes the backups that are not needed to restore to a
+	// time in this period. Pruning also applies to backups that `backup create` wrote to this
+	// archive. Default: no pruning.
 	Keep Duration `json:"keep,omitempty"`
 	// Public keys from `age-keygen`, with which to encrypt snapshots and logs. The node needs no
 	// private key. Default: no encryption.
@@ -172,11 +175,11 @@ type Peer struct {
 	// The address at which other nodes reach the member. To change it, see [how to move a
 	// node](membership.md#other-changes). Required.
 	Peer string `json:"peer"`
-	// The address at which clients reach the member. An address announced by the member takes
-	// precedence. Default: see [default addresses](#default-addresses).
+	// The address at which clients reach the member. If the member announces its own client address,
+	// that address overrides this setting. Default: see [default addresses](#default-addresses).
 	Client string `json:"client,omitempty"`
-	// The address of the member's admin port. An address reported by the member takes
-	// precedence. Default: see [default addresses](#default-addresses).
+	// The address of the member's admin port. If the member reports its own admin address, that
+	// address overrides this setting. Default: see [default addresses](#default-addresses).
 	Admin string `json:"admin,omitempty"`
 }
 
@@ -198,8 +201,9 @@ type Group struct {
 	// the same on every node and cannot be changed. Default: 16 MiB for a store, 64 MiB for a log.
 	SegmentSize uint64 `json:"segment_size,omitempty"`
 	// The least amount of log that [automatic trimming](#retention) keeps, unless `trim_any_age_from`
-	// applies. A store counts back from its latest snapshot. Default: 64 MiB for a store,
-	// or less [after a large delete](disk-space.md#after-a-large-delete); off for a log.
+	// applies. In a store, only the log before the latest snapshot counts toward this amount.
+	// Default: 64 MiB for a store, or less
+	// [after a large delete](disk-space.md#after-a-large-delete); off for a log.
 	KeepBytes uint64 `json:"keep_bytes,omitempty"`
 	// Logs only. The age after which entries [can be trimmed](#retention), such as `"24h"`. Default:
 	// off.
@@ -214,8 +218,9 @@ type Group struct {
 	// in use, entries are [trimmed](#retention) regardless of `keep_for`, `keep_bytes` and
 	// `trim_hours`. Default: off.
 	TrimAnyAgeFrom float64 `json:"trim_any_age_from,omitempty"`
-	// Stores only. Takes a snapshot when the log has grown since the last snapshot by this many bytes
-	// or by that snapshot's size, whichever is larger. Default: 256 MiB.
+	// Stores only. The store takes a snapshot once its log has grown by this many bytes since the
+	// last snapshot. If the last snapshot is larger than this value, the log must grow by that
+	// snapshot's size. Default: 256 MiB.
 	SnapshotBytes uint64 `json:"snapshot_every_bytes,omitempty"`
 	// Stores only. Also takes a snapshot when this many entries have been applied since the last
 	// snapshot. Default: off.
@@ -227,8 +232,8 @@ type Group struct {
 	// Stores only. The [age limit](#retention) of the history. A revision's age counts from when the
 	// next revision is written. Default: `"10m"`, or `"1h"` on a node with `etcd` set.
 	KeepHistory Duration `json:"keep_history,omitempty"`
-	// Stores only. The [size limit](#retention) of the history. The limit is raised to half the size
-	// of the latest snapshot if that is larger. Default: 128 MiB.
+	// Stores only. The [size limit](#retention) of the history. The store uses this value or half the
+	// size of its latest snapshot, whichever is larger. Default: 128 MiB.
 	HistoryBytes uint64 `json:"keep_history_bytes,omitempty"`
 }
 
