@@ -32,9 +32,9 @@ func streamConsumersVerb() cli.Verb {
 	return cli.Verb{
 		Name: "stream consumers", Args: "[NAME]", Max: 1,
 		Short: "list consumers and their lag",
-		Long: `Prints the consumers of the stream NAME, or of all streams. The column OFFSET is the saved offset of
-the next message that the consumer expects, and LAG is how many messages the consumer is behind.
-ERROR shows any known error that blocks the consumer.`,
+		Long: `Prints the consumers of the stream NAME. Without NAME, it prints the consumers of all streams. The
+column OFFSET is the saved offset of the next message that the consumer expects, and LAG is how many
+messages the consumer is behind. ERROR shows any known error that blocks the consumer.`,
 		Examples: [][2]string{
 			{"@ stream consumers orders", "print the consumers of a stream"},
 			{"@ stream consumers -o json", "print all consumers as JSON"},
@@ -105,9 +105,10 @@ func streamForgetVerb() cli.Verb {
 		Name: "stream forget", Args: "NAME CONSUMER", Min: 2, Max: 2,
 		Short: "delete a consumer",
 		Long: `Deletes CONSUMER of the stream NAME, including its saved offset. First stop every process that runs
-the consumer: the command fails while "stream consumers" shows INSTANCES above 0. A process that was
-killed or cannot reach the cluster is counted until its lease expires (see stream.Options.TTL in the
-Go API). If the consumer runs again, it behaves like a new consumer.`,
+the consumer. The command fails while the consumer has running instances, which "stream consumers"
+counts in the column INSTANCES. A process that was killed or cannot reach the cluster counts as
+running until its lease expires (see stream.Options.TTL in the Go API). If the consumer runs again,
+it behaves like a new consumer.`,
 		Examples: [][2]string{{"@ stream forget orders billing", "delete a consumer"}},
 		Exits:    map[int]string{cli.ExitNotFound: "the consumer does not exist"},
 		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out format) error {

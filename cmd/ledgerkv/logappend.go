@@ -47,7 +47,7 @@ By default, the command returns when a majority of the voters has the entries on
 leader, the leader's flush is enough, so the entries can be lost if the leader changes before they
 are committed. With --ack all, the command waits for a majority, and then up to about an election
 timeout for the other voters. If a voter does not confirm in that time, the command still succeeds,
-but prints "ack quorum".`,
+but prints "ack quorum" to show that only a majority confirmed.`,
 		Examples: [][2]string{
 			{"@ log append 'hello'", "append an entry"},
 			{"@ log append - < message.bin", "read the entry from standard input"},

@@ -59,7 +59,7 @@ To write keys in the same transaction, or to make the append conditional, use "t
 			var a streamAppend
 			a.conn.define(flags, "kv")
 			a.out.define(flags)
-			flags.StringVar(&a.key, "key", "", "`key` of the messages")
+			flags.StringVar(&a.key, "key", "", "`key` to attach to each message")
 			flags.Var(&a.headers, "header", "add a header, `NAME=VALUE`; may be repeated")
 			return a.run
 		},

@@ -99,9 +99,9 @@ func streamListVerb() cli.Verb {
 	return cli.Verb{
 		Name: "stream list", Args: "[PREFIX]", Max: 1,
 		Short: "list streams",
-		Long: `Prints the streams whose names begin with PREFIX, or all streams. A stream holds the messages from
-the offset in the column FIRST up to, but not including, the offset in the column NEXT. You need
-read access to all keys that begin with PREFIX.`,
+		Long: `Prints the streams whose names begin with PREFIX. Without PREFIX, it prints all streams. A stream
+holds the messages from the offset in the column FIRST up to, but not including, the offset in the
+column NEXT. You need read access to all keys that begin with PREFIX.`,
 		Examples: [][2]string{
 			{"@ stream list", "print all streams"},
 			{"@ stream list orders/ -o json", "print the streams whose names begin with orders/, as JSON"},
@@ -188,11 +188,12 @@ func streamRetentionVerb() cli.Verb {
 		Name: "stream retention", Args: "[NAME]", Max: 1,
 		Short: "show or set how long a stream keeps messages",
 		Long: `Prints the retention of the stream NAME: the limits on the age and total size of its messages. With
---keep-for, --keep-bytes or --unlimited, the command first replaces both the age limit and the size
-limit, so a limit that you omit is removed. Setting the retention creates the stream if necessary.
-Messages beyond either limit are removed in batches, oldest first, so the stream can hold more than
-the limit. If the store's default retention has a limit, a user who may write only some keys can
-neither omit that limit nor set a higher one.
+--keep-for, --keep-bytes or --unlimited, the command sets a new retention before printing it. The
+new retention replaces both limits, so a limit that you omit is removed. Setting the retention
+creates the stream if necessary. Messages beyond either limit are removed in batches, oldest first,
+so the stream can hold more than the limit. A user who may write only some of the store's keys must
+stay within the store's default retention. For each limit in the default, that user must set an
+equal or lower limit.
 
 With --default instead of NAME, the command shows or sets the default retention, which a stream
 gets when an append creates it. Existing streams keep their own retention. Initially the default is

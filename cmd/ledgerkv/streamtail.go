@@ -94,13 +94,14 @@ func streamTailVerb() cli.Verb {
 starts with the last ten messages. Use --from, --since or --all to start elsewhere. If the stream
 does not exist yet, the command waits for it, unless you pass --follow=false.
 
-Each line has the offset, a tab and the body. Unless --msgpack decodes it, a body is quoted as a Go
-string if it is empty, is unprintable or starts with a double quote. With -o json each line is a
-JSON object that also has the revision, the time, and any key and headers.
+Each line has the offset, a tab and the body. A body is quoted as a Go string if it is empty, is
+unprintable or starts with a double quote. This does not apply to a body that --msgpack decodes.
+With -o json each line is a JSON object that also has the revision, the time, and any key and
+headers.
 
 If a node fails, the command continues on another node. --timeout does not limit the wait for new
-messages. The command fails if a restore loses messages that were already printed. "After a restore"
-in docs/coordination.md says when such a loss is detected.
+messages. The command fails if the store is restored to a state that lacks messages that the command
+has already printed. "After a restore" in docs/coordination.md says when such a loss is detected.
 
 With --follow=false, the command stops at the end of the stream, and --timeout applies to each
 request. The command finds the end of the stream once, when it starts, with a linearizable read.`,
