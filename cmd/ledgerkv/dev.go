@@ -22,9 +22,10 @@ func devVerb() cli.Verb {
 		Name: "dev", Closes: true,
 		Short: "run a local cluster for development",
 		Long: `Starts a cluster of server processes on this machine, with a store "kv" and a log "log". In a new
-cluster, node n1 listens on --base-port plus 11 for clients, plus 12 for peers, and plus 13 for
-health checks and metrics (the admin port). Each further node's ports are 10 higher. Each node that
-"dev" starts writes its log messages to server.log in its own directory.
+cluster, node n1's client port is --base-port + 11, and its peer port is --base-port + 12. Its admin
+port, for health checks and metrics, is --base-port + 13. Each further node's ports are 10 higher
+than the previous node's. Each node that "dev" starts writes its log messages to server.log in its
+own directory.
 
 Once "dev" prints "ready", you can kill nodes to see what happens. A killed node stays down, and
 "dev" prints the command that restarts it. Ctrl-C stops all nodes except those that you restarted

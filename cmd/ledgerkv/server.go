@@ -20,9 +20,9 @@ changes to the log level, retention and some limits. It logs which changes need 
 
 Settings come from the configuration file. The file is config.json in the data directory, unless
 --config names another file. Flags and the LEDGERKV_SERVER_TLS_* variables override the file, even
-after SIGHUP. Numeric and duration flags other than --slow-request and --archive-keep are
-ignored if set to 0. With --init, the command writes the settings to the configuration file and
-exits; the file must not exist yet.
+after SIGHUP. Setting a numeric or duration flag to 0 is the same as omitting the flag, except for
+--slow-request and --archive-keep. With --init, the command writes the settings to the configuration
+file and exits; the file must not exist yet.
 
 The node's ID and the cluster's name cannot be changed after the first start. To form a new cluster,
 start all its initial members. Once they have all connected and accepted each other, the cluster

@@ -72,17 +72,18 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 	flags.StringVar(&f.etcd, "etcd", "", "`host:port` to listen on for etcd clients (default off)")
 	f.etcdPort.define(flags)
 	flags.StringVar(&f.peers, "peers", "",
-		"initial `members`, including this node unless it joins with --seeds:\n"+
-			"n1=host:port,n2=host:port or DLedger's n0-host:port;n1-host:port")
+		"initial `members`, as n1=host:port,n2=host:port or DLedger's n0-host:port;n1-host:port\n"+
+			"(list this node too, unless it joins with --seeds)")
 	flags.Var(&f.join, "join", "start a new node that will be added to an existing cluster")
 	flags.StringVar(&f.seeds, "seeds", "",
-		"peer `addresses` of some members, host:port,...; a new node not in --peers asks them to add it")
+		"peer `addresses` of some members, as host:port,...; if this node is new and\n"+
+			"is not listed in --peers, it asks those members to add it to the cluster")
 	flags.StringVar(&f.replace, "replace", "", "`ID` of a lost member that this node replaces; needs --seeds")
 	flags.Var(&f.rejoin, "rejoin", "if the data directory was lost, rejoin the cluster under the same ID")
 	flags.Var(&f.allowJoin, "allow-join", "accept new nodes that ask to join with --seeds")
 	flags.StringVar(&f.clients, "clients", "",
 		"client addresses of the `members`, in the syntax of --peers\n(default derived from each "+
-			"member's peer address and, for this node, from --client)")
+			"member's peer address; this node uses --client if that flag is set)")
 	flags.StringVar(&f.engine, "engine", "", "storage `engine` of the stores: pebble or btree (default pebble)")
 	flags.StringVar(&f.groups, "groups", "",
 		"the cluster's `groups`, as id:name:kind,..., where kind is kv or log (default 1:kv:kv,2:log:log)")
