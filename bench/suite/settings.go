@@ -120,7 +120,7 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 	flags.Float64Var(&s.Scale, "scale", s.Scale, "`factor` for the sizes of stores and logs")
 	flags.DurationVar(&s.Budget, "budget", 0, "stop after this long and report the results so far")
 	flags.StringVar(&s.Out, "out", s.Out, "base `name` of the .json and .html reports")
-	flags.StringVar(&s.From, "from", "", "show the report in this JSON `file` instead of measuring")
+	flags.StringVar(&s.From, "from", "", "read a saved report from this JSON `file` and show it, instead of measuring")
 	flags.Uint64Var(&s.Seed, "seed", 1, "random seed")
 	flags.BoolVar(&s.List, "list", false,
 		"show the systems, workloads and shapes (a shape says where the nodes run and how they are called)")

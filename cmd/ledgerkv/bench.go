@@ -27,10 +27,10 @@ The benchmark writes keys with the prefix "` + load.KeyPrefix + `" and deletes e
 do not keep your own data there. Log workloads run only if you name them in --workloads, because the
 entries that they append stay in the log.
 
-A load level is a number of concurrent callers (--workers) or a request rate (--rates). Some
-workloads, such as those for streams and failover, cannot use a running cluster and are
-skipped. Ctrl-C stops the benchmark early. bench/README.md explains the figures and the full
-benchmark suite.`,
+Use --workers to set the number of concurrent callers, or --rates to set the request rate. Each
+value that you give these flags is called a load level. Some workloads, such as those for streams
+and failover, cannot use a running cluster and are skipped. Ctrl-C stops the benchmark early.
+bench/README.md explains the figures and the full benchmark suite.`,
 		Examples: [][2]string{
 			{"@ bench --quick", "run a sample of the workloads"},
 			{"@ bench --workloads put,get --workers 1,64 --window 10s --runs 3",
@@ -50,8 +50,8 @@ benchmark suite.`,
 			flags.Lookup("workers").Usage = "comma-separated `numbers` of concurrent callers, " +
 				"for workloads that vary that number (default depends on the workload)"
 			flags.Lookup("runs").Usage = "`number` of times to run each workload; the report shows medians"
-			flags.Lookup("scale").Usage = "`factor`, at most 1, for the size of each data set; " +
-				"a data set keeps at least 100 keys or log entries"
+			flags.Lookup("scale").Usage = "multiply the size of each data set by this `factor` (at most 1); " +
+				"no data set shrinks below 100 keys or log entries"
 			quick := map[string]string{"window": "1s", "warm-up": "500ms", "runs": "2", "scale": "0.2"}
 			for name, value := range quick {
 				flags.Lookup(name).Usage += "; --quick lowers the default to " + value

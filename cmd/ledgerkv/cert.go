@@ -121,7 +121,8 @@ func certCAVerb() cli.Verb {
 sign certificates with ca.key. Anyone who has ca.key can impersonate any node or client, so keep
 that file off the nodes.
 
-You can use your own certificate authority instead; see docs/security/tls.md.`,
+Instead of running this command, you can use your own certificate authority; see
+docs/security/tls.md.`,
 		Examples: [][2]string{
 			{"@ cert ca --cluster prod", "create a CA in ./certs"},
 		},

@@ -22,9 +22,10 @@ func certRevokeVerb() cli.Verb {
 		Long: `Adds the first certificate in each FILE to the revocation list ca.crl, and signs the list with
 ca.key. If ca.crl does not exist, the command creates it, even with nothing to revoke.
 
-On every node, copy the list to the file that the setting tls.crl names. Within a few seconds, the
-nodes refuse the revoked certificates and disconnect the clients and peers that presented them. A
-node that was started without tls.crl must be restarted with that setting. See docs/security/tls.md.`,
+Copy ca.crl to every node, and save it at the path given in the node's tls.crl setting. Within a few
+seconds, the nodes refuse the revoked certificates and disconnect the clients and peers that
+presented them. If a node was started without tls.crl, add the setting and restart the node. See
+docs/security/tls.md.`,
 		Examples: [][2]string{
 			{"@ cert revoke", "create an empty list in certs/ca.crl"},
 			{"@ cert revoke certs/alice.crt", "revoke a certificate"},

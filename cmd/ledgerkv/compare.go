@@ -25,8 +25,8 @@ func compareVerb() cli.Verb {
 leases, sessions, users, quotas and stream metadata. Stream messages are not read. The command
 requires admin rights. Comparing the keys takes a full scan, so raise --timeout for a large store.
 
-The command fails if it can't reach a member. On success, it names any node whose LedgerKV version
-is so old that only the keys could be compared.`,
+The command fails if it can't reach a member. Some older versions of LedgerKV support only the
+comparison of keys. If the command succeeds, it lists any nodes that run such a version.`,
 		Examples: [][2]string{{"@ compare", "compare the replicas of the store kv"}},
 		Exits: map[int]string{
 			cli.ExitUnequal: "two replicas differ",

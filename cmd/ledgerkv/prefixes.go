@@ -19,10 +19,11 @@ func prefixesVerb() cli.Verb {
 	return cli.Verb{
 		Name: "prefixes", Args: "[PREFIX]", Max: 1,
 		Short: "show which prefixes hold the most bytes or keys",
-		Long: `Splits the keys that begin with PREFIX at each --delimiter, and groups them by the first --depth
-parts after PREFIX. Prints the largest prefixes, each with its size and key count, and then the
-totals. All figures are from one revision. A key with fewer than --depth delimiters after PREFIX is
-not grouped with other keys. Sizes include keys and values, but not history or streams.
+		Long: `Groups the keys that begin with PREFIX under longer prefixes. The command splits the rest of each
+key into parts, using --delimiter as the separator. --depth sets how many of these parts the longer
+prefix includes. The command prints the largest prefixes, each with its size and key count, and then
+the totals. All figures are from one revision. If a key has too few delimiters after PREFIX to reach
+--depth, the key is counted on its own. Sizes include keys and values, but not history or streams.
 
 The command requires the right to read all keys that begin with PREFIX. The node reads those keys in
 pages, and --timeout applies to each page.`,

@@ -27,11 +27,11 @@ func statusVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "status",
 		Short: "show the state of nodes and groups",
-		Long: `Prints one line per replica that a reachable node serves. Each line shows the replica's role and its
-commit, applied and synced (flushed) indexes. It also shows the range of entries in the replica's
-log, the byte position of the log's end, and a checksum that covers all entries up to that end. To
-check that the replicas of an idle group agree, compare the columns LAST, POSITION and CHECKSUM.
-A member that is contacted but does not respond is listed as unreachable.`,
+		Long: `For each reachable node, prints one line for each replica that the node serves. Each line shows the
+replica's role and its commit, applied and synced (flushed) indexes. It also shows the range of
+entries in the replica's log, the byte position of the log's end, and a checksum that covers all
+entries up to that end. To check that the replicas of an idle group agree, compare the columns LAST,
+POSITION and CHECKSUM. A member that is contacted but does not respond is listed as unreachable.`,
 		Examples: [][2]string{
 			{"@ status", "print a table"},
 			{"@ status -o json",

@@ -25,12 +25,13 @@ func topVerb() cli.Verb {
 		Long: `Counts a store's requests on every reachable node for the duration of --for, and prints the keys and
 clients with the most reads and the most writes. The counts include requests on the client port and
 the etcd port. They also include embedded calls such as Get, Put and Txn on the stores of a kv.Host,
-but not reads through a kv.View. A transaction counts for each key in its conditions and in both
-branches. A range is listed by its start key. The command requires admin rights.
+but not reads through a kv.View. A transaction adds to the count of every key that it compares, and
+of every key in its Then and Else branches. A request for a range of keys is listed under the
+range's start key. The command requires admin rights.
 
 A redirected request counts on each node that it reaches. Long keys are truncated to the length
-given in docs/limits.md. With many different keys or clients, counts can be too low; the output then
-shows how far off a count can be.`,
+given in docs/limits.md. If the requests involve many different keys or clients, the reported counts
+can be too low. The output then states the largest possible undercount.`,
 		Examples: [][2]string{
 			{"@ top", "show the busiest keys and clients"},
 			{"@ top --for 1m --limit 30", "count for a minute, and print longer lists"},
