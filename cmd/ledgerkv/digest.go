@@ -52,7 +52,7 @@ a log's checksum, it exits with an error and skips the remaining logs.`,
 			{"@ ledger digest ledgerkv-dev --group kv --at 1000", "print the checksum of one group at entry 1000"},
 		},
 		Exits: map[int]string{
-			cli.ExitNotFound: "the --at index is outside a log, or a damaged log has an entry out of sequence",
+			cli.ExitNotFound: "a log does not contain the --at index, or a damaged log has an entry out of sequence",
 			cli.ExitFailed:   "a log could not be read, or another error occurred",
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {

@@ -42,10 +42,11 @@ func ledgerDumpVerb() cli.Verb {
 	return cli.Verb{
 		Name: "ledger dump", Args: "DIR", Min: 1, Max: 1,
 		Short: "print the log entries of a stopped node",
-		Long: `Prints the entries of the logs under DIR, which is the directory of a group, of a node, or of
-several nodes. A line shows the entry's index, term, kind, byte position in the log, and append
-time. The next fields are the lengths in bytes of the whole stored entry and of its body, and the
-body's CRC. After the CRC comes a chained checksum, which covers this entry and all earlier entries.
+		Long: `Prints the entries of the logs under DIR. DIR can be a group's directory, a node's data directory,
+or the parent of several data directories. A line shows the entry's index, term, kind, byte position
+in the log, and append time. The next fields are the length of the whole stored entry, the length of
+its body (both in bytes), and the body's CRC. After the CRC comes a chained checksum, which covers
+this entry and all earlier entries.
 
 The node must be stopped, unless you pass --live. The command changes no files. If it reports
 damage, it exits with an error; run "ledger verify" for details.`,

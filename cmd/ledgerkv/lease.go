@@ -42,12 +42,13 @@ func leaseGrantVerb() cli.Verb {
 	return cli.Verb{
 		Name: "lease grant", Args: "TTL", Min: 1, Max: 1,
 		Short: "create a lease",
-		Long: `Creates a lease and prints its ID. The lease expires about TTL after it was created or last renewed
-(see "lease keepalive"). Expiry is delayed while the store can't commit writes, and when many keys
-expire together. When the lease expires, the store deletes its keys (see "put --lease").
+		Long: `Creates a lease and prints its ID. The lease expires when roughly its time to live (TTL) has passed
+since it was created or last renewed (see "lease keepalive"). Expiry is delayed while the store
+can't commit writes, and when many keys expire together. When the lease expires, the store deletes
+its keys (see "put --lease").
 
-If the store's entry format is 1, creating a lease raises the format permanently; see "ledgerkv
-format".`,
+Entry format 1 does not support leases. If the store uses that format, creating a lease permanently
+upgrades the store to a newer format; see "ledgerkv format".`,
 		Examples: [][2]string{
 			{"@ lease grant 30s", "print the ID of a new lease"},
 			{"@ put workers/a up --lease $(@ lease grant 30s)", "attach a key to a new lease"},
@@ -82,7 +83,7 @@ func leaseKeepaliveVerb() cli.Verb {
 	return cli.Verb{
 		Name: "lease keepalive", Args: "LEASE", Min: 1, Max: 1,
 		Short: "renew a lease until interrupted",
-		Long: `Renews LEASE immediately, and then at intervals of a third of its TTL, until the command is
+		Long: `Renews LEASE immediately, and then at intervals of a third of its TTL. The command runs until it is
 interrupted or finds that the lease has ended. If the first renewal fails, the command exits. If a
 later renewal fails, the command retries it. You need the right to read or write each key attached
 to the lease.`,

@@ -32,7 +32,7 @@ with the highest term. If the terms are equal, keep the backup with the highest 
 The backup does not include streams. To keep them, use "ledgerkv recover" instead.
 
 The command stops applying entries at the first damaged entry after the snapshot. If the command detects
-that entries may be missing, it backs up any state that it has rebuilt and exits with an error.
+that entries may be missing, it exits with an error, but first backs up whatever data it has loaded.
 Nothing in DIR is changed. The whole store must fit in memory.`,
 		Examples: [][2]string{
 			{"@ ledger backup ledgerkv-dev/n1 store.json", "write the backup to store.json"},

@@ -23,21 +23,24 @@ func lockVerb() cli.Verb {
 		Name: "lock", Args: "NAME [COMMAND...]", Min: 1, Max: -1, Closes: true,
 		Short: "hold a lock while a command runs, or until interrupted",
 		Long: `Waits for the lock NAME, prints its fencing token, and runs COMMAND with the token in
-$` + tokenVariable + `. --timeout does not limit the wait for other holders.
+$` + tokenVariable + `. --timeout does not limit the wait for other clients to release the lock.
 
-When COMMAND exits, ledgerkv releases the lock. Without COMMAND, an interrupt releases the lock.
+When COMMAND exits, ledgerkv releases the lock. Without COMMAND, ledgerkv holds the lock until you
+interrupt the process.
 
 The lock is attached to a lease that ledgerkv renews. A lock that ledgerkv fails to release is freed
-when the lease expires. If ledgerkv finds that the lease has ended, or that --ttl has passed without
-a renewal, it treats the lock as lost and kills COMMAND at once.
+when the lease expires. If ledgerkv finds that the lease has ended, it treats the lock as lost and
+kills COMMAND at once. It does the same if no renewal succeeds within the lease's time to live
+(--ttl).
 
 If ledgerkv is interrupted, COMMAND gets SIGTERM and up to five seconds to exit; on Windows, COMMAND
 is killed at once. If ledgerkv crashes, or is ended by SIGKILL or a second interrupt, COMMAND can
 still be running when the next waiter gets the lock.
 
-The fencing token is a number that increases with each new holder of the lock. Tokens can go
-backwards after a restore that does not raise the store's revision (see "restore"). The resource
-that the lock protects should reject a token lower than the highest it has seen.`,
+The fencing token is a number that increases with each new holder of the lock. Tokens are revisions
+of the store, so they can go backwards if you restore a backup without raising the store's revision
+(see "restore"). The resource that the lock protects should reject a token lower than the highest it
+has seen.`,
 		Examples: [][2]string{
 			{"@ lock jobs/billing", "hold the lock until Ctrl-C"},
 			{"@ lock jobs/billing -- ./bill.sh --all", "run bill.sh while holding the lock"},

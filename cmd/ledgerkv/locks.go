@@ -20,8 +20,9 @@ func locksVerb() cli.Verb {
 	return cli.Verb{
 		Name: "locks", Args: "[PREFIX]", Max: 1,
 		Short: "list locks and elections with their holders and waiters",
-		Long: `Lists the locks and elections of "ledgerkv lock", kv/coord and etcd's concurrency package. PREFIX is
-matched against the start of "NAME/", where NAME is the name of the lock or election. Only locks
+		Long: `Lists the locks and elections that were created with "ledgerkv lock", the Go package kv/coord or
+etcd's concurrency package. PREFIX selects them by the start of their name. The command adds "/" to
+each name before comparing, so the prefix "jobs/" matches both "jobs/billing" and "jobs". Only locks
 whose keys you may read are listed.
 
 The command prints the host, process, user and lease of each lock's holder and waiters. A dash marks

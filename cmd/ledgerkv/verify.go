@@ -122,16 +122,16 @@ func ledgerVerifyVerb() cli.Verb {
 	return cli.Verb{
 		Name: "ledger verify", Args: "DIR", Min: 1, Max: 1,
 		Short: "check the files of stopped nodes for damage",
-		Long: `Checks DIR for damage, and changes nothing. DIR is the directory of a group, of a node, or of
-several nodes. For each group, the command checks the log records and their checksum chain, the
-GROUP file, the base file (which records where the log begins), the segment indexes and the
-snapshots. For a node, it checks the NODE file, the journal, the syntax of config.json, and Pebble's
-files if the node uses that engine. docs/format.md describes these files.
+		Long: `Checks DIR for damage, and changes nothing. DIR can be a group's directory, a node's data directory,
+or the parent of several data directories. For each group, the command checks the log records and
+their checksum chain, the GROUP file, the base file (which records where the log begins), the
+segment indexes and the snapshots. For a node, it checks the NODE file, the journal, the syntax of
+config.json, and Pebble's files if the node uses that engine. docs/format.md describes these files.
 
 The command prints the problems that it finds; docs/recovery.md explains the repairs. One problem
-can hide others. After a crash, a damaged recent record can look like the end of the log. Nonzero
-bytes past the end do not count as damage, because power failures, truncations and reused files
-leave such bytes. Stop the nodes first, or pass --live.`,
+can hide others. After a crash, the command can mistake damage in a recently written record for the
+end of the log. Nonzero bytes past the end of the log do not count as damage, because power
+failures, truncations and reused files leave such bytes. Stop the nodes first, or pass --live.`,
 		Examples: [][2]string{
 			{"@ ledger verify ledgerkv-dev/n1", "check one node"},
 			{"@ ledger verify ledgerkv-dev", "check all nodes"},
