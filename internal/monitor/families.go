@@ -21,23 +21,26 @@ var families = []family{
 	ofNode("node_start_time_seconds", "Start time of the node, in seconds since the Unix epoch.",
 		func(m *Monitor) float64 { return float64(m.start.UnixMilli()) / 1000 }),
 	metric("loop_stalled_seconds", "loop",
-		"How long one of the node's internal loops or callbacks has made no progress; 0 until the "+
-			"stall exceeds the timeout of that loop or callback. While a storage engine waits for disk "+
-			"space, loops that do I/O report 0.", stalledLoops),
+		"How long one of the node's internal loops or callbacks has been stalled. The value stays 0 "+
+			"until the stall lasts longer than that loop's or callback's timeout. While a storage engine "+
+			"waits for disk space, loops that do I/O report 0.", stalledLoops),
 	ofNode("log_lines_dropped_total", "Diagnostic log lines dropped because the output was too slow or failed.",
 		func(*Monitor) float64 { return float64(logqueue.Dropped()) }),
 	ofNode("node_admitted",
-		"1 once the node may take part in groups. An initial member must first be accepted by all other "+
-			"initial members. A node that joins a cluster reports 1 even before it is added.",
+		"1 once the node may take part in groups. Each initial member of a new cluster reports 0 "+
+			"until all other initial members have accepted it. A node that joins an existing cluster "+
+			"reports 1 even before it is added as a member.",
 		func(m *Monitor) float64 { return float64(oneIf(m.node.Load() != nil && m.node.Load().Admitted())) }),
 	ofNode("node_rollbacks_total",
 		"Times that this node confirmed that its data directory was cloned or reset to an older copy. "+
-			"A missing or damaged RUNS file in that directory can also count as a reset.", rollbacks),
+			"The node detects resets with the directory's RUNS file, so a missing or damaged RUNS file "+
+			"can also increase the count.", rollbacks),
 	metric("problems", "check",
-		"Number of problems and warnings that /readyz lists, by health check. A check of the whole "+
-			"node, such as certificate, counts at most once.", problems),
+		"Number of problems and warnings that /readyz lists, by health check. For a check that "+
+			"applies to the whole node, such as the certificate check, the value is 0 or 1.", problems),
 	ofNode("certificate_expiry_time_seconds",
-		"Earliest expiry of the node's certificate chain and its CA, in Unix seconds; 0 if unknown or without TLS.",
+		"Earliest expiry time of any certificate in the node's chain, including the CA certificate, "+
+			"in Unix seconds. 0 if the time is unknown or the node does not use TLS.",
 		certificateExpiry),
 	ofDisk("disk_free_bytes", "Free space on the disk that holds the data directory, excluding space reserved for root.",
 		func(s *space) uint64 { return s.free }),
@@ -50,8 +53,9 @@ var families = []family{
 		func(m *Monitor) float64 { return float64(oneIf(m.Archive.Active.Load())) }),
 	ofNode("archive_last_backup_time_seconds",
 		"Start time of the newest complete backup that continuous archiving on this node has seen, in "+
-			"Unix seconds; 0 if none. A backup does not count if it was taken without a majority of voters, "+
-			"or before the cluster was last recovered or restored from an archive.",
+			"Unix seconds; 0 if none. Ignores backups taken while no majority of voters was available. "+
+			"Also ignores backups taken before the cluster was last recovered or restored from an "+
+			"archive.",
 		func(m *Monitor) float64 { return time.Duration(m.Archive.Last.Load()).Seconds() }),
 	ofNode("archive_written_bytes_total",
 		"Bytes of snapshot, log and index files that continuous archiving on this node wrote.",
@@ -69,7 +73,8 @@ var families = []family{
 		replicaRoles),
 	metric("replica_up", "group",
 		"1 while the replica works; 0 if it has stopped, failed to open, or lost its state machine's "+
-			"data. Fetching older log entries after receiving a snapshot counts as working.",
+			"data. A replica that has received a snapshot and is still fetching older log entries reports "+
+			"1.",
 		replicasUp),
 	ofReplicas("replica_has_leader", "1 while the replica knows a leader.",
 		func(s *Status) int { return oneIf(s.Role.Leader != "") }),
@@ -134,16 +139,17 @@ var families = []family{
 		"Stream consumers that have a saved offset in the store, whether or not they are running.",
 		func(s *ConsumerSummary) uint64 { return s.Count }),
 	ofConsumers("stream_consumer_max_lag_messages",
-		"Largest number of messages between a consumer's saved offset and the end of its stream, "+
-			"including messages that retention has removed. If the offset is malformed or belongs to a "+
-			"deleted stream, the count starts at offset 0.",
+		"Largest lag of any consumer. Lag is the number of messages from the consumer's saved offset "+
+			"to the end of its stream, including messages that retention has removed. A saved offset is "+
+			"treated as 0 if it is malformed or belongs to a deleted stream.",
 		func(s *ConsumerSummary) uint64 { return s.MaxLag }),
 	ofConsumers("stream_consumers_failing",
-		"Consumers with a recorded error or a malformed saved offset, or whose stream or next message was removed.",
+		"Consumers that have recorded an error or cannot use their saved offset. An offset is "+
+			"unusable if it is malformed, or if the stream or message that it points to was removed.",
 		func(s *ConsumerSummary) uint64 { return s.Failing }),
 	ofConsumers("stream_consumers_truncated",
-		"1 if the scrape reached its limit on reading consumer state, so the other consumer gauges "+
-			"may omit some consumers.",
+		"1 if the store has more consumer state than one scrape may read. In that case, the other "+
+			"consumer gauges may omit some consumers.",
 		func(s *ConsumerSummary) uint64 { return uint64(oneIf(s.Truncated)) }),
 
 	ofFollowers("peer_match_index", "On a leader: highest index known to be durable on the peer.",
@@ -177,7 +183,8 @@ var families = []family{
 	ofGroups("snapshots_sent_total", "Snapshots sent completely to a peer.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotSent] }),
 	ofGroups("snapshots_installed_total",
-		"Snapshots installed on the replica. A repair from the replica's own snapshot can also count.",
+		"Snapshots installed on the replica. The count can also increase when the replica repairs its "+
+			"state from one of its own snapshots.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotInstalled] }),
 	ofGroups("images_made_total", "Deprecated name of ledgerkv_snapshots_made_total.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotMade] }),
@@ -214,18 +221,19 @@ var families = []family{
 	ofNode("memory_budget_evictions_total", "Connections of slow clients closed to make room in the memory budget.",
 		func(m *Monitor) float64 { return float64(m.budgetStats().Evictions) }),
 	metric("port_requests_total", "port verb code",
-		"Operations served, by port (client, etcd, admin or embedded), verb and result. "+
-			"Except on the client port, a request can count as several operations or as none.",
+		"Operations served, by port (client, etcd, admin or embedded), verb and result. On the client "+
+			"port, each answered request is one operation. On the other ports, some requests run several "+
+			"operations, and some are not counted.",
 		portRequests),
 	metric("port_errors_total", "port code",
-		"Operations in ledgerkv_port_requests_total whose code is not ok. A Get of a missing key by a "+
-			"program that embeds the node counts as an error.",
+		"Operations in ledgerkv_port_requests_total whose code is not ok. When a program calls Get on "+
+			"its embedded node, a missing key counts as an error.",
 		portErrors),
 	metric("requests_total", "verb code",
 		"Requests answered on the client port, by operation and result.", clientRequests),
 	metric("request_seconds", "verb",
-		"Latency of requests served on the client port, excluding watches, calls that follow a log, exports, "+
-			"ledgerkv top, and stream reads that wait for messages.",
+		"Latency of requests served on the client port. Excludes watches, exports, requests from the "+
+			"ledgerkv top command, calls that tail a log, and stream reads that wait for messages.",
 		clientSeconds),
 	metric("etcd_request_seconds", "verb",
 		"Latency of operations on the etcd port, excluding watches and waits for a lock or an election.",
