@@ -73,11 +73,11 @@ func getVerb() cli.Verb {
 	return cli.Verb{
 		Name: "get", Args: "KEY", Min: 1, Max: 1,
 		Short: "print a key's value",
-		Long: `Prints the value of KEY. By default, a file or pipe gets the value byte for byte. On a terminal, the
-command escapes invalid UTF-8 and control characters other than tab and newline, and ends the output
-with a newline. With -o json the command also prints the key's version (a write counter), and the
-revisions at which the key was created and last changed. With --msgpack, a value that is not decoded
-is an error.
+		Long: `Prints the value of KEY. If the output is a file or pipe, the command by default writes the value
+byte for byte. On a terminal, the command escapes invalid UTF-8 and control characters other than
+tab and newline, and ends the output with a newline. With -o json the command also prints the key's
+version (a write counter), and the revisions at which the key was created and last changed. With
+--msgpack, the command fails if it cannot decode the value.
 
 The read is linearizable by default: it sees every write that completed before it began.`,
 		Examples: [][2]string{
@@ -131,7 +131,7 @@ An empty KEY is an error, which guards against an unset shell variable. To delet
 			{"@ del --prefix topics/", "delete all keys that start with topics/"},
 			{"@ del --all", "delete every key, including consumers' offsets, but no streams"},
 		},
-		Exits: map[int]string{cli.ExitNotFound: "the key does not exist (only without --prefix and --all)"},
+		Exits: map[int]string{cli.ExitNotFound: "the key does not exist (never returned with --prefix or --all)"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format
@@ -183,9 +183,9 @@ func casVerb() cli.Verb {
 	return cli.Verb{
 		Name: "cas", Args: "KEY --mod-revision N VALUE", Min: 2, Max: 2,
 		Short: "set a key if it has not changed (compare-and-swap)",
-		Long: `Sets KEY to VALUE if the key was last changed at revision N, which "get -o json" prints as
-mod_revision. With N = 0, the key must not exist. If the comparison fails, the command changes
-nothing and prints the key's current value, if any.
+		Long: `Sets KEY to VALUE if the key was last changed at revision N. To find the revision of a key's last
+change, run "get -o json" and read mod_revision. With N = 0, the key must not exist. If the
+comparison fails, the command changes nothing and prints the key's current value, if any.
 
 If VALUE is -, the command reads the value from standard input.`,
 		Examples: [][2]string{
@@ -199,7 +199,7 @@ If VALUE is -, the command reads the value from standard input.`,
 			var out format
 			conn.define(flags, "kv")
 			out.define(flags)
-			expected := flags.Uint64("mod-revision", 0, "`revision` of the key's last change (required)")
+			expected := flags.Uint64("mod-revision", 0, "expected `revision` of the key's last change (required)")
 			return func(ctx context.Context, call *cli.Call) error {
 				if !call.AnyGiven("mod-revision") {
 					return cli.Misuse("--mod-revision is required: " +

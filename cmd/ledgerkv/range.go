@@ -31,8 +31,8 @@ func rangeVerb() cli.Verb {
 		Short: "list keys by prefix or range",
 		Long: `Prints the keys that start with PREFIX, in byte order. By default, each line has a key, a tab and
 the key's value. A key or value is quoted as a Go string if it is empty, has an unprintable
-character or starts with a double quote. Without PREFIX, --from and --to select the keys. Omit both
-to print all keys.
+character or starts with a double quote. Instead of PREFIX, you can give a range of keys with --from
+and --to. To print all keys, omit PREFIX and both flags.
 
 All results come from one revision. An empty result is not an error. Values that --msgpack does not
 decode are printed as they would be without the flag.`,
@@ -54,7 +54,7 @@ decode are printed as they would be without the flag.`,
 			flags.Uint64Var(&s.limit, "limit", 0, "print at most this `number` of keys; 0, the default, means no limit")
 			flags.BoolVar(&s.reverse, "reverse", false, "print in descending order")
 			flags.BoolVar(&s.keysOnly, "keys-only", false, "omit the values")
-			flags.BoolVar(&s.countOnly, "count-only", false, "print only the number of keys, up to --limit")
+			flags.BoolVar(&s.countOnly, "count-only", false, "print only the number of keys; --limit caps the count")
 			return s.run
 		},
 	}

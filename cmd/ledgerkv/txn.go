@@ -40,13 +40,13 @@ Conditions see the state before the transaction. "create" and "mod" are the revi
 key was created and last changed. For a missing key, "version", "create", "mod" and "lease" are 0,
 and every condition on "value" is false. With --prefix, a condition other than "count" must be true
 for every key with that prefix. If no key has the prefix, the condition is evaluated as for a
-missing key. "count" compares the number of keys with the prefix. "offset" compares the offset that
-the stream's next message will get. "generation" compares a number that changes when the stream is
-deleted and created again. For a missing stream, "offset" and "generation" are 0.
+missing key. "count" is the number of keys that start with PREFIX. "offset" is the offset that the
+stream's next message will get. "generation" is a number that changes when the stream is deleted and
+created again. For a missing stream, "offset" and "generation" are 0.
 
-"add" adds NUMBER to the value of KEY and prints the sum. Both operands must be decimal int64
-values, and the sum must not overflow. A missing key counts as 0. "append" appends a message to a
-stream and prints the message's offset. A branch may write each key only once.
+"add" adds NUMBER to the value of KEY and prints the sum. NUMBER and the current value must both be
+decimal int64 values, and the sum must not overflow. A missing key counts as 0. "append" appends a
+message to a stream and prints the message's offset. A branch may write each key only once.
 
 An unquoted word that starts with # begins a comment. Put a word in double quotes if it contains a
 space or a double quote. Go string escapes work inside the quotes, as in "a\"b\"\n\xff".
