@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -106,33 +108,27 @@ func checkRole(c config.Config, owner node.NodeID) error {
 func checkNoSlaveHasData(c config.Config, nameServers []*caller.Client) error {
 	ctx, cancel := context.WithTimeout(context.Background(), slaveSearchTime)
 	defer cancel()
-	results := make(chan error, len(nameServers))
-	for _, server := range nameServers {
-		go func() { results <- checkListedSlaves(ctx, server, c.Name) }()
+	err := checkAll(ctx, nameServers, func(ctx context.Context, nameServer *caller.Client) error {
+		cluster, _ := nameServer.Cluster(ctx) // a broker has to start while its name servers are down
+		addresses := cluster.Brokers[c.Name].Addresses
+		delete(addresses, "0") // the master
+		return checkSlaves(ctx, nameServer.Identity, slices.Collect(maps.Values(addresses)), c.Name)
+	})
+	if err != nil {
+		return fmt.Errorf("%s is empty, but %w. %s", c.Dir, err, emptyMasterAdvice)
 	}
-	var first error
-	for range nameServers {
-		if err := <-results; err != nil && first == nil {
-			first = fmt.Errorf("%s is empty, but %w. %s", c.Dir, err, emptyMasterAdvice)
-			cancel()
-		}
-	}
-	return first
+	return nil
 }
 
 const emptyMasterAdvice = "To keep the messages, stop the slave, run \"broker promote -c FILE\" with its file, and " +
 	"start the old master as a slave with an empty directory. To give them up, stop the slave and empty its directory"
 
-// checkListedSlaves returns an error if a slave has copied a master of this name, or accepts a
+// checkSlaves returns an error if a slave has copied a master of this name, or accepts a
 // connection and does not say whether it has. It skips slaves that accept no connection.
-func checkListedSlaves(ctx context.Context, nameServer *caller.Client, name string) error {
-	cluster, _ := nameServer.Cluster(ctx) // a broker has to start while its name servers are down
-	c := nameServer.Identity.New(nameServer.Server)
-	defer c.Close()
-	for id, address := range cluster.Brokers[name].Addresses {
-		if id == "0" {
-			continue
-		}
+func checkSlaves(ctx context.Context, identity caller.Identity, addresses []string, name string) error {
+	return checkAll(ctx, addresses, func(ctx context.Context, address string) error {
+		c := identity.New("") // A client dials one address at a time.
+		defer c.Close()
 		info, err := c.RuntimeInfo(ctx, address)
 		var network *net.OpError
 		switch {
@@ -143,6 +139,24 @@ func checkListedSlaves(ctx context.Context, nameServer *caller.Client, name stri
 		case info["term"] != "" && info["term"] != "0": // a slave has no term until a master has added it
 			return fmt.Errorf("the slave at %s has the data of %s", address, name)
 		}
+		return nil
+	})
+}
+
+// checkAll checks the targets concurrently, so that an unreachable one does not use up the time of
+// the others. It returns the first error, which cancels the other checks.
+func checkAll[T any](ctx context.Context, targets []T, check func(context.Context, T) error) (first error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan error, len(targets))
+	for _, target := range targets {
+		go func() { results <- check(ctx, target) }()
 	}
-	return nil
+	for range targets {
+		if err := <-results; err != nil && first == nil {
+			first = err
+			cancel()
+		}
+	}
+	return first
 }
