@@ -98,7 +98,7 @@ func (f *follower) run(ctx context.Context, c *content) error {
 	}
 	c.close()
 	f.revision = c.revision
-	f.accounts = func() accounts { return f.newestAccounts(ctx, c.accounts) }
+	f.accounts = func() accounts { return f.finish(context.WithoutCancel(ctx), c.accounts) }
 	f.report()
 	tick := time.NewTimer(time.Second)
 	defer tick.Stop()
@@ -140,10 +140,10 @@ func (f *follower) retry(do func() error) error {
 	}
 }
 
-// newestAccounts reads the accounts again. If etcd does not answer, it returns the initial ones.
-func (f *follower) newestAccounts(ctx context.Context, initial accounts) accounts {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), f.from.opts.Timeout)
-	defer cancel()
+// finish catches up with the changes that no watch shows: it copies the latest leases, and returns
+// the latest accounts. If etcd does not answer, it returns the initial accounts. Each request for
+// the accounts has its own timeout, because there is one request for every user and role.
+func (f *follower) finish(ctx context.Context, initial accounts) accounts {
 	// The leases are renewed meanwhile.
 	renewing, stop := context.WithCancel(ctx)
 	var keeper sync.WaitGroup
@@ -153,7 +153,15 @@ func (f *follower) newestAccounts(ctx context.Context, initial accounts) account
 	newest, err := f.from.accounts(ctx)
 	if err != nil {
 		f.warn(fmt.Errorf("changes to etcd's users and roles since the start of the import were not copied: %w", err))
-		return initial
+		newest = initial
+	}
+	if !temporary(err) { // Don't wait a second time for an unreachable etcd.
+		limited, cancel := context.WithTimeout(ctx, closeTimeout)
+		defer cancel()
+		err = f.syncLeases(limited)
+	}
+	if err != nil {
+		f.warn(fmt.Errorf("etcd's newest leases may not have been copied, unless they have keys: %w", err))
 	}
 	return newest
 }

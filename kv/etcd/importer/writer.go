@@ -24,7 +24,7 @@ const (
 	txnBytes = 2 << 20
 	// sessionTTL is how long the store may be unreachable.
 	sessionTTL = 10 * time.Minute
-	// closeTimeout bounds the last renewal of the leases and the end of the session.
+	// closeTimeout bounds the last copy of the leases, and then their renewal and the end of the session.
 	closeTimeout = 10 * time.Second
 )
 

@@ -1,0 +1,30 @@
+package importer
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+)
+
+func TestFollowCopiesALeaseThatWasGrantedJustBeforeItEnds(t *testing.T) {
+	source, dial := openSource(t)
+	target := openWithPort(t)
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	var lease kv.LeaseID
+	opts := new(report).options()
+	opts.Reached = func(int64) {
+		var err error
+		lease, err = source.Store(0).Grant(ctx, time.Hour)
+		assert.NoError(t, err)
+		interrupt()
+	}
+	_, err := Follow(ctx, dial("root"), target.Client(), opts)
+	require.ErrorIs(t, err, context.Canceled)
+	require.NoError(t, target.Store(0).KeepAlive(t.Context(), lease))
+}
