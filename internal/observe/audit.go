@@ -51,6 +51,8 @@ type AuditLog struct {
 	// started: there is a writer. closing: no request is admitted. stopped: the last line is queued.
 	// abandoned: Close no longer waits for the writer.
 	started, closing, stopped, abandoned bool
+	// closeErr is the error of a flush after the last line was queued. It is final once done is closed.
+	closeErr error
 }
 
 // NewAuditLog returns the audit log of a node. It keeps its lines in memory until Start.
@@ -100,8 +102,8 @@ func (a *AuditLog) Reopen() error {
 	return nil
 }
 
-// Close waits for the admitted requests, and writes and flushes all lines. It fails if that takes
-// longer than closeTimeout. The writer then returns when its system call does.
+// Close waits for the admitted requests, and writes and flushes all lines. It fails if the flush
+// fails, or after closeTimeout. After a timeout, the writer returns when its system call does.
 func (a *AuditLog) Close() error {
 	a.mu.Lock()
 	started := a.started
@@ -113,7 +115,7 @@ func (a *AuditLog) Close() error {
 	a.notify()
 	select {
 	case <-a.done:
-		return nil
+		return a.closeErr
 	case <-time.After(closeTimeout):
 	}
 	a.mu.Lock()

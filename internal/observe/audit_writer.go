@@ -141,7 +141,7 @@ func (w *auditWriter) write() {
 }
 
 // sync flushes the file. After a failure the system may have dropped lines, so it adds a line that
-// says so.
+// says so. After the last line, it makes Close fail instead.
 func (w *auditWriter) sync() {
 	if !w.dirty {
 		return
@@ -152,7 +152,9 @@ func (w *auditWriter) sync() {
 		a.log.Error("the audit log could not be flushed; its last lines may be lost", "err", err)
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		if !w.failing {
+		if a.stopped {
+			a.closeErr = fmt.Errorf("kv: the last lines of the audit log could not be flushed: %w", err)
+		} else if !w.failing {
 			a.add(a.encode(&auditLine{Event: "flush_failed"}))
 			w.dirty = true // so that another tick writes that line
 		}

@@ -161,6 +161,14 @@ func TestOmittedDenialsAndFailedFlushesAreRecorded(t *testing.T) {
 	})
 }
 
+func TestCloseReportsAFailedFlush(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		failure := errors.New("I/O error")
+		a, _ := auditTo(t, &faultyFile{room: 1 << 30, syncErr: failure})
+		require.ErrorIs(t, a.Close(), failure)
+	})
+}
+
 func TestALineThatACrashHasTornIsNotContinued(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	require.NoError(t, os.WriteFile(path, []byte(`{"seq":9,"ti`), 0o600))
