@@ -69,11 +69,8 @@ func WhileLeader(ctx context.Context, store Store, name string, lead func(ctx co
 func WhileLeaderWith(
 	ctx context.Context, store Store, name string, opts LeaderOptions, lead func(ctx context.Context, token Token),
 ) error {
-	for s, ok := store.(*Session); ok; s, ok = store.(*Session) {
-		store = s.Store
-	}
 	c := &candidate{
-		store: store, name: name, lead: lead, value: bytes.Clone(opts.Value),
+		store: underlyingStore(store), name: name, lead: lead, value: bytes.Clone(opts.Value),
 		ttl: cmp.Or(opts.TTL, defaultLeaderTTL),
 		log: cmp.Or(opts.Logger, slog.Default()).With("election", name),
 	}

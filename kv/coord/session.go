@@ -62,8 +62,9 @@ type Session struct {
 var ErrLost = errors.New("coord: the session could not be renewed within its TTL")
 
 // NewSession begins a session. If the session's lease can't be created or renewed, NewSession
-// returns the store's error.
+// returns the store's error. If store is itself a Session, the two sessions are independent.
 func NewSession(ctx context.Context, store Store, opts SessionOptions) (*Session, error) {
+	store = underlyingStore(store)
 	if opts.TTL == 0 {
 		opts.TTL = DefaultTTL
 	}
@@ -81,6 +82,15 @@ func NewSession(ctx context.Context, store Store, opts SessionOptions) (*Session
 	s.alive, s.stop = context.WithCancel(context.Background())
 	go s.keepAlive()
 	return s, nil
+}
+
+// underlyingStore unwraps a Session. A write must pass through only one session: a second one would
+// give each retry a new sequence number, and the store could apply the write twice.
+func underlyingStore(store Store) Store {
+	if s, ok := store.(*Session); ok {
+		return underlyingStore(s.Store)
+	}
+	return store
 }
 
 // ID returns the ID of the session's lease, for use in model.PutOptions.
