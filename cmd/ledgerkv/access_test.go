@@ -111,6 +111,7 @@ func TestRoleVerbs(t *testing.T) {
 		s.good("role", "list"))
 	s.good("role", "set", "orders", "--drop", "read *")
 	s.refused(cli.ExitNotFound, `does not have the rule "read *"`, "role", "set", "orders", "--drop", "read *")
+	s.refused(cli.ExitNotFound, `does not have the rule "read gone"`, "role", "set", "orders", "--drop", "read gone")
 	s.refused(cli.ExitNotFound, `there is no role "order"`, "role", "set", "order", "--add", "read *")
 	s.refused(cli.ExitMisuse, "put both in quotes together: 'read kv:a'", "role", "set", "orders", "read", "kv:a")
 	s.refused(cli.ExitFailed, `expected one of the groups kv, log, or * for all, found "logs"`, "role", "set", "orders", "read logs")

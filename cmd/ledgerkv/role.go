@@ -82,8 +82,8 @@ func roleSetVerb() cli.Verb {
 		Name: "role set", Args: "ROLE RULE...", Min: 2, Max: -1,
 		Short: "create or change a role",
 		Long: `Creates ROLE or replaces its rules. With --add, the RULEs are added to an existing role instead.
-With --drop, the RULEs are removed from the role. Every group that the RULEs name must exist, even
-with --drop. The change also affects clients that are already connected.
+With --drop, the RULEs are removed from the role. You can add a rule only for a group that
+exists. The change also affects clients that are already connected.
 
 A RULE has the form 'RIGHTS GROUP' or 'RIGHTS GROUP:KEYS'. If you omit GROUP, the rule applies to
 all groups. Quote each RULE for the shell.
@@ -154,9 +154,11 @@ func ruleArguments(args []string) ([]access.Rule, error) {
 
 // setRole replaces a role's rules, or adds or drops some.
 func (a *accessCommand) setRole(ctx context.Context, call *cli.Call, role access.Role, add, drop bool) error {
-	err := a.with(ctx, func(ctx context.Context, c *client.Client) error { return checkGroups(ctx, c, role.Rules) })
-	if err != nil {
-		return err
+	if !drop { // A role from another cluster's backup can have rules for groups that this one lacks.
+		err := a.with(ctx, func(ctx context.Context, c *client.Client) error { return checkGroups(ctx, c, role.Rules) })
+		if err != nil {
+			return err
+		}
 	}
 	return a.change(ctx, call, "done", func(state *access.State) ([]access.Change, error) {
 		next, found := state.Role(role.Name)
