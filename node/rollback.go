@@ -77,7 +77,8 @@ type lossWatch struct {
 }
 
 func newLossWatch(r *replica, core *raft.Core) lossWatch {
-	w := lossWatch{r: r, core: core, inherited: r.node.runs.isPending(r.opts.ID), state: core.Status().State}
+	state := core.Status().State
+	w := lossWatch{r: r, core: core, inherited: r.node.runs.isPending(r.opts.ID, state.Term), state: state}
 	w.publish()
 	return w
 }
