@@ -21,14 +21,13 @@ func deletesVerb() cli.Verb {
 		Long: `Lists recent deletes of at least --min-keys keys, oldest first. Each line shows the revision and
 time of the delete, the number of keys, the revision to pass to "undo", and the keys' common prefix.
 Keys removed because their lease ended count as deleted. The command can also combine a series of
-smaller deletes into one line. Each delete in the series must follow the previous one within a
-second, and all the keys must have the same first path segment, such as topics/.
+smaller deletes into one line, if each follows the previous one within a second. Deletes are grouped
+into series by the first path segment of their keys, such as topics/.
 
 To find the deletes, the command replays the part of the store's Raft log that the cluster retains.
 With authentication, reading the log requires a role with the rule "admin *". With --archive, the
-command replays backups instead, but only those of the archive's newest timeline. Each "backup
-restore" or "recover" starts a new timeline, and "backup list" prints the newest one last. $TMPDIR
-needs space for the whole store.
+command replays backups instead, but only those in the last table that "backup list" prints for the
+archive. $TMPDIR needs space for the whole store.
 
 The replay may start from a snapshot of the store. The command then finds deletes from before the
 snapshot only if the snapshot's revision history still holds them. Those deletes have no timestamp,

@@ -29,8 +29,8 @@ Otherwise the command fails, because stopping NODE could stall that group. A vot
 reachable and passes its readiness checks. While a group's voters are changing, the group has an old
 and a new set of voters. The command then requires this majority in each set that includes NODE.
 
-With --force, the command only warns if the other ready voters are not a majority. It still fails if
-NODE has the role "voter" in a group that has no other ready voter.
+With --force, the command warns instead of failing if the other ready voters are not a majority. It
+still fails if NODE has the role "voter" in a group that has no other ready voter.
 
 You need a role with the rule "members *" or "admin *".`,
 		Examples: [][2]string{{"@ drain n2", "prepare n2 for a reboot"}},

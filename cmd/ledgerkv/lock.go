@@ -26,7 +26,7 @@ func lockVerb() cli.Verb {
 $` + tokenVariable + `. --timeout does not limit the wait for other clients to release the lock.
 
 When COMMAND exits, ledgerkv releases the lock. Without COMMAND, ledgerkv holds the lock until you
-interrupt the process.
+interrupt the process or the lock is lost.
 
 The lock is attached to a lease that ledgerkv renews. A lock that ledgerkv fails to release is freed
 when the lease expires. If ledgerkv finds that the lease has ended, it treats the lock as lost and

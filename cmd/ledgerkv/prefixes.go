@@ -19,11 +19,12 @@ func prefixesVerb() cli.Verb {
 	return cli.Verb{
 		Name: "prefixes", Args: "[PREFIX]", Max: 1,
 		Short: "show which prefixes hold the most bytes or keys",
-		Long: `Groups the keys that begin with PREFIX under longer prefixes. The command splits the rest of each
-key into parts, using --delimiter as the separator. --depth sets how many of these parts the longer
-prefix includes. The command prints the largest prefixes, each with its size and key count, and then
-the totals. All figures are from one revision. If a key has too few delimiters after PREFIX to reach
---depth, the key is counted on its own. Sizes include keys and values, but not history or streams.
+		Long: `Finds the keys that begin with PREFIX, and groups them by longer prefixes. In each key, the text
+after PREFIX is split into parts, using --delimiter as the separator. --depth sets how many of these
+parts the longer prefix includes. The command prints the largest prefixes, each with its size and
+key count, and then the totals. All figures are from one revision. If a key has too few delimiters
+after PREFIX to reach --depth, the key is counted on its own. Sizes include keys and values, but not
+history or streams.
 
 The command requires the right to read all keys that begin with PREFIX. The node reads those keys in
 pages, and --timeout applies to each page.`,

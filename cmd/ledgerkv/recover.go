@@ -28,8 +28,8 @@ usable copy of its log in any of the directories. The command prints the index, 
 each group's last recovered entry. Later writes that only the lost nodes held are gone.
 
 In a group of kind "log", some entries may be damaged or missing in every copy, which leaves gaps in
-the log. With --accept-damage, the command keeps only the longest run of consecutive entries. A run
-that follows a gap loses its first entry before the runs are compared.
+the log. With --accept-damage, the command then keeps only the longest run of consecutive entries. A
+run that follows a gap loses its first entry before the runs are compared.
 
 Use this command only if a majority of the voters is permanently lost. Keep the other old members
 stopped; the recovered node refuses their connections. If a majority of the old voters restart and

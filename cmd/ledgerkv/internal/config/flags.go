@@ -83,7 +83,7 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 	flags.Var(&f.allowJoin, "allow-join", "accept new nodes that ask to join with --seeds")
 	flags.StringVar(&f.clients, "clients", "",
 		"client addresses of the `members`, in the syntax of --peers\n(default derived from each "+
-			"member's peer address; this node uses --client if that flag is set)")
+			"member's peer address; this node's is derived from --client, if set)")
 	flags.StringVar(&f.engine, "engine", "", "storage `engine` of the stores: pebble or btree (default pebble)")
 	flags.StringVar(&f.groups, "groups", "",
 		"the cluster's `groups`, as id:name:kind,..., where kind is kv or log (default 1:kv:kv,2:log:log)")
