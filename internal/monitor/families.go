@@ -53,7 +53,7 @@ var families = []family{
 		func(m *Monitor) float64 { return float64(oneIf(m.Archive.Active.Load())) }),
 	ofNode("archive_last_backup_time_seconds",
 		"Start time of the newest complete backup that continuous archiving on this node has seen, in "+
-			"Unix seconds; 0 if none. Ignores backups taken while no majority of voters was available. "+
+			"Unix seconds; 0 if none. Ignores backups that were not confirmed by a majority of voters. "+
 			"Also ignores backups taken before the cluster was last recovered or restored from an "+
 			"archive.",
 		func(m *Monitor) float64 { return time.Duration(m.Archive.Last.Load()).Seconds() }),
