@@ -77,8 +77,7 @@ type lossWatch struct {
 }
 
 func newLossWatch(r *replica, core *raft.Core) lossWatch {
-	state := core.Status().State
-	w := lossWatch{r: r, core: core, inherited: r.node.runs.isPending(r.opts.ID, state.Term), state: state}
+	w := lossWatch{r: r, core: core, inherited: r.node.runs.isPending(r.opts.ID), state: core.Status().State}
 	w.publish()
 	return w
 }

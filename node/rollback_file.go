@@ -21,9 +21,6 @@ const (
 	// runsSkipped is how far a rollback advances the run number: past the runs that were lost, whose
 	// marks then count as too old to check.
 	runsSkipped = 1024
-	// laterGroups stands for the groups that the directory did not hold when it detected a rollback. Its
-	// lost history may have held any of them, so this entry stays pending for good. No group has this ID.
-	laterGroups raft.GroupID = 0
 )
 
 // runMark is a point in the history of a directory. It is announced only once it is durable, so a

@@ -101,7 +101,7 @@ func (l *runLog) rolledBack(lostRun uint64, evidence string) {
 	run := max(l.file.latest().run, lostRun) + runsSkipped
 	l.file.own, l.begun = []runMark{{directory: n.directory, run: run, process: n.boot}}, true
 	l.durable = runMark{} // peers keep their evidence until the rollback is on disk
-	l.file.pending = append([]raft.GroupID{laterGroups}, l.held...)
+	l.file.pending = slices.Clone(l.held)
 	for _, r := range n.replicas() {
 		l.file.pending = append(l.file.pending, r.opts.ID)
 	}
@@ -116,12 +116,11 @@ func (l *runLog) rolledBack(lostRun uint64, evidence string) {
 	}
 }
 
-// isPending reports whether a group has yet to record a rollback. term is its replica's stored term.
-// A new replica is recognized by term 0, which also holds after a crash during its creation.
-func (l *runLog) isPending(id raft.GroupID, term raft.Term) bool {
+// isPending reports whether a group has yet to record a rollback.
+func (l *runLog) isPending(id raft.GroupID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Contains(l.file.pending, id) || term == 0 && slices.Contains(l.file.pending, laterGroups)
+	return slices.Contains(l.file.pending, id)
 }
 
 // recorded notes that a group's own files record the given number of rollbacks. Syncer.

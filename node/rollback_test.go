@@ -159,48 +159,6 @@ func TestRollbackReachesAGroupThatIsOpenedAfterARestart(t *testing.T) {
 	})
 }
 
-// Only n1 and n2 have the group "log". n2 is reset to a copy from before that group, and must not
-// create it anew with n3.
-func TestRollbackReachesAGroupThatIsNewerThanTheCopy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		first, both := []node.GroupOptions{storeGroup()}, []node.GroupOptions{storeGroup(), logGroup()}
-		c := newTestCluster(t, 3, first...)
-		restart := func(groups []node.GroupOptions, ids ...raft.NodeID) {
-			c.groups = groups
-			for _, id := range ids {
-				c.stop(id)
-				c.start(id)
-			}
-			time.Sleep(5 * time.Second)
-		}
-		c.startAll()
-		c.propose("kv", "first")
-		copied := c.coldCopy("n2")
-		c.stop("n3")
-		restart(both, "n1", "n2")
-		written := c.propose("log", "only on n1 and n2")
-
-		c.stop("n2")
-		c.disks["n2"], c.groups = copied, first
-		c.start("n2")
-		c.start("n3")
-		c.requireRecovered("n2", 1)
-		c.stop("n1")
-		restart(both, "n2", "n3")
-		require.ErrorContains(t, c.nodes["n2"].Group("log").Recovering(), "it waits for n1;")
-		require.Empty(t, c.nodes["n3"].Group("log").Role().Leader)
-
-		c.start("n1")
-		c.requireRecovered("n2", 0)
-		term, err := c.nodes["n2"].Group("log").Ledger().TermAt(written.Index)
-		require.NoError(t, err)
-		require.Equal(t, written.Term, term)
-		c.stop("n1")
-		restart(both, "n2")
-		c.propose("log", "n2 needs n1 no longer")
-	})
-}
-
 func TestSameCopyIsDetectedEachTimeAndRestartsAreNot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := ledByN1(t)
