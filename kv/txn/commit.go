@@ -9,13 +9,13 @@ import (
 )
 
 // commit sends the writes, on the condition that nothing that was read has changed. It returns the
-// revision at which the transaction took effect, or errConflict.
+// revision of the commit, or errConflict.
 func (tx *Tx) commit() (model.Revision, error) {
 	ops := append(tx.buffer.ops(), tx.appends...)
 	if len(ops) > model.MaxOps {
 		return 0, tooLarge("writes", model.MaxOps)
 	}
-	if len(ops) == 0 { // It takes effect at the revision that it has read.
+	if len(ops) == 0 { // There is no new revision, so report the one that was read.
 		return tx.revision, tx.checkRequired()
 	}
 	t := model.Txn{Compares: append(tx.unchanged(), tx.required...), Success: ops, Reservation: tx.reservation()}

@@ -197,7 +197,7 @@ func (tx *Tx) AppendMessage(stream string, m model.Message) {
 // Require makes the commit depend on conditions, such as coord.Leadership.Held. The conditions are
 // checked atomically with the commit, before the transaction's writes are applied. If a condition
 // does not hold, the transaction fails with ErrConditionFailed. If data that the transaction read
-// has changed as well, Update retries the transaction instead of failing. The conditions are
+// has changed, Update retries the transaction whether or not the conditions hold. The conditions are
 // checked even if the transaction writes nothing, provided that its function returns nil.
 func (tx *Tx) Require(conditions ...model.Compare) {
 	for i := 0; tx.active() && i < len(conditions); i++ {

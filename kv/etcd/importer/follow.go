@@ -60,8 +60,9 @@ func sizeOf(events []*mvccpb.Event) (bytes int64) {
 // model.ErrLeaseNotFound if a copied lease expires in the store. A lease can expire if Follow can't
 // reach the store for longer than the lease's TTL.
 //
-// When ctx is done, Follow copies etcd's users and roles before it returns. If the initial copy is
-// incomplete, users and roles are not copied.
+// When ctx is done, Follow copies etcd's newest leases, users and roles before it returns. That takes
+// at least one request to etcd for each user and role. Follow skips this step if the initial copy is
+// incomplete.
 //
 // Stop Follow before clients move to the store. Otherwise the clients' leases expire in etcd, and
 // Follow deletes the attached keys from the store.
