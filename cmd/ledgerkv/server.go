@@ -40,7 +40,7 @@ func serverVerb() cli.Verb {
 		Short: "run a node",
 		Long:  serverHelp,
 		Examples: [][2]string{
-			{"@ server --dir data --id n1", "run a single node on the ports 7411 to 7413"},
+			{"@ server --dir data --id n1", "run a single node on the default ports"},
 			{"@ server --dir data/n1 --id n1 --peers n1=host-a:7412,n2=host-b:7412,n3=host-c:7412",
 				"run one of three nodes; clients connect to host-a:17412"},
 			{"@ server --dir data --id n0 --peers 'n0-127.0.0.1:40911;n1-127.0.0.1:40912;n2-127.0.0.1:40913'",

@@ -51,7 +51,8 @@ type Config struct {
 	// The maximum size of a put or a transaction at the etcd port, like etcd's
 	// `--max-request-bytes`. If set, it must be between 1 KiB and the
 	// [size limit of a value](limits.md#data-and-requests). The size that you set, plus 8 KiB, must
-	// also fit in a quarter of the store's `segment_size`. Default: 1.5 MiB.
+	// also fit in one [entry of the store](limits.md#data-and-requests), whose size limit depends on
+	// `segment_size`. Default: 1.5 MiB.
 	EtcdMaxRequestBytes int64 `json:"etcd_max_request_bytes,omitempty"`
 	// The initial members, including this node unless it joins through `seeds`. Leave the list as it
 	// is when members are added or removed. Default: this node alone.
