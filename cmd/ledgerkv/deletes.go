@@ -84,6 +84,9 @@ func printDeletes(call *cli.Call, found *undo.Found) error {
 	switch {
 	case found.From == 0:
 		fmt.Fprintln(call.Err, "found no revisions in that time")
+	case len(found.Deletes) == 0:
+		fmt.Fprintf(call.Err, "searched the revisions %d to %d; no delete removed at least --min-keys keys\n",
+			found.From, found.To)
 	case found.More:
 		fmt.Fprintf(call.Err, "searched the revisions %d to %d; --limit hides earlier deletes\n", found.From, found.To)
 	default:

@@ -22,6 +22,7 @@ func TestUndoAndDeletes(t *testing.T) {
 	require.Regexp(t, `^REVISION +TIME +KEYS +UNDO TO +PREFIX\n3 +20\S+Z +2 +2 +a/\n$`, r.out)
 	require.Equal(t, "searched the revisions 1 to 4\n", r.err)
 	require.Contains(t, s.good("deletes", "-o", "json"), `"deletes": []`)
+	require.Contains(t, s.run("deletes").err, "--min-keys")
 
 	require.Equal(t, `create a/1: (none) -> "\xff"
 create a/2: (none) -> "`+strings.Repeat("v", 60)+`"... (100 bytes)
