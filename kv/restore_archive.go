@@ -100,10 +100,10 @@ type RestoredGroup struct {
 // fails with ErrCompacted. Each lease restarts with its full TTL.
 //
 // RestoreArchive verifies the data before it writes to Dir, and so reads the data at least twice.
-// If a file in the archive is damaged, the error wraps an *archive.DamageError. If no backup covers
-// the time or revision, it wraps archive.ErrOutOfRange. If Dir already holds a node, it wraps
-// fs.ErrExist. You can retry a call that failed or was interrupted. A node cannot be started from a
-// partly restored directory.
+// If a file in the archive is damaged, the error wraps an *archive.DamageError. If opts requests a
+// time or revision that no backup covers, the error wraps archive.ErrOutOfRange. If Dir already
+// holds a node, the error wraps fs.ErrExist. You can retry a call that failed or was interrupted. A
+// node cannot be started from a partly restored directory.
 func RestoreArchive(ctx context.Context, from *archive.Archive, opts RestoreArchiveOptions) (RestoredNode, error) {
 	if err := opts.Validate(); err != nil {
 		return RestoredNode{}, err

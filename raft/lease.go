@@ -64,7 +64,7 @@ func (c *Core) mustWithholdVote(term Term, force bool, round uint64) bool {
 // replicas. Such a read is safe while the leader holds a read lease. A read lease is a quorum's
 // promise not to vote for another node for Config.LeaseDuration (Raft thesis §6.4.1).
 //
-// The argument now must come from the same clock as Tick's argument. Read that clock after the read
+// Pass a time from the same clock as the times that you pass to Tick. Read that clock after the read
 // request has arrived. With an earlier reading, a process that was paused could use an expired
 // lease.
 //
