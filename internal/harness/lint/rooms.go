@@ -139,6 +139,7 @@ var Components = []Component{
 	{Dir: "internal/watchdog"},
 	{Dir: "internal/harness/crosscheck", Restricted: true},
 	{Dir: "internal/harness/fuzz", Restricted: true},
+	{Dir: "internal/harness/tier", Restricted: true},
 	{Dir: "internal/harness/interleave", Restricted: true},
 	{Dir: "internal/kvmachine", Ours: []string{"internal/revisions", "internal/budget", "kv/access", "kv/model",
 		"kv/watch", "node", "statemachine", "statemachine/btree", "internal/session", "internal/streamindex", "raft"},
