@@ -1,61 +1,84 @@
 package lint
 
 import (
-	"bytes"
 	"fmt"
-	"os/exec"
 	"path"
 	"slices"
 	"strings"
 )
 
-// Lean are the components that link only the standard library and our own packages, so that
-// embedding them adds no other dependency.
-var Lean = []string{
-	"raft", "raft/quorum", "ledger", "ledger/topics", "snapshot", "statemachine", "statemachine/image",
-	"node", "node/transport", "kv/model", "kv/fsm", "internal/fs", "internal/listen", "internal/wire",
+// ForbiddenImports finds imports that break a rule of layers.go, that need cgo, or that have global
+// side effects. Test code is exempt from the layers.
+func (t *Tree) ForbiddenImports() []Finding {
+	var found []Finding
+	for _, p := range t.Packages {
+		for _, f := range p.Files {
+			for _, i := range f.Imports {
+				to, standard := t.shortPath(i.Path)
+				var rule string
+				switch {
+				case i.Path == "C":
+					rule = "the module is pure Go"
+				case i.Path == "net/http/pprof" || i.Path == "expvar" || strings.HasSuffix(i.Path, "/promauto"):
+					rule = "nothing may register pages or metrics globally"
+				case !standard && !f.Test && !isTestCode(p.Dir):
+					rule = importRule(p.Dir, to)
+				}
+				if rule != "" {
+					found = append(found, Finding{f.Path, i.Line, fmt.Sprintf("imports %s, but %s", to, rule)})
+				}
+			}
+		}
+	}
+	return found
 }
 
-// Linked asks the go command what the Lean components link, directly or not, and finds what they
-// must not. Components that do not exist yet are skipped.
-func (t *Tree) Linked() ([]Finding, error) {
+// Linked finds packages that break a rule of layers.go through any chain of imports, on any platform.
+func (t *Tree) Linked() []Finding {
+	imports := t.importGraph()
 	var found []Finding
-	for _, dir := range Lean {
-		if !slices.ContainsFunc(t.Packages, func(p *Package) bool { return p.Dir == dir }) {
+	for _, p := range t.Packages {
+		if isTestCode(p.Dir) {
 			continue
 		}
-		packages, err := t.deps(dir)
-		if err != nil {
-			return nil, err
-		}
-		for _, p := range packages {
-			if ours, ok := strings.CutPrefix(p, t.Module+"/"); ok && allows(dir, ours) {
-				continue
+		chains := map[string]string{p.Dir: p.Dir}
+		for queue := []string{p.Dir}; len(queue) > 0; queue = queue[1:] {
+			for _, to := range imports[queue[0]] {
+				if chains[to] != "" {
+					continue
+				}
+				chains[to] = chains[queue[0]] + " → " + to
+				if rule := linkRule(p.Dir, to); rule != "" {
+					found = append(found, Finding{p.Dir, 0, fmt.Sprintf("links %s (%s), but %s", to, chains[to], rule)})
+					continue
+				}
+				queue = append(queue, to)
 			}
-			found = append(found, Finding{dir, 0, fmt.Sprintf("links %s; it may link the standard library and what it "+
-				"stands on (internal/harness/lint/rooms.go) alone", p)})
 		}
 	}
-	return found, nil
+	return found
 }
 
-// allows reports whether a component may link one of our packages.
-func allows(dir, target string) bool {
-	room, other := componentOf(dir), componentOf(target)
-	return other != nil && (other == room || slices.Contains(room.below(), other.Dir))
-}
-
-// deps returns all packages outside the standard library that a directory's package depends on, not
-// counting tests.
-func (t *Tree) deps(dir string) ([]string, error) {
-	cmd := exec.Command("go", "list", "-e", "-deps", "-f",
-		"{{if not .Standard}}{{.ImportPath}}{{end}}", t.Module+"/"+path.Clean(dir))
-	cmd.Dir = t.Root
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w: %s", strings.Join(cmd.Args, " "), err, stderr.String())
+// importGraph returns what each package imports from outside the standard library, without its tests.
+func (t *Tree) importGraph() map[string][]string {
+	imports := map[string][]string{}
+	for _, p := range t.Packages {
+		for _, f := range p.code() {
+			for _, i := range f.Imports {
+				if to, standard := t.shortPath(i.Path); !standard && !slices.Contains(imports[p.Dir], to) {
+					imports[p.Dir] = append(imports[p.Dir], to)
+				}
+			}
+		}
 	}
-	return strings.Fields(string(out)), nil
+	return imports
+}
+
+// shortPath returns the directory of one of our packages, or the import path of any other. It also
+// reports whether the package is in the standard library.
+func (t *Tree) shortPath(imported string) (short string, standard bool) {
+	if within(imported, t.Module) {
+		return path.Join(".", strings.TrimPrefix(imported, t.Module)), false
+	}
+	return imported, !isThirdParty(imported)
 }

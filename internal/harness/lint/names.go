@@ -3,7 +3,6 @@ package lint
 import (
 	"fmt"
 	"go/ast"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -202,5 +201,3 @@ func (t *Tree) exists(name string) bool {
 	_, err := os.Stat(filepath.Join(t.Root, filepath.FromSlash(name)))
 	return err == nil
 }
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

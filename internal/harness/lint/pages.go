@@ -65,6 +65,10 @@ func (t *Tree) Sections() ([]Finding, error) {
 	if err != nil {
 		return nil, err
 	}
+	sections := map[string][]string{}
+	for page, text := range pages {
+		sections[page] = anchors(text)
+	}
 	var found []Finding
 	for _, page := range t.Pages {
 		text := pages[page]
@@ -74,7 +78,7 @@ func (t *Tree) Sections() ([]Finding, error) {
 				target = path.Join(path.Dir(page), text[m[2]:m[3]])
 			}
 			// A page that was not loaded belongs to another module, or is missing, which PageNames reports.
-			if other, ok := pages[target]; ok && !slices.Contains(anchors(other), anchor) {
+			if known, ok := sections[target]; ok && !slices.Contains(known, anchor) {
 				found = append(found, Finding{page, lineAt(text, m[0]),
 					fmt.Sprintf("%s has no section #%s", target, anchor)})
 			}

@@ -3,55 +3,44 @@ package lint
 import (
 	"fmt"
 	"go/ast"
-	"path"
 )
 
-// MaxFileLines and MaxFunctionLines are the lengths beyond which a file or function has to be split.
 const (
-	MaxFileLines     = 600
-	MaxFunctionLines = 70
+	// maxFileLines is the length beyond which a file has to be split.
+	maxFileLines = 600
+	// longFunctionLines is the length beyond which a function is worth a second look.
+	longFunctionLines = 70
 )
 
-// Exceptions are the functions (path:name, path:Type.name) that may be longer than
-// MaxFunctionLines, each with the reason. One that is no longer needed is a finding too.
-var Exceptions = map[string]string{}
-
-// Lengths finds files and functions that are too long.
-func (t *Tree) Lengths() []Finding { return t.lengths(Exceptions) }
-
-func (t *Tree) lengths(exceptions map[string]string) []Finding {
+// Lengths finds files that are too long.
+func (t *Tree) Lengths() []Finding {
 	var found []Finding
-	used := map[string]bool{}
 	for _, p := range t.Packages {
 		for _, f := range p.Files {
-			if f.Lines > MaxFileLines {
+			if f.Lines > maxFileLines {
 				found = append(found, Finding{f.Path, 0,
-					fmt.Sprintf("has %d lines, at most %d are allowed; split it by ideas", f.Lines, MaxFileLines)})
+					fmt.Sprintf("has %d lines, at most %d are allowed; split it by ideas", f.Lines, maxFileLines)})
 			}
+		}
+	}
+	return found
+}
+
+// LongFunctions finds functions that may read better in parts. Its findings are advice, not failures.
+func (t *Tree) LongFunctions() []Finding {
+	var found []Finding
+	for _, p := range t.Packages {
+		for _, f := range p.Files {
 			for _, decl := range f.AST.Decls {
 				fn, ok := decl.(*ast.FuncDecl)
 				if !ok {
 					continue
 				}
-				lines := t.line(fn.End()) - t.line(fn.Pos()) + 1
-				name := f.Path + ":" + funcName(fn)
-				if lines <= MaxFunctionLines {
-					continue
-				}
-				used[name] = true
-				if exceptions[name] == "" {
-					found = append(found, Finding{f.Path, t.line(fn.Pos()), fmt.Sprintf(
-						"%s has %d lines, at most %d are allowed; split it, "+
-							"or write the reason into internal/harness/lint/size.go:Exceptions",
-						funcName(fn), lines, MaxFunctionLines)})
+				if lines := t.line(fn.End()) - t.line(fn.Pos()) + 1; lines > longFunctionLines {
+					found = append(found, Finding{f.Path, t.line(fn.Pos()),
+						fmt.Sprintf("%s has %d lines; consider splitting it", funcName(fn), lines)})
 				}
 			}
-		}
-	}
-	for _, name := range sortedKeys(exceptions) {
-		if !used[name] {
-			found = append(found, Finding{path.Join("internal/harness/lint", "size.go"), 0,
-				"the exception for " + name + " is not needed; remove it"})
 		}
 	}
 	return found

@@ -1,0 +1,73 @@
+package lint
+
+import (
+	"path"
+	"slices"
+	"strings"
+)
+
+// The layers of docs/architecture.md. A path includes the packages below it. Most packages under
+// internal/ are in no layer: Linked holds them to the rules of the packages that import them.
+var (
+	storage  = []string{"ledger", "snapshot", "statemachine", "vfs", "secure"}
+	engines  = []string{"statemachine/btree", "statemachine/pebble"}
+	remote   = []string{"client", "kv/model", "kv/coord", "kv/mirror", "kv/stream", "kv/table", "kv/txn"}
+	programs = []string{"cmd", "examples", "bench", "internal/benchclient"}
+	testOnly = []string{"internal/harness", "github.com/stretchr/testify", "github.com/anishathalye/porcupine"}
+)
+
+// linkRule returns the rule that forbids one package to link another, directly or not, or "" if none
+// does. Our packages are named by directory, and third-party packages by import path.
+func linkRule(from, to string) string {
+	switch {
+	case !within(from, "bench") && (within(to, testOnly...) || isKit(to)):
+		return "only tests, test kits and benchmarks use the harness, the kits and test libraries"
+	case !within(from, programs...) && within(to, programs...):
+		return "the library does not depend on programs"
+	case (isCore(from) || within(from, "kv/model", "kv/fsm")) && isThirdParty(to):
+		return "the core is free of third-party code"
+	case within(from, "raft") && !within(to, "raft"):
+		return "raft depends on no other package"
+	case isCore(from) && !isCore(to) && !within(to, "internal"):
+		return "the core does not depend on the engines or the store"
+	case within(from, storage...) && within(to, "node", "kv", "client"):
+		return "storage does not depend on the node or the store"
+	case within(from, remote...) && (within(to, "node") || within(to, engines...)):
+		return "a client links no node and no engine"
+	}
+	return ""
+}
+
+// importRule is like linkRule, and adds the rules that concern only direct imports.
+func importRule(from, to string) string {
+	switch {
+	case within(from, "examples") && within(to, "internal", "bench", "cmd"):
+		return "examples use only the public packages of the library"
+	case !within(from, "statemachine/pebble", "bench") && within(to, "github.com/cockroachdb/pebble"):
+		return "only its engine uses Pebble"
+	}
+	return linkRule(from, to)
+}
+
+func isCore(dir string) bool {
+	return (within(dir, "raft", "node") || within(dir, storage...)) && !within(dir, engines...)
+}
+
+// isKit reports whether one of our packages is a test kit, such as kv/kvtest.
+func isKit(dir string) bool { return !isThirdParty(dir) && strings.HasSuffix(path.Base(dir), "test") }
+
+// isTestCode reports whether a package exists only for tests. The layers do not apply to it.
+func isTestCode(dir string) bool { return isKit(dir) || within(dir, "internal/harness") }
+
+func isThirdParty(p string) bool {
+	first, _, _ := strings.Cut(p, "/")
+	return first != "." && strings.Contains(first, ".")
+}
+
+// within reports whether p is one of the prefixes or lies below one.
+func within(p string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool {
+		rest, ok := strings.CutPrefix(p, prefix)
+		return ok && (rest == "" || rest[0] == '/')
+	})
+}
