@@ -6,8 +6,9 @@ FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 ARG TARGETOS TARGETARCH VERSION COMMIT
 WORKDIR /src
 COPY . .
+# The tag timetzdata embeds the time zones, which the image lacks, so that trim_hours follows TZ.
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
-    CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build -trimpath -buildvcs=false \
+    CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build -tags timetzdata -trimpath -buildvcs=false \
     -ldflags "-s -w -X main.releaseVersion=$VERSION -X main.releaseCommit=$COMMIT" -o /ledgerkv ./cmd/ledgerkv
 RUN mkdir /empty
 
