@@ -4,8 +4,8 @@
 #   ledgerkv status --endpoints 127.0.0.1:7411,127.0.0.1:7421,127.0.0.1:7431
 name: ledgerkv
 
+# Each service has its own tag, because concurrent builds of one tag can fail. They share their layers.
 x-node: &node
-  image: ledgerkv:local
   build: {context: .., dockerfile: packaging/Dockerfile}
   pull_policy: build
   entrypoint:
@@ -26,16 +26,19 @@ x-node: &node
 services:
   n1:
     <<: *node
+    image: ledgerkv:local
     command: [--id=n1]
     ports: ["127.0.0.1:7411:7411", "127.0.0.1:7413:7413"]
     volumes: ["n1:/data", /tmp]
   n2:
     <<: *node
+    image: ledgerkv:local-n2
     command: [--id=n2]
     ports: ["127.0.0.1:7421:7411", "127.0.0.1:7423:7413"]
     volumes: ["n2:/data", /tmp]
   n3:
     <<: *node
+    image: ledgerkv:local-n3
     command: [--id=n3]
     ports: ["127.0.0.1:7431:7411", "127.0.0.1:7433:7413"]
     volumes: ["n3:/data", /tmp]

@@ -20,10 +20,18 @@ func TestComposeFile(t *testing.T) {
 	rendered, err := tool(t, "docker-compose", "--file", "../../deploy/compose.yaml", "config", "--format", "json")
 	require.NoError(t, err)
 	var file struct {
-		Services map[string]struct{ Entrypoint, Command []string }
+		Services map[string]struct {
+			Image               string
+			Entrypoint, Command []string
+		}
 	}
 	require.NoError(t, json.Unmarshal(rendered, &file))
 	require.Len(t, file.Services, 3)
+	images := map[string]bool{}
+	for _, service := range file.Services {
+		images[service.Image] = true
+	}
+	require.Len(t, images, 3, "concurrent builds of one tag can fail")
 
 	base, dir := freeBase(t), t.TempDir()
 	address := func(node, port int) string { return fmt.Sprintf("127.0.0.1:%d", base+10*node+port) }
