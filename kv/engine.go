@@ -48,6 +48,17 @@ type EngineOptions struct {
 // pebbleDisk is a node's file system that can also hold Pebble's files, as in package kvtest.
 type pebbleDisk interface{ ConfigurePebble(*pebble.Options) }
 
+// pebbleStore is a *pebble.Store. If Factory named that type, the compiler would instantiate Pebble's
+// generic types again in every package that uses kv, which takes seconds each time.
+type pebbleStore interface {
+	Drop(group, epoch uint64) error
+	Epochs(group uint64) ([]uint64, error)
+	Stop()
+	Waits() error
+	Scrub() func() (int, error)
+	Close() error
+}
+
 // Factory opens the state machines of a node's key-value stores. It implements
 // statemachine.Factory, and is safe for concurrent use.
 type Factory struct {
@@ -55,7 +66,7 @@ type Factory struct {
 	opts EngineOptions
 
 	mu     sync.Mutex
-	store  *pebble.Store // opened on first use, by which time the node has locked its directory
+	store  pebbleStore // opened on first use, by which time the node has locked its directory
 	closed bool
 }
 
@@ -97,7 +108,7 @@ func (f *Factory) Open(at statemachine.Place) (statemachine.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	engine, err := store.Engine(at.Group, at.Epoch)
+	engine, err := store.(*pebble.Store).Engine(at.Group, at.Epoch)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +142,7 @@ func (f *Factory) Epochs(group uint64, _ string) ([]uint64, error) {
 }
 
 // shared returns the Pebble store of all groups, opened by the first call.
-func (f *Factory) shared() (*pebble.Store, error) {
+func (f *Factory) shared() (pebbleStore, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {

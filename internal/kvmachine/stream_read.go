@@ -14,13 +14,24 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
+// orderedSet is a *btree.BTreeG. If Machine's fields named that type, the compiler would instantiate it
+// again in every package that uses kv.
+type orderedSet[T any] interface {
+	Get(T) (T, bool)
+	Min() (T, bool)
+	ReplaceOrInsert(T) (T, bool)
+	Delete(T) (T, bool)
+	Ascend(btree.ItemIteratorG[T])
+	AscendGreaterOrEqual(T, btree.ItemIteratorG[T])
+}
+
 // committedStreams is the state of the streams as of the engine's last commit, for any goroutine. mu is
 // never held across a call that can wait for the disk.
 type committedStreams struct {
 	mu       sync.RWMutex
 	revision statemachine.Revision
 	applied  statemachine.Index
-	byName   *btree.BTreeG[namedStream]
+	byName   orderedSet[namedStream]
 	totals   StreamSummary
 	// first and rows are those of the journal. expiry is the lowest rank of byExpiry, and floorExpiry
 	// that of the stream which retains the oldest entry.

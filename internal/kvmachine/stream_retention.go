@@ -186,7 +186,7 @@ func (t *streamTable) rank(v *stream) {
 }
 
 // ranking orders streams by a positive number, and then by generation.
-type ranking struct{ tree *btree.BTreeG[ranked] }
+type ranking struct{ tree orderedSet[ranked] }
 
 type ranked struct {
 	rank, generation uint64

@@ -28,7 +28,12 @@ type Store struct {
 	records iter.Seq2[ledger.Record, error]
 	format  uint32
 	dir     string
-	engines *pebble.Store
+	// engines is an interface so that importers don't compile Pebble's generic types.
+	engines interface {
+		Stop()
+		Waits() error
+		Close() error
+	}
 	// guarded ends when the replay has to stop, and guard is the goroutine that stops the engine then.
 	guarded context.Context
 	stop    context.CancelCauseFunc
@@ -43,12 +48,14 @@ func open(
 	if s.dir, err = os.MkdirTemp("", "ledgerkv-replay-"); err != nil {
 		return nil, fmt.Errorf("creating a temporary directory for the replay: %w", err)
 	}
-	if s.engines, err = pebble.Open(s.dir, pebble.Options{}); err != nil {
+	engines, err := pebble.Open(s.dir, pebble.Options{})
+	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(s.dir))
 	}
+	s.engines = engines
 	s.guarded, s.stop = context.WithCancelCause(ctx)
 	s.guard.Go(s.failOnFullDisk)
-	engine, err := s.engines.Engine(1, 1)
+	engine, err := engines.Engine(1, 1)
 	if err == nil {
 		s.Machine = kvmachine.NewMachine(engine)
 	}

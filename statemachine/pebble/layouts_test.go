@@ -246,7 +246,7 @@ func (w *workload) next() []byte {
 
 func openLayout(b *testing.B, dir string, open func(*pebble.DB) layout, w *workload) (*pebble.DB, layout) {
 	opts := Options{}.withDefaults()
-	db := must(pebble.Open(dir, opts.pebbleOptions(opts.FS, newHealth(dir, opts), nil)))
+	db := must(pebble.Open(dir, pebbleOptions(opts, opts.FS, newHealth(dir, opts), nil)))
 	b.Cleanup(func() { done(db.Close()) })
 	l := open(db)
 	for i := range benchKeys {

@@ -80,7 +80,9 @@ func (o Options) withDefaults() Options {
 func tableFiles() int { return fs.EngineFiles(fs.MaxFiles()) - 20 }
 
 // pebbleOptions converts o, whose defaults must be filled in, to Pebble's options.
-func (o Options) pebbleOptions(fs vfs.FS, logger pebble.Logger, listener *pebble.EventListener) *pebble.Options {
+//
+// If it were a method, every package that uses Options would compile Pebble's generic types.
+func pebbleOptions(o Options, fs vfs.FS, logger pebble.Logger, listener *pebble.EventListener) *pebble.Options {
 	p := &pebble.Options{
 		FS:         fs,
 		Logger:     logger,

@@ -93,7 +93,7 @@ func openStore(dir string, opts Options) (*Store, error) {
 	var opened atomic.Bool
 	files := &disk{FS: opts.FS, health: s.health, opened: opened.Load}
 	listener := s.health.listener(func() { notify(s.wake) })
-	options := opts.pebbleOptions(files, s.health, listener)
+	options := pebbleOptions(opts, files, s.health, listener)
 	db, err := openPebble(dir, options, s.health)
 	if err != nil {
 		switch {

@@ -69,7 +69,7 @@ func openReadOnly(dir string) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{health: newHealth(dir, opts)}
-	options := opts.pebbleOptions(opts.FS, s.health, s.health.listener(func() {}))
+	options := pebbleOptions(opts, opts.FS, s.health, s.health.listener(func() {}))
 	options.ReadOnly = true
 	if s.db, err = pebble.Open(dir, options); errors.Is(err, pebble.ErrDBDoesNotExist) {
 		if slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".sst") }) {
