@@ -128,14 +128,14 @@ func (c *Client) Transfer(ctx context.Context, group, to string) error {
 	return c.do(ctx, newRequest(group, rpc.VerbTransfer, &rpc.TransferArgs{To: to}, &rpc.Empty{}))
 }
 
-// RaiseFormat permanently raises a group's entry format (docs/upgrading.md), and returns the new
+// RaiseFormat permanently raises a group's entry format (docs/upgrading.md), and returns the active
 // format once the change is committed. The argument "to" is the new format, or 0 for the highest
 // format that the leader supports. The call is idempotent, and waits for any membership change in
 // progress.
 //
-// RaiseFormat returns an *InvalidError if the requested format is lower than the current one. It
-// also returns an *InvalidError if the format can't be raised because a member is unreachable or
-// runs too old a release.
+// RaiseFormat does nothing if the requested format or a higher one is already active. It returns an
+// *InvalidError if the format can't be raised because a member is unreachable or runs too old a
+// release.
 func (c *Client) RaiseFormat(ctx context.Context, group string, to uint32) (uint32, error) {
 	var result rpc.FormatResult
 	r := newRequest(group, rpc.VerbFormat, &rpc.FormatArgs{To: to}, &result)

@@ -31,8 +31,7 @@ type Laggard struct {
 type FormatRefusedError struct {
 	// Asked is the requested entry format. InForce is the group's current entry format.
 	Asked, InForce uint32
-	// Laggards are the members that do not support the requested format or are unreachable. The
-	// list is empty if Asked is below InForce, because a format cannot be lowered.
+	// Laggards are the members that do not support the requested format or are unreachable.
 	Laggards []Laggard
 }
 
@@ -64,9 +63,10 @@ func (g *Group) Format() uint32 { return g.r.committedFormat() }
 // RaiseFormat activates a higher entry format (see [Group.Format]), and blocks until the change is
 // committed or ctx is done. It works on the leader, and on any replica that can forward writes (see
 // AppendOptions.Forward). On the leader, you can pass 0 to select the highest format that this node
-// supports. RaiseFormat returns the requested or selected format, and does nothing if that format
-// is already active. Raising the format is permanent: members cannot be downgraded to a LedgerKV
-// release that does not support the format.
+// supports. RaiseFormat does nothing if that format or a higher one is already active. It returns
+// the highest format that this replica knows to be active, which is at least the requested one.
+// Raising the format is permanent: members cannot be downgraded to a LedgerKV release that does not
+// support the format.
 //
 // After ErrUncertain the call can be repeated. After these errors nothing was done:
 // *NotLeaderError, *FormatRefusedError, ErrNotAdmitted, ErrClosed, *FailedError, and
@@ -74,7 +74,11 @@ func (g *Group) Format() uint32 { return g.r.committedFormat() }
 // format change is in progress, or that the leader was only just elected. Retry later in that case.
 func (g *Group) RaiseFormat(ctx context.Context, to uint32) (uint32, error) {
 	if role := g.Role(); to != 0 && g.forwardsTo(role) {
-		return to, g.raiseOnLeader(ctx, role, to)
+		err := g.raiseOnLeader(ctx, role, to)
+		if refused, ok := errors.AsType[*FormatRefusedError](err); ok && refused.InForce >= to {
+			return refused.InForce, nil // a leader of an older release refuses a lower format
+		}
+		return max(to, g.Format()), err
 	}
 	if to == 0 {
 		to = g.r.node.opts.Format
@@ -90,7 +94,7 @@ func (g *Group) RaiseFormat(ctx context.Context, to uint32) (uint32, error) {
 		return 0, err
 	}
 	_, err := p.Wait(ctx)
-	return to, err
+	return max(to, g.Format()), err
 }
 
 // raiseOnLeader asks the leader to raise the format. If this replica becomes the leader meanwhile,
@@ -133,8 +137,8 @@ func (n *Node) newFormatProposal(to uint32) *Pending {
 	return n.newPending(raft.KindFormat, body, ledger.BodyChecksum(body))
 }
 
-// raise appends a Format entry, or completes p if the format is already active. After an error
-// nothing was done, and p is not completed.
+// raise appends a Format entry, or completes p if the format or a higher one is already active.
+// After an error nothing was done, and p is not completed.
 func (s *formatState) raise(p *Pending, to uint32) error {
 	if failure := s.r.failure.Load(); failure != nil {
 		return failure
@@ -143,14 +147,12 @@ func (s *formatState) raise(p *Pending, to uint32) error {
 		return &raft.NotLeaderError{Leader: s.r.roles.load().Leader}
 	}
 	inForce := s.ledger.Format()
-	switch {
-	case s.r.committedFormat() != inForce:
-		return raft.ErrConfigurationPending
-	case to < inForce:
-		return &FormatRefusedError{Asked: to, InForce: inForce}
-	case to == inForce:
+	switch committed := s.r.committedFormat(); {
+	case to <= committed:
 		p.complete(Proposed{}, nil)
 		return nil
+	case committed != inForce:
+		return raft.ErrConfigurationPending
 	}
 	if err := s.core.MayReconfigure(); err != nil {
 		return err

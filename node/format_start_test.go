@@ -68,3 +68,18 @@ func TestAnUpgradedClusterKeepsItsFormatInNewGroupsToo(t *testing.T) {
 		require.EqualValues(t, 2, c.settledFormat("log"))
 	})
 }
+
+func TestRaisingANewClusterToALowerFormatDoesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, newestStore())
+		c.startAll()
+		require.EqualValues(t, node.HighestFormat, c.settledFormat("kv"))
+		committed := c.leader("kv").Committed()
+		for to := uint32(1); to <= node.HighestFormat; to++ {
+			active, err := c.leader("kv").RaiseFormat(testContext(t), to)
+			require.NoError(t, err, "format %d", to)
+			require.EqualValues(t, node.HighestFormat, active)
+		}
+		require.Equal(t, committed, c.leader("kv").Committed())
+	})
+}

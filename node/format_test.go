@@ -87,10 +87,9 @@ func testRaisingTheFormat(t *testing.T, g node.GroupOptions) {
 	require.NoError(t, err)
 	require.Equal(t, []uint32{2, 2}, []uint32{status.Format, c.nodes["n1"].Format()})
 
-	_, err = c.raise(g.Name, 1, 0)
-	var refused *node.FormatRefusedError
-	require.ErrorAs(t, err, &refused)
-	require.Empty(t, refused.Laggards, "it is never taken back")
+	got, err = c.raise(g.Name, 1, 0)
+	require.NoError(t, err)
+	require.Equal(t, []uint32{2, 2}, []uint32{got, c.leader(g.Name).Format()}, "it is never taken back")
 	c.propose(g.Name, "in the second")
 	c.caughtUp(g.Name)
 
