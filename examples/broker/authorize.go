@@ -171,7 +171,7 @@ func (c accessCheck) unregister() error {
 }
 
 func (c accessCheck) locks() error {
-	body, refused := decodeLocks(c.request)
+	body, refused := c.broker.decodeLocks(c.request)
 	if refused != nil {
 		return uncheckedError{refused}
 	}

@@ -102,8 +102,8 @@ func (p *progress) pulled(key string) int64 {
 // forgetTopic drops the cursors and resets of a topic that is deleted.
 func (p *progress) forgetTopic(topic string) {
 	p.forgetCursors(func(key string) bool {
-		_, q, _ := parseOffsetKey(key)
-		return q.Topic == topic
+		_, of := groupAndTopic(key)
+		return of == topic
 	})
 }
 
@@ -117,19 +117,22 @@ func (p *progress) forgetCursors(match func(key string) bool) {
 
 // forgetGroup removes a group's offsets, start marks and resets.
 func (p *progress) forgetGroup(ctx context.Context, group string) error {
-	offsets := offsetKeys + group + "/"
-	p.forgetCursors(func(key string) bool { return strings.HasPrefix(key, offsets) })
-	if err := p.removeAll(ctx, offsets); err != nil {
+	owned := func(key string) bool {
+		owner, _ := groupAndTopic(key)
+		return owner == group
+	}
+	p.forgetCursors(owned)
+	if err := p.removeAll(ctx, offsetKeys+group+"/", owned); err != nil {
 		return err
 	}
-	return p.removeAll(ctx, startKeys+group+"/")
+	return p.removeAll(ctx, startKeys+group+"/", owned)
 }
 
-// removeAll removes the keys with a prefix, whether they are saved or not.
-func (p *progress) removeAll(ctx context.Context, prefix string) error {
+// removeAll removes the matching keys with a prefix, whether they are saved or not.
+func (p *progress) removeAll(ctx context.Context, prefix string, match func(key string) bool) error {
 	p.mu.Lock()
 	for key := range p.unsaved {
-		if strings.HasPrefix(key, prefix) {
+		if strings.HasPrefix(key, prefix) && match(key) {
 			p.unsaved[key] = removed
 		}
 	}
@@ -142,7 +145,9 @@ func (p *progress) removeAll(ctx context.Context, prefix string) error {
 			return err
 		}
 		for _, item := range found.Items {
-			p.set(string(item.Key), removed)
+			if key := string(item.Key); match(key) {
+				p.set(key, removed)
+			}
 		}
 		if err := p.save(ctx); err != nil || !found.More {
 			return err

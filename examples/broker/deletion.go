@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/catalog"
@@ -145,7 +144,7 @@ func (m *master) purgeConsumers(ctx context.Context, topic string, revision kv.R
 			}
 			var deletes []kv.Op
 			for _, item := range found.Items {
-				if parts := strings.Split(string(item.Key), "/"); len(parts) == 4 && parts[2] == topic {
+				if _, of := groupAndTopic(string(item.Key)); of == topic {
 					deletes = append(deletes, kv.Delete(item.Key))
 				}
 			}

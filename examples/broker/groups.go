@@ -141,7 +141,7 @@ func (b *Broker) heartbeat(r request) *remoting.Command {
 		}
 	}
 	for _, c := range body.Consumers {
-		m, err := newMember(r, body.ClientID, c)
+		m, err := b.newMember(r, body.ClientID, c)
 		if err != nil {
 			answer = illegal(err)
 		} else if isNew, err := b.groups.join(m); err != nil {
@@ -153,8 +153,8 @@ func (b *Broker) heartbeat(r request) *remoting.Command {
 	return answer
 }
 
-func newMember(r request, client string, c consumerData) (*member, error) {
-	if err := cmp.Or(names.Group(c.Group), names.Client(client)); err != nil {
+func (b *Broker) newMember(r request, client string, c consumerData) (*member, error) {
+	if err := cmp.Or(b.checkGroup(c.Group), names.Client(client)); err != nil {
 		return nil, err
 	}
 	m := &member{group: c.Group, client: client, conn: r.from, mode: c.mode(), subscriptions: map[string]subscription{}}
@@ -302,7 +302,7 @@ func (g *groups) disconnected(conn *remoting.Conn) {
 
 func (b *Broker) listMembers(r request) *remoting.Command {
 	group := r.Get("consumerGroup")
-	if err := names.Group(group); err != nil {
+	if err := b.checkGroup(group); err != nil {
 		return illegal(err)
 	}
 	if !r.from.Reserve(r.Command) {

@@ -102,7 +102,7 @@ func (b *lockBody) key(q lockQueue) []byte {
 }
 
 // decodeLocks reads and validates a request to lock or unlock. It removes repeated queues.
-func decodeLocks(r request) (*lockBody, *remoting.Command) {
+func (b *Broker) decodeLocks(r request) (*lockBody, *remoting.Command) {
 	if !r.from.Reserve(r.Command) { // decoding multiplies the size
 		return nil, refusal(remoting.ErrDisconnected)
 	}
@@ -111,7 +111,7 @@ func decodeLocks(r request) (*lockBody, *remoting.Command) {
 	if refused := r.decodeAtMost(maxLockBytes, &body); refused != nil {
 		return nil, refused
 	}
-	if err := cmp.Or(names.Group(body.Group), names.Client(body.Client)); err != nil {
+	if err := cmp.Or(b.checkGroup(body.Group), names.Client(body.Client)); err != nil {
 		return nil, illegal(err)
 	}
 	if n := len(body.Queues); n > maxLockQueues {
@@ -133,7 +133,7 @@ func decodeLocks(r request) (*lockBody, *remoting.Command) {
 
 // lock takes or renews the locks of the queues that no other client has.
 func (m *master) lock(r request) *remoting.Command {
-	body, refused := decodeLocks(r)
+	body, refused := m.decodeLocks(r)
 	if refused != nil {
 		return refused
 	}
@@ -158,7 +158,7 @@ func (m *master) lock(r request) *remoting.Command {
 }
 
 func (m *master) unlock(r request) *remoting.Command {
-	body, refused := decodeLocks(r)
+	body, refused := m.decodeLocks(r)
 	if refused != nil {
 		return refused
 	}

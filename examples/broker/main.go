@@ -71,7 +71,7 @@ func run(ctx context.Context, args []string) error {
 	var file, page, listen, servers, tlsFile string
 	flags := flag.NewFlagSet("broker", flag.ContinueOnError)
 	flags.Usage = func() {}
-	switch command { // a flag that the command would ignore is an error
+	switch command {
 	case "namesrv":
 		flags.StringVar(&listen, "listen", ":9876", "")
 	case "", "promote":
@@ -86,6 +86,7 @@ func run(ctx context.Context, args []string) error {
 	if command == "namesrv" || command == "send" || command == "receive" {
 		flags.StringVar(&tlsFile, "tls", "", "")
 	}
+	ignoreOtherFlags(flags)
 	if flags.Parse(args) != nil {
 		return errUsage
 	}
@@ -103,6 +104,18 @@ func run(ctx context.Context, args []string) error {
 		return runReceive(ctx, servers, tlsFile, args[0], append(args, "example")[1])
 	}
 	return errUsage
+}
+
+// ignoreOtherFlags accepts, with a warning, the flags that scripts may pass to every command.
+func ignoreOtherFlags(flags *flag.FlagSet) {
+	for _, name := range []string{"c", "page", "listen", "namesrv"} {
+		if flags.Lookup(name) == nil {
+			flags.Func(name, "", func(string) error {
+				fmt.Fprintf(flags.Output(), "broker: warning: this command ignores -%s\n", name)
+				return nil
+			})
+		}
+	}
 }
 
 // nameServers returns the name servers in RocketMQ's order of precedence: those of the flag, of the

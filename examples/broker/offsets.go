@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/cursors"
-	"github.com/ledgerkv/ledgerkv/examples/broker/internal/names"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/ledger/topics"
@@ -29,7 +28,7 @@ func startKey(offsetKey string) []byte {
 // offsetKeyOf returns the queue that a request names, and the key of its group's offset.
 func (b *Broker) offsetKeyOf(r request) (topics.Queue, string, *remoting.Command) {
 	group := r.Get("consumerGroup")
-	if err := names.Group(group); err != nil {
+	if err := b.checkGroup(group); err != nil {
 		return topics.Queue{}, "", illegal(err)
 	}
 	queue, refused := b.queueOf(r)

@@ -52,7 +52,7 @@ func (b *Broker) pull(r request) *remoting.Command {
 	// A reader that commits nothing needs no group.
 	group, flag := r.Get("consumerGroup"), r.Int("sysFlag")
 	if group != "" || flag&pullCommits != 0 {
-		err = cmp.Or(err, names.Group(group))
+		err = cmp.Or(err, b.checkGroup(group))
 	}
 	if err != nil {
 		return illegal(err)

@@ -15,11 +15,29 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 )
 
-// TestDataOfTheReleasedBrokerOpens starts three brokers on files that commit c73c0b5 wrote. The topic
-// orders has "order 1" to "order 30", of which the group billing has consumed 20.
+// TestDataOfTheReleasedBrokerOpens starts three brokers on files that a released commit wrote. The
+// topic orders has "order 1" to "order 30", of which the group billing has consumed 20.
 func TestDataOfTheReleasedBrokerOpens(t *testing.T) {
 	t.Parallel()
-	archive, err := zip.OpenReader("testdata/released-c73c0b5.zip")
+	t.Run("c73c0b5", func(t *testing.T) {
+		t.Parallel()
+		checkReleasedOrders(t, startReleased(t, "c73c0b5"))
+	})
+	t.Run("5f15072", func(t *testing.T) {
+		t.Parallel()
+		c := startReleased(t, "5f15072")
+		checkReleasedOrders(t, c)
+		o := &one{t, c.brokers[c.master()], c.client()}
+		require.Contains(t, string(o.must(getGroup, "", "group", "tuned").Body), `"retryMaxTimes":7`)
+		require.Equal(t, 6, o.broker.current().TopicQueues, "set with updateBrokerConfig")
+		// The topic was deleted and created again. Its timer message was still waiting.
+		require.ElementsMatch(t, []string{"after the deletion", "timer message"},
+			pullAll(t, o.client, o.broker.address, "again", 2))
+	})
+}
+
+func startReleased(t *testing.T, commit string) *cluster {
+	archive, err := zip.OpenReader("testdata/released-" + commit + ".zip")
 	require.NoError(t, err)
 	defer archive.Close()
 	dir, port := t.TempDir(), freePorts(t, 3)
@@ -43,7 +61,10 @@ storePathRootDir=%s`, port, port+1, port+2, i, c.names.Addr(), filepath.Join(dir
 	}
 	t.Cleanup(func() { c.stop(0, 3) })
 	c.start(0, 3)
+	return c
+}
 
+func checkReleasedOrders(t *testing.T, c *cluster) {
 	var orders []string
 	for i := 1; i <= 30; i++ {
 		orders = append(orders, fmt.Sprint("order ", i))

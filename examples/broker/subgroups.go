@@ -15,7 +15,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/subgroups"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // The requests about subscription groups, and the answer for one that does not exist.
@@ -32,9 +31,22 @@ const (
 const (
 	// maxGroupBytes and maxGroupListBytes bound the bodies of updateGroup and updateGroupList.
 	maxGroupBytes, maxGroupListBytes = 64 << 10, 4 << 20
-	// adoptedKey exists once the groups that consumed from older brokers have been stored.
+	// adoptedKey exists once the groups that consumed from older brokers have been stored. Its value
+	// is adoptedAll, or empty if only the groups with standard names were stored.
 	adoptedKey = "groups-adopted"
+	adoptedAll = "all"
 )
+
+// checkGroup checks the name of a consumer group. A group from an older broker can have any name.
+func (b *Broker) checkGroup(name string) error {
+	err := names.Group(name)
+	if err != nil {
+		if _, exists := b.subgroups.Find(name); exists {
+			return nil
+		}
+	}
+	return err
+}
 
 // findGroup returns the settings with which a group consumes, or the answer if it may not.
 func (b *Broker) findGroup(name string) (subgroups.Group, *remoting.Command) {
@@ -114,7 +126,7 @@ func (b *Broker) listGroups(request) *remoting.Command {
 
 // showGroup answers as RocketMQ does, but does not create the group.
 func (b *Broker) showGroup(r request) *remoting.Command {
-	if err := names.Group(r.Get("group")); err != nil {
+	if err := b.checkGroup(r.Get("group")); err != nil {
 		return illegal(err)
 	}
 	g, refused := b.findGroup(r.Get("group"))
@@ -195,7 +207,7 @@ func (m *master) retryQueue(ctx context.Context, g subgroups.Group) (int32, erro
 // dead-letter topics themselves.
 func (m *master) deleteGroup(r request) *remoting.Command {
 	name := r.Get("groupName")
-	if err := names.Group(name); err != nil {
+	if err := m.checkGroup(name); err != nil {
 		return illegal(err)
 	}
 	if r.Get("cleanOffset") == "true" {
@@ -225,27 +237,48 @@ func (m *master) loadGroups(ctx context.Context) error {
 // adoptGroups stores the groups that have offsets from older brokers, which stored no groups. It
 // does so only once, because a deleted group can keep its offsets.
 func (m *master) adoptGroups(ctx context.Context) error {
-	if _, err := m.store.Get(ctx, []byte(adoptedKey)); !errors.Is(err, kv.ErrNotFound) {
+	mark, err := m.store.Get(ctx, []byte(adoptedKey))
+	if err != nil && !errors.Is(err, kv.ErrNotFound) || string(mark.Value) == adoptedAll {
 		return err
 	}
-	next := kv.RangeOptions{Limit: 1, Level: kv.Local}
-	next.From, next.To = kv.RangeOptions{Prefix: []byte(offsetKeys)}.Bounds()
-	for range subgroups.MaxAutoGroups {
-		found, err := m.store.Range(ctx, next)
+	hasStandard := err == nil
+	page := kv.RangeOptions{Limit: savedAtOnce, KeysOnly: true, Level: kv.Local}
+	page.From, page.To = kv.RangeOptions{Prefix: []byte(offsetKeys)}.Bounds()
+	for {
+		found, err := m.store.Range(ctx, page)
 		if err != nil {
 			return err
 		}
-		if len(found.Items) == 0 {
+		for _, item := range found.Items {
+			group, _ := groupAndTopic(string(item.Key))
+			if group != "" && !(hasStandard && names.Standard(group)) {
+				m.groupWriter.Want(group)
+			}
+		}
+		if !found.More {
 			break
 		}
-		group, _, _ := strings.Cut(string(found.Items[0].Key[len(offsetKeys):]), "/")
-		if names.Group(group) == nil {
-			m.groupWriter.Want(group)
-		}
-		next.From = model.PrefixEnd([]byte(offsetKeys + group + "/"))
+		page.From = append(found.Items[len(found.Items)-1].Key, 0)
 	}
 	if err := m.groupWriter.Flush(ctx); err != nil {
 		return err
 	}
-	return m.progress.put(ctx, []kv.Op{kv.Put([]byte(adoptedKey), nil)})
+	return m.progress.put(ctx, []kv.Op{kv.Put([]byte(adoptedKey), []byte(adoptedAll))})
+}
+
+// groupAndTopic splits a key of the form KIND/GROUP/TOPIC/QUEUE. A group from an older broker can
+// have slashes in its name, and therefore in its retry and dead-letter topics.
+func groupAndTopic(key string) (group, topic string) {
+	parts := strings.Split(key, "/")
+	if len(parts) < 4 {
+		return "", ""
+	}
+	parts = parts[1 : len(parts)-1]
+	at := 1
+	for ; at < len(parts)-1; at++ {
+		if _, ok := names.GroupOf(parts[at]); ok {
+			break
+		}
+	}
+	return strings.Join(parts[:at], "/"), strings.Join(parts[at:], "/")
 }

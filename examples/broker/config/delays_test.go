@@ -16,7 +16,6 @@ func TestDelayLevels(t *testing.T) {
 	for _, levels := range []string{
 		"5", "s", "1ms", "1.5h", "-1s", "1s,2s", "367d", "9223372036854775807d", strings.Repeat("1s ", 1025),
 	} {
-		_, err := Parse("messageDelayLevel=" + levels)
-		require.ErrorContains(t, err, "expected", levels)
+		requireIgnored(t, "", "messageDelayLevel", levels, "expected")
 	}
 }

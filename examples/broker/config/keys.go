@@ -121,6 +121,14 @@ var keys = map[string]func(f *file, value string) error{
 	"autoCreateTopicEnable":       func(f *file, v string) error { return takeBool(&f.config.AutoCreateTopics, v) },
 }
 
+// lenientKeys are the keys whose invalid values are ignored with a warning. Files of older brokers
+// can have any value for them, and they affect neither access control nor durability.
+var lenientKeys = []string{
+	"enablePropertyFilter", "messageDelayLevel", "notifyConsumerIdsChangedEnable", "rejectTransactionMessage",
+	"storeReplyMessageEnable", "timerMaxDelaySec", "timerWheelEnable", "transactionCheckInterval",
+	"transactionCheckMax", "transactionTimeOut",
+}
+
 // ignoredText lists the official broker's other keys, grouped under the reason why they are ignored.
 //
 //go:embed ignored.txt
@@ -155,7 +163,11 @@ func (f *file) take(p property) {
 		if value == "" {
 			return // as if the line were not there
 		}
-		if err := take(f, value); err != nil {
+		before := *f.config
+		if err := take(f, value); err != nil && slices.Contains(lenientKeys, p.key) {
+			*f.config = before
+			f.warn(p.key, err.Error())
+		} else if err != nil {
 			f.faults = append(f.faults, fmt.Errorf("line %d: %s=%s: %w", p.line, p.key, value, err))
 		}
 		return

@@ -144,6 +144,8 @@ func (p *parser) entry(n *yaml.Node, checkName func(string) error) (string, Perm
 	}
 	if err := checkName(name); err != nil {
 		p.fault(n, "%v", err)
+	} else if strings.ContainsAny(name, `*?[]{}()^$\,; `) {
+		p.fault(n, "%v: expected one name, found the pattern or list %.140q", names.ErrInvalid, name)
 	}
 	return name, p.permission(n, permission)
 }

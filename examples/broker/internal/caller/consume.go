@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/names"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/sleep"
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
@@ -53,8 +54,8 @@ func (c *Client) consumeQueue(
 		next, err := c.consumeOnce(ctx, group, topic, broker, queue, offset, take)
 		offset = next
 		var refused *RefusedError
-		// Illegal is not final here: a slave may not know of a new queue yet.
-		if IsFinal(err) && !(errors.As(err, &refused) && refused.Code == remoting.Illegal) {
+		// With a valid group, Illegal is not final here: a slave may not know of a new queue yet.
+		if IsFinal(err) && !(errors.As(err, &refused) && refused.Code == remoting.Illegal && names.Group(group) == nil) {
 			return err
 		}
 		if err != nil {

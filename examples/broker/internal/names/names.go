@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 )
 
 // The maximum lengths of names, in bytes.
@@ -25,15 +26,28 @@ var ErrInvalid = errors.New("invalid name")
 
 // Topic checks a topic's name. A retry or dead-letter topic must name a group.
 func Topic(name string) error {
-	if group, ok := GroupOf(name); ok && group == "" {
-		return invalid(name, "topic", "the name of a group after the prefix")
+	if group, ok := GroupOf(name); ok {
+		if Group(group) != nil || len(name) > MaxTopic {
+			return invalid(name, "topic", fmt.Sprintf("a group after the prefix, and at most %d bytes", MaxTopic))
+		}
+		return nil
 	}
-	return check(name, "topic", MaxTopic)
+	if !Standard(name) || len(name) > MaxTopic {
+		return invalid(name, "topic", fmt.Sprintf("1 to %d letters, digits, _, -, %% and |", MaxTopic))
+	}
+	return nil
 }
 
-// Group checks the name of a consumer or producer group. A valid name can still be too long for a
-// retry topic, so check derived names with Topic.
-func Group(name string) error { return check(name, "group", MaxGroup) }
+// Group checks the name of a consumer or producer group. It allows more than Standard does, because
+// not all clients check names. Slashes separate the parts of the store's keys. A valid name can
+// still be too long for a retry topic, so check derived names with Topic.
+func Group(name string) error {
+	if name == "" || len(name) > MaxGroup || !utf8.ValidString(name) ||
+		strings.Contains(name, "/") || strings.ContainsFunc(name, unicode.IsControl) {
+		return invalid(name, "group", fmt.Sprintf("1 to %d bytes of text without / and control characters", MaxGroup))
+	}
+	return nil
+}
 
 // Client checks a client ID. Applications choose a part of it, so any text without control
 // characters is valid, including slashes.
@@ -52,11 +66,9 @@ func GroupOf(topic string) (group string, ok bool) {
 	return strings.CutPrefix(topic, DeadLetterPrefix)
 }
 
-func check(name, kind string, limit int) error {
-	if name == "" || len(name) > limit || strings.ContainsFunc(name, forbidden) {
-		return invalid(name, kind, fmt.Sprintf("1 to %d letters, digits, _, -, %% and |", limit))
-	}
-	return nil
+// Standard reports whether RocketMQ's Java client accepts a name for a group.
+func Standard(name string) bool {
+	return name != "" && len(name) <= MaxGroup && !strings.ContainsFunc(name, forbidden)
 }
 
 func forbidden(c rune) bool {

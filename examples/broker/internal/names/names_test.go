@@ -20,7 +20,8 @@ func TestNames(t *testing.T) {
 			names.Topic, []string{"aZ09_-%|", "%RETRY%g", "%DLQ%g", long(127)},
 			[]string{"", "a/b", "a b", "a\n", "é", "\xff", "%RETRY%", "%DLQ%", "%DLQ%a/b", long(128), long(1 << 20)},
 		},
-		{names.Group, []string{"ns%g", long(255)}, []string{"", "a/b", "a.b", long(256)}},
+		{names.Topic, []string{"%RETRY%a.b", "%DLQ%a.b"}, []string{"a.b", "%DLQ%" + long(123)}},
+		{names.Group, []string{"ns%g", "a.b", "a:é b", long(255)}, []string{"", "a/b", "a\x01", "\xff", long(256)}},
 		{names.Client, []string{"10.0.0.1@a/b c#1", long(255)}, []string{"", "a\x1b[2J", "a\x00", long(256)}},
 	} {
 		for _, name := range c.valid {
