@@ -67,12 +67,14 @@ func (c releasedCluster) as(user string) session {
 
 func TestDataOfReleasedCommitsOpens(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"900c330-btree", "900c330-pebble", "c73c0b5-btree", "c73c0b5-pebble"} {
+	for _, name := range []string{
+		"900c330-btree", "900c330-pebble", "c73c0b5-btree", "c73c0b5-pebble", "5f15072-btree", "5f15072-pebble",
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := startReleased(t, name)
 			s, token := c.session, ""
-			if strings.HasPrefix(name, "c73c0b5") {
+			if !strings.HasPrefix(name, "900c330") {
 				s, token = c.as("root"), strings.TrimSpace(c.read("root.token"))
 				c.checkUsers()
 			}
@@ -87,7 +89,14 @@ func TestDataOfReleasedCommitsOpens(t *testing.T) {
 			if token != "" {
 				checkReleasedLease(t, remote)
 			}
-			require.Equal(t, "revision 94\n", s.good("put", "new", "key"))
+			var last struct{ Revision int }
+			require.NoError(t, json.Unmarshal([]byte(c.read("range.json")), &last))
+			require.Equal(t, fmt.Sprintln("revision", last.Revision+1), s.good("put", "new", "key"))
+			if strings.HasPrefix(name, "5f15072") {
+				c.checkStreams()
+				c.checkOwners()
+				c.checkArchive(strings.TrimPrefix(name, "5f15072-"))
+			}
 			c.checkBackup()
 		})
 	}

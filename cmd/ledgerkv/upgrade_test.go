@@ -64,7 +64,8 @@ func TestRollingUpgrade(t *testing.T) {
 	if version.Format > 1 {
 		checkInitialWatch(t, c)
 	}
-	if *released != "" {
+	lacksStreams := version.Format < 6
+	if lacksStreams {
 		checkReleasedNodesRefuse(t, c)
 	}
 	for i := 1; i <= 3; i++ {
@@ -81,7 +82,12 @@ func TestRollingUpgrade(t *testing.T) {
 			value := fmt.Sprint(i, leader)
 			runReleased(t, "put", "--endpoints", m.endpoints, "--timeout", patience.String(), "old-client", value)
 			require.Equal(t, value, m.good("get", "old-client"))
-			if *released != "" && i < 3 {
+			if !lacksStreams {
+				runReleased(t, "stream", "append", "--endpoints", m.endpoints, "--timeout", patience.String(),
+					"mixed", value)
+				offset := fmt.Sprint(3*(i-1) + leader - 1)
+				require.Contains(t, m.good("stream", "tail", "mixed", "--from", offset, "--follow=false"), value)
+			} else if i < 3 {
 				m.checkNoStreamsYet(c)
 			}
 		}
@@ -112,7 +118,7 @@ func checkInitialWatch(t *testing.T, c *client.Client) {
 	}
 }
 
-// newerTxns are transactions that no released version knows. Each would write the key "refused".
+// newerTxns are transactions that no release without streams knows. Each would write the key "refused".
 func newerTxns() []client.Txn {
 	put := client.Put([]byte("refused"), nil)
 	return []client.Txn{
@@ -203,6 +209,7 @@ func keepWriting(t *testing.T, c *client.Client) (check func()) {
 				return
 			}
 			appended = append(appended, at.Index)
+			time.Sleep(writePause())
 		}
 	})
 	t.Cleanup(writer.Wait)
