@@ -1,3 +1,5 @@
+//go:build long
+
 package main
 
 import (
@@ -14,6 +16,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/process"
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 var (
@@ -33,7 +36,7 @@ func TestMain(m *testing.M) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	if program, err = process.Build(ctx, dir); err != nil {
+	if program, err = testproc.LedgerKV.Build(ctx, dir); err != nil {
 		panic(err)
 	}
 	code := m.Run()

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/history"
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/process"
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/proxy"
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 // smallDisk is the node with the small disk, where one can be mounted.
@@ -94,7 +95,7 @@ func (w *world) prepare(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
 	if w.opts.program == "" {
-		if w.opts.program, err = process.Build(ctx, w.dir); err != nil {
+		if w.opts.program, err = testproc.LedgerKV.Build(ctx, w.dir); err != nil {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 // The groups of a cluster.
@@ -25,7 +26,7 @@ var Groups = []string{StoreGroup, LogGroup}
 
 // Settings say how a cluster is made. Zero values mean the defaults.
 type Settings struct {
-	// Program is the server's executable; see Build. Required.
+	// Program is the server's executable. Required.
 	Program string
 	// Dir is where the nodes' directories are made. Required.
 	Dir string
@@ -51,27 +52,14 @@ type Cluster struct {
 	Disk *Disk
 
 	settings Settings
-}
-
-// Build compiles the checkout's server into dir and returns its path.
-func Build(ctx context.Context, dir string) (string, error) {
-	program := filepath.Join(dir, "ledgerkv")
-	build := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", program,
-		"github.com/ledgerkv/ledgerkv/cmd/ledgerkv")
-	// The server is a module of its own, so it needs the workspace even if the caller runs without.
-	build.Env = append(os.Environ(), "GOWORK=auto")
-	out, err := build.CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("process: building: %w: %s", err, out)
-	}
-	return program, nil
+	ports    []*testproc.Reservation
 }
 
 // New writes the configuration of three nodes without starting them. The caller must close the
 // result even if there is an error.
 func New(s Settings) (*Cluster, error) {
 	c := &Cluster{settings: s}
-	ports, err := freePorts(9)
+	ports, err := c.reserve(9)
 	if err != nil {
 		return c, err
 	}
@@ -123,7 +111,7 @@ func New(s Settings) (*Cluster, error) {
 // Joiner writes the configuration of a new node that is to be added to the cluster, with the last
 // engine of the settings. The node is not among Nodes, and the caller must close it.
 func (c *Cluster) Joiner(id string) (*Node, error) {
-	ports, err := freePorts(3)
+	ports, err := c.reserve(3)
 	if err != nil {
 		return nil, err
 	}
@@ -192,6 +180,9 @@ func (c *Cluster) Close() error {
 	}
 	for _, n := range c.Nodes {
 		errs = append(errs, n.Kill())
+	}
+	for _, r := range c.ports {
+		r.Release()
 	}
 	if c.Disk != nil {
 		errs = append(errs, c.Disk.Close())

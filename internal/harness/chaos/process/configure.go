@@ -3,11 +3,11 @@ package process
 import (
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
-	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 // Limits override settings of the nodes, so that a test reaches with little data what normally
@@ -62,27 +62,16 @@ func set(settings map[string]any, name string, value uint64) {
 	}
 }
 
-// Ports are taken from [firstPort, lastPort), below the ephemeral range: a node that is down for a
-// while must find its own port free when it returns.
-const firstPort, lastPort = 28_000, 30_000
-
-// portCursor only advances, so that no cluster gets the ports of another one's stopped node. Each
-// process starts it at a random place.
-var portCursor atomic.Int32
-
-// freePorts returns unused addresses. It holds them all at once, so that they differ.
-func freePorts(n int) ([]string, error) {
+// reserve returns n addresses that belong to the cluster until it is closed.
+func (c *Cluster) reserve(n int) ([]string, error) {
+	r, err := testproc.Reserve(n)
+	if err != nil {
+		return nil, err
+	}
+	c.ports = append(c.ports, r)
 	var addresses []string
-	portCursor.CompareAndSwap(0, 1+rand.Int32N(lastPort-firstPort))
-	for tries := 1; len(addresses) < n; tries++ {
-		if tries > lastPort-firstPort {
-			return nil, fmt.Errorf("process: expected %d free ports from %d to %d", n, firstPort, lastPort)
-		}
-		address := fmt.Sprintf("127.0.0.1:%d", firstPort+portCursor.Add(1)%(lastPort-firstPort))
-		if l, err := net.Listen("tcp", address); err == nil {
-			defer l.Close() // held only until all are found
-			addresses = append(addresses, address)
-		}
+	for i := range n {
+		addresses = append(addresses, testproc.Loopback(r.First+i))
 	}
 	return addresses, nil
 }

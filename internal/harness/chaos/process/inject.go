@@ -27,7 +27,7 @@ func (n *Node) Inject(what string) (end func() error, err error) {
 	}
 	calls, _, _ := strings.Cut(what, ":")
 	command := exec.Command("strace", "-f", "-o", "/dev/null", "-e", "trace="+calls,
-		"-e", "inject="+what, "-p", strconv.Itoa(r.command.Process.Pid))
+		"-e", "inject="+what, "-p", strconv.Itoa(r.Cmd.Process.Pid))
 	command.SysProcAttr = childAttributes()
 	stderr, err := command.StderrPipe()
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 // Node is a node and, while it runs, its process.
@@ -20,34 +22,18 @@ type Node struct {
 	Log string
 
 	program string
-	running atomic.Pointer[running]
-}
-
-// running is a process from its start to its end.
-type running struct {
-	command *exec.Cmd
-	// ended is closed when the process is gone and result is set.
-	ended  chan struct{}
-	result error
+	running atomic.Pointer[testproc.Process]
 }
 
 // Start starts the node's process. REQUIRES: it does not run.
 func (n *Node) Start() error {
-	log, err := os.OpenFile(n.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	command := exec.Command(n.program, "server", "--dir", n.Dir)
+	command.SysProcAttr = childAttributes()
+	r, err := testproc.Launch(command, n.Log)
 	if err != nil {
 		return err
 	}
-	defer log.Close()
-	r := &running{command: exec.Command(n.program, "server", "--dir", n.Dir), ended: make(chan struct{})}
-	r.command.Stdout, r.command.Stderr, r.command.SysProcAttr = log, log, childAttributes()
-	if err := r.command.Start(); err != nil {
-		return err
-	}
 	n.running.Store(r)
-	go func() {
-		r.result = r.command.Wait()
-		close(r.ended)
-	}()
 	return nil
 }
 
@@ -62,8 +48,8 @@ func (n *Node) Died() (bool, error) {
 		return false, nil
 	}
 	select {
-	case <-r.ended:
-		return true, r.result
+	case <-r.Done():
+		return true, r.Wait()
 	default:
 		return false, nil
 	}
@@ -75,7 +61,7 @@ func (n *Node) Signal(s syscall.Signal) error {
 	if r == nil {
 		return fmt.Errorf("process: %s does not run", n.ID)
 	}
-	return r.command.Process.Signal(s)
+	return r.Signal(s)
 }
 
 // Kill ends the process as a crash does, and waits until it is gone. It is no error when it does
@@ -97,11 +83,7 @@ func (n *Node) end(s syscall.Signal) error {
 	if r == nil {
 		return nil
 	}
-	if err := r.command.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return err
-	}
-	<-r.ended
-	return r.result
+	return r.Stop(s)
 }
 
 // Logged returns the number of lines in the node's log that contain all of the texts.
