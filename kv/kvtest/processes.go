@@ -6,17 +6,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -61,10 +59,9 @@ type Processes struct {
 type process struct {
 	config ProcessConfig
 	output string // the file of stdout and stderr
-	// cmd is nil while the node is down. exited is closed when cmd has been waited for.
-	cmd    *exec.Cmd
-	exited chan struct{}
-	paused bool
+	// running is nil while the node is down.
+	running *testproc.Process
+	paused  bool
 }
 
 // NewProcesses starts a cluster of 1 or more processes, and waits until it has a leader.
@@ -80,11 +77,11 @@ func NewProcesses(t testing.TB, nodes int, opts ProcessOptions) *Processes {
 	p, dir := &Processes{t: t, opts: opts}, t.TempDir()
 	var peers []kv.Peer
 	for i := range nodes {
-		peers = append(peers, kv.Peer{ID: nodeID(i), Address: freeAddress(t)})
+		peers = append(peers, kv.Peer{ID: nodeID(i), Address: testproc.Address(t)})
 	}
 	for _, peer := range peers {
 		config := ProcessConfig{ID: peer.ID, Dir: filepath.Join(dir, string(peer.ID)), Peers: peers,
-			Client: freeAddress(t), Engine: opts.Engine}
+			Client: testproc.Address(t), Engine: opts.Engine}
 		p.nodes = append(p.nodes, &process{config: config, output: config.Dir + ".log"})
 	}
 	t.Cleanup(p.close)
@@ -96,26 +93,6 @@ func NewProcesses(t testing.TB, nodes int, opts ProcessOptions) *Processes {
 	}
 	p.Leader()
 	return p
-}
-
-// The ports of processes lie below those that systems assign to outgoing connections, so that none
-// is taken while its node is down. Each test binary starts at a random one.
-const firstPort, portCount = 12000, 18000
-
-var lastPort atomic.Uint32
-
-func freeAddress(t testing.TB) (address string) {
-	t.Helper()
-	lastPort.CompareAndSwap(0, 1+rand.Uint32N(portCount))
-	await(t, "looking for a free port", func(context.Context) error {
-		address = fmt.Sprint("127.0.0.1:", firstPort+lastPort.Add(1)%portCount)
-		l, err := net.Listen("tcp", address)
-		if err != nil {
-			return err
-		}
-		return l.Close()
-	})
-	return address
 }
 
 func (p *Processes) close() {
@@ -196,32 +173,15 @@ func (p *Processes) Restart(i int) {
 func (p *Processes) start(i int) {
 	p.t.Helper()
 	n := p.nodes[i]
-	output, err := os.OpenFile(n.output, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-	if err != nil {
-		p.t.Fatalf("kvtest: starting %s: %v", p.ID(i), err)
-	}
-	defer output.Close()
 	command := p.opts.Command
 	if command == nil {
 		command = testBinary
 	}
-	cmd := command(n.config)
-	if cmd.Stdout == nil {
-		cmd.Stdout = output
-	}
-	if cmd.Stderr == nil {
-		cmd.Stderr = output
-	}
-	endWithParent(cmd)
-	if err := cmd.Start(); err != nil {
+	running, err := testproc.Launch(command(n.config), n.output)
+	if err != nil {
 		p.t.Fatalf("kvtest: starting %s: %v", p.ID(i), err)
 	}
-	exited := make(chan struct{})
-	n.cmd, n.exited = cmd, exited
-	go func() {
-		defer close(exited)
-		_ = cmd.Wait() // cmd.ProcessState has the result.
-	}()
+	n.running = running
 }
 
 func (p *Processes) awaitStore(i int) {
@@ -229,8 +189,8 @@ func (p *Processes) awaitStore(i int) {
 	await(p.t, fmt.Sprint("waiting for the store of ", p.ID(i)), func(ctx context.Context) error {
 		_, err := p.storeStatus(ctx, i)
 		select {
-		case <-p.nodes[i].exited:
-			p.t.Fatalf("kvtest: %s has ended while starting: %v", p.ID(i), p.nodes[i].cmd.ProcessState)
+		case <-p.nodes[i].running.Done():
+			p.t.Fatalf("kvtest: %s has ended while starting: %v", p.ID(i), p.nodes[i].running.Cmd.ProcessState)
 		case <-time.After(5 * pollInterval):
 		}
 		return err
@@ -253,22 +213,23 @@ func (p *Processes) Crash(i int) {
 func (p *Processes) end(i int, signal syscall.Signal) {
 	p.t.Helper()
 	n := p.nodes[i]
-	if n.cmd == nil {
+	if n.running == nil {
 		return
 	}
 	n.signal(signal)
 	n.signal(syscall.SIGCONT)
 	select {
-	case <-n.exited:
-		n.cmd = nil
+	case <-n.running.Done():
+		n.running = nil
 	case <-time.After(waitLimit):
 		p.t.Fatalf("kvtest: %s is still running %v after the signal %q", p.ID(i), waitLimit, signal)
 	}
 }
 
 func (n *process) signal(s syscall.Signal) {
-	if n.paused = n.cmd != nil && s == syscall.SIGSTOP; n.cmd != nil {
-		_ = n.cmd.Process.Signal(s) // It fails only if the process has exited.
+	n.paused = n.running != nil && s == syscall.SIGSTOP
+	if n.running != nil {
+		_ = n.running.Signal(s) // It fails only if the process has exited.
 	}
 }
 
@@ -296,7 +257,7 @@ func (p *Processes) RunFaults(d time.Duration, workloads ...func(ctx context.Con
 
 // storeStatus asks node i alone for the state of its store.
 func (p *Processes) storeStatus(ctx context.Context, i int) (model.GroupStatus, error) {
-	if n := p.nodes[i]; n.cmd == nil || n.paused {
+	if n := p.nodes[i]; n.running == nil || n.paused {
 		return model.GroupStatus{}, errors.New("the node is down or paused")
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
