@@ -284,12 +284,15 @@ func rights(c *console) {
 	c.follow("button", "Sign out")
 	signIn("alice-token")
 
+	// The search for older changes has a time limit, but a feed always shows the newest revision.
+	c.apply(put("config/billing", `{"currency":"USD"}`))
 	c.visit("changes?prefix=config/")
 	c.await("#feed", "config/billing")
 	change(role("orders/"))
 	c.await(".empty", "Permission denied")
 	require.NotContains(c.t, c.text("body"), "billing")
 
+	c.apply(put("orders/1", `{"total":18}`))
 	c.visit("changes?prefix=orders/")
 	c.await("#feed", "orders/1")
 	change(access.RemoveToken(access.HashToken("alice-token")))
