@@ -5,19 +5,18 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 )
 
@@ -33,10 +32,8 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	program = filepath.Join(dir, "ledgerkv")
-	build := exec.Command("go", "build", "-o", program, "./cmd/ledgerkv")
-	build.Dir, build.Stderr = "../..", os.Stderr
-	if err := build.Run(); err != nil {
+	program, err = testproc.LedgerKV.Build(context.Background(), dir)
+	if err != nil {
 		panic(err)
 	}
 	code := m.Run()
@@ -48,8 +45,7 @@ func TestMain(m *testing.M) {
 type server struct {
 	id, client, peer, admin string
 	args                    []string
-	log                     string
-	cmd                     *exec.Cmd // nil: it does not run
+	process                 *testproc.Process
 }
 
 // cluster is servers with some groups, one of which has a hostile name.
@@ -68,7 +64,7 @@ func startNodes(t *testing.T, nodes, groups int, flags ...string) *cluster {
 	dir := t.TempDir()
 	var peers, clients []string
 	for _, id := range []string{"n1", "n2", "n3"}[:nodes] {
-		s := &server{id: id, client: freeAddress(t), peer: freeAddress(t), admin: freeAddress(t), log: filepath.Join(dir, id+".log")}
+		s := &server{id: id, client: testproc.Address(t), peer: testproc.Address(t), admin: testproc.Address(t)}
 		c.servers = append(c.servers, s)
 		peers, clients = append(peers, id+"="+s.peer), append(clients, id+"="+s.client)
 	}
@@ -82,35 +78,17 @@ func startNodes(t *testing.T, nodes, groups int, flags ...string) *cluster {
 			"--client", s.client, "--admin", s.admin, "--groups", strings.Join(list, ","), "--admin-access", "data=open"}
 		s.args = append(s.args, flags...)
 		c.start(s)
-		t.Cleanup(func() {
-			s.kill()
-			if t.Failed() {
-				log, _ := os.ReadFile(s.log)
-				t.Logf("%s:\n%s", s.id, log)
-			}
-		})
 	}
 	return c
 }
 
 func (c *cluster) start(s *server) {
 	c.t.Helper()
-	log, err := os.OpenFile(s.log, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-	require.NoError(c.t, err)
-	defer log.Close()
-	s.cmd = exec.Command(program, s.args...)
-	s.cmd.Stdout, s.cmd.Stderr = log, log
-	require.NoError(c.t, s.cmd.Start())
+	s.process = testproc.Start(c.t, exec.Command(program, s.args...))
 }
 
 // kill ends a server as a crash does.
-func (s *server) kill() {
-	if s.cmd != nil {
-		_ = s.cmd.Process.Signal(syscall.SIGKILL)
-		_ = s.cmd.Wait()
-		s.cmd = nil
-	}
-}
+func (s *server) kill() { s.process.Kill() }
 
 func (s *server) page() string { return "http://" + s.admin + "/" }
 
@@ -175,21 +153,3 @@ func (c *cluster) write() {
 		writer.Close()
 	})
 }
-
-// freeAddress returns an unused address. Its port is below the ephemeral range, because a killed
-// server must find it still free when it restarts.
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	for ; nextPort < 32_000; nextPort++ {
-		address := fmt.Sprintf("127.0.0.1:%d", nextPort)
-		if l, err := net.Listen("tcp", address); err == nil {
-			l.Close()
-			nextPort++
-			return address
-		}
-	}
-	require.Fail(t, "no free ports")
-	return ""
-}
-
-var nextPort = 12_000 + os.Getpid()%100*190

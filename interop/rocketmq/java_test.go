@@ -14,6 +14,8 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 // java runs a class and passes each line of its output to read.
@@ -82,7 +84,7 @@ func TestDLedgerClient(t *testing.T) {
 
 // TestOfficialNameServer: brokers register at RocketMQ's own name server, and the next master, too.
 func TestOfficialNameServer(t *testing.T) {
-	c, home := &cluster{t: t, names: freeAddress(t)}, t.TempDir()
+	c, home := &cluster{t: t, names: testproc.Address(t)}, t.TempDir()
 	_, port, _ := strings.Cut(c.names, ":")
 	require.NoError(t, os.WriteFile(filepath.Join(home, "conf"), []byte("bindAddress=127.0.0.1\nlistenPort="+port), 0o600))
 	names := &process{program: "java", log: filepath.Join(home, "log"),

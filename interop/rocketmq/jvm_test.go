@@ -23,9 +23,11 @@ import (
 var classes = sync.OnceValues(func() (string, error) {
 	pom := filepath.Join("java", "pom.xml")
 	jars, err := cached("jars", []string{pom}, func(dir string) *exec.Cmd {
-		return exec.Command("mvn", "-q", "-f", pom, "-Dmaven.repo.local="+os.Getenv("BROKER_MAVEN"),
+		maven := exec.Command("mvn", "-q", "-f", pom, "-Dmaven.repo.local="+os.Getenv("BROKER_MAVEN"),
 			"-Dout="+filepath.Join(os.Getenv("HOME"), "maven"), "-DoutputDirectory="+dir,
 			"dependency:copy-dependencies")
+		maven.Env = append(os.Environ(), "MAVEN_OPTS=-XX:TieredStopAtLevel=1 "+os.Getenv("MAVEN_OPTS"))
+		return maven
 	})
 	if err != nil {
 		return "", err

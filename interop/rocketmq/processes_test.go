@@ -1,8 +1,8 @@
 package clients
 
 import (
+	"context"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 // program is the broker, built once for all tests.
@@ -38,10 +40,8 @@ func runTests() error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	program = filepath.Join(dir, "broker")
-	build := exec.Command("go", "build", "-o", program, ".")
-	build.Dir, build.Stderr = "../../examples/broker", os.Stderr
-	if err := build.Run(); err != nil {
+	program, err = testproc.Broker.Build(context.Background(), dir)
+	if err != nil {
 		return err
 	}
 	cache, err := os.UserCacheDir()
@@ -64,8 +64,8 @@ type process struct {
 	// address is a broker's listenPort on loopback.
 	address string
 
-	mu  sync.Mutex
-	cmd *exec.Cmd // nil: stopped
+	mu      sync.Mutex
+	running *testproc.Process // nil: stopped
 	// began is how long the log was when the process was started.
 	began int64
 }
@@ -74,24 +74,21 @@ func (p *process) start(t *testing.T) {
 	t.Helper()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	log, err := os.OpenFile(p.log, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	if log, err := os.Stat(p.log); err == nil {
+		p.began = log.Size()
+	}
+	running, err := testproc.Launch(exec.Command(p.program, p.args...), p.log)
 	require.NoError(t, err)
-	defer log.Close()
-	p.began, err = log.Seek(0, io.SeekEnd)
-	require.NoError(t, err)
-	p.cmd = exec.Command(p.program, p.args...)
-	p.cmd.Stdout, p.cmd.Stderr = log, log
-	require.NoError(t, p.cmd.Start())
+	p.running = running
 }
 
 // stop ends the process with a signal and waits for it.
 func (p *process) stop(signal os.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.cmd != nil {
-		_ = p.cmd.Process.Signal(signal)
-		_ = p.cmd.Wait()
-		p.cmd = nil
+	if p.running != nil {
+		_ = p.running.Stop(signal)
+		p.running = nil
 	}
 }
 
@@ -99,8 +96,8 @@ func (p *process) stop(signal os.Signal) {
 func (p *process) signal(s os.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.cmd != nil {
-		_ = p.cmd.Process.Signal(s)
+	if p.running != nil {
+		_ = p.running.Signal(s)
 	}
 }
 
@@ -109,7 +106,7 @@ func (p *process) said(t *testing.T) string {
 	t.Helper()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.cmd == nil {
+	if p.running == nil {
 		return ""
 	}
 	text, err := os.ReadFile(p.log)
@@ -148,7 +145,7 @@ func startSingle(t *testing.T, extra ...string) *cluster {
 // startClusterWith is startCluster with extra lines in each broker's configuration.
 func startClusterWith(t *testing.T, extra []string, files ...string) *cluster {
 	t.Helper()
-	c := &cluster{t: t, names: freeAddress(t), extra: extra}
+	c := &cluster{t: t, names: testproc.Address(t), extra: extra}
 	names := &process{program: program, args: []string{"namesrv", "-listen", c.names}, log: filepath.Join(t.TempDir(), "log")}
 	names.start(t)
 	t.Cleanup(func() { names.stop(syscall.SIGTERM) })
@@ -166,7 +163,7 @@ func (c *cluster) startBrokers(files ...string) {
 		changed := ports.ReplaceAllStringFunc(string(text), func(found string) string {
 			parts := ports.FindStringSubmatch(found)
 			if replaced[parts[2]] == "" {
-				_, replaced[parts[2]], _ = net.SplitHostPort(freeAddress(t))
+				_, replaced[parts[2]], _ = net.SplitHostPort(reserveBroker(t))
 			}
 			return parts[1] + replaced[parts[2]]
 		})
@@ -223,35 +220,18 @@ func (c *cluster) endMaster(signal os.Signal) {
 	}, waitTime, 20*time.Millisecond)
 	master := c.master()
 	master.stop(signal)
-	time.AfterFunc(time.Second, func() { master.start(c.t) })
+	var restart sync.WaitGroup
+	restart.Go(func() {
+		time.Sleep(time.Second)
+		master.start(c.t)
+	})
+	c.t.Cleanup(restart.Wait)
 }
 
-// freeAddress returns an unused address. Its port is below the ephemeral range, because a killed
-// broker must find it still free when it restarts.
-func freeAddress(t *testing.T) string {
+// reserveBroker reserves an address for a broker. A broker also takes the VIP port, two below its
+// own, and the next one for replication.
+func reserveBroker(t *testing.T) string {
 	t.Helper()
-	// A broker also takes the VIP port, two below its own, and the next one for replication.
 	const below, above = 2, 1
-	nextPortMu.Lock()
-	defer nextPortMu.Unlock()
-	for free := 0; nextPort < 32_000; nextPort++ {
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", nextPort))
-		if err != nil {
-			free = 0
-			continue
-		}
-		l.Close()
-		if free++; free == below+1+above {
-			port := nextPort - above
-			nextPort++
-			return fmt.Sprintf("127.0.0.1:%d", port)
-		}
-	}
-	require.Fail(t, "no free ports")
-	return ""
+	return testproc.Loopback(testproc.Ports(t, below+1+above) + below)
 }
-
-var (
-	nextPortMu sync.Mutex
-	nextPort   = 12_000 + os.Getpid()%100*190
-)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 // smallBroker makes RocketMQ's broker start quickly, with small files, and keeps it from refusing
@@ -37,7 +39,7 @@ registerBrokerTimeoutMills=120000
 // The broker is not among the cluster's brokers, so startBrokers can add ours beside it.
 func startRocketMQ(t *testing.T, extra ...string) (c *cluster, brokerAddress string) {
 	t.Helper()
-	c, brokerAddress = &cluster{t: t, names: freeAddress(t)}, freeAddress(t)
+	c, brokerAddress = &cluster{t: t, names: testproc.Address(t)}, reserveBroker(t)
 	home := t.TempDir()
 	write := func(name, address, text string) string {
 		_, port, _ := net.SplitHostPort(address)
@@ -47,26 +49,11 @@ func startRocketMQ(t *testing.T, extra ...string) (c *cluster, brokerAddress str
 	}
 	names := write("namesrv.conf", c.names, "bindAddress=127.0.0.1")
 	broker := write("broker.conf", brokerAddress, "namesrvAddr="+c.names+smallBroker+strings.Join(extra, "\n"))
-	output, err := os.Create(filepath.Join(home, "output"))
-	require.NoError(t, err)
-	defer output.Close()
 	cmd := exec.Command("java", javaArgs(t, home, "-Dtls.server.mode=disabled", "RocketMQ", names, broker)...)
-	cmd.Stdout, cmd.Stderr = output, output
-	_, err = cmd.StdinPipe() // the JVM ends when this is closed
+	_, err := cmd.StdinPipe() // the JVM ends when this is closed
 	require.NoError(t, err)
-	require.NoError(t, cmd.Start())
-	printed := func() string {
-		text, _ := os.ReadFile(output.Name())
-		return string(text)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-		if t.Failed() {
-			t.Logf("RocketMQ:\n%s", printed())
-		}
-	})
-	require.Eventually(t, func() bool { return strings.Contains(printed(), "] boot success") },
+	server := testproc.Start(t, cmd)
+	require.Eventually(t, func() bool { return strings.Contains(server.Output(), "] boot success") },
 		waitTime, 50*time.Millisecond)
 	return c, brokerAddress
 }

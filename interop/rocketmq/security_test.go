@@ -22,6 +22,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/producer"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 const accounts = `
@@ -91,7 +93,7 @@ func TestJavaWithAccountAndTLS(t *testing.T) {
 	file := mutualTLS(t)
 	extra := append(withAccounts(t), "tls.config.file="+file,
 		"transactionTimeOut=1000", "transactionCheckInterval=1000")
-	c := &cluster{t: t, names: freeAddress(t), extra: extra}
+	c := &cluster{t: t, names: testproc.Address(t), extra: extra}
 	names := &process{program: program, args: []string{"namesrv", "-listen", c.names, "-tls", file}, log: file + ".log"}
 	names.start(t)
 	t.Cleanup(func() { names.stop(syscall.SIGTERM) })

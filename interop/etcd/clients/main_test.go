@@ -2,12 +2,9 @@ package clients
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"net/url"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/etcd"
 )
@@ -72,7 +70,7 @@ func listen(t *testing.T, opts etcd.Options) string {
 // original starts a real etcd, and returns its address.
 func original(t *testing.T) string {
 	t.Helper()
-	free := func() url.URL { return url.URL{Scheme: "http", Host: freeAddress(t)} }
+	free := func() url.URL { return url.URL{Scheme: "http", Host: testproc.Address(t)} }
 	c := embed.NewConfig()
 	c.QuotaBackendBytes = 256 << 20 // by default it maps 10 GiB, more than a mutant's trial may
 	c.Dir, c.LogLevel, c.LogOutputs = t.TempDir(), "panic", []string{"/dev/null"}
@@ -97,20 +95,4 @@ func dial(t *testing.T, addresses ...string) *clientv3.Client {
 	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
-}
-
-var nextPort atomic.Int32
-
-// freeAddress returns a new address on each call. The ports are below the ephemeral range, so that
-// no other test takes one meanwhile.
-func freeAddress(t *testing.T) string {
-	nextPort.CompareAndSwap(0, 10_000+rand.Int32N(10_000))
-	for range 1000 {
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", nextPort.Add(1))); err == nil {
-			require.NoError(t, l.Close())
-			return l.Addr().String()
-		}
-	}
-	t.Fatal("no free port")
-	return ""
 }

@@ -14,10 +14,12 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 var (
-	sameSeed  = flag.Uint64("seed", rand.Uint64(), "chooses the requests of TestSameAsEtcd")
+	sameSeed  = flag.Uint64("seed", tier.Seed(), "chooses the requests of TestSameAsEtcd")
 	sameSteps = flag.Int("steps", 3000, "how many requests TestSameAsEtcd makes")
 )
 

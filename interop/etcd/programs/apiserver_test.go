@@ -24,6 +24,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 const (
@@ -136,7 +138,7 @@ func startAPIServer(t *testing.T, c *cluster) *apiServer {
 	t.Log(run(t, program, "--version"))
 	// It makes its own certificate.
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, MaxIdleConnsPerHost: writers}
-	api := &apiServer{address: freeAddress(), token: rand.Text(), client: &http.Client{Transport: transport}}
+	api := &apiServer{address: testproc.Address(t), token: rand.Text(), client: &http.Client{Transport: transport}}
 	dir := t.TempDir()
 	keyFile, tokenFile := filepath.Join(dir, "accounts.key"), filepath.Join(dir, "tokens.csv")
 	key, err := rsa.GenerateKey(rand.Reader, 2048)

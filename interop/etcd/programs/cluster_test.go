@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 // cluster is a number of ledgerkv processes.
@@ -27,11 +29,11 @@ func startCluster(t *testing.T, size int) *cluster {
 	c := &cluster{t: t}
 	for i := range size {
 		c.nodes = append(c.nodes, &node{name: fmt.Sprint("n", i+1), dir: t.TempDir(),
-			peer: freeAddress(), client: freeAddress(), etcd: freeAddress()})
+			peer: testproc.Address(t), client: testproc.Address(t), etcd: testproc.Address(t)})
 	}
 	for _, n := range c.nodes {
 		run(t, ledgerkv, "server", "--init", "--dir", n.dir, "--id", n.name,
-			"--client", n.client, "--etcd", n.etcd, "--admin", freeAddress(),
+			"--client", n.client, "--etcd", n.etcd, "--admin", testproc.Address(t),
 			"--peers", c.list(func(n *node) string { return n.name + "=" + n.peer }),
 			"--clients", c.list(func(n *node) string { return n.name + "=" + n.client }))
 		c.start(n)

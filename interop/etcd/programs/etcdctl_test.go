@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 // ctl runs etcdctl on a cluster. Command lines are split at spaces, and what is expected of them is
@@ -154,7 +156,7 @@ func (c ctl) locks() {
 	holder.await("mutex/")
 	waiter := c.background("lock --ttl 600 mutex echo mine")
 	c.eventually("get --prefix mutex/ -w json", `"count":2`)
-	require.NotContains(c.t, waiter.output(), "mine")
+	require.NotContains(c.t, waiter.Output(), "mine")
 	require.NoError(c.t, holder.stop(os.Interrupt))
 	waiter.await("mine")
 	c.eventually("get --prefix mutex/", "^$")
@@ -204,8 +206,8 @@ func (c ctl) members() {
 	c.eventually("member list", `^(\w+, started, n\d, http://\S+, http://\S+, false\n?){3}$`)
 	id := fmt.Sprintf("%x", c.follower().status().Header.Member)
 	for _, command := range []string{
-		"add n4 --peer-urls http://" + freeAddress(),
-		"update " + id + " --peer-urls http://" + freeAddress(),
+		"add n4 --peer-urls http://" + testproc.Address(c.t),
+		"update " + id + " --peer-urls http://" + testproc.Address(c.t),
 		"promote " + id,
 		"remove " + id,
 	} {

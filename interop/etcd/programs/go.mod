@@ -4,7 +4,10 @@ go 1.26.8
 
 tool go.etcd.io/etcd/etcdctl/v3
 
-require github.com/stretchr/testify v1.12.1
+require (
+	github.com/ledgerkv/ledgerkv v0.0.0
+	github.com/stretchr/testify v1.12.1
+)
 
 require (
 	github.com/VividCortex/ewma v1.2.0 // indirect
@@ -46,3 +49,5 @@ require (
 	google.golang.org/grpc v1.85.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
 )
+
+replace github.com/ledgerkv/ledgerkv => ../../..

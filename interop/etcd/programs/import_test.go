@@ -29,7 +29,7 @@ func TestImportCommand(t *testing.T) {
 	put("c")
 	follow.await("up to revision 4\n")
 	require.NoError(t, follow.stop(os.Interrupt))
-	require.Contains(t, follow.output(), "copied everything up to revision 4 ")
+	require.Contains(t, follow.Output(), "copied everything up to revision 4 ")
 	require.Equal(t, "a\nvalue\nb\nvalue\nc\nvalue", run(t, etcdctl, "--endpoints", to.urls(), "get", "--prefix", ""))
 
 	for want, args := range map[string][]string{

@@ -2,9 +2,7 @@ package programs
 
 import (
 	"context"
-	"fmt"
 	"log"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 const (
@@ -27,40 +27,25 @@ const (
 var ledgerkv, etcdctl string
 
 func TestMain(m *testing.M) {
-	for _, variable := range os.Environ() { // none may lead to another cluster
-		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "ETCD") || strings.HasPrefix(name, "LEDGERKV_") {
-			os.Unsetenv(name)
-		}
-	}
 	dir, err := os.MkdirTemp("", "programs")
 	if err != nil {
 		log.Panic(err)
 	}
 	defer os.RemoveAll(dir)
-	build := func(name, module, pkg string) string {
-		path := filepath.Join(dir, name)
-		if out, err := exec.Command("go", "build", "-C", module, "-ldflags=-s", "-o", path, pkg).CombinedOutput(); err != nil {
-			log.Panicf("building %s: %v\n%s", name, err, out)
-		}
-		return path
+	ledgerkv, err = testproc.LedgerKV.Build(context.Background(), dir)
+	if err != nil {
+		log.Panic(err)
 	}
-	ledgerkv = build("ledgerkv", "../../..", "./cmd/ledgerkv")
-	etcdctl = build("etcdctl", ".", "go.etcd.io/etcd/etcdctl/v3")
+	etcdctl = filepath.Join(dir, "etcdctl")
+	if out, err := try("", "go", "build", "-ldflags=-s", "-o", etcdctl, "go.etcd.io/etcd/etcdctl/v3"); err != nil {
+		log.Panicf("building etcdctl: %v\n%s", err, out)
+	}
+	for _, variable := range os.Environ() { // none may lead to another cluster
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "ETCD") || strings.HasPrefix(name, "LEDGERKV_") {
+			os.Unsetenv(name)
+		}
+	}
 	m.Run()
-}
-
-// lastPort is below the ports of outgoing connections, so that a node finds its own free after a
-// restart.
-var lastPort = 23000
-
-func freeAddress() string {
-	for {
-		lastPort++
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", lastPort)); err == nil {
-			defer l.Close()
-			return l.Addr().String()
-		}
-	}
 }
 
 // try runs a program to completion, and returns all of its output.
@@ -83,49 +68,27 @@ func run(t *testing.T, program string, args ...string) string {
 
 // process is a program in the background. It is killed when the test ends.
 type process struct {
-	t   *testing.T
-	cmd *exec.Cmd
-	log string
-	// ended is closed when err says how it has ended.
-	ended chan struct{}
-	err   error
+	*testproc.Process
+	t *testing.T
 }
 
 func start(t *testing.T, program string, args ...string) *process {
 	t.Helper()
-	p := &process{t: t, cmd: exec.Command(program, args...), log: filepath.Join(t.TempDir(), "log")}
-	out, err := os.Create(p.log)
+	cmd := exec.Command(program, args...)
+	_, err := cmd.StdinPipe() // for --until-stdin-closes
 	require.NoError(t, err)
-	defer out.Close()
-	p.cmd.Stdout, p.cmd.Stderr = out, out
-	_, err = p.cmd.StdinPipe() // for --until-stdin-closes
-	require.NoError(t, err)
-	require.NoError(t, p.cmd.Start())
-	p.ended = make(chan struct{})
-	go func() { p.err = p.cmd.Wait(); close(p.ended) }()
-	t.Cleanup(func() {
-		p.stop(os.Kill)
-		if text := p.output(); t.Failed() {
-			t.Logf("%s printed last:\n%s", filepath.Base(program), text[max(0, len(text)-2000):])
-		}
-	})
-	return p
-}
-
-func (p *process) output() string {
-	text, _ := os.ReadFile(p.log)
-	return string(text)
+	return &process{Process: testproc.Start(t, cmd), t: t}
 }
 
 // await waits until the output matches a regular expression.
 func (p *process) await(pattern string) {
 	p.t.Helper()
 	printed := regexp.MustCompile(pattern)
-	for limit := time.After(waitLimit); !printed.MatchString(p.output()); {
+	for limit := time.After(waitLimit); !printed.MatchString(p.Output()); {
 		select {
 		case <-time.After(poll):
-		case <-p.ended:
-			require.Regexp(p.t, printed, p.output(), "it has ended: %v", p.err)
+		case <-p.Done():
+			require.Regexp(p.t, printed, p.Output(), "it has ended: %v", p.Wait())
 		case <-limit:
 			p.t.Fatalf("expected %q", pattern)
 		}
@@ -134,8 +97,6 @@ func (p *process) await(pattern string) {
 
 // stop sends a signal and waits for the end.
 func (p *process) stop(signal os.Signal) error {
-	p.cmd.Process.Signal(signal)
-	defer time.AfterFunc(waitLimit, func() { p.cmd.Process.Kill() }).Stop()
-	<-p.ended
-	return p.err
+	defer time.AfterFunc(waitLimit, p.Kill).Stop()
+	return p.Stop(signal)
 }

@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 1, "first seed of TestInterop")
+	firstSeed = flag.Uint64("seed", tier.Seed(), "first seed of TestInterop")
 	seeds     = flag.Int("seeds", 100, "number of seeds of TestInterop")
 	steps     = flag.Int("steps", 30000, "steps a seed of TestInterop")
 )
