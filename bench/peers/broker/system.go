@@ -13,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/bench/peers/trio"
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 // System is the broker as a load.System.
@@ -135,17 +136,7 @@ func build(ctx context.Context) (program string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("broker: %w", err)
 	}
-	tree, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "github.com/ledgerkv/ledgerkv").Output()
-	if err != nil {
-		return "", fmt.Errorf("broker: expected to run in LedgerKV's source tree, with go on the PATH: %w", err)
-	}
-	program = filepath.Join(cache, "ledgerkv-bench", "broker")
-	cmd := exec.CommandContext(ctx, "go", "build", "-C", strings.TrimSpace(string(tree)),
-		"-o", program, "./examples/broker")
-	if output, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("broker: building it: %w\n%s", err, output)
-	}
-	return program, nil
+	return testproc.Broker.Build(ctx, filepath.Join(cache, "ledgerkv-bench"))
 }
 
 const configuration = `brokerName=broker-a

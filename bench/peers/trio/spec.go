@@ -5,12 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 // Spec says which node of a cluster to open, and how. A node in a process of its own gets it as a
@@ -62,38 +61,24 @@ func keptAddresses(path string, nodes, purposes int) ([][]string, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	all, err := freeAddresses(nodes * purposes)
+	// RocketMQ's broker also listens two ports below its address and one above.
+	const below, span = 2, 4
+	ports, err := testproc.Reserve(nodes * purposes * span)
 	if err != nil {
 		return nil, err
 	}
+	// The addresses last as long as the directory, which no reservation can.
+	defer ports.Release()
 	addresses := make([][]string, nodes)
-	for i := range addresses {
-		addresses[i] = all[i*purposes : (i+1)*purposes]
+	for i := range nodes * purposes {
+		node := i / purposes
+		addresses[node] = append(addresses[node], testproc.Loopback(ports.First+i*span+below))
 	}
 	text, err := json.Marshal(addresses)
 	if err != nil {
 		return nil, err
 	}
 	return addresses, os.WriteFile(path, text, 0o644)
-}
-
-// freeAddresses finds unused loopback addresses. Their ports are below the ephemeral range, so that
-// a node that is stopped for a while finds its ports still free.
-func freeAddresses(n int) ([]string, error) {
-	var found []string
-	for range 1000 {
-		if len(found) == n {
-			return found, nil
-		}
-		// Ports of clusters that start side by side must differ, so the choice has no seed.
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", 15000+rand.IntN(15000)))
-		if err != nil {
-			continue
-		}
-		defer l.Close() // hold them all until the end, so that none is chosen twice
-		found = append(found, l.Addr().String())
-	}
-	return nil, fmt.Errorf("expected %d free ports between 15000 and 30000 on 127.0.0.1, found %d", n, len(found))
 }
 
 func parseSpec(line string) (Spec, error) {
