@@ -124,7 +124,7 @@ func rerunWithPoints(t *testing.T) {
 	}
 	bin := filepath.Join(dir, "with-points.test")
 	// No flag here may change how dependencies are compiled (as -trimpath does), or they are all built again.
-	run(ctx, t, "go", "test", "-c", "-vet=off", "-buildvcs=false",
+	run(ctx, t, "go", "test", "-c", "-tags=long", "-vet=off", "-buildvcs=false",
 		"-ldflags=-s -w", "-overlay", overlay, "-o", bin, ".")
 	for *seed == 0 {
 		*seed = rand.Uint64()

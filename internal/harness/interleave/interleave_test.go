@@ -11,9 +11,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/harness/interleave/sync"
 )
 
-func TestEveryOrder(t *testing.T) {
+func TestSchedulerTriesEveryOrder(t *testing.T) { tryCases(t, interleave.RunCases) }
+
+// tryCases passes cases to run. They import the scheduling points, so they also work without a rebuild.
+func tryCases(t *testing.T, run func(*testing.T, ...interleave.Case)) {
 	seen := map[int64]int{}
-	interleave.Test(t,
+	run(t,
 		interleave.Case{Name: "an update is lost", Switches: 1, Try: func(t *testing.T, together func(...func())) {
 			var n atomic.Int64
 			add := func() { n.Store(n.Load() + 1) }

@@ -44,6 +44,11 @@ func Test(t *testing.T, cases ...Case) {
 		rerunWithPoints(t)
 		return
 	}
+	runCases(t, cases...)
+}
+
+// runCases tries cases with the scheduling points that this binary has.
+func runCases(t *testing.T, cases ...Case) {
 	one.Lock()
 	defer one.Unlock()
 	for _, c := range cases {

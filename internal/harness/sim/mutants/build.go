@@ -47,6 +47,7 @@ func (w *workshop) build(ctx context.Context, d *driver, name, overlay string) (
 	if d.program {
 		args = []string{"build"}
 	}
+	args = append(args, "-tags=long") // some mutants survive the small form of a test
 	if d.race {
 		args = append(args, "-race")
 	}

@@ -1,0 +1,4 @@
+package interleave
+
+// RunCases is Test without the rebuild.
+var RunCases = runCases
