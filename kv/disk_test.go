@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -124,6 +125,9 @@ func TestAKillWhileAnEngineIsFilled(t *testing.T) {
 	require.NoError(t, n.Close())
 	require.NoError(t, f.Close())
 
+	if !tier.Long {
+		killed = []vfs.FS{killed[0], killed[len(killed)/2], killed[len(killed)-1]}
+	}
 	incomplete := 0
 	for _, left := range killed {
 		f := openEngines(t, dir, left)

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -17,6 +18,7 @@ import (
 func reloadableHost(t *testing.T) *kv.Host {
 	opts := inMemory(disk.New(1))
 	opts.Node.Clock = bubbleClock{time.Now()}
+	opts.Node.TickInterval = tier.Pick(50*time.Millisecond, 0) // idle minutes cost a turn for each tick
 	h, err := kv.NewHost(opts)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, h.Close()) })

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // liar is a file system that leaves out what a careless ledger would leave out.
@@ -96,6 +97,10 @@ func TestCrashTestsBite(t *testing.T) {
 			pending = pending && !skip
 			return skip
 		},
+	}
+	if !tier.Long { // these take many seeds to find
+		delete(mistakes, "barrier not flushed")
+		delete(mistakes, "mark stays on truncation")
 	}
 	for name, l := range mistakes {
 		t.Run(name, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -106,7 +107,7 @@ func TestWhatPassesEndsNothing(t *testing.T) {
 	}
 	new := disk.New(1)
 	require.NoError(t, Create(testOptions(new), testBoot))
-	for at, met := 0, true; met; at++ {
+	for at, met := 0, true; met; at += tier.Pick(5, 1) {
 		d := new.Clone()
 		errno := errnos[at%len(errnos)]
 		met = false

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -15,7 +16,7 @@ import (
 // same waiters as a sorted list.
 func TestWaitersInTheOrderOfTheirIndexes(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := tier.Seed()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
 	var queue waiters

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -125,10 +126,10 @@ func TestAWipedNodeThatStartsFirstRejoins(t *testing.T) {
 		c.stop("n3")
 		c.wipe("n2")
 		n2 := c.rejoin("n2")
-		time.Sleep(10 * time.Second)
+		time.Sleep(tier.Pick(3*time.Second, 10*time.Second))
 		require.False(t, n2.Admitted())
 		c.start("n1")
-		time.Sleep(20 * time.Second)
+		time.Sleep(tier.Pick(8*time.Second, 20*time.Second))
 		require.ErrorContains(t, n2.Joining(), "waiting for a leader", "n1 must not get a majority from an empty disk")
 		require.Empty(t, n2.Group("kv").Members().Configuration.Members)
 		c.start("n3")
@@ -369,7 +370,7 @@ func TestTwoWipedNodesOfThreeDoNotOutvoteTheSurvivor(t *testing.T) {
 		n2, n3 := c.rejoin("n2"), c.rejoin("n3")
 		time.Sleep(5 * time.Second)
 		c.start("n1")
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), tier.Pick(8*time.Second, 30*time.Second))
 		defer cancel()
 		require.ErrorContains(t, n2.WaitJoined(ctx), "waiting for a leader")
 		for _, n := range []*node.Node{n2, n3} {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -218,7 +219,7 @@ func TestARepairSurvivesAPowerCutAtEveryOperation(t *testing.T) {
 				c.stop("n2")
 				logDamage[name](c)
 				damaged := c.disks["n2"]
-				for op, cut := 1, true; cut; op++ {
+				for op, cut := 1, true; cut; op += tier.Pick(3, 1) {
 					d := damaged.Clone()
 					c.disks["n2"] = d
 					n, err := node.Open(c.options("n2"))

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -259,7 +260,7 @@ func attack(seed uint64, steps int) {
 
 func TestNoMessageMakesACorePanic(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(3000) {
+	for seed := range tier.Pick[uint64](600, 3000) {
 		require.NotPanics(t, func() { attack(seed, 300) }, "seed %d", seed)
 	}
 }

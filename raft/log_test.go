@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // plainLog is entryLog written the obvious way: a list of everything.
@@ -47,7 +49,7 @@ func TestLogTableAgreesWithAPlainLog(t *testing.T) {
 	t.Parallel()
 	const seed = 3
 	rng := rand.New(rand.NewPCG(seed, 0))
-	for range 300 {
+	for range tier.Pick(50, 300) {
 		table, plain := &entryLog{}, &plainLog{}
 		table.sizes.reset(0)
 		term := Term(1)

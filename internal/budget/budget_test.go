@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -206,7 +207,7 @@ func TestStreamsAreBounded(t *testing.T) {
 func TestNoDeadlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const conns = 20
-		b, seed := budget.New(64*mib), rand.Uint64()
+		b, seed := budget.New(64*mib), tier.Seed()
 		var all sync.WaitGroup
 		failed := make(chan error, 4*conns)
 		for i := range conns {

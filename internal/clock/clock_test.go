@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/clock"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // machine is one that can be suspended, and whose time of day can be set.
@@ -28,7 +29,7 @@ func (m *machine) Elapsed() (time.Duration, error) {
 
 func TestSuspendsCount(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := tier.Seed()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
 	m := &machine{awake: 7 * time.Second}

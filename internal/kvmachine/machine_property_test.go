@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -16,13 +16,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine/image"
 )
 
-var seedFlag = flag.Uint64("seed", 0, "seed of the randomised tests; 0 takes a new one")
+var seedFlag = flag.Uint64("seed", 0, "seed of the randomised tests; 0 means 1, or a new one with -tags long")
 
 // newSeed returns the seed of a test and logs it.
 func newSeed(t testing.TB) uint64 {
 	seed := *seedFlag
 	if seed == 0 {
-		seed = uint64(time.Now().UnixNano())
+		seed = tier.Seed()
 	}
 	t.Logf("run again with -seed=%d", seed)
 	return seed

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -100,7 +101,7 @@ func TestVisitsAreTheSameOnEveryEngine(t *testing.T) {
 	for i := range 60 {
 		many = many.Then(model.Put(fmt.Appendf(nil, "many%d", i), []byte{}))
 	}
-	for i := range 20 {
+	for i := range tier.Pick(10, 20) {
 		var c commandOf
 		switch {
 		case i == 0:
@@ -117,7 +118,7 @@ func TestVisitsAreTheSameOnEveryEngine(t *testing.T) {
 		wants = append(wants, data)
 		entries = append(entries, statemachine.Entry{Index: statemachine.Index(i + 1), Body: c.body, Format: node.HighestFormat})
 	}
-	t.Logf("%d of 4 greedy transactions were over the bound", refused)
+	t.Logf("%d of %d greedy transactions were over the bound", refused, len(entries)/5)
 	for _, engine := range longEngines() {
 		for _, size := range []int{1, len(entries)} {
 			m := engine.open(t)

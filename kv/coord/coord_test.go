@@ -18,7 +18,7 @@ import (
 // TestWritesOfASessionHappenOnce: whatever becomes of the answers, each number is there once.
 func TestWritesOfASessionHappenOnce(t *testing.T) {
 	onEveryStore(t, func(ctx context.Context, t *testing.T, store coord.Store) {
-		lossy := &forgetful{Store: store}
+		lossy := newForgetful(t, store)
 		session := newSession(ctx, t, lossy)
 		const writers, each = 4, 15
 		var all sync.WaitGroup
@@ -86,7 +86,7 @@ func TestOneHolderAtATime(t *testing.T) {
 // lock again.
 func TestALateUnlockLeavesTheNextLockAlone(t *testing.T) {
 	onEveryStore(t, func(ctx context.Context, t *testing.T, store coord.Store) {
-		lossy := &forgetful{Store: store}
+		lossy := newForgetful(t, store)
 		defer lossy.late.Wait()
 		var held sync.Mutex
 		var all sync.WaitGroup

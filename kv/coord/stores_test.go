@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -59,11 +60,26 @@ func newSession(ctx context.Context, t *testing.T, store coord.Store) *coord.Ses
 type forgetful struct {
 	coord.Store
 	late sync.WaitGroup
+
+	mu     sync.Mutex
+	random *rand.Rand
+}
+
+func newForgetful(t *testing.T, store coord.Store) *forgetful {
+	seed := tier.Seed()
+	t.Logf("seed %d", seed)
+	return &forgetful{Store: store, random: rand.New(rand.NewPCG(seed, 0))}
+}
+
+func (f *forgetful) intN(n int) int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.random.IntN(n)
 }
 
 func (f *forgetful) lose(ctx context.Context, write func(context.Context) error) error {
 	lost := errUncertain
-	switch rand.IntN(6) {
+	switch f.intN(6) {
 	case 0:
 		return lost
 	case 1:
@@ -73,7 +89,7 @@ func (f *forgetful) lose(ctx context.Context, write func(context.Context) error)
 		f.late.Add(1)
 		go func() {
 			defer f.late.Done()
-			time.Sleep(time.Duration(rand.IntN(30)) * time.Millisecond)
+			time.Sleep(time.Duration(f.intN(30)) * time.Millisecond)
 			_ = write(context.WithoutCancel(ctx))
 		}()
 		return lost

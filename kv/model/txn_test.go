@@ -6,20 +6,20 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-var seedFlag = flag.Uint64("seed", 0, "seed of the randomised tests; 0 takes a new one")
+var seedFlag = flag.Uint64("seed", 0, "seed of the randomised tests; 0 means 1, or a new one with -tags long")
 
 // newRand returns the random source of a test and logs its seed.
 func newRand(t *testing.T) *rand.Rand {
 	seed := *seedFlag
 	if seed == 0 {
-		seed = uint64(time.Now().UnixNano())
+		seed = tier.Seed()
 	}
 	t.Logf("run again with -seed=%d", seed)
 	return rand.New(rand.NewPCG(seed, 0))

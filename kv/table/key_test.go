@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // golden checks the encoding of key as a row key and as an index value, in both directions.
@@ -74,7 +75,7 @@ func (a wide) compare(b wide) int {
 }
 
 func TestKeysSortLikeTheirValues(t *testing.T) {
-	seed := rand.Uint64()
+	seed := tier.Seed()
 	random := rand.New(rand.NewPCG(seed, 0))
 	text := func() []byte {
 		const alphabet = "\x00\x1f !\"@`a\xff"

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -29,10 +30,23 @@ func balanceOf(tx *txn.Tx, i int) int {
 	return n
 }
 
+// accountPairs returns a function that draws two different accounts. It is safe for concurrent use.
+func accountPairs(t *testing.T, accounts int) func() (from, to int) {
+	seed := tier.Seed()
+	t.Logf("seed %d", seed)
+	random := rand.New(rand.NewPCG(seed, 0))
+	var mu sync.Mutex
+	return func() (from, to int) {
+		mu.Lock()
+		defer mu.Unlock()
+		from = random.IntN(accounts)
+		return from, (from + 1 + random.IntN(accounts-1)) % accounts
+	}
+}
+
 // moveOne moves 1 between two of the accounts.
-func moveOne(ctx context.Context, db model.DB, accounts int) error {
-	from := rand.N(accounts)
-	to := (from + 1 + rand.N(accounts-1)) % accounts
+func moveOne(ctx context.Context, db model.DB, pair func() (from, to int)) error {
+	from, to := pair()
 	return txn.Update(ctx, db, func(tx *txn.Tx) error {
 		tx.Put(accountKey(from), strconv.AppendInt(nil, int64(balanceOf(tx, from)-1), 10))
 		tx.Put(accountKey(to), strconv.AppendInt(nil, int64(balanceOf(tx, to)+1), 10))
@@ -91,7 +105,8 @@ func TestASlowUpdateFinishesAmongFastOnes(t *testing.T) {
 				if test.embedded {
 					slow = c.Store(2)
 				}
-				move := func(db model.DB) error { return moveOne(ctx, db, 100) }
+				pair := accountPairs(t, 100)
+				move := func(db model.DB) error { return moveOne(ctx, db, pair) }
 				defer repeatWrites(t, test.pause, move, c.Client(), c.Client(), c.Store(1))()
 
 				attempts := 0
@@ -114,12 +129,13 @@ func TestEveryCallerFinishesOnFewKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := kvtest.New(t, 3)
 		dbs := []model.DB{c.Store(0), c.Store(1), c.Client(), c.Client()}
+		pair := accountPairs(t, 4)
 		var callers sync.WaitGroup
 		for i := range 32 {
 			callers.Go(func() {
 				for range 3 {
 					ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-					assert.NoError(t, moveOne(ctx, dbs[i%len(dbs)], 4))
+					assert.NoError(t, moveOne(ctx, dbs[i%len(dbs)], pair))
 					cancel()
 				}
 			})

@@ -12,18 +12,19 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-var modelSeed = flag.Uint64("seed", 0, "the seed of TestATxBehavesLikeAMap; 0 picks one at random")
+var modelSeed = flag.Uint64("seed", 0, "the seed of TestATxBehavesLikeAMap; 0 means 1, or a new one with -tags long")
 
 // TestATxBehavesLikeAMap applies random operations to a Tx and to a map. It overwrites every slice
 // after use, so it also shows that a Tx shares none with its caller.
 func TestATxBehavesLikeAMap(t *testing.T) {
 	seed := *modelSeed
 	if seed == 0 {
-		seed = rand.Uint64()
+		seed = tier.Seed()
 	}
 	t.Log("-seed", seed)
 	withStore(t, nil, func(f fixture) {

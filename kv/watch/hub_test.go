@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/watch"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -91,7 +92,7 @@ func (f *follower) take(t *testing.T) (more bool) {
 // TestWatchersGetEachChangeOnce has watchers come and go while a machine changes keys, with windows
 // that hold much or little, and compares what they get with the history at each point.
 func TestWatchersGetEachChangeOnce(t *testing.T) {
-	seed := rand.Uint64()
+	seed := tier.Seed()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	key := func() string { return string(rune('a' + rng.IntN(6))) }

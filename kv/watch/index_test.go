@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // TestTheIndexFindsWhomAKeyConcerns compares it with a look at every interval.
 func TestTheIndexFindsWhomAKeyConcerns(t *testing.T) {
-	seed := rand.Uint64()
+	seed := tier.Seed()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	text := func() []byte {

@@ -15,13 +15,14 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/ledger/topics"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 var (
 	modelSeed  = flag.Uint64("model.seed", 1, "first seed of TestModel")
-	modelSeeds = flag.Int("model.seeds", 8, "number of seeds of TestModel")
+	modelSeeds = flag.Int("model.seeds", tier.Pick(3, 8), "number of seeds of TestModel")
 	modelSteps = flag.Int("model.steps", 400, "steps of a run of TestModel")
 )
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -24,7 +25,7 @@ func TestFailover(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var times []time.Duration
-			for seed := range uint64(500) {
+			for seed := range tier.Pick[uint64](100, 500) {
 				times = append(times, failover(t, seed, c.broken))
 			}
 			slices.Sort(times)
@@ -59,7 +60,7 @@ func TestStandstill(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var worst time.Duration
-			for seed := range uint64(200) {
+			for seed := range tier.Pick[uint64](20, 200) {
 				s, leader := led(t, seed)
 				stop(s, leader)
 				worst = max(worst, s.untilNextLeader(t, seed, leader, func() {

@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "first seed of TestSimulate")
-	seeds     = flag.Int("seeds", 100, "number of seeds of TestSimulate")
+	seeds     = flag.Int("seeds", tier.Pick(20, 100), "number of seeds of TestSimulate")
 	steps     = flag.Int("steps", 30000, "steps a seed of TestSimulate")
 )
 

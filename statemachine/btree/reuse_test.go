@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
@@ -23,14 +24,17 @@ func valueAt(key byte, rev statemachine.Revision) []byte {
 // Two engines overwrite, delete and compact all the time, and so pass their memory to each other.
 // Every kind of read must see what was written, and keep it for as long as it was promised.
 func TestReadersNeverSeeReusedMemory(t *testing.T) {
+	seed := tier.Seed()
+	t.Logf("seed %d", seed)
 	var running sync.WaitGroup
 	for range 2 {
 		e := reusing()
 		var done atomic.Bool
-		for range 2 {
+		for i := range uint64(2) {
+			r := rand.New(rand.NewPCG(seed, i))
 			running.Go(func() {
 				for !done.Load() && !t.Failed() {
-					readEveryWay(t, e)
+					readEveryWay(t, e, []byte{byte(r.IntN(8))})
 				}
 			})
 		}
@@ -54,11 +58,10 @@ func TestReadersNeverSeeReusedMemory(t *testing.T) {
 	running.Wait()
 }
 
-func readEveryWay(t *testing.T, e *btree.Engine) {
+func readEveryWay(t *testing.T, e *btree.Engine, key []byte) {
 	intact := func(item statemachine.Item) bool {
 		return assert.Len(t, item.Key, 1) && assert.Equal(t, valueAt(item.Key[0], item.Mod), item.Value)
 	}
-	key := []byte{byte(rand.N(8))}
 	var got btree.Lookup
 	assert.NoError(t, e.Get(nil, key, statemachine.Latest, &got))
 	v, err := e.View(statemachine.Latest)

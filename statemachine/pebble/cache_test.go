@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
@@ -41,7 +42,7 @@ func sameItem(t *testing.T, want, got statemachine.Item, seed uint64) {
 func TestCachedReadsAgreeWithTheModel(t *testing.T) {
 	t.Parallel()
 	seeds := uint64(6)
-	if testing.Short() {
+	if !tier.Long || testing.Short() {
 		seeds = 2
 	}
 	for seed := range seeds {
@@ -152,10 +153,12 @@ func TestConcurrentReadsSeeTheirRevision(t *testing.T) {
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	defer done.Store(true)
-	for range 3 {
+	seed := seeded(t).Uint64()
+	for i := range uint64(3) {
+		r := rand.New(rand.NewPCG(seed, i))
 		readers.Go(func() {
 			for !done.Load() && !t.Failed() {
-				key := rand.IntN(keys)
+				key := r.IntN(keys)
 				if item, rev, _, ok := e.GetCached(nil, fmt.Append(nil, key)); ok {
 					check(key, item, rev)
 					continue

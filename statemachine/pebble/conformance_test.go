@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
 	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
@@ -77,7 +78,7 @@ func TestConformance(t *testing.T) {
 	t.Parallel()
 	// With small tables, flushes and compactions run beside the tests, which the race detector needs.
 	settings := map[string]pebble.Options{"small tables": {MemTableBytes: 64 << 10, CacheBytes: 1 << 20}}
-	if !testing.Short() {
+	if tier.Long && !testing.Short() {
 		settings["defaults"] = pebble.Options{}
 	}
 	for name, opts := range settings {

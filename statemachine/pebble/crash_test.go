@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 	"github.com/ledgerkv/ledgerkv/statemachine/image"
@@ -23,7 +24,7 @@ import (
 
 // seeded returns a random source. Its seed is logged, and can be set with LEDGERKV_SEED.
 func seeded(t testing.TB) *rand.Rand {
-	seed := rand.Uint64()
+	seed := tier.Seed()
 	if s := os.Getenv("LEDGERKV_SEED"); s != "" {
 		var err error
 		seed, err = strconv.ParseUint(s, 10, 64)
@@ -33,10 +34,10 @@ func seeded(t testing.TB) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, 0))
 }
 
-// unlessShort returns full, or short with -short. The race detector runs the short tests, and turns
-// on Pebble's own checks, which make each key many times as expensive.
+// unlessShort returns full in the long tier without -short, and short otherwise. The race detector runs
+// the short tests, and turns on Pebble's own checks, which make each key many times as expensive.
 func unlessShort(full, short int) int {
-	if testing.Short() {
+	if !tier.Long || testing.Short() {
 		return short
 	}
 	return full
@@ -238,7 +239,7 @@ func TestPowerCutsWhileRestoring(t *testing.T) {
 	}
 	whole := hash(t, old)
 
-	c := &cuts{fs: vfs.NewCrashableMem(), every: 15, rng: r}
+	c := &cuts{fs: vfs.NewCrashableMem(), every: tier.Pick(45, 15), rng: r}
 	s := openAt(t, errorfs.Wrap(c.fs, c), 64<<10)
 	before := engine(t, s, 1, 1)
 	require.NoError(t, apply(t, before, 1, 1))

@@ -13,11 +13,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
 )
 
-var everyIO = flag.Int64("io.every", 24, "TestNoFailedIOEndsTheProcess fails every n-th I/O; 1 for all")
+var everyIO = flag.Int64("io.every", tier.Pick[int64](96, 24),
+	"TestNoFailedIOEndsTheProcess fails every n-th I/O; 1 for all")
 
 // nth fails I/Os from one on, the closing of files apart.
 type nth struct {

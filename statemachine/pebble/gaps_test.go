@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
@@ -115,7 +116,7 @@ func TestRangesOverGapsAgreeWithTheModel(t *testing.T) {
 		return all
 	}
 	most := 0
-	for step := range 60 {
+	for step := range tier.Pick(20, 60) {
 		from, size, put := r.IntN(keys), 1+r.IntN(3), true
 		switch step % 10 {
 		case 0:

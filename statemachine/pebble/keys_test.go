@@ -14,12 +14,13 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // seeded returns a random source. Its seed is logged, and can be set with LEDGERKV_SEED.
 func seeded(t testing.TB) *rand.Rand {
-	seed := rand.Uint64()
+	seed := tier.Seed()
 	if s := os.Getenv("LEDGERKV_SEED"); s != "" {
 		var err error
 		seed, err = strconv.ParseUint(s, 10, 64)
@@ -43,7 +44,7 @@ func TestKeysKeepTheirOrder(t *testing.T) {
 	t.Parallel()
 	r := seeded(t)
 	ns := makeNamespace(r.Uint64()>>r.IntN(64), r.Uint64()>>r.IntN(64))
-	for range 20_000 {
+	for range tier.Pick(4000, 20_000) {
 		a, b := awkward(r), awkward(r)
 		revA, revB := statemachine.Revision(r.Uint64()>>r.IntN(64)), statemachine.Revision(r.Uint64()>>r.IntN(64))
 		ka, kb := ns.appendVersionKey(nil, a, revA), ns.appendVersionKey(nil, b, revB)
@@ -76,7 +77,7 @@ func TestComparerKeepsItsContract(t *testing.T) {
 		makeNamespace(0, 0).table(tableMeta), makeNamespace(math.MaxUint64, 0).table(tableMeta),
 	}
 	random := 20 // each is compared with each, with all suffixes
-	if testing.Short() {
+	if !tier.Long || testing.Short() {
 		random = 4
 	}
 	for range random {

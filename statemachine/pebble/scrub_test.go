@@ -9,17 +9,19 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // commitVersions commits and flushes several versions of some keys, as the entry with an index.
 func commitVersions(t *testing.T, e *Engine, index statemachine.Index) {
 	t.Helper()
+	r := rand.New(rand.NewPCG(seeded(t).Uint64(), uint64(index)))
 	b := e.Begin()
 	for range 3 {
 		b.Advance()
 		for k := range 40 {
-			_, err := b.Put(fmt.Appendf(nil, "key %d", k), fmt.Appendf(nil, "%x%x", rand.Uint64(), rand.Uint64()), 0)
+			_, err := b.Put(fmt.Appendf(nil, "key %d", k), fmt.Appendf(nil, "%x%x", r.Uint64(), r.Uint64()), 0)
 			require.NoError(t, err)
 		}
 	}
@@ -79,7 +81,7 @@ func damaged(good []byte) [][]byte {
 	if len(good) > 0 {
 		all = append(all, good[:len(good)/2], good[:0])
 	}
-	for at := 0; at < len(good); at += 1 + len(good)/60 {
+	for at := 0; at < len(good); at += 1 + len(good)/tier.Pick(10, 60) {
 		b := append([]byte(nil), good...)
 		b[at] ^= 1
 		all = append(all, b)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strconv"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
 
@@ -165,7 +166,8 @@ func eventsOf(t testing.TB, v statemachine.View, from statemachine.Revision) []s
 }
 
 func itemText(item statemachine.Item) string {
-	value := fmt.Sprintf("%.40q", item.Value)
+	// Sprintf copies its whole argument before it takes the first 40 runes.
+	value := fmt.Sprintf("%.40q", item.Value[:min(len(item.Value), 40*utf8.UTFMax)])
 	if len(item.Value) > 40 {
 		value += fmt.Sprintf("…%d", len(item.Value))
 	}

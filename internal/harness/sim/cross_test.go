@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -150,8 +151,9 @@ func projected(h *check.History, key []byte) (all []porcupine.Operation) {
 func TestTheCheckerAgreesWithPorcupineOnTheSwarm(t *testing.T) {
 	t.Parallel()
 	decided, refuted := 0, 0
-	enough := func() bool { return decided > 20 && refuted > 10 }
-	for seed := uint64(1); seed <= 6 || seed <= 60 && !enough(); seed++ { // a busy machine decides less in a second
+	enough := func() bool { return decided > tier.Pick(2, 20) && refuted > tier.Pick(1, 10) }
+	least := tier.Pick[uint64](1, 6)
+	for seed := uint64(1); seed <= least || seed <= 60 && !enough(); seed++ { // a busy machine decides less in a second
 		w := NewWorld(Draw(seed), false, nil)
 		require.NoError(t, w.play(), "seed %d", seed)
 		for k := range w.Plan.Keys {

@@ -11,11 +11,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-var joinSeeds = flag.Uint64("join-seeds", 2, "how many seeds TestNodesJoinUnderFaults runs")
+var joinSeeds = flag.Uint64("join-seeds", tier.Pick[uint64](1, 2), "how many seeds TestNodesJoinUnderFaults runs")
 
 // openCluster starts three nodes that let others join. n3 knows the formats up to oldest.
 func openCluster(t *testing.T, seed uint64, oldest uint32) *members {

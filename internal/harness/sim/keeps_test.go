@@ -1,12 +1,17 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+)
 
 // The test runs seeds until each situation has occurred, so it survives a change of what the seeds
 // produce.
 func TestPutsKeepValuesAndLeases(t *testing.T) {
 	t.Parallel()
-	const leastPlans, mostPlans = 3, 30
+	const mostPlans = 30
+	leastPlans := tier.Pick(1, 3)
 	kept, missing, plans := false, false, 0
 	for seed := uint64(1); plans < leastPlans || !kept || !missing; seed++ {
 		if !Draw(seed).Keeps {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // liar is a disk that breaks a durability promise, so that some power cut loses data. A test that
@@ -156,7 +157,7 @@ func TestPowerCutsBite(t *testing.T) {
 		{"acknowledged before the flush", flushLate},
 		{"the mark is not lowered before a truncation", keepMark},
 	}
-	for _, l := range lies {
+	for _, l := range tier.Pick(lies[:1], lies) { // the others take many runs to find
 		t.Run(l.name, func(t *testing.T) {
 			t.Parallel()
 			found := firstFailure(t, l.lie)

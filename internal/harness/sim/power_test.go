@@ -10,12 +10,13 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"log/slog"
 )
 
 var (
 	powerSeed  = flag.Uint64("power.seed", 1, "seed of the power-cut runs")
-	powerEvery = flag.Int("power.every", 197, "cut the power at every n-th I/O; 1 for all of them")
+	powerEvery = flag.Int("power.every", tier.Pick(797, 197), "cut the power at every n-th I/O; 1 for all of them")
 	powerLog   = flag.Bool("power.log", false, "show what the nodes log")
 )
 
@@ -46,7 +47,7 @@ func play(o Options, victim, at int, everyone bool) (*Scenario, error) {
 
 func TestScenario(t *testing.T) {
 	for _, model := range []bool{false, true} {
-		for seed := *powerSeed; seed < *powerSeed+5; seed++ {
+		for seed := *powerSeed; seed < *powerSeed+tier.Pick[uint64](1, 5); seed++ {
 			s, err := play(powerOptions(seed, model, nil), 0, 0, false)
 			require.NoError(t, err, "seed %d model %v", seed, model)
 			for _, situation := range []string{reachedTruncation, reachedInstall, reachedReset, reachedRoll, reachedTransfer} {

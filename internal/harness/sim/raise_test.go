@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/revisions"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -18,7 +19,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-var raiseSeeds = flag.Uint64("raise-seeds", 2, "how many seeds TestRevisionsAreRaisedUnderFaults runs")
+var raiseSeeds = flag.Uint64("raise-seeds", tier.Pick[uint64](1, 2),
+	"how many seeds TestRevisionsAreRaisedUnderFaults runs")
 
 // raiseRun raises the revision among writes, leases and watches, and checks each committed entry.
 type raiseRun struct {

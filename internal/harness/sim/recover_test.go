@@ -17,6 +17,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/revisions"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -27,7 +28,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-var recoverSeeds = flag.Uint64("recover-seeds", 3, "how many seeds TestLostMajority runs")
+var recoverSeeds = flag.Uint64("recover-seeds", tier.Pick[uint64](1, 3), "how many seeds TestLostMajority runs")
 
 var bothGroups = []string{kvGroup, logGroup}
 
@@ -328,13 +329,14 @@ func TestLostMajority(t *testing.T) {
 }
 
 // atEveryStep interrupts a command at each of its operations, repeats it, and checks the node.
+// The default tier takes every fifth operation.
 func (d *disaster) atEveryStep(s *Server, command func() error) {
 	start := s.disk.Clone()
 	before := s.disk.Ops()
 	require.NoError(d.t, command())
 	steps := s.disk.Ops() - before
 	d.t.Logf("%d steps", steps)
-	for n := 1; n <= steps; n++ {
+	for n := 1; n <= steps; n += tier.Pick(5, 1) {
 		s.disk = start.Clone()
 		s.newMachines()
 		if !d.interrupt(s, command, n) {

@@ -10,12 +10,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-var reservationSeeds = flag.Uint64("reservation-seeds", 2,
+var reservationSeeds = flag.Uint64("reservation-seeds", tier.Pick[uint64](1, 2),
 	"how many seeds TestReservationsKeepTheirOrderUnderFaults runs")
 
 // reservationRun has transactions of a few sessions compete for a few keys, and compares the outcome

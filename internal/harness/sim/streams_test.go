@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // streamSituations are those that plans with streams are made for.
@@ -19,7 +21,7 @@ func TestStreamPlansReachTheirSituations(t *testing.T) {
 	t.Parallel()
 	const mostSeeds = 150
 	missing := slices.Clone(streamSituations)
-	if testing.Short() {
+	if !tier.Long || testing.Short() {
 		missing = []situation{streamIndexed, installedWithRetainedLog, membersReplacedWithMessages}
 	}
 	for seed := uint64(1); seed <= mostSeeds && len(missing) > 0; seed++ {

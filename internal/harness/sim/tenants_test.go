@@ -12,13 +12,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-var tenantSeeds = flag.Uint64("tenant-seeds", 2, "how many seeds TestTenantsStayApartUnderFaults runs")
+var tenantSeeds = flag.Uint64("tenant-seeds", tier.Pick[uint64](1, 2),
+	"how many seeds TestTenantsStayApartUnderFaults runs")
 
 // tenantLeases is the number of lease IDs. There are few, so that they often change owners.
 const tenantLeases = 4

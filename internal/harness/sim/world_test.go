@@ -6,6 +6,7 @@ import (
 	"flag"
 	"math/rand/v2"
 	"os"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -14,23 +15,25 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // errForTest is what is shown as a broken law.
 var errForTest = errors.New("law 0: made up")
 
 var (
-	worldSeed  = flag.Uint64("world.seed", 0, "first fresh seed of TestFreshSeeds; 0: a random one, printed")
-	worldFresh = flag.Int("world.fresh", 4, "number of fresh seeds of TestFreshSeeds")
-	worldFixed = flag.Int("world.fixed", 8, "number of seeds of TestFixedSeeds")
-	worldTwice = flag.Int("world.twice", 2, "number of seeds that TestTheSameSeedIsTheSameRun runs twice")
+	worldSeed  = flag.Uint64("world.seed", 0, "first fresh seed of TestFreshSeeds; 0: random with -tags long")
+	worldFresh = flag.Int("world.fresh", tier.Pick(1, 4), "number of fresh seeds of TestFreshSeeds")
+	worldFixed = flag.Int("world.fixed", tier.Pick(2, 8), "number of seeds of TestFixedSeeds")
+	worldTwice = flag.Int("world.twice", tier.Pick(1, 2), "number of seeds that TestTheSameSeedIsTheSameRun runs twice")
 )
 
-// TestMain makes the campaigns shorter with -short, as for the race detector: a simulation has one
+// TestMain makes the long campaigns shorter with -short, as for the race detector: a simulation has one
 // goroutine.
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if testing.Short() {
+	debug.SetGCPercent(400) // a run makes much garbage and keeps little
+	if tier.Long && testing.Short() {
 		*worldFresh, *worldFixed, *worldTwice, *powerEvery = *worldFresh/6, *worldFixed/6, *worldTwice/4, *powerEvery*5
 	}
 	os.Exit(m.Run())
@@ -63,7 +66,7 @@ func TestFreshSeeds(t *testing.T) {
 	t.Parallel()
 	first := *worldSeed
 	if first == 0 {
-		first = 1 + rand.Uint64N(1<<40)
+		first = tier.Pick(1000, 1+rand.Uint64N(1<<40))
 	}
 	t.Logf("seeds from %d on", first)
 	for seed := range uint64(*worldFresh) {
@@ -81,7 +84,7 @@ func TestStories(t *testing.T) {
 	all, err := ReadRegressions(stories)
 	require.NoError(t, err)
 	require.NotEmpty(t, all)
-	for _, s := range all {
+	for _, s := range tier.Pick(all[:5], all) {
 		require.NotEmpty(t, s.Says)
 		out := Run(s.Plan, RunOptions{})
 		require.NoError(t, out.Violation, "%s: replay it by: go run ./internal/harness/sim/cmd/sim -plan %s", s.Says, s.Plan.Encode())
@@ -140,7 +143,7 @@ func TestLiesAreFound(t *testing.T) {
 		{"the group file is not flushed", flushNoGroupFile, "law"},
 		{"acknowledged before the flush", flushLate, "law"},
 	}
-	for _, l := range lies {
+	for _, l := range tier.Pick(lies[:1], lies) { // the others take many runs to find
 		t.Run(l.name, func(t *testing.T) {
 			t.Parallel()
 			for seed := uint64(1); seed <= 40; seed++ {

@@ -5,13 +5,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // TestLargeHistoriesThatHappenedAreGood runs histories like a simulator's: many clients, replicas
 // that lag, writes whose outcome is unknown.
 func TestLargeHistoriesThatHappenedAreGood(t *testing.T) {
 	seed := freshSeed(t)
-	undecided, histories := 0, 20**moreFlag
+	undecided, histories := 0, tier.Pick(6, 20)**moreFlag
 	for i := range uint64(histories) {
 		rng := rand.New(rand.NewPCG(seed, i))
 		h := generate(rng, shape{clients: 8, ops: 1000, keys: 1 + rng.IntN(12), uncertain: 0.1 * rng.Float64(), failed: 0.02,
@@ -32,7 +34,7 @@ func TestLargeHistoriesThatHappenedAreGood(t *testing.T) {
 func TestLargeHistoriesThatDidNotHappenAreFound(t *testing.T) {
 	seed := freshSeed(t)
 	undecided, found, tampered := 0, 0, 0
-	for i := range uint64(10 * *moreFlag) {
+	for i := range uint64(tier.Pick(2, 10) * *moreFlag) {
 		rng := rand.New(rand.NewPCG(seed, i))
 		h := generate(rng, shape{clients: 8, ops: 1000, keys: 1 + rng.IntN(12), uncertain: 0.05})
 		for range 10 {

@@ -8,16 +8,17 @@ import (
 	"testing"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 var (
-	seedFlag = flag.Uint64("seed", 0, "the seed of random histories; 0 draws one")
+	seedFlag = flag.Uint64("seed", 0, "the seed of random histories; 0 means 1, or a new one with -tags long")
 	moreFlag = flag.Int("more", 1, "how many times as many random histories")
 )
 
 // histories is how many are drawn for each shape, four tampered ones from each.
-var histories = 600
+var histories = tier.Pick(150, 600)
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -25,11 +26,11 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// freshSeed returns the flag's seed, or a new one, and prints it.
+// freshSeed returns the flag's seed, or that of the tier, and prints it.
 func freshSeed(t *testing.T) uint64 {
 	seed := *seedFlag
 	if seed == 0 {
-		seed = rand.Uint64()
+		seed = tier.Seed()
 	}
 	t.Logf("go test ./internal/harness/sim/check -run %s -seed %d", t.Name(), seed)
 	return seed

@@ -7,11 +7,13 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-var importSeeds = flag.Int("import-seeds", 2, "the number of seeds of TestImportsAuthAndSettingsUnderFaults")
+var importSeeds = flag.Int("import-seeds", tier.Pick(1, 2),
+	"the number of seeds of TestImportsAuthAndSettingsUnderFaults")
 
 // The imports also fill the log, so that replicas get their access state and their members' settings
 // from snapshots.

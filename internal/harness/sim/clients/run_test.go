@@ -15,14 +15,15 @@ import (
 	"testing/synctest"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 0, "the first seed; 0 picks one at random")
-	seedCount = flag.Int("seeds", 0, "the number of seeds; by default 3, or 1 with -short")
+	firstSeed = flag.Uint64("seed", 0, "the first seed; 0 means 1, or a new one with -tags long")
+	seedCount = flag.Int("seeds", 0, "the number of seeds; by default 1, or 3 with -tags long and without -short")
 	nodeLogs  = flag.Bool("logs", false, "print the logs of the nodes")
 )
 
@@ -39,7 +40,8 @@ func TestClientsUnderFaults(t *testing.T) { runSeeds(t, (*run).startClients, sit
 func runSeeds(t *testing.T, start func(*run), situations []string) {
 	count := *seedCount
 	if count == 0 {
-		if count = 3; testing.Short() {
+		count = tier.Pick(1, 3)
+		if testing.Short() {
 			count = 1
 		}
 	}
@@ -50,7 +52,7 @@ func runSeeds(t *testing.T, start func(*run), situations []string) {
 func runSeedCount(t *testing.T, count int, start func(*run), situations []string) {
 	first := *firstSeed
 	if first == 0 {
-		first = 1 + rand.Uint64N(1e9)
+		first = tier.Seed()
 	}
 	reached := &counters{counts: map[string]int{}}
 	for seed := first; seed < first+uint64(count); seed++ {

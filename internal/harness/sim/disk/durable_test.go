@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 func TestDurableAsksForBytesLengthAndName(t *testing.T) {
@@ -51,7 +52,7 @@ func TestDurableAsksForBytesLengthAndName(t *testing.T) {
 // TestDurableIsWhatEveryPowerCutLeaves checks that bytes that Durable returns survive each of many
 // power cuts, and that bytes it refuses differ after at least one.
 func TestDurableIsWhatEveryPowerCutLeaves(t *testing.T) {
-	seed := rand.Uint64()
+	seed := tier.Seed()
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 1))
 	d := New(seed)
