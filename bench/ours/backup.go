@@ -63,7 +63,7 @@ func (c *cluster) RestoreDump(ctx context.Context, file, dir string, key []byte)
 func (c *cluster) openRestored(
 	ctx context.Context, dir string, key []byte, fill func(*client.Client) error,
 ) (stop func() error, err error) {
-	at, err := ports(1)
+	at, err := c.ports(1)
 	if err != nil {
 		return nil, err
 	}

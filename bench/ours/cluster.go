@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/benchclient"
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -21,8 +22,9 @@ type cluster struct {
 	system string
 	shape  load.Shape
 	// clients is the number of clients in a remote shape.
-	clients int
-	seats   []*memberSlot
+	clients  int
+	seats    []*memberSlot
+	reserved []*testproc.Reservation
 	// identity is the clients' TLS identity, or nil without TLS.
 	identity *secure.Identity
 	calls    interface {
@@ -279,5 +281,8 @@ func (c *cluster) Close() error {
 		stops.Go(func() { errs[i+1] = s.stop(ctx) })
 	}
 	stops.Wait()
+	for _, r := range c.reserved {
+		r.Release()
+	}
 	return errors.Join(errs...)
 }

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/server"
@@ -138,20 +138,20 @@ func (m *member) close() error {
 	return m.host.Stop()
 }
 
-// ports chooses free loopback ports for n members.
-func ports(n int) ([]port, error) {
+// ports reserves loopback ports for n members, until the cluster is closed.
+func (c *cluster) ports(n int) ([]port, error) {
+	r, err := testproc.Reserve(2 * n)
+	if err != nil {
+		return nil, fmt.Errorf("ours: %w", err)
+	}
+	c.reserved = append(c.reserved, r)
 	var out []port
 	for i := range n {
-		p := port{ID: fmt.Sprintf("n%d", i+1)}
-		for _, address := range []*string{&p.Peer, &p.Client} {
-			l, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				return nil, fmt.Errorf("ours: looking for a free port: %w", err)
-			}
-			defer l.Close() // all are held until all are chosen, so that none is chosen twice
-			*address = l.Addr().String()
-		}
-		out = append(out, p)
+		out = append(out, port{
+			ID:     fmt.Sprintf("n%d", i+1),
+			Peer:   testproc.Loopback(r.First + 2*i),
+			Client: testproc.Loopback(r.First + 2*i + 1),
+		})
 	}
 	return out, nil
 }

@@ -70,12 +70,12 @@ func (s *System) Start(ctx context.Context, setup load.Setup) (load.Cluster, err
 	default:
 		return nil, load.ErrUnsupported
 	}
-	at, err := ports(nodes)
+	c := &cluster{system: s.name, shape: setup.Shape, clients: setup.RemoteClients()}
+	at, err := c.ports(nodes)
 	if err != nil {
 		return nil, err
 	}
 	remote := shape == load.ThreeNodesRemote || shape == load.ThreeProcessesRemote || shape == load.OneNodeRemote
-	c := &cluster{system: s.name, shape: setup.Shape, clients: setup.RemoteClients()}
 	for i, p := range at {
 		c.seats = append(c.seats, &memberSlot{apart: i >= nodes-processes, spec: spec{
 			ID: p.ID, Dir: filepath.Join(setup.Dir, p.ID), Peers: at, Engine: string(s.engine),
@@ -92,7 +92,7 @@ func (s *System) Start(ctx context.Context, setup load.Setup) (load.Cluster, err
 	}
 	if secured {
 		if c.identity, err = certify(filepath.Join(setup.Dir, "certs"), c.seats); err != nil {
-			return nil, err
+			return nil, errors.Join(err, c.Close())
 		}
 	}
 	if err = c.start(ctx, remote); err == nil && setup.Archive {

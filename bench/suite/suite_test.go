@@ -18,12 +18,16 @@ import (
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/bench/ours"
 	"github.com/ledgerkv/ledgerkv/bench/report"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // TestMain lets the test's program be started again for cells and nodes.
 func TestMain(m *testing.M) {
 	if served, status := ServeChild(systems()); served {
 		os.Exit(status)
+	}
+	if !tier.Long {
+		_ = flag.Set("test.parallel", "4") // a short cell mostly waits for its election
 	}
 	os.Exit(m.Run())
 }
@@ -56,7 +60,12 @@ func (incapable) Close() error { return nil }
 // cell is then measured again with a longer one.
 func small(t *testing.T, w *workload, shape load.Shape, points []report.Point) map[report.Point]load.Measure {
 	t.Helper()
-	for window := 150 * time.Millisecond; ; window *= 2 {
+	window := 25 * time.Millisecond
+	// Flushes are counted from the moment that the meter is scheduled, which can miss a short window.
+	if tier.Long || countsFlushes(w, shape) {
+		window = 150 * time.Millisecond
+	}
+	for ; ; window *= 4 {
 		found, problems := measureSmall(t, w, shape, points, window)
 		if len(problems) == 0 {
 			return found
@@ -72,7 +81,7 @@ func measureSmall(
 	t.Helper()
 	found = map[report.Point]load.Measure{}
 	c := cell{System: "ledgerkv", Workload: w.Name, Shape: shape, Points: points, Window: window,
-		WarmUp: 50 * time.Millisecond, Scale: 0.005, Repeats: 1,
+		WarmUp: tier.Pick[time.Duration](5, 50) * time.Millisecond, Scale: tier.Pick(0.0002, 0.005), Repeats: 1,
 		Seed: 1, Dir: t.TempDir()}
 	c.tell = func(m message) error {
 		require.False(t, m.Unsupported)
@@ -85,6 +94,8 @@ func measureSmall(
 				problems = append(problems, m.Measure.FirstError)
 			} else if m.Measure.Ended == 0 && w.Shows != report.Duration && w.Shows != report.CPUShare {
 				problems = append(problems, "no operation ended in the window")
+			} else if countsFlushes(w, shape) && m.Measure.Ended <= 2*uint64(m.Point.Workers) {
+				problems = append(problems, "the writes that ended may have been flushed before the window")
 			}
 		}
 		return nil
@@ -94,20 +105,26 @@ func measureSmall(
 }
 
 // TestEveryWorkload measures each workload for a moment, at its smallest points, in its first
-// shape.
+// shape. The workloads of a full run are left to the long tier.
 func TestEveryWorkload(t *testing.T) {
 	t.Parallel()
 	for _, w := range workloads() {
+		if w.long && !tier.Long {
+			continue
+		}
 		t.Run(w.Name, func(t *testing.T) {
 			t.Parallel()
 			points := w.points[:1]
 			switch w.Axis {
 			case report.ByGroups:
-				points = groupsOf(w.points[0].Workers, 1, 16)
+				points = groupsOf(w.points[0].Workers, 1, tier.Pick(3, 16))
 			case report.ByRate:
 				points = rates(200)
 			case report.ByLabel:
 				points = w.points
+				if w.Name == "failover" && !tier.Long {
+					points = points[:1] // each fault needs two seconds of full load
+				}
 			case report.ByWorkers:
 				points = workers(2)
 			case report.ByWatchers:
@@ -149,20 +166,27 @@ func checkMeasure(t *testing.T, w *workload, p report.Point, m load.Measure) {
 	if len(w.mix) == 1 {
 		require.Equal(t, map[load.Kind]bool{w.mix[0].kind: true}, kinds)
 	}
-	writes := slices.ContainsFunc(w.mix, func(s share) bool {
-		return slices.Contains([]load.Kind{load.Put, load.Txn, load.Append, load.Tail}, s.kind) && s.weight == 100
-	})
-	if writes && w.Axis == report.ByWorkers {
+	if onlyWrites(w) {
 		require.NotNil(t, m.Usage.Flushes)
 		require.GreaterOrEqual(t, *m.Usage.Flushes, uint64(2), "a write is flushed by a quorum")
 	}
+}
+
+// countsFlushes reports whether TestEveryWorkload checks the flushes of a cell.
+func countsFlushes(w *workload, shape load.Shape) bool { return onlyWrites(w) && shape == w.shapes[0] }
+
+// onlyWrites reports whether a workload is a closed loop of durable writes.
+func onlyWrites(w *workload) bool {
+	return w.Axis == report.ByWorkers && slices.ContainsFunc(w.mix, func(s share) bool {
+		return slices.Contains([]load.Kind{load.Put, load.Txn, load.Append, load.Tail}, s.kind) && s.weight == 100
+	})
 }
 
 // TestEveryShape puts and reads in each shape.
 func TestEveryShape(t *testing.T) {
 	t.Parallel()
 	all := workloads()
-	for _, name := range []string{"mix-90-10", "append"} {
+	for _, name := range tier.Pick([]string{"mix-90-10"}, []string{"mix-90-10", "append"}) {
 		w := all[slices.IndexFunc(all, func(w workload) bool { return w.Name == name })]
 		for _, shape := range ownShapes {
 			t.Run(fmt.Sprintf("%s/%s", name, shape), func(t *testing.T) {
@@ -208,7 +232,7 @@ func TestRunInterleavesSystemsAndRounds(t *testing.T) {
 	var r *report.Report
 	var text string
 	// Long enough for an election, which a busy machine may bring about.
-	for window := 200 * time.Millisecond; window < 15*time.Second; window *= 4 {
+	for window := tier.Pick[time.Duration](100, 200) * time.Millisecond; window < 15*time.Second; window *= 4 {
 		var err error
 		r, text, err = run(t, t.Context(), "-window", window.String(), "-warm-up", "20ms", "-scale", "0.01",
 			"-workloads", "put", "-workers", "1", "-shapes", "three-nodes,one-node", "-runs", "2")
@@ -263,7 +287,8 @@ func TestInterruptedRunsReport(t *testing.T) {
 func TestBudgetEndsARun(t *testing.T) {
 	t.Parallel()
 	began := time.Now()
-	r, _, err := run(t, t.Context(), "-systems", "ledgerkv", "-workloads", "put", "-window", "1h", "-budget", "500ms")
+	r, _, err := run(t, t.Context(), "-systems", "ledgerkv", "-workloads", "put", "-window", "1h", "-budget",
+		tier.Pick("100ms", "500ms"))
 	require.Error(t, err)
 	require.Contains(t, r.Cut, "budget")
 	require.Less(t, time.Since(began), time.Minute)
