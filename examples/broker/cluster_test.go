@@ -4,11 +4,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,6 +16,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/caller"
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/examples/broker/namesrv"
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // patience bounds every wait of the tests. No test that passes waits for it to expire.
@@ -39,37 +39,8 @@ func logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stderr, nil))
 }
 
-// nextPorts counts up the ports that tests of this process take.
-var nextPorts atomic.Int64
-
-// freePorts returns the first of n consecutive free ports. They are below the ephemeral range,
-// because a broker that was stopped must find its port free when it restarts.
-func freePorts(t testing.TB, n int) int {
-	t.Helper()
-	// The span is the same for every n. Otherwise ranges would overlap once the count wraps around.
-	const span = 1_980
-	for range 1000 {
-		first := 25_000 + (os.Getpid()%40*50+int(nextPorts.Add(int64(n+1)))-(n+1))%span
-		claim, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", first+n))
-		if err != nil {
-			continue
-		}
-		free := true
-		for p := first; p < first+n && free; p++ {
-			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", p))
-			if free = err == nil; free {
-				l.Close()
-			}
-		}
-		if free {
-			t.Cleanup(func() { claim.Close() }) // tests of other processes look elsewhere meanwhile
-			return first
-		}
-		claim.Close()
-	}
-	require.Fail(t, "no free ports")
-	return 0
-}
+// freePorts reserves n consecutive ports, and returns the first.
+func freePorts(t testing.TB, n int) int { return testproc.Ports(t, n) }
 
 // startCluster starts a name server, and a broker for each configuration text.
 func startCluster(t testing.TB, files ...string) *cluster {
@@ -174,7 +145,7 @@ func TestNoMessageIsLostWhenTheMasterChanges(t *testing.T) {
 	t.Parallel()
 	c := three(t)
 	producer, consumer := c.client(), c.client()
-	const number = 300
+	number := tier.Pick(60, 300)
 	mustSend(t, producer, "orders", "0")
 
 	var mu sync.Mutex
@@ -202,7 +173,7 @@ func TestNoMessageIsLostWhenTheMasterChanges(t *testing.T) {
 		}
 	})
 	for i := 1; i < number; i++ {
-		if i%100 == 0 {
+		if i%(number/3) == 0 {
 			master := c.master()
 			c.stop(master, master+1)
 			c.start(master, master+1)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log"
-	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -221,18 +221,11 @@ func TestANodeThatBeganAloneGrows(t *testing.T) {
 	require.NoError(t, credit.On(alone).Put(ctx, "ann", 10))
 	require.NoError(t, alone.Close())
 
-	address := freeAddress(t)
+	address := testproc.Address(t)
 	open(kv.Options{Dir: dir, Node: "n1", Listen: address, AllowJoin: true})
-	second := open(kv.Options{Dir: t.TempDir(), Node: "n2", Listen: freeAddress(t), Seeds: []string{address}})
+	second := open(kv.Options{Dir: t.TempDir(), Node: "n2", Listen: testproc.Address(t), Seeds: []string{address}})
 	require.NoError(t, second.Host().WaitJoined(ctx))
 	left, err := credit.On(second).Get(ctx, "ann")
 	require.NoError(t, err)
 	require.Equal(t, 10, left)
-}
-
-func freeAddress(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer l.Close()
-	return l.Addr().String()
 }

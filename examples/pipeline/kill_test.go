@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
@@ -64,10 +65,11 @@ func replica(config kvtest.ProcessConfig) *exec.Cmd {
 func placeOrders(t *testing.T, db kv.DB) (stop func() [][]Order) {
 	var stopped atomic.Bool
 	var customers sync.WaitGroup
+	pause := tier.Pick(100*time.Millisecond, 10*time.Millisecond)
 	placed := make([][]Order, 4)
 	for c := range placed {
 		customers.Go(func() {
-			for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+			for deadline := time.Now().Add(patience); ; time.Sleep(pause) {
 				n := len(placed[c])
 				order := Order{ID: fmt.Sprint(c, "-", n), Customer: fmt.Sprint("customer", c), Cents: int64(1 + n%100)}
 				ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)

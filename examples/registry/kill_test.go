@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,6 +16,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 var killFor = flag.Duration("kill-for", 3*time.Second, "how long to kill the replicas in turn")
@@ -39,46 +40,23 @@ func TestMain(m *testing.M) {
 // process is a replica across its restarts.
 type process struct {
 	dir, name, web, listen, seeds string
-	cmd                           *exec.Cmd
-}
-
-// lastPort is below the ports of outgoing connections, which could take one during a restart.
-var lastPort = 27000 + rand.IntN(900)
-
-// freeAddress returns an address that is free and was not returned before.
-func freeAddress() string {
-	for {
-		lastPort++
-		address := fmt.Sprint("127.0.0.1:", lastPort)
-		if l, err := net.Listen("tcp", address); err == nil && l.Close() == nil {
-			return address
-		}
-	}
+	running                       *testproc.Process
 }
 
 // start starts the process and waits until it is ready.
 func (p *process) start(t *testing.T) {
 	program, err := os.Executable()
 	require.NoError(t, err)
-	output, err := os.OpenFile(filepath.Join(p.dir, p.name+".log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	cmd := exec.Command(program, "-node", p.name, "-http", p.web, "-listen", p.listen, "-seeds", p.seeds)
+	cmd.Dir = p.dir
+	cmd.Env = append(os.Environ(), serveVariable+"=1")
+	_, err = cmd.StdinPipe()
 	require.NoError(t, err)
-	defer output.Close()
-	p.cmd = exec.Command(program, "-node", p.name, "-http", p.web, "-listen", p.listen, "-seeds", p.seeds)
-	p.cmd.Dir, p.cmd.Env, p.cmd.Stderr = p.dir, append(os.Environ(), serveVariable+"=1"), output
-	_, err = p.cmd.StdinPipe()
-	require.NoError(t, err)
-	require.NoError(t, p.cmd.Start())
+	p.running = testproc.Start(t, cmd)
 	eventually(t, p.name+" is ready", func() bool {
 		status, _ := p.request("GET", "/readyz", "")
 		return status == http.StatusOK
 	})
-}
-
-func (p *process) kill() {
-	if p.cmd != nil {
-		_ = p.cmd.Process.Kill()
-		_ = p.cmd.Wait()
-	}
 }
 
 // request returns status 0 if there was no response.
@@ -104,16 +82,10 @@ func eventually(t *testing.T, what string, holds func() bool) {
 func startReplicas(t *testing.T) (all []*process) {
 	dir := t.TempDir()
 	for i := range 3 {
-		p := &process{dir: dir, name: fmt.Sprint("n", i+1), web: freeAddress(), listen: freeAddress()}
+		p := &process{dir: dir, name: fmt.Sprint("n", i+1), web: testproc.Address(t), listen: testproc.Address(t)}
 		if all = append(all, p); i > 0 {
 			p.seeds = all[0].listen
 		}
-		t.Cleanup(func() {
-			p.kill()
-			if output, _ := os.ReadFile(filepath.Join(dir, p.name+".log")); t.Failed() {
-				t.Logf("the output of %s ends with:\n%s", p.name, output[max(0, len(output)-4096):])
-			}
-		})
 		p.start(t)
 	}
 	return all
@@ -121,16 +93,18 @@ func startReplicas(t *testing.T) (all []*process) {
 
 // submitJobs submits jobs until stop is called, which returns their ids. It repeats each job at random
 // replicas until one has accepted it.
-func submitJobs(replicas []*process) (stop func() []string) {
+func submitJobs(replicas []*process, seed uint64) (stop func() []string) {
 	var stopped atomic.Bool
 	var clients sync.WaitGroup
+	pause := tier.Pick(100*time.Millisecond, 20*time.Millisecond)
 	accepted := make([][]string, 4)
 	for c := range accepted {
 		clients.Go(func() {
+			rng := rand.New(rand.NewPCG(seed, uint64(c+1)))
 			deadline := time.Now().Add(time.Minute)
-			for ; time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+			for ; time.Now().Before(deadline); time.Sleep(pause) {
 				id := fmt.Sprint(c, "-", len(accepted[c]))
-				status, _ := replicas[rand.IntN(len(replicas))].request("PUT", "/jobs/"+id, `{"Owner":"ann","Cost":1}`)
+				status, _ := replicas[rng.IntN(len(replicas))].request("PUT", "/jobs/"+id, `{"Owner":"ann","Cost":1}`)
 				if status == http.StatusOK || status == http.StatusConflict {
 					accepted[c], deadline = append(accepted[c], id), time.Now().Add(time.Minute)
 					if stopped.Load() {
@@ -152,14 +126,17 @@ func submitJobs(replicas []*process) (stop func() []string) {
 
 func TestNoJobIsLostOrDoubledWhenProcessesAreKilled(t *testing.T) {
 	replicas := startReplicas(t)
-	stop := submitJobs(replicas)
+	seed := tier.Seed()
+	t.Logf("seed %d", seed)
+	rng := rand.New(rand.NewPCG(seed, 0))
+	stop := submitJobs(replicas, seed)
 	defer stop()
 	kills := 0
 	for end := time.Now().Add(*killFor); kills < len(replicas) || time.Now().Before(end); kills++ {
-		time.Sleep(500*time.Millisecond + rand.N(time.Second))
+		time.Sleep(time.Duration(500+rng.IntN(1000)) * time.Millisecond)
 		victim := replicas[kills%len(replicas)]
-		victim.kill()
-		time.Sleep(rand.N(500 * time.Millisecond))
+		victim.running.Kill()
+		time.Sleep(time.Duration(rng.IntN(500)) * time.Millisecond)
 		victim.start(t)
 	}
 	ids := stop()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
@@ -84,7 +85,7 @@ func TestNoJobIsLostOrDoubledUnderFaults(t *testing.T) {
 			}
 		}
 		attempts := 0
-		c.RunFaults(15*time.Second, func(context.Context) {
+		c.RunFaults(tier.Pick(6*time.Second, 15*time.Second), func(context.Context) {
 			attempts++
 			submitNext(attempts % 3)
 			time.Sleep(50 * time.Millisecond)

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // plainHeader is a header for encoding/json alone.
@@ -33,7 +35,7 @@ func unmarshalPlain(t *testing.T, b []byte) plainHeader {
 // TestHeadersAreJSON: headers are encoded and decoded as encoding/json would do it.
 func TestHeadersAreJSON(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := tier.Seed()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
 	pieces := []string{
