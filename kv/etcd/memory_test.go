@@ -3,7 +3,6 @@
 package etcd_test
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -31,6 +30,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -45,9 +45,8 @@ const (
 // TestMemoryStaysBounded runs the server with 200 MiB of data. Under each load its peak resident
 // memory has to stay below 1 GiB, and a well-behaved client has to be served.
 func TestMemoryStaysBounded(t *testing.T) {
-	binary := filepath.Join(t.TempDir(), "ledgerkv")
-	out, err := exec.Command("go", "build", "-C", "../../cmd/ledgerkv", "-o", binary).CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	binary, err := testproc.LedgerKV.Build(t.Context(), t.TempDir())
+	require.NoError(t, err)
 	// The garbage collector has to know the cap. This is the limit that the server derives from a cgroup
 	// of 1 GiB.
 	for _, engine := range []string{"pebble", "btree"} {
@@ -255,27 +254,11 @@ type testNode struct {
 
 func startNode(t *testing.T, binary, engine, heapLimit string) *testNode {
 	dir := t.TempDir()
-	var ports [4]net.Listener
-	var err error
-	for i := range ports {
-		ports[i], err = net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-	}
-	address := func(i int) string { ports[i].Close(); return ports[i].Addr().String() }
-	n := &testNode{client: address(0), etcd: address(1), admin: address(2)}
+	n := &testNode{client: testproc.Address(t), etcd: testproc.Address(t), admin: testproc.Address(t)}
 	server := exec.Command(binary, "server", "--dir", filepath.Join(dir, "data"), "--id", "n1", "--engine", engine,
-		"--peers", "n1="+address(3), "--client", n.client, "--etcd", n.etcd, "--admin", n.admin)
+		"--peers", "n1="+testproc.Address(t), "--client", n.client, "--etcd", n.etcd, "--admin", n.admin)
 	server.Env = append(os.Environ(), "GOMEMLIMIT="+heapLimit)
-	var log bytes.Buffer
-	server.Stderr = &log
-	require.NoError(t, server.Start())
-	t.Cleanup(func() {
-		_ = server.Process.Kill()
-		_ = server.Wait()
-		if t.Failed() {
-			t.Logf("the end of the server's log:\n%s", log.Bytes()[max(0, log.Len()-2000):])
-		}
-	})
+	testproc.Start(t, server)
 	n.pid, n.conn = server.Process.Pid, dialGRPC(n.etcd,
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(1<<30), grpc.WaitForReady(true)))
 	t.Cleanup(func() { n.conn.Close() })
