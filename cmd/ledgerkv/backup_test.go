@@ -14,6 +14,7 @@ import (
 	"golang.org/x/text/encoding/charmap"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // TestBackupAndRestore: what backup and range wrote comes back byte for byte, and what is cut off
@@ -37,7 +38,7 @@ func TestBackupAndRestore(t *testing.T) {
 	s.good("put", "\xff key", "<text> \u2028\n")
 	require.Zero(t, s.runIn("\x00\xfe", "put", "binary", "-").status)
 	size := 1 << 20
-	if testing.Short() {
+	if testing.Short() || !tier.Long {
 		size /= 5 // still two transactions of a restore; each byte is slow under the race detector
 	}
 	for _, k := range strings.Split("abcdef", "") { // more than a transaction takes
@@ -166,8 +167,10 @@ func TestRestoreChecksFirst(t *testing.T) {
 		"compressed":                 {"\x1f\x8b\x08\x00\x00\x00\x00\x00", "compressed with gzip"},
 	} {
 		for _, where := range []string{"a pipe", "a file"} {
-			r := s.runIn(test.backup, "restore")
-			if where == "a file" {
+			var r result
+			if where == "a pipe" {
+				r = s.runIn(test.backup, "restore")
+			} else {
 				file := filepath.Join(t.TempDir(), "backup.json")
 				require.NoError(t, os.WriteFile(file, []byte(test.backup), 0o600))
 				r = s.run("restore", file)

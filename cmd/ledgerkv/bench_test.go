@@ -21,8 +21,7 @@ func TestBenchMeasuresAndCleansUp(t *testing.T) {
 	p := start(t, "bench", "--endpoints", s.endpoints, "--workloads", "mix-90-10,append", "--workers", "4",
 		"--runs", "1", "--window", "200ms", "--warm-up", "20ms",
 		"--scale", "0.01", "--out", out, "--token", s.flags[1])
-	<-p.done
-	require.NoError(t, p.err)
+	require.Zero(t, p.end(t))
 	text := strings.Join(p.lines(), "\n")
 	require.Contains(t, text, "a running cluster")
 	require.Contains(t, text, "append", "a workload on logs is measured when it is named")

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // startDev starts a cluster and waits until it is ready. It returns the leader's id.
@@ -80,7 +81,7 @@ func (s session) converged(nodes int) {
 // the way.
 func TestKillTheLeader(t *testing.T) {
 	t.Parallel()
-	for _, engine := range []string{"pebble", "btree"} {
+	for _, engine := range tier.Pick([]string{"pebble"}, []string{"pebble", "btree"}) {
 		t.Run(engine, func(t *testing.T) {
 			t.Parallel()
 			dir, base := filepath.Join(t.TempDir(), "a dir"), freeBase(t)

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/etcd"
 	"github.com/ledgerkv/ledgerkv/kv/server"
@@ -58,6 +59,9 @@ func TestLifeCycle(t *testing.T) {
 	}
 	for kind, launch := range kinds {
 		for name, test := range tests {
+			if kind == "embedded" && name == "join and replace" && !tier.Long {
+				continue
+			}
 			t.Run(kind+"/"+name, func(t *testing.T) {
 				t.Parallel()
 				m := &members{session: session{t: t}, dir: t.TempDir(), base: freeBase(t)}
@@ -218,11 +222,18 @@ func testStopUnderLoad(t *testing.T, c lifeCycle) {
 	defer cancel()
 	var writers []<-chan error
 	for range 8 {
-		writers = append(writers, c.writer(ctx, writes))
+		writers = append(writers, c.writer(ctx, writes, tier.Pick(2*time.Millisecond, 0)))
 	}
 	c.good("put", "before", "v")
-	nodes[1].stop()
-	require.Contains(t, nodes[1].log.String(), "leadership was handed over")
+	leader := nodes[1]
+	leads := c.list("kv").Leader // n1 gives up leadership if a flush stalls on a busy machine
+	for i, n := range nodes {
+		if c.name(i) == leads {
+			leader = n
+		}
+	}
+	leader.stop()
+	require.Contains(t, leader.log.String(), "leadership was handed over")
 	c.good("put", "after", "v")
 	cancel()
 	for _, failed := range writers {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // members is a cluster of processes whose members change.
@@ -108,8 +109,17 @@ func (m *members) roles(group string) (roles []string) {
 	return roles
 }
 
+// writePause returns the pause between the writes of a writer that runs for seconds. The long tier
+// and an upgrade from a release run under full load.
+func writePause() time.Duration {
+	if tier.Long || *released != "" {
+		return 0
+	}
+	return 40 * time.Millisecond
+}
+
 // writer writes until it is told to stop, and reports the first error on the channel.
-func (m *members) writer(ctx context.Context, c *client.Client) <-chan error {
+func (m *members) writer(ctx context.Context, c *client.Client, pause time.Duration) <-chan error {
 	failed := make(chan error, 1)
 	go func() {
 		defer close(failed)
@@ -118,6 +128,7 @@ func (m *members) writer(ctx context.Context, c *client.Client) <-chan error {
 				failed <- err
 				return
 			}
+			time.Sleep(pause)
 		}
 	}()
 	return failed
@@ -134,7 +145,7 @@ func TestANodeThatLostItsDirectoryIsReplaced(t *testing.T) {
 	m.good("transfer", "--to", "n1")
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	failed := m.writer(ctx, c)
+	failed := m.writer(ctx, c, writePause())
 
 	nodes[2].signal(t, syscall.SIGKILL)
 	<-nodes[2].done

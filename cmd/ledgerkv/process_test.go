@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -15,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -23,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 // asProgram makes the test binary be the program, so that what runs in processes of its own is what
@@ -64,7 +63,7 @@ const patience = 3 * time.Minute
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	deadline := time.After(patience)
-	tick := time.NewTicker(20 * time.Millisecond)
+	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for !holds() {
 		select {
@@ -75,56 +74,17 @@ func eventually(t *testing.T, what string, holds func() bool) {
 	}
 }
 
-// nextBase counts up the base ports that tests in this process take.
-var nextBase atomic.Int64
-
-// basePorts is the number of ports that belong to a base port. The port after them is held while
-// the test runs, so that tests in other processes don't take the same range.
+// basePorts is the number of ports that belong to a base port.
 const basePorts = 39
 
-// freeBase returns a base port whose ports are free. The ports from 11,000 to 20,999 belong to this
-// package; docs/testing.md lists those of the others.
-func freeBase(t *testing.T) int {
-	t.Helper()
-	for range 400 {
-		if base := 11_000 + (os.Getpid()%50*200+int(nextBase.Add(1)-1)*40)%10_000; claimPorts(t, base) {
-			return base
-		}
-	}
-	require.Fail(t, "no free ports")
-	return 0
-}
-
-// freeDLedgerBase is freeBase for peers in DLedger's form, whose client and admin ports are 10,000
-// and 20,000 higher. All stay below the range from which the system picks the ports of connections.
-func freeDLedgerBase(t *testing.T) int {
-	t.Helper()
-	for base := 4_000; base < 5_000; base += 40 {
-		if claimPorts(t, base) && claimPorts(t, base+10_000) && claimPorts(t, base+20_000) {
-			return base
-		}
-	}
-	require.Fail(t, "no free ports")
-	return 0
-}
-
-// claimPorts keeps other tests from taking the ports at base, and reports whether they are free.
-func claimPorts(t *testing.T, base int) bool {
-	claim, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", base+basePorts))
-	if err != nil {
-		return false
-	}
-	t.Cleanup(func() { claim.Close() })
-	return portsFree(base, basePorts)
-}
+// freeBase reserves the ports of a cluster, and returns its base port.
+func freeBase(t *testing.T) int { return testproc.Ports(t, basePorts) }
 
 func portsFree(base, count int) bool {
 	for p := base; p < base+count; p++ {
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", p))
-		if err != nil {
+		if testproc.Probe(p) != nil {
 			return false
 		}
-		l.Close()
 	}
 	return true
 }
@@ -132,13 +92,9 @@ func portsFree(base, count int) bool {
 // proc is the program as a process.
 type proc struct {
 	cmd  *exec.Cmd
-	done chan struct{}
-	err  error
-
-	mu  sync.Mutex
-	out []string
-	// errs is what it wrote to standard error.
-	errs lockedBuffer
+	done <-chan struct{}
+	// out and errs are what it wrote to standard output and standard error.
+	out, errs lockedBuffer
 }
 
 type lockedBuffer struct {
@@ -167,54 +123,47 @@ func start(t *testing.T, args ...string) *proc {
 // startCommand is start for a command that executes the program.
 func startCommand(t *testing.T, cmd *exec.Cmd) *proc {
 	t.Helper()
-	p := &proc{cmd: cmd, done: make(chan struct{})}
-	p.cmd.Env = append(os.Environ(), asProgram+"=1")
-	p.cmd.Stderr = &p.errs
-	out, err := p.cmd.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, p.cmd.Start())
-	go func() {
-		lines := bufio.NewScanner(out)
-		for lines.Scan() {
-			p.mu.Lock()
-			p.out = append(p.out, lines.Text())
-			p.mu.Unlock()
-		}
-		p.err = p.cmd.Wait()
-		close(p.done)
-	}()
+	p := &proc{cmd: cmd}
+	cmd.Env = append(os.Environ(), asProgram+"=1")
+	cmd.Stderr = &p.errs
+	if cmd.Stdout == nil {
+		cmd.Stdout = &p.out
+	}
 	t.Cleanup(func() {
-		_ = p.cmd.Process.Kill()
-		<-p.done
 		if t.Failed() {
-			t.Logf("%v\nout:\n%s\nerr:\n%s", cmd.Args, strings.Join(p.lines(), "\n"), p.errs.String())
+			t.Logf("%v\nout:\n%s\nerr:\n%s", cmd.Args, p.out.String(), p.errs.String())
 		}
 	})
+	p.done = testproc.Start(t, cmd).Done()
 	return p
 }
 
 // startInto starts the program with its output going to w.
 func startInto(t *testing.T, w *os.File, args ...string) *proc {
 	t.Helper()
-	p := &proc{cmd: exec.Command(os.Args[0], args...), done: make(chan struct{})}
-	p.cmd.Env = append(os.Environ(), asProgram+"=1")
-	p.cmd.Stdout, p.cmd.Stderr = w, &p.errs
-	require.NoError(t, p.cmd.Start())
-	go func() {
-		p.err = p.cmd.Wait()
-		close(p.done)
-	}()
-	t.Cleanup(func() {
-		_ = p.cmd.Process.Kill()
-		<-p.done
-	})
-	return p
+	cmd := exec.Command(os.Args[0], args...)
+	cmd.Stdout = w
+	return startCommand(t, cmd)
 }
 
-func (p *proc) lines() []string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return append([]string(nil), p.out...)
+func (p *proc) ended() bool {
+	select {
+	case <-p.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// lines returns the output, without a line that is still being written.
+func (p *proc) lines() (lines []string) {
+	ended := p.ended()
+	for line := range strings.Lines(p.out.String()) {
+		if text, whole := strings.CutSuffix(line, "\n"); whole || ended {
+			lines = append(lines, text)
+		}
+	}
+	return lines
 }
 
 // line waits for a line of output that begins with prefix, and returns the rest of it.
@@ -222,16 +171,15 @@ func (p *proc) line(t *testing.T, prefix string) string {
 	t.Helper()
 	rest := ""
 	eventually(t, "a line that begins with "+prefix, func() bool {
+		ended := p.ended()
 		for _, l := range p.lines() {
 			if r, ok := strings.CutPrefix(l, prefix); ok {
 				rest = r
 				return true
 			}
 		}
-		select {
-		case <-p.done:
+		if ended {
 			require.Fail(t, "the program has ended", "waiting for %q; %v\n%s", prefix, p.lines(), p.errs.String())
-		default:
 		}
 		return false
 	})
@@ -251,10 +199,6 @@ func (p *proc) end(t *testing.T) int {
 	case <-p.done:
 	case <-time.After(patience):
 		require.Fail(t, "the program does not end")
-	}
-	var failed *exec.ExitError
-	if p.err != nil {
-		require.True(t, errors.As(p.err, &failed), "%v", p.err)
 	}
 	return p.cmd.ProcessState.ExitCode()
 }

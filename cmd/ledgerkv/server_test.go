@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
 // alone are the flags of a node that is a cluster of its own.
@@ -152,7 +153,8 @@ func TestNoGroupIsLeftOut(t *testing.T) {
 // told to end.
 func TestPeersInDLedgersForm(t *testing.T) {
 	t.Parallel()
-	base, dir := freeDLedgerBase(t), t.TempDir()
+	base := testproc.Ports(t, basePorts, 10_000, 20_000) // the offsets of the client and admin ports
+	dir := t.TempDir()
 	peers := fmt.Sprintf("n0-127.0.0.1:%d;n1-127.0.0.1:%d;n2-127.0.0.1:%d", base, base+1, base+2)
 	nodes := map[string]*proc{}
 	var endpoints []string

@@ -67,7 +67,7 @@ func TestAClusterIsClosed(t *testing.T) {
 		defer c.Close()
 		ctx, stop := context.WithCancel(context.Background())
 		defer stop()
-		failed := m.writer(ctx, c)
+		failed := m.writer(ctx, c, writePause())
 		change()
 		stop()
 		require.NoError(t, <-failed, "the writer has seen nothing")
