@@ -4,7 +4,7 @@
 //	go run . -verify-flush [-systems etcd,nats] [-puts 50]
 //
 // verifies with strace, on Linux, which stores have flushed a write before they acknowledge it.
-// Set CGO_ENABLED=0 to measure the build that is released. README.md explains each store's settings.
+// README.md explains each store's settings.
 package main
 
 import (
