@@ -1,15 +1,20 @@
-# `make check` is everything that CI runs; the steps are in .ci/check and can be run one by one: `make race`.
+# `make check` is everything that CI runs. Each step of .ci/check is a target too: `make race`.
 
 PACKAGES ?= work
-STEPS = fmt vet staticcheck tidy build cross workflows test library api race interop memory upgrade drill deploy etcd monitoring page clients modules installation package
-NIGHTLY = long mutants-short
+STEPS = build $(filter-out test mutants fuzz,$(shell .ci/check --list))
 
-.PHONY: check $(STEPS) $(NIGHTLY) dist pins mutants fuzz cover bench help
+.PHONY: check test $(STEPS) nightly dist pins mutants fuzz cover bench help
 
 check:
 	.ci/check
 
-$(STEPS) $(NIGHTLY):
+test:
+	.ci/test
+
+nightly:
+	.ci/nightly
+
+$(STEPS):
 	.ci/check $@
 
 # dist builds a release into dist/: make dist RELEASE='--platform linux/amd64'
@@ -39,10 +44,12 @@ bench:
 	go test -run '^$$' -bench . -benchmem $(PACKAGES)
 
 help:
-	@echo 'make check    all that CI runs: $(STEPS), each a target of its own, and short fuzzing'
+	@echo 'make test     every package, with fixed seeds'
+	@echo 'make check    all that CI runs; docs/ci.md lists the steps, each a target of its own'
+	@echo 'make nightly  every step in its long form; takes hours, and resumes after an interruption'
 	@echo 'make long     the random tests with more seeds; run it after a change of replicated behavior'
 	@echo 'make dist     archives and packages for all platforms, in dist/'
-	@echo 'make pins     after a change of the library: make go install and go get build it'
+	@echo 'make pins     once before a submission: make go install and go get build the current code'
 	@echo 'make fuzz     every fuzz target for a minute; FUZZTIME=10m for longer'
 	@echo 'make mutants  known bugs put back, one at a time, for the simulators to notice; MUTANTS=-help for its flags'
 	@echo 'make cover    statement coverage of each package'

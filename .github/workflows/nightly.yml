@@ -13,15 +13,23 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        run: [seeds, simulator, chaos, broker, fuzzing, release]
+        run:
+          - fmt tidy workflows monitoring vet staticcheck api cross modules
+          - test race library long mutants-short
+          - upgrade clients page etcd interop package installation memory drill deploy
+          - mutants
+          - simulator
+          - chaos broker
+          - fuzz
+          - arm64 windows
     runs-on: ubuntu-24.04
     timeout-minutes: 350
     steps:
       - uses: actions/checkout@v5
-        with: { persist-credentials: false }
+        with: { fetch-depth: 0, persist-credentials: false }
       - uses: ./.github/actions/setup
       - run: .ci/nightly ${{ matrix.run }}
-      - if: failure() && matrix.run == 'fuzzing'
+      - if: failure() && matrix.run == 'fuzz'
         uses: actions/upload-artifact@v4
         with:
           name: fuzz-inputs

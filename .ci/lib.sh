@@ -1,0 +1,88 @@
+# Sourced by the scripts that run checks, from the root of the checkout.
+. .ci/origin.sh
+
+# The released commits, oldest first. Every later commit has to support their API and their data.
+releases=(900c330 c73c0b5 5f15072)
+last_release=${releases[${#releases[@]} - 1]}
+
+# The packages whose short tests run on other platforms. The other tests need Unix signals, or test
+# nothing that depends on the system.
+portable=(./raft ./ledger/... ./snapshot/... ./statemachine/... ./node/... ./kv/... ./client/... ./secure/...
+	./internal/clock ./internal/fs/... ./internal/listen)
+
+# Stamping binaries with the commit needs a repository that git trusts, which a CI checkout may not be.
+# The steps vet and modules run all of go vet, so go test need not run a part of it again.
+export GOFLAGS="${GOFLAGS:-} -buildvcs=false -vet=off"
+
+# Releases are built without cgo, so that is the build to check.
+export CGO_ENABLED=0
+
+# Compiling takes most of the time. It takes about a third less without debug information, and with
+# fewer garbage collections.
+GOFLAGS+=" -gcflags=all=-dwarf=false"
+export GOGC=400
+
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/ledgerkv
+
+say() { printf '\n==> %s\n' "$*"; }
+
+# missing WHAT reports that a check can't run. With CI=true it ends the script. Otherwise it returns 1.
+missing() {
+	if [ "${CI:-}" = true ]; then
+		echo "this check needs $1" >&2
+		exit 1
+	fi
+	echo "==> WARNING: A CHECK DOES NOT RUN, because it needs $1" >&2
+	return 1
+}
+
+# need 'PACKAGES' COMMAND... installs the Debian packages unless the command succeeds. See missing.
+need() {
+	local packages apt=(apt-get)
+	read -ra packages <<<"$1"
+	shift
+	"$@" >/dev/null 2>&1 && return
+	echo "installing ${packages[*]}"
+	[ "$(id -u)" = 0 ] || [ "${CI:-}" != true ] || apt=(sudo -n apt-get)
+	"${apt[@]}" update -qq || true
+	"${apt[@]}" install -y -qq --no-install-recommends -o DPkg::Lock::Timeout=600 "${packages[@]}" >/dev/null || true
+	"$@" >/dev/null 2>&1 || missing "${packages[*]}, which can't be installed here"
+}
+
+# need_history fetches the older commits if the clone is shallow. See missing.
+need_history() {
+	[ "$(git rev-parse --is-shallow-repository)" != true ] || git fetch -q --unshallow || missing "the full Git history"
+}
+
+# go_tool PACKAGE VERSION prints the path of a Go program, and installs it if necessary.
+go_tool() {
+	local dir
+	dir=$cache/${1##*/}-$2-$(go env GOVERSION)
+	[ -x "$dir/${1##*/}" ] || GOBIN=$dir go install "$1@$2" >&2 || return
+	echo "$dir/${1##*/}"
+}
+
+# released_tree COMMIT prints the path of the commit's tree, and extracts the tree if necessary. The path
+# is the same in every run, because the build cache depends on it.
+released_tree() {
+	local new
+	if [ ! -d "$cache/$1" ]; then
+		mkdir -p "$cache" && new=$(mktemp -d "$cache/new.XXXXXX") || return
+		git archive --prefix "$1/" "$1" | tar -x -C "$new" || return
+		mv "$new/$1" "$cache" || [ -d "$cache/$1" ] || return # Another step may have been faster.
+		rm -rf "$new"
+	fi
+	echo "$cache/$1"
+}
+
+# check_names 'KNOWN' NAME... ends the script if a name is not among the known ones.
+check_names() {
+	local known=$1 name
+	shift
+	for name in "$@"; do
+		if [[ " $known " != *" $name "* ]]; then
+			echo "unknown step $name; the steps are $known" >&2
+			exit 2
+		fi
+	done
+}

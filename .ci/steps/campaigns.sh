@@ -1,0 +1,54 @@
+# The steps of .ci/check that search for bugs at length. Only .ci/nightly runs them by default.
+
+step_long() {
+	say "the random tests, with more seeds"
+	GOFLAGS+=" -tags=long -count=1 -timeout=1h"
+	go test ./internal/harness/sim -run 'TestFreshSeeds|TestFixedSeeds|TestTheSameSeed|TestPowerCut$' -world.fresh 20 -world.fixed 80 -world.twice 10 -power.every 47
+	go test ./internal/harness/sim -run 'UnderFaults$' -join-seeds 10 -tenant-seeds 10
+	go run ./internal/harness/sim/cmd/sim -damage -seeds 1..100 -shrink 0 -jobs 2
+	go test ./internal/harness/sim/clients -seeds 20
+	go test ./ledger -run 'PowerCut|TestFlipEveryByte' -crash.seeds 8 -flip.every 1
+	go test ./ledger/topics -run 'TestModel' -model.seeds 60
+	go test ./raft/rafttest -run 'TestSimulate' -seeds 600
+	go test ./internal/fs/journal -run 'TestPowerCuts' -power.seeds 400
+	go test ./statemachine/pebble -run 'TestConformance|TestPowerCuts|TestNoFailedIO' -count 2
+	go test ./internal/harness/chaos -run 'TestImageReturn|TestShort' -chaos.engines btree,pebble -chaos.rounds 1 -chaos.for 20s
+	need_c_compiler || return 0
+	CGO_ENABLED=1 go run -race ./internal/harness/sim/cmd/sim -seeds 1..24 -jobs 2
+}
+
+# Ten of the mutants that are noticed within the first seeds; the step mutants runs all of them.
+step_mutants-short() {
+	say "known bugs are noticed: ten mutants"
+	go run ./internal/harness/sim/mutants -jobs 2 -limit 1m -only \
+		"vote-granted-twice,predecessor-by-index-only,whole-log-acknowledged,heartbeat-commits-what-is-not-there,leader-counts-itself-unsynced,\
+acknowledged-before-sync,read-before-the-terms-first-commit,read-joins-a-round-under-way,group-file-not-flushed,mark-not-lowered"
+}
+
+step_mutants() {
+	say "known bugs are noticed: all mutants"
+	go run ./internal/harness/sim/mutants -results mutants.results
+}
+
+step_simulator() {
+	say "an hour of fresh simulator seeds, and 500 seeds with real clients"
+	go run ./internal/harness/sim/cmd/sim -for 1h -jobs "$(getconf _NPROCESSORS_ONLN)"
+	go test -tags long ./internal/harness/sim/clients -seeds 500 -timeout 2h
+}
+
+step_chaos() {
+	say "half an hour of faults in real processes"
+	go run ./internal/harness/chaos -for 30m
+}
+
+step_broker() {
+	say "a topic moves from RocketMQ's broker, and ours survives twenty minutes of faults"
+	need_java || return 0
+	go test -C interop/rocketmq -tags long,move -run 'TestMoveFromRocketMQ|TestGoChaos' -chaos 20m -timeout 1h .
+}
+
+step_fuzz() {
+	say "mutated inputs for each fuzz target"
+	.ci/fuzz 2000
+	[ -z "$long" ] || .ci/fuzz 2m
+}

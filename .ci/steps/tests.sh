@@ -1,0 +1,171 @@
+# The steps of .ci/check that run tests.
+
+need_c_compiler() { need 'gcc libc6-dev' command -v "$(go env CC | cut -d' ' -f1)"; }
+
+need_java() { need default-jdk-headless command -v javac && need maven command -v mvn; }
+
+need_python() {
+	[ "$(uname -sm)" = "Linux x86_64" ] || missing "Linux on x86-64, for RocketMQ's Python client" || return
+	need python3-venv python3 -c 'import ensurepip, venv'
+}
+
+# go_test ARGS... is go test with the sizes and seeds of the selected form, and without cached results.
+go_test() {
+	if [ -n "$long" ]; then
+		go test -count=1 -timeout 1h -tags long "$@"
+	else
+		KVTEST_SEED=1 LEDGERKV_SEED=1 go test -count=1 -timeout 15m "$@"
+	fi
+}
+
+# build_programs builds the programs that internal/harness/testproc starts, once for all steps.
+build_programs() {
+	export LEDGERKV_BIN=$tmp/ledgerkv LEDGERKV_BROKER_BIN=$tmp/broker
+	[ -x "$LEDGERKV_BROKER_BIN" ] || go build -ldflags=-s -o "$tmp/" ./cmd/ledgerkv ./examples/broker
+}
+
+step_test() {
+	say "the tests of the three modules"
+	if [ -n "$long" ]; then
+		build_programs
+		go_test work
+	else
+		.ci/test
+	fi
+}
+
+# The workflows run this step on macOS and Windows.
+step_short() {
+	say "the short tests of the library"
+	go_test -short "${portable[@]}"
+}
+
+step_arm64() { .ci/platforms arm64; }
+
+step_windows() { .ci/platforms windows; }
+
+# The workspace raises the library's dependencies to the server's versions. Embedders get those in
+# the root go.mod, so the packages that link any of them are tested with these too.
+step_library() {
+	say "the library builds and passes its short tests without the workspace"
+	export GOWORK=off
+	go build ./...
+	go_test -short -skip '^TestEveryOrder$' \
+		./client/... ./kv/... ./statemachine/... ./internal/kvmachine ./internal/text/... ./internal/backup/...
+}
+
+# Both forms omit code with one goroutine (the core, the simulator, parsers), the benchmark, and the
+# chaos tests, whose programs are built without the detector. The short form tests only the library.
+step_race() {
+	say "the short tests under the race detector"
+	need_c_compiler || return 0
+	local packages shuffle=on
+	local omitted='raft|kv/model|statemachine/image|internal/harness/(sim|lint|fuzz|chaos)|bench|cmd/ledgerkv/internal'
+	if [ -z "$long" ]; then
+		omitted+='|cmd|examples|kv/etcd|internal/harness'
+		shuffle=1
+	fi
+	packages=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' work |
+		grep -vE "^$library/($omitted)(/|\$)")
+	go build -o "$tmp/" ./internal/harness/racesplit
+	CGO_ENABLED=1 go_test -race -exec "$tmp/racesplit" -short -shuffle "$shuffle" $packages
+}
+
+step_upgrade() {
+	[ -n "$long" ] || releases=("$last_release")
+	say "clusters of ${releases[*]} are upgraded under load, and commands behave as in $last_release"
+	need_history || return 0
+	local release tree tests
+	for release in "${releases[@]}"; do
+		tree=$(released_tree "$release")
+		go build -C "$tree" -ldflags=-s -o "$tmp/ledgerkv-$release" ./cmd/ledgerkv
+		tests='TestAClusterIsClosed|TestRollingUpgrade'
+		[ "$release" != "$last_release" ] || tests+='|TestCommandsMatchTheRelease'
+		go_test -tags "$all_tags" ./cmd/ledgerkv -run "$tests" -released "$tmp/ledgerkv-$release"
+	done
+}
+
+step_installation() {
+	say "LedgerKV can be installed and imported"
+	need_history || return 0
+	if [ -n "$long" ]; then
+		.ci/install
+	else
+		.ci/install binary embedding
+	fi
+}
+
+# Without -trimpath, the short form finds every package in the build cache.
+step_package() {
+	say "the release builds, installs and runs"
+	if [ -n "$long" ]; then
+		packaging/release --out "$tmp/dist"
+	else
+		packaging/release --out "$tmp/dist" --platform "$(go env GOOS)/$(go env GOARCH)" --no-trimpath
+	fi
+	packaging/test "$tmp/dist"
+}
+
+step_memory() {
+	say "a server stays within its memory while clients flood its ports"
+	build_programs
+	unset GOGC
+	go_test -tags "$all_tags" -run TestMemoryStaysBounded -v ./kv/etcd
+}
+
+step_drill() {
+	say "a cluster under load archives to a real S3 server, loses every disk, and is restored"
+	local rclone
+	rclone=$(.ci/tool rclone)
+	RCLONE=$rclone go_test -tags "$all_tags" -run 'TestDrill|TestRealS3' -v \
+		./cmd/ledgerkv ./cmd/ledgerkv/internal/destination
+}
+
+step_deploy() {
+	say "the nodes of the Helm chart and of the Compose file run as processes"
+	go_test -tags "$all_tags" -run 'TestChart|TestCompose' ./cmd/ledgerkv
+}
+
+step_interop() {
+	say "members that run the core and members that run etcd/raft in one group"
+	cd interop/etcd/raft
+	go test -count=1 ./...
+	[ -z "$long" ] || go_test -v ./...
+}
+
+step_etcd() {
+	say "etcd's client, etcdctl and import-etcd work with LedgerKV"
+	build_programs
+	cd interop/etcd/clients
+	go_test ./...
+	cd ../programs
+	go_test -run 'Etcdctl|Import' .
+}
+
+step_clients() {
+	say "RocketMQ's official clients use examples/broker while its masters are killed"
+	build_programs
+	local flags=(-run '^Test(Go|GoRequestReply|Java|JavaWhileMastersDie|DLedgerClient|Python)$' -number 2000)
+	[ -z "$long" ] || flags=(-run .)
+	if ! need_java; then
+		flags=(-run TestGo)
+	elif ! need_python; then
+		flags+=(-skip TestPython)
+	fi
+	cd interop/rocketmq
+	go_test ./internal/...
+	go_test . "${flags[@]}"
+}
+
+# PAGE_SCREENSHOTS may name a directory for screenshots.
+step_page() {
+	say "the console in Chromium, while the leader is killed"
+	need chromium command -v "${CHROMIUM:-chromium}" chromium-browser google-chrome || return 0
+	build_programs
+	cd interop/browser
+	if [ -n "$long" ]; then
+		go_test ./...
+	else
+		go_test -skip LargeStore ./...
+	fi
+}
