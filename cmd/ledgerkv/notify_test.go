@@ -8,40 +8,51 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // startNotifying starts the first node of three, with NOTIFY_SOCKET set. The others never start.
-func startNotifying(t *testing.T, socket string) (p *proc, client string) {
+func startNotifying(t *testing.T, socket string, env ...string) (p *proc, client string) {
 	base := freeBase(t)
 	address := func(offset int) string { return fmt.Sprintf("127.0.0.1:%d", base+offset) }
 	peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", address(2), address(12), address(22))
 	clients := fmt.Sprintf("n1=%s,n2=%s,n3=%s", address(1), address(11), address(21))
-	return startCommand(t, exec.Command("env", "NOTIFY_SOCKET="+socket, os.Args[0], "server", "--dir", t.TempDir(),
-		"--id", "n1", "--peers", peers, "--clients", clients, "--admin", address(3))), address(1)
+	cmd := exec.Command("env", "NOTIFY_SOCKET="+socket, os.Args[0], "server", "--dir", t.TempDir(),
+		"--id", "n1", "--peers", peers, "--clients", clients, "--admin", address(3))
+	cmd.Args = slices.Insert(cmd.Args, 1, env...)
+	return startCommand(t, cmd), address(1)
 }
 
-func TestTheFirstNodeOfThreeTellsSystemdThatItIsReady(t *testing.T) {
-	t.Parallel()
+// listenAsSystemd returns a socket for notifications, and a function that waits for the next one.
+func listenAsSystemd(t *testing.T) (socket string, next func() string) {
 	dir, err := os.MkdirTemp("", "notify") // the path of t.TempDir can be too long for a socket
 	require.NoError(t, err)
-	defer os.RemoveAll(dir)
+	t.Cleanup(func() { os.RemoveAll(dir) })
 	systemd, err := net.ListenPacket("unixgram", filepath.Join(dir, "socket"))
 	require.NoError(t, err)
-	defer systemd.Close()
-	next := func() string {
+	t.Cleanup(func() { systemd.Close() })
+	return systemd.LocalAddr().String(), func() string {
 		require.NoError(t, systemd.SetReadDeadline(time.Now().Add(patience)))
 		message := make([]byte, 256)
 		n, _, err := systemd.ReadFrom(message)
 		require.NoError(t, err)
 		return string(message[:n])
 	}
+}
 
-	p, client := startNotifying(t, systemd.LocalAddr().String())
+func TestTheFirstNodeOfThreeTellsSystemdThatItIsReady(t *testing.T) {
+	t.Parallel()
+	socket, next := listenAsSystemd(t)
+	p, client := startNotifying(t, socket)
 	require.Equal(t, "READY=1", next())
 	conn, err := net.Dial("tcp", client)
 	require.NoError(t, err)
@@ -58,4 +69,54 @@ func TestANodeRunsWithoutItsServiceManager(t *testing.T) {
 	p.line(t, "n1 pid=")
 	p.signal(t, syscall.SIGTERM)
 	require.Zero(t, p.end(t))
+}
+
+func TestANodeWithoutALeaderSendsHeartbeatsOnceItIsReady(t *testing.T) {
+	t.Parallel()
+	socket, next := listenAsSystemd(t)
+	p, _ := startNotifying(t, socket, "WATCHDOG_USEC=400000")
+	require.Equal(t, []string{"READY=1", "WATCHDOG=1", "WATCHDOG=1"}, []string{next(), next(), next()})
+	p.signal(t, syscall.SIGTERM)
+	for state := next(); state != "STOPPING=1"; state = next() {
+		require.Equal(t, "WATCHDOG=1", state)
+	}
+	require.Zero(t, p.end(t))
+}
+
+func TestAStalledLoopWithholdsHeartbeatsExceptDuringShutdown(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var stalled, beats atomic.Int64
+		loops := func() []node.LoopState {
+			return []node.LoopState{{Name: "ticker"}, {Name: "syncer", Stalled: time.Duration(stalled.Load())}}
+		}
+		beatsPerMinute := func(stall time.Duration) int {
+			stalled.Store(int64(stall))
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			return int(beats.Swap(0))
+		}
+		stopping := make(chan struct{})
+		stop := startHeartbeat(time.Minute, loops, stopping, func() { beats.Add(1) })
+		defer stop()
+		require.Equal(t, 4, beatsPerMinute(0))
+		require.Zero(t, beatsPerMinute(time.Minute))
+		require.Equal(t, 4, beatsPerMinute(0), "the loop has resumed")
+		close(stopping)
+		require.Equal(t, 4, beatsPerMinute(time.Minute))
+	})
+}
+
+func TestTheWatchdogNeedsAValidTimeoutForThisProcess(t *testing.T) {
+	t.Parallel()
+	timeout := func(micros, pid string) time.Duration {
+		env := map[string]string{"WATCHDOG_USEC": micros, "WATCHDOG_PID": pid}
+		return watchdogTimeout(func(key string) string { return env[key] })
+	}
+	require.Equal(t, time.Minute, timeout("60000000", ""))
+	require.Equal(t, time.Minute, timeout("60000000", fmt.Sprint(os.Getpid())))
+	require.Zero(t, timeout("60000000", fmt.Sprint(os.Getppid())))
+	for _, micros := range []string{"", "0", "-1", "1m", "9223372036854775807", "18446744073709551615"} {
+		require.Zero(t, timeout(micros, ""), micros)
+	}
 }

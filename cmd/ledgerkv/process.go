@@ -82,6 +82,9 @@ func serve(ctx context.Context, end context.CancelCauseFunc, dir string, c *conf
 		return withAdvice(err)
 	}
 	notifySystemd(log, stateReady)
+	stopHeartbeat := startHeartbeat(watchdogTimeout(os.Getenv), h.Node().LoopStates, ctx.Done(),
+		func() { notifySystemd(log, stateAlive) })
+	defer stopHeartbeat()
 	h.Go("print the node's addresses", func(context.Context) error { return announce(call.Out, h, c) })
 	select {
 	case <-ctx.Done():
