@@ -112,8 +112,15 @@ func (w *Writer) Flush() error {
 
 func (w *Writer) write() (written int64, err error) {
 	if _, ok := w.stream.(*net.TCPConn); ok || len(w.buffers) == 1 {
-		w.flushing = w.buffers
-		return w.flushing.WriteTo(w.stream)
+		// Go applies this limit on Unix, but not on Windows, where Wine refuses more.
+		const maxBuffers = 1024
+		for i := 0; i < len(w.buffers) && err == nil; i += maxBuffers {
+			var n int64
+			w.flushing = w.buffers[i:min(i+maxBuffers, len(w.buffers))]
+			n, err = w.flushing.WriteTo(w.stream)
+			written += n
+		}
+		return written, err
 	}
 	send := func(b []byte) {
 		if len(b) > 0 && err == nil {
