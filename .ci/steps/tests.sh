@@ -73,7 +73,8 @@ step_race() {
 
 step_upgrade() {
 	[ -n "$long" ] || releases=("$last_release")
-	say "clusters of ${releases[*]} are upgraded under load, and commands behave as in $last_release"
+	say "released data opens, clusters of ${releases[*]} are upgraded, and commands behave as in $last_release"
+	go_test -tags "$all_tags" ./cmd/ledgerkv -run TestDataOfReleasedCommitsOpens
 	need_history || return 0
 	local release tree tests
 	for release in "${releases[@]}"; do

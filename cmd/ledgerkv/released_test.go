@@ -13,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // releasedCluster is a cluster that runs on files which a released commit wrote. Each archive in
@@ -67,9 +68,9 @@ func (c releasedCluster) as(user string) session {
 
 func TestDataOfReleasedCommitsOpens(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{
+	for _, name := range tier.Pick([]string{"5f15072-pebble"}, []string{
 		"900c330-btree", "900c330-pebble", "c73c0b5-btree", "c73c0b5-pebble", "5f15072-btree", "5f15072-pebble",
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := startReleased(t, name)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -10,7 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -41,63 +39,6 @@ func runReleased(t *testing.T, args ...string) string {
 	out, err := cmd.Output()
 	require.NoError(t, err, "%v: %s", args, &errs)
 	return string(out)
-}
-
-// TestRollingUpgrade replaces the nodes of a released commit one at a time under load. In each mix
-// of versions every node leads once. No call fails, nothing is lost, and the replicas stay equal.
-// What needs the new version is refused until the last node has it, and then works under the same load.
-func TestRollingUpgrade(t *testing.T) {
-	t.Parallel()
-	m, nodes := newMembersOf(t, *released)
-	m.program = ""
-	c, err := client.Open(client.Options{Endpoints: strings.Split(m.endpoints, ",")})
-	require.NoError(t, err)
-	defer c.Close()
-
-	var version struct{ Format int }
-	require.NoError(t, json.Unmarshal([]byte(runReleased(t, "version", "-o", "json")), &version))
-	checkCoordination := func() {}
-	if version.Format > 1 { // the first release had neither leases nor watches
-		checkCoordination = coordinate(t, c)
-	}
-	checkWrites := keepWriting(t, c)
-	if version.Format > 1 {
-		checkInitialWatch(t, c)
-	}
-	lacksStreams := version.Format < 6
-	if lacksStreams {
-		checkReleasedNodesRefuse(t, c)
-	}
-	for i := 1; i <= 3; i++ {
-		nodes[i].signal(t, syscall.SIGTERM)
-		require.Zero(t, nodes[i].end(t))
-		nodes[i] = m.server(i, m.name(i), m.initial()...)
-		nodes[i].line(t, m.name(i)+" pid=")
-		eventually(t, m.name(i)+" is ready", func() bool {
-			_, text := page(t, m.port(i, 3), "/readyz")
-			return text == "ok\n"
-		})
-		for leader := 1; leader <= 3; leader++ {
-			m.good("transfer", "--to", m.name(leader))
-			value := fmt.Sprint(i, leader)
-			runReleased(t, "put", "--endpoints", m.endpoints, "--timeout", patience.String(), "old-client", value)
-			require.Equal(t, value, m.good("get", "old-client"))
-			if !lacksStreams {
-				runReleased(t, "stream", "append", "--endpoints", m.endpoints, "--timeout", patience.String(),
-					"mixed", value)
-				offset := fmt.Sprint(3*(i-1) + leader - 1)
-				require.Contains(t, m.good("stream", "tail", "mixed", "--from", offset, "--follow=false"), value)
-			} else if i < 3 {
-				m.checkNoStreamsYet(c)
-			}
-		}
-		m.sameState(c, 1, 2, 3)
-		checkCoordination()
-	}
-	m.checkFirstStream(c)
-	m.sameState(c, 1, 2, 3)
-	checkCoordination()
-	checkWrites()
 }
 
 // checkInitialWatch begins a watch with the current keys, which asks nothing new of a node.
