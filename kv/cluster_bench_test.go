@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"io"
 	"log/slog"
-	"net"
 	"runtime"
 	"slices"
 	"sync"
@@ -17,16 +16,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
 // benchPeers returns three members with free ports.
 func benchPeers(b *testing.B) (peers []kv.Peer) {
 	for i := range 3 {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(b, err)
-		peers = append(peers, kv.Peer{ID: kv.NodeID(fmt.Sprintf("n%d", i+1)), Address: l.Addr().String()})
-		require.NoError(b, l.Close())
+		peers = append(peers, kv.Peer{ID: kv.NodeID(fmt.Sprintf("n%d", i+1)), Address: testproc.Address(b)})
 	}
 	return peers
 }
