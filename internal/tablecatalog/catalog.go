@@ -1,0 +1,152 @@
+package tablecatalog
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+const (
+	// Format is the version of a table's layout.
+	Format = 1
+	// MaxNameBytes limits the names of tables, indexes and migrations.
+	MaxNameBytes = 128
+)
+
+// Catalog records what every writer of a table has to maintain. Each write reads it, so a change
+// conflicts with all writes in flight.
+//
+// Release 5f15072 drops the fields that it does not know when it rewrites a catalog: Encoding, Marks,
+// Lagging and Rebuild. So their absence must always be safe.
+type Catalog struct {
+	Format int `json:"format"`
+	// TTL is set once a row has had a TTL. Until then writers don't look for a lease to revoke.
+	TTL      bool     `json:"ttl,omitempty"`
+	Encoding Encoding `json:"encoding,omitzero"`
+	// Indexes is shared between goroutines, so don't modify it; see With.
+	Indexes map[string]Index `json:"indexes,omitempty"`
+}
+
+// Encoding describes how a table's rows are encoded.
+type Encoding struct {
+	// Codec is "msgpack", "json" or "custom".
+	Codec string `json:"codec"`
+	// Key lists the class of each field of a row's key, separated by commas.
+	Key string `json:"key"`
+	// Value is the class of the values, or empty if that is unknown.
+	Value string `json:"value,omitempty"`
+}
+
+// State is the state of an index.
+type State string
+
+const (
+	// Unbuilt indexes are ignored by writers. The record remains so that a dropped index is not
+	// created again by the puts of a program that still declares it.
+	Unbuilt State = "unbuilt"
+	// Building indexes are maintained by writers, but lack the entries of some rows.
+	Building State = "building"
+	// Ready indexes have the entries of all rows.
+	Ready State = "ready"
+)
+
+// Index is an index in the catalog.
+type Index struct {
+	State State `json:"state"`
+	// Generation rises with each build and is part of the index's keys, so that deleting a dropped
+	// index cannot touch its successor.
+	Generation uint64 `json:"generation"`
+	Definition
+	// Marks lets a writer that lacks the index mark its rows as pending, instead of failing.
+	Marks bool `json:"marks,omitempty"`
+	// Lagging means that a Building index lacks only the entries of pending rows.
+	Lagging bool `json:"lagging,omitempty"`
+	// Rebuild means that a restore or an undo has invalidated the index. Its next user builds it.
+	Rebuild bool `json:"rebuild,omitempty"`
+}
+
+// Definition is the part of an index's declaration that programs can compare.
+type Definition struct {
+	// Type lists the class of each field of the index value, separated by commas.
+	Type   string `json:"type,omitempty"`
+	Unique bool   `json:"unique,omitempty"`
+}
+
+func (d Definition) String() string {
+	if d.Unique {
+		return "unique (" + d.Type + ")"
+	}
+	return "(" + d.Type + ")"
+}
+
+// Maintained reports whether writers have to update the index.
+func (x Index) Maintained() bool { return x.State == Building || x.State == Ready }
+
+// Built reports whether every row either has its entries or is pending.
+func (x Index) Built() bool { return x.State == Ready || x.State == Building && x.Lagging }
+
+// With returns a copy in which the named index has this record.
+func (c Catalog) With(name string, x Index) Catalog {
+	indexes := map[string]Index{}
+	maps.Copy(indexes, c.Indexes)
+	indexes[name] = x
+	c.Indexes = indexes
+	return c
+}
+
+// Marshal encodes the catalog.
+func (c Catalog) Marshal() []byte {
+	data, _ := json.Marshal(c) // Strings, numbers and booleans always encode.
+	return data
+}
+
+// Parse decodes and checks a catalog.
+func Parse(data []byte) (Catalog, error) {
+	var c Catalog
+	if err := json.Unmarshal(data, &c); err != nil {
+		return Catalog{}, err
+	}
+	if c.Format != Format {
+		return Catalog{}, fmt.Errorf("expected format %d, found %d", Format, c.Format)
+	}
+	for name, x := range c.Indexes {
+		if err := CheckName(name); err != nil {
+			return Catalog{}, err
+		}
+		if !x.Maintained() && x.State != Unbuilt {
+			return Catalog{}, fmt.Errorf("index %s has the unknown state %q", name, x.State)
+		}
+	}
+	return c, nil
+}
+
+// CheckName checks the name of an index or a migration.
+func CheckName(name string) error {
+	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-."
+	if name == "" || len(name) > MaxNameBytes || strings.Trim(name, allowed) != "" {
+		return fmt.Errorf("expected a name of 1 to %d letters, digits, '_', '-' or '.', found %q", MaxNameBytes, name)
+	}
+	return nil
+}
+
+// sections are the words that follow a table's name and a slash in its keys.
+var sections = []string{"catalog", "row", "index", "ttl", "expiry", "migration"}
+
+// CheckTableName checks the name of a table: one or more names, separated by slashes. Only the first
+// may be one of the sections, so that the keys of two tables never overlap.
+func CheckTableName(name string) error {
+	if len(name) > MaxNameBytes {
+		return CheckName(name)
+	}
+	for i, part := range strings.Split(name, "/") {
+		if err := CheckName(part); err != nil {
+			return err
+		}
+		if i > 0 && slices.Contains(sections, part) {
+			return fmt.Errorf("expected none of %s after a slash, found %q", strings.Join(sections, ", "), part)
+		}
+	}
+	return nil
+}
