@@ -116,6 +116,7 @@ func (c *Client) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 	if err := checkSize("transaction", model.MaxEntryBytes, sizeOf(txn)); err != nil {
 		return TxnResult{}, err
 	}
+	ctx = once.Restore(ctx, &txn)
 	if once.Requested(ctx) && !txn.ReadOnly() {
 		return c.implicit.Txn(ctx, txn)
 	}

@@ -34,6 +34,7 @@ import (
 // If indexing falls behind, each appending transaction waits for up to a second. If indexing falls
 // further behind, appends fail with ErrBusy.
 func (s *Store) Txn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
+	ctx = once.Restore(ctx, &txn)
 	if once.Requested(ctx) && !txn.ReadOnly() {
 		return s.implicit.Txn(ctx, txn)
 	}

@@ -24,7 +24,7 @@ const (
 type requestKey struct{}
 
 // Request returns a context that asks for exactly-once execution of the transactions that are sent
-// with it. As part of the context, the request passes through any wrapper of a store.
+// with it. The request passes through a wrapper that rebuilds the transaction; see also Mark.
 func Request(ctx context.Context) context.Context { return context.WithValue(ctx, requestKey{}, true) }
 
 // Requested reports whether ctx comes from Request, and its write is not yet part of a session.

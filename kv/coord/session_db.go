@@ -37,20 +37,6 @@ func (s *Session) GetWith(ctx context.Context, key []byte, opts model.GetOptions
 	return model.GetResult{Item: item, Revision: r.Revision, Applied: r.Applied}, err
 }
 
-// Put sets key to value, exactly once. It returns the same errors as [Session.Txn].
-func (s *Session) Put(ctx context.Context, key, value []byte) (model.Revision, error) {
-	return s.PutWith(ctx, key, value, model.PutOptions{})
-}
-
-// PutWith sets key to value, exactly once. It returns the same errors as Txn.
-func (s *Session) PutWith(ctx context.Context, key, value []byte, opts model.PutOptions) (model.Revision, error) {
-	return write(ctx, s, func(ctx context.Context) (model.Revision, error) {
-		revision, err := s.Store.PutWith(ctx, key, value, opts)
-		s.relyOn(revision)
-		return revision, err
-	})
-}
-
 // Txn executes a transaction, exactly once. A transaction that has a write operation may read at
 // most model.MaxSessionReadBytes.
 //
@@ -59,6 +45,9 @@ func (s *Session) PutWith(ctx context.Context, key, value []byte, opts model.Put
 // refuses the retry.
 func (s *Session) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
 	if txn.ReadOnly() {
+		return s.Store.Txn(ctx, txn)
+	}
+	if w, _ := once.MarkOf(&txn); w.ID != 0 { // Another session has numbered the write; see underlyingStore.
 		return s.Store.Txn(ctx, txn)
 	}
 	return write(ctx, s, func(ctx context.Context) (model.TxnResult, error) { return s.commit(ctx, txn) })

@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -43,6 +45,9 @@ func (s *Session) relyOn(revision model.Revision) {
 
 // commit executes a transaction that writes on the store, and relies on its revision.
 func (s *Session) commit(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
+	if w := session.Of(ctx); w.ID != 0 {
+		txn = once.Mark(txn, w)
+	}
 	r, err := s.Store.Txn(ctx, txn)
 	s.relyOn(r.Revision)
 	return r, err

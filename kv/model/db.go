@@ -18,8 +18,8 @@ import (
 //
 // A DB does not keep the slices that it is passed. Slices in results belong to the caller.
 //
-// To add behavior to a DB, embed it in a struct and override methods. Pass ctx on to the embedded
-// DB. A coord.Session stores values in ctx that keep a retried write from being applied twice.
+// To add behavior to a DB, embed it in a struct and override methods. A transaction is still applied
+// exactly once if the wrapper passes on either ctx or the Txn's Reservation.
 type DB interface {
 	// Get reads the newest value of key, linearizably. It fails with ErrNotFound if the key does
 	// not exist.

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -23,6 +24,27 @@ func below(key, to []byte) bool { return to == nil || bytes.Compare(key, to) < 0
 func successor(key []byte) []byte { return slices.Concat(key, []byte{0}) }
 
 func (r interval) empty() bool { return !below(r.from, r.to) }
+
+func (r interval) intersect(other interval) interval {
+	if bytes.Compare(other.from, r.from) > 0 {
+		r.from = other.from
+	}
+	if other.to != nil && below(other.to, r.to) {
+		r.to = other.to
+	}
+	return r
+}
+
+// String names the keys in an error message.
+func (r interval) String() string {
+	switch {
+	case r.to == nil:
+		return fmt.Sprintf("the range from %.200q", r.from)
+	case bytes.Equal(r.to, successor(r.from)):
+		return fmt.Sprintf("key %.200q", r.from)
+	}
+	return fmt.Sprintf("the range [%.200q, %.200q)", r.from, r.to)
+}
 
 // intervals are sorted and disjoint. They are replaced, never modified, so a copy is a snapshot.
 type intervals []interval
@@ -80,6 +102,9 @@ type entry struct {
 	// a missing key. It has no Key, and its Value only if cached is set.
 	read, cached bool
 	stored       model.Item
+	// previousRead is the entry that was read before this one. It, key and stored never change once the
+	// entry is read, so nested Updates can use them without a lock.
+	previousRead *entry
 }
 
 // buffer holds a transaction's point reads and its writes.
@@ -134,6 +159,12 @@ func (b *buffer) deletes(key []byte) bool {
 		return e.kind == model.OpDelete
 	}
 	return b.cleared.contain(key)
+}
+
+// Wrote reports whether the transaction has put, deleted or added to key, or deleted a range with it.
+func (b *buffer) Wrote(key []byte) bool {
+	e := b.find(key)
+	return e != nil && e.kind != 0 || b.cleared.contain(key)
 }
 
 // clear deletes a range.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/once"
+	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -141,6 +142,6 @@ func (tx *Tx) releaseReservation() {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(tx.ctx), releaseTimeout)
 	defer cancel()
-	release := model.Txn{Reservation: model.Reservation{ID: tx.contention.id}}
+	release := once.Mark(model.Txn{Reservation: model.Reservation{ID: tx.contention.id}}, session.Write{})
 	_, _ = tx.db.Txn(once.Request(ctx), release) // If it fails, the reservation expires.
 }

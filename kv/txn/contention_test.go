@@ -202,7 +202,9 @@ func TestAnUpdateThatHangsDelaysOthersBriefly(t *testing.T) {
 		var delay time.Duration
 		require.NoError(t, reserveAccount(t.Context(), c.Client(), other, func(*txn.Tx) error {
 			if delay == 0 {
-				delay = delayOfUpdate(t, other)
+				var competitor sync.WaitGroup // On this goroutine, its Update would be a nested one.
+				competitor.Go(func() { delay = delayOfUpdate(t, other) })
+				competitor.Wait()
 			}
 			return nil
 		}))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -70,6 +71,9 @@ func (tx *Tx) load(key []byte, e *entry) (model.Item, error) {
 			return model.Item{}, err
 		}
 	}
+	if txscope.Of(tx).Untracked {
+		return result.Item, tx.err
+	}
 	if !tx.readOnly || len(tx.buffer.entries) < model.MaxOps { // Read needs entries only as a cache.
 		tx.noteRead(tx.buffer.entry(key), result.Item)
 	}
@@ -77,7 +81,10 @@ func (tx *Tx) load(key []byte, e *entry) (model.Item, error) {
 }
 
 func (tx *Tx) noteRead(e *entry, item model.Item) {
-	if !e.read && !tx.readOnly {
+	if e.read {
+		return
+	}
+	if !tx.readOnly {
 		tx.charge(1, 0)
 	}
 	e.read, e.stored = true, item
@@ -85,6 +92,8 @@ func (tx *Tx) noteRead(e *entry, item model.Item) {
 	if size := tx.buffer.cachedBytes + len(item.Value); size <= maxCachedBytes {
 		e.cached, e.stored.Value, tx.buffer.cachedBytes = true, bytes.Clone(item.Value), size
 	}
+	e.previousRead = tx.nesting.lastRead.Load()
+	tx.nesting.lastRead.Store(e)
 }
 
 // charge counts comparisons and visited keys, and fails the transaction once it could not commit.

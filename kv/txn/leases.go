@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/once"
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -56,6 +57,12 @@ func (tx *Tx) Revoke(id model.LeaseID) {
 	if tx.writable(model.ValidateLease(id)) {
 		tx.revokes = append(tx.revokes, id)
 	}
+}
+
+// lostLease reports whether another attempt can replace the lease that the commit did not find.
+func (tx *Tx) lostLease() bool {
+	lost := txscope.Of(tx).LeaseLost
+	return lost != nil && lost() || tx.lostGrant()
 }
 
 // lostGrant reports whether a lease that Grant returned in this attempt has expired.

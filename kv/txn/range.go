@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -73,9 +74,12 @@ func (tx *Tx) Count(opts model.RangeOptions) (count int, err error) {
 	return result.Count, tx.err
 }
 
+// tracking reports whether the commit checks a range that begins now.
+func (tx *Tx) tracking() bool { return !tx.readOnly && !txscope.Of(tx).Untracked }
+
 // track adds a span to those that the commit checks.
 func (tx *Tx) track(s *span) {
-	if !tx.readOnly {
+	if tx.tracking() {
 		tx.spans = append(tx.spans, s)
 		tx.charge(2, s.count)
 	}
@@ -104,6 +108,8 @@ type scan struct {
 	// covered is the part of keys that the scan has passed. bound is the memory of its moving end.
 	covered *span
 	bound   []byte
+	// tracked is set if the commit checks covered.
+	tracked bool
 }
 
 func (tx *Tx) newScan(keys interval, opts model.RangeOptions) *scan {
@@ -111,7 +117,7 @@ func (tx *Tx) newScan(keys interval, opts model.RangeOptions) *scan {
 		tx: tx, keys: keys, limit: opts.Limit, reverse: opts.Reverse, keysOnly: opts.KeysOnly,
 		written: tx.buffer.writesIn(keys), cleared: tx.buffer.cleared,
 		more: true, unread: keys, pageSize: min(cmp.Or(opts.Limit, firstPage), maxPage),
-		covered: &span{interval: keys},
+		covered: &span{interval: keys}, tracked: tx.tracking(),
 	}
 	if s.reverse {
 		slices.Reverse(s.written)
@@ -172,7 +178,7 @@ func (s *scan) next() (item model.Item, exists bool) {
 	if exists = order <= 0; exists {
 		item, s.page = s.page[0], s.page[1:]
 		s.covered.count++
-		if !s.tx.readOnly {
+		if s.tracked {
 			s.tx.charge(0, 1)
 			if newest := &s.tx.newest; item.ModRevision > newest.ModRevision {
 				newest.Key, newest.ModRevision = append(newest.Key[:0], item.Key...), item.ModRevision

@@ -3,9 +3,9 @@ package txn
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/internal/once"
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -31,6 +31,9 @@ import (
 // when db refuses the resent commit, or when the session expires or is revoked. If Update returns
 // an error other than ErrUncertain, nothing was written. With authentication enabled, a client
 // needs the "lease" right to open the session.
+//
+// An Update that fn calls is a separate transaction, whose commit is not undone if this one fails. If
+// such a nested Update makes this one conflict, Update returns an error instead of calling fn again.
 func Update(ctx context.Context, db model.DB, fn func(*Tx) error) error {
 	return run(&Tx{ctx: ctx, db: db}, fn)
 }
@@ -38,13 +41,17 @@ func Update(ctx context.Context, db model.DB, fn func(*Tx) error) error {
 // Read runs fn in a read-only transaction and returns fn's error. All reads see one revision, which
 // includes all writes that completed before Read was called. Read never conflicts with a writer,
 // and may read any number of keys. It calls fn again if the revision is compacted while fn still
-// needs it.
+// needs it, or if the outcome of a [Tx.Require] condition changes while fn runs.
 func Read(ctx context.Context, db model.DB, fn func(*Tx) error) error {
 	return run(&Tx{ctx: ctx, db: db, readOnly: true}, fn)
 }
 
-// errConflict ends an attempt that has written nothing and has to be repeated.
-var errConflict = errors.New("txn: conflict")
+// These end an attempt that has written nothing and has to be repeated: errConflict because of another
+// writer, and errRetry for any other reason.
+var (
+	errConflict = errors.New("txn: conflict")
+	errRetry    = errors.New("txn: retry")
+)
 
 // run makes attempts, beginning with tx, until one commits or fails.
 func run(tx *Tx, fn func(*Tx) error) error {
@@ -53,28 +60,48 @@ func run(tx *Tx, fn func(*Tx) error) error {
 		tx.releaseReservation()
 		tx.revokeLeases()
 	}()
-	for attempt := 0; ; attempt++ {
-		if err := tx.ctx.Err(); err != nil {
-			return err
-		}
+	if err := tx.ctx.Err(); err != nil {
+		return err
+	}
+	var conflicted *Tx
+	for {
 		revision, err := tx.attempt(fn)
-		if err != errConflict {
+		if err == errConflict {
+			conflicted = tx
+			if err := tx.nestedConflict(); err != nil {
+				return err
+			}
+		} else if err != errRetry {
 			tx.finish(revision, err)
+			if conflicted != nil && endedBy(tx.ctx, err) {
+				return tx.gaveUp(conflicted, err)
+			}
 			return err
 		}
 		if err := tx.contention.backOff(tx.ctx); err != nil {
-			return fmt.Errorf("txn: gave up after %d conflicts; nothing was written: %w", attempt+1, err)
+			return tx.gaveUp(conflicted, err)
 		}
-		tx = &Tx{ctx: tx.ctx, db: tx.db, readOnly: tx.readOnly, grants: tx.spareGrants(), contention: tx.contention}
+		tx = tx.next()
 	}
+}
+
+// next returns the attempt that follows tx.
+func (tx *Tx) next() *Tx {
+	next := &Tx{ctx: tx.ctx, db: tx.db, readOnly: tx.readOnly, grants: tx.spareGrants(),
+		contention: tx.contention, rechecks: tx.rechecks}
+	txscope.Of(next).Restarts = txscope.Of(tx).Restarts
+	if errors.Is(tx.err, txscope.ErrRestart) {
+		txscope.Of(next).Restarts++
+	}
+	return next
 }
 
 // attempt calls fn and commits. It returns the revision at which the transaction took effect.
 func (tx *Tx) attempt(fn func(*Tx) error) (model.Revision, error) {
 	err := tx.call(fn)
 	switch {
-	case tx.compacted:
-		return 0, errConflict
+	case tx.compacted, errors.Is(tx.err, txscope.ErrRestart):
+		return 0, errRetry
 	case tx.err != nil && !errors.Is(err, tx.err): // fn ignored a failure, so its result is meaningless
 		return 0, tx.err
 	case err != nil:
@@ -85,7 +112,17 @@ func (tx *Tx) attempt(fn func(*Tx) error) (model.Revision, error) {
 
 func (tx *Tx) call(fn func(*Tx) error) error {
 	defer tx.done.Store(true)
-	return fn(tx)
+	shared := txscope.Of(tx)
+	shared.Context = tx.ctx
+	shared.DB = tx.db
+	shared.ReadOnly = tx.readOnly
+	shared.Buffer = &tx.buffer
+	if tx.readOnly {
+		return fn(tx)
+	}
+	tx.derived = attemptContext{tx.ctx, tx}
+	defer tx.reportNested()
+	return running.call(tx, fn)
 }
 
 // finish acts on the outcome of the last attempt.

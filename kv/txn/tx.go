@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -37,6 +38,7 @@ var (
 // After your function has returned, the Tx methods that have an error result return ErrDone.
 // Methods such as Put panic with ErrDone, so that no write is lost unnoticed.
 type Tx struct {
+	scope
 	ctx      context.Context
 	db       model.DB
 	readOnly bool
@@ -64,12 +66,27 @@ type Tx struct {
 	grants   []grant
 	revokes  []model.LeaseID
 
-	// contention is passed on from one attempt to the next.
+	derived attemptContext
+	nesting nesting
+	// ticket orders the attempts of all Updates by their start.
+	ticket uint64
+
+	// These are passed on from one attempt to the next.
 	contention contention
+	rechecks   rechecks
 }
 
-// Context returns the context that was passed to Update or Read.
-func (tx *Tx) Context() context.Context { return tx.ctx }
+// scope lets Tx embed a txscope.Scope without exporting a field.
+type scope = txscope.Scope
+
+// Context returns a context with the deadline, cancellation and values of the one that was passed to
+// Update or Read. An Update that receives it is nested in this transaction, on any goroutine.
+func (tx *Tx) Context() context.Context {
+	if tx.readOnly {
+		return tx.ctx
+	}
+	return &tx.derived
+}
 
 // Err returns the error that made the transaction fail, or nil. Once the transaction's function has
 // returned, Err returns ErrDone.
@@ -111,6 +128,15 @@ func (tx *Tx) writable(invalid error) bool {
 	return tx.err == nil
 }
 
+// buffers is writable for a write that becomes part of the commit.
+func (tx *Tx) buffers(invalid error) bool {
+	if !tx.writable(invalid) {
+		return false
+	}
+	tx.nesting.hasWrites.Store(true)
+	return true
+}
+
 // tooLarge returns the error of a transaction that has more than limit of something.
 func tooLarge(what string, limit int) error {
 	return &model.InvalidError{Field: "transaction", Err: model.ErrTooLarge,
@@ -122,14 +148,14 @@ func (tx *Tx) Put(key, value []byte) { tx.PutWith(key, value, model.PutOptions{}
 
 // PutWith is Put with options. The commit fails with ErrLeaseNotFound if opts.Lease does not exist.
 func (tx *Tx) PutWith(key, value []byte, opts model.PutOptions) {
-	if tx.writable(model.ValidateKey(key)) {
+	if tx.buffers(model.ValidateKey(key)) {
 		tx.buffer.entry(key).write = write{kind: model.OpPut, value: bytes.Clone(value), lease: opts.Lease}
 	}
 }
 
 // Delete removes key. Deleting a missing key is not an error.
 func (tx *Tx) Delete(key []byte) {
-	if tx.writable(model.ValidateKey(key)) && !tx.buffer.deletes(key) {
+	if tx.buffers(model.ValidateKey(key)) && !tx.buffer.deletes(key) {
 		tx.buffer.entry(key).write = write{kind: model.OpDelete}
 	}
 }
@@ -144,7 +170,7 @@ func (tx *Tx) DeleteRange(from, to []byte) { tx.deleteRange(model.DeleteRange(fr
 func (tx *Tx) DeletePrefix(prefix []byte) { tx.deleteRange(model.DeletePrefix(prefix)) }
 
 func (tx *Tx) deleteRange(op model.Op) {
-	if tx.writable(op.Validate()) {
+	if tx.buffers(op.Validate()) {
 		tx.buffer.clear(intervalOf(op.Range))
 	}
 }
@@ -155,7 +181,7 @@ func (tx *Tx) deleteRange(op model.Op) {
 // transaction's deltas for the key together overflow an int64. If the value is not a counter or the
 // sum overflows, the transaction fails with model.ErrBadCounter.
 func (tx *Tx) Add(key []byte, delta int64) {
-	if !tx.writable(model.ValidateKey(key)) {
+	if !tx.buffers(model.ValidateKey(key)) {
 		return
 	}
 	deleted, e := tx.buffer.deletes(key), tx.buffer.entry(key)
@@ -188,7 +214,7 @@ func (tx *Tx) Append(stream string, body []byte) { tx.AppendMessage(stream, mode
 // AppendMessage is like Append, but appends a message with the key, headers and body of m.
 func (tx *Tx) AppendMessage(stream string, m model.Message) {
 	op := model.AppendMessage(stream, m)
-	if tx.writable(op.Validate()) {
+	if tx.buffers(op.Validate()) {
 		op.Key, op.Headers, op.Value = bytes.Clone(op.Key), slices.Clone(op.Headers), bytes.Clone(op.Value)
 		tx.appends = append(tx.appends, op)
 	}
@@ -199,6 +225,10 @@ func (tx *Tx) AppendMessage(stream string, m model.Message) {
 // does not hold, the transaction fails with ErrConditionFailed. If data that the transaction read
 // has changed, Update retries the transaction whether or not the conditions hold. The conditions are
 // checked even if the transaction writes nothing, provided that its function returns nil.
+//
+// In Read, the conditions must hold at the revision of the reads. They are checked again when the
+// function returns, and Read repeats the function if their outcome has changed. A Read that loses its
+// lock therefore fails.
 func (tx *Tx) Require(conditions ...model.Compare) {
 	for i := 0; tx.active() && i < len(conditions); i++ {
 		c := conditions[i]

@@ -1,0 +1,55 @@
+package txscope
+
+import (
+	"context"
+	"errors"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// ErrRestart, passed to Tx.Fail, repeats the transaction at a newer revision.
+var ErrRestart = errors.New("txn: the transaction restarts at a newer revision")
+
+// Scope belongs to one attempt of a transaction. A txn.Tx embeds it.
+type Scope struct{ attempt Attempt }
+
+// Attempt is the content of a Scope.
+type Attempt struct {
+	// Context is the one that was passed to Update or Read. Unlike Tx.Context, it does not carry the attempt.
+	Context context.Context
+	// DB is the transaction's store. ReadOnly is set in Read.
+	DB       model.DB
+	ReadOnly bool
+	// Restarts counts the earlier attempts that ended with ErrRestart.
+	Restarts int
+	// Buffer has the attempt's writes.
+	Buffer interface{ Wrote(key []byte) bool }
+
+	// While Untracked is set, the commit does not check the gets and the ranges that begin, and they
+	// count toward no limit. They still see the attempt's revision and its writes.
+	Untracked bool
+	// Metadata lists written keys that only describe other keys, such as a table's catalog. If an
+	// enclosing transaction conflicts on these alone, it is retried as usual.
+	Metadata [][]byte
+	// LeaseLost, if set, is called when the commit has failed with ErrLeaseNotFound. If it returns
+	// true, the transaction is retried.
+	LeaseLost func() bool
+	// Tables is the state that kv/table keeps for the attempt.
+	Tables any
+}
+
+func (s *Scope) scopeAttempt() *Attempt { return &s.attempt }
+
+// Of returns the Attempt of a *txn.Tx.
+func Of(tx interface{ scopeAttempt() *Attempt }) *Attempt { return tx.scopeAttempt() }
+
+type maintenanceKey struct{}
+
+// Maintenance returns a context for transactions that change no user data and may be repeated, such as
+// the update of an index. They never count as nested in another transaction.
+func Maintenance(ctx context.Context) context.Context {
+	return context.WithValue(ctx, maintenanceKey{}, true)
+}
+
+// IsMaintenance reports whether ctx comes from Maintenance.
+func IsMaintenance(ctx context.Context) bool { return ctx.Value(maintenanceKey{}) != nil }

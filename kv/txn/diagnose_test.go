@@ -1,0 +1,60 @@
+package txn_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/once"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// afterWrite is a DB that passes the error of each transaction that writes through a function.
+type afterWrite struct {
+	model.DB
+	hook func(error) error
+}
+
+func (db afterWrite) Txn(ctx context.Context, t model.Txn) (model.TxnResult, error) {
+	result, err := db.DB.Txn(ctx, t)
+	if !t.ReadOnly() {
+		err = db.hook(err)
+	}
+	return result, err
+}
+
+func TestGivingUpNamesTheContendedKey(t *testing.T) {
+	withStore(t, nil, func(f fixture) {
+		for hot, want := range map[string]string{"a": `on key "a"[;:]`, "r1": `on the range \["r", "s"\)[;:]`} {
+			for _, end := range []string{"pause", "read", "commit"} {
+				ctx, cancel := context.WithCancel(f.ctx)
+				attempts := 0
+				db := afterWrite{f.db, func(err error) error {
+					if attempts == 2 {
+						cancel()
+					}
+					if attempts == 2 && end == "commit" {
+						return errors.Join(once.ErrUncertain, ctx.Err())
+					}
+					return err
+				}}
+				err := txn.Update(ctx, db, func(tx *txn.Tx) error {
+					attempts++
+					if attempts == 2 && end == "read" {
+						cancel()
+					}
+					readAndWrite(tx)
+					f.do(model.Add(b(hot), 1))
+					return nil
+				})
+				cancel()
+				require.ErrorIs(f, err, context.Canceled, end)
+				require.Regexp(f, want, err.Error(), end)
+				require.Equal(f, end == "commit", errors.Is(err, once.ErrUncertain), end)
+			}
+		}
+	})
+}

@@ -1,0 +1,51 @@
+package txn_test
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+func TestUntrackedReadsHaveNoConflictsAndNoLimit(t *testing.T) {
+	withStore(t, []string{"a", "r1"}, func(f fixture) {
+		attempts, err := f.update(func(tx *txn.Tx, _ int) error {
+			scope := txscope.Of(tx)
+			scope.Untracked = true
+			readAndWrite(tx)
+			for i := range model.MaxOps + 1 {
+				_, _ = tx.Get(b(strconv.Itoa(i)))
+			}
+			tx.DeletePrefix(b("x"))
+			require.True(f, scope.Buffer.Wrote(b("out")) && scope.Buffer.Wrote(b("x1")))
+			require.False(f, scope.Buffer.Wrote(b("a")))
+			f.do(model.Add(b("a"), 1), model.Add(b("r1"), 1))
+			return nil
+		})
+		require.NoError(f, err)
+		require.Equal(f, 1, attempts)
+	})
+}
+
+func TestARestartOrALostLeaseRepeatsTheTransaction(t *testing.T) {
+	withStore(t, nil, func(f fixture) {
+		require.NoError(f, txn.Read(f.ctx, f.db, func(tx *txn.Tx) error {
+			if txscope.Of(tx).Restarts == 2 {
+				return nil
+			}
+			tx.Fail(txscope.ErrRestart)
+			return errRefused
+		}))
+		attempts, err := f.update(func(tx *txn.Tx, attempt int) error {
+			txscope.Of(tx).LeaseLost = func() bool { return attempt == 1 }
+			tx.PutWith(b("k"), nil, model.PutOptions{Lease: 1})
+			return nil
+		})
+		require.ErrorIs(f, err, model.ErrLeaseNotFound)
+		require.Equal(f, 2, attempts)
+	})
+}

@@ -1,0 +1,149 @@
+package txn
+
+import (
+	"runtime"
+	"sync"
+	"sync/atomic"
+)
+
+// An Update has to find the attempt whose function has called it, whatever context it was passed. Go
+// has no goroutine-local storage, and a goroutine's ID takes microseconds to get. So each running
+// attempt has a small number, and calls its function through one stack frame for each bit of that
+// number. A nested Update reads the number from its own stack.
+
+// running has the attempts of Update whose function has not returned.
+var running attemptTable
+
+// attemptTable numbers attempts from 1. It reuses numbers to keep them short.
+type attemptTable struct {
+	// oldest is the ticket of the attempt that has been running longest, or 0.
+	oldest atomic.Uint64
+
+	mu sync.Mutex
+	// slots is indexed by number. The used ones form a ring in the order of their tickets, with slot 0
+	// as its head.
+	slots   []slot
+	free    []uint
+	tickets uint64
+}
+
+type slot struct {
+	tx             *Tx
+	ticket         uint64
+	previous, next uint
+}
+
+// call calls fn so that enclosing finds tx.
+func (t *attemptTable) call(tx *Tx, fn func(*Tx) error) error {
+	number := t.add(tx)
+	returned := false
+	// After a panic the frames stay on the stack while the callers' deferred functions run, so their
+	// number must never refer to another attempt.
+	defer func() { t.remove(number, returned) }()
+	err := pushBits(number, tx, fn)
+	returned = true
+	return err
+}
+
+func (t *attemptTable) add(tx *Tx) (number uint) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.slots == nil {
+		t.slots = make([]slot, 1)
+	}
+	if last := len(t.free) - 1; last >= 0 {
+		number = t.free[last]
+		t.free = t.free[:last]
+	} else {
+		number = uint(len(t.slots))
+		t.slots = append(t.slots, slot{})
+	}
+	t.tickets++
+	tx.ticket = t.tickets
+	newest := t.slots[0].previous
+	t.slots[number] = slot{tx: tx, ticket: tx.ticket, previous: newest}
+	t.slots[newest].next = number
+	t.slots[0].previous = number
+	if newest == 0 {
+		t.oldest.Store(tx.ticket)
+	}
+	return number
+}
+
+func (t *attemptTable) remove(number uint, reuse bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.slots[number]
+	t.slots[number] = slot{}
+	t.slots[s.previous].next = s.next
+	t.slots[s.next].previous = s.previous
+	if s.previous == 0 {
+		t.oldest.Store(t.slots[s.next].ticket)
+	}
+	if reuse {
+		t.free = append(t.free, number)
+	}
+}
+
+// enclosing returns the innermost attempt that is running on the caller's goroutine, or nil. inner is
+// the caller's attempt, whose function has returned.
+func (t *attemptTable) enclosing(inner *Tx) *Tx {
+	// An enclosing function began before inner and still runs. Few others outlast a whole commit, so
+	// most Updates never read their stack.
+	if oldest := t.oldest.Load(); oldest == 0 || oldest > inner.ticket {
+		return nil
+	}
+	stack := make([]uintptr, 64)
+	depth := runtime.Callers(0, stack)
+	for depth == len(stack) {
+		stack = make([]uintptr, 4*depth)
+		depth = runtime.Callers(0, stack)
+	}
+	zero, one := bitAddresses()
+	for i := 0; i < depth; i++ {
+		if stack[i] != one { // The highest bit is innermost.
+			continue
+		}
+		var number uint
+		for ; i < depth && (stack[i] == zero || stack[i] == one); i += 2 {
+			number <<= 1
+			if stack[i] == one {
+				number |= 1
+			}
+		}
+		t.mu.Lock()
+		tx := t.slots[number].tx
+		t.mu.Unlock()
+		if tx != nil {
+			return tx
+		}
+	}
+	return nil
+}
+
+// bitAddresses returns the return addresses in pushZero and pushOne.
+var bitAddresses = sync.OnceValues(func() (zero, one uintptr) {
+	var stack [4]uintptr // pushBits, pushOne, pushBits, pushZero
+	_ = pushBits(0b10, nil, func(*Tx) error {
+		runtime.Callers(2, stack[:])
+		return nil
+	})
+	return stack[3], stack[1]
+})
+
+//go:noinline
+func pushBits(bits uint, tx *Tx, fn func(*Tx) error) error {
+	switch {
+	case bits == 0:
+		return fn(tx)
+	case bits&1 == 0:
+		return pushZero(bits>>1, tx, fn)
+	}
+	return pushOne(bits>>1, tx, fn)
+}
+
+//go:noinline
+func pushZero(rest uint, tx *Tx, fn func(*Tx) error) error { return pushBits(rest, tx, fn) }
+
+//go:noinline
+func pushOne(rest uint, tx *Tx, fn func(*Tx) error) error { return pushBits(rest, tx, fn) }
