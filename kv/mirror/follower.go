@@ -3,6 +3,7 @@ package mirror
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/btree"
@@ -32,6 +33,9 @@ type follower[K, V any] struct {
 	tree    *btree.BTreeG[row[K, V]]
 	applied model.Revision
 	recent  changeLog
+	// deadlines and refuted belong to tree; see Snapshot.
+	deadlines deadlines
+	refuted   *atomic.Bool
 	// changed is set if tree differs from the last snapshot's.
 	changed bool
 	// load is nil while tree is consistent.
@@ -57,8 +61,13 @@ func (f *follower[K, V]) run() {
 		if fault.IsPermanent(err) {
 			m.stop(err)
 		}
-		if errors.Is(err, model.ErrCompacted) {
+		switch {
+		case errors.Is(err, model.ErrCompacted):
 			f.tree, err = nil, fmt.Errorf("reloading after a compaction: %w", err)
+		case errors.Is(err, errDiverged):
+			f.tree = nil
+		case f.tree != nil:
+			m.requireFullAudit()
 		}
 		m.health.setInterrupted(err)
 		if f.pause = min(max(2*f.pause, firstRetry), maxRetry); !sleep(m.life, f.pause) {
@@ -100,6 +109,8 @@ func (f *follower[K, V]) beginLoad() error {
 	opts := f.mirror.opts
 	from, to := model.RangeOptions{Prefix: opts.Prefix, From: opts.From, To: opts.To}.Bounds()
 	f.tree, f.applied, f.changed = newTree[K, V](), revision, true
+	f.deadlines = deadlines{}
+	f.refuted = new(atomic.Bool)
 	f.load = &load{more: true, next: model.RangeOptions{From: from, To: to, MaxBytes: pageBytes}}
 	return nil
 }
@@ -125,7 +136,7 @@ func (f *follower[K, V]) finishLoad(changes *feed) error {
 		}
 	}
 	readAt := f.load.readAt
-	f.load, f.recent = nil, changeLog{floor: f.applied}
+	f.load, f.recent = nil, changeLog{}
 	f.mirror.health.loaded(readAt, f.publish)
 	return nil
 }
@@ -138,20 +149,40 @@ func (f *follower[K, V]) readPage() error {
 	if err != nil {
 		return fmt.Errorf("loading the keys: %w", err)
 	}
+	times, err := f.deadlinesOf(page.Items)
+	if err != nil {
+		return err
+	}
 	l.more, l.revision, l.readAt = page.More && len(page.Items) > 0, page.Revision, began
 	if l.more {
 		l.next.From = append(append([]byte(nil), page.Items[len(page.Items)-1].Key...), 0)
 	}
 	published := f.mirror.current.Load()
-	for _, item := range page.Items {
+	for i, item := range page.Items {
 		key := string(item.Key)
-		entry := published.find(key) // A reload shares the unchanged entries.
-		if entry == nil || entry.ModRevision != item.ModRevision {
-			entry = f.decode(key, item)
+		r := published.lookup(key) // A reload shares the unchanged records.
+		if r == nil || r.digest != digestOf(item) || !r.deadline.Equal(times[i]) {
+			r = f.decode(key, item, times[i])
 		}
-		f.tree.ReplaceOrInsert(row[K, V]{key, entry})
+		f.put(key, r)
 	}
 	return nil
+}
+
+// deadlinesOf returns one deadline for each item.
+func (f *follower[K, V]) deadlinesOf(items []model.Item) ([]time.Time, error) {
+	m := f.mirror
+	if m.codec.Deadlines == nil || len(items) == 0 {
+		return make([]time.Time, len(items)), nil
+	}
+	times, err := m.codec.Deadlines(m.life, items)
+	if err != nil {
+		return nil, fmt.Errorf("reading the deadlines: %w", err)
+	}
+	if len(times) != len(items) {
+		return nil, fault.Permanent(fmt.Sprintf("Codec.Deadlines: expected %d times, found %d", len(items), len(times)))
+	}
+	return times, nil
 }
 
 // receive waits for a batch and applies it. Unless p is nil, it polls meanwhile.
@@ -166,9 +197,15 @@ func (f *follower[K, V]) receive(changes *feed, p *poller) error {
 			if batch.err != nil {
 				return fmt.Errorf("watching the keys: %w", batch.err)
 			}
-			f.apply(batch.WatchBatch)
+			if err := f.apply(batch.WatchBatch); err != nil {
+				return err
+			}
 			changes.applied.Store(uint64(f.applied))
 			return nil
+		case <-f.mirror.refutations:
+			if f.refuted.Load() {
+				return errDiverged
+			}
 		case <-due:
 			p.poll(f.mirror.polls)
 		case <-f.mirror.life.Done():
@@ -177,30 +214,64 @@ func (f *follower[K, V]) receive(changes *feed, p *poller) error {
 	}
 }
 
-func (f *follower[K, V]) apply(batch model.WatchBatch) {
-	for _, e := range batch.Events {
-		if e.Item.ModRevision <= f.applied { // The watch and a poll have both delivered it.
-			continue
+// apply applies a whole batch, or nothing if it fails.
+func (f *follower[K, V]) apply(batch model.WatchBatch) error {
+	events := batch.Events
+	for len(events) > 0 && events[0].Item.ModRevision <= f.applied { // The watch and a poll have both delivered it.
+		events = events[1:]
+	}
+	puts := make([]model.Item, 0, len(events))
+	for _, e := range events {
+		if !e.Deleted {
+			puts = append(puts, e.Item)
 		}
+	}
+	times, err := f.deadlinesOf(puts)
+	if err != nil {
+		return err
+	}
+	for _, e := range events {
 		key := string(e.Item.Key)
 		if e.Deleted {
-			f.tree.Delete(row[K, V]{key: key})
+			f.delete(key)
 		} else {
-			f.tree.ReplaceOrInsert(row[K, V]{key, f.decode(key, e.Item)})
+			f.put(key, f.decode(key, e.Item, times[0]))
+			times = times[1:]
 		}
 		f.recent.add(e.Item.ModRevision, key)
 		f.changed = true
 	}
 	f.applied = max(f.applied, batch.Revision)
+	return nil
 }
 
-func (f *follower[K, V]) decode(storeKey string, item model.Item) *Entry[K, V] {
-	key, value, err := f.mirror.codec.Decode(item)
-	if err != nil {
-		err = fmt.Errorf("mirror: decoding key %q: %w", storeKey, err)
-		return &Entry[K, V]{Key: key, ModRevision: item.ModRevision, Err: err}
+func (f *follower[K, V]) put(key string, r *record[K, V]) {
+	if old, found := f.tree.ReplaceOrInsert(row[K, V]{key, r}); found {
+		f.deadlines.remove(key, old.deadline)
 	}
-	return &Entry[K, V]{Key: key, Value: value, ModRevision: item.ModRevision}
+	f.deadlines.add(key, r.deadline)
+}
+
+func (f *follower[K, V]) delete(key string) {
+	if old, found := f.tree.Delete(row[K, V]{key: key}); found {
+		f.deadlines.remove(key, old.deadline)
+	}
+}
+
+func (f *follower[K, V]) decode(storeKey string, item model.Item, deadline time.Time) *record[K, V] {
+	r := &record[K, V]{
+		deadline: deadline.Round(0),
+		digest:   digestOf(item), // before Decode, which owns the item's slices
+		size:     len(item.Key) + len(item.Value) + model.ItemOverheadBytes,
+	}
+	key, value, err := f.mirror.codec.Decode(item)
+	r.entry = Entry[K, V]{Key: key, ModRevision: item.ModRevision}
+	if err != nil {
+		r.entry.Err = fmt.Errorf("mirror: decoding key %q: %w", storeKey, err)
+	} else {
+		r.entry.Value = value
+	}
+	return r
 }
 
 // publish makes the tree the mirror's newest snapshot, if it is newer than the last one.
@@ -209,13 +280,15 @@ func (f *follower[K, V]) publish() {
 	if !f.changed && f.applied == old.revision {
 		return
 	}
+	f.deadlines.moveTo(wallTime())
 	s := &Snapshot[K, V]{
 		revision: f.applied, tree: old.tree, encodeKey: f.mirror.codec.EncodeKey,
-		recent: f.recent, replaced: make(chan struct{}),
+		recent: f.recent, deadlines: f.deadlines.clone(), refuted: f.refuted,
 	}
 	if f.changed {
 		s.tree, f.changed = f.tree.Clone(), false
 	}
-	f.mirror.current.Store(s)
-	close(old.replaced)
+	for !f.mirror.replace(old, s.at(wallTime())) { // A deadline has passed meanwhile.
+		old = f.mirror.current.Load()
+	}
 }

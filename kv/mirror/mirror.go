@@ -26,7 +26,7 @@ type Options struct {
 	// Prefix, From and To select the keys, as in model.RangeOptions.
 	Prefix, From, To []byte
 	// StaleAfter is how far the mirror may lag behind the store before Stale returns an error. To
-	// measure its lag, the mirror reads the store's revision up to three times in each period of
+	// measure its lag, the mirror reads a few of its keys up to three times in each period of
 	// this length. Default 5 s; at least 100 ms.
 	StaleAfter time.Duration
 }
@@ -40,7 +40,7 @@ func (o Options) validate() error {
 	return err
 }
 
-// Codec converts between the store's items and a mirror's keys and values. Both functions are
+// Codec converts between the store's items and a mirror's keys and values. EncodeKey and Decode are
 // required.
 type Codec[K, V any] struct {
 	// EncodeKey converts a mirror's key to the full key in the store, including the prefix. It must
@@ -51,6 +51,12 @@ type Codec[K, V any] struct {
 	// slices. An error does not stop the mirror: the error is stored in Entry.Err. If possible,
 	// return the decoded key along with the error.
 	Decode func(model.Item) (K, V, error)
+	// Deadlines, if set, returns one wall-clock time for each item, or the zero time for none. An
+	// entry is absent from the snapshots that are published after its deadline, and returns if the
+	// clock goes back. The mirror publishes a snapshot when a deadline passes, even while the store
+	// is unreachable. Deadlines is called on the mirror's goroutine, before Decode, for each page of
+	// a load and each batch of changes. An error is handled like a failed read of the store.
+	Deadlines func(ctx context.Context, items []model.Item) ([]time.Time, error)
 }
 
 // Mirror is a local copy of a range of keys. Its methods are safe for concurrent use.
@@ -73,6 +79,9 @@ type Mirror[K, V any] struct {
 	// polls asks the feed to check the store's progress at once.
 	polls  chan struct{}
 	health health
+	audit  atomic.Pointer[audit]
+	// refutations tells the follower that an audit has refuted a load.
+	refutations chan struct{}
 }
 
 // New starts a mirror of raw keys and values. The mirror uses the store's full keys: it does not
@@ -90,6 +99,8 @@ func NewTyped[K, V any](ctx context.Context, db model.DB, opts Options, codec Co
 	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
 	opts.StaleAfter = cmp.Or(opts.StaleAfter, defaultStaleAfter)
 	m := &Mirror[K, V]{db: db, opts: opts, codec: codec, polls: make(chan struct{}, 1)}
+	m.refutations = make(chan struct{}, 1)
+	m.audit.Store(new(audit))
 	m.health.confirmed = now()
 	m.life, m.stop = context.WithCancelCause(ctx)
 	m.current.Store(&Snapshot[K, V]{replaced: make(chan struct{})})
@@ -103,6 +114,9 @@ func NewTyped[K, V any](ctx context.Context, db model.DB, opts Options, codec Co
 	}
 	m.running.Go((&follower[K, V]{mirror: m}).run)
 	m.running.Go(m.checkFreshness)
+	if codec.Deadlines != nil {
+		m.running.Go(m.expire)
+	}
 	return m
 }
 
@@ -112,6 +126,15 @@ func NewTyped[K, V any](ctx context.Context, db model.DB, opts Options, codec Co
 func (m *Mirror[K, V]) Close() {
 	m.stop(errClosed)
 	m.running.Wait()
+}
+
+// replace publishes next, and reports true, if old is still the newest snapshot.
+func (m *Mirror[K, V]) replace(old, next *Snapshot[K, V]) bool {
+	if !m.current.CompareAndSwap(old, next) {
+		return false
+	}
+	close(old.replaced)
+	return true
 }
 
 // stopped returns why the mirror has stopped, or nil while it runs.
@@ -173,36 +196,42 @@ func (m *Mirror[K, V]) Wait(ctx context.Context, revision model.Revision) (*Snap
 }
 
 // Sync returns a snapshot that includes every write that completed before the call. It reads the
-// store's revision linearizably, and then calls Wait.
+// store's revision linearizably, and then calls Wait. After an outage it also waits until the mirror
+// has been compared with the store.
 func (m *Mirror[K, V]) Sync(ctx context.Context) (*Snapshot[K, V], error) {
 	if err := m.stopped(); err != nil {
 		return nil, err
 	}
-	began := now()
+	s := m.current.Load()
+	if s.tree != nil && (s.isRefuted() || m.audit.Load().full || m.health.age() > m.opts.StaleAfter/2) {
+		return m.confirm(ctx, 0)
+	}
 	revision, err := m.storeRevision(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s, err := m.Wait(ctx, revision)
-	if err == nil {
-		m.health.confirm(began)
-	}
-	return s, err
+	return m.Wait(ctx, revision)
 }
 
 // storeRevision reads the store's newest revision, linearizably.
 func (m *Mirror[K, V]) storeRevision(ctx context.Context) (model.Revision, error) {
+	nothing, err := m.readNewest(ctx, model.RangeOptions{From: []byte{1}, To: []byte{0}})
+	return nothing.Revision, err
+}
+
+// readNewest reads a range linearizably, and checks that the store's revision has not gone back.
+func (m *Mirror[K, V]) readNewest(ctx context.Context, read model.RangeOptions) (model.RangeResult, error) {
 	known := m.Revision()
-	nothing, err := m.db.Range(ctx, model.RangeOptions{From: []byte{1}, To: []byte{0}})
+	page, err := m.db.Range(ctx, read)
 	if err != nil {
-		return 0, fmt.Errorf("reading the store's revision: %w", err)
+		return model.RangeResult{}, fmt.Errorf("reading the store's revision: %w", err)
 	}
-	if nothing.Revision < known {
-		return 0, fault.Permanent(fmt.Sprintf(
+	if page.Revision < known {
+		return model.RangeResult{}, fault.Permanent(fmt.Sprintf(
 			"the store's revision went back from %d to %d, as after a restore; create a new mirror",
-			known, nothing.Revision))
+			known, page.Revision))
 	}
-	return nothing.Revision, nil
+	return page, nil
 }
 
 // sleep waits for d. It returns false if ctx ends first.

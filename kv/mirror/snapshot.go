@@ -2,6 +2,8 @@ package mirror
 
 import (
 	"iter"
+	"sync/atomic"
+	"time"
 
 	"github.com/google/btree"
 
@@ -19,10 +21,18 @@ type Entry[K, V any] struct {
 	Err error
 }
 
-// row is an entry under its key in the store, which determines the order.
+// row is a record under its key in the store, which determines the order.
 type row[K, V any] struct {
-	key   string
-	entry *Entry[K, V]
+	key string
+	*record[K, V]
+}
+
+// record is an entry with what the mirror remembers of its item. It is never modified.
+type record[K, V any] struct {
+	entry    Entry[K, V]
+	deadline time.Time
+	digest   uint64
+	size     int
 }
 
 // treeDegree keeps nodes small, because each snapshot copies those that have changed.
@@ -39,6 +49,9 @@ type Snapshot[K, V any] struct {
 	tree      *btree.BTreeG[row[K, V]]
 	encodeKey func(K) ([]byte, error)
 	recent    changeLog
+	deadlines deadlines
+	// refuted is shared by the snapshots that stem from one load. An audit sets it.
+	refuted *atomic.Bool
 	// replaced is closed when the mirror has a newer snapshot.
 	replaced chan struct{}
 }
@@ -47,7 +60,7 @@ type Snapshot[K, V any] struct {
 func (s *Snapshot[K, V]) Revision() model.Revision { return s.revision }
 
 // Len returns the number of entries, including those that could not be decoded.
-func (s *Snapshot[K, V]) Len() int { return s.tree.Len() }
+func (s *Snapshot[K, V]) Len() int { return s.tree.Len() - s.deadlines.passed }
 
 // Get returns the value of a key. It fails with model.ErrNotFound if the key does not exist or is
 // outside the mirrored range. If the key can't be encoded or its value could not be decoded, Get
@@ -65,13 +78,30 @@ func (s *Snapshot[K, V]) Get(key K) (V, error) {
 	return entry.Value, entry.Err
 }
 
-// find returns the entry of a key in the store, or nil.
+// find returns the entry of a key in the store, or nil if it is missing or has expired.
 func (s *Snapshot[K, V]) find(key string) *Entry[K, V] {
+	r := s.lookup(key)
+	if r == nil || s.deadlines.hasPassed(r.deadline) {
+		return nil
+	}
+	return &r.entry
+}
+
+// lookup returns the record of a key in the store, even if it has expired, or nil.
+func (s *Snapshot[K, V]) lookup(key string) *record[K, V] {
 	if s.tree == nil {
 		return nil
 	}
 	found, _ := s.tree.Get(row[K, V]{key: key})
-	return found.entry
+	return found.record
+}
+
+// at returns an unpublished copy that shows the same revision at another time.
+func (s *Snapshot[K, V]) at(t time.Time) *Snapshot[K, V] {
+	c := *s
+	c.replaced = make(chan struct{})
+	c.deadlines.moveTo(t)
+	return &c
 }
 
 // All iterates over the entries in the order of their keys in the store. If an entry could not be
@@ -91,7 +121,7 @@ func (s *Snapshot[K, V]) From(key K) iter.Seq2[Entry[K, V], error] {
 func (s *Snapshot[K, V]) ascend(from string) iter.Seq2[Entry[K, V], error] {
 	return func(yield func(Entry[K, V], error) bool) {
 		s.tree.AscendGreaterOrEqual(row[K, V]{key: from}, func(r row[K, V]) bool {
-			return yield(*r.entry, r.entry.Err)
+			return s.deadlines.hasPassed(r.deadline) || yield(r.entry, r.entry.Err)
 		})
 	}
 }

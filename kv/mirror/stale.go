@@ -23,12 +23,15 @@ func (m *Mirror[K, V]) Stale() error {
 	if m.life.Err() != nil {
 		return fmt.Errorf("%w: stopped: %w", ErrStale, context.Cause(m.life))
 	}
-	loaded := m.current.Load().tree != nil
+	s := m.current.Load()
+	if s.isRefuted() {
+		return fmt.Errorf("%w: reloading: %w", ErrStale, errDiverged)
+	}
 	h := &m.health
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	state := "the keys are not loaded yet"
-	if loaded {
+	if s.tree != nil {
 		age := now() - h.confirmed
 		if age <= m.opts.StaleAfter {
 			return nil
@@ -46,14 +49,24 @@ func (m *Mirror[K, V]) Stale() error {
 func (m *Mirror[K, V]) checkFreshness() {
 	for sleep(m.life, m.opts.StaleAfter/3) {
 		// With this timeout, the reason is known before the mirror counts as stale.
-		ctx, cancel := context.WithTimeout(m.life, m.opts.StaleAfter/2)
-		_, err := m.Sync(ctx)
-		cancel()
+		err := m.check(m.opts.StaleAfter / 2)
 		if fault.IsPermanent(err) {
 			m.stop(err)
 		}
 		m.health.setUnconfirmed(err)
 	}
+}
+
+// check is one periodic check. Before the first load it can only find out why that is late.
+func (m *Mirror[K, V]) check(timeout time.Duration) error {
+	if m.current.Load().tree != nil {
+		_, err := m.confirm(m.life, timeout)
+		return err
+	}
+	ctx, cancel := context.WithTimeout(m.life, timeout)
+	defer cancel()
+	_, err := m.Sync(ctx)
+	return err
 }
 
 // now reads a clock that also runs while the machine is suspended.
@@ -73,6 +86,13 @@ func (h *health) confirm(at time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.confirmed = max(h.confirmed, at)
+}
+
+// age returns the time since the last confirmation.
+func (h *health) age() time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return now() - h.confirmed
 }
 
 // loaded publishes a loaded snapshot and confirms it, so that Stale sees both or neither.

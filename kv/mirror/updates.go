@@ -57,13 +57,18 @@ func (m *Mirror[K, V]) Updates(ctx context.Context) iter.Seq2[Update[K, V], erro
 // changesSince returns the differences from an earlier snapshot of the same mirror.
 func (s *Snapshot[K, V]) changesSince(old *Snapshot[K, V]) []Change[K, V] {
 	keys, complete := s.recent.since(old.revision)
-	if !complete || old.tree == nil {
+	if otherLoad := s.refuted != old.refuted; otherLoad || !complete {
 		keys = append(s.keysNotIn(old), old.keysNotIn(s)...)
+	}
+	for d := range s.deadlines.crossed(old.deadlines.now) {
+		keys = append(keys, d.key)
 	}
 	slices.Sort(keys)
 	var changes []Change[K, V]
 	for _, key := range slices.Compact(keys) {
 		switch before, after := old.find(key), s.find(key); {
+		case before != nil && after != nil && old.lookup(key).digest == s.lookup(key).digest:
+			// A reload has changed only the deadline.
 		case after != nil:
 			changes = append(changes, Change[K, V]{after.Key, before, after})
 		case before != nil:
@@ -73,13 +78,13 @@ func (s *Snapshot[K, V]) changesSince(old *Snapshot[K, V]) []Change[K, V] {
 	return changes
 }
 
-// keysNotIn returns the keys that are missing in other, or have another revision there.
+// keysNotIn returns the keys that are missing in other, or have another record there.
 func (s *Snapshot[K, V]) keysNotIn(other *Snapshot[K, V]) (keys []string) {
 	if s.tree == nil {
 		return nil
 	}
 	s.tree.Ascend(func(r row[K, V]) bool {
-		if entry := other.find(r.key); entry == nil || entry.ModRevision != r.entry.ModRevision {
+		if other.lookup(r.key) != r.record {
 			keys = append(keys, r.key)
 		}
 		return true
@@ -93,7 +98,7 @@ const maxLogged = 8192
 // changeLog lists the keys that changed recently, so that a subscriber that keeps up need not
 // compare whole snapshots. Elements are never overwritten, so a copy of the log stays valid.
 type changeLog struct {
-	// keys has every change after the revision floor, oldest first.
+	// keys has every change since the load and after the revision floor, oldest first.
 	floor model.Revision
 	keys  []changedKey
 }
