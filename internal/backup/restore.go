@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/leasekeeper"
+	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -111,6 +112,8 @@ func Restore(ctx context.Context, store Store, in io.Reader, opts Options) (Rest
 		}
 	}
 	r := restore{store: store, opts: opts, keeper: leasekeeper.New(store)}
+	r.tables = tablecatalog.NewGuard(store, opts.Timeout, opts.Refused)
+	s.onChecked = r.tables.Survey
 	err = r.from(ctx, s)
 	return r.result, err
 }
@@ -126,6 +129,8 @@ type restore struct {
 	store  Store
 	opts   Options
 	keeper *leasekeeper.Keeper
+	// tables writes the keys.
+	tables *tablecatalog.Guard
 	// next are the operations of the next transaction, and bytes the size of their keys and values.
 	next  []model.Op
 	bytes int
@@ -158,7 +163,10 @@ func (r *restore) from(ctx context.Context, s *source) error {
 			tooLarge = errors.Is(err, model.ErrTooLarge)
 			return err
 		}
-		return r.putOthers(ctx, s, &all)
+		if err := r.putOthers(ctx, s, &all); err != nil {
+			return err
+		}
+		return r.finishTables(ctx, &all)
 	})
 	if tooLarge {
 		return fmt.Errorf("nothing was restored: %s: %w", s.name, all.largest.fault("%w", err))
@@ -179,8 +187,7 @@ const firstClockRevision = 946_684_800_000_000
 // all watches and compacts the history, so it is skipped when a range that was exported from the
 // store's own past is written back.
 func (r *restore) raise(ctx context.Context, all *survey) error {
-	isExport := all.more != "" || all.revision == 0 && !all.checksums.announced
-	if r.opts.Overwrite && isExport && r.opts.MinRevision == 0 {
+	if r.opts.Overwrite && all.isExport() && r.opts.MinRevision == 0 {
 		there, err := r.store.Range(ctx, model.RangeOptions{Limit: 1, KeysOnly: true})
 		if err != nil && r.opts.Refused(err) { // The caller may have rights on the file's keys only.
 			return nil
@@ -239,6 +246,17 @@ func (r *restore) putOthers(ctx context.Context, s *source, all *survey) error {
 	return err
 }
 
+// finishTables makes the migration records and the indexes' states match the restored rows.
+func (r *restore) finishTables(ctx context.Context, all *survey) error {
+	if err := r.tables.RevertMigrations(ctx, all.isExport()); err != nil {
+		return err
+	}
+	if all.isExport() || all.checksums.check() != nil { // The file's own indexes may not match its rows.
+		return nil
+	}
+	return r.tables.Unmark(ctx, nil)
+}
+
 // alwaysFitsBytes is the size of an item that fits even into a group with the smallest segments.
 const alwaysFitsBytes = 8 << 10
 
@@ -260,6 +278,7 @@ func (r *restore) add(ctx context.Context, item *readItem) error {
 	if item.lease != 0 && r.keeper.Has(item.lease) {
 		op.Lease = item.lease
 	}
+	r.tables.Expect(model.Item{Key: op.Key, Value: op.Value, Lease: op.Lease})
 	if len(r.next) == restoreItems || r.bytes+size > restoreBytes {
 		if err := r.flush(ctx); err != nil {
 			return err
@@ -311,18 +330,17 @@ var errWrittenMeanwhile = errors.New("another client is writing to the store: " 
 // unknown outcome, already have their new values.
 func (r *restore) try(ctx context.Context, ops []model.Op) error {
 	if r.opts.Overwrite {
-		_, err := r.store.Txn(ctx, model.Do(ops...))
+		_, err := r.tables.Txn(ctx, nil, ops)
 		return err
 	}
 	missing, there := make([]model.Compare, len(ops)), make([]model.Compare, len(ops))
 	for i := range ops {
 		missing[i], there[i] = model.Version(ops[i].Key).Equals(0), model.Value(ops[i].Key).Equals(ops[i].Value)
 	}
-	result, err := r.store.Txn(ctx, model.If(missing...).Then(ops...))
-	if err != nil || result.Succeeded {
+	if done, err := r.tables.Txn(ctx, missing, ops); err != nil || done {
 		return err
 	}
-	if result, err = r.store.Txn(ctx, model.If(there...)); err != nil || result.Succeeded {
+	if done, err := r.tables.Txn(ctx, there, nil); err != nil || done {
 		return err
 	}
 	return errWrittenMeanwhile
@@ -342,8 +360,7 @@ func (r *restore) putAlone(ctx context.Context, op *model.Op) error {
 			return err
 		}
 	}
-	_, err := r.store.PutWith(ctx, op.Key, op.Value, model.PutOptions{Lease: op.Lease})
-	return err
+	return r.tables.Put(ctx, *op)
 }
 
 // retryUntilCertain repeats an attempt until its outcome is known, or ctx is done. An error that follows an

@@ -24,10 +24,12 @@ type source struct {
 	pipe io.Reader
 	// temporary is the file, if this source created it.
 	temporary *os.File
+	// onChecked is called with each item that check reads.
+	onChecked func(model.Item)
 }
 
 func newSource(in io.Reader, name string) (*source, error) {
-	s := &source{name: name}
+	s := &source{name: name, onChecked: func(model.Item) {}}
 	again := true // a device may accept a Seek and ignore it
 	if f, ok := in.(*os.File); ok {
 		info, err := f.Stat()
@@ -100,6 +102,9 @@ type survey struct {
 	parsedExtras
 }
 
+// isExport reports whether the file may have only some of a store's keys.
+func (s *survey) isExport() bool { return s.more != "" || s.revision == 0 && !s.checksums.announced }
+
 // check reads the whole backup, and returns an error if anything is wrong with it.
 func (s *source) check(ctx context.Context, opts *Options) (survey, error) {
 	all := survey{parsedExtras: parsedExtras{withAccess: opts.Access != nil}}
@@ -112,6 +117,7 @@ func (s *source) check(ctx context.Context, opts *Options) (survey, error) {
 			rising, falling = rising && order < 0, falling && order > 0
 		}
 		last = item.key
+		s.onChecked(model.Item{Key: item.key, Value: item.value, Lease: item.lease})
 		misread.Examine(item.key)
 		misread.Examine(item.value)
 		waiter := false

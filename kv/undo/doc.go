@@ -10,5 +10,5 @@
 // directory below os.TempDir, which needs space for the whole store. Prefix restores the keys with
 // ordinary transactions. The restored keys therefore get new revisions, and watchers see the
 // changes. Access rights and quotas apply as usual. Streams, users and keys outside the prefix are
-// not touched.
+// not touched, except for the catalog and the migration records of a table whose keys change.
 package undo

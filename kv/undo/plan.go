@@ -10,8 +10,10 @@ import (
 	"io"
 	"os"
 
+	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/paging"
+	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -24,6 +26,8 @@ type plan struct {
 	// alive caches whether leases exist.
 	alive  map[model.LeaseID]bool
 	result Result
+	// tables knows the past state of the tables under the prefix.
+	tables *tablecatalog.Guard
 }
 
 func newPlan(c cluster, opts *Options) (*plan, error) {
@@ -51,7 +55,28 @@ func (p *plan) compare(ctx context.Context, store paging.Store, revision model.R
 	out := bufio.NewWriter(p.file)
 	changes := gob.NewEncoder(out)
 	p.result.Revision = revision
-	past, current := newCursor(store, p.opts.Prefix, revision), newCursor(p.cluster, p.opts.Prefix, model.Latest)
+	p.tables = tablecatalog.NewGuard(p.cluster, 0, isDenied)
+	migrations, err := p.tables.MigrationsOf(ctx, p.opts.Prefix)
+	if err != nil {
+		return err
+	}
+	if migrations != nil && !p.opts.OnlyMissing {
+		err := p.comparePrefix(ctx, store, migrations, changes)
+		if err != nil && !isDenied(err) {
+			return err
+		}
+	}
+	if err := p.comparePrefix(ctx, store, p.opts.Prefix, changes); err != nil {
+		return err
+	}
+	return out.Flush()
+}
+
+func isDenied(err error) bool { return errors.Is(err, client.ErrDenied) }
+
+// comparePrefix encodes the differences under one prefix.
+func (p *plan) comparePrefix(ctx context.Context, store paging.Store, prefix []byte, changes *gob.Encoder) error {
+	past, current := newCursor(store, prefix, p.result.Revision), newCursor(p.cluster, prefix, model.Latest)
 	for {
 		change, err := nextPair(ctx, past, current)
 		if err != nil {
@@ -59,10 +84,16 @@ func (p *plan) compare(ctx context.Context, store paging.Store, revision model.R
 		}
 		if change.Key == nil {
 			p.result.Before = current.last
-			return out.Flush()
+			return nil
 		}
 		if change.Action, err = p.decide(ctx, change.Past, change.Current); err != nil {
 			return err
+		}
+		if change.Past != nil {
+			if change.Action != "" || same(change.Past, change.Current) { // Otherwise OnlyMissing keeps the key.
+				p.tables.Survey(*change.Past)
+			}
+			p.tables.Expect(*change.Past)
 		}
 		if change.Action == "" {
 			p.result.Unchanged++

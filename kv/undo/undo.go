@@ -134,6 +134,10 @@ type Result struct {
 // The check for such a conflict is atomic with the write, unless the item is too large for any
 // transaction. Prefix checks such an item with a separate read just before writing it.
 //
+// Prefix marks the indexes of a table (package kv/table) for rebuilding, unless the whole table
+// returns to its past state. The table's catalog is merged with its past value rather than replaced
+// or deleted. If the prefix selects all rows of a table, its migration records are restored too.
+//
 // After an error, the result counts the changes that are known to have been made. Call Prefix again
 // to finish the undo.
 //
@@ -154,7 +158,7 @@ func Prefix[S Store](ctx context.Context, store S, opts Options) (Result, error)
 	if err := p.fill(ctx); err != nil {
 		return Result{}, err
 	}
-	w := writer{db: c, opts: &opts, result: p.result}
+	w := writer{db: c, tables: p.tables, opts: &opts, result: p.result}
 	if opts.DryRun {
 		err = p.each(func(change *Change) error { return w.report(change) })
 	} else if err = w.apply(ctx, p); err != nil {

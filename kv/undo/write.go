@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -19,6 +20,7 @@ const (
 // writer makes the changes of a plan.
 type writer struct {
 	db     model.DB
+	tables *tablecatalog.Guard
 	opts   *Options
 	result Result
 	// next are the changes of the next transaction, and bytes is their size.
@@ -43,7 +45,10 @@ func (w *writer) apply(ctx context.Context, p *plan) error {
 			return err
 		}
 	}
-	return w.write(ctx, w.next)
+	if err := w.write(ctx, w.next); err != nil {
+		return err
+	}
+	return w.tables.Unmark(ctx, w.opts.Prefix)
 }
 
 func (c *Change) grows() bool {
@@ -92,7 +97,7 @@ func (w *writer) write(ctx context.Context, changes []*Change) error {
 	for i, c := range changes {
 		ops[i], guards[i] = c.op()
 	}
-	done, err := w.commit(ctx, model.If(guards...).Then(ops...))
+	done, err := w.commit(ctx, guards, ops)
 	divisible := err == nil && !done || errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrLeaseNotFound)
 	switch half := len(changes) / 2; {
 	case errors.Is(err, kv.ErrUncertain), err != nil && !divisible:
@@ -116,14 +121,14 @@ func (w *writer) write(ctx context.Context, changes []*Change) error {
 }
 
 // commit repeats a transaction until its outcome is known. Its guards fail if it was applied before.
-func (w *writer) commit(ctx context.Context, txn model.Txn) (succeeded bool, _ error) {
-	result, err := w.db.Txn(ctx, txn)
+func (w *writer) commit(ctx context.Context, guards []model.Compare, ops []model.Op) (succeeded bool, _ error) {
+	succeeded, err := w.tables.Txn(ctx, guards, ops)
 	for uncertain := err; errors.Is(err, kv.ErrUncertain) && ctx.Err() == nil; {
-		if result, err = w.db.Txn(ctx, txn); err != nil && !errors.Is(err, kv.ErrUncertain) {
+		if succeeded, err = w.tables.Txn(ctx, guards, ops); err != nil && !errors.Is(err, kv.ErrUncertain) {
 			return false, fmt.Errorf("%w; the next attempt failed: %w", uncertain, fault.Reason(err))
 		}
 	}
-	return result.Succeeded, err
+	return succeeded, err
 }
 
 // settle decides the outcome of a single change whose transaction has failed. refusal is nil if its
@@ -136,7 +141,7 @@ func (w *writer) settle(ctx context.Context, c *Change, refusal error) error {
 		}
 		c.Past.Lease = 0
 		op, guard := c.op()
-		done, err := w.commit(ctx, model.If(guard).Then(op))
+		done, err := w.commit(ctx, []model.Compare{guard}, []model.Op{op})
 		if done || err != nil {
 			return err
 		}
@@ -153,8 +158,8 @@ func (w *writer) settle(ctx context.Context, c *Change, refusal error) error {
 	case same(now, c.Past): // An attempt with an unknown outcome has made the change.
 	case untouched && c.Past != nil && errors.Is(refusal, model.ErrTooLarge):
 		// No guard fits beside the largest key and value.
-		_, err := w.db.PutWith(ctx, c.Key, c.Past.Value, model.PutOptions{Lease: c.Past.Lease})
-		return err
+		op, _ := c.op()
+		return w.tables.Put(ctx, op)
 	default:
 		c.Action = SkipConflict
 	}

@@ -1,0 +1,89 @@
+package tablecatalog
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// stored is a catalog with the bytes that it was decoded from.
+type stored struct {
+	Catalog
+	data []byte
+}
+
+// recognize returns nil unless an item is a catalog. It is stricter than Parse, because any
+// application may have a key whose name ends in "/catalog".
+func recognize(item model.Item) *stored {
+	c, err := Parse(item.Value)
+	strict := json.NewDecoder(bytes.NewReader(item.Value))
+	strict.DisallowUnknownFields()
+	if err != nil || item.Lease != 0 || strict.Decode(new(Catalog)) != nil {
+		return nil
+	}
+	return &stored{c, bytes.Clone(item.Value)}
+}
+
+// encodeLike encodes c. It keeps the bytes of the first original that is equal to c.
+func encodeLike(c Catalog, originals ...*stored) *stored {
+	data := c.Marshal()
+	for _, o := range originals {
+		if o != nil && bytes.Equal(o.Marshal(), data) {
+			return o
+		}
+	}
+	return &stored{c, data}
+}
+
+// marked merges two catalogs, either of which may be nil, and marks for rebuilding each index that
+// one of them maintains. The caller may modify the result's Indexes.
+func marked(current, source *stored) Catalog {
+	merged := Catalog{Format: Format}
+	indexes := map[string]Index{}
+	for _, c := range []*stored{current, source} {
+		if c == nil {
+			continue
+		}
+		hadTTL := merged.TTL
+		merged = c.Catalog
+		merged.TTL = c.TTL || hadTTL
+		for name, x := range c.Indexes {
+			other := indexes[name]
+			if x.Maintained() || other.Rebuild {
+				x = Index{State: Unbuilt, Generation: x.Generation, Rebuild: true}
+			}
+			x.Generation = max(x.Generation, other.Generation)
+			indexes[name] = x
+		}
+	}
+	merged.Indexes = indexes
+	return merged
+}
+
+// coverGeneration raises the generation of an unbuilt index to that of one of its keys, so that no
+// later build mistakes the key for its own.
+func coverGeneration(indexes map[string]Index, k tableKey) {
+	name, rest, _ := strings.Cut(string(k.rest), "/")
+	number, _, _ := strings.Cut(rest, "/")
+	generation, err := strconv.ParseUint(number, 10, 63)
+	if x, ok := indexes[name]; ok && err == nil && generation > x.Generation {
+		x.Generation = generation
+		indexes[name] = x
+	}
+}
+
+// unmarked returns current with the source's record of each marked index, unless that would lower
+// the index's generation.
+func unmarked(current, source Catalog) (_ Catalog, changed bool) {
+	for name, x := range source.Indexes {
+		now := current.Indexes[name]
+		if x.Maintained() && now.State == Unbuilt && now.Rebuild && now.Generation == x.Generation {
+			current = current.With(name, x)
+			changed = true
+		}
+	}
+	return current, changed
+}
