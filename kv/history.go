@@ -154,8 +154,8 @@ func (k *maintainer) end(h *retention) {
 	k.group.MaintainNow()
 }
 
-// Urgent reports whether sampleBytes more were written, or the lease clock has to start, stop or
-// expire a lease; see node.Maintainer.
+// Urgent reports whether sampleBytes more were written, or the lease clock has to start, stop,
+// resume or expire a lease; see node.Maintainer.
 func (k *maintainer) Urgent() bool {
 	m := kvmachine.Of(k.group)
 	steps := kvmachine.Written(m) / sampleBytes
@@ -167,7 +167,7 @@ func (k *maintainer) Urgent() bool {
 		k.mu.Unlock()
 	}
 	some, overdue := kvmachine.HasLeases(m)
-	urgent = urgent || some != k.leases || overdue
+	urgent = urgent || some != k.leases || overdue || kvmachine.PauseInterrupted(m)
 	k.leases = some
 	return urgent
 }

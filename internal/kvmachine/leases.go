@@ -16,7 +16,7 @@ import (
 // It is a part of the replicated state; the engine keeps it as attributes.
 //
 // Leases expire by the store's lease clock, which is a number in the state. While there are leases,
-// the leader advances it with an entry every ClockInterval (see LeaseClock). Applying that entry
+// the leader advances it with clock entries (see LeaseClock). Applying such an entry
 // ends the leases whose deadline has passed. So all replicas end a lease at the same entry, no
 // replica reads a real clock when it applies entries, and a deposed leader can't end or extend a
 // lease.
@@ -35,6 +35,7 @@ type leaseTable struct {
 	due dueQueue
 	// changed are the leases whose attribute has to be written.
 	changed []*lease
+	pause   pauseState
 }
 
 // lease is a lease, which can also serve as a session.
@@ -234,16 +235,13 @@ func (t *leaseTable) any() (leases, overdue bool) {
 	return len(t.byID) > 0, overdue
 }
 
-// reading returns the reading of the lease clock.
-func (t *leaseTable) reading() uint64 {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return t.clock
-}
-
 // status returns a lease's public status. mu is held.
 func (t *leaseTable) status(l *lease) model.LeaseStatus {
-	left := min(l.ttl, l.deadline-min(t.clock, l.deadline))
+	now := t.clock
+	if l.deadline != t.renewedDeadline(l) { // A pause does not count for a lease that was renewed in it.
+		now = max(now, t.pause.estimate.Load())
+	}
+	left := min(l.ttl, l.deadline-min(now, l.deadline))
 	return model.LeaseStatus{ID: l.id, TTL: milliseconds(l.ttl), Left: milliseconds(left), Owner: l.owner}
 }
 

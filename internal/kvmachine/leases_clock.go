@@ -25,19 +25,27 @@ const (
 // stall counts as one ClockInterval, however long it was. It does not count as zero, so that leases
 // still expire in a cluster in which every commit is that slow.
 //
+// While the store is idle and every deadline is far, the leader pauses: it keeps counting every
+// ClockInterval, but makes no entry. A pause is no longer than the time recorded in this term, so
+// pauses double, and a process that restarts often still records at least half of its time. Any write
+// ends the pause. A new leader adds the part of a pause that it has observed; see clockEstimate.
+//
 // Two readings never differ by more than the time between them, so no lease ends early, except
 // by the few milliseconds for which a reading can be queued or rounded. The node may
 // drop any entry.
 type LeaseClock struct {
 	// term is the one in which the clock runs, 0 while it is stopped.
 	term node.Term
-	// last is when the last entry was made, by the node's clock.
+	// last is when the clock was last read, by the node's clock.
 	last time.Duration
 	// The last observed progress: at the time since, the replica had applied the entry applied, and
 	// the lease clock was at reading.
 	since   time.Duration
 	applied node.Index
 	reading time.Duration
+	// first is the reading at which the term began.
+	first    time.Duration
+	estimate clockEstimate
 }
 
 // Entry returns an entry that is due now, and after how long to call again; 0 while there is no
@@ -46,29 +54,52 @@ func (c *LeaseClock) Entry(
 	m *Machine, now time.Duration, term node.Term, applied node.Index,
 ) (entry []byte, wait time.Duration) {
 	some, overdue := m.leases.any()
+	pause := &m.leases.pause
+	if !some || term != c.term {
+		pause.active.Store(false)
+	}
 	if !some {
-		c.term = 0
+		*c = LeaseClock{}
+		pause.estimate.Store(0)
 		return nil, 0
 	}
+	recorded, limit := m.leases.pauseLimit()
+	estimated := c.estimate.update(now, recorded, limit)
+	pause.estimate.Store(uint64(estimated / time.Millisecond))
 	if term == 0 {
 		return nil, ClockInterval
 	}
 	if term != c.term {
-		*c = LeaseClock{term: term, last: now, since: now, reading: milliseconds(m.leases.reading())}
+		c.begin(term, now, estimated)
 	}
-	if passed := now - c.last; passed < ClockInterval && !overdue {
+	if passed := now - c.last; passed < ClockInterval && !overdue && !PauseInterrupted(m) {
 		return nil, ClockInterval - passed
 	}
 	c.last = now
-	step := now - c.since
+	reading := c.reading + countedStep(now-c.since)
+	limit = min(limit, recorded-c.first)
+	pausing := pause.idle.Load() && limit > 0 && reading-recorded < limit
+	paused := pause.active.Swap(pausing)
+	if applied != c.applied || pausing || paused {
+		c.since, c.applied, c.reading = now, applied, reading
+	}
+	if pausing {
+		return nil, ClockInterval
+	}
+	return AppendClock(nil, uint64(reading/time.Millisecond)), ClockInterval
+}
+
+// begin starts a term at a reading.
+func (c *LeaseClock) begin(term node.Term, now, reading time.Duration) {
+	*c = LeaseClock{term: term, last: now, since: now, reading: reading, first: reading, estimate: c.estimate}
+}
+
+// countedStep returns how much of a period without observed progress counts against leases.
+func countedStep(step time.Duration) time.Duration {
 	if step > maxClockStep {
 		step = ClockInterval
 	}
-	reading := c.reading + step
-	if applied != c.applied {
-		c.since, c.applied, c.reading = now, applied, reading
-	}
-	return AppendClock(nil, uint64(reading/time.Millisecond)), ClockInterval
+	return step
 }
 
 // HasLeases reports whether m has any leases, and whether one of them is overdue. Safe from any

@@ -291,7 +291,7 @@ func TestTheLeaseClockKeepsTime(t *testing.T) {
 	turn(0, 1)
 	require.Zero(t, turn(time.Second, 1), "without leases there is nothing to count")
 	m.ok(AppendClock(nil, 7000))
-	m.ok(AppendGrant(nil, 1, time.Hour))
+	m.ok(AppendGrant(nil, 1, 10*time.Minute)) // too short for pauses
 	turn(0, 1)
 	for range 100 {
 		turn(ClockInterval+70_500*time.Microsecond, 1)

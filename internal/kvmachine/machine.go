@@ -190,6 +190,9 @@ func (m *Machine) apply(entries []statemachine.Entry, applied statemachine.Index
 			return err
 		}
 	}
+	if len(entries) > 0 {
+		m.leases.pause.idle.Store(s.command.kind == commandClock && len(m.reservations.list) == 0)
+	}
 	return m.commit(&s, applied)
 }
 

@@ -22,6 +22,7 @@ import (
 //   - a lease and its keys live as long as its owner was promised;
 //   - a lease that is not renewed expires soon after its TTL, even across leader changes;
 //   - time in which nothing can commit does not count against it (leases_clock.go);
+//   - a long lease does not keep an idle store writing (leases_long.go);
 //   - a write in a session is applied once, however often it was sent;
 //   - a lock stays with its holder while the holder's lease lives, and fencing tokens only increase.
 
@@ -306,7 +307,10 @@ func (w *World) checkLeaseFailover(hosts []*host) error {
 			failoverTTL, lived, left, most)
 	}
 	w.coverage.add(leasePassedOn)
-	return w.outlastStall(hosts)
+	if err := w.outlastStall(hosts); err != nil {
+		return err
+	}
+	return w.checkLongLease(hosts)
 }
 
 // grantLease runs until a lease is granted that is never renewed.

@@ -28,6 +28,8 @@ type leaseClockCheck struct {
 	// countedAt is counted when the last clock entry but one, and the last, were first applied. A
 	// leader makes a clock entry only after it has applied the one before.
 	countedAt [2]time.Duration
+	// pause is how long the leader may count without making an entry; 0 until the long lease is granted.
+	pause time.Duration
 }
 
 // applied takes the entries that a replica has just applied.
@@ -35,9 +37,12 @@ func (c *leaseClockCheck) applied(w *World, entries []statemachine.Entry) {
 	if !w.Plan.Leases {
 		return
 	}
-	c.counted += min(w.Now()-c.appliedAt, countedStall)
+	c.counted += min(w.Now()-c.appliedAt, countedStall+c.pause)
 	c.appliedAt = w.Now()
 	for i := range entries {
+		if bytes.Equal(entries[i].Body, longGrant) {
+			c.pause = longTTL / 1000
+		}
 		reading, ok := clockReadingOf(entries[i].Body)
 		if !ok || entries[i].Index <= c.index {
 			continue

@@ -1,0 +1,117 @@
+package kvmachine
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// reading returns the reading of the lease clock.
+func (t *leaseTable) reading() uint64 { return t.clock }
+
+// clocked is a machine with the lease 1, and the clocks of a leader and a follower.
+type clocked struct {
+	fed
+	leader, follower LeaseClock
+	term             node.Term
+	now              time.Duration
+}
+
+const month = 30 * 24 * time.Hour
+
+func newClocked(t *testing.T, ttl time.Duration) *clocked {
+	c := &clocked{fed: newFed(t), term: 1}
+	c.ok(AppendGrant(nil, 1, ttl))
+	return c
+}
+
+// pass lets time pass, and returns the number of clock entries.
+func (c *clocked) pass(d time.Duration) (entries int) {
+	for end := c.now + d; ; c.now += ClockInterval {
+		if entry, _ := c.leader.Entry(c.Machine, c.now, c.term, node.Index(c.Applied())); entry != nil {
+			c.ok(entry)
+			entries++
+		}
+		c.follower.Entry(c.Machine, c.now, 0, node.Index(c.Applied()))
+		if c.now >= end {
+			return entries
+		}
+	}
+}
+
+func (c *clocked) left(id model.LeaseID) time.Duration {
+	status, err := c.LeaseStatus(id)
+	require.NoError(c.t, err)
+	return status.Left
+}
+
+func TestALongLeaseCausesFewEntriesAndExpiresOnTime(t *testing.T) {
+	const ttl = 12 * time.Hour
+	c := newClocked(t, ttl)
+	require.Less(t, c.pass(10*time.Minute), 25)
+	require.InDelta(t, ttl-10*time.Minute, c.left(1), float64(2*ClockInterval))
+	c.pass(ttl - c.now)
+	require.Len(t, c.Leases(), 1)
+	c.pass(2 * ClockInterval)
+	require.Empty(t, c.Leases())
+}
+
+func TestAPauseDoesNotCountAgainstLaterGrantsAndRenewals(t *testing.T) {
+	c := newClocked(t, month)
+	c.pass(10 * time.Minute)
+	c.ok(AppendRenew(nil, 1))
+	require.Equal(t, month, c.left(1))
+	require.Equal(t, 1, c.pass(0), "a write ends the pause at once")
+	require.Zero(t, c.pass(time.Minute))
+	require.Equal(t, month-time.Minute, c.left(1))
+
+	c.ok(AppendGrant(nil, 2, time.Second))
+	c.pass(time.Second - ClockInterval)
+	require.Len(t, c.Leases(), 2)
+	c.pass(ClockInterval)
+	require.Len(t, c.Leases(), 1)
+}
+
+func TestASuspendDuringAPauseCountsAsOneInterval(t *testing.T) {
+	c := newClocked(t, month)
+	c.pass(time.Minute)
+	before := c.left(1)
+	c.now += 2 * month
+	c.put("k", 0)
+	c.pass(0)
+	require.Equal(t, before-ClockInterval, c.left(1))
+}
+
+func TestALongLeaseAgesAcrossRestartsAndLeaderChanges(t *testing.T) {
+	c := newClocked(t, month)
+	for range 10 {
+		c.pass(time.Minute)
+		c.leader, c.follower = c.follower, c.leader
+		c.term++
+	}
+	require.InDelta(t, month-10*time.Minute, c.left(1), float64(time.Second))
+	for range 10 {
+		c.leader = LeaseClock{}
+		c.follower = LeaseClock{}
+		c.pass(time.Minute)
+	}
+	require.Less(t, c.left(1), month-15*time.Minute)
+}
+
+func TestTheClockDoesNotPauseWhileThereIsAReservation(t *testing.T) {
+	c := newClocked(t, month)
+	c.pass(time.Minute)
+	c.put("k", 0)
+	c.pass(0)
+	txn := model.If(model.Version([]byte("k")).Equals(0)).Then(model.Delete([]byte("k")))
+	txn.Reservation = model.Reservation{ID: 1, TTL: time.Second, Spans: []model.Span{{From: []byte("k")}}}
+	c.ok(InSession(AppendTxn(nil, txn), 1, 1, 1))
+	c.pass(time.Second)
+	require.Len(t, c.reservations.list, 1)
+	c.pass(2 * ClockInterval)
+	require.Empty(t, c.reservations.list)
+}
