@@ -43,31 +43,31 @@ type converter struct {
 func (c *converter) full() bool { return len(c.out) > c.limit }
 
 func (c *converter) value() {
-	var t token
-	c.in, _ = t.read(c.in)
-	switch t.kind {
-	case kindNil:
+	var t Token
+	c.in, _ = t.Read(c.in)
+	switch t.Kind {
+	case Nil:
 		c.out = append(c.out, "null"...)
-	case kindBool:
-		c.out = strconv.AppendBool(c.out, t.number == 1)
-	case kindUint:
-		c.out = strconv.AppendUint(c.out, t.number, 10)
-	case kindInt:
-		c.out = strconv.AppendInt(c.out, int64(t.number), 10)
-	case kindFloat32:
-		c.float(float64(math.Float32frombits(uint32(t.number))), 32)
-	case kindFloat64:
-		c.float(math.Float64frombits(t.number), 64)
-	case kindString:
-		c.string(string(t.bytes))
-	case kindBinary:
-		c.string(base64.StdEncoding.EncodeToString(t.bytes))
-	case kindExtension:
-		c.extension(int8(t.bytes[0]), t.bytes[1:])
-	case kindArray:
-		c.list('[', ']', t.number, c.value)
-	case kindMap:
-		c.list('{', '}', t.number, c.pair)
+	case Bool:
+		c.out = strconv.AppendBool(c.out, t.Number == 1)
+	case Uint:
+		c.out = strconv.AppendUint(c.out, t.Number, 10)
+	case Int:
+		c.out = strconv.AppendInt(c.out, int64(t.Number), 10)
+	case Float32:
+		c.float(float64(math.Float32frombits(uint32(t.Number))), 32)
+	case Float64:
+		c.float(math.Float64frombits(t.Number), 64)
+	case String:
+		c.string(string(t.Bytes))
+	case Binary:
+		c.string(base64.StdEncoding.EncodeToString(t.Bytes))
+	case Extension:
+		c.extension(int8(t.Bytes[0]), t.Bytes[1:])
+	case Array:
+		c.list('[', ']', t.Number, c.value)
+	case Map:
+		c.list('{', '}', t.Number, c.pair)
 	}
 }
 

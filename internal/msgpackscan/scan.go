@@ -10,94 +10,104 @@ const MaxDepth = 100
 
 var errTruncated = errors.New("it ends in the middle of a value")
 
-type kind uint8
+// Kind is the type of a Token.
+type Kind uint8
 
+// The kinds of tokens.
 const (
-	kindInvalid kind = iota
-	kindNil
-	kindBool
-	kindUint
-	kindInt
-	kindFloat32
-	kindFloat64
-	kindString
-	kindBinary
-	kindExtension
-	kindArray
-	kindMap
+	Invalid Kind = iota
+	Nil
+	Bool
+	Uint
+	Int
+	Float32
+	Float64
+	String
+	Binary
+	Extension
+	Array
+	Map
 )
 
-// token is a scalar, or the header of an array or a map.
-type token struct {
-	kind kind
-	// number has the bits of a scalar, or the number of elements or pairs.
-	number uint64
-	// bytes is the content of a string or a binary, or an extension's type and content.
-	bytes []byte
+// String returns the name of the kind, for messages.
+func (k Kind) String() string {
+	return [...]string{
+		Invalid: "invalid code", Nil: "nil", Bool: "boolean", Uint: "integer", Int: "integer", Float32: "float",
+		Float64: "float", String: "string", Binary: "binary", Extension: "extension", Array: "array", Map: "map",
+	}[k]
+}
+
+// Token is a scalar, or the header of an array or a map.
+type Token struct {
+	Kind Kind
+	// Number has the bits of a scalar, or the number of elements or pairs.
+	Number uint64
+	// Bytes is the content of a string or a binary, or an extension's type and content.
+	Bytes []byte
 }
 
 // layouts describes the codes 0xc0 to 0xdf. A big-endian number of width bytes follows the code.
 // With a width of 0, the number is implied.
 var layouts = [32]struct {
-	kind           kind
+	kind           Kind
 	width, implied uint8
 }{
-	{kindNil, 0, 0}, {kindInvalid, 0, 0}, {kindBool, 0, 0}, {kindBool, 0, 1},
-	{kindBinary, 1, 0}, {kindBinary, 2, 0}, {kindBinary, 4, 0},
-	{kindExtension, 1, 0}, {kindExtension, 2, 0}, {kindExtension, 4, 0},
-	{kindFloat32, 4, 0}, {kindFloat64, 8, 0},
-	{kindUint, 1, 0}, {kindUint, 2, 0}, {kindUint, 4, 0}, {kindUint, 8, 0},
-	{kindInt, 1, 0}, {kindInt, 2, 0}, {kindInt, 4, 0}, {kindInt, 8, 0},
-	{kindExtension, 0, 1}, {kindExtension, 0, 2}, {kindExtension, 0, 4}, {kindExtension, 0, 8}, {kindExtension, 0, 16},
-	{kindString, 1, 0}, {kindString, 2, 0}, {kindString, 4, 0},
-	{kindArray, 2, 0}, {kindArray, 4, 0}, {kindMap, 2, 0}, {kindMap, 4, 0},
+	{Nil, 0, 0}, {Invalid, 0, 0}, {Bool, 0, 0}, {Bool, 0, 1},
+	{Binary, 1, 0}, {Binary, 2, 0}, {Binary, 4, 0},
+	{Extension, 1, 0}, {Extension, 2, 0}, {Extension, 4, 0},
+	{Float32, 4, 0}, {Float64, 8, 0},
+	{Uint, 1, 0}, {Uint, 2, 0}, {Uint, 4, 0}, {Uint, 8, 0},
+	{Int, 1, 0}, {Int, 2, 0}, {Int, 4, 0}, {Int, 8, 0},
+	{Extension, 0, 1}, {Extension, 0, 2}, {Extension, 0, 4}, {Extension, 0, 8}, {Extension, 0, 16},
+	{String, 1, 0}, {String, 2, 0}, {String, 4, 0},
+	{Array, 2, 0}, {Array, 4, 0}, {Map, 2, 0}, {Map, 4, 0},
 }
 
-// read sets t to the first token of data, and returns what follows it.
-func (t *token) read(data []byte) ([]byte, error) {
+// Read sets t to the first token of data, and returns what follows it.
+func (t *Token) Read(data []byte) ([]byte, error) {
 	if len(data) == 0 {
 		return nil, errTruncated
 	}
 	code, data := data[0], data[1:]
 	switch {
 	case code < 0x80:
-		t.kind, t.number = kindUint, uint64(code)
+		t.Kind, t.Number = Uint, uint64(code)
 	case code < 0x90:
-		t.kind, t.number = kindMap, uint64(code&0x0f)
+		t.Kind, t.Number = Map, uint64(code&0x0f)
 	case code < 0xa0:
-		t.kind, t.number = kindArray, uint64(code&0x0f)
+		t.Kind, t.Number = Array, uint64(code&0x0f)
 	case code < 0xc0:
-		t.kind, t.number = kindString, uint64(code&0x1f)
+		t.Kind, t.Number = String, uint64(code&0x1f)
 	case code >= 0xe0:
-		t.kind, t.number = kindInt, uint64(int8(code))
+		t.Kind, t.Number = Int, uint64(int8(code))
 	default:
 		layout := layouts[code-0xc0]
-		if layout.kind == kindInvalid {
+		if layout.kind == Invalid {
 			return nil, fmt.Errorf("it has the unused code %#x", code)
 		}
 		if len(data) < int(layout.width) {
 			return nil, errTruncated
 		}
-		t.kind, t.number = layout.kind, uint64(layout.implied)
+		t.Kind, t.Number = layout.kind, uint64(layout.implied)
 		for _, b := range data[:layout.width] {
-			t.number = t.number<<8 | uint64(b)
+			t.Number = t.Number<<8 | uint64(b)
 		}
-		if shift := 64 - 8*layout.width; t.kind == kindInt {
-			t.number = uint64(int64(t.number<<shift) >> shift)
+		if shift := 64 - 8*layout.width; t.Kind == Int {
+			t.Number = uint64(int64(t.Number<<shift) >> shift)
 		}
 		data = data[layout.width:]
 	}
-	if t.kind != kindString && t.kind != kindBinary && t.kind != kindExtension {
+	if t.Kind != String && t.Kind != Binary && t.Kind != Extension {
 		return data, nil
 	}
-	size := t.number
-	if t.kind == kindExtension {
+	size := t.Number
+	if t.Kind == Extension {
 		size++
 	}
 	if size > uint64(len(data)) {
 		return nil, errTruncated
 	}
-	t.bytes = data[:size]
+	t.Bytes = data[:size]
 	return data[size:], nil
 }
 
@@ -114,24 +124,27 @@ func Check(data []byte) error {
 	return nil
 }
 
+// Skip returns what follows the first value of data.
+func Skip(data []byte) ([]byte, error) { return skip(data, 1, MaxDepth) }
+
 // skip returns what follows the first count values, in which containers may nest depth deep.
 func skip(data []byte, count uint64, depth int) (_ []byte, err error) {
-	var t token
+	var t Token
 	for range count {
-		if data, err = t.read(data); err != nil {
+		if data, err = t.Read(data); err != nil {
 			return nil, err
 		}
-		switch t.kind {
-		case kindMap:
-			t.number *= 2
-		case kindArray:
+		switch t.Kind {
+		case Map:
+			t.Number *= 2
+		case Array:
 		default:
 			continue
 		}
 		if depth == 0 {
 			return nil, fmt.Errorf("it is nested more than %d deep", MaxDepth)
 		}
-		if data, err = skip(data, t.number, depth-1); err != nil {
+		if data, err = skip(data, t.Number, depth-1); err != nil {
 			return nil, err
 		}
 	}

@@ -1,0 +1,117 @@
+package rowcodec
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+)
+
+// format is an encoding. Its value is the key of its struct tags.
+type format string
+
+const (
+	msgpackFormat format = "msgpack"
+	jsonFormat    format = "json"
+)
+
+// Codec encodes values of one type, T. It is safe for concurrent use.
+type Codec struct {
+	typ    reflect.Type
+	format format
+	// plan is lazy because msgpack.Register may run in a later init function.
+	plan func() *plan
+}
+
+// Msgpack returns the MessagePack codec for t.
+func Msgpack(t reflect.Type) *Codec { return newCodec(t, msgpackFormat) }
+
+// JSON returns the JSON codec for t.
+func JSON(t reflect.Type) *Codec { return newCodec(t, jsonFormat) }
+
+func newCodec(t reflect.Type, f format) *Codec {
+	return &Codec{typ: t, format: f, plan: sync.OnceValue(func() *plan { return planFor(t, f) })}
+}
+
+// Marshal encodes the value at pointer, a *T. It fails if the value would not read back equal.
+func (c *Codec) Marshal(pointer any) ([]byte, error) {
+	p := c.plan()
+	v := reflect.ValueOf(pointer).Elem()
+	data, verify, err := p.encode(v)
+	if err == nil && verify {
+		err = p.readBack(data, v)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return data, nil
+}
+
+// Unmarshal decodes data into pointer, a *T that points to a zero value. It neither modifies nor retains data.
+// If unknown is false, data has no fields that T lacks.
+func (c *Codec) Unmarshal(data []byte, pointer any) (unknown bool, err error) {
+	return c.plan().decode(data, reflect.ValueOf(pointer).Elem())
+}
+
+// Class returns "map", "list", "string", "number" or "bool", or "" if the encoding of T varies or is up to T.
+// Types with different non-empty classes can't share rows. Class counts as a use of the codec, so it must not
+// be called before msgpack.Register.
+func (c *Codec) Class() string {
+	p := c.plan().indirect()
+	switch p.form {
+	case formBool:
+		return "bool"
+	case formInt, formUint, formFloat:
+		return "number"
+	case formString, formBytes:
+		return "string"
+	case formList:
+		return "list"
+	case formMap:
+		return "map"
+	case formStruct:
+		if !p.asArray && p.inherits == nil {
+			return "map"
+		}
+	}
+	return ""
+}
+
+// StoresNothing fails if T is a struct with only private fields and no way to store them.
+// It may be called during package initialization.
+func (c *Codec) StoresNothing() error {
+	t := indirect(c.typ)
+	if t.Kind() != reflect.Struct || t.NumField() == 0 || c.format.marshaler(t) != nil ||
+		slices.ContainsFunc(reflect.VisibleFields(t), reflect.StructField.IsExported) {
+		return nil
+	}
+	if c.format == msgpackFormat && (isTime(t) || marshalJSON.in(t) && unmarshalJSON.in(t)) {
+		return nil
+	}
+	return fmt.Errorf("expected exported fields in %v, or a marshaling method for its codec; only those are stored", t)
+}
+
+// encode encodes v, which is addressable. If verify is false, the data is known to read back equal.
+func (p *plan) encode(v reflect.Value) (data []byte, verify bool, err error) {
+	if p.format == jsonFormat {
+		return encodeJSON(p, v)
+	}
+	return encodeMsgpack(p, v)
+}
+
+func (p *plan) decode(data []byte, v reflect.Value) (unknown bool, err error) {
+	if p.format == jsonFormat {
+		return true, decodeJSON(p, data, v)
+	}
+	found, err := decodeMsgpack(p, data, v)
+	return found.unknown, err
+}
+
+// readBack fails unless data decodes to a value that equals v.
+func (p *plan) readBack(data []byte, v reflect.Value) error {
+	read := p.zero()
+	if _, err := p.decode(data, read); err != nil {
+		return fmt.Errorf("%w; the value could not be read back: %s", err, p.format.remedy())
+	}
+	return compare(p, v, read)
+}

@@ -1,0 +1,258 @@
+package rowcodec
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"math/big"
+	"reflect"
+	"slices"
+	"strconv"
+	"unicode/utf8"
+)
+
+// compare fails unless read equals written, as the package comment defines it. Both are addressable.
+func compare(p *plan, written, read reflect.Value) error {
+	var equal bool
+	switch kind := written.Kind(); {
+	case p.selfCoded || p.opaque && p.privateKey == jsonKey:
+		return compareSelfCoded(p, written, read)
+	case p.typ == timeType || p.opaque && isTime(p.typ):
+		equal = timeIn(written).Equal(*timeIn(read))
+		if !equal && !timeIn(read).IsZero() {
+			return errors.New("the time would read back as another instant; convert it to UTC")
+		}
+	case kind == reflect.Struct:
+		return compareStructs(p, written, read)
+	case (kind == reflect.Pointer || kind == reflect.Interface) && !written.IsNil() && !read.IsNil():
+		if kind == reflect.Pointer {
+			return compare(p.elem, written.Elem(), read.Elem())
+		}
+		if p.typ != errorType {
+			return compareDynamic(p.format, written, read)
+		}
+		equal = written.Interface().(error).Error() == read.Interface().(error).Error()
+	case kind == reflect.Interface:
+		return compareDynamic(p.format, written, read)
+	case p.form == formBytes:
+		equal = bytes.Equal(written.Bytes(), read.Bytes())
+	case kind == reflect.Slice || kind == reflect.Array:
+		return compareLists(p, written, read)
+	case kind == reflect.Map:
+		return compareMaps(p, written, read)
+	case kind == reflect.Func:
+		equal = written.IsNil() == read.IsNil()
+	default:
+		equal = written.Equal(read) || isNaN(written) && isNaN(read)
+	}
+	if !equal {
+		return differs(p, written)
+	}
+	return nil
+}
+
+func isNaN(v reflect.Value) bool { return v.CanFloat() && math.IsNaN(v.Float()) }
+
+func differs(p *plan, written reflect.Value) error {
+	if p.format == jsonFormat && written.Kind() == reflect.String && !utf8.ValidString(written.String()) {
+		return errors.New("JSON can't store a string that is not valid UTF-8; use []byte")
+	}
+	return fmt.Errorf("this %v would not read back as written; %s", p.typ, p.format.remedy())
+}
+
+func compareStructs(p *plan, written, read reflect.Value) error {
+	for _, f := range p.private {
+		if p.opaque && !reflect.DeepEqual(f.of(written).Interface(), f.of(read).Interface()) {
+			return fmt.Errorf("the private fields of %v would be lost; %s", p.typ, p.format.remedy())
+		}
+	}
+	for _, f := range p.members {
+		err := compareField(f, f.of(written), f.of(read))
+		if err == nil {
+			continue
+		}
+		if m := p.format.marshaler(p.typ); p.form == formCustom && m != nil && !m.declaredBy(p.typ) && !f.embedded {
+			err = fmt.Errorf("it would be lost, because %v inherits the marshaling method of its embedded %s; "+
+				"give that field a name", p.typ, m.source(p.typ).Name)
+		}
+		return inField(f.goName, err)
+	}
+	return nil
+}
+
+func compareField(f *field, written, read reflect.Value) error {
+	if !f.embedded || f.plan.form != formPointer || written.IsNil() == read.IsNil() {
+		return compare(f.plan, written, read)
+	}
+	if written.IsNil() {
+		return compare(f.plan.elem, f.plan.elem.zero(), read.Elem())
+	}
+	if embedsItself(f.plan.elem.typ, nil) {
+		return differs(f.plan, written) // It may be a cycle.
+	}
+	return compare(f.plan.elem, written.Elem(), f.plan.elem.zero())
+}
+
+func compareLists(p *plan, written, read reflect.Value) error {
+	if written.Len() != read.Len() {
+		return differs(p, written)
+	}
+	for i := range written.Len() {
+		if err := compare(p.elem, written.Index(i), read.Index(i)); err != nil {
+			return inElement(i, err)
+		}
+	}
+	return nil
+}
+
+func compareMaps(p *plan, written, read reflect.Value) error {
+	if written.Len() != read.Len() {
+		return differs(p, written)
+	}
+	// Keys such as times read back equal but not ==, so they are found by their encoding.
+	identity := func(key reflect.Value) any {
+		if p.key.exact() {
+			return key.Interface()
+		}
+		return string(encodingOf(p.key, copyOf(key)))
+	}
+	type pair struct{ key, elem reflect.Value }
+	pairs := make(map[any]pair, read.Len())
+	for key, elem := range read.Seq2() {
+		pairs[identity(key)] = pair{copyOf(key), copyOf(elem)}
+	}
+	for key, elem := range written.Seq2() {
+		found, ok := pairs[identity(key)]
+		if !ok {
+			return inElement(key, differs(p.key, key))
+		}
+		err := compare(p.key, copyOf(key), found.key)
+		if err == nil {
+			err = compare(p.elem, copyOf(elem), found.elem)
+		}
+		if err != nil {
+			return inElement(key, err)
+		}
+	}
+	return nil
+}
+
+// compareSelfCoded allows methods to normalize a value and to drop caches.
+func compareSelfCoded(p *plan, written, read reflect.Value) error {
+	if reflect.DeepEqual(written.Addr().Interface(), read.Addr().Interface()) {
+		return nil
+	}
+	for _, f := range p.members {
+		kind := f.plan.typ.Kind()
+		if kind != reflect.Func && kind != reflect.Chan && f.of(read).IsZero() &&
+			compareField(f, f.of(written), f.of(read)) != nil {
+			return inField(f.goName, fmt.Errorf("the marshaling methods of %v drop it; "+
+				"store it in them, clear it, or tag it `%s:\"-\"`", p.typ, p.format))
+		}
+	}
+	if p.privateKey == jsonKey {
+		p = planFor(p.typ, jsonFormat)
+	}
+	first := encodingOf(p, written)
+	// A randomized encoding, such as an encrypted one, can't be compared.
+	if sameEncoding(first, encodingOf(p, read)) || !read.IsZero() && !sameEncoding(first, encodingOf(p, written)) {
+		return nil
+	}
+	return fmt.Errorf("this %v would not read back as written; "+
+		"make its unmarshaling method the inverse of its marshaling method, with a pointer receiver", p.typ)
+}
+
+// encodingOf returns the encoding of v, or nil if it has none.
+func encodingOf(p *plan, v reflect.Value) []byte {
+	data, _, err := p.encode(v)
+	if err != nil {
+		return nil
+	}
+	return data
+}
+
+// sameEncoding ignores the order of bytes, because a method may write a map in any order.
+func sameEncoding(a, b []byte) bool {
+	return bytes.Equal(a, b) || bytes.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}
+
+// compareDynamic compares the contents of interfaces, whose types are not stored.
+func compareDynamic(f format, written, read reflect.Value) error {
+	written = unwrap(written)
+	read = unwrap(read)
+	if !written.IsValid() || !read.IsValid() {
+		if !read.IsValid() && (!written.IsValid() || nilable(written.Type()) && written.IsNil()) {
+			return nil
+		}
+		return fmt.Errorf("the interface would not read back as written; %s", f.remedy())
+	}
+	p := planFor(written.Type(), f)
+	switch {
+	case written.Type() == read.Type():
+		return compare(p, copyOf(written), copyOf(read))
+	case p.form == formList && read.Kind() == reflect.Slice && written.Len() == read.Len():
+		for i := range written.Len() {
+			if err := compareDynamic(f, written.Index(i), read.Index(i)); err != nil {
+				return inElement(i, err)
+			}
+		}
+		return nil
+	case p.form == formMap && read.Type() == reflect.TypeFor[map[string]any]() && written.Len() == read.Len():
+		for key, elem := range written.Seq2() {
+			name := unwrap(key)
+			if name.Kind() != reflect.String {
+				return errors.New("a map in an interface reads back with string keys; use a concrete type")
+			}
+			if err := compareDynamic(f, elem, read.MapIndex(reflect.ValueOf(name.String()))); err != nil {
+				return inElement(key, err)
+			}
+		}
+		return nil
+	case sameScalar(p, written, read):
+		return nil
+	}
+	return fmt.Errorf("this %v in an interface would read back as a different %v; use a concrete type",
+		p.typ, read.Type())
+}
+
+// unwrap follows interfaces and pointers. The result is invalid if one is nil.
+func unwrap(v reflect.Value) reflect.Value {
+	for v.Kind() == reflect.Interface || v.Kind() == reflect.Pointer {
+		v = v.Elem()
+	}
+	return v
+}
+
+// sameScalar reports whether values of different types have the same content.
+func sameScalar(p *plan, written, read reflect.Value) bool {
+	switch kind := written.Kind(); {
+	case p.form == formBytes:
+		content, ok := read.Interface().([]byte)
+		return ok && bytes.Equal(copyOf(written).Bytes(), content)
+	case kind == read.Kind() && (kind == reflect.String || kind == reflect.Bool):
+		return written.Convert(read.Type()).Equal(read)
+	case isNaN(written) || isNaN(read):
+		return isNaN(written) && isNaN(read)
+	case kind == reflect.Float32 && read.CanFloat():
+		return float32(written.Float()) == float32(read.Float())
+	case p.typ == numberType && read.CanFloat():
+		_, err := strconv.ParseFloat(written.String(), 64)
+		return err == nil && fitsFloat(written.String(), 64)
+	}
+	a := exactNumber(written)
+	b := exactNumber(read)
+	return a != nil && b != nil && a.Cmp(b) == 0
+}
+
+func exactNumber(v reflect.Value) *big.Float {
+	switch {
+	case v.CanInt():
+		return new(big.Float).SetInt64(v.Int())
+	case v.CanUint():
+		return new(big.Float).SetUint64(v.Uint())
+	case v.CanFloat():
+		return big.NewFloat(v.Float())
+	}
+	return nil
+}

@@ -1,0 +1,54 @@
+package rowcodec
+
+import (
+	"fmt"
+	"strings"
+)
+
+// maxPathBytes limits the path in a message, which is endless for a cyclic value.
+const maxPathBytes = 200
+
+// fieldError is an error at a place in a value, such as Items[2].Price.
+type fieldError struct {
+	path string
+	err  error
+}
+
+func (e *fieldError) Error() string {
+	return fmt.Sprintf("field %s: %v", strings.TrimPrefix(e.path, "."), e.err)
+}
+
+func (e *fieldError) Unwrap() error { return e.err }
+
+func inField(name string, err error) error { return prependPath("."+name, err) }
+
+func inElement(key any, err error) error { return prependPath(fmt.Sprintf("[%v]", key), err) }
+
+func prependPath(path string, err error) error {
+	if inner, ok := err.(*fieldError); ok {
+		path += inner.path
+		err = inner.err
+	}
+	if len(path) > maxPathBytes {
+		path = strings.ToValidUTF8(path[:maxPathBytes], "") + "..."
+	}
+	return &fieldError{path: path, err: err}
+}
+
+// remedy is the advice for a field that can't be stored, when no more is known about the cause.
+func (f format) remedy() string {
+	return fmt.Sprintf("use a concrete type that has exported fields with distinct names, "+
+		"or its own MarshalText and UnmarshalText methods, or tag the field `%s:\"-\"`", f)
+}
+
+func doesNotFit(value any, p *plan) error {
+	return fmt.Errorf("the stored value (%v) does not fit in %v; use a type that can hold it", value, p.typ)
+}
+
+// catchPanic turns a panic into an error. The msgpack library panics on some valid data, and so does a method
+// that is promoted from a nil pointer.
+func catchPanic(err *error) {
+	if cause := recover(); cause != nil {
+		*err = fmt.Errorf("%v", cause)
+	}
+}

@@ -1,0 +1,182 @@
+package rowcodec
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strconv"
+	"strings"
+)
+
+const (
+	// maxJSONDepth is how deep encoding/json decodes. It encodes deeper values.
+	maxJSONDepth = 10_000
+	// maxBlameDepth limits the search for the field that caused an error.
+	maxBlameDepth = 8
+)
+
+func callJSONMarshal(v reflect.Value) (_ []byte, err error) {
+	defer catchPanic(&err)
+	return json.Marshal(v.Addr().Interface())
+}
+
+func callJSONUnmarshal(data []byte, v reflect.Value) (err error) {
+	defer catchPanic(&err)
+	return json.Unmarshal(data, v.Addr().Interface())
+}
+
+func encodeJSON(p *plan, v reflect.Value) (data []byte, verify bool, err error) {
+	data, err = callJSONMarshal(v)
+	if err != nil {
+		err = cmp.Or(blameValue(p, v, maxBlameDepth), err)
+		return nil, false, fmt.Errorf("%w; change the value, or %s", err, jsonFormat.remedy())
+	}
+	verify = p.traits&(hasDoubt|hasInterface) != 0 ||
+		bytes.Contains(data, []byte(`\ufffd`)) || // It replaces invalid UTF-8.
+		p.traits&hasTime != 0 && hasOddOffset(p, v) ||
+		len(data) > maxJSONDepth && tooDeep(data)
+	return data, verify, nil
+}
+
+func tooDeep(data []byte) bool {
+	return bytes.Count(data, []byte("{"))+bytes.Count(data, []byte("[")) > maxJSONDepth && !json.Valid(data)
+}
+
+// blameValue returns the error of encoding v, with the path of the part that causes it.
+func blameValue(p *plan, v reflect.Value, depth int) error {
+	if !v.IsValid() {
+		return nil
+	}
+	_, err := callJSONMarshal(v)
+	if err == nil || depth == 0 {
+		return err
+	}
+	switch p.form {
+	case formPointer:
+		return blameValue(p.elem, v.Elem(), depth)
+	case formStruct:
+		for _, f := range p.fields {
+			if err := blameValue(f.plan, f.of(v), depth-1); err != nil {
+				return inField(f.goName, err)
+			}
+		}
+	case formList, formMap:
+		for key, elem := range v.Seq2() {
+			if err := blameValue(p.elem, copyOf(elem), depth-1); err != nil {
+				return inElement(key, err)
+			}
+		}
+	}
+	return err
+}
+
+func decodeJSON(p *plan, data []byte, v reflect.Value) error {
+	if err := callJSONUnmarshal(data, v); err != nil {
+		if !json.Valid(data) {
+			return err
+		}
+		return cmp.Or(blameData(p, data, maxBlameDepth), err)
+	}
+	if p.traits&hasTime != 0 {
+		detachJSON(p, v)
+	}
+	if p.traits&(hasArray|hasFloat32) != 0 || p.traits&hasFloat64 != 0 && hasLongInteger(data) {
+		return checkFit(p, bytes.TrimSpace(data))
+	}
+	return nil
+}
+
+// blameData returns the error of decoding valid JSON, with the path of the part that causes it.
+func blameData(p *plan, data []byte, depth int) error {
+	err := callJSONUnmarshal(data, p.zero())
+	if err == nil || depth == 0 {
+		return err
+	}
+	_, inner := visitParts(p.indirect(), bytes.TrimSpace(data), func(p *plan, part []byte) error {
+		if unquoted, err := strconv.Unquote(string(part)); err == nil && p.indirect().form != formCustom &&
+			callJSONUnmarshal([]byte(unquoted), p.zero()) == nil {
+			return nil // The field may be tagged ",string".
+		}
+		return blameData(p, part, depth-1)
+	})
+	return cmp.Or(inner, err)
+}
+
+// checkFit finds what encoding/json drops without an error: the end of an array, and digits of a number.
+func checkFit(p *plan, data []byte) error {
+	p = p.indirect()
+	if p.traits&(hasArray|hasFloat32|hasFloat64) == 0 {
+		return nil
+	}
+	if p.form == formFloat && !fitsFloat(string(bytes.Trim(data, `"`)), p.typ.Bits()) {
+		return doesNotFit(string(data), p)
+	}
+	count, err := visitParts(p, data, checkFit)
+	if err == nil && p.typ.Kind() == reflect.Array && count > p.typ.Len() {
+		return doesNotFit(fmt.Sprint(count, " elements"), p)
+	}
+	return err
+}
+
+// visitParts calls visit for each known field or element of valid JSON, and counts all of them.
+func visitParts(p *plan, data []byte, visit func(*plan, []byte) error) (count int, err error) {
+	isObject := data[0] == '{' && (p.form == formStruct || p.form == formMap)
+	if !isObject && (data[0] != '[' || p.form != formList) {
+		return 0, nil
+	}
+	for rest := skipSeparators(data[1:]); rest[0] != '}' && rest[0] != ']'; count++ {
+		var key, part []byte
+		if isObject {
+			key, rest = cutJSON(rest)
+		}
+		part, rest = cutJSON(rest)
+		if p.form != formStruct {
+			if err := visit(p.elem, part); err != nil {
+				return 0, inElement(cmp.Or(string(key), strconv.Itoa(count)), err)
+			}
+		} else if f := p.lookup(unquote(key)); f != nil {
+			if err := visit(f.plan, part); err != nil {
+				return 0, inField(f.goName, err)
+			}
+		}
+	}
+	return count, nil
+}
+
+// hasLongInteger reports whether data may have an integer that a float64 can't hold.
+func hasLongInteger(data []byte) bool {
+	const safeDigits = 15
+	for end := safeDigits; end < len(data); {
+		i := end
+		for i >= end-safeDigits && '0' <= data[i] && data[i] <= '9' {
+			i--
+		}
+		if i >= end-safeDigits {
+			end = i + 1 + safeDigits
+		} else if i < 0 || data[i] != '.' {
+			return true
+		} else {
+			end += 1 + safeDigits // This is a fraction.
+		}
+	}
+	return false
+}
+
+// fitsFloat reports whether a float of the size keeps all that an integer or a float64 would keep of a number.
+func fitsFloat(number string, bits int) bool {
+	f, err := strconv.ParseFloat(number, bits)
+	if err != nil {
+		return true // It is null.
+	}
+	shortest := strconv.FormatFloat(f, 'f', -1, bits)
+	if number == shortest {
+		return true
+	}
+	if !strings.ContainsAny(number, ".eE") {
+		return number == strconv.FormatFloat(f, 'f', 0, 64)
+	}
+	wide, _ := strconv.ParseFloat(number, 64)
+	return wide == f || strconv.FormatFloat(wide, 'f', -1, 64) == shortest
+}

@@ -1,0 +1,268 @@
+package rowcodec
+
+import (
+	"cmp"
+	"encoding/json"
+	"reflect"
+	"sync"
+	"time"
+)
+
+// form is how a type is encoded.
+type form uint8
+
+const (
+	// formCustom is left to the library, which calls a method or a registered function, or refuses the type.
+	formCustom form = iota
+	formBool
+	formInt
+	formUint
+	formFloat
+	formString
+	formBytes
+	formTime
+	formList
+	formMap
+	formStruct
+	formPointer
+	formInterface
+)
+
+// traits are facts about a type or any type in it.
+type traits uint8
+
+const (
+	hasTime traits = 1 << iota
+	hasInterface
+	hasArray
+	hasFloat32
+	hasFloat64
+	hasDoubt
+)
+
+var (
+	timeType      = reflect.TypeFor[time.Time]()
+	errorType     = reflect.TypeFor[error]()
+	numberType    = reflect.TypeFor[json.Number]()
+	stringMapType = reflect.TypeFor[map[string]string]()
+)
+
+// plan is the analysis of a type for one format. It is immutable once planFor returns.
+type plan struct {
+	typ       reflect.Type
+	format    format
+	form      form
+	traits    traits
+	key, elem *plan
+	// doubtful is set if some values may not read back equal.
+	doubtful bool
+	// selfCoded is set if the type defines both its encoding and its decoding.
+	selfCoded bool
+	// hasIsZero is set if the type has an IsZero method.
+	hasIsZero bool
+
+	// members are the direct fields of a struct that must read back equal, and private the unexported ones.
+	members, private []*field
+	// opaque is set for a struct whose whole content is private.
+	opaque bool
+	// inherits is the embedded field whose promoted methods would store only a part of the struct.
+	inherits *reflect.StructField
+	// privateKey is the map key under which private fields are stored, if they are.
+	privateKey string
+	layout
+}
+
+type planKey struct {
+	typ    reflect.Type
+	format format
+}
+
+var plans sync.Map // planKey to *plan
+
+func planFor(t reflect.Type, f format) *plan {
+	if p, ok := plans.Load(planKey{t, f}); ok {
+		return p.(*plan)
+	}
+	b := planner{format: f, plans: map[reflect.Type]*plan{}}
+	p := b.plan(t)
+	b.spreadTraits()
+	plans.Store(planKey{t, f}, p)
+	return p
+}
+
+// zero returns a new, addressable value.
+func (p *plan) zero() reflect.Value { return reflect.New(p.typ).Elem() }
+
+func (p *plan) indirect() *plan {
+	for p.form == formPointer {
+		p = p.elem
+	}
+	return p
+}
+
+func (p *plan) isCustomStruct() bool { return p.form == formCustom && p.typ.Kind() == reflect.Struct }
+
+// exact reports whether values always read back ==.
+func (p *plan) exact() bool {
+	return p.form == formString || p.form == formInt || p.form == formUint || p.form == formBool
+}
+
+// planner builds the plans of a type and of all types in it.
+type planner struct {
+	format format
+	plans  map[reflect.Type]*plan
+}
+
+func (b *planner) plan(t reflect.Type) *plan {
+	if p := b.plans[t]; p != nil {
+		return p
+	}
+	p := &plan{typ: t, format: b.format, hasIsZero: t.Implements(reflect.TypeFor[zeroer]())}
+	b.plans[t] = p
+	b.classify(p)
+	switch t.Kind() {
+	case reflect.Pointer:
+		p.elem = b.plan(t.Elem())
+		p.doubtful = b.format == jsonFormat && nilable(t.Elem())
+	case reflect.Slice, reflect.Array:
+		p.elem = b.plan(t.Elem())
+	case reflect.Map:
+		p.key = b.plan(t.Key())
+		p.elem = b.plan(t.Elem())
+		p.doubtful = !p.key.exact()
+	case reflect.Struct:
+		if t != timeType {
+			b.planStruct(p)
+		}
+	}
+	p.doubtful = p.doubtful || p.form == formCustom
+	return p
+}
+
+// classify decides the form. It needs no other plan, so recursive types can rely on its results.
+func (b *planner) classify(p *plan) {
+	t := p.typ
+	p.form = b.formOfKind(t)
+	if p.form == formInterface {
+		return
+	}
+	base := indirect(t)
+	marshal := b.format.marshaler(base)
+	unmarshal := b.format.unmarshaler(base)
+	declared := base != timeType && (marshal.declaredBy(base) || unmarshal.declaredBy(base))
+	isMsgpack := b.format == msgpackFormat
+	switch {
+	case declared && p.form == formPointer:
+	case declared:
+		p.form = formCustom
+		p.selfCoded = marshal != nil && unmarshal != nil
+	case p.form == formCustom:
+	case isMsgpack && registered(t), !isMsgpack && t == numberType:
+		p.form = formCustom
+		p.selfCoded = true
+	case t == timeType:
+		p.form = formTime
+	case p.form == formPointer:
+	case marshal != nil || unmarshal != nil:
+		if m := cmp.Or(marshal, unmarshal); isMsgpack && storesPart(t, m) {
+			p.inherits = m.source(t)
+		} else {
+			p.form = formCustom
+		}
+	case isMsgpack && isTime(t):
+		p.privateKey = timeKey
+	case isMsgpack && p.form == formStruct && hasPrivateField(t) && marshalJSON.declaredBy(t) && unmarshalJSON.in(t):
+		p.privateKey = jsonKey
+	}
+}
+
+func (b *planner) formOfKind(t reflect.Type) form {
+	switch t.Kind() {
+	case reflect.Bool:
+		return formBool
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
+		return formInt
+	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
+		return formUint
+	case reflect.Float32, reflect.Float64:
+		return formFloat
+	case reflect.String:
+		return formString
+	case reflect.Slice, reflect.Array:
+		if t.Elem().Kind() == reflect.Uint8 &&
+			(b.format == msgpackFormat || t.Kind() == reflect.Slice && b.format.marshaler(t.Elem()) == nil) {
+			return formBytes
+		}
+		return formList
+	case reflect.Map:
+		return formMap
+	case reflect.Struct:
+		return formStruct
+	case reflect.Pointer:
+		return formPointer
+	case reflect.Interface:
+		return formInterface
+	}
+	return formCustom
+}
+
+var traitsOfKind = map[reflect.Kind]traits{
+	reflect.Interface: hasInterface,
+	reflect.Array:     hasArray,
+	reflect.Float32:   hasFloat32,
+	reflect.Float64:   hasFloat64,
+}
+
+// spreadTraits repeats until nothing changes, because types can be recursive.
+func (b *planner) spreadTraits() {
+	for changed := true; changed; {
+		changed = false
+		for _, p := range b.plans {
+			found := p.collectTraits()
+			changed = changed || found != p.traits
+			p.traits = found
+		}
+	}
+}
+
+func (p *plan) collectTraits() traits {
+	found := traitsOfKind[p.typ.Kind()]
+	for _, part := range []*plan{p.key, p.elem} {
+		if part != nil {
+			found |= part.traits
+		}
+	}
+	for _, f := range p.members {
+		found |= f.plan.traits
+	}
+	for _, f := range p.private {
+		if f.plan != nil {
+			found |= f.plan.traits & hasTime
+		}
+	}
+	if isTime(p.typ) {
+		found |= hasTime
+	}
+	if p.doubtful {
+		found |= hasDoubt
+	}
+	if p.form == formCustom {
+		found &^= hasArray | hasFloat32 | hasFloat64
+	}
+	return found
+}
+
+// isTime reports whether t is time.Time or is defined as it.
+func isTime(t reflect.Type) bool { return t.Kind() == reflect.Struct && t.ConvertibleTo(timeType) }
+
+func nilable(t reflect.Type) bool {
+	k := t.Kind()
+	return k == reflect.Pointer || k == reflect.Interface || k == reflect.Slice || k == reflect.Map
+}
+
+func indirect(t reflect.Type) reflect.Type {
+	for t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	return t
+}

@@ -1,0 +1,217 @@
+package rowcodec
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"slices"
+
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
+)
+
+var errInterned = errors.New("the row has fields that this program lacks, with interned strings that it can't " +
+	"resolve; declare those fields, or rewrite the row without the intern option")
+
+// KeepUnknown returns updated, a result of Marshal, plus the fields of stored that T lacks. The result decodes as
+// updated does. It is updated itself if there are no such fields, or if stored can't be decoded.
+func (c *Codec) KeepUnknown(stored, updated []byte) ([]byte, error) {
+	p := c.plan()
+	if c.format == jsonFormat && (!json.Valid(stored) || findUnknownJSON(p, bytes.TrimSpace(stored)) == nil) {
+		return updated, nil
+	}
+	value := p.zero()
+	storedTree, err := p.tree(stored, value)
+	if err != nil {
+		return updated, nil
+	}
+	result, err := p.tree(updated, p.zero())
+	if err != nil {
+		return nil, err
+	}
+	knownTree, err := p.tree(encodingOf(p, value), p.zero())
+	if err != nil {
+		knownTree = storedTree
+	}
+	if !merge(p, storedTree, knownTree, result) {
+		return updated, nil
+	}
+	merged := c.format.write(result)
+	if c.format == msgpackFormat {
+		if _, complete := expandReferences(merged, nil); !complete {
+			return nil, errInterned
+		}
+	}
+	return merged, nil
+}
+
+var errUnknownField = errors.New("unknown field")
+
+// findUnknownJSON fails if valid JSON may have a field that p lacks.
+func findUnknownJSON(p *plan, data []byte) error {
+	known := 0
+	count, err := visitParts(p.indirect(), data, func(p *plan, part []byte) error {
+		known++
+		return findUnknownJSON(p, part)
+	})
+	if err != nil || known < count || data[0] == '{' && p.indirect().isCustomStruct() {
+		return errUnknownField
+	}
+	return nil
+}
+
+// tree decodes data into v, and parses it.
+func (p *plan) tree(data []byte, v reflect.Value) (_ *node, err error) {
+	var found findings
+	if p.format == jsonFormat {
+		err = decodeJSON(p, data, v)
+	} else {
+		found, err = decodeMsgpack(p, data, v)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if len(found.interned) > 0 {
+		data, _ = expandReferences(data, found.interned)
+	}
+	return p.format.parse(data), nil
+}
+
+// merge adds the unknown fields of stored to updated, and reports whether there were any.
+// known is what this program would have written for stored, had it changed nothing.
+func merge(p *plan, stored, known, updated *node) (kept bool) {
+	if stored == nil || stored.shape != updated.shape || stored.shape == shapeScalar {
+		return false
+	}
+	if known == nil {
+		known = stored
+	}
+	p = p.indirect()
+	switch {
+	case p.form == formStruct && stored.shape == shapeMap:
+		return mergeStruct(p, stored, known, updated)
+	case p.isCustomStruct() && stored.shape == shapeMap:
+		return mergeCustom(p, stored, known, updated)
+	case p.form == formStruct:
+		for i := range min(len(p.fields), len(stored.children), len(known.children), len(updated.children)) {
+			kept = merge(p.fields[i].plan, stored.children[i], known.children[i], updated.children[i]) || kept
+		}
+	case p.form == formMap:
+		storedByKey := byKey(stored)
+		knownByKey := byKey(known)
+		for _, child := range updated.children {
+			kept = merge(p.elem, storedByKey[child.name], knownByKey[child.name], child) || kept
+		}
+	case p.form == formList && !p.elem.exact():
+		for to, from := range matchElements(p.elem.indirect(), known.children, updated.children) {
+			if from != unmatched && from < len(stored.children) {
+				kept = merge(p.elem, stored.children[from], known.children[from], updated.children[to]) || kept
+			}
+		}
+	}
+	return kept
+}
+
+func mergeStruct(p *plan, stored, known, updated *node) (kept bool) {
+	var unknown []*node
+	for _, child := range stored.children {
+		if p.lookup(child.name) == nil && (p.privateKey == "" || child.name != p.privateKey) {
+			unknown = append(unknown, child)
+		}
+	}
+	storedFields := byField(p, stored)
+	knownFields := byField(p, known)
+	updatedFields := byField(p, updated)
+	for _, child := range updated.children {
+		if f := p.lookup(child.name); f != nil {
+			kept = merge(f.plan, storedFields[f], knownFields[f], child) || kept
+		}
+	}
+	keepsAlias := slices.ContainsFunc(unknown, func(n *node) bool { return n.key[0] == aliasMark })
+	for _, f := range p.fields {
+		old := storedFields[f]
+		if old == nil || updatedFields[f] != nil || !allocated(p, f, updatedFields) {
+			continue
+		}
+		empty := &node{shape: shapeMap, key: old.key}
+		if knownFields[f] == nil && f.plan.form == formStruct && merge(f.plan, old, new(node), empty) {
+			// The struct wasn't cleared. It is omitted because all of its content is unknown.
+			updated.children = append(updated.children, empty)
+			kept = true
+		} else if keepsAlias {
+			// A kept field may be this one under another name. Only an explicit zero overrides it.
+			updated.children = append(updated.children, &node{key: old.key, raw: explicitZero(f.plan)})
+		}
+	}
+	updated.children = slices.Concat(unknown, updated.children)
+	return kept || len(unknown) > 0
+}
+
+// mergeCustom merges a struct whose methods write a map. A key is unknown if they neither write nor read it.
+func mergeCustom(p *plan, stored, known, updated *node) (kept bool) {
+	original := p.format.write(updated)
+	merged := p.format.parse(original)
+	knownByKey := byKey(known)
+	mergedByKey := byKey(merged)
+	var unknown []*node
+	for _, child := range stored.children {
+		f := p.lookup(child.name)
+		target := mergedByKey[child.name]
+		if f != nil && target != nil {
+			kept = merge(f.plan, child, knownByKey[child.name], target) || kept
+		} else if f == nil && target == nil && knownByKey[child.name] == nil {
+			unknown = append(unknown, child)
+		}
+	}
+	merged.children = slices.Concat(unknown, merged.children)
+	if !kept && len(unknown) == 0 || !p.decodeAlike(original, p.format.write(merged)) {
+		return false
+	}
+	updated.children = merged.children
+	return true
+}
+
+func (p *plan) decodeAlike(a, b []byte) bool {
+	first := p.zero()
+	second := p.zero()
+	_, errA := p.decode(a, first)
+	_, errB := p.decode(b, second)
+	return errA == nil && errB == nil && reflect.DeepEqual(first.Interface(), second.Interface())
+}
+
+// allocated reports whether decoding the present fields allocates the embedded pointers that lead to f.
+func allocated(p *plan, f *field, present map[*field]*node) bool {
+	parent := f.index[:len(f.index)-1]
+	return !f.behindPointer || slices.ContainsFunc(p.fields, func(g *field) bool {
+		return present[g] != nil && len(g.index) > len(parent) && slices.Equal(g.index[:len(parent)], parent)
+	})
+}
+
+// explicitZero returns MessagePack that decodes as the zero value.
+func explicitZero(p *plan) []byte {
+	data := encodingOf(p, p.zero())
+	read := p.zero()
+	if _, err := p.decode(data, read); err != nil || !read.IsZero() {
+		return []byte{msgpcode.Nil}
+	}
+	return data
+}
+
+func byKey(n *node) map[string]*node {
+	children := make(map[string]*node, len(n.children))
+	for _, child := range n.children {
+		children[child.name] = child
+	}
+	return children
+}
+
+// byField returns the last value of each known field.
+func byField(p *plan, n *node) map[*field]*node {
+	children := map[*field]*node{}
+	for _, child := range n.children {
+		if f := p.lookup(child.name); f != nil {
+			children[f] = child
+		}
+	}
+	return children
+}
