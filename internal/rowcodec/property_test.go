@@ -118,8 +118,8 @@ func TestGeneratedTypesAreEqualOrRefused(t *testing.T) {
 
 func requireReadsGenerated(t *testing.T, f format, data []byte, value any) {
 	p := planFor(reflect.TypeOf(value), f)
-	if f == msgpackFormat && anyPlan(p, mayOmitDuplicate) {
-		// A shadowed empty value can turn a nil slice or map into an empty one.
+	if f == msgpackFormat && anyPlan(p, sharesName) {
+		// A shadowed zero of another type can turn a nil slice, map or embedded pointer into an empty one.
 		require.NoError(t, p.readBack(data, copyOf(reflect.ValueOf(value))))
 		return
 	}
@@ -159,8 +159,8 @@ func hasNewEncoding(p *plan) bool {
 	return p.inherits != nil || slices.ContainsFunc(p.fields, func(f *field) bool { return f.behindPointer })
 }
 
-func mayOmitDuplicate(p *plan) bool {
-	return p.lossy && slices.ContainsFunc(p.fields, func(f *field) bool { return f.omitEmpty && nilable(f.plan.typ) })
+func sharesName(p *plan) bool {
+	return slices.ContainsFunc(p.fields, func(f *field) bool { return p.byName[f.name].plan != f.plan })
 }
 
 func hasDuplicateNames(p *plan) bool { return anyPlan(p, func(p *plan) bool { return p.lossy }) }
