@@ -132,7 +132,7 @@ func CheckName(name string) error {
 }
 
 // sections are the words that follow a table's name and a slash in its keys.
-var sections = []string{"catalog", "row", "index", "ttl", "expiry", "migration"}
+var sections = []string{"catalog", "row", "index", "ttl", "due", "migration"}
 
 // CheckTableName checks the name of a table: one or more names, separated by slashes. Only the first
 // may be one of the sections, so that the keys of two tables never overlap.

@@ -1,21 +1,18 @@
 package table
 
 import (
+	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-const (
-	defaultBatchRows = 256
-	maxBatchRows     = 4096
-	// purgeKeys is how many keys of a dropped index are deleted at a time.
-	purgeKeys = 4096
-)
+// purgeKeys is how many keys of a dropped index are deleted at a time.
+const purgeKeys = 4096
 
 // BuildOptions configure the build of an index.
 type BuildOptions struct {
@@ -29,11 +26,11 @@ type BuildOptions struct {
 
 // Build adds the table's existing rows to the index. The table accepts writes during the build.
 // Build returns when the index is ready for queries. If the index has already been built, Build
-// returns at once. The progress is kept in the store, so a later call resumes an interrupted build.
+// only adds the rows that programs without the index have written since. The progress is kept in
+// the store, so a later call resumes an interrupted build.
 // All instances of your program may call Build at the same time.
 //
-// From the start of the build, programs that don't declare the index get ErrIndexMismatch when they
-// put a row. In a rolling deployment, update all writers before you call Build.
+// Most programs call [Prepare] instead, which builds all declared indexes.
 //
 // Build stops at a row that it cannot index, for example with a *DuplicateError or a *DecodeError.
 // Replace or delete that row and call Build again. If the index is dropped during the build, Build
@@ -45,278 +42,210 @@ func (x *Secondary[I, K, V]) Build(ctx context.Context, db model.DB) error {
 // BuildWith is Build with options.
 func (x *Secondary[I, K, V]) BuildWith(ctx context.Context, db model.DB, opts BuildOptions) error {
 	if opts.BatchRows < 0 || opts.BatchRows > maxBatchRows {
-		problem := fmt.Errorf("expected 0 to %d, found %d", maxBatchRows, opts.BatchRows)
-		return x.table.space.invalid("BatchRows", problem)
+		return x.table.invalid("BatchRows", fmt.Errorf("expected 0 to %d, found %d", maxBatchRows, opts.BatchRows))
 	}
-	if opts.BatchRows == 0 {
-		opts.BatchRows = defaultBatchRows
-	}
-	b := builder[K, V]{table: x.table, index: x.index, db: db}
-	if err := txn.Update(ctx, db, b.begin); err != nil {
-		return err
-	}
-	for size := opts.BatchRows; b.record.State != stateReady; {
-		var result batchResult
-		err := txn.Update(ctx, db, func(tx *txn.Tx) (err error) {
-			result, err = b.batch(tx, size)
-			return err
-		})
-		if errors.Is(err, model.ErrCompacted) { // Update does not retry for scan, which reads outside it.
-			continue
-		}
-		if errors.Is(err, model.ErrTooLarge) && size > 1 {
-			size /= 2
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		if opts.Progress != nil {
-			opts.Progress(result.rows)
-		}
-		b.record.State, size = result.state, min(size+1+size/8, opts.BatchRows)
-	}
-	return nil
+	b := builder{table: x.table, index: x.index, db: db, batchRows: opts.BatchRows, progress: opts.Progress}
+	return b.build(ctx)
 }
 
-// builder is one call of Build.
-type builder[K, V any] struct {
-	table  *Table[K, V]
-	index  *index[V]
-	db     model.DB
-	record indexRecord
+// builder adds rows to one generation of an index.
+type builder struct {
+	table      *core
+	index      *index
+	db         model.DB
+	generation uint64
+	batchRows  int
+	progress   func(rows int)
+	// scanned is the number of rows that the build has passed.
+	scanned int
+}
+
+func (b *builder) keys() indexKeys { return b.table.indexKeys(b.index.name, b.generation) }
+
+func (b *builder) report(rows int) {
+	if b.progress != nil {
+		b.progress(rows)
+	}
+}
+
+func (b *builder) build(ctx context.Context) error {
+	var r indexRecord
+	err := maintain(ctx, b.db, func(tx *txn.Tx) (err error) {
+		r, err = b.begin(tx)
+		return err
+	})
+	b.generation = r.Generation
+	if err != nil || r.State == tablecatalog.Ready {
+		return err
+	}
+	if !r.Built() {
+		// An interrupted drop or a restore may have left keys.
+		if err := b.table.purge(ctx, b.db, b.index.name, max(r.Generation, 1)-1); err != nil {
+			return err
+		}
+		if err := inBatches(ctx, b.db, b.batchRows, b.batch); err != nil {
+			return err
+		}
+	}
+	if _, err := b.catchUp(ctx); err != nil {
+		return err
+	}
+	return maintain(ctx, b.db, b.settle)
 }
 
 // begin makes writers maintain the index, unless they already do.
-func (b *builder[K, V]) begin(tx *txn.Tx) error {
-	s, name := b.table.space, b.index.name
-	c, err := s.readCatalog(inTx{tx})
+func (b *builder) begin(tx *txn.Tx) (indexRecord, error) {
+	c, err := b.table.readCatalog(inTx{tx})
 	if err != nil {
-		return err
+		return indexRecord{}, err
 	}
-	if b.record = c.Indexes[name]; b.record.maintained() {
-		return b.index.matches(s, b.record)
+	r := c.Indexes[b.index.name]
+	if r.Maintained() {
+		return r, b.table.checkDefinition(b.index, r)
 	}
-	// Finish an interrupted drop while the catalog still names its generation.
-	if err := purge(tx.Context(), b.db, s.indexKeys(name, b.record)); err != nil {
-		return err
+	r = indexRecord{
+		State: tablecatalog.Building, Generation: r.Generation + 1, Definition: b.index.Definition,
+		Marks: true, Rebuild: r.Rebuild,
 	}
-	b.record = indexRecord{State: stateBuilding, Generation: b.record.Generation + 1, definition: b.index.definition}
-	s.writeCatalog(tx, c.with(name, b.record))
-	return nil
+	b.table.writeCatalog(tx, c.With(b.index.name, r))
+	return r, nil
 }
 
-// progress is the position of a build, stored as MessagePack.
-type progress struct {
-	// Next is the lowest encoded row key that has not been scanned.
-	Next []byte `msgpack:"next"`
-	Rows int    `msgpack:"rows"`
-}
-
-type batchResult struct {
-	state indexState
-	rows  int
+// readRecord fails if the builder's generation is no longer maintained.
+func (b *builder) readRecord(tx *txn.Tx) (catalog, indexRecord, error) {
+	c, err := b.table.readCatalog(inTx{tx})
+	r := c.Indexes[b.index.name]
+	if err == nil && (!r.Maintained() || r.Generation != b.generation) {
+		err = b.table.indexError(b.index.name, ErrNotBuilt, "it was dropped during the build")
+	}
+	return c, r, err
 }
 
 // batch indexes the next rows and advances the build.
-func (b *builder[K, V]) batch(tx *txn.Tx, size int) (batchResult, error) {
-	s, name := b.table.space, b.index.name
-	c, err := s.readCatalog(inTx{tx})
-	if err != nil {
-		return batchResult{}, err
-	}
-	r := c.Indexes[name]
-	if !r.maintained() || r.Generation != b.record.Generation {
-		return batchResult{}, s.indexError(name, ErrNotBuilt, "it was dropped during the build")
-	}
-	keys := s.indexKeys(name, r)
-	var at progress
-	if item, found, err := (inTx{tx}).get(keys.progress()); err != nil {
-		return batchResult{}, err
-	} else if found {
-		if err := (msgpackCodec{}).Unmarshal(item.Value, &at); err != nil {
-			return batchResult{}, &DecodeError{StoreKey: item.Key, Err: err}
-		}
-	}
-	if r.State == stateReady {
-		return batchResult{r.State, at.Rows}, nil
-	}
-	missing, more, err := b.scan(tx.Context(), keys, &at, size)
-	for i := 0; i < len(missing) && err == nil; i++ {
-		err = b.indexRow(tx, missing[i])
-	}
-	if err != nil {
-		return batchResult{}, err
-	}
-	if !more {
-		r.State = stateReady
-		s.writeCatalog(tx, c.with(name, r))
-	}
-	data, err := msgpackCodec{}.Marshal(at)
-	tx.Put(keys.progress(), data)
-	return batchResult{r.State, at.Rows}, err
-}
-
-// scan advances at over up to size rows, and returns the keys of those that are not indexed.
 //
-// It reads outside the transaction, so that busy rows cannot starve the build. That is safe because
-// every write since begin has indexed its row. A row can therefore cause only one conflict: the
-// retry finds it indexed.
-func (b *builder[K, V]) scan(
-	ctx context.Context, keys indexKeys, at *progress, size int,
-) (missing [][]byte, more bool, err error) {
-	rows, references := b.table.space.rows, keys.references()
-	from := &snapshot{ctx: ctx, db: b.db}
-	list := func(prefix string) (model.RangeResult, error) {
-		start := join(prefix, at.Next)
-		return from.Range(ctx, model.RangeOptions{
-			From: start[:min(len(start), model.MaxBoundBytes)], To: model.PrefixEnd([]byte(prefix)),
-			Limit: size, KeysOnly: true,
-		})
-	}
-	page, err := list(rows)
+// It lists the rows untracked, so that busy rows cannot starve the build. That is safe because every
+// write since begin has indexed or marked its row. A row can therefore cause only one conflict.
+func (b *builder) batch(tx *txn.Tx, size int) (more bool, err error) {
+	c, r, err := b.readRecord(tx)
 	if err != nil {
-		return nil, false, err
+		return false, err
 	}
-	known, err := list(references)
+	at, err := readProgress(inTx{tx}, b.keys().progress())
 	if err != nil {
-		return nil, false, err
+		return false, err
 	}
-	indexed := map[string]bool{}
-	for _, item := range known.Items {
-		indexed[string(item.Key[len(references):])] = true
+	tx.OnCommit(func(model.Revision) {
+		b.scanned = at.Rows
+		b.report(at.Rows)
+	})
+	if r.Built() {
+		return false, nil
 	}
-	for _, item := range page.Items {
-		rowKey := item.Key[len(rows):]
-		if !indexed[string(rowKey)] {
-			missing = append(missing, rowKey)
+	list := func(prefix string) [][]byte {
+		keys, _ := listKeys(inTx{tx}.untracked(), prefix, at.Next, size+1) // An error fails the transaction.
+		return keys
+	}
+	rowKeys := list(b.table.rows)
+	handled := slices.Concat(list(b.keys().references()), list(b.keys().marks()))
+	slices.SortFunc(handled, bytes.Compare)
+	for _, rowKey := range rowKeys[:min(size, len(rowKeys))] {
+		if _, found := slices.BinarySearchFunc(handled, rowKey, bytes.Compare); !found {
+			if err := b.indexRow(tx, r, rowKey); err != nil {
+				return false, err
+			}
 		}
-		at.Next, at.Rows = append(slices.Clip(rowKey), 0), at.Rows+1
+		at.pass(rowKey)
 	}
-	return missing, page.More, nil
+	writeProgress(tx, b.keys().progress(), at)
+	if len(rowKeys) > size {
+		return true, nil
+	}
+	r.Lagging = true
+	r.Rebuild = false
+	b.table.writeCatalog(tx, c.With(b.index.name, r))
+	return false, nil
 }
 
-func (b *builder[K, V]) indexRow(tx *txn.Tx, rowKey []byte) error {
-	item, found, err := inTx{tx}.get(join(b.table.space.rows, rowKey))
+// indexRow writes the entries of a stored row. If it fails, it has written nothing.
+func (b *builder) indexRow(tx *txn.Tx, r indexRecord, rowKey []byte) error {
+	t := b.table
+	item, found, err := inTx{tx}.get(join(t.rows, rowKey))
 	if !found {
 		return err
 	}
-	row, err := b.table.decodeRow(item)
+	values, err := t.valuesOfRow(b.index, item)
 	if err != nil {
 		return err
 	}
-	change, err := b.table.planEntries(tx, b.index, b.record, rowKey, row.Value)
+	change, err := t.planEntries(tx, b.index.name, r, rowKey, values)
+	if err == nil && b.index.Unique {
+		var expired bool
+		expired, err = t.isExpired(inTx{tx}, rowKey, item.Lease)
+		for i := 0; i < len(values) && !expired && err == nil; i++ {
+			err = t.checkHolders(inTx{tx}, b.index, change.keys, rowKey, values[i])
+		}
+	}
 	if err == nil {
 		change.apply(tx, item.Lease)
 	}
 	return err
 }
 
-// Rebuild drops the index and builds it again. Until the build completes, queries of the index fail
-// with ErrNotBuilt. If you have changed the index function, deploy the new function to every writer
-// first. Call Rebuild from only one process. If Rebuild is interrupted after it has dropped the
-// index, call Build.
-func (x *Secondary[I, K, V]) Rebuild(ctx context.Context, db model.DB) error {
-	if err := x.table.DropIndex(ctx, db, x.index.name); err != nil && !errors.Is(err, model.ErrNotFound) {
-		return err
-	}
-	return x.Build(ctx, db)
-}
-
-// DropIndex removes an index from the store, whether or not this program declares it. Programs that
-// still declare the index stop maintaining it, and their queries of it fail with ErrNotBuilt. If
-// DropIndex is interrupted, call it again. DropIndex fails with kv.ErrNotFound if the store has no
-// record of the index. That record is created the first time a program that declares the index puts
-// a row or calls Build.
+// DropIndex removes an index from the store, in all its versions, whether or not this program
+// declares it. Programs that still declare the index stop maintaining it, and their queries of it fail
+// with ErrNotBuilt. If DropIndex is interrupted, call it again. DropIndex fails with kv.ErrNotFound if
+// the store has no record of the index. That record is created the first time a program that declares
+// the index puts a row or calls Build.
 func (t *Table[K, V]) DropIndex(ctx context.Context, db model.DB, name string) error {
-	var dropped indexRecord
-	err := txn.Update(ctx, db, func(tx *txn.Tx) error {
-		c, err := t.space.readCatalog(inTx{tx})
-		if err != nil {
-			return err
-		}
-		r, recorded := c.Indexes[name]
-		if !recorded {
-			return fmt.Errorf("table %s: the store has no index %q: %w", t.space.name, name, model.ErrNotFound)
-		}
-		if dropped = (indexRecord{State: stateUnbuilt, Generation: r.Generation}); r.maintained() {
-			t.space.writeCatalog(tx, c.with(name, dropped))
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return purge(ctx, db, t.space.indexKeys(name, dropped))
-}
-
-// purge deletes the keys of an index generation that the catalog has dropped, and that is therefore
-// no longer written. DeletePrefix would not do: in a session it is one transaction, whose size is
-// limited.
-func purge(ctx context.Context, db model.DB, keys indexKeys) error {
-	for {
-		page, err := db.Range(ctx, model.RangeOptions{Prefix: []byte(keys), Limit: purgeKeys, KeysOnly: true})
-		if err != nil || len(page.Items) == 0 {
-			return err
-		}
-		end := append(page.Items[len(page.Items)-1].Key, 0)
-		if _, err := db.DeleteRange(ctx, []byte(keys), end); err != nil {
-			return err
-		}
-	}
-}
-
-// Verify compares the index with the table's rows, reading both at the same store revision. It
-// fails with ErrIndexMismatch if an index entry is missing, wrong or left over. Possible causes are
-// a changed index function, and writes to the table's keys that bypassed this package. Rebuild
-// repairs the index.
-func (x *Secondary[I, K, V]) Verify(ctx context.Context, db model.DB) error {
-	s, from := x.table.space, &snapshot{ctx: ctx, db: db}
-	keys, err := x.index.readable(s, from)
-	if err != nil {
-		return err
-	}
-	expected := 0
-	for items, err := range from.scan(model.RangeOptions{Prefix: []byte(s.rows)}) {
-		for i := 0; i < len(items) && err == nil; i++ {
-			var entries int
-			entries, err = x.verifyRow(from, keys, items[i])
-			expected += entries
-		}
-		if err != nil {
-			return err
-		}
-	}
-	found, err := from.count(model.RangeOptions{Prefix: []byte(keys.entries())})
-	if err == nil && found != expected {
-		err = s.indexError(x.index.name, ErrIndexMismatch,
-			"expected %d entries, found %d; call Rebuild", expected, found)
+	dropped, err := t.core.drop(ctx, db, func(index string) bool { return isVersionOf(index, name) })
+	if err == nil && dropped == 0 {
+		err = fmt.Errorf("table %s: the store has no index %q: %w", t.core.name, name, model.ErrNotFound)
 	}
 	return err
 }
 
-// verifyRow checks that a row has its reference and its entries, and returns the number of entries.
-func (x *Secondary[I, K, V]) verifyRow(from source, keys indexKeys, item model.Item) (int, error) {
-	row, err := x.table.decodeRow(item)
-	if err != nil {
-		return 0, err
+// drop removes the selected indexes, and returns their number.
+func (t *core) drop(ctx context.Context, db model.DB, selected func(index string) bool) (int, error) {
+	var generations map[string]uint64
+	err := maintain(ctx, db, func(tx *txn.Tx) error {
+		generations = map[string]uint64{}
+		c, err := t.readAnyCatalog(inTx{tx})
+		for name, r := range c.Indexes {
+			if !selected(name) {
+				continue
+			}
+			generations[name] = r.Generation
+			if dropped := (indexRecord{State: tablecatalog.Unbuilt, Generation: r.Generation}); r != dropped {
+				c = c.With(name, dropped)
+				t.writeCatalog(tx, c)
+			}
+		}
+		return err
+	})
+	for name, generation := range generations {
+		if err == nil {
+			err = t.purge(ctx, db, name, generation)
+		}
 	}
-	values, err := x.index.values(row.Value)
-	if err != nil {
-		return 0, &rowError{item.Key, err}
+	return len(generations), err
+}
+
+// purge deletes the keys of an index up to a generation that the catalog has dropped, and that is
+// therefore no longer written. DeletePrefix would not do: in a session it is one transaction, whose size
+// is limited.
+func (t *core) purge(ctx context.Context, db model.DB, index string, last uint64) error {
+	for generation := uint64(0); generation <= last; {
+		prefix := []byte(t.indexKeys(index, generation))
+		page, err := db.Range(ctx, model.RangeOptions{Prefix: prefix, Limit: purgeKeys, KeysOnly: true})
+		if err == nil && len(page.Items) > 0 {
+			_, err = db.DeleteRange(ctx, prefix, successor(page.Items[len(page.Items)-1].Key))
+		}
+		if err != nil {
+			return err
+		}
+		if !page.More {
+			generation++
+		}
 	}
-	rowKey := item.Key[len(x.table.space.rows):]
-	wanted := [][]byte{join(keys.references(), rowKey)}
-	for _, value := range values {
-		wanted = append(wanted, keys.entry(value, rowKey))
-	}
-	found, err := from.getAll(wanted)
-	if err != nil {
-		return 0, err
-	}
-	wrong := func(i model.Item) bool { return i.Key == nil || i.Lease != item.Lease }
-	if slices.ContainsFunc(found, wrong) || !slices.Equal(parseReference(found[0].Value), values) {
-		return 0, x.index.stale(x.table.space, item.Key)
-	}
-	return len(values), nil
+	return nil
 }

@@ -2,176 +2,142 @@ package table
 
 import (
 	"bytes"
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"strconv"
-	"strings"
-	"sync/atomic"
+	"math"
 
+	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-// catalogFormat is the version of a table's layout.
-const catalogFormat = 1
-
-// catalog records what every writer of a table has to maintain. Each write reads it, so a change
-// conflicts with all writes in flight. A table without indexes and TTLs has none in the store.
-type catalog struct {
-	Format int `json:"format"`
-	// TTL is set once a row has had a TTL. Until then writers don't look for a lease to revoke.
-	TTL bool `json:"ttl,omitempty"`
-	// Indexes is shared between goroutines, so don't modify it; see catalog.with.
-	Indexes map[string]indexRecord `json:"indexes,omitempty"`
-}
-
-type indexState string
-
-const (
-	// stateUnbuilt indexes are ignored by writers. The record remains so that an index that was
-	// dropped is not created again by a program that still declares it.
-	stateUnbuilt indexState = "unbuilt"
-	// stateBuilding indexes are maintained by writers, but lack entries for older rows.
-	stateBuilding indexState = "building"
-	stateReady    indexState = "ready"
+type (
+	catalog     = tablecatalog.Catalog
+	indexRecord = tablecatalog.Index
+	encoding    = tablecatalog.Encoding
 )
-
-// indexRecord is an index in the catalog.
-type indexRecord struct {
-	State indexState `json:"state"`
-	// Generation rises with each build and is part of the index's keys, so that deleting a dropped
-	// index cannot touch its successor.
-	Generation uint64 `json:"generation"`
-	definition
-}
-
-// definition is the part of an index's declaration that programs can compare.
-type definition struct {
-	// Type lists the kind of each field of the index value, separated by commas.
-	Type   string `json:"type,omitempty"`
-	Unique bool   `json:"unique,omitempty"`
-}
-
-func (d definition) String() string {
-	if d.Unique {
-		return "unique (" + d.Type + ")"
-	}
-	return "(" + d.Type + ")"
-}
-
-func (r indexRecord) maintained() bool { return r.State == stateBuilding || r.State == stateReady }
-
-// with returns a copy in which the named index has this record.
-func (c catalog) with(name string, r indexRecord) catalog {
-	indexes := map[string]indexRecord{}
-	maps.Copy(indexes, c.Indexes)
-	indexes[name] = r
-	c.Indexes = indexes
-	return c
-}
-
-// keyspace is the untyped part of a table: the layout of its keys, and its catalog.
-type keyspace struct {
-	name string
-	// rows and ttls are the prefixes of rows, and of the markers of rows that own their lease.
-	rows, ttls string
-	catalogKey []byte
-	// parsed saves parsing the same catalog on every write.
-	parsed atomic.Pointer[parsedCatalog]
-}
 
 type parsedCatalog struct {
 	data    []byte
 	catalog catalog
 }
 
-// maxNameBytes limits the names of tables and indexes.
-const maxNameBytes = 128
+var errBadCatalog = errors.New("not a catalog that this program can use")
 
-func checkName(name string) error {
-	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-."
-	if name == "" || len(name) > maxNameBytes || strings.Trim(name, allowed) != "" {
-		return fmt.Errorf("expected a name of 1 to %d letters, digits, '_', '-' or '.', found %q", maxNameBytes, name)
+// readCatalog fails if the table has rows in another encoding than the declared one. If it has none,
+// the result has no encoding, so that the next put records the declared one.
+func (t *core) readCatalog(from source) (catalog, error) {
+	c, err := t.readAnyCatalog(from)
+	if err != nil || compatible(c.Encoding, t.encoding()) {
+		return c, err
 	}
-	return nil
+	empty, err := isEmpty(from, t.rows)
+	if err == nil && !empty {
+		err = fmt.Errorf("table %s: %w: it is %+v here and %+v in the store; copy the rows to a new table",
+			t.name, ErrEncodingMismatch, t.encoding(), c.Encoding)
+	}
+	c.Encoding = encoding{}
+	return c, err
 }
 
-func newKeyspace(name string) *keyspace {
-	return &keyspace{name: name, rows: name + "/row/", ttls: name + "/ttl/", catalogKey: []byte(name + "/catalog")}
+func compatible(stored, declared encoding) bool {
+	if stored.Value == "" || declared.Value == "" {
+		stored.Value = declared.Value
+	}
+	return stored.Codec == "" || stored == declared
 }
 
-// indexKeys is the prefix of all keys of one generation of an index.
-type indexKeys string
-
-func (s *keyspace) indexKeys(name string, r indexRecord) indexKeys {
-	return indexKeys(s.name + "/index/" + name + "/" + strconv.FormatUint(r.Generation, 10) + "/")
-}
-
-// entries is the prefix of the entries. An index value and a row key follow it.
-func (k indexKeys) entries() string { return string(k) + "value/" }
-
-// references is the prefix of the keys that list each row's index values. Old entries are found
-// there, so removing them depends neither on decoding the old row nor on the index function.
-func (k indexKeys) references() string { return string(k) + "row/" }
-
-// progress is the key that holds the position of a build.
-func (k indexKeys) progress() []byte { return []byte(k + "build") }
-
-// join returns prefix followed by an encoded key.
-func join(prefix string, key []byte) []byte {
-	return append(append(make([]byte, 0, len(prefix)+len(key)), prefix...), key...)
-}
-
-func (s *keyspace) readCatalog(from source) (catalog, error) {
-	item, found, err := from.get(s.catalogKey)
+// readAnyCatalog is readCatalog for operations that touch no row.
+func (t *core) readAnyCatalog(from source) (catalog, error) {
+	item, found, err := from.get(t.catalogKey)
 	if err != nil || !found {
-		return catalog{Format: catalogFormat}, err
+		return catalog{Format: tablecatalog.Format}, err
 	}
-	if last := s.parsed.Load(); last != nil && bytes.Equal(last.data, item.Value) {
+	if last := t.parsed.Load(); last != nil && bytes.Equal(last.data, item.Value) {
 		return last.catalog, nil
 	}
-	var c catalog
-	if err := errors.Join(json.Unmarshal(item.Value, &c), c.validate()); err != nil {
-		return catalog{}, fmt.Errorf("table %s: key %s is not a catalog that this program can use: %w",
-			s.name, s.catalogKey, err)
+	c, err := tablecatalog.Parse(item.Value)
+	if err != nil {
+		return c, fmt.Errorf("table %s: key %s is %w: %w", t.name, t.catalogKey, errBadCatalog, err)
 	}
-	s.parsed.Store(&parsedCatalog{bytes.Clone(item.Value), c})
+	t.parsed.Store(&parsedCatalog{bytes.Clone(item.Value), c})
 	return c, nil
 }
 
-func (c *catalog) validate() error {
-	if c.Format != catalogFormat {
-		return fmt.Errorf("expected format %d, found %d", catalogFormat, c.Format)
+func (t *core) writeCatalog(tx *txn.Tx, c catalog) { putMetadata(tx, t.catalogKey, c.Marshal()) }
+
+// register returns the catalog for a write. It records the encoding and the declared indexes if the
+// store has not seen them. Such an index is ready at once if the table is empty.
+func (t *core) register(tx *txn.Tx) (catalog, error) {
+	c, err := t.readCatalog(inTx{tx})
+	if err != nil {
+		return c, err
 	}
-	for name, r := range c.Indexes {
-		if err := checkName(name); err != nil {
-			return err
+	if c.Encoding.Codec == "" && t.decodesRows(inTx{tx}.untracked()) {
+		c.Encoding = t.encoding()
+		t.writeCatalog(tx, c)
+	}
+	for _, x := range t.declaredIndexes() {
+		if _, recorded := c.Indexes[x.name]; recorded {
+			continue
 		}
-		if !r.maintained() && r.State != stateUnbuilt {
-			return fmt.Errorf("index %s has the unknown state %q", name, r.State)
+		empty, err := isEmpty(inTx{tx}, t.rows)
+		if err != nil {
+			return c, err
+		}
+		r := indexRecord{State: tablecatalog.Unbuilt}
+		if empty {
+			r = indexRecord{State: tablecatalog.Ready, Generation: 1, Definition: x.Definition, Marks: true}
+		}
+		c = c.With(x.name, r)
+		t.writeCatalog(tx, c)
+	}
+	return c, tx.Err()
+}
+
+// decodesRows reports whether the table's first rows can be decoded. A program with a wrong
+// declaration must not record it, because that would lock out the programs that wrote the rows.
+func (t *core) decodesRows(from source) bool {
+	for item, err := range each(from, startingAt(t.rows, nil, 4)) {
+		if err != nil || t.decode(item).err != nil {
+			return false
 		}
 	}
+	return true
+}
+
+// checkEncoding is the check of readCatalog for a read that needs no catalog, of rows that were
+// written up to a revision. It reads the catalog only until that has an encoding.
+func (t *core) checkEncoding(ctx context.Context, db model.DB, written model.Revision) error {
+	state := t.stores.of(db)
+	if uint64(written) < state.checkedBelow.Load() {
+		return nil
+	}
+	from := &snapshot{ctx: ctx, db: db}
+	c, err := t.readCatalog(from)
+	switch {
+	case errors.Is(err, ErrEncodingMismatch):
+		return err
+	case fault.IsPermanent(err):
+		// The user may have the right to read only rows.
+		state.rowsOnly.Store(true)
+		state.checkedBelow.Store(uint64(written) + 1)
+		return nil
+	case err != nil && !errors.Is(err, errBadCatalog):
+		return err
+	case c.Encoding.Codec == "":
+		state.checkedBelow.Store(uint64(from.revision) + 1)
+	default:
+		state.checkedBelow.Store(math.MaxUint64)
+	}
+	state.rowsOnly.Store(false)
 	return nil
 }
 
-func (s *keyspace) writeCatalog(tx *txn.Tx, c catalog) {
-	data, _ := json.Marshal(c) // Strings, numbers and booleans always encode.
-	tx.Put(s.catalogKey, data)
-}
-
-func (s *keyspace) isEmpty(from source) (bool, error) {
-	n, err := from.count(model.RangeOptions{Prefix: []byte(s.rows), Limit: 1})
-	return n == 0, err
-}
-
-// indexError returns an error about an index that wraps cause.
-func (s *keyspace) indexError(index string, cause error, format string, args ...any) error {
-	return fmt.Errorf("table %s: index %s: %w: %s", s.name, index, cause, fmt.Sprintf(format, args...))
-}
-
-// invalid returns the error for an invalid argument.
-func (s *keyspace) invalid(argument string, problem error) error {
-	return &model.InvalidError{Field: "table " + s.name + ": " + argument, Problem: problem.Error()}
+// checkEncodingAt is checkEncoding for the store of a source.
+func (t *core) checkEncodingAt(from source, written model.Revision) error {
+	ctx, db := from.store()
+	return from.fail(t.checkEncoding(ctx, db, written))
 }

@@ -1,19 +1,16 @@
 package table
 
 import (
-	"bytes"
-	"encoding"
 	"encoding/json"
 	"fmt"
 	"reflect"
-	"slices"
 
-	"github.com/vmihailenco/msgpack/v5"
-
-	"github.com/ledgerkv/ledgerkv/internal/msgpackscan"
+	"github.com/ledgerkv/ledgerkv/internal/rowcodec"
 )
 
-// Codec converts a table's values to bytes and back. It must be safe for concurrent use.
+// Codec converts a table's values to bytes and back. It must be safe for concurrent use. A table
+// refuses a value that its Codec can't decode again. Keeping all fields, including those that only
+// other programs know, is up to the Codec.
 type Codec interface {
 	// Marshal encodes a value of the table's value type.
 	Marshal(value any) ([]byte, error)
@@ -43,65 +40,48 @@ func addressable(value any) any {
 	return pointer.Interface()
 }
 
-// checkStorable fails if one of the built-in codecs would drop all of a struct's fields, which it
-// does without an error if they are unexported.
-func checkStorable[V any](codec Codec) error {
-	t := reflect.TypeFor[V]()
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	_, isJSON := codec.(JSON)
-	if codec != nil && !isJSON || t.Kind() != reflect.Struct || t.NumField() == 0 {
-		return nil
-	}
-	if marshalsItself(reflect.New(t).Interface(), isJSON) ||
-		slices.ContainsFunc(reflect.VisibleFields(t), reflect.StructField.IsExported) {
-		return nil
-	}
-	return fmt.Errorf("expected exported fields in %v, or a marshaling method for its codec; only those are stored", t)
+// rowCodec is the codec of one table. *rowcodec.Codec describes the methods.
+type rowCodec interface {
+	Marshal(pointer any) ([]byte, error)
+	Unmarshal(data []byte, pointer any) (unknown bool, err error)
+	KeepUnknown(stored, updated []byte) ([]byte, error)
+	Class() string
 }
 
-// marshalsItself reports whether a value has a marshaling method that the built-in codec calls.
-func marshalsItself(value any, isJSON bool) bool {
-	switch value.(type) {
-	case encoding.TextMarshaler:
-		return true
-	case encoding.BinaryMarshaler, msgpack.Marshaler, msgpack.CustomEncoder:
-		if !isJSON {
-			return true
-		}
+// newRowCodec returns the codec for values of type t, and its name in the catalog.
+func newRowCodec(codec Codec, t reflect.Type) (rowCodec, string, error) {
+	switch codec.(type) {
+	case nil:
+		c := rowcodec.Msgpack(t)
+		return c, "msgpack", c.StoresNothing()
+	case JSON:
+		c := rowcodec.JSON(t)
+		return c, "json", c.StoresNothing()
+	case *JSON:
+		return rowcodec.JSON(t), "json", nil
 	}
-	_, hasJSON := value.(json.Marshaler)
-	return isJSON && hasJSON
+	return customCodec{codec}, "custom", nil
 }
 
-// msgpackCodec is the default. It encodes a struct as a map from field names to values.
-type msgpackCodec struct{}
+// customCodec is a user's Codec as a rowCodec.
+type customCodec struct{ codec Codec }
 
-func (msgpackCodec) Marshal(value any) ([]byte, error) {
-	var out bytes.Buffer
-	encoder := msgpack.GetEncoder()
-	defer msgpack.PutEncoder(encoder)
-	encoder.Reset(&out)
-	encoder.UseCompactInts(true)
-	if err := encoder.Encode(addressable(value)); err != nil {
+func (c customCodec) Marshal(pointer any) ([]byte, error) {
+	value := reflect.ValueOf(pointer).Elem()
+	data, err := c.codec.Marshal(value.Interface())
+	if err != nil {
 		return nil, err
 	}
-	// Don't store what Unmarshal would refuse.
-	return out.Bytes(), msgpackscan.Check(out.Bytes())
+	if err := c.codec.Unmarshal(data, reflect.New(value.Type()).Interface()); err != nil {
+		return nil, fmt.Errorf("it cannot be read back: %w", err)
+	}
+	return data, nil
 }
 
-func (msgpackCodec) Unmarshal(data []byte, pointer any) (err error) {
-	// The library allocates whatever length an array claims, recurses without a limit and ignores
-	// trailing bytes.
-	if err := msgpackscan.Check(data); err != nil {
-		return err
-	}
-	// It also panics on some valid data, such as an array as the key of a map[any]any.
-	defer func() {
-		if cause := recover(); cause != nil {
-			err = fmt.Errorf("msgpack: %v", cause)
-		}
-	}()
-	return msgpack.Unmarshal(data, pointer)
+func (c customCodec) Unmarshal(data []byte, pointer any) (bool, error) {
+	return false, c.codec.Unmarshal(data, pointer)
 }
+
+func (customCodec) KeepUnknown(_, updated []byte) ([]byte, error) { return updated, nil }
+
+func (customCodec) Class() string { return "" }

@@ -25,15 +25,13 @@
 // have one of these types. Keys and index values sort in their natural order, and tuples sort field
 // by field. Times must be in the years 0 to 9999 and are read back in UTC.
 //
-// # Indexes
+// # Indexes and migrations
 //
-// A write updates the row and its index entries in one transaction. The indexes of a new table are
-// ready for queries at once. If you add an index to a table that already has rows, call
-// [Secondary.Build]. The store records which of a table's indexes are ready or being built. A
-// program must declare all those indexes, or its puts fail with [ErrIndexMismatch].
+// A write updates the row and its index entries in one transaction. Call [Prepare] when your program
+// starts: it builds new indexes and runs the migrations of [Table.Migrate]. Programs with different
+// fields and indexes can use a table at the same time.
 //
-// A table owns all keys in the store that start with the table's name and a slash. Write these keys
-// only through the table.
+// A table's keys in the store start with its name and a slash. Write them only through the table.
 //
 // docs/tables.md is the guide, and docs/format/keys.md describes the keys.
 package table

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+
+	"github.com/ledgerkv/ledgerkv/internal/fault"
 )
 
 // Test for these errors with errors.Is. A write that fails with one of them has changed nothing.
@@ -12,12 +14,15 @@ var (
 	ErrExists = errors.New("the row exists already")
 	// ErrDuplicate means that two rows would have the same value in a unique index.
 	ErrDuplicate = errors.New("duplicate value in a unique index")
-	// ErrNotBuilt means that an index cannot be queried until Secondary.Build has completed.
+	// ErrNotBuilt means that an index cannot be queried until Prepare or Secondary.Build has completed.
 	ErrNotBuilt = errors.New("the index is not built")
 	// ErrIndexMismatch means that an index in the store does not match this program's declarations or
-	// the table's rows. For example, the program does not declare the index, or the index's type,
-	// uniqueness or function has changed.
+	// the table's rows. For example, the index's type, uniqueness or function has changed without a new
+	// Secondary.Version.
 	ErrIndexMismatch = errors.New("the index does not match this program")
+	// ErrEncodingMismatch means that the table's rows have another codec, key type or kind of value than
+	// this program declares.
+	ErrEncodingMismatch = fault.Permanent("the encoding does not match this program")
 )
 
 // DuplicateError identifies the rows that conflict in a unique index. It wraps ErrDuplicate.

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -22,31 +24,34 @@ const (
 // Declare it with [Index] or one of that function's variants. A Secondary is safe for concurrent
 // use.
 type Secondary[I, K, V any] struct {
-	table *Table[K, V]
-	index *index[V]
+	table *core
+	index *index
 	keys  keyCodec[I]
 }
 
 // index is the part of an index that a table uses, without the type of its values.
-type index[V any] struct {
+type index struct {
+	// name includes the version, if that is above 1.
 	name string
-	definition
+	tablecatalog.Definition
 	// values returns the encoded index values of a row, sorted and without repetitions.
-	values func(V) ([]string, error)
+	values func(row any) ([]string, error)
 	// decode returns an index value for an error message.
 	decode func(encoded string) any
+	// split separates an index value from the row key that follows it in an entry.
+	split func(entry []byte) (value, rowKey []byte)
 }
 
 // Index declares an index of t. The "value" argument is the index function, which computes a row's
 // index value. Queries find rows by their index values. Declare the index where you declare the
 // table, before your program writes to the table. If the table already has rows, call
-// [Secondary.Build].
+// [Prepare].
 //
 // The index function must depend only on its argument. The argument is the row's value as it would
 // be read back, that is, after the table's [Codec] has encoded and decoded it. To change what the
-// function returns for existing rows, declare an index with a new name, or call Rebuild.
+// function returns for existing rows, declare a new [Secondary.Version].
 //
-// Index names follow the same rules as table names (see [New]). The type I must be one of the key
+// An index name is like a table name (see [New]), without slashes. The type I must be one of the key
 // types listed in the package documentation. Index panics if the name or the type is invalid. It
 // also panics if t already has an index with this name, or already has 64 indexes.
 func Index[I, K, V any](t *Table[K, V], name string, value func(V) I) *Secondary[I, K, V] {
@@ -54,7 +59,10 @@ func Index[I, K, V any](t *Table[K, V], name string, value func(V) I) *Secondary
 }
 
 // UniqueIndex is like Index, but a write fails with ErrDuplicate if another row has the same index
-// value. On a table that already has rows, uniqueness is guaranteed only once Build has completed.
+// value. Until the index is built, each write of a new value reads the table to check that.
+//
+// A program that lacks the index can still write a duplicate. Prepare, Build and Verify then return a
+// *DuplicateError, and queries yield it with both rows.
 func UniqueIndex[I, K, V any](t *Table[K, V], name string, value func(V) I) *Secondary[I, K, V] {
 	return declare(t, name, true, func(v V) []I { return []I{value(v)} })
 }
@@ -74,25 +82,11 @@ func UniqueMultiIndex[I, K, V any](t *Table[K, V], name string, values func(V) [
 
 func declare[I, K, V any](t *Table[K, V], name string, unique bool, values func(V) []I) *Secondary[I, K, V] {
 	keys, err := newKeyCodec[I](false)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if findIndex(t.indexes, name) != nil {
-		err = errors.New("it is declared twice")
-	} else if len(t.indexes) == maxIndexes {
-		err = fmt.Errorf("a table can have at most %d indexes", maxIndexes)
-	}
-	if err := errors.Join(checkName(name), err); err != nil {
-		panic(fmt.Sprintf("table %s: index %q: %v", t.space.name, name, err))
-	}
-	var classes []string
-	for _, f := range keys.fields {
-		classes = append(classes, string(f.class))
-	}
-	x := &index[V]{name: name, definition: definition{Type: strings.Join(classes, ","), Unique: unique}}
-	x.values = func(row V) ([]string, error) {
-		encoded, err := encodeValues(keys, values(row))
+	x := &index{Definition: tablecatalog.Definition{Type: classesOf(keys.fields), Unique: unique}, split: keys.split}
+	x.values = func(row any) ([]string, error) {
+		encoded, err := encodeValues(keys, values(*row.(*V)))
 		if err != nil {
-			return nil, t.space.invalid("index "+name, err)
+			return nil, t.core.invalid("index "+name, err)
 		}
 		return encoded, nil
 	}
@@ -100,8 +94,53 @@ func declare[I, K, V any](t *Table[K, V], name string, unique bool, values func(
 		value, _ := keys.decode([]byte(encoded)) // It comes from x.values.
 		return value
 	}
-	t.indexes = append(t.indexes, x)
-	return &Secondary[I, K, V]{t, x, keys}
+	t.core.declare(x, name, err)
+	return &Secondary[I, K, V]{t.core, x, keys}
+}
+
+// declare adds an index under a name, or renames it. It panics if that fails, or if err is not nil.
+func (t *core) declare(x *index, name string, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	isNew := x.name == ""
+	if other := findIndex(t.indexes, name); other != nil && other != x {
+		err = errors.New("it is declared twice")
+	} else if isNew && len(t.indexes) == maxIndexes {
+		err = fmt.Errorf("a table can have at most %d indexes", maxIndexes)
+	}
+	if err := errors.Join(tablecatalog.CheckName(name), err); err != nil {
+		panic(fmt.Sprintf("table %s: index %q: %v", t.name, name, err))
+	}
+	x.name = name
+	if isNew {
+		t.indexes = append(t.indexes, x)
+	}
+}
+
+// versionMark separates an index's name from its version. Release 5f15072 accepts it in a name.
+const versionMark = "..v"
+
+// Version sets the version of the index, which is 1 by default, and returns x. Call it once, as part of
+// the declaration. Raise the version whenever you change the index's function, type or uniqueness.
+// [Prepare] then builds the new version beside the old one, which still serves the programs that declare
+// it. Version panics if version is below 1.
+func (x *Secondary[I, K, V]) Version(version int) *Secondary[I, K, V] {
+	var err error
+	name := x.index.name
+	if version < 1 {
+		err = fmt.Errorf("expected a version of at least 1, found %d", version)
+	} else if version > 1 {
+		name += versionMark + strconv.Itoa(version)
+	}
+	x.table.declare(x.index, name, err)
+	return x
+}
+
+// isVersionOf reports whether an index in the catalog is a version of the named one.
+func isVersionOf(index, name string) bool {
+	version, found := strings.CutPrefix(index, name+versionMark)
+	_, err := strconv.ParseUint(version, 10, 64)
+	return index == name || found && err == nil
 }
 
 func encodeValues[I any](keys keyCodec[I], values []I) ([]string, error) {
@@ -120,7 +159,7 @@ func encodeValues[I any](keys keyCodec[I], values []I) ([]string, error) {
 	return slices.Compact(all), nil
 }
 
-func findIndex[V any](indexes []*index[V], name string) *index[V] {
+func findIndex(indexes []*index, name string) *index {
 	for _, x := range indexes {
 		if x.name == name {
 			return x
@@ -129,11 +168,11 @@ func findIndex[V any](indexes []*index[V], name string) *index[V] {
 	return nil
 }
 
-// matches fails if the store's index has another definition than the program's.
-func (x *index[V]) matches(s *keyspace, r indexRecord) error {
-	if r.definition != x.definition {
-		return s.indexError(x.name, ErrIndexMismatch, "it is %v here and %v in the store; rename it, or call Rebuild",
-			x.definition, r.definition)
+// checkDefinition fails if the store maintains the index with another definition than the program's.
+func (t *core) checkDefinition(x *index, r indexRecord) error {
+	if r.Maintained() && r.Definition != x.Definition {
+		return t.indexError(x.name, ErrIndexMismatch,
+			"it is %v here and %v in the store; declare a new Version, or call Rebuild", x.Definition, r.Definition)
 	}
 	return nil
 }
@@ -153,26 +192,5 @@ func (x *Secondary[I, K, V]) Where(value I) Query[I, K, V] {
 // Query returns a query for all rows in the index, ordered by index value and then by key. A row
 // appears once for each of its index values.
 func (x *Secondary[I, K, V]) Query() Query[I, K, V] {
-	return Query[I, K, V]{table: x.table, index: x.index, order: x.keys, from: lowest, to: highest}
-}
-
-// readable returns the keys of an index that can be queried.
-func (x *index[V]) readable(s *keyspace, from source) (indexKeys, error) {
-	c, err := s.readCatalog(from)
-	if err != nil {
-		return "", err
-	}
-	r, recorded := c.Indexes[x.name]
-	switch {
-	case r.State == stateReady:
-		return s.indexKeys(x.name, r), x.matches(s, r)
-	case r.State == stateBuilding:
-		return "", s.indexError(x.name, ErrNotBuilt, "its build has not completed; call Build, which resumes it")
-	case !recorded:
-		// The first write of a new table records its indexes. Until then, generation 0 has no entries.
-		if empty, err := s.isEmpty(from); empty || err != nil {
-			return s.indexKeys(x.name, r), err
-		}
-	}
-	return "", s.indexError(x.name, ErrNotBuilt, "it was dropped, or the table had rows before it; call Build")
+	return Query[I, K, V]{selection{table: x.table, index: x.index, from: lowest, to: highest}, x.keys}
 }

@@ -98,9 +98,8 @@ func TestRollingDeploymentOfAnIndex(t *testing.T) {
 
 		// The build runs while a write of the old program is in flight.
 		racing := &interposed{db, "users/row/", func() error { return byCity.Build(ctx, db) }}
-		err := old.On(racing).Put(ctx, "late", user{})
-		require.ErrorIs(t, err, table.ErrIndexMismatch)
-		require.ErrorContains(t, err, "index city")
+		require.NoError(t, old.On(racing).Put(ctx, "late", user{City: "Bern"}))
+		require.Equal(t, []string{"late"}, keysOf(t, byCity.Where("Bern").Rows(ctx, db)))
 		require.NoError(t, old.On(db).Delete(ctx, "u00"))
 		require.NoError(t, byCity.Verify(ctx, db))
 

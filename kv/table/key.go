@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -72,6 +73,15 @@ func fieldsOf(t reflect.Type, path []int) ([]field, error) {
 		all = append(all, fields...)
 	}
 	return all, nil
+}
+
+// classesOf returns the classes of a key's fields, as the catalog records them.
+func classesOf(fields []field) string {
+	classes := make([]string, len(fields))
+	for i, f := range fields {
+		classes[i] = string(f.class)
+	}
+	return strings.Join(classes, ",")
 }
 
 func (f field) in(v reflect.Value) reflect.Value {

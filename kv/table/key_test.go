@@ -151,7 +151,7 @@ func TestInvalidDeclarationsPanic(t *testing.T) {
 	numbers := New[int, string]("numbers")
 	Index(numbers, "taken", same)
 	for want, declare := range map[string]func(){
-		`found "a/b"`:           func() { New[string, int]("a/b") },
+		`found "row"`:           func() { New[string, int]("a/row/b") },
 		`found ""`:              func() { New[string, int]("") },
 		`found "x y"`:           func() { Index(numbers, "x y", same) },
 		"found float64":         func() { New[struct{ F float64 }, int]("t") },

@@ -19,23 +19,11 @@ import (
 // methods is reported only when the query runs. Rows, First, Count and Page run the query on a
 // store. RowsIn, FirstIn and CountIn run it in a transaction.
 //
-// A query fails with ErrNotBuilt if its index still needs [Secondary.Build].
+// A query fails with ErrNotBuilt if its index still needs [Prepare].
 type Query[S, K, V any] struct {
-	table *Table[K, V]
-	// index is nil for a query by key.
-	index *index[V]
+	selection
 	order keyCodec[S]
-	// from and to bound the selected positions. A position is the part of a row's or an entry's key
-	// from the last slash of its prefix on.
-	from, to string
-	// after is the position of a cursor, or empty.
-	after   string
-	reverse bool
-	err     error
 }
-
-// All positions are in [lowest, highest).
-const lowest, highest = "/", "0"
 
 // Cursor marks the end of a page that [Query.Page] returned. A cursor needs no escaping in a URL,
 // and does not expire. It contains the last row's key and index value, encoded but not encrypted.
@@ -44,13 +32,13 @@ type Cursor string
 
 // Query returns a query for all rows in key order.
 func (t *Table[K, V]) Query() Query[K, K, V] {
-	return Query[K, K, V]{table: t, order: t.keys, from: lowest, to: highest}
+	return Query[K, K, V]{selection{table: t.core, from: lowest, to: highest}, t.keys}
 }
 
 // narrow intersects the query with [from, to), unless err reports an invalid argument.
 func (q Query[S, K, V]) narrow(argument string, from, to []byte, err error) Query[S, K, V] {
 	if err != nil {
-		q.err = errors.Join(q.err, q.table.space.invalid(argument, err))
+		q.err = errors.Join(q.err, q.table.invalid(argument, err))
 	}
 	q.from, q.to = max(q.from, string(from)), min(q.to, string(to))
 	return q
@@ -118,26 +106,29 @@ func (q Query[S, K, V]) After(cursor Cursor) Query[S, K, V] {
 // one revision. Rows fails with kv.ErrCompacted if that revision is compacted before the last page
 // has been read.
 //
-// An error about one row (a *DecodeError or ErrIndexMismatch) is yielded with that row's key, if
-// the key can be decoded. The loop may continue after such an error. Any other error ends the
-// sequence.
+// An error about one row (a *DecodeError, a *DuplicateError or ErrIndexMismatch) is yielded with that
+// row's key, if the key can be decoded. The loop may continue after such an error. Any other error
+// ends the sequence.
 func (q Query[S, K, V]) Rows(ctx context.Context, db model.DB) iter.Seq2[Row[K, V], error] {
 	return func(yield func(Row[K, V], error) bool) { q.rows(&snapshot{ctx: ctx, db: db}, yield) }
 }
 
 // RowsIn is like Rows, but runs in a transaction. It sees the transaction's writes, and the loop's
-// body may write to the transaction.
+// body may write to the transaction. The loop visits the rows that were selected when it began, each
+// with its current value. It skips those that the body has deleted or moved out of the selection.
 func (q Query[S, K, V]) RowsIn(tx *txn.Tx) iter.Seq2[Row[K, V], error] {
 	return func(yield func(Row[K, V], error) bool) { q.rows(inTx{tx}, yield) }
 }
 
 // First returns the first selected row, or fails with kv.ErrNotFound.
 func (q Query[S, K, V]) First(ctx context.Context, db model.DB) (Row[K, V], error) {
-	return q.first(&snapshot{ctx: ctx, db: db})
+	return typedRow[K, V](q.first(&snapshot{ctx: ctx, db: db}))
 }
 
 // FirstIn is like First, but runs in a transaction.
-func (q Query[S, K, V]) FirstIn(tx *txn.Tx) (Row[K, V], error) { return q.first(inTx{tx}) }
+func (q Query[S, K, V]) FirstIn(tx *txn.Tx) (Row[K, V], error) {
+	return typedRow[K, V](q.first(inTx{tx}))
+}
 
 // Count returns the number of selected rows, without reading their values. A row with several index
 // values (see [MultiIndex]) counts once for each distinct value that the query selects.
@@ -152,23 +143,24 @@ func (q Query[S, K, V]) CountIn(tx *txn.Tx) (int, error) { return q.count(inTx{t
 // positive. The cursor is empty if no rows follow. Different pages may be read at different
 // revisions.
 //
-// Rows that cannot be decoded or do not match their index entry are left out and reported in the
-// error. The other rows and the cursor are valid in that case.
+// Rows that Rows would yield with an error are left out and reported in the error.
+// The other rows and the cursor are valid in that case.
 func (q Query[S, K, V]) Page(ctx context.Context, db model.DB, size int) (rows []Row[K, V], next Cursor, _ error) {
 	if size < 1 {
-		return nil, "", q.table.space.invalid("page size", fmt.Errorf("expected at least 1, found %d", size))
+		return nil, "", q.table.invalid("page size", fmt.Errorf("expected at least 1, found %d", size))
 	}
 	var last []byte
 	var failures []error
-	err := q.run(&snapshot{ctx: ctx, db: db}, min(size, model.MaxLimit-1)+1, func(m match[K, V]) bool {
+	err := q.run(&snapshot{ctx: ctx, db: db}, min(size, model.MaxLimit-1)+1, func(m match) bool {
+		row, err := typedRow[K, V](m.decoded)
 		switch {
 		case len(rows)+len(failures) == size:
 			next = Cursor(base64.RawURLEncoding.EncodeToString(last))
 			return false
-		case m.err != nil:
-			failures = append(failures, m.err)
+		case err != nil:
+			failures = append(failures, err)
 		default:
-			rows = append(rows, m.row)
+			rows = append(rows, row)
 		}
 		last = m.position
 		return true
@@ -179,133 +171,23 @@ func (q Query[S, K, V]) Page(ctx context.Context, db model.DB, size int) (rows [
 	return rows, next, errors.Join(failures...)
 }
 
-// match is a selected row. err concerns only this row.
-type match[K, V any] struct {
-	position []byte
-	row      Row[K, V]
-	err      error
-}
-
 func (q Query[S, K, V]) rows(from source, yield func(Row[K, V], error) bool) {
-	if err := q.run(from, 0, func(m match[K, V]) bool { return yield(m.row, m.err) }); err != nil {
+	if err := q.run(from, 0, func(m match) bool { return yield(typedRow[K, V](m.decoded)) }); err != nil {
 		yield(Row[K, V]{}, err)
 	}
 }
 
-func (q Query[S, K, V]) first(from source) (Row[K, V], error) {
-	var first *match[K, V]
-	if err := q.run(from, 1, func(m match[K, V]) bool { first = &m; return false }); err != nil {
-		return Row[K, V]{}, err
+func (q selection) first(from source) decoded {
+	var first *decoded
+	err := q.run(from, 1, func(m match) bool {
+		first = &m.decoded
+		return false
+	})
+	if err == nil && first == nil {
+		err = fmt.Errorf("table %s: no row matches the query: %w", q.table.name, model.ErrNotFound)
 	}
-	if first == nil {
-		return Row[K, V]{}, fmt.Errorf("table %s: no row matches the query: %w", q.table.space.name, model.ErrNotFound)
-	}
-	return first.row, first.err
-}
-
-func (q Query[S, K, V]) count(from source) (int, error) {
-	opts, _, err := q.locate(from)
 	if err != nil {
-		return 0, err
+		return decoded{err: err}
 	}
-	opts.Reverse = false
-	return from.count(opts)
-}
-
-// locate returns the keys that the query selects, and the offset of the position in each.
-func (q Query[S, K, V]) locate(from source) (opts model.RangeOptions, offset int, err error) {
-	if q.err != nil {
-		return opts, 0, q.err
-	}
-	prefix := q.table.space.rows
-	if q.index != nil {
-		keys, err := q.index.readable(q.table.space, from)
-		if err != nil {
-			return opts, 0, err
-		}
-		prefix = keys.entries()
-	}
-	if q.after != "" && q.reverse {
-		q.to = min(q.to, q.after)
-	} else if q.after != "" {
-		q.from = max(q.from, q.after+"\x00")
-	}
-	offset = len(prefix) - len(lowest)
-	bound := func(position string) []byte {
-		// Keys are shorter than MaxBoundBytes, so cutting a bound there selects the same keys.
-		key := []byte(prefix[:offset] + position)
-		return key[:min(len(key), model.MaxBoundBytes)]
-	}
-	return model.RangeOptions{From: bound(q.from), To: bound(q.to), Reverse: q.reverse}, offset, nil
-}
-
-// run calls visit for up to limit matches, or all if limit is 0, until it returns false.
-func (q Query[S, K, V]) run(from source, limit int, visit func(match[K, V]) bool) error {
-	opts, offset, err := q.locate(from)
-	if err != nil {
-		return err
-	}
-	opts.Limit = limit
-	for items, err := range from.scan(opts) {
-		if err != nil {
-			return err
-		}
-		var matches []match[K, V]
-		if q.index != nil {
-			if matches, err = q.follow(from, items, offset); err != nil {
-				return err
-			}
-		} else {
-			for _, item := range items {
-				row, err := q.table.decodeRow(item)
-				matches = append(matches, match[K, V]{item.Key[offset:], row, err})
-			}
-		}
-		for _, m := range matches {
-			if !visit(m) {
-				return nil
-			}
-		}
-	}
-	return nil
-}
-
-// follow returns the rows that index entries point to. It checks that each row has its entry's
-// value, which fails if the index function has changed or the row was written as a raw key.
-func (q Query[S, K, V]) follow(from source, entries []model.Item, offset int) ([]match[K, V], error) {
-	values, storeKeys := make([][]byte, len(entries)), make([][]byte, len(entries))
-	for i, entry := range entries {
-		value, rowKey := q.order.split(entry.Key[offset+len(lowest):])
-		values[i], storeKeys[i] = value, join(q.table.space.rows, rowKey)
-	}
-	items, err := from.getAll(storeKeys)
-	if err != nil {
-		return nil, err
-	}
-	matches := make([]match[K, V], 0, len(entries))
-	for i, item := range items {
-		m := match[K, V]{position: entries[i].Key[offset:]}
-		var current []string
-		if item.Key == nil {
-			m.row.Key, m.err = q.table.decodeKey(storeKeys[i])
-		} else if m.row, m.err = q.table.decodeRow(item); m.err == nil {
-			current, _ = q.index.values(m.row.Value) // An error leaves no values.
-		}
-		if m.err == nil && !contains(current, string(values[i])) {
-			// A transaction may have removed the entry after its range had fetched it.
-			if _, exists, err := from.get(entries[i].Key); err != nil {
-				return nil, err
-			} else if !exists {
-				continue
-			}
-			m.row, m.err = Row[K, V]{Key: m.row.Key}, q.index.stale(q.table.space, storeKeys[i])
-		}
-		matches = append(matches, m)
-	}
-	return matches, nil
-}
-
-func (x *index[V]) stale(s *keyspace, storeKey []byte) error {
-	return s.indexError(x.name, ErrIndexMismatch,
-		"its entries for %q differ from the row; if the index function has changed, call Rebuild", storeKey)
+	return *first
 }

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/paging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
 // source is a consistent state to read from: a transaction, or a store at one revision.
@@ -19,12 +19,20 @@ type source interface {
 	// scan yields the selected items in chunks. An error is the last element.
 	scan(opts model.RangeOptions) iter.Seq2[[]model.Item, error]
 	count(opts model.RangeOptions) (int, error)
+	// untracked returns the same state, for reads that must cause no conflict.
+	untracked() source
+	// now returns the time that decides which rows have expired. It is the same for every call.
+	now() time.Time
+
+	// store returns the store, for calls outside the state.
+	store() (context.Context, model.DB)
+	// fail reports the error of such a call, if any, and returns it.
+	fail(err error) error
+	// restart moves on to the latest revision. If it returns an error, the caller has to return that.
+	restart() error
+	// restarts counts the calls of restart.
+	restarts() int
 }
-
-// inTx reads in a transaction.
-type inTx struct{ tx *txn.Tx }
-
-func (s inTx) get(key []byte) (model.Item, bool, error) { return optional(s.tx.Get(key)) }
 
 func optional(item model.Item, err error) (model.Item, bool, error) {
 	if errors.Is(err, model.ErrNotFound) {
@@ -33,26 +41,40 @@ func optional(item model.Item, err error) (model.Item, bool, error) {
 	return item, err == nil, err
 }
 
-func (s inTx) getAll(keys [][]byte) (items []model.Item, err error) {
-	items = make([]model.Item, len(keys))
-	for i := 0; i < len(keys) && err == nil; i++ {
-		items[i], _, err = s.get(keys[i])
-	}
-	return items, err
-}
-
-// scan yields one item at a time, so that the transaction conflicts only on what was consumed.
-func (s inTx) scan(opts model.RangeOptions) iter.Seq2[[]model.Item, error] {
-	return func(yield func([]model.Item, error) bool) {
-		for item, err := range s.tx.Range(opts) {
-			if !yield([]model.Item{item}, err) {
+// each yields the selected items one by one. An error is the last element.
+func each(from source, opts model.RangeOptions) iter.Seq2[model.Item, error] {
+	return func(yield func(model.Item, error) bool) {
+		for items, err := range from.scan(opts) {
+			if err != nil {
+				yield(model.Item{}, err)
 				return
+			}
+			for _, item := range items {
+				if !yield(item, nil) {
+					return
+				}
 			}
 		}
 	}
 }
 
-func (s inTx) count(opts model.RangeOptions) (int, error) { return s.tx.Count(opts) }
+// listKeys returns the keys that startingAt selects, without the prefix.
+func listKeys(from source, prefix string, first []byte, limit int) (keys [][]byte, err error) {
+	opts := startingAt(prefix, first, limit)
+	opts.KeysOnly = true
+	for item, err := range each(from, opts) {
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, item.Key[len(prefix):])
+	}
+	return keys, nil
+}
+
+func isEmpty(from source, prefix string) (bool, error) {
+	n, err := from.count(startingAt(prefix, nil, 1))
+	return n == 0, err
+}
 
 const (
 	// pageBytes is about how much a snapshot reads at a time.
@@ -67,6 +89,27 @@ type snapshot struct {
 	db       model.DB
 	pinned   bool
 	revision model.Revision
+	// time is zero until it is needed.
+	time      time.Time
+	restarted int
+}
+
+func (s *snapshot) untracked() source                  { return s }
+func (s *snapshot) store() (context.Context, model.DB) { return s.ctx, s.db }
+func (s *snapshot) fail(err error) error               { return err }
+func (s *snapshot) restarts() int                      { return s.restarted }
+
+func (s *snapshot) restart() error {
+	s.pinned = false
+	s.restarted++
+	return nil
+}
+
+func (s *snapshot) now() time.Time {
+	if s.time.IsZero() {
+		s.time = time.Now()
+	}
+	return s.time
 }
 
 // Range implements paging.Store.
@@ -92,14 +135,18 @@ func (s *snapshot) get(key []byte) (model.Item, bool, error) {
 	return result.Items[0], true, nil
 }
 
-// getAll needs an earlier read. A transaction fetches all keys in one request, but only at the
-// latest revision. Keys that have changed since the snapshot's are read again one by one.
-func (s *snapshot) getAll(keys [][]byte) ([]model.Item, error) {
+func getsOf(keys [][]byte) model.Txn {
 	gets := make([]model.Op, len(keys))
 	for i, key := range keys {
 		gets[i] = model.Get(key)
 	}
-	latest, err := s.db.Txn(s.ctx, model.Do(gets...).At(model.AtLeastRevision(s.revision)))
+	return model.Do(gets...)
+}
+
+// getAll needs an earlier read. A transaction fetches all keys in one request, but only at the
+// latest revision. Keys that have changed since the snapshot's are read again one by one.
+func (s *snapshot) getAll(keys [][]byte) ([]model.Item, error) {
+	latest, err := s.db.Txn(s.ctx, getsOf(keys).At(model.AtLeastRevision(s.revision)))
 	if errors.Is(err, model.ErrTooLarge) {
 		latest.Results = make([]model.OpResult, len(keys))
 	} else if err != nil {
@@ -109,6 +156,8 @@ func (s *snapshot) getAll(keys [][]byte) ([]model.Item, error) {
 	for i, result := range latest.Results {
 		if result.Found && result.Item.ModRevision <= s.revision {
 			items[i] = result.Item
+		} else if latest.Succeeded && latest.Revision == s.revision {
+			continue // The key is missing.
 		} else if items[i], _, err = s.get(keys[i]); err != nil {
 			return nil, err
 		}

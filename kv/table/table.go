@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"reflect"
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -16,27 +18,23 @@ import (
 // concurrent use, and can be used with any number of stores. Its row operations take a transaction.
 // To run these operations directly on a store, use [Table.On].
 type Table[K, V any] struct {
-	space *keyspace
-	keys  keyCodec[K]
-	codec Codec
-
-	mu sync.RWMutex
-	// indexes is only appended to.
-	indexes []*index[V]
+	core *core
+	keys keyCodec[K]
 }
 
 // Options configure a table.
 type Options struct {
 	// Codec encodes the values. The default is MessagePack, with struct fields encoded by name, so
-	// you can add and remove fields later. Don't change the codec of a table that has rows.
+	// you can add and remove fields later. The codec can't change while the table has rows.
 	Codec Codec
 }
 
 // PutOptions control when a row and its index entries expire. Set at most one field. By default the
 // row does not expire, even if it had a TTL before.
 type PutOptions struct {
-	// TTL is the time after which the row expires. It must be at least one second. The row gets a
-	// lease of its own. Deleting the row, or replacing it without KeepTTL, revokes that lease.
+	// TTL is the time after which the row expires. It must be at least one second. Readers hide
+	// the row from then on, by their own clocks. The store deletes it when it has itself been running for
+	// that long, or up to 1% or 250 ms longer, so a wrong clock deletes nothing.
 	TTL time.Duration
 	// Lease attaches the row to an existing lease, such as a session's. The row is deleted when
 	// that lease ends.
@@ -54,22 +52,31 @@ type Row[K, V any] struct {
 	Revision model.Revision
 }
 
-// New declares a table. The name must have 1 to 128 ASCII letters, digits, '_', '-' or '.'. New
-// panics if the name is invalid, or if K is not one of the key types listed in the package
-// documentation. It also panics if V is a struct with only unexported fields and no marshaling
-// method that the table's codec calls.
+// New declares a table. The name has up to 128 ASCII letters, digits, '_', '-' or '.'. Slashes put the
+// table under a prefix, as in "tenant/jobs"; the parts after a slash can't be empty, or be "catalog",
+// "due", "index", "migration", "row" or "ttl".
+//
+// New panics if the name is invalid, or if K is not one of the key types listed in the package
+// documentation. It also panics if V is a struct with only unexported fields and no marshaling methods.
 func New[K, V any](name string) *Table[K, V] { return NewWith[K, V](name, Options{}) }
 
 // NewWith is New with options.
 func NewWith[K, V any](name string, opts Options) *Table[K, V] {
-	keys, err := newKeyCodec[K](true)
-	if err := errors.Join(checkName(name), err, checkStorable[V](opts.Codec)); err != nil {
+	keys, keyErr := newKeyCodec[K](true)
+	codec, codecName, codecErr := newRowCodec(opts.Codec, reflect.TypeFor[V]())
+	if err := errors.Join(tablecatalog.CheckTableName(name), keyErr, codecErr); err != nil {
 		panic(fmt.Sprintf("table %q: %v", name, err))
 	}
-	if opts.Codec == nil {
-		opts.Codec = msgpackCodec{}
-	}
-	return &Table[K, V]{space: newKeyspace(name), keys: keys, codec: opts.Codec}
+	return &Table[K, V]{keys: keys, core: &core{
+		name: name, rows: name + "/row/", ttls: name + "/ttl/", deadlines: name + "/due/",
+		catalogKey: []byte(name + "/catalog"),
+		codec:      codec,
+		newValue:   func() any { return new(V) },
+		parseKey:   func(rowKey []byte) (any, error) { return keys.decode(rowKey) },
+		encoding: sync.OnceValue(func() encoding {
+			return encoding{Codec: codecName, Key: classesOf(keys.fields), Value: codec.Class()}
+		}),
+	}}
 }
 
 // Get returns the value of a row. It fails with kv.ErrNotFound if the row does not exist, and with
@@ -79,12 +86,16 @@ func (t *Table[K, V]) Get(tx *txn.Tx, key K) (value V, err error) {
 	if err != nil {
 		return value, err
 	}
-	item, err := tx.Get(storeKey)
-	return t.found(key, storeKey, item.Value, err)
+	return typedValue[V](t.core.get(tx, storeKey))
 }
 
 // Put creates or replaces a row and updates its index entries. If that fails, for example with
-// ErrDuplicate, the transaction fails with the error and writes nothing.
+// ErrDuplicate, the transaction fails with the error and writes nothing. A value that would not read
+// back as it is fails with an error that names the field.
+//
+// If the transaction has read the row, the row keeps its fields that V lacks, also in nested structs,
+// maps and slices. The elements of a slice are recognized by their content, else by their first field,
+// and else by their position. To erase those fields, call Delete before Put.
 func (t *Table[K, V]) Put(tx *txn.Tx, key K, value V) { t.PutWith(tx, key, value, PutOptions{}) }
 
 // PutWith is Put with options.
@@ -106,12 +117,7 @@ func (t *Table[K, V]) CreateWith(tx *txn.Tx, key K, value V, opts PutOptions) er
 	if err != nil {
 		return err
 	}
-	if _, exists, err := (inTx{tx}).get(storeKey); err != nil {
-		return err
-	} else if exists {
-		return &rowError{storeKey, ErrExists}
-	}
-	return t.put(tx, key, value, opts)
+	return t.core.create(tx, storeKey, &value, opts)
 }
 
 // Delete removes a row and its index entries. Deleting a missing row is not an error. If Delete
@@ -138,14 +144,13 @@ type Bound[K, V any] struct {
 	db    model.DB
 }
 
-// Get returns the value of a row, with one linearizable read. See Table.Get.
+// Get returns the value of a row, linearizably. See Table.Get.
 func (b Bound[K, V]) Get(ctx context.Context, key K) (value V, err error) {
 	storeKey, err := b.table.storeKey(key)
 	if err != nil {
 		return value, err
 	}
-	item, err := b.db.Get(ctx, storeKey)
-	return b.table.found(key, storeKey, item.Value, err)
+	return typedValue[V](b.table.core.getOn(ctx, b.db, storeKey))
 }
 
 // Put creates or replaces a row. See Table.Put.
@@ -174,48 +179,41 @@ func (b Bound[K, V]) Delete(ctx context.Context, key K) error {
 }
 
 func (t *Table[K, V]) storeKey(key K) ([]byte, error) {
-	storeKey, err := t.keys.encode(t.space.rows, key)
+	storeKey, err := t.keys.encode(t.core.rows, key)
 	if err != nil {
-		return nil, t.space.invalid("key", err)
+		return nil, t.core.invalid("key", err)
 	}
 	return storeKey, nil
 }
 
-// found returns the result of a get that returned data and err.
-func (t *Table[K, V]) found(key K, storeKey, data []byte, err error) (zero V, _ error) {
+func (t *Table[K, V]) put(tx *txn.Tx, key K, value V, opts PutOptions) error {
+	storeKey, err := t.storeKey(key)
 	if err != nil {
-		return zero, &rowError{storeKey, err}
+		return err
 	}
-	value, err := t.decodeValue(data)
-	if err != nil {
-		return zero, &DecodeError{StoreKey: storeKey, Key: key, Err: err}
-	}
-	return value, nil
+	return t.core.put(tx, storeKey, &value, opts)
 }
 
-func (t *Table[K, V]) decodeValue(data []byte) (zero V, _ error) {
-	var value V
-	if err := t.codec.Unmarshal(data, &value); err != nil {
-		return zero, err
-	}
-	return value, nil
-}
-
-// decodeKey returns the key of a row in the store.
-func (t *Table[K, V]) decodeKey(storeKey []byte) (K, error) {
-	key, err := t.keys.decode(storeKey[len(t.space.rows):])
+func (t *Table[K, V]) delete(tx *txn.Tx, key K) error {
+	storeKey, err := t.storeKey(key)
 	if err != nil {
-		return key, &DecodeError{StoreKey: storeKey, Err: err}
+		return err
 	}
-	return key, nil
+	return t.core.delete(tx, storeKey)
 }
 
-// decodeRow returns as much of a row as it can decode.
-func (t *Table[K, V]) decodeRow(item model.Item) (row Row[K, V], err error) {
-	row.Revision = item.ModRevision
-	if row.Key, err = t.decodeKey(item.Key); err == nil {
-		row.Value, err = t.found(row.Key, item.Key, item.Value, nil)
+// typedValue returns the V that pointer points to, or zero if it is nil.
+func typedValue[V any](pointer any, err error) (value V, _ error) {
+	if pointer != nil {
+		value = *pointer.(*V)
 	}
+	return value, err
+}
+
+func typedRow[K, V any](d decoded) (row Row[K, V], err error) {
+	row.Key, _ = d.key.(K)
+	row.Revision = d.revision
+	row.Value, err = typedValue[V](d.value, d.err)
 	return row, err
 }
 

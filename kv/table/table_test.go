@@ -92,10 +92,10 @@ func TestRowOperations(t *testing.T) {
 		got, err := users.Get(ctx, "ann")
 		require.NoError(t, err)
 		require.Equal(t, user{City: "Rome"}, got)
-		require.Len(t, dump(t, db, "users/"), 1, "a plain table has only its rows")
+		require.Len(t, dump(t, db, "users/"), 2, "a plain table has only its catalog and its rows")
 		require.NoError(t, users.Delete(ctx, "ann"))
 		require.NoError(t, users.Delete(ctx, "ann"))
-		require.Empty(t, dump(t, db, "users/"))
+		require.Len(t, dump(t, db, "users/"), 1)
 	})
 }
 
@@ -105,15 +105,18 @@ func TestTableFormat(t *testing.T) {
 		users := newUsers()
 		table.UniqueIndex(users, "email", email)
 		ann := user{Email: "a@x", Tags: []string{"on call", "dev", "dev"}}
+		deadline := fmt.Sprint(time.Now().Add(time.Hour).UnixMicro())
 		require.NoError(t, users.On(store).PutWith(ctx, "ann", ann, table.PutOptions{TTL: time.Hour}))
 		require.NoError(t, table.MultiIndex(users, "tag", tags).Build(ctx, store))
 		require.Equal(t, map[string]string{
-			"users/catalog": `{"format":1,"ttl":true,"indexes":{` +
-				`"email":{"state":"ready","generation":1,"type":"string","unique":true},` +
-				`"tag":{"state":"ready","generation":1,"type":"string"}}}`,
+			"users/catalog": `{"format":1,"ttl":true,"encoding":{"codec":"msgpack","key":"string","value":"map"},` +
+				`"indexes":{` +
+				`"email":{"state":"ready","generation":1,"type":"string","unique":true,"marks":true},` +
+				`"tag":{"state":"ready","generation":1,"type":"string","marks":true}}}`,
+			"users/due/ann":                        deadline,
 			"users/index/email/1/row/ann":          "a@x ",
 			"users/index/email/1/value/a@x ann":    "",
-			"users/index/tag/1/build":              "\x82\xa4next\xc4\x04ann\x00\xa4rows\x01",
+			"users/index/tag/1/scan":               "\x82\xa4next\xc4\x04ann\x00\xa4rows\x01",
 			"users/index/tag/1/row/ann":            "dev \non!`call ",
 			"users/index/tag/1/value/dev ann":      "",
 			"users/index/tag/1/value/on!`call ann": "",
@@ -134,6 +137,7 @@ func roundTrip[V any](t *testing.T, db kv.DB, codec table.Codec, value V) {
 	got, err := values.Get(t.Context(), 1)
 	require.NoError(t, err)
 	require.Equal(t, value, got)
+	require.NoError(t, values.Delete(t.Context(), 1))
 }
 
 func TestValuesAreReadBackAsTheyWerePut(t *testing.T) {
@@ -372,10 +376,21 @@ func TestWatchAndMirrorSeeOnlyRows(t *testing.T) {
 	})
 }
 
-// onlyGet finds every key. Any other call panics.
-type onlyGet struct{ kv.DB }
+// onlyGet finds every key, and answers one read of the catalog. Any other call panics.
+type onlyGet struct {
+	kv.DB
+	ranged bool
+}
 
-func (onlyGet) Get(_ context.Context, key []byte) (kv.Item, error) { return kv.Item{Key: key}, nil }
+func (db *onlyGet) Range(context.Context, kv.RangeOptions) (kv.RangeResult, error) {
+	if db.ranged {
+		panic("the catalog was read again")
+	}
+	db.ranged = true
+	return kv.RangeResult{}, nil
+}
+
+func (*onlyGet) Get(_ context.Context, key []byte) (kv.Item, error) { return kv.Item{Key: key}, nil }
 
 // constant is a codec that does nothing, so that only the table's own allocations count.
 type constant struct{ table.JSON }
@@ -385,7 +400,7 @@ func (constant) Unmarshal([]byte, any) error { return nil }
 func TestTypedGetIsOneRawGetAndDecoding(t *testing.T) {
 	users := table.NewWith[string, user]("users", table.Options{Codec: constant{}})
 	table.Index(users, "city", city)
-	on, ctx, key := users.On(onlyGet{}), t.Context(), strings.Repeat("k", 20)
+	on, ctx, key := users.On(&onlyGet{}), t.Context(), strings.Repeat("k", 20)
 	var err error
 	allocations := testing.AllocsPerRun(10, func() { _, err = on.Get(ctx, key) })
 	require.NoError(t, err)

@@ -3,6 +3,7 @@ package table
 import (
 	"context"
 	"iter"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/mirror"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -33,7 +34,7 @@ type Batch[K, V any] struct {
 type Event[K, V any] struct {
 	// Row is the row after the change. Its Value is zero if the row was deleted.
 	Row[K, V]
-	// Deleted reports that the row was deleted or has expired.
+	// Deleted reports that the row was deleted, or that the store has removed it after its TTL.
 	Deleted bool
 	// Previous is the value before the change, if WatchOptions.Previous is set. It is nil if the row
 	// did not exist or could not be decoded.
@@ -47,31 +48,78 @@ type Event[K, V any] struct {
 // automatically, use [Table.Mirror] instead.
 func (t *Table[K, V]) Watch(ctx context.Context, db model.DB, opts WatchOptions) iter.Seq2[Batch[K, V], error] {
 	changes := db.Watch(ctx, model.WatchOptions{
-		Prefix: []byte(t.space.rows), Initial: opts.Initial, Revision: opts.Revision, Previous: opts.Previous,
+		Prefix: []byte(t.core.rows), Initial: opts.Initial, Revision: opts.Revision, Previous: opts.Previous,
 	})
 	return func(yield func(Batch[K, V], error) bool) {
+		initial := opts.Initial
 		for raw, err := range changes {
+			if err == nil {
+				raw.Events, err = t.core.checkEvents(ctx, db, raw.Events, initial)
+			}
+			initial = false
 			batch := Batch[K, V]{Revision: raw.Revision, Events: make([]Event[K, V], len(raw.Events))}
 			for i, e := range raw.Events {
 				batch.Events[i] = t.decodeEvent(e)
 			}
-			if !yield(batch, err) {
+			if !yield(batch, err) || err != nil {
 				return
 			}
 		}
 	}
 }
 
-func (t *Table[K, V]) decodeEvent(raw model.Event) (e Event[K, V]) {
-	if raw.Deleted {
-		e.Deleted, e.Revision = true, raw.Item.ModRevision
-		e.Key, e.Err = t.decodeKey(raw.Item.Key)
-	} else {
-		e.Row, e.Err = t.decodeRow(raw.Item)
+// checkEvents checks the encoding of a batch. From an initial batch, it removes the expired rows.
+func (t *core) checkEvents(
+	ctx context.Context, db model.DB, events []model.Event, initial bool,
+) (kept []model.Event, err error) {
+	if len(events) == 0 {
+		return nil, nil
 	}
+	if !initial {
+		if err := t.checkEncoding(ctx, db, events[len(events)-1].Item.ModRevision); err != nil {
+			return nil, err
+		}
+		return events, nil
+	}
+	rows := make([]model.Item, len(events))
+	for i, e := range events {
+		rows[i] = e.Item
+	}
+	deadlines, err := t.watchedDeadlines(ctx, db, rows)
+	now := time.Now()
+	for i, deadline := range deadlines {
+		if !hasPassed(deadline, now) {
+			kept = append(kept, events[i])
+		}
+	}
+	return kept, err
+}
+
+// watchedDeadlines checks the encoding of rows, and returns their latest deadlines. If a deadline has
+// changed, so has its row, which the watch then delivers again.
+func (t *core) watchedDeadlines(ctx context.Context, db model.DB, rows []model.Item) ([]time.Time, error) {
+	var newest model.Revision
+	for _, row := range rows {
+		newest = max(newest, row.ModRevision)
+	}
+	if err := t.checkEncoding(ctx, db, newest); err != nil {
+		return nil, err
+	}
+	return t.deadlinesOf(db, rows, func(keys [][]byte) ([]model.Item, error) { return getLatestKeys(ctx, db, keys) })
+}
+
+func (t *Table[K, V]) decodeEvent(raw model.Event) (e Event[K, V]) {
+	row := decoded{revision: raw.Item.ModRevision}
+	if raw.Deleted {
+		row.key, row.err = t.core.decodeKey(raw.Item.Key)
+	} else {
+		row = t.core.decode(raw.Item)
+	}
+	e.Deleted = raw.Deleted
+	e.Row, e.Err = typedRow[K, V](row)
 	if raw.Previous != nil {
-		if previous, err := t.decodeValue(raw.Previous.Value); err == nil {
-			e.Previous = &previous
+		if previous, _, err := t.core.decodeValue(raw.Item.Key, raw.Previous.Value); err == nil {
+			e.Previous = previous.(*V)
 		}
 	}
 	return e
@@ -81,11 +129,14 @@ func (t *Table[K, V]) decodeEvent(raw model.Event) (e Event[K, V]) {
 // the mirror is closed, or a permanent error occurs. Mirror does not block: the first read of the
 // copy waits until the rows are loaded.
 func (t *Table[K, V]) Mirror(ctx context.Context, db model.DB) *mirror.Mirror[K, V] {
-	return mirror.NewTyped(ctx, db, mirror.Options{Prefix: []byte(t.space.rows)}, mirror.Codec[K, V]{
+	return mirror.NewTyped(ctx, db, mirror.Options{Prefix: []byte(t.core.rows)}, mirror.Codec[K, V]{
 		EncodeKey: t.storeKey,
 		Decode: func(item model.Item) (K, V, error) {
-			row, err := t.decodeRow(item)
+			row, err := typedRow[K, V](t.core.decode(item))
 			return row.Key, row.Value, err
+		},
+		Deadlines: func(ctx context.Context, rows []model.Item) ([]time.Time, error) {
+			return t.core.watchedDeadlines(ctx, db, rows)
 		},
 	})
 }

@@ -19,6 +19,8 @@ type history struct {
 	mu sync.Mutex
 	// revisions[i] are the changes of revision i+1, with their previous items.
 	revisions [][]model.Event
+	// seenAt[i] is a time by which revision i+1 had been committed.
+	seenAt []time.Time
 	// items is the store's content at the newest revision.
 	items map[string]model.Item
 	// onDelete has the key of each session, and a function to call when it is deleted.
@@ -79,6 +81,7 @@ func (h *history) addChanges(events []model.Event) {
 		}
 		for int(revision) > len(h.revisions) {
 			h.revisions = append(h.revisions, nil)
+			h.seenAt = append(h.seenAt, time.Now())
 		}
 		if previous, ok := h.items[key]; ok {
 			e.Previous = &previous
@@ -201,4 +204,11 @@ func normalized(item model.Item) model.Item {
 		item.Value = nil
 	}
 	return item
+}
+
+// committedBy returns a time by which a revision had been committed.
+func (h *history) committedBy(revision model.Revision) time.Time {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.seenAt[revision-1]
 }

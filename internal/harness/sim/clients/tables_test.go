@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -56,7 +57,7 @@ func TestTablesUnderFaults(t *testing.T) { runSeeds(t, (*run).startTables, table
 // tableSituations must occur in a long test.
 var tableSituations = []string{
 	"index built", "row written during a build", "row with a TTL removed", "duplicate refused",
-	"duplicate found by a build", "outdated writer refused", "index queried",
+	"duplicate found by a build", "row marked as pending", "index queried",
 }
 
 // startTables starts clients that write and query a table while its indexes are dropped and built.
@@ -70,7 +71,7 @@ func (r *run) startTables() {
 		program := declarePeople("city", "email", "tag")
 		r.start(fmt.Sprint("table writer ", i), func(a *actor) { a.writePeople(program) })
 	}
-	outdated, current := declarePeople("city", "email"), declarePeople("city", "email", "tag")
+	outdated, current := declarePeople("city"), declarePeople("city", "email", "tag")
 	r.start("outdated table writer", func(a *actor) { a.writePeople(outdated) })
 	for i := range 2 {
 		r.start(fmt.Sprint("index builder ", i), func(a *actor) { a.buildIndex(current) })
@@ -118,11 +119,8 @@ func (a *actor) writePeople(p people) {
 		a.progressed()
 	case errors.Is(err, table.ErrDuplicate):
 		a.reached.add("duplicate refused")
-	case errors.Is(err, table.ErrIndexMismatch) && p.indexes["tag"] == nil:
-		a.reached.add("outdated writer refused")
-		a.progressed()
-	case errors.Is(err, table.ErrIndexMismatch):
-		a.failf("%s declares all indexes: %v", a.name, err)
+	case errors.Is(err, table.ErrIndexMismatch), errors.Is(err, table.ErrNotBuilt):
+		a.failf("%s was refused because of the schema: %v", a.name, err)
 	}
 }
 
@@ -150,12 +148,14 @@ type indexQuery struct {
 	index, value string
 	after        model.Revision
 	ids          []uint64
+	began, ended time.Time
 }
 
 func (a *actor) queryIndex(p people) (indexQuery, bool) {
 	ctx, cancel := a.callContext()
 	defer cancel()
 	q := indexQuery{index: pick(a.random, "city", "tag"), value: pick(a.random, "a", "b"), after: a.history.revision()}
+	q.began = time.Now()
 	for row, err := range p.indexes[q.index].All(ctx, a.client, q.value) {
 		if errors.Is(err, table.ErrIndexMismatch) {
 			a.failf("%s: %v", a.name, err)
@@ -165,6 +165,7 @@ func (a *actor) queryIndex(p people) (indexQuery, bool) {
 		}
 		q.ids = append(q.ids, row.ID)
 	}
+	q.ended = time.Now()
 	a.reached.add("index queried")
 	a.progressed()
 	return q, true
@@ -181,6 +182,7 @@ type tableState struct {
 type catalogIndex struct {
 	State      string
 	Generation int
+	Lagging    bool
 }
 
 // checkTable checks the indexes at every revision, and that each query saw one of these revisions.
@@ -193,12 +195,12 @@ func (r *run) checkTable(queries []indexQuery) {
 			}
 		}
 		for name := range s.indexes {
-			if err := s.checkIndex(name); err != nil {
+			if err := s.checkIndex(name, r.history.committedBy(revision)); err != nil {
 				r.failf("revision %d: index %s: %v", revision, name, err)
 			}
 		}
 		queries = slices.DeleteFunc(queries, func(q indexQuery) bool {
-			return q.after <= revision && slices.Equal(q.ids, s.find(q.index, q.value))
+			return q.after <= revision && s.explains(q)
 		})
 	}
 	for _, q := range queries {
@@ -223,11 +225,13 @@ func (s *tableState) apply(events []model.Event, reached *counters) (err error) 
 			if s.rows[rowKey] = row; s.indexes["tag"].State == "building" {
 				reached.add("row written during a build")
 			}
+		case strings.Contains(key, "/new/"):
+			reached.add("row marked as pending")
 		case key == "people/catalog":
 			var catalog struct{ Indexes map[string]catalogIndex }
 			err = errors.Join(err, json.Unmarshal(e.Item.Value, &catalog))
 			for name, index := range catalog.Indexes {
-				if index.State == "ready" && s.indexes[name].State == "building" {
+				if old := s.indexes[name]; index.Lagging && old.State == "building" && !old.Lagging {
 					reached.add("index built")
 				}
 			}
@@ -237,8 +241,9 @@ func (s *tableState) apply(events []model.Event, reached *counters) (err error) 
 	return err
 }
 
-// checkIndex checks that a ready index equals the table, and that one being built is a part of it.
-func (s *tableState) checkIndex(name string) error {
+// checkIndex checks that a ready index equals the table, and that one being built is a part of it. A
+// lagging index may lack only the rows that are marked.
+func (s *tableState) checkIndex(name string, now time.Time) error {
 	index := s.indexes[name]
 	if index.State == "unbuilt" {
 		return nil
@@ -246,13 +251,18 @@ func (s *tableState) checkIndex(name string) error {
 	prefix := fmt.Sprintf("people/index/%s/%d/value/", name, index.Generation)
 	expected, owners := map[string]model.LeaseID{}, map[string]string{}
 	for key, row := range s.rows {
+		mark, marked := s.items[fmt.Sprintf("people/index/%s/%d/new/%s", name, index.Generation, key)]
+		if marked && mark.Lease != s.items["people/row/"+key].Lease {
+			return fmt.Errorf("the mark of row %s has another lease than the row", key)
+		}
 		for _, value := range personIndexes[name](row) {
 			entry := prefix + value + " " + key
 			expected[entry] = s.items["people/row/"+key].Lease
 			_, present := s.items[entry]
 			switch {
-			case !present && index.State == "ready":
+			case !present && (index.State == "ready" || index.Lagging && !marked):
 				return fmt.Errorf("entry %q is missing", entry)
+			case s.hasExpired(key, now): // Another row may take its unique value.
 			case present && name == "email" && owners[value] != "":
 				return fmt.Errorf("rows %s and %s both have %s", key, owners[value], value)
 			case present:
@@ -268,12 +278,23 @@ func (s *tableState) checkIndex(name string) error {
 	return nil
 }
 
-// find returns the IDs of the rows that have a value, in key order.
-func (s *tableState) find(index, value string) (ids []uint64) {
+// hasExpired reports whether a row has a deadline that had passed at a time.
+func (s *tableState) hasExpired(key string, at time.Time) bool {
+	due, found := s.items["people/due/"+key]
+	micros, _ := strconv.ParseInt(string(due.Value), 10, 64) // A wrong value makes the checks fail.
+	return found && due.Lease == s.items["people/row/"+key].Lease && micros <= at.UnixMicro()
+}
+
+// explains reports whether a query has found exactly the rows that have its value, in key order. A row that
+// expired during the query may be missing.
+func (s *tableState) explains(q indexQuery) bool {
+	var ids []uint64
 	for _, key := range slices.Sorted(maps.Keys(s.rows)) {
-		if slices.Contains(personIndexes[index](s.rows[key]), value) {
-			ids = append(ids, s.rows[key].ID)
+		row := s.rows[key]
+		hidden := s.hasExpired(key, q.began) || s.hasExpired(key, q.ended) && !slices.Contains(q.ids, row.ID)
+		if !hidden && slices.Contains(personIndexes[q.index](row), q.value) {
+			ids = append(ids, row.ID)
 		}
 	}
-	return ids
+	return slices.Equal(q.ids, ids)
 }

@@ -1,0 +1,121 @@
+package table
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+const (
+	maxMigrations = 1024
+	// migrationBytes ends a batch of large rows.
+	migrationBytes = 1 << 20
+)
+
+type migration struct {
+	name   string
+	change func(key, value any) error
+}
+
+// Migrate declares a migration, and returns t. [Prepare] runs each migration once per store, in the
+// order of the declarations.
+//
+// A migration passes over the table in key order, and calls change to modify each row. The rows keep
+// their TTLs, and the fields that V lacks. One call's result is stored for each row, even across crashes,
+// but change may be called again after a conflict, so it must have no side effects. An error stops the
+// migration, and the next Prepare resumes it. Rows that are written after the migration has passed
+// their key are not migrated.
+//
+// The name identifies the migration in the store, and follows the rules for index names. Migrate panics
+// if the name is invalid or taken, or if t already has 1,024 migrations.
+func (t *Table[K, V]) Migrate(name string, change func(key K, value *V) error) *Table[K, V] {
+	t.core.addMigration(migration{name, func(key, value any) error { return change(key.(K), value.(*V)) }})
+	return t
+}
+
+func (t *core) addMigration(m migration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	err := tablecatalog.CheckName(m.name)
+	if slices.ContainsFunc(t.migrations, func(other migration) bool { return other.name == m.name }) {
+		err = errors.New("it is declared twice")
+	} else if len(t.migrations) == maxMigrations {
+		err = fmt.Errorf("a table can have at most %d migrations", maxMigrations)
+	}
+	if err != nil {
+		panic(fmt.Sprintf("table %s: migration %q: %v", t.name, m.name, err))
+	}
+	t.migrations = append(t.migrations, m)
+}
+
+// migrate runs what remains of a migration. Each batch commits its rows together with its position.
+func (t *core) migrate(ctx context.Context, db model.DB, m migration, report func(rows int)) error {
+	key := []byte(t.name + "/migration/" + m.name)
+	return inBatches(ctx, db, 0, func(tx *txn.Tx, size int) (more bool, err error) {
+		at, err := readProgress(inTx{tx}, key)
+		if err != nil || at.Done {
+			return false, err
+		}
+		var rows, read int
+		for item, err := range tx.Range(startingAt(t.rows, at.Next, size)) {
+			if err == nil {
+				err = t.migrateRow(tx, m, item)
+			}
+			if err != nil {
+				return false, err
+			}
+			at.pass(t.rowKey(item.Key))
+			rows++
+			read += len(item.Value)
+			if rows == size || read >= migrationBytes {
+				more = true
+				break
+			}
+		}
+		at.Done = !more
+		writeProgress(tx, key, at)
+		tx.OnCommit(func(model.Revision) { report(at.Rows) })
+		return more, nil
+	})
+}
+
+// migrateRow also migrates a row that has expired, because the clock may be wrong.
+func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item) error {
+	row := t.decode(item)
+	if row.err != nil {
+		return row.err
+	}
+	if err := m.change(row.key, row.value); err != nil {
+		return &rowError{item.Key, err}
+	}
+	var stored []byte
+	if row.unknown {
+		stored = item.Value
+	}
+	data, err := t.encode(item.Key, row.value, stored)
+	if err != nil || bytes.Equal(data, item.Value) {
+		return err
+	}
+	c, err := t.register(tx)
+	if err != nil {
+		return err
+	}
+	// The builds that follow the migrations check the rows that have no entries.
+	changes, err := t.planIndexes(tx, c, item.Key, data, func(tx *txn.Tx, x *index, change *entryChange) error {
+		expired, err := t.isExpired(inTx{tx}, change.rowKey, item.Lease)
+		if err == nil && !expired && change.record.Maintained() {
+			_, err = t.checkEntries(tx, x, change)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return t.writeRow(tx, item.Key, data, item.Lease, changes)
+}

@@ -1,0 +1,157 @@
+package table
+
+import (
+	"cmp"
+	"context"
+	"iter"
+
+	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// A program that lacks an index can't compute a row's entries. It removes them, and marks the row as
+// pending. Programs that have the index read the pending rows along with the entries, and index them
+// once there are more than a few.
+const (
+	fewPending = 16
+	// maxRestarts limits how often one transaction or query starts over after updating an index.
+	maxRestarts = 3
+)
+
+// emptyProgress is the encoded position at which a build begins.
+var emptyProgress = []byte{0x80}
+
+// markPending replaces a row's entries with a mark.
+//
+// Release 5f15072 knows no marks. To its programs the index looks like one whose build has just begun,
+// so they maintain it, don't query it, and can complete it.
+func (t *core) markPending(tx *txn.Tx, change entryChange, lease model.LeaseID) error {
+	if change.indexed {
+		change.remove(tx)
+	}
+	tx.PutWith(change.markKey(), nil, model.PutOptions{Lease: lease})
+	putMetadata(tx, change.keys.releasedProgress(), emptyProgress)
+	if change.record.State != tablecatalog.Ready {
+		return nil
+	}
+	c, err := t.readAnyCatalog(inTx{tx})
+	if err != nil {
+		return err
+	}
+	change.record.State = tablecatalog.Building
+	change.record.Lagging = true
+	t.writeCatalog(tx, c.With(change.index, change.record))
+	return nil
+}
+
+// pendingRows yields the rows that are marked in an index.
+func (t *core) pendingRows(from source, r indexRecord, keys indexKeys) iter.Seq2[model.Item, error] {
+	return func(yield func(model.Item, error) bool) {
+		if r.State != tablecatalog.Building {
+			return
+		}
+		for marks, err := range from.scan(startingAt(keys.marks(), nil, 0)) {
+			var rows []model.Item
+			if err == nil {
+				rows, err = from.getAll(replacePrefix(marks, keys.marks(), t.rows))
+			}
+			if err != nil {
+				yield(model.Item{}, err)
+				return
+			}
+			for _, row := range rows {
+				if row.Key != nil && !yield(row, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// replacePrefix returns the keys of items with another prefix.
+func replacePrefix(items []model.Item, old, new string) [][]byte {
+	keys := make([][]byte, len(items))
+	for i, item := range items {
+		keys[i] = join(new, item.Key[len(old):])
+	}
+	return keys
+}
+
+// refresh builds an index that a restore has invalidated, or indexes its pending rows if they are many.
+// It then restarts the source, which in a transaction is an error.
+func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, err error) {
+	ctx, db := from.store()
+	b := builder{table: t, index: x, db: db, generation: r.Generation}
+	if r.Rebuild {
+		if err := b.build(ctx); err != nil {
+			return false, t.indexError(x.name, ErrNotBuilt, "building it after a restore or an undo: %w", err)
+		}
+		return true, from.restart()
+	}
+	if !r.Lagging || from.restarts() >= maxRestarts {
+		return false, nil
+	}
+	pending, err := from.untracked().count(startingAt(b.keys().marks(), nil, fewPending+1))
+	state := t.stores.of(db)
+	if err != nil || pending <= fewPending || !state.catchingUp.TryLock() {
+		return false, err
+	}
+	defer state.catchingUp.Unlock()
+	// After a failure, such as a missing right to write, the caller reads the pending rows instead.
+	if indexed, _ := b.catchUp(ctx); indexed < defaultBatchRows {
+		return false, nil
+	}
+	return true, from.restart()
+}
+
+// catchUp passes once over the pending rows, and returns how many it has indexed. Rows that can't be
+// indexed stay pending, and the error describes the first of them.
+func (b *builder) catchUp(ctx context.Context) (indexed int, err error) {
+	var next []byte
+	var stuck error
+	marks := b.keys().marks()
+	err = inBatches(ctx, b.db, b.batchRows, func(tx *txn.Tx, size int) (more bool, err error) {
+		_, r, err := b.readRecord(tx)
+		if err != nil {
+			return false, err
+		}
+		rowKeys, err := listKeys(inTx{tx}.untracked(), marks, next, size)
+		if len(rowKeys) == 0 {
+			return false, err
+		}
+		var problem error
+		done := 0
+		for _, rowKey := range rowKeys {
+			if err := b.indexRow(tx, r, rowKey); err != nil {
+				problem = cmp.Or(problem, err)
+				continue
+			}
+			tx.Delete(join(marks, rowKey))
+			done++
+		}
+		tx.OnCommit(func(model.Revision) {
+			next = successor(rowKeys[len(rowKeys)-1])
+			stuck = cmp.Or(stuck, problem)
+			indexed += done
+			b.report(b.scanned + indexed)
+		})
+		return len(rowKeys) == size, nil
+	})
+	return indexed, cmp.Or(err, stuck)
+}
+
+// settle makes a lagging index ready if no row is pending.
+func (b *builder) settle(tx *txn.Tx) error {
+	c, r, err := b.readRecord(tx)
+	if err != nil || !r.Lagging {
+		return err
+	}
+	if empty, err := isEmpty(inTx{tx}, b.keys().marks()); !empty || err != nil {
+		return err
+	}
+	r.State = tablecatalog.Ready
+	r.Lagging = false
+	b.table.writeCatalog(tx, c.With(b.index.name, r))
+	return nil
+}

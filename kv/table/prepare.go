@@ -1,0 +1,98 @@
+package table
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// Any is a *Table with any key and value types.
+type Any interface{ untyped() *core }
+
+func (t *Table[K, V]) untyped() *core { return t.core }
+
+// PrepareOptions configure PrepareWith.
+type PrepareOptions struct {
+	// Progress, if set, is called after each batch with the number of rows that a step has passed. The
+	// step is a text such as "jobs: index owner".
+	Progress func(step string, rows int)
+	// DropUndeclared removes the indexes and index versions that this program does not declare. Set it once
+	// no running program queries them. A program that declares them builds them again in its Prepare.
+	DropUndeclared bool
+}
+
+// Prepare runs the tables' pending migrations, and then builds their indexes. Call it when your program
+// starts. All replicas may call it at the same time, while others read and write. It blocks until the
+// work is done, which takes a few reads if nothing is pending. A later call resumes interrupted work.
+//
+// A row that can't be migrated or indexed causes an error that names it, such as a *DuplicateError.
+// Prepare still prepares the other tables and indexes. Replace or delete the row, and call it again.
+// Prepare fails with ErrEncodingMismatch or ErrIndexMismatch if a declaration contradicts the store.
+func Prepare(ctx context.Context, db model.DB, tables ...Any) error {
+	return PrepareWith(ctx, db, PrepareOptions{}, tables...)
+}
+
+// PrepareWith is Prepare with options.
+func PrepareWith(ctx context.Context, db model.DB, opts PrepareOptions, tables ...Any) error {
+	var errs []error
+	for _, t := range tables {
+		errs = append(errs, t.untyped().prepare(ctx, db, opts))
+	}
+	return errors.Join(errs...)
+}
+
+func (t *core) prepare(ctx context.Context, db model.DB, opts PrepareOptions) error {
+	t.mu.RLock()
+	indexes := t.indexes
+	migrations := t.migrations
+	t.mu.RUnlock()
+	reporter := func(step string) func(int) {
+		return func(rows int) {
+			if opts.Progress != nil {
+				opts.Progress(t.name+": "+step, rows)
+			}
+		}
+	}
+	if err := maintain(ctx, db, t.allowMarks); err != nil {
+		return err
+	}
+	for _, m := range migrations {
+		if err := t.migrate(ctx, db, m, reporter("migration "+m.name)); err != nil {
+			return fmt.Errorf("table %s: migration %s: %w", t.name, m.name, err)
+		}
+	}
+	var errs []error
+	for _, x := range indexes {
+		b := builder{table: t, index: x, db: db, progress: reporter("index " + x.name)}
+		err := b.build(ctx)
+		if err == nil {
+			err = txn.Read(ctx, db, func(tx *txn.Tx) error { return t.checkSample(inTx{tx}, x, b.keys()) })
+		}
+		errs = append(errs, err)
+	}
+	if err := errors.Join(errs...); err != nil || !opts.DropUndeclared {
+		return err
+	}
+	_, err := t.drop(ctx, db, func(index string) bool { return findIndex(indexes, index) == nil })
+	return err
+}
+
+// allowMarks registers the table, and lets programs write that lack an index which release 5f15072 has
+// recorded.
+func (t *core) allowMarks(tx *txn.Tx) error {
+	c, err := t.register(tx)
+	if err != nil {
+		return err
+	}
+	for name, r := range c.Indexes {
+		if r.Maintained() && !r.Marks {
+			r.Marks = true
+			c = c.With(name, r)
+			t.writeCatalog(tx, c)
+		}
+	}
+	return nil
+}

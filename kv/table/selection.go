@@ -1,0 +1,217 @@
+package table
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// selection is a Query without its type parameters.
+type selection struct {
+	table *core
+	// index is nil for a query by key.
+	index *index
+	// from and to bound the selected positions. A position is the part of a row's or an entry's key
+	// from the last slash of its prefix on.
+	from, to string
+	// after is the position of a cursor, or empty.
+	after   string
+	reverse bool
+	err     error
+}
+
+// All positions are in [lowest, highest).
+const lowest, highest = "/", "0"
+
+// match is a selected row.
+type match struct {
+	decoded
+	position []byte
+}
+
+// locate returns the selected keys.
+func (q selection) locate(from source) (*view, error) {
+	if q.err != nil {
+		return nil, q.err
+	}
+	if q.index == nil {
+		return q.under(q.table.rows), q.table.checkEncodingAt(from, 0)
+	}
+	r, err := q.table.openIndex(from, q.index)
+	if err != nil {
+		return nil, err
+	}
+	v := q.under(q.table.indexKeys(q.index.name, r.Generation).entries())
+	return v, q.table.addPending(from, q.index, r, v)
+}
+
+// under returns the selected keys among those with a prefix.
+func (q selection) under(prefix string) *view {
+	if q.after != "" && q.reverse {
+		q.to = min(q.to, q.after)
+	} else if q.after != "" {
+		q.from = max(q.from, q.after+"\x00")
+	}
+	v := &view{offset: len(prefix) - len(lowest), duplicates: map[string]error{}}
+	v.From = bound([]byte(prefix[:v.offset] + q.from))
+	v.To = bound([]byte(prefix[:v.offset] + q.to))
+	v.Reverse = q.reverse
+	return v
+}
+
+// split returns the index value in a selected key, if there is one, and the key of its row.
+func (q selection) split(v *view, key []byte) (value string, storeKey []byte) {
+	if q.index == nil {
+		return "", key
+	}
+	encoded, rowKey := q.index.split(key[v.offset+len(lowest):])
+	return string(encoded), join(q.table.rows, rowKey)
+}
+
+func (q selection) count(from source) (int, error) {
+	v, err := q.locate(from)
+	if err != nil {
+		return 0, err
+	}
+	var c catalog
+	if !q.table.stateAt(from).rowsOnly.Load() {
+		if c, err = q.table.readCatalog(from); err != nil && !errors.Is(err, errBadCatalog) {
+			return 0, err
+		}
+	}
+	if !c.TTL && len(v.pending) == 0 {
+		return from.count(model.RangeOptions{From: v.From, To: v.To})
+	}
+	v.KeysOnly = true
+	count := 0
+	for items, err := range v.scan(from, 0) {
+		if err != nil {
+			return 0, err
+		}
+		rows := slices.Clone(items) // An entry has the lease of its row.
+		for i := range rows {
+			_, rows[i].Key = q.split(v, rows[i].Key)
+		}
+		expired, err := q.table.expiredAmong(from, rows)
+		if err != nil {
+			return 0, err
+		}
+		count += len(slices.DeleteFunc(expired, func(is bool) bool { return is }))
+	}
+	return count, nil
+}
+
+// run calls visit for each match until it returns false. expected is the number of matches that visit
+// will take, or 0 if that is unknown.
+func (q selection) run(from source, expected int, visit func(match) bool) error {
+	v, err := q.locate(from)
+	if err != nil {
+		return err
+	}
+	r := queryRun{selection: q, source: from, view: v}
+	if s, ok := from.(inTx); ok && !txscope.Of(s.tx).ReadOnly {
+		r.update = s
+		r.visited = map[string]bool{}
+	}
+	for items, err := range v.scan(from, expected) {
+		if err != nil {
+			return err
+		}
+		matches, err := r.matches(items)
+		if err != nil {
+			return err
+		}
+		for _, m := range matches {
+			if !visit(m) {
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+// queryRun is one run of a query.
+type queryRun struct {
+	selection
+	source source
+	view   *view
+	// In a transaction that can write, update is the source, and visited has the keys of the rows that an
+	// index query has yielded.
+	update  inTx
+	visited map[string]bool
+}
+
+func (r *queryRun) wrote(storeKey []byte) bool {
+	return r.update.tx != nil && txscope.Of(r.update.tx).Buffer.Wrote(storeKey)
+}
+
+// matches returns the rows for some of the selected keys.
+func (r *queryRun) matches(items []model.Item) (matches []match, err error) {
+	values := make([]string, len(items))
+	storeKeys := make([][]byte, len(items))
+	var newest model.Revision
+	for i, item := range items {
+		values[i], storeKeys[i] = r.split(r.view, item.Key)
+		newest = max(newest, item.ModRevision)
+	}
+	rows := items
+	if r.index != nil || slices.ContainsFunc(storeKeys, r.wrote) {
+		rows, err = r.source.getAll(storeKeys)
+	} else {
+		err = r.table.checkEncodingAt(r.source, newest)
+	}
+	if err != nil {
+		return nil, err
+	}
+	expired, err := r.table.expiredAmong(r.source, rows)
+	if err != nil {
+		return nil, err
+	}
+	for i, row := range rows {
+		if expired[i] || row.Key == nil && r.wrote(storeKeys[i]) {
+			continue
+		}
+		m := match{position: items[i].Key[r.view.offset:]}
+		if row.Key == nil {
+			m.key, m.err = r.table.decodeKey(storeKeys[i])
+		} else {
+			m.decoded = r.table.decode(row)
+		}
+		if r.index != nil && m.err == nil && !r.checkEntry(&m, values[i], storeKeys[i]) {
+			continue
+		}
+		if m.unknown && r.update.tx != nil {
+			noteUnknown(r.update.tx, row.Key)
+		}
+		matches = append(matches, m)
+	}
+	return matches, nil
+}
+
+// checkEntry compares a row with the value of the entry that led to it, and reports whether to yield
+// the row. They differ if the transaction has changed the row, if the index function has changed, or if
+// the row was written as a raw key.
+func (r *queryRun) checkEntry(m *match, value string, storeKey []byte) bool {
+	var current []string
+	if m.value != nil {
+		current, _ = r.index.values(m.value) // An error leaves no values.
+	}
+	selected := func(value string) bool {
+		prefix := string(r.view.From[:r.view.offset]) + lowest
+		return r.view.contains(join(prefix+value, r.table.rowKey(storeKey)))
+	}
+	switch {
+	case contains(current, value):
+		m.err = r.view.duplicates[value]
+	case !r.wrote(storeKey):
+		m.decoded = decoded{key: m.key, err: r.table.stale(r.index, storeKey)}
+	case r.visited[string(storeKey)] || !slices.ContainsFunc(current, selected):
+		return false
+	}
+	if r.visited != nil {
+		r.visited[string(storeKey)] = true
+	}
+	return true
+}

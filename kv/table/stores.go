@@ -1,0 +1,86 @@
+package table
+
+import (
+	"maps"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"weak"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// storeState is what a table remembers about one store. It only saves requests, so it may be lost.
+type storeState struct {
+	db weak.Pointer[byte]
+	// The encoding of rows that were written below the revision checkedBelow needs no further check.
+	checkedBelow atomic.Uint64
+	// rowsOnly is set if the user may not read the catalog, and so presumably no deadlines either.
+	rowsOnly atomic.Bool
+	// catchingUp is held by the caller that indexes pending rows.
+	catchingUp sync.Mutex
+	leases     leasePool
+
+	mu sync.Mutex
+	// sampled has the indexes that have passed checkSample.
+	sampled map[indexKeys]bool
+}
+
+// storeStates finds the state of a store. A table is often a package variable, so it must not keep
+// closed stores in memory.
+type storeStates struct {
+	last atomic.Pointer[storeState]
+
+	mu  sync.Mutex
+	all map[weak.Pointer[byte]]*storeState
+	// pruneAt is the size at which the states of collected stores are removed.
+	pruneAt int
+}
+
+func (s *storeStates) of(db model.DB) *storeState {
+	address := addressOf(reflect.ValueOf(db))
+	if address == nil {
+		return &storeState{sampled: map[indexKeys]bool{}}
+	}
+	if last := s.last.Load(); last != nil && last.db.Value() == address {
+		return last
+	}
+	key := weak.Make(address)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.all == nil {
+		s.all = map[weak.Pointer[byte]]*storeState{}
+	}
+	if len(s.all) > s.pruneAt {
+		maps.DeleteFunc(s.all, func(db weak.Pointer[byte], _ *storeState) bool { return db.Value() == nil })
+		s.pruneAt = 2 * len(s.all)
+	}
+	if s.all[key] == nil {
+		s.all[key] = &storeState{db: key, sampled: map[indexKeys]bool{}}
+	}
+	s.last.Store(s.all[key])
+	return s.all[key]
+}
+
+// addressOf identifies a DB that is a pointer, or a struct that wraps one. It returns nil for others.
+func addressOf(db reflect.Value) *byte {
+	switch db.Kind() {
+	case reflect.Pointer:
+		return (*byte)(db.UnsafePointer())
+	case reflect.Interface:
+		return addressOf(db.Elem())
+	case reflect.Struct:
+		for i := range db.NumField() {
+			if db.Field(i).Type().Implements(reflect.TypeFor[model.DB]()) {
+				return addressOf(db.Field(i))
+			}
+		}
+	}
+	return nil
+}
+
+// stateAt returns the state of a source's store.
+func (t *core) stateAt(from source) *storeState {
+	_, db := from.store()
+	return t.stores.of(db)
+}

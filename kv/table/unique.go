@@ -1,0 +1,147 @@
+package table
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// enforceUnique fails if a put adds a value to a unique index that another row has, whether or not that
+// row has been indexed.
+func (t *core) enforceUnique(tx *txn.Tx, x *index, change *entryChange) error {
+	added, err := t.checkEntries(tx, x, change)
+	if len(added) == 0 {
+		return err
+	}
+	// Writers that declare the index conflict on its entries, or on the guard. The others enforce nothing,
+	// so there is no point in conflicting with them.
+	from := inTx{tx}.untracked()
+	r := change.record
+	if r.Built() {
+		if drift := t.checkSample(from, x, change.keys); drift != nil {
+			return errors.Join(tx.Err(), t.checkRows(from, x, change.rowKey, added, nil))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	// If the index can't be brought up to date, the checks below only take longer.
+	if _, err := t.refresh(from, x, r); err != nil && tx.Err() != nil {
+		return err
+	}
+	if !r.Maintained() {
+		if _, _, err := (inTx{tx}).get(change.keys.guard()); err != nil {
+			return err
+		}
+		putMetadata(tx, change.keys.guard(), nil)
+		return t.checkRows(from, x, change.rowKey, added, nil)
+	}
+	for row, err := range t.pendingRows(from, r, change.keys) {
+		if err == nil {
+			err = t.checkRow(from, x, change.rowKey, added, row)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if r.Built() {
+		return nil
+	}
+	at, err := readProgress(from, change.keys.progress())
+	if err != nil {
+		return err
+	}
+	return t.checkRows(from, x, change.rowKey, added, at.Next)
+}
+
+// checkEntries returns the values that a change adds to its row, and fails if another row has an entry
+// for one of them. A duplicate that the row had before is no fault of this write: the row stays pending.
+func (t *core) checkEntries(tx *txn.Tx, x *index, change *entryChange) (added []string, err error) {
+	// An expired row keeps its entries, although other rows may take its values.
+	settled := change.indexed && change.oldLease == 0
+	had := change.old
+	if !settled {
+		had = nil
+		if row, found, err := t.getRow(inTx{tx}, join(t.rows, change.rowKey)); err != nil {
+			return nil, err
+		} else if found {
+			had, _ = t.valuesOfRow(x, row) // A row that can't be decoded has no values.
+		}
+	}
+	added = slices.DeleteFunc(slices.Clone(change.new), func(value string) bool { return contains(had, value) })
+	for _, value := range change.new {
+		if !change.record.Maintained() || settled && contains(had, value) {
+			continue
+		}
+		err := t.checkHolders(inTx{tx}, x, change.keys, change.rowKey, value)
+		if errors.Is(err, ErrDuplicate) && contains(had, value) {
+			change.pending = true
+		} else if err != nil {
+			return added, err
+		}
+	}
+	return added, nil
+}
+
+// checkHolders fails if another row has an entry for value, and has not expired. In a transaction, the
+// range read conflicts with a concurrent insert.
+func (t *core) checkHolders(from source, x *index, keys indexKeys, rowKey []byte, value string) error {
+	prefix := keys.entry(value, nil)
+	if len(prefix) > model.MaxKeyBytes {
+		return nil
+	}
+	for entry, err := range each(from, model.RangeOptions{Prefix: prefix, KeysOnly: true}) {
+		if err == nil {
+			err = t.checkHolder(from, x, rowKey, value, entry.Key[len(prefix):], entry.Lease)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkRows reads the table from the row key first on, and fails if another row has one of the values.
+func (t *core) checkRows(from source, x *index, rowKey []byte, values []string, first []byte) error {
+	for row, err := range each(from, startingAt(t.rows, first, 0)) {
+		if err == nil {
+			err = t.checkRow(from, x, rowKey, values, row)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkRow fails if other is another row that has one of the values.
+func (t *core) checkRow(from source, x *index, rowKey []byte, values []string, other model.Item) error {
+	taken, _ := t.valuesOfRow(x, other) // A build or a query reports a row that can't be decoded.
+	for _, value := range taken {
+		if contains(values, value) {
+			return t.checkHolder(from, x, rowKey, value, t.rowKey(other.Key), other.Lease)
+		}
+	}
+	return nil
+}
+
+// checkHolder returns a *DuplicateError, unless the row that holds value is the same row or has expired.
+func (t *core) checkHolder(
+	from source, x *index, rowKey []byte, value string, holder []byte, lease model.LeaseID,
+) error {
+	if bytes.Equal(holder, rowKey) {
+		return nil
+	}
+	if expired, err := t.isExpired(from, holder, lease); expired || err != nil {
+		return err
+	}
+	key, _ := t.parseKey(rowKey) // The caller has encoded or decoded it.
+	other, err := t.decodeKey(join(t.rows, holder))
+	if err != nil {
+		return err
+	}
+	return &DuplicateError{Table: t.name, Index: x.name, Value: x.decode(value), Key: key, Other: other}
+}

@@ -1,0 +1,133 @@
+package table
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// sampleRows is how many rows checkSample reads at each end of a table.
+const sampleRows = 128
+
+func (t *core) stale(x *index, storeKey []byte) error {
+	return t.indexError(x.name, ErrIndexMismatch, "its entries for %q differ from the row; "+
+		"if the index function has changed, declare a new Version or call Rebuild", storeKey)
+}
+
+// checkSample compares the first and the last rows with their stored index values, until that has
+// succeeded once. A changed index function would otherwise go unnoticed by counts, by uniqueness checks
+// and by queries that find nothing.
+func (t *core) checkSample(from source, x *index, keys indexKeys) error {
+	state := t.stateAt(from)
+	state.mu.Lock()
+	sampled := state.sampled[keys]
+	state.mu.Unlock()
+	if sampled {
+		return nil
+	}
+	for _, reverse := range []bool{false, true} {
+		opts := model.RangeOptions{Prefix: []byte(keys.references()), Limit: sampleRows, Reverse: reverse}
+		references := map[string][]byte{}
+		for item, err := range each(from, opts) {
+			if err != nil {
+				return err
+			}
+			references[string(item.Key[len(opts.Prefix):])] = item.Value
+		}
+		opts.Prefix = []byte(t.rows)
+		size := 0
+		for row, err := range each(from, opts) {
+			if err != nil {
+				return err
+			}
+			sampled = true
+			reference, indexed := references[string(t.rowKey(row.Key))]
+			values, err := t.valuesOfRow(x, row)
+			if indexed && err == nil && !slices.Equal(values, parseReference(reference)) {
+				return t.stale(x, row.Key)
+			}
+			size += len(row.Value)
+			if size > pageBytes {
+				break
+			}
+		}
+	}
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	state.sampled[keys] = sampled
+	return nil
+}
+
+// Verify compares the index with the table's rows, reading both at the same store revision. It
+// fails with ErrIndexMismatch if an index entry is missing, wrong or left over. Possible causes are
+// a changed index function, and writes to the table's keys that bypassed this package. Rebuild
+// repairs the index. Verify fails with a *DuplicateError if a program that lacks a unique index has
+// written a duplicate.
+func (x *Secondary[I, K, V]) Verify(ctx context.Context, db model.DB) error {
+	return x.table.verify(&snapshot{ctx: ctx, db: db}, x.index)
+}
+
+func (t *core) verify(from source, x *index) error {
+	r, err := t.openIndex(from, x)
+	if err != nil {
+		return err
+	}
+	expected := 0
+	for row, err := range each(from, startingAt(t.rows, nil, 0)) {
+		if err != nil {
+			return err
+		}
+		entries, err := t.verifyRow(from, x, r, row)
+		if err != nil {
+			return err
+		}
+		expected += entries
+	}
+	all := selection{from: lowest, to: highest}.under(t.indexKeys(x.name, r.Generation).entries())
+	found, err := from.count(all.RangeOptions)
+	if err != nil {
+		return err
+	}
+	if found != expected {
+		return t.indexError(x.name, ErrIndexMismatch, "expected %d entries, found %d; call Rebuild", expected, found)
+	}
+	err = t.addPending(from, x, r, all)
+	if err == nil && len(all.duplicates) > 0 {
+		err = all.duplicates[slices.Min(slices.Collect(maps.Keys(all.duplicates)))]
+	}
+	return err
+}
+
+// verifyRow checks that a row has its reference and its entries, or is pending. It returns the number
+// of entries.
+func (t *core) verifyRow(from source, x *index, r indexRecord, row model.Item) (int, error) {
+	rowKey := t.rowKey(row.Key)
+	values, err := t.valuesOfRow(x, row)
+	if err == nil {
+		err = t.checkSize(x.name, r, rowKey, values)
+	}
+	if err != nil {
+		return 0, err
+	}
+	keys := t.indexKeys(x.name, r.Generation)
+	wanted := [][]byte{join(keys.references(), rowKey)}
+	for _, value := range values {
+		wanted = append(wanted, keys.entry(value, rowKey))
+	}
+	found, err := from.getAll(wanted)
+	if err != nil {
+		return 0, err
+	}
+	if found[0].Key == nil && r.Lagging {
+		if _, pending, err := from.get(join(keys.marks(), rowKey)); pending || err != nil {
+			return 0, err
+		}
+	}
+	wrong := func(i model.Item) bool { return i.Key == nil || i.Lease != row.Lease }
+	if slices.ContainsFunc(found, wrong) || !slices.Equal(parseReference(found[0].Value), values) {
+		return 0, t.stale(x, row.Key)
+	}
+	return len(values), nil
+}

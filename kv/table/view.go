@@ -1,0 +1,178 @@
+package table
+
+import (
+	"bytes"
+	"errors"
+	"iter"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// maxPendingEntries limits the entries that a query computes from pending rows.
+const maxPendingEntries = 1 << 16
+
+// openIndex returns the record of an index that can be queried.
+func (t *core) openIndex(from source, x *index) (indexRecord, error) {
+	c, err := t.readCatalog(from)
+	if err != nil {
+		return indexRecord{}, err
+	}
+	r, recorded := c.Indexes[x.name]
+	if err := t.checkDefinition(x, r); err != nil {
+		return r, err
+	}
+	restarted, err := t.refresh(from, x, r)
+	switch {
+	case err != nil:
+		return r, err
+	case restarted:
+		return t.openIndex(from, x)
+	case r.Built():
+		return r, t.checkSample(from.untracked(), x, t.indexKeys(x.name, r.Generation))
+	case r.State == tablecatalog.Building:
+		return r, t.indexError(x.name, ErrNotBuilt, "its build has not completed; call Prepare, which resumes it")
+	case !recorded:
+		// The first write of a new table records its indexes. Until then, generation 0 has no entries.
+		if empty, err := isEmpty(from, t.rows); empty || err != nil {
+			return r, err
+		}
+	}
+	return r, t.indexError(x.name, ErrNotBuilt, "it was dropped, or the table had rows before it; call Prepare")
+}
+
+// view is a range of rows or of index entries, as a query sees it.
+type view struct {
+	model.RangeOptions
+	// offset is where the position begins in each key.
+	offset int
+	// pending has the entries that pending rows would have in the range, in the order of the query.
+	pending []model.Item
+	// duplicates has an error for each value of a unique index that a pending row shares with another row.
+	duplicates map[string]error
+}
+
+func (v *view) contains(key []byte) bool {
+	return bytes.Compare(v.From, key) <= 0 && bytes.Compare(key, v.To) < 0
+}
+
+func (v *view) compare(a, b model.Item) int {
+	if v.Reverse {
+		return bytes.Compare(b.Key, a.Key)
+	}
+	return bytes.Compare(a.Key, b.Key)
+}
+
+// addPending computes the entries of the pending rows.
+func (t *core) addPending(from source, x *index, r indexRecord, v *view) error {
+	keys := t.indexKeys(x.name, r.Generation)
+	holders := map[string][]byte{}
+	for row, err := range t.pendingRows(from, r, keys) {
+		if err != nil {
+			return err
+		}
+		rowKey := t.rowKey(row.Key)
+		if expired, err := t.isExpired(from, rowKey, row.Lease); err != nil {
+			return err
+		} else if expired {
+			continue
+		}
+		values, err := t.valuesOfRow(x, row)
+		if err != nil {
+			return t.indexError(x.name, ErrNotBuilt, "replace or delete a row that it can't index: %w", err)
+		}
+		for _, value := range values {
+			entry := model.Item{Key: keys.entry(value, rowKey), Lease: row.Lease}
+			if !v.contains(entry.Key) {
+				continue
+			}
+			v.pending = append(v.pending, entry)
+			if !x.Unique {
+				continue
+			}
+			err := t.checkHolders(from, x, keys, rowKey, value)
+			if holder, taken := holders[value]; taken && err == nil {
+				err = t.checkHolder(from, x, rowKey, value, holder, 0)
+			}
+			holders[value] = rowKey
+			if errors.Is(err, ErrDuplicate) {
+				v.duplicates[value] = err
+			} else if err != nil {
+				return err
+			}
+		}
+		if len(v.pending) > maxPendingEntries {
+			return t.indexError(x.name, ErrNotBuilt, "programs without it have written too many rows; call Prepare")
+		}
+	}
+	slices.SortFunc(v.pending, v.compare)
+	return nil
+}
+
+// stored yields the stored keys in chunks. If expected is not 0, it reads that many at first.
+func (v *view) stored(from source, expected int) iter.Seq2[[]model.Item, error] {
+	return func(yield func([]model.Item, error) bool) {
+		opts := v.RangeOptions
+		for opts.Limit = expected; ; opts.Limit = min(2*opts.Limit, model.MaxLimit) {
+			count := 0
+			var last []byte
+			for items, err := range from.scan(opts) {
+				if !yield(items, err) || err != nil {
+					return
+				}
+				count += len(items)
+				last = items[len(items)-1].Key
+			}
+			switch {
+			case expected == 0 || count < opts.Limit:
+				return
+			case v.Reverse:
+				opts.To = last
+			default:
+				opts.From = successor(last)
+			}
+		}
+	}
+}
+
+// scan is like stored, but includes the entries of pending rows.
+func (v *view) scan(from source, expected int) iter.Seq2[[]model.Item, error] {
+	// The body of a loop in a transaction may change the rows that follow.
+	size := chunkItems
+	if _, ok := from.(inTx); ok {
+		size = 1
+	}
+	return func(yield func([]model.Item, error) bool) {
+		yieldAll := func(items []model.Item) bool {
+			for chunk := range slices.Chunk(items, size) {
+				if !yield(chunk, nil) {
+					return false
+				}
+			}
+			return true
+		}
+		pending := v.pending
+		for items, err := range v.stored(from, expected) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			n, found := slices.BinarySearchFunc(pending, items[len(items)-1], v.compare)
+			if found {
+				n++
+			}
+			if n > 0 {
+				items = slices.Concat(items, pending[:n])
+				slices.SortFunc(items, v.compare)
+				// Release 5f15072 leaves the mark when it indexes a row.
+				items = slices.CompactFunc(items, func(a, b model.Item) bool { return bytes.Equal(a.Key, b.Key) })
+				pending = pending[n:]
+			}
+			if !yieldAll(items) {
+				return
+			}
+		}
+		yieldAll(pending)
+	}
+}
