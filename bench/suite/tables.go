@@ -5,9 +5,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/bench/report"
 )
 
-// tables compare a typed get with a raw get of the same rows.
+// tables compare a typed get with a raw get of the same rows, and measure a typed put.
 func tables() []workload {
-	get := func(name, title, about string, kind load.Kind) workload {
+	measure := func(name, title, about string, kind load.Kind) workload {
 		about += " The table has 100,000 rows, each a struct of four fields with a 128-byte payload."
 		return workload{
 			Workload: describe(name, title, about, report.ByWorkers, report.Rate),
@@ -18,8 +18,9 @@ func tables() []workload {
 		}
 	}
 	return []workload{
-		get("table-get", "Typed get", "Linearizable reads through package table.", load.RowGet),
-		get("table-get-raw", "Raw get of a row", "Linearizable reads of the rows' bytes.", load.RowGetRaw),
-		get("table-get-decode", "Raw get and decoding", "Raw reads with msgpack.Unmarshal.", load.RowGetDecode),
+		measure("table-get", "Typed get", "Linearizable reads through package table.", load.RowGet),
+		measure("table-get-raw", "Raw get of a row", "Linearizable reads of the rows' bytes.", load.RowGetRaw),
+		measure("table-get-decode", "Raw get and decoding", "Raw reads with msgpack.Unmarshal.", load.RowGetDecode),
+		measure("table-put", "Typed put", "Puts through package table.", load.RowPut),
 	}
 }
