@@ -66,6 +66,12 @@ type statsItem struct {
 func (b *Broker) viewStats(r request) *remoting.Command {
 	name, key := r.Get("statsName"), r.Get("statsKey")
 	topic, group, _ := strings.Cut(key, "@")
+	if twice, ok := strings.CutPrefix(key, names.RetryPrefix); ok { // The group's name may contain "@".
+		if half := twice[:len(twice)/2]; twice == half+"@"+half {
+			topic = names.RetryPrefix + half
+			group = half
+		}
+	}
 	var s stats.Series
 	switch name {
 	case "TOPIC_PUT_NUMS", "TOPIC_PUT_SIZE":

@@ -148,6 +148,7 @@ func TestMistakesNameTheLineAndNoSecret(t *testing.T) {
 		account + "  admin: maybe":                 "line 4: expected true or false",
 		account + "  defaultTopicPerm: pub":        "line 4: expected DENY, PUB",
 		account + "  topicPerms: [orders]":         "line 4: expected NAME=PERMISSION",
+		account + "  groupPerms: [a\u200b=DENY]":   "line 4: invalid name",
 		account + "  groupPerms:\n  - a*=DENY":     "line 5: invalid name",
 		account + "  topicPerms:\n  - a*=DENY":     "line 5: invalid name",
 		account + "  whiteRemoteAddress: 10.*.0.1": "line 4: expected addresses",

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"unicode"
 
 	"go.yaml.in/yaml/v3"
 
@@ -144,10 +145,15 @@ func (p *parser) entry(n *yaml.Node, checkName func(string) error) (string, Perm
 	}
 	if err := checkName(name); err != nil {
 		p.fault(n, "%v", err)
-	} else if strings.ContainsAny(name, `*?[]{}()^$\,; `) {
+	} else if strings.ContainsFunc(name, isUnusual) {
 		p.fault(n, "%v: expected one name, found the pattern or list %.140q", names.ErrInvalid, name)
 	}
 	return name, p.permission(n, permission)
+}
+
+// isUnusual reports whether a character may be invisible, or be meant as part of a pattern or a list.
+func isUnusual(r rune) bool {
+	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("_-%|.:@#", r)
 }
 
 func (p *parser) permission(n *yaml.Node, text string) Permission {

@@ -43,8 +43,8 @@ func Topic(name string) error {
 // still be too long for a retry topic, so check derived names with Topic.
 func Group(name string) error {
 	if name == "" || len(name) > MaxGroup || !utf8.ValidString(name) ||
-		strings.Contains(name, "/") || strings.ContainsFunc(name, unicode.IsControl) {
-		return invalid(name, "group", fmt.Sprintf("1 to %d bytes of text without / and control characters", MaxGroup))
+		strings.Contains(name, "/") || strings.ContainsFunc(name, func(c rune) bool { return !unicode.IsPrint(c) }) {
+		return invalid(name, "group", fmt.Sprintf("1 to %d bytes of printable text without /", MaxGroup))
 	}
 	return nil
 }
