@@ -1,7 +1,7 @@
 // Package clients tests packages client and kv/coord against real nodes under random faults. It has
 // tests only.
 //
-//	go test ./internal/harness/sim/clients                        a few new seeds
+//	go test ./internal/harness/sim/clients                        fixed seeds; -tags long draws new ones
 //	go test ./internal/harness/sim/clients -seeds 200 -timeout 0  many
 //	go test ./internal/harness/sim/clients -seed 7 -seeds 1 -v    one, with its faults; -logs adds the nodes' logs
 //
