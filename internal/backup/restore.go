@@ -67,6 +67,8 @@ type Restored struct {
 	ClockBehind bool
 	// UnknownTTLs is the number of keys that had a lease whose TTL is not in the file.
 	UnknownTTLs uint64
+	// MixedTables have restored rows from before a migration, and other rows from after it.
+	MixedTables []string
 }
 
 // Warnings returns what the operator has to know about a restore that succeeded, other than
@@ -90,6 +92,10 @@ func (r *Restored) Warnings() (all []string) {
 	}
 	if r.UnknownTTLs > 0 {
 		all = append(all, fmt.Sprintf("the backup has no TTLs, so %d keys %s", r.UnknownTTLs, permanent))
+	}
+	for _, name := range r.MixedTables {
+		all = append(all, fmt.Sprintf("table %s now has rows from before and after a migration, which will not "+
+			"run again; declare a new migration for the restored rows", name))
 	}
 	return all
 }
@@ -247,8 +253,8 @@ func (r *restore) putOthers(ctx context.Context, s *source, all *survey) error {
 }
 
 // finishTables makes the migration records and the indexes' states match the restored rows.
-func (r *restore) finishTables(ctx context.Context, all *survey) error {
-	if err := r.tables.RevertMigrations(ctx, all.isExport()); err != nil {
+func (r *restore) finishTables(ctx context.Context, all *survey) (err error) {
+	if r.result.MixedTables, err = r.tables.RevertMigrations(ctx, all.isExport()); err != nil {
 		return err
 	}
 	if all.isExport() || all.checksums.check() != nil { // The file's own indexes may not match its rows.

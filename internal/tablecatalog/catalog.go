@@ -19,7 +19,7 @@ const (
 // conflicts with all writes in flight.
 //
 // Release 5f15072 drops the fields that it does not know when it rewrites a catalog: Encoding, Marks,
-// Lagging and Rebuild. So their absence must always be safe.
+// Lagging, Rebuild and Invalid. So their absence must always be safe.
 type Catalog struct {
 	Format int `json:"format"`
 	// TTL is set once a row has had a TTL. Until then writers don't look for a lease to revoke.
@@ -65,6 +65,9 @@ type Index struct {
 	Lagging bool `json:"lagging,omitempty"`
 	// Rebuild means that a restore or an undo has invalidated the index. Its next user builds it.
 	Rebuild bool `json:"rebuild,omitempty"`
+	// Invalid means that a Building index has to start over, as if it were Unbuilt. Its state only keeps
+	// the writers of release 5f15072 checking uniqueness.
+	Invalid bool `json:"invalid,omitempty"`
 }
 
 // Definition is the part of an index's declaration that programs can compare.
@@ -82,7 +85,7 @@ func (d Definition) String() string {
 }
 
 // Maintained reports whether writers have to update the index.
-func (x Index) Maintained() bool { return x.State == Building || x.State == Ready }
+func (x Index) Maintained() bool { return x.State == Ready || x.State == Building && !x.Invalid }
 
 // Built reports whether every row either has its entries or is pending.
 func (x Index) Built() bool { return x.State == Ready || x.State == Building && x.Lagging }
@@ -115,7 +118,7 @@ func Parse(data []byte) (Catalog, error) {
 		if err := CheckName(name); err != nil {
 			return Catalog{}, err
 		}
-		if !x.Maintained() && x.State != Unbuilt {
+		if x.State != Unbuilt && x.State != Building && x.State != Ready {
 			return Catalog{}, fmt.Errorf("index %s has the unknown state %q", name, x.State)
 		}
 	}

@@ -2,6 +2,7 @@ package tablecatalog
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -29,6 +30,8 @@ type Guard struct {
 	tables map[string]*table
 	// migrations has the keys of the source's migration records.
 	migrations map[string]bool
+	// began is the revision of the first transaction that is known to have succeeded.
+	began model.Revision
 }
 
 // table is what a Guard knows about one table.
@@ -146,6 +149,7 @@ func (g *Guard) commit(
 			return false, err
 		}
 		if result.Succeeded {
+			g.began = cmp.Or(g.began, result.Revision)
 			for t, c := range catalogs {
 				t.current = c
 				t.revision = result.Revision

@@ -52,7 +52,14 @@ func marked(current, source *stored) Catalog {
 		merged.TTL = c.TTL || hadTTL
 		for name, x := range c.Indexes {
 			other := indexes[name]
-			if x.Maintained() || other.Rebuild {
+			switch {
+			case c == current && x.Maintained() && x.Unique:
+				x = Index{
+					State: Building, Generation: x.Generation, Definition: x.Definition, Rebuild: true, Invalid: true,
+				}
+			case other.Invalid && other.Generation >= x.Generation:
+				x = other
+			case x.Maintained() || other.Rebuild:
 				x = Index{State: Unbuilt, Generation: x.Generation, Rebuild: true}
 			}
 			x.Generation = max(x.Generation, other.Generation)
@@ -80,7 +87,7 @@ func coverGeneration(indexes map[string]Index, k tableKey) {
 func unmarked(current, source Catalog) (_ Catalog, changed bool) {
 	for name, x := range source.Indexes {
 		now := current.Indexes[name]
-		if x.Maintained() && now.State == Unbuilt && now.Rebuild && now.Generation == x.Generation {
+		if x.Maintained() && !now.Maintained() && now.Rebuild && now.Generation == x.Generation {
 			current = current.With(name, x)
 			changed = true
 		}

@@ -13,7 +13,10 @@ import (
 // RevertMigrations deletes the migration records that the source lacks, in each table whose rows
 // came back. If the source is only a range of keys, that applies to the tables whose catalog it has:
 // the records sort between the catalog and the rows.
-func (g *Guard) RevertMigrations(ctx context.Context, onlyRange bool) error {
+//
+// A table that still has rows from before the first write keeps its records, because those rows must not
+// be migrated twice. RevertMigrations returns the names of such tables.
+func (g *Guard) RevertMigrations(ctx context.Context, onlyRange bool) (mixed []string, _ error) {
 	for _, name := range slices.Sorted(maps.Keys(g.tables)) {
 		if t := g.tables[name]; !t.rowsWritten || onlyRange && t.source == nil {
 			continue
@@ -24,14 +27,29 @@ func (g *Guard) RevertMigrations(ctx context.Context, onlyRange bool) error {
 				deletes = append(deletes, model.Delete(item.Key))
 			}
 		})
+		older := false
 		if err == nil && len(deletes) > 0 {
+			_, err = g.scan(ctx, []byte(name+"/row/"), func(row model.Item) {
+				older = older || row.ModRevision < g.began
+			})
+		}
+		if older {
+			mixed = append(mixed, name)
+		} else if err == nil && len(deletes) > 0 {
 			_, err = g.repeat(ctx, model.Do(deletes...))
 		}
 		if err != nil && !g.isDenied(err) {
-			return fmt.Errorf("reverting the migration records of table %s: %w", name, err)
+			return nil, fmt.Errorf("reverting the migration records of table %s: %w", name, err)
 		}
 	}
-	return nil
+	return mixed, nil
+}
+
+// Classify returns the name of the table to which a key may belong, and whether the key is the record of a
+// migration. The name is empty for other keys.
+func Classify(key []byte) (table string, migration bool) {
+	k := splitKey(key)
+	return k.table, k.isMigration()
 }
 
 // MigrationsOf returns the prefix of a table's migration records if rows is the prefix of all its

@@ -26,18 +26,26 @@ type writer struct {
 	// next are the changes of the next transaction, and bytes is their size.
 	next  []*Change
 	bytes int
+	// conflicted has the tables in which a key was skipped because another client has written it.
+	conflicted map[string]bool
 }
 
 // apply first makes the changes that need no more space, so that a quota which held the past state
 // is not exceeded on the way to it.
 func (w *writer) apply(ctx context.Context, p *plan) error {
+	var migrations []*Change
+	w.conflicted = map[string]bool{}
 	for _, growing := range []bool{false, true} {
 		err := p.each(func(c *Change) error {
+			_, migration := tablecatalog.Classify(c.Key)
 			switch {
 			case c.grows() != growing:
 				return nil
 			case c.Action != Create && c.Action != Update && c.Action != Delete:
 				return w.report(c)
+			case migration:
+				migrations = append(migrations, c)
+				return nil
 			}
 			return w.add(ctx, c)
 		})
@@ -48,7 +56,24 @@ func (w *writer) apply(ctx context.Context, p *plan) error {
 	if err := w.write(ctx, w.next); err != nil {
 		return err
 	}
+	if err := w.revertMigrations(ctx, migrations); err != nil {
+		return err
+	}
 	return w.tables.Unmark(ctx, w.opts.Prefix)
+}
+
+// revertMigrations changes the records of migrations. It runs last, and skips tables whose rows have not
+// all gone back, so that no row is migrated twice.
+func (w *writer) revertMigrations(ctx context.Context, changes []*Change) (err error) {
+	for i := 0; i < len(changes) && err == nil; i++ {
+		if table, _ := tablecatalog.Classify(changes[i].Key); w.conflicted[table] && changes[i].Current != nil {
+			changes[i].Action = SkipConflict
+			err = w.report(changes[i])
+		} else {
+			err = w.write(ctx, changes[i:i+1])
+		}
+	}
+	return err
 }
 
 func (c *Change) grows() bool {
@@ -162,6 +187,8 @@ func (w *writer) settle(ctx context.Context, c *Change, refusal error) error {
 		return w.tables.Put(ctx, op)
 	default:
 		c.Action = SkipConflict
+		table, _ := tablecatalog.Classify(c.Key)
+		w.conflicted[table] = true
 	}
 	return nil
 }
