@@ -156,7 +156,7 @@ func compareSelfCoded(p *plan, written, read reflect.Value) error {
 	}
 	first := encodingOf(p, written)
 	// A randomized encoding, such as an encrypted one, can't be compared.
-	if sameEncoding(first, encodingOf(p, read)) || !read.IsZero() && !sameEncoding(first, encodingOf(p, written)) {
+	if sameEncoding(p.typ, first, encodingOf(p, read)) || !read.IsZero() && !sameEncoding(p.typ, first, encodingOf(p, written)) {
 		return nil
 	}
 	return fmt.Errorf("this %v would not read back as written; "+
@@ -172,9 +172,30 @@ func encodingOf(p *plan, v reflect.Value) []byte {
 	return data
 }
 
-// sameEncoding ignores the order of bytes, because a method may write a map in any order.
-func sameEncoding(a, b []byte) bool {
-	return bytes.Equal(a, b) || bytes.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+// sameEncoding ignores the order of bytes if t may hold a map, which a method can write in any order.
+func sameEncoding(t reflect.Type, a, b []byte) bool {
+	return bytes.Equal(a, b) || mayHoldMap(t, map[reflect.Type]bool{}) &&
+		bytes.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}
+
+func mayHoldMap(t reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[t] {
+		return false
+	}
+	seen[t] = true
+	switch t.Kind() {
+	case reflect.Map, reflect.Interface:
+		return true
+	case reflect.Pointer, reflect.Slice, reflect.Array:
+		return mayHoldMap(t.Elem(), seen)
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if mayHoldMap(f.Type, seen) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // compareDynamic compares the contents of interfaces, whose types are not stored.

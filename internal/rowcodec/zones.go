@@ -156,7 +156,7 @@ func detachCustom(p *plan, v reflect.Value) bool {
 	}
 	before := encodingOf(p, v)
 	move(time.Local, func(time.Time) *time.Location { return undecided })
-	if sameEncoding(before, encodingOf(p, v)) {
+	if sameEncoding(p.typ, before, encodingOf(p, v)) {
 		return move(undecided, inUTC)
 	}
 	return move(undecided, func(at time.Time) *time.Location { return fixedZone(at.Local()) })
