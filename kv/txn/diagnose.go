@@ -96,9 +96,9 @@ func (tx *Tx) gaveUp(conflicted *Tx, cause error) error {
 	outcome := "; nothing was written"
 	if conflicted != nil {
 		where = conflicted.contended()
-		if len(conflicted.nesting.committed()) > 0 {
-			outcome = "; only its nested Updates were committed"
-		}
+	}
+	if tx.nesting.everCommitted() {
+		outcome = "; only its nested Updates were committed"
 	}
 	if errors.Is(cause, once.ErrUncertain) {
 		outcome = ""

@@ -51,6 +51,8 @@ type nesting struct {
 	// lastRead begins the list of the entries that were read; see entry.previousRead.
 	lastRead  atomic.Pointer[entry]
 	hasWrites atomic.Bool
+	// earlier is set if a nested Update has committed during an earlier attempt.
+	earlier bool
 
 	mu     sync.Mutex
 	writes []nestedWrite
@@ -77,6 +79,8 @@ func (n *nesting) committed() []nestedWrite {
 	defer n.mu.Unlock()
 	return n.writes
 }
+
+func (n *nesting) everCommitted() bool { return n.earlier || len(n.committed()) > 0 }
 
 // report passes committed writes to the parents.
 func (p parents) report(writes []nestedWrite) {
@@ -150,6 +154,10 @@ func (tx *Tx) nestedConflict() error {
 	reads := tx.reads()
 	if outdated, err := tx.outdated(tx.ctx, reads); err == nil {
 		reads = outdated
+	}
+	// The first put of a table reads all its rows as a range, and writes its catalog. A retry does neither.
+	if slices.ContainsFunc(reads, func(r checkedRead) bool { return tx.isMetadata(r.from) }) {
+		reads = slices.DeleteFunc(reads, func(r checkedRead) bool { return !bytes.Equal(r.to, successor(r.from)) })
 	}
 	for _, w := range writes {
 		for _, r := range reads {

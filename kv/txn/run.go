@@ -89,6 +89,7 @@ func run(tx *Tx, fn func(*Tx) error) error {
 func (tx *Tx) next() *Tx {
 	next := &Tx{ctx: tx.ctx, db: tx.db, readOnly: tx.readOnly, grants: tx.spareGrants(),
 		contention: tx.contention, rechecks: tx.rechecks}
+	next.nesting.earlier = tx.nesting.everCommitted()
 	txscope.Of(next).Restarts = txscope.Of(tx).Restarts
 	if errors.Is(tx.err, txscope.ErrRestart) {
 		txscope.Of(next).Restarts++
