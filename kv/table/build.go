@@ -178,12 +178,8 @@ func (b *builder) indexRow(tx *txn.Tx, r indexRecord, rowKey []byte) error {
 		return err
 	}
 	change, err := t.planEntries(tx, b.index.name, r, rowKey, values)
-	if err == nil && b.index.Unique {
-		var expired bool
-		expired, err = t.isExpired(inTx{tx}, rowKey, item.Lease)
-		for i := 0; i < len(values) && !expired && err == nil; i++ {
-			err = t.checkHolders(inTx{tx}, b.index, change.keys, rowKey, values[i])
-		}
+	if err == nil {
+		err = t.checkStored(inTx{tx}, b.index, change.keys, item, values)
 	}
 	if err == nil {
 		change.apply(tx, item.Lease)
@@ -193,7 +189,9 @@ func (b *builder) indexRow(tx *txn.Tx, r indexRecord, rowKey []byte) error {
 
 // DropIndex removes an index from the store, in all its versions, whether or not this program
 // declares it. Programs that still declare the index stop maintaining it, and their queries of it fail
-// with ErrNotBuilt. If DropIndex is interrupted, call it again. DropIndex fails with kv.ErrNotFound if
+// with ErrNotBuilt. If it is unique, they enforce that by reading the table.
+//
+// If DropIndex is interrupted, call it again. DropIndex fails with kv.ErrNotFound if
 // the store has no record of the index. That record is created the first time a program that declares
 // the index puts a row or calls Build.
 func (t *Table[K, V]) DropIndex(ctx context.Context, db model.DB, name string) error {

@@ -260,6 +260,7 @@ func TestAnIndexIsRebuiltAfterARestoreOverItsTable(t *testing.T) {
 		require.NoError(t, on.Put(ctx, "ann", user{Email: "b"}))
 		require.NoError(t, on.Put(ctx, "bob", user{Email: "a"}))
 		require.NoError(t, kv.Restore(ctx, store, strings.NewReader(backup.String()), kv.RestoreOptions{Overwrite: true}))
+		require.Contains(t, dump(t, store, "")["tenant/users/catalog"], `"building"`, "released writers keep checking it")
 
 		_, err := byEmail.Where("a").First(ctx, store)
 		requireDuplicate(t, err, "ann", "bob")
@@ -267,5 +268,53 @@ func TestAnIndexIsRebuiltAfterARestoreOverItsTable(t *testing.T) {
 		require.Equal(t, []string{"ann", "bob"}, keysOf(t, byEmail.Query().Rows(ctx, store)))
 		require.NoError(t, byEmail.Verify(ctx, store))
 		require.Equal(t, dump(t, store, ""), dump(t, store, "tenant/users/"))
+	})
+}
+
+func TestARestoreDoesNotMakeANewerRowMigrateTwice(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		prices := table.New[string, int]("prices").Migrate("cents", func(_ string, price *int) error {
+			*price *= 100
+			return nil
+		})
+		require.NoError(t, prices.On(store).Put(ctx, "old", 1))
+		var backup strings.Builder
+		require.NoError(t, store.Backup(ctx, &backup))
+		require.NoError(t, table.Prepare(ctx, store, prices))
+		require.NoError(t, prices.On(store).Put(ctx, "new", 200))
+		require.NoError(t, kv.Restore(ctx, store, strings.NewReader(backup.String()), kv.RestoreOptions{Overwrite: true}))
+		require.NoError(t, table.Prepare(ctx, store, prices))
+		price, err := prices.On(store).Get(ctx, "new")
+		require.NoError(t, err)
+		require.Equal(t, 200, price)
+	})
+}
+
+func TestQueriesContinueWhenAReleasedProgramRewritesTheCatalog(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		byCity := table.Index(newUsers(), "city", city)
+		require.NoError(t, byCity.Build(ctx, store))
+		fill(t, store, 2)
+		putRaw(t, store, "users/catalog",
+			`{"format":1,"indexes":{"city":{"state":"building","generation":1,"type":"string"}}}`)
+		require.Equal(t, []string{"u00", "u01"}, keysOf(t, byCity.Query().Rows(ctx, store)))
+	})
+}
+
+func TestAnUpdateDoesNotConflictWithItsOwnCatchingUp(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		byCity := table.Index(newUsers(), "city", city)
+		require.NoError(t, byCity.Build(ctx, store))
+		fill(t, store, 20)
+		answered := 0
+		require.NoError(t, kv.Update(ctx, store, func(tx *kv.Tx) error {
+			tx.Put([]byte("other"), nil)
+			_, err := byCity.Query().FirstIn(tx)
+			if err == nil {
+				answered++
+			}
+			return err
+		}))
+		require.Equal(t, 1, answered)
 	})
 }

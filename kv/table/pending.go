@@ -1,6 +1,7 @@
 package table
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"iter"
@@ -15,6 +16,8 @@ import (
 // once there are more than a few.
 const (
 	fewPending = 16
+	// From manyPending rows on, a caller waits until they are indexed instead of reading them.
+	manyPending = 256
 	// maxRestarts limits how often one transaction or query starts over after updating an index.
 	maxRestarts = 3
 )
@@ -25,7 +28,7 @@ var emptyProgress = []byte{0x80}
 // markPending replaces a row's entries with a mark.
 //
 // Release 5f15072 knows no marks. To its programs the index looks like one whose build has just begun,
-// so they maintain it, don't query it, and can complete it.
+// so they maintain it but don't query it.
 func (t *core) markPending(tx *txn.Tx, change entryChange, lease model.LeaseID) error {
 	if change.indexed {
 		change.remove(tx)
@@ -83,23 +86,39 @@ func replacePrefix(items []model.Item, old, new string) [][]byte {
 func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, err error) {
 	ctx, db := from.store()
 	b := builder{table: t, index: x, db: db, generation: r.Generation}
+	// Release 5f15072 drops Marks and Lagging when it rewrites the catalog.
+	if r.State == tablecatalog.Building && !r.Marks && !r.Lagging && !r.Rebuild {
+		reset, _, err := from.untracked().get(b.keys().releasedProgress())
+		if err != nil {
+			return false, err
+		}
+		r.Rebuild = bytes.Equal(reset.Value, emptyProgress)
+	}
 	if r.Rebuild {
 		if err := b.build(ctx); err != nil {
-			return false, t.indexError(x.name, ErrNotBuilt, "building it after a restore or an undo: %w", err)
+			return false, t.indexError(x.name, ErrNotBuilt, "building it again: %w", err)
 		}
 		return true, from.restart()
 	}
 	if !r.Lagging || from.restarts() >= maxRestarts {
 		return false, nil
 	}
-	pending, err := from.untracked().count(startingAt(b.keys().marks(), nil, fewPending+1))
-	state := t.stores.of(db)
-	if err != nil || pending <= fewPending || !state.catchingUp.TryLock() {
+	pending, err := from.untracked().count(startingAt(b.keys().marks(), nil, manyPending))
+	turn := t.stores.of(db).catchingUp
+	if err != nil || pending <= fewPending || pending < manyPending && len(turn) > 0 {
 		return false, err
 	}
-	defer state.catchingUp.Unlock()
+	select {
+	case turn <- struct{}{}:
+		defer func() { <-turn }()
+	case <-ctx.Done():
+		return false, from.fail(ctx.Err())
+	}
 	// After a failure, such as a missing right to write, the caller reads the pending rows instead.
-	if indexed, _ := b.catchUp(ctx); indexed < defaultBatchRows {
+	indexed, err := b.catchUp(ctx)
+	// An Update that read the marks at its old revision could not commit.
+	_, tracked := asUpdate(from)
+	if err != nil && indexed == 0 || pending < manyPending && !tracked {
 		return false, nil
 	}
 	return true, from.restart()

@@ -29,7 +29,9 @@ type PrepareOptions struct {
 // work is done, which takes a few reads if nothing is pending. A later call resumes interrupted work.
 //
 // A row that can't be migrated or indexed causes an error that names it, such as a *DuplicateError.
-// Prepare still prepares the other tables and indexes. Replace or delete the row, and call it again.
+// Prepare then continues with the next index, or after a migration with the next table. Replace or delete
+// the row, and call it again.
+//
 // Prepare fails with ErrEncodingMismatch or ErrIndexMismatch if a declaration contradicts the store.
 func Prepare(ctx context.Context, db model.DB, tables ...Any) error {
 	return PrepareWith(ctx, db, PrepareOptions{}, tables...)

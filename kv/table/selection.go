@@ -111,7 +111,7 @@ func (q selection) run(from source, expected int, visit func(match) bool) error 
 		return err
 	}
 	r := queryRun{selection: q, source: from, view: v}
-	if s, ok := from.(inTx); ok && !txscope.Of(s.tx).ReadOnly {
+	if s, ok := asUpdate(from); ok {
 		r.update = s
 		r.visited = map[string]bool{}
 	}

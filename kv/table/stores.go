@@ -17,13 +17,17 @@ type storeState struct {
 	checkedBelow atomic.Uint64
 	// rowsOnly is set if the user may not read the catalog, and so presumably no deadlines either.
 	rowsOnly atomic.Bool
-	// catchingUp is held by the caller that indexes pending rows.
-	catchingUp sync.Mutex
+	// catchingUp has an element while a caller indexes pending rows.
+	catchingUp chan struct{}
 	leases     leasePool
 
 	mu sync.Mutex
 	// sampled has the indexes that have passed checkSample.
 	sampled map[indexKeys]bool
+}
+
+func newStoreState(db weak.Pointer[byte]) *storeState {
+	return &storeState{db: db, catchingUp: make(chan struct{}, 1), sampled: map[indexKeys]bool{}}
 }
 
 // storeStates finds the state of a store. A table is often a package variable, so it must not keep
@@ -40,7 +44,7 @@ type storeStates struct {
 func (s *storeStates) of(db model.DB) *storeState {
 	address := addressOf(reflect.ValueOf(db))
 	if address == nil {
-		return &storeState{sampled: map[indexKeys]bool{}}
+		return newStoreState(weak.Pointer[byte]{})
 	}
 	if last := s.last.Load(); last != nil && last.db.Value() == address {
 		return last
@@ -56,7 +60,7 @@ func (s *storeStates) of(db model.DB) *storeState {
 		s.pruneAt = 2 * len(s.all)
 	}
 	if s.all[key] == nil {
-		s.all[key] = &storeState{db: key, sampled: map[indexKeys]bool{}}
+		s.all[key] = newStoreState(key)
 	}
 	s.last.Store(s.all[key])
 	return s.all[key]

@@ -56,6 +56,12 @@ func putMetadata(tx *txn.Tx, key, value []byte) {
 // inTx reads in a transaction.
 type inTx struct{ tx *txn.Tx }
 
+// asUpdate returns the source if it is a transaction that can write.
+func asUpdate(from source) (inTx, bool) {
+	s, ok := from.(inTx)
+	return s, ok && !txscope.Of(s.tx).ReadOnly
+}
+
 func (s inTx) get(key []byte) (model.Item, bool, error) { return optional(s.tx.Get(key)) }
 
 func (s inTx) getAll(keys [][]byte) (items []model.Item, err error) {

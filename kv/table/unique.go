@@ -36,7 +36,7 @@ func (t *core) enforceUnique(tx *txn.Tx, x *index, change *entryChange) error {
 		if _, _, err := (inTx{tx}).get(change.keys.guard()); err != nil {
 			return err
 		}
-		putMetadata(tx, change.keys.guard(), nil)
+		tx.Put(change.keys.guard(), nil)
 		return t.checkRows(from, x, change.rowKey, added, nil)
 	}
 	for row, err := range t.pendingRows(from, r, change.keys) {
@@ -84,6 +84,18 @@ func (t *core) checkEntries(tx *txn.Tx, x *index, change *entryChange) (added []
 		}
 	}
 	return added, nil
+}
+
+// checkStored fails if the index is unique, and a stored row shares one of its values with another.
+func (t *core) checkStored(from source, x *index, keys indexKeys, row model.Item, values []string) error {
+	if !x.Unique {
+		return nil
+	}
+	expired, err := t.isExpired(from, t.rowKey(row.Key), row.Lease)
+	for i := 0; i < len(values) && !expired && err == nil; i++ {
+		err = t.checkHolders(from, x, keys, t.rowKey(row.Key), values[i])
+	}
+	return err
 }
 
 // checkHolders fails if another row has an entry for value, and has not expired. In a transaction, the

@@ -79,11 +79,15 @@ func (t *core) verify(from source, x *index) error {
 		if err != nil {
 			return err
 		}
-		entries, err := t.verifyRow(from, x, r, row)
+		values, err := t.verifyRow(from, x, r, row)
+		if err == nil {
+			// A row that was taken for expired may have come back.
+			err = t.checkStored(from, x, t.indexKeys(x.name, r.Generation), row, values)
+		}
 		if err != nil {
 			return err
 		}
-		expected += entries
+		expected += len(values)
 	}
 	all := selection{from: lowest, to: highest}.under(t.indexKeys(x.name, r.Generation).entries())
 	found, err := from.count(all.RangeOptions)
@@ -100,16 +104,16 @@ func (t *core) verify(from source, x *index) error {
 	return err
 }
 
-// verifyRow checks that a row has its reference and its entries, or is pending. It returns the number
-// of entries.
-func (t *core) verifyRow(from source, x *index, r indexRecord, row model.Item) (int, error) {
+// verifyRow checks that a row has its reference and its entries, or is pending. It returns the values
+// of the entries.
+func (t *core) verifyRow(from source, x *index, r indexRecord, row model.Item) ([]string, error) {
 	rowKey := t.rowKey(row.Key)
 	values, err := t.valuesOfRow(x, row)
 	if err == nil {
 		err = t.checkSize(x.name, r, rowKey, values)
 	}
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	keys := t.indexKeys(x.name, r.Generation)
 	wanted := [][]byte{join(keys.references(), rowKey)}
@@ -118,16 +122,16 @@ func (t *core) verifyRow(from source, x *index, r indexRecord, row model.Item) (
 	}
 	found, err := from.getAll(wanted)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	if found[0].Key == nil && r.Lagging {
 		if _, pending, err := from.get(join(keys.marks(), rowKey)); pending || err != nil {
-			return 0, err
+			return nil, err
 		}
 	}
 	wrong := func(i model.Item) bool { return i.Key == nil || i.Lease != row.Lease }
 	if slices.ContainsFunc(found, wrong) || !slices.Equal(parseReference(found[0].Value), values) {
-		return 0, t.stale(x, row.Key)
+		return nil, t.stale(x, row.Key)
 	}
-	return len(values), nil
+	return values, nil
 }

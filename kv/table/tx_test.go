@@ -35,3 +35,15 @@ func TestALoopSeesItsOwnWrites(t *testing.T) {
 		})
 	}
 }
+
+func TestANestedPutOfAnotherRowWorksInANewTable(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		users := newUsers()
+		byCity := table.Index(users, "city", city)
+		require.NoError(t, kv.Update(ctx, store, func(tx *kv.Tx) error {
+			users.Put(tx, "ann", user{})
+			return users.On(store).Put(tx.Context(), "bob", user{})
+		}))
+		require.Equal(t, []string{"ann", "bob"}, keysOf(t, byCity.Query().Rows(ctx, store)))
+	})
+}
