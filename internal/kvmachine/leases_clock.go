@@ -18,7 +18,8 @@ const (
 
 // LeaseClock makes the entries by which a leader advances the lease clock of a store.
 //
-// Each term continues from the reading in the state, so time without a leader does not count.
+// Each term continues from the reading in the state, so time without a leader does not count,
+// except during a pause (see clockEstimate).
 // Within a term the clock follows the leader's monotonic clock as long as entries are applied, even
 // if only the clock's own. If none is applied for longer than maxClockStep, no lease could be
 // renewed either: the leader was paused or had no majority, or its disk or machine stalled. Such a
