@@ -168,7 +168,7 @@ func (r *replica) request(tx *kv.Tx) error { return r.running.request(r.t, tx, r
 
 // Three replicas go from version 1 to 2, back, and forward again, one at a time.
 func TestRolloutUnderFaults(t *testing.T) {
-	for seed := *rolloutSeed; seed < *rolloutSeed+*rolloutSeeds; seed++ {
+	for seed := *rolloutSeed; seed < *rolloutSeed+*rolloutSeeds && !t.Failed(); seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { rollOut(t, seed) })
 		})
