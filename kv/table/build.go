@@ -150,7 +150,8 @@ func (b *builder) batch(tx *txn.Tx, size int) (more bool, err error) {
 	slices.SortFunc(handled, bytes.Compare)
 	for _, rowKey := range rowKeys[:min(size, len(rowKeys))] {
 		if _, found := slices.BinarySearchFunc(handled, rowKey, bytes.Compare); !found {
-			if err := b.indexRow(tx, r, rowKey); err != nil {
+			// The row has no entries and no mark, and a write that adds either conflicts on the row.
+			if err := b.indexRow(tx, r, entryChange{keys: b.keys(), rowKey: rowKey}); err != nil {
 				return false, err
 			}
 		}
@@ -166,20 +167,20 @@ func (b *builder) batch(tx *txn.Tx, size int) (more bool, err error) {
 	return false, nil
 }
 
-// indexRow writes the entries of a stored row. If it fails, it has written nothing.
-func (b *builder) indexRow(tx *txn.Tx, r indexRecord, rowKey []byte) error {
+// indexRow completes a change with the values of its stored row, and applies it.
+// If it fails, it has written nothing.
+func (b *builder) indexRow(tx *txn.Tx, r indexRecord, change entryChange) error {
 	t := b.table
-	item, found, err := inTx{tx}.get(join(t.rows, rowKey))
+	item, found, err := inTx{tx}.get(join(t.rows, change.rowKey))
 	if !found {
 		return err
 	}
-	values, err := t.valuesOfRow(b.index, item)
-	if err != nil {
-		return err
-	}
-	change, err := t.planEntries(tx, b.index.name, r, rowKey, values)
+	change.new, err = t.valuesOfRow(b.index, item)
 	if err == nil {
-		err = t.checkStored(inTx{tx}, b.index, change.keys, item, values)
+		err = t.checkSize(b.index.name, r, change.rowKey, change.new)
+	}
+	if err == nil {
+		err = t.checkStored(inTx{tx}, b.index, change.keys, item, change.new)
 	}
 	if err == nil {
 		change.apply(tx, item.Lease)

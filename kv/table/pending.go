@@ -142,7 +142,11 @@ func (b *builder) catchUp(ctx context.Context) (indexed int, err error) {
 		var problem error
 		done := 0
 		for _, rowKey := range rowKeys {
-			if err := b.indexRow(tx, r, rowKey); err != nil {
+			change, err := b.table.planEntries(tx, b.index.name, r, rowKey, nil)
+			if err == nil {
+				err = b.indexRow(tx, r, change)
+			}
+			if err != nil {
 				problem = cmp.Or(problem, err)
 				continue
 			}
