@@ -120,7 +120,7 @@ func (tx *Tx) reportNested() {
 }
 
 func (tx *Tx) isMetadata(key []byte) bool {
-	return slices.ContainsFunc(txscope.Of(tx).Metadata, func(k []byte) bool { return bytes.Equal(k, key) })
+	return slices.ContainsFunc(txscope.Of(&tx.scope).Metadata, func(k []byte) bool { return bytes.Equal(k, key) })
 }
 
 // refuseNested fails if the commit of tx is certain to make its parent conflict.
