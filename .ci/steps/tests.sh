@@ -55,20 +55,23 @@ step_library() {
 }
 
 # Both forms omit code with one goroutine (the core, the simulator, parsers), the benchmark, and the
-# chaos tests, whose programs are built without the detector. The short form tests only the library.
+# tests whose programs are built without the detector (chaos, TestEveryOrder). The short form tests only
+# the library, without the tests that repeat one scenario for each point of failure.
 step_race() {
 	say "the short tests under the race detector"
 	need_c_compiler || return 0
-	local packages shuffle=on
+	local packages shuffle=on skip='^TestEveryOrder$'
 	local omitted='raft|kv/model|statemachine/image|internal/harness/(sim|lint|fuzz|chaos)|bench|cmd/ledgerkv/internal'
 	if [ -z "$long" ]; then
-		omitted+='|cmd|examples|kv/etcd|internal/harness'
+		omitted+='|cmd|examples|kv/etcd|internal/harness|statemachine/smtest'
+		skip+='|PowerCut|FlipEveryByte|NoFailedIO'
 		shuffle=1
 	fi
 	packages=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' work |
 		grep -vE "^$library/($omitted)(/|\$)")
 	go build -o "$tmp/" ./internal/harness/racesplit
-	CGO_ENABLED=1 go_test -race -exec "$tmp/racesplit" -short -shuffle "$shuffle" $packages
+	export CGO_ENABLED=1 GORACE=atexit_sleep_ms=100
+	go_test -race -exec "$tmp/racesplit" -short -skip "$skip" -shuffle "$shuffle" $packages
 }
 
 step_upgrade() {

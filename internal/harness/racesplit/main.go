@@ -4,7 +4,7 @@
 //
 // Go 1.26 uses one race context for all timers of a synctest bubble, and crashes if two threads fire
 // them at once. So racesplit runs the tests that use synctest on one thread, and then the other tests
-// on all threads. It sets -test.run and -test.skip itself.
+// on all threads. It sets -test.run itself.
 package main
 
 import (
@@ -47,7 +47,11 @@ func run(binary string, flags []string) error {
 		return test()
 	}
 	pattern := "^(" + strings.Join(bubbled, "|") + ")$"
-	// TestEveryOrder runs in a program of its own, which is built without the detector.
-	serial := test("-test.cpu=1", "-test.run="+pattern, "-test.skip=^TestEveryOrder$")
-	return errors.Join(serial, test("-test.skip="+pattern))
+	skip := "-test.skip=" + pattern
+	for _, flag := range flags {
+		if skipped, ok := strings.CutPrefix(flag, "-test.skip="); ok {
+			skip += "|" + skipped
+		}
+	}
+	return errors.Join(test("-test.cpu=1", "-test.run="+pattern), test(skip))
 }
