@@ -103,6 +103,7 @@ func TestGoSQLFilter(t *testing.T) {
 		func(ctx context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 			return r.succeed(ctx, messages...), nil
 		}))
+	c.awaitRoute(t, "numbers")
 	require.NoError(t, push.Start())
 	t.Cleanup(func() { _ = push.Shutdown() })
 	awaitEveryThird(t, 30, r.all)

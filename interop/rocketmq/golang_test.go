@@ -17,6 +17,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/producer"
 	"github.com/apache/rocketmq-client-go/v2/rlog"
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/interop/rocketmq/internal/wire"
 )
 
 func init() { rlog.SetLogLevel("error") }
@@ -86,6 +88,19 @@ func (r *received) await(t *testing.T, n int) {
 	require.Equal(t, n, r.different())
 }
 
+// awaitRoute waits until the name server knows a topic. A broker registers a new topic in the background,
+// and the Go client refuses to start a consumer before that.
+func (c *cluster) awaitRoute(t *testing.T, topic string) {
+	t.Helper()
+	conn, err := wire.Dial(c.names)
+	require.NoError(t, err)
+	defer conn.Close()
+	require.Eventually(t, func() bool {
+		response, err := conn.Call(routeRequest(topic), waitTime)
+		return err == nil && response.Code == 0
+	}, waitTime, 10*time.Millisecond, "no route for %s", topic)
+}
+
 // consume starts a push consumer of a topic. Messages that were there before come, too.
 func (c *cluster) consume(
 	t *testing.T, group, topic string, take func(context.Context, ...*primitive.MessageExt) consumer.ConsumeResult,
@@ -100,6 +115,7 @@ func (c *cluster) consume(
 		func(ctx context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 			return take(ctx, messages...), nil
 		}))
+	c.awaitRoute(t, topic)
 	require.NoError(t, push.Start())
 	t.Cleanup(func() { _ = push.Shutdown() })
 	return push
@@ -222,6 +238,7 @@ func TestGo(t *testing.T) {
 			consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset), consumer.WithInstance("polls"))
 		require.NoError(t, err)
 		require.NoError(t, pull.Subscribe("polls", consumer.MessageSelector{}))
+		c.awaitRoute(t, "polls")
 		require.NoError(t, pull.Start())
 		defer func() { _ = pull.Shutdown() }()
 		var r received
@@ -250,6 +267,7 @@ func TestGo(t *testing.T) {
 			func(ctx context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 				return r.succeed(ctx, messages...), nil
 			}))
+		c.awaitRoute(t, "tags")
 		require.NoError(t, push.Start())
 		defer func() { _ = push.Shutdown() }()
 		r.await(t, 1)
