@@ -50,7 +50,7 @@ func Resolve[T any](ctx context.Context, w session.Write, do func(context.Contex
 			uncertain = err
 		case uncertain == nil:
 			return result, err
-		case refusesEveryAttempt(err):
+		case RefusesEveryAttempt(err):
 			return result, err
 		case isInvalid(err), errors.Is(err, model.ErrSessionEnded), fault.IsPermanent(err):
 			return result, fmt.Errorf("%w: %w", uncertain, fault.Reason(err))
@@ -61,11 +61,11 @@ func Resolve[T any](ctx context.Context, w session.Write, do func(context.Contex
 	}
 }
 
-// refusesEveryAttempt reports whether err shows that no attempt of a session's write takes effect.
+// RefusesEveryAttempt reports whether err shows that no attempt of a session's write takes effect.
 // The store checks leases, quotas and counters after it has looked for an earlier attempt, and
 // remembers the refusal. Its size limits are the same on all nodes. Other refusals, such as that of an
 // entry format, come before the write is proposed, and say nothing about other attempts.
-func refusesEveryAttempt(err error) bool {
+func RefusesEveryAttempt(err error) bool {
 	return errors.Is(err, model.ErrLeaseNotFound) || errors.Is(err, model.ErrQuota) ||
 		errors.Is(err, model.ErrTooLarge) && !exceedsNodeLimit(err) || errors.Is(err, model.ErrBadCounter)
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/clock"
@@ -36,8 +35,6 @@ type Session struct {
 	id     model.LeaseID
 	ttl    time.Duration
 	writes *once.Sequencer
-	// contextReplaced is set once a write has succeeded although its context did not reach the store.
-	contextReplaced atomic.Bool
 
 	// alive ends with the session.
 	alive context.Context
@@ -72,8 +69,7 @@ func NewSession(ctx context.Context, store Store, opts SessionOptions) (*Session
 		opts.TTL = DefaultTTL
 	}
 	began := clock.System().Now()
-	probe := &session.Probe{Context: ctx}
-	id, err := store.Grant(probe, opts.TTL)
+	id, err := store.Grant(ctx, opts.TTL)
 	for err == nil && clock.System().Now()-began > opts.TTL/2 { // the lease may expire soon
 		began = clock.System().Now()
 		err = store.KeepAlive(ctx, id)
@@ -83,7 +79,6 @@ func NewSession(ctx context.Context, store Store, opts SessionOptions) (*Session
 	}
 	s := &Session{Store: store, id: id, ttl: opts.TTL, until: began + opts.TTL, done: make(chan struct{})}
 	s.writes = once.NewSequencer(id)
-	s.contextReplaced.Store(!probe.Arrived())
 	s.alive, s.stop = context.WithCancel(context.Background())
 	go s.keepAlive()
 	return s, nil

@@ -1,10 +1,10 @@
 package coord
 
 import (
-	"bytes"
 	"context"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -18,32 +18,33 @@ func (s *Session) Put(ctx context.Context, key, value []byte) (model.Revision, e
 // put carries the session only in ctx. If PutWith finds that a wrapper of the store replaces ctx, it
 // returns kv.ErrUncertain instead of repeating the put.
 func (s *Session) PutWith(ctx context.Context, key, value []byte, opts model.PutOptions) (model.Revision, error) {
-	s.mu.Lock()
-	before := s.seen.last
-	s.mu.Unlock()
 	// unseen is set if the last attempt was either not passed to the store, or passed without the session.
 	unseen := false
 	return write(ctx, s, func(attempt context.Context) (model.Revision, error) {
-		if unseen && (s.contextReplaced.Load() || s.mayHavePut(ctx, key, value, before)) {
-			return 0, &model.InvalidError{Field: "store", Err: model.ErrUnsupported,
-				Problem: "expected its PutWith to pass the context on, without which a put can't be repeated safely"}
+		if unseen {
+			if err := s.checkPutContext(ctx, key, value); err != nil {
+				return 0, err
+			}
 		}
 		probe := &session.Probe{Context: attempt}
 		revision, err := s.Store.PutWith(probe, key, value, opts)
-		if err == nil && !probe.Arrived() {
-			s.contextReplaced.Store(true)
-		}
 		unseen = errors.Is(err, errUncertain) && !probe.Arrived()
 		s.relyOn(revision)
 		return revision, err
 	})
 }
 
-// mayHavePut reports whether key was set to value after a revision, or can't be read.
-func (s *Session) mayHavePut(ctx context.Context, key, value []byte, after model.Revision) bool {
-	item, err := s.Get(ctx, key)
-	if err != nil {
-		return !errors.Is(err, model.ErrNotFound)
+// checkPutContext fails unless the context of a put reaches the store. It sends a put that the store
+// refuses, because its lease does not exist.
+func (s *Session) checkPutContext(ctx context.Context, key, value []byte) error {
+	probe := &session.Probe{Context: session.With(ctx, session.Write{})}
+	_, err := s.Store.PutWith(probe, key, value, model.PutOptions{Lease: once.NewLeaseID()})
+	switch {
+	case probe.Arrived():
+		return nil
+	case err == nil, once.RefusesEveryAttempt(err): // Without the session, this says nothing about the first put.
+		return &model.InvalidError{Field: "store", Err: model.ErrUnsupported,
+			Problem: "expected its PutWith to pass the context on, without which a put can't be repeated safely"}
 	}
-	return item.ModRevision > after && bytes.Equal(item.Value, value)
+	return err
 }

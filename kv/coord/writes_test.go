@@ -77,7 +77,7 @@ func TestTheErrorOfAWriteSaysWhetherItMayHaveHappened(t *testing.T) {
 				p.on("Write", refuse(c.first), refuse(c.then))
 				ctx, cancel := context.WithTimeout(f.ctx, time.Second)
 				defer cancel()
-				_, err := putK(s)(ctx)
+				_, err := s.Delete(ctx, []byte("k"))
 				require.ErrorIs(t, err, c.want)
 				require.Equal(t, c.uncertain, errors.Is(err, errUncertain), "%v", err)
 				if c.uncertain {
@@ -168,5 +168,20 @@ func TestPutNextNeverReusesANumber(t *testing.T) {
 		f.put("q/", "no number")
 		_, err = coord.PutNext(f.ctx, p, []byte("q/"), nil, model.PutOptions{})
 		require.ErrorAs(t, err, new(*model.InvalidError))
+	})
+}
+
+func TestAPutThatLostItsContextIsNotRepeated(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		s, p := f.session()
+		detached := func(next interceptor) interceptor {
+			return func(_ context.Context, do func(context.Context) error) error { return next(f.ctx, do) }
+		}
+		var deliver func()
+		p.on("Write", detached(keepInFlight(&deliver)), detached(pass))
+		_, err := putK(s)(f.ctx)
+		deliver()
+		require.EqualValues(t, 1, f.items("k")[0].Version)
+		require.ErrorIs(t, err, errUncertain)
 	})
 }
