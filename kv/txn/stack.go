@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"container/list"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -20,17 +21,12 @@ type attemptTable struct {
 	oldest atomic.Uint64
 
 	mu sync.Mutex
-	// slots is indexed by number. The used ones form a ring in the order of their tickets, with slot 0
-	// as its head.
-	slots   []slot
-	free    []uint
-	tickets uint64
-}
-
-type slot struct {
-	tx             *Tx
-	ticket         uint64
-	previous, next uint
+	// attempts has each running *Tx, in the order of their tickets. byNumber has its elements.
+	attempts list.List
+	byNumber map[uint64]*list.Element
+	free     []uint64
+	// numbers and tickets count those that were issued.
+	numbers, tickets uint64
 }
 
 // call calls fn so that enclosing finds tx.
@@ -45,41 +41,36 @@ func (t *attemptTable) call(tx *Tx, fn func(*Tx) error) error {
 	return err
 }
 
-func (t *attemptTable) add(tx *Tx) (number uint) {
+func (t *attemptTable) add(tx *Tx) (number uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.slots == nil {
-		t.slots = make([]slot, 1)
+	if t.byNumber == nil {
+		t.byNumber = map[uint64]*list.Element{}
 	}
 	if last := len(t.free) - 1; last >= 0 {
 		number = t.free[last]
 		t.free = t.free[:last]
 	} else {
-		number = uint(len(t.slots))
-		t.slots = append(t.slots, slot{})
+		t.numbers++
+		number = t.numbers
 	}
 	t.tickets++
 	tx.ticket = t.tickets
-	newest := t.slots[0].previous
-	t.slots[number] = slot{tx: tx, ticket: tx.ticket, previous: newest}
-	t.slots[newest].next = number
-	t.slots[0].previous = number
-	if newest == 0 {
-		t.oldest.Store(tx.ticket)
-	}
+	t.byNumber[number] = t.attempts.PushBack(tx)
+	t.oldest.CompareAndSwap(0, tx.ticket)
 	return number
 }
 
-func (t *attemptTable) remove(number uint, reuse bool) {
+func (t *attemptTable) remove(number uint64, reuse bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s := t.slots[number]
-	t.slots[number] = slot{}
-	t.slots[s.previous].next = s.next
-	t.slots[s.next].previous = s.previous
-	if s.previous == 0 {
-		t.oldest.Store(t.slots[s.next].ticket)
+	t.attempts.Remove(t.byNumber[number])
+	delete(t.byNumber, number)
+	var oldest uint64
+	if first := t.attempts.Front(); first != nil {
+		oldest = first.Value.(*Tx).ticket
 	}
+	t.oldest.Store(oldest)
 	if reuse {
 		t.free = append(t.free, number)
 	}
@@ -104,7 +95,7 @@ func (t *attemptTable) enclosing(inner *Tx) *Tx {
 		if stack[i] != one { // The highest bit is innermost.
 			continue
 		}
-		var number uint
+		var number uint64
 		for ; i < depth && (stack[i] == zero || stack[i] == one); i += 2 {
 			number <<= 1
 			if stack[i] == one {
@@ -112,10 +103,10 @@ func (t *attemptTable) enclosing(inner *Tx) *Tx {
 			}
 		}
 		t.mu.Lock()
-		tx := t.slots[number].tx
+		attempt := t.byNumber[number]
 		t.mu.Unlock()
-		if tx != nil {
-			return tx
+		if attempt != nil {
+			return attempt.Value.(*Tx)
 		}
 	}
 	return nil
@@ -132,7 +123,7 @@ var bitAddresses = sync.OnceValues(func() (zero, one uintptr) {
 })
 
 //go:noinline
-func pushBits(bits uint, tx *Tx, fn func(*Tx) error) error {
+func pushBits(bits uint64, tx *Tx, fn func(*Tx) error) error {
 	switch {
 	case bits == 0:
 		return fn(tx)
@@ -143,7 +134,7 @@ func pushBits(bits uint, tx *Tx, fn func(*Tx) error) error {
 }
 
 //go:noinline
-func pushZero(rest uint, tx *Tx, fn func(*Tx) error) error { return pushBits(rest, tx, fn) }
+func pushZero(rest uint64, tx *Tx, fn func(*Tx) error) error { return pushBits(rest, tx, fn) }
 
 //go:noinline
-func pushOne(rest uint, tx *Tx, fn func(*Tx) error) error { return pushBits(rest, tx, fn) }
+func pushOne(rest uint64, tx *Tx, fn func(*Tx) error) error { return pushBits(rest, tx, fn) }
