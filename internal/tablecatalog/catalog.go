@@ -31,7 +31,7 @@ type Catalog struct {
 
 // Encoding describes how a table's rows are encoded.
 type Encoding struct {
-	// Codec is "msgpack", "json" or "custom".
+	// Codec is "msgpack", "json", or "custom:" and a name.
 	Codec string `json:"codec"`
 	// Key lists the class of each field of a row's key, separated by commas.
 	Key string `json:"key"`

@@ -35,7 +35,8 @@ func (t *core) readCatalog(from source) (catalog, error) {
 	}
 	empty, err := isEmpty(from, t.rows)
 	if err == nil && !empty {
-		err = fmt.Errorf("table %s: %w: it is %+v here and %+v in the store; copy the rows to a new table",
+		err = fmt.Errorf("table %s: %w: it is %+v here and %+v in the store; "+
+			"declare the stored encoding (see table.Codec), or copy the rows to a new table",
 			t.name, ErrEncodingMismatch, t.encoding(), c.Encoding)
 	}
 	c.Encoding = encoding{}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/rowcodec"
 )
@@ -11,6 +12,10 @@ import (
 // Codec converts a table's values to bytes and back. It must be safe for concurrent use. A table
 // refuses a value that its Codec can't decode again. Keeping all fields, including those that only
 // other programs know, is up to the Codec.
+//
+// The store records the name of the Codec's type, such as "main.gobCodec", and a program with another
+// name gets ErrEncodingMismatch. A method CodecName() string overrides the name. Add one to rename the
+// type, or if the type's fields select its format.
 type Codec interface {
 	// Marshal encodes a value of the table's value type.
 	Marshal(value any) ([]byte, error)
@@ -60,7 +65,16 @@ func newRowCodec(codec Codec, t reflect.Type) (rowCodec, string, error) {
 	case *JSON:
 		return rowcodec.JSON(t), "json", nil
 	}
-	return customCodec{codec}, "custom", nil
+	return customCodec{codec}, "custom:" + nameOf(codec), nil
+}
+
+// nameOf omits type arguments, because they usually name the row's type, which may be renamed.
+func nameOf(codec Codec) string {
+	if named, ok := codec.(interface{ CodecName() string }); ok {
+		return strings.ToValidUTF8(named.CodecName(), "?")
+	}
+	name, _, _ := strings.Cut(reflect.TypeOf(codec).String(), "[")
+	return strings.TrimPrefix(name, "*")
 }
 
 // customCodec is a user's Codec as a rowCodec.

@@ -318,3 +318,25 @@ func TestAnUpdateDoesNotConflictWithItsOwnCatchingUp(t *testing.T) {
 		require.Equal(t, 1, answered)
 	})
 }
+
+type (
+	firstCodec[V any] struct{ table.JSON }
+	secondCodec       struct{ table.JSON }
+	renamedCodec      struct{ table.JSON }
+)
+
+func (renamedCodec) CodecName() string { return "table_test.firstCodec" }
+
+func TestCustomCodecsAreToldApart(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		with := func(codec table.Codec) table.Bound[string, int] {
+			return table.NewWith[string, int]("n", table.Options{Codec: codec}).On(store)
+		}
+		for _, codec := range []table.Codec{firstCodec[int]{}, &firstCodec[user]{}, renamedCodec{}} {
+			require.NoError(t, with(codec).Put(ctx, "a", 1))
+		}
+		_, err := with(secondCodec{}).Get(ctx, "a")
+		require.ErrorIs(t, err, table.ErrEncodingMismatch)
+		require.ErrorIs(t, with(secondCodec{}).Put(ctx, "b", 1), table.ErrEncodingMismatch)
+	})
+}
