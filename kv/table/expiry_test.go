@@ -50,10 +50,14 @@ func TestARowIsHiddenAfterDowntimeButNotDeletedByTheClock(t *testing.T) {
 		}
 		require.Len(t, dump(t, store, "users/row/"), 3, "to the store, a clock that jumps looks the same")
 
-		require.NoError(t, on.Create(ctx, "bob", user{Email: "ann"}))
+		before := dump(t, store, "users/")
+		require.ErrorIs(t, on.Create(ctx, "bob", user{}), table.ErrExists)
+		require.Equal(t, before, dump(t, store, "users/"))
+		require.NoError(t, on.Put(ctx, "bob", user{Email: "ann"}))
 		requireDuplicate(t, on.Put(ctx, "ann", user{Email: "ann"}), "ann", "bob")
 		time.Sleep(time.Minute + time.Second)
 		require.Len(t, dump(t, store, "users/row/"), 2)
+		require.NoError(t, on.Create(ctx, "ann", user{}))
 		require.NoError(t, byEmail.Verify(ctx, store))
 	})
 }

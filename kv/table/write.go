@@ -164,13 +164,26 @@ func (t *core) writeRow(tx *txn.Tx, storeKey, data []byte, lease model.LeaseID, 
 	return nil
 }
 
+var errHiddenRow = fmt.Errorf("%w: its TTL has passed by this machine's clock, but not yet by the store's; "+
+	"try again later, or replace it with Put", ErrExists)
+
+// create does not replace a row that its deadline hides, because the clock may be ahead.
 func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
-	if _, exists, err := t.getRow(inTx{tx}, storeKey); err != nil {
+	_, stored, err := inTx{tx}.get(storeKey)
+	if err != nil {
 		return err
-	} else if exists {
-		return &rowError{storeKey, ErrExists}
 	}
-	return t.put(tx, storeKey, value, opts)
+	if !stored {
+		return t.put(tx, storeKey, value, opts)
+	}
+	_, visible, err := t.getRow(inTx{tx}, storeKey)
+	if err != nil {
+		return err
+	}
+	if !visible {
+		return &rowError{storeKey, errHiddenRow}
+	}
+	return &rowError{storeKey, ErrExists}
 }
 
 // delete removes a row. It works from the catalog alone, so it needs no declared index.
