@@ -3,6 +3,7 @@ package backup_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -145,6 +146,35 @@ func TestAWriteJustBeforeTheEndOfARestoreKeepsTheMarks(t *testing.T) {
 				return c.refusal
 			}
 			s.requireRestored(backup.Options{}, c.catalog)
+		})
+	}
+}
+
+var errNoRight = errors.New("denied")
+
+// hiddenCatalog is a store whose user may not read the key t/catalog.
+type hiddenCatalog struct{ *tableStore }
+
+func (hiddenCatalog) Get(context.Context, []byte) (model.Item, error) {
+	return model.Item{}, errNoRight
+}
+
+func TestRestoreRefusesRowsWhoseCatalogItCannotRead(t *testing.T) {
+	for name, refusal := range map[string]error{"small row": errNoRight, "large row": model.ErrTooLarge} {
+		withTableStore(t, name, 1, func(t *testing.T, s *tableStore) {
+			s.write(readyAt(1))
+			s.intercept = func(txn model.Txn) error {
+				if len(txn.Compares) > 0 {
+					return refusal
+				}
+				return nil
+			}
+			file := strings.NewReader(`{"items":[{"key":"t/row/0","value":""}],"count":1,"more":false}`)
+			opts := backup.Options{Overwrite: true, Refused: func(err error) bool { return errors.Is(err, errNoRight) }}
+			_, err := backup.Restore(t.Context(), hiddenCatalog{s}, file, opts)
+			require.ErrorIs(t, err, errNoRight)
+			require.ErrorContains(t, err, "t/catalog")
+			require.Empty(t, s.read("t/row/"))
 		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -40,8 +41,8 @@ type table struct {
 	source, current *stored
 	// revision is the mod revision of the catalog's key, or 0 if that is assumed to be missing.
 	revision model.Revision
-	// hidden is set if the caller may not read the catalog's key. The table is then not guarded.
-	hidden bool
+	// denial is the error of reading the catalog's key, if the caller may not do that.
+	denial error
 	// expected is the digest of the source's rows and index keys.
 	expected digest
 	// written and rowsWritten are set once a write of any key, or of a row, was attempted.
@@ -101,7 +102,7 @@ func (g *Guard) markAround(ctx context.Context, op model.Op, write func() error)
 		return err
 	}
 	// An empty store has to stay empty if it refuses the write.
-	if t := g.tables[k.table]; t != nil && t.current != nil {
+	if t := g.tables[k.table]; t != nil && (t.current != nil || t.denial != nil) {
 		if err := g.mark(ctx, k); err != nil {
 			return err
 		}
@@ -143,6 +144,9 @@ func (g *Guard) commit(
 	ctx context.Context, compares []model.Compare, ops []model.Op, writes map[string][]keyWrite,
 ) (succeeded bool, _ error) {
 	for {
+		if err := g.checkRights(writes); err != nil {
+			return false, err
+		}
 		txn, catalogs := g.withMarks(compares, ops, writes)
 		result, err := g.db.Txn(ctx, txn)
 		if err != nil && !g.isDenied(err) {
@@ -170,6 +174,18 @@ func (g *Guard) commit(
 	}
 }
 
+// checkRights refuses writes that could invalidate the indexes of a catalog that the caller can't read.
+func (g *Guard) checkRights(writes map[string][]keyWrite) error {
+	for _, name := range slices.Sorted(maps.Keys(writes)) {
+		t := g.tables[name]
+		if t != nil && t.denial != nil && (t.source != nil || slices.ContainsFunc(writes[name], keyWrite.isContent)) {
+			return fmt.Errorf("%s may be a table with indexes; grant the rights to read and write the key %s: %w",
+				name, catalogKey(name), t.denial)
+		}
+	}
+	return nil
+}
+
 // withMarks returns the transaction to send, and the catalogs that it puts.
 func (g *Guard) withMarks(
 	compares []model.Compare, ops []model.Op, writes map[string][]keyWrite,
@@ -183,7 +199,7 @@ func (g *Guard) withMarks(
 		if t == nil {
 			t = new(table)
 		}
-		if t.hidden {
+		if t.denial != nil {
 			continue
 		}
 		key := catalogKey(name)
@@ -201,7 +217,7 @@ func (g *Guard) withMarks(
 	compares = slices.DeleteFunc(slices.Clone(compares), func(c model.Compare) bool {
 		k := splitKey(c.Key)
 		t := g.tables[k.table]
-		return merged[string(c.Key)] || k.isCatalog() && t != nil && t.source != nil && !t.hidden
+		return merged[string(c.Key)] || k.isCatalog() && t != nil && t.source != nil && t.denial == nil
 	})
 	ops = slices.DeleteFunc(slices.Clone(ops), func(op model.Op) bool { return merged[string(op.Key)] })
 	return model.If(append(compares, unchanged...)...).Then(append(ops, marks...)...), catalogs
@@ -244,12 +260,15 @@ func (g *Guard) refresh(ctx context.Context, name string) (changed bool, _ error
 	if t == nil {
 		t = new(table)
 	}
-	if t.revision == item.ModRevision && t.hidden == hidden {
+	if t.revision == item.ModRevision && (t.denial != nil) == hidden {
 		return false, nil
 	}
 	t.current = recognize(item)
 	t.revision = item.ModRevision
-	t.hidden = hidden
+	t.denial = nil
+	if hidden {
+		t.denial = err
+	}
 	g.tables[name] = t
 	return true, nil
 }
