@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
 func readyAt(generation int) string {
@@ -176,5 +177,39 @@ func TestRestoreRefusesRowsWhoseCatalogItCannotRead(t *testing.T) {
 			require.ErrorContains(t, err, "t/catalog")
 			require.Empty(t, s.read("t/row/"))
 		})
+	}
+}
+
+func TestALargeTableIsNeverReadyAfterAConcurrentWrite(t *testing.T) {
+	for _, write := range []string{"put", "delete"} {
+		// The write precedes one of the steps that follow the refused comparison. The restore crashes after that step.
+		for step := 1; step <= 2; step++ {
+			withTableStore(t, fmt.Sprint(write, step), 1, func(t *testing.T, s *tableStore) {
+				rows := table.New[string, int]("t").On(s.Store)
+				var steps int
+				var refused bool
+				s.intercept = func(txn model.Txn) error {
+					if slices.ContainsFunc(txn.Compares, func(c model.Compare) bool { return c.Interval }) {
+						refused = true
+						return model.ErrTooLarge
+					}
+					if refused {
+						steps++
+					}
+					switch {
+					case steps > step:
+						return errors.New("crash")
+					case steps < step:
+						return nil
+					case write == "put":
+						return rows.Put(t.Context(), "x", 1)
+					}
+					return rows.Delete(t.Context(), "0")
+				}
+				_, err := backup.Restore(t.Context(), s, strings.NewReader(s.file), backup.Options{})
+				require.ErrorContains(t, err, "crash")
+				require.Contains(t, s.read("t/catalog"), `"rebuild":true`)
+			})
+		}
 	}
 }

@@ -66,7 +66,7 @@ type Index struct {
 	// Rebuild means that a restore or an undo has invalidated the index. Its next user builds it.
 	Rebuild bool `json:"rebuild,omitempty"`
 	// Invalid means that a Building index has to start over, as if it were Unbuilt. Its state only keeps
-	// the writers of release 5f15072 checking uniqueness.
+	// the writers of release 5f15072 checking uniqueness. Newer writers put the index's guard key.
 	Invalid bool `json:"invalid,omitempty"`
 }
 
@@ -89,6 +89,15 @@ func (x Index) Maintained() bool { return x.State == Ready || x.State == Buildin
 
 // Built reports whether every row either has its entries or is pending.
 func (x Index) Built() bool { return x.State == Ready || x.State == Building && x.Lagging }
+
+func (c Catalog) hasInvalid() bool {
+	for _, x := range c.Indexes {
+		if x.Invalid {
+			return true
+		}
+	}
+	return false
+}
 
 // With returns a copy in which the named index has this record.
 func (c Catalog) With(name string, x Index) Catalog {

@@ -209,7 +209,8 @@ func (g *Guard) withMarks(
 			continue
 		}
 		merged[string(key)] = true
-		if t.current == nil || !bytes.Equal(next.data, t.current.data) {
+		// Putting an unchanged catalog stops the unmarkInSteps of another Guard.
+		if t.current == nil || !bytes.Equal(next.data, t.current.data) || next.hasInvalid() {
 			marks = append(marks, model.Put(key, next.data))
 			catalogs[t] = next
 		}

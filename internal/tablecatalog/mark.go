@@ -54,9 +54,7 @@ func marked(current, source *stored) Catalog {
 			other := indexes[name]
 			switch {
 			case c == current && x.Maintained() && x.Unique:
-				x = Index{
-					State: Building, Generation: x.Generation, Definition: x.Definition, Rebuild: true, Invalid: true,
-				}
+				x = invalidated(x)
 			case other.Invalid && other.Generation >= x.Generation:
 				x = other
 			case x.Maintained() || other.Rebuild:
@@ -68,6 +66,10 @@ func marked(current, source *stored) Catalog {
 	}
 	merged.Indexes = indexes
 	return merged
+}
+
+func invalidated(x Index) Index {
+	return Index{State: Building, Generation: x.Generation, Definition: x.Definition, Rebuild: true, Invalid: true}
 }
 
 // coverGeneration raises the generation of an unbuilt index to that of one of its keys, so that no

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -66,21 +65,44 @@ func (g *Guard) unmark(ctx context.Context, name string, t *table) error {
 	if !errors.Is(err, model.ErrTooLarge) && !errors.Is(err, model.ErrUnsupported) {
 		return err
 	}
-	// No transaction can compare the whole table, so look for a concurrent write afterwards.
-	result, err := g.repeat(ctx, model.If(sameCatalog).Then(put))
-	if err == nil && result.Revision > found.revision+1 {
-		found, err = g.readContent(ctx, name)
-	}
-	if err == nil && found.digest == t.expected {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), remarkTimeout)
-	defer cancel()
-	return errors.Join(err, g.mark(ctx, tableKey{table: name}))
+	return g.unmarkInSteps(ctx, name, t, next, found)
 }
 
-// remarkTimeout limits putting a mark back, which is attempted even after the caller has canceled.
-const remarkTimeout = 5 * time.Second
+// unmarkInSteps stores next as the catalog of a table that no transaction can compare as a whole. It first
+// makes the indexes Invalid. From then on a writer either maintains them, as release 5f15072 does, or puts
+// their guard keys, so comparing those is enough. The indexes stay marked until the last step.
+func (g *Guard) unmarkInSteps(ctx context.Context, name string, t *table, next Catalog, found content) error {
+	key := catalogKey(name)
+	interim := t.current.Catalog
+	var untouched []model.Compare
+	for _, index := range slices.Sorted(maps.Keys(next.Indexes)) {
+		if x := next.Indexes[index]; x != interim.Indexes[index] {
+			interim = interim.With(index, invalidated(x))
+			guard := fmt.Appendf(nil, "%s/index/%s/%d/guard", name, index, x.Generation)
+			untouched = append(untouched, model.ModRevision(guard).Less(found.revision+1))
+		}
+	}
+	replace := func(revision model.Revision, data []byte) model.Txn {
+		return model.If(model.ModRevision(key).Equals(revision)).Then(model.Put(key, data))
+	}
+	result, err := g.repeat(ctx, replace(t.revision, interim.Marshal()))
+	if err != nil || !result.Succeeded {
+		return err
+	}
+	if result.Revision > found.revision+1 {
+		if found, err = g.readContent(ctx, name); err != nil {
+			return err
+		}
+	}
+	if found.digest == t.expected {
+		last, err := g.repeat(ctx, replace(result.Revision, encodeLike(next, t.source).data).If(untouched...))
+		if err != nil || last.Succeeded {
+			return err
+		}
+	}
+	_, err = g.repeat(ctx, replace(result.Revision, t.current.data))
+	return err
+}
 
 // content describes the rows and index keys of a table in the store.
 type content struct {

@@ -101,7 +101,7 @@ func (k indexKeys) marks() string { return string(k) + "new/" }
 func (k indexKeys) progress() []byte         { return []byte(k + "scan") }
 func (k indexKeys) releasedProgress() []byte { return []byte(k + "build") }
 
-// guard makes the writers conflict that enforce an unbuilt unique index.
+// guard makes the writers conflict that enforce an unbuilt unique index. See also touchInvalid.
 func (k indexKeys) guard() []byte { return []byte(k + "guard") }
 
 // join returns prefix followed by an encoded key.

@@ -117,5 +117,5 @@ func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item) error {
 	if err != nil {
 		return err
 	}
-	return t.writeRow(tx, item.Key, data, item.Lease, changes)
+	return t.writeRow(tx, c, item.Key, data, item.Lease, changes)
 }

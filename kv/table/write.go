@@ -52,7 +52,7 @@ func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) erro
 	if err != nil {
 		return err
 	}
-	return t.writeRow(tx, storeKey, data, lease, changes)
+	return t.writeRow(tx, c, storeKey, data, lease, changes)
 }
 
 // encode returns the bytes of a row. If stored is not nil, they include its fields that V lacks.
@@ -152,7 +152,19 @@ func (t *core) leaseFor(
 	return lease, nil
 }
 
-func (t *core) writeRow(tx *txn.Tx, storeKey, data []byte, lease model.LeaseID, changes []entryChange) error {
+// touchInvalid tells a restore or an undo that is checking the table that its indexes have missed a write.
+func (t *core) touchInvalid(tx *txn.Tx, c catalog) {
+	for name, r := range c.Indexes {
+		if r.Invalid {
+			putMetadata(tx, t.indexKeys(name, r.Generation).guard(), nil)
+		}
+	}
+}
+
+func (t *core) writeRow(
+	tx *txn.Tx, c catalog, storeKey, data []byte, lease model.LeaseID, changes []entryChange,
+) error {
+	t.touchInvalid(tx, c)
 	tx.PutWith(storeKey, data, model.PutOptions{Lease: lease})
 	for _, change := range changes {
 		if !change.pending {
@@ -207,6 +219,7 @@ func (t *core) delete(tx *txn.Tx, storeKey []byte) error {
 			tx.Delete(change.markKey())
 		}
 	}
+	t.touchInvalid(tx, c)
 	tx.Delete(storeKey)
 	if !c.TTL {
 		return nil
