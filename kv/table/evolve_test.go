@@ -340,3 +340,19 @@ func TestCustomCodecsAreToldApart(t *testing.T) {
 		require.ErrorIs(t, with(secondCodec{}).Put(ctx, "b", 1), table.ErrEncodingMismatch)
 	})
 }
+
+func TestACountReportsAChangedFunctionOutsideTheSample(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		v1 := table.New[int, user]("users")
+		table.Index(v1, "email", email)
+		require.NoError(t, kv.Update(ctx, store, func(tx *kv.Tx) error {
+			for i := range 300 {
+				v1.Put(tx, i, user{})
+			}
+			v1.Put(tx, 150, user{Email: "A"})
+			return nil
+		}))
+		_, err := table.Index(table.New[int, user]("users"), "email", lowerEmail).Where("A").Count(ctx, store)
+		require.ErrorIs(t, err, table.ErrIndexMismatch)
+	})
+}

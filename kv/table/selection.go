@@ -75,6 +75,9 @@ func (q selection) count(from source) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	if err := q.checkCounted(from.untracked(), v); err != nil {
+		return 0, err
+	}
 	var c catalog
 	if !q.table.stateAt(from).rowsOnly.Load() {
 		if c, err = q.table.readCatalog(from); err != nil && !errors.Is(err, errBadCatalog) {
@@ -101,6 +104,32 @@ func (q selection) count(from source) (int, error) {
 		count += len(slices.DeleteFunc(expired, func(is bool) bool { return is }))
 	}
 	return count, nil
+}
+
+// checkedPerCount is how many index entries a count compares with their rows.
+const checkedPerCount = 8
+
+// checkCounted fails if one of the first selected index entries disagrees with its row.
+func (q selection) checkCounted(from source, v *view) error {
+	if q.index == nil {
+		return nil
+	}
+	r := queryRun{selection: q, source: from, view: v}
+	for entries, err := range from.scan(model.RangeOptions{From: v.From, To: v.To, Limit: checkedPerCount}) {
+		if err != nil {
+			return err
+		}
+		matches, err := r.matches(entries)
+		if err != nil {
+			return err
+		}
+		for _, m := range matches {
+			if errors.Is(m.err, ErrIndexMismatch) {
+				return m.err
+			}
+		}
+	}
+	return nil
 }
 
 // run calls visit for each match until it returns false. expected is the number of matches that visit
