@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 
@@ -33,7 +34,12 @@ func (c *Codec) KeepUnknown(stored, updated []byte) ([]byte, error) {
 	if err != nil {
 		knownTree = storedTree
 	}
-	if !merge(p, storedTree, knownTree, result) {
+	var m merger
+	kept := m.merge(p, storedTree, knownTree, result)
+	if m.err != nil {
+		return nil, m.err
+	}
+	if !kept {
 		return updated, nil
 	}
 	merged := c.format.write(result)
@@ -77,9 +83,15 @@ func (p *plan) tree(data []byte, v reflect.Value) (_ *node, err error) {
 	return p.format.parse(data), nil
 }
 
+// merger copies unknown fields from one tree to another.
+type merger struct {
+	// err is set if a field would be lost or misplaced.
+	err error
+}
+
 // merge adds the unknown fields of stored to updated, and reports whether there were any.
 // known is what this program would have written for stored, had it changed nothing.
-func merge(p *plan, stored, known, updated *node) (kept bool) {
+func (m *merger) merge(p *plan, stored, known, updated *node) (kept bool) {
 	if stored == nil || stored.shape != updated.shape || stored.shape == shapeScalar {
 		return false
 	}
@@ -89,30 +101,50 @@ func merge(p *plan, stored, known, updated *node) (kept bool) {
 	p = p.indirect()
 	switch {
 	case p.form == formStruct && stored.shape == shapeMap:
-		return mergeStruct(p, stored, known, updated)
+		return m.mergeStruct(p, stored, known, updated)
 	case p.isCustomStruct() && stored.shape == shapeMap:
-		return mergeCustom(p, stored, known, updated)
+		return m.mergeCustom(p, stored, known, updated)
 	case p.form == formStruct:
 		for i := range min(len(p.fields), len(stored.children), len(known.children), len(updated.children)) {
-			kept = merge(p.fields[i].plan, stored.children[i], known.children[i], updated.children[i]) || kept
+			kept = m.merge(p.fields[i].plan, stored.children[i], known.children[i], updated.children[i]) || kept
 		}
 	case p.form == formMap:
 		storedByKey := byKey(stored)
 		knownByKey := byKey(known)
 		for _, child := range updated.children {
-			kept = merge(p.elem, storedByKey[child.name], knownByKey[child.name], child) || kept
+			kept = m.merge(p.elem, storedByKey[child.name], knownByKey[child.name], child) || kept
 		}
 	case p.form == formList && !p.elem.exact():
-		for to, from := range matchElements(p.elem.indirect(), known.children, updated.children) {
-			if from != unmatched && from < len(stored.children) {
-				kept = merge(p.elem, stored.children[from], known.children[from], updated.children[to]) || kept
-			}
+		return m.mergeList(p, stored, known, updated)
+	}
+	return kept
+}
+
+func (m *merger) mergeList(p *plan, stored, known, updated *node) (kept bool) {
+	matches, doubtful := matchElements(p.elem.indirect(), known.children, updated.children)
+	for _, from := range doubtful {
+		if from < len(stored.children) && hasUnknown(p.elem, stored.children[from], known.children[from]) {
+			m.err = fmt.Errorf("an element of a %v has fields that this program lacks, and may have been either "+
+				"changed or replaced; declare those fields, or put the row after each removal and each change of a "+
+				"field", p.typ)
+			return false
+		}
+	}
+	for to, from := range matches {
+		if from != unmatched && from < len(stored.children) {
+			kept = m.merge(p.elem, stored.children[from], known.children[from], updated.children[to]) || kept
 		}
 	}
 	return kept
 }
 
-func mergeStruct(p *plan, stored, known, updated *node) (kept bool) {
+// hasUnknown reports whether stored has fields that p lacks.
+func hasUnknown(p *plan, stored, known *node) bool {
+	var m merger
+	return m.merge(p, stored, known, p.format.parse(p.format.write(known))) || m.err != nil
+}
+
+func (m *merger) mergeStruct(p *plan, stored, known, updated *node) (kept bool) {
 	var unknown []*node
 	for _, child := range stored.children {
 		if p.lookup(child.name) == nil && (p.privateKey == "" || child.name != p.privateKey) {
@@ -124,7 +156,7 @@ func mergeStruct(p *plan, stored, known, updated *node) (kept bool) {
 	updatedFields := byField(p, updated)
 	for _, child := range updated.children {
 		if f := p.lookup(child.name); f != nil {
-			kept = merge(f.plan, storedFields[f], knownFields[f], child) || kept
+			kept = m.merge(f.plan, storedFields[f], knownFields[f], child) || kept
 		}
 	}
 	keepsAlias := slices.ContainsFunc(unknown, func(n *node) bool { return n.key[0] == aliasMark })
@@ -134,7 +166,7 @@ func mergeStruct(p *plan, stored, known, updated *node) (kept bool) {
 			continue
 		}
 		empty := &node{shape: shapeMap, key: old.key}
-		if knownFields[f] == nil && f.plan.form == formStruct && merge(f.plan, old, new(node), empty) {
+		if knownFields[f] == nil && f.plan.form == formStruct && m.merge(f.plan, old, new(node), empty) {
 			// The struct wasn't cleared. It is omitted because all of its content is unknown.
 			updated.children = append(updated.children, empty)
 			kept = true
@@ -148,7 +180,7 @@ func mergeStruct(p *plan, stored, known, updated *node) (kept bool) {
 }
 
 // mergeCustom merges a struct whose methods write a map. A key is unknown if they neither write nor read it.
-func mergeCustom(p *plan, stored, known, updated *node) (kept bool) {
+func (m *merger) mergeCustom(p *plan, stored, known, updated *node) (kept bool) {
 	original := p.format.write(updated)
 	merged := p.format.parse(original)
 	knownByKey := byKey(known)
@@ -158,7 +190,7 @@ func mergeCustom(p *plan, stored, known, updated *node) (kept bool) {
 		f := p.lookup(child.name)
 		target := mergedByKey[child.name]
 		if f != nil && target != nil {
-			kept = merge(f.plan, child, knownByKey[child.name], target) || kept
+			kept = m.merge(f.plan, child, knownByKey[child.name], target) || kept
 		} else if f == nil && target == nil && knownByKey[child.name] == nil {
 			unknown = append(unknown, child)
 		}
