@@ -191,6 +191,7 @@ func (d *decoder) custom(p *plan, v reflect.Value) (err error) {
 	if _, err := t.Read(d.rest); err == nil && t.Kind == msgpackscan.Map && p.indirect().isCustomStruct() {
 		d.unknown = true
 	}
+	d.unknown = d.unknown || p.indirect().isCustomContainer()
 	if err := d.borrow().DecodeValue(v); err != nil {
 		return err
 	}

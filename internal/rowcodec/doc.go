@@ -13,5 +13,6 @@
 //   - A type with its own pair of marshaling methods must encode the same again, and must not lose an
 //     exported field.
 //
-// Unmarshaling methods do their own range checks. Unknown fields are kept for them only if they write a map.
+// Unmarshaling methods do their own range checks. Unknown fields are kept for them only if they write a struct
+// as a map, or the elements of a slice or map in the default way.
 package rowcodec

@@ -102,6 +102,12 @@ func (p *plan) indirect() *plan {
 
 func (p *plan) isCustomStruct() bool { return p.form == formCustom && p.typ.Kind() == reflect.Struct }
 
+// isCustomContainer reports whether p is a slice, array or map of structs that has marshaling methods.
+func (p *plan) isCustomContainer() bool {
+	return p.form == formCustom && p.typ.Kind() != reflect.Pointer && p.elem != nil &&
+		p.elem.indirect().typ.Kind() == reflect.Struct
+}
+
 // exact reports whether values always read back ==.
 func (p *plan) exact() bool {
 	return p.form == formString || p.form == formInt || p.form == formUint || p.form == formBool

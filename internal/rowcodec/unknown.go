@@ -60,7 +60,8 @@ func findUnknownJSON(p *plan, data []byte) error {
 		known++
 		return findUnknownJSON(p, part)
 	})
-	if err != nil || known < count || data[0] == '{' && p.indirect().isCustomStruct() {
+	if err != nil || known < count || data[0] == '{' && p.indirect().isCustomStruct() ||
+		p.indirect().isCustomContainer() {
 		return errUnknownField
 	}
 	return nil
@@ -92,6 +93,12 @@ type merger struct {
 // merge adds the unknown fields of stored to updated, and reports whether there were any.
 // known is what this program would have written for stored, had it changed nothing.
 func (m *merger) merge(p *plan, stored, known, updated *node) (kept bool) {
+	if stored != nil && stored.shape != updated.shape && stored.shape != shapeScalar && updated.shape != shapeScalar {
+		if unknown, _ := p.decode(p.format.write(stored), p.zero()); unknown && p.indirect().form == formStruct {
+			m.err = fmt.Errorf("the stored %v has fields that this program lacks, and differs in the option "+
+				"as_array; declare it as the program that wrote the row does", p.typ)
+		}
+	}
 	if stored == nil || stored.shape != updated.shape || stored.shape == shapeScalar {
 		return false
 	}
@@ -104,6 +111,8 @@ func (m *merger) merge(p *plan, stored, known, updated *node) (kept bool) {
 		return m.mergeStruct(p, stored, known, updated)
 	case p.isCustomStruct() && stored.shape == shapeMap:
 		return m.mergeCustom(p, stored, known, updated)
+	case p.isCustomContainer():
+		return m.mergeContainer(p, stored, known, updated)
 	case p.form == formStruct:
 		for i := range min(len(p.fields), len(stored.children), len(known.children), len(updated.children)) {
 			kept = m.merge(p.fields[i].plan, stored.children[i], known.children[i], updated.children[i]) || kept
@@ -166,8 +175,8 @@ func (m *merger) mergeStruct(p *plan, stored, known, updated *node) (kept bool) 
 			continue
 		}
 		empty := &node{shape: shapeMap, key: old.key}
-		if knownFields[f] == nil && f.plan.form == formStruct && m.merge(f.plan, old, new(node), empty) {
-			// The struct wasn't cleared. It is omitted because all of its content is unknown.
+		if f.plan.form == formStruct && m.merge(f.plan, old, new(node), empty) {
+			// The struct is omitted because its known fields are empty.
 			updated.children = append(updated.children, empty)
 			kept = true
 		} else if keepsAlias {
@@ -193,10 +202,73 @@ func (m *merger) mergeCustom(p *plan, stored, known, updated *node) (kept bool) 
 			kept = m.merge(f.plan, child, knownByKey[child.name], target) || kept
 		} else if f == nil && target == nil && knownByKey[child.name] == nil {
 			unknown = append(unknown, child)
+		} else if f == nil {
+			kept = mergeUntyped(child, knownByKey[child.name], target) || kept
 		}
+	}
+	// The methods may read a key that they no longer write, such as a former name.
+	areRead := func(keys ...*node) bool {
+		with := &node{shape: shapeMap, children: slices.Concat(keys, updated.children)}
+		return !p.decodeAlike(original, p.format.write(with))
+	}
+	if len(unknown) > 0 && areRead(unknown...) {
+		unknown = slices.DeleteFunc(unknown, func(n *node) bool { return areRead(n) })
 	}
 	merged.children = slices.Concat(unknown, merged.children)
 	if !kept && len(unknown) == 0 || !p.decodeAlike(original, p.format.write(merged)) {
+		return false
+	}
+	updated.children = merged.children
+	return true
+}
+
+// mergeUntyped merges nested maps that a method writes, whose Go type is not known.
+func mergeUntyped(stored, known, updated *node) (kept bool) {
+	if known == nil || updated == nil || stored.shape != shapeMap || updated.shape != shapeMap {
+		return false
+	}
+	knownByKey := byKey(known)
+	updatedByKey := byKey(updated)
+	for _, child := range stored.children {
+		if knownByKey[child.name] == nil && updatedByKey[child.name] == nil {
+			updated.children = append(updated.children, child)
+			kept = true
+		} else {
+			kept = mergeUntyped(child, knownByKey[child.name], updatedByKey[child.name]) || kept
+		}
+	}
+	return kept
+}
+
+// mergeContainer merges a slice or map whose methods encode it as if it had none.
+func (m *merger) mergeContainer(p *plan, stored, known, updated *node) (kept bool) {
+	plain := *p
+	plain.form = formList
+	if p.key != nil {
+		plain.form = formMap
+	}
+	if (plain.form == formMap) != (stored.shape == shapeMap) {
+		return false
+	}
+	// The methods may reorder the elements, so known is derived from each stored one.
+	aligned := &node{shape: stored.shape}
+	for _, child := range stored.children {
+		value := p.elem.zero()
+		_, err := p.elem.decode(p.format.write(child), value)
+		data := encodingOf(p.elem, value)
+		if err != nil || data == nil {
+			return false
+		}
+		element := p.format.parse(data)
+		element.name = child.name
+		aligned.children = append(aligned.children, element)
+	}
+	if slices.ContainsFunc(known.children, func(n *node) bool { return hasUnknown(p.elem, n, n) }) {
+		return false // The methods use names of their own.
+	}
+	original := p.format.write(updated)
+	merged := p.format.parse(original)
+	if !m.merge(&plain, stored, aligned, merged) || !p.decodeAlike(original, p.format.write(merged)) {
 		return false
 	}
 	updated.children = merged.children

@@ -1,10 +1,12 @@
 package rowcodec
 
 import (
+	"encoding/json"
 	"reflect"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/vmihailenco/msgpack/v5"
 )
 
 // rewrite returns the row after a program has read stored and put value.
@@ -34,6 +36,8 @@ func TestUnknownFieldsSurvive(t *testing.T) {
 		{map[int]item2{1: {New: 1}, 2: {New: 2}}, map[int]item1{2: {}, 3: {}}, map[int]item2{2: {New: 2}, 3: {}}},
 		{cleared{1, 2}, optional[int]{}, cleared{0, 2}},
 		{boxed(cleared{0, 2}), optional[optional[int]]{}, boxed(cleared{0, 2})},
+		{boxed(cleared{1, 2}), optional[optional[int]]{}, boxed(cleared{0, 2})},
+		{[]item2{{1, 2, 3}}, itemList{{1, 5}}, []item2{{1, 5, 3}}},
 		{item2{1, 2, 3}, Mapped{4}, item2{4, 2, 3}},
 	} {
 		for _, f := range formats {
@@ -135,4 +139,34 @@ func TestElementsWithoutAnIDAreEditedReplacedOrRefused(t *testing.T) {
 		}
 		requireNotKept(t, f, []item2{{1, 0, 10}, {1, 1, 20}}, []item1{{1, 5}}, "changed or replaced")
 	}
+}
+
+type itemList []item1
+
+func (l *itemList) UnmarshalJSON(b []byte) error    { return json.Unmarshal(b, (*[]item1)(l)) }
+func (l *itemList) UnmarshalMsgpack(b []byte) error { return msgpack.Unmarshal(b, (*[]item1)(l)) }
+
+// wrapped writes its content under the key V, and also reads the key Old.
+type wrapped struct{ content item1 }
+
+func (w wrapped) MarshalJSON() ([]byte, error) { return json.Marshal(boxed(w.content)) }
+
+func (w *wrapped) UnmarshalJSON(b []byte) error {
+	var stored struct {
+		V   item1
+		Old int
+	}
+	err := json.Unmarshal(b, &stored)
+	w.content = stored.V
+	w.content.Count += stored.Old
+	return err
+}
+
+func TestUnknownFieldsSurviveMarshalingMethods(t *testing.T) {
+	row := rewrite(t, jsonFormat, []byte(`{"Old":1,"New":2,"V":{"ID":1,"New":3}}`), wrapped{item1{1, 5}})
+	require.JSONEq(t, `{"New":2,"V":{"ID":1,"Count":5,"New":3}}`, string(row))
+}
+
+func TestAnArrayWithoutRoomForUnknownFieldsIsRefused(t *testing.T) {
+	requireNotKept(t, msgpackFormat, struct{ A, New int }{1, 2}, Tuple{A: 1}, "as_array")
 }
