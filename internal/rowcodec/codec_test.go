@@ -260,3 +260,16 @@ func BenchmarkPlainStruct(b *testing.B) {
 		run("unmarshal-library", func() { _ = libraryUnmarshal(f, data, new(plainRow)) })
 	}
 }
+
+// partial stores only the ID of its item.
+type partial struct{ Item item1 }
+
+func (p partial) MarshalText() ([]byte, error)  { return json.Marshal(p.Item.ID) }
+func (p *partial) UnmarshalText(b []byte) error { return json.Unmarshal(b, &p.Item.ID) }
+
+func TestMethodsThatDropANestedFieldAreRefused(t *testing.T) {
+	for _, f := range formats {
+		_, err := newCodec(reflect.TypeFor[partial](), f).Marshal(&partial{item1{1, 2}})
+		require.ErrorContains(t, err, "Item.Count")
+	}
+}

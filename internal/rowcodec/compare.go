@@ -143,13 +143,8 @@ func compareSelfCoded(p *plan, written, read reflect.Value) error {
 	if reflect.DeepEqual(written.Addr().Interface(), read.Addr().Interface()) {
 		return nil
 	}
-	for _, f := range p.members {
-		kind := f.plan.typ.Kind()
-		if kind != reflect.Func && kind != reflect.Chan && f.of(read).IsZero() &&
-			compareField(f, f.of(written), f.of(read)) != nil {
-			return inField(f.goName, fmt.Errorf("the marshaling methods of %v drop it; "+
-				"store it in them, clear it, or tag it `%s:\"-\"`", p.typ, p.format))
-		}
+	if err := findDropped(p, p, written, read); err != nil {
+		return err
 	}
 	if p.privateKey == jsonKey {
 		p = planFor(p.typ, jsonFormat)
@@ -161,6 +156,22 @@ func compareSelfCoded(p *plan, written, read reflect.Value) error {
 	}
 	return fmt.Errorf("this %v would not read back as written; "+
 		"make its unmarshaling method the inverse of its marshaling method, with a pointer receiver", p.typ)
+}
+
+// findDropped fails if the methods of owner drop an exported field of p, or of a struct that is nested in it.
+func findDropped(owner, p *plan, written, read reflect.Value) error {
+	for _, f := range p.members {
+		kind := f.plan.typ.Kind()
+		if kind != reflect.Func && kind != reflect.Chan && f.of(read).IsZero() &&
+			compareField(f, f.of(written), f.of(read)) != nil {
+			return inField(f.goName, fmt.Errorf("the marshaling methods of %v drop it; "+
+				"store it in them, clear it, or tag it `%s:\"-\"`", owner.typ, p.format))
+		}
+		if err := findDropped(owner, f.plan, f.of(written), f.of(read)); err != nil {
+			return inField(f.goName, err)
+		}
+	}
+	return nil
 }
 
 // encodingOf returns the encoding of v, or nil if it has none.
