@@ -22,7 +22,8 @@ func TestAStoreOverTheOffsetLimitServesItsGroups(t *testing.T) {
 	o.commitOrders("billing", 1)
 	var puts []kv.Op
 	for i := range maxAutoOffsets {
-		puts = append(puts, kv.Put(fmt.Appendf(nil, "%sold/t%d/0", []string{offsetKeys, startKeys}[i%2], i), []byte("0")))
+		puts = append(puts,
+			kv.Put(fmt.Appendf(nil, "%sold/t%d/0", []string{offsetKeys, startKeys}[i%2], i), []byte("0")))
 	}
 	for some := range slices.Chunk(puts, savedAtOnce) {
 		_, err := o.broker.store.Txn(t.Context(), kv.Do(some...))

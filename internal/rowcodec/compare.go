@@ -151,7 +151,8 @@ func compareSelfCoded(p *plan, written, read reflect.Value) error {
 	}
 	first := encodingOf(p, written)
 	// A randomized encoding, such as an encrypted one, can't be compared.
-	if sameEncoding(p.typ, first, encodingOf(p, read)) || !read.IsZero() && !sameEncoding(p.typ, first, encodingOf(p, written)) {
+	if sameEncoding(p.typ, first, encodingOf(p, read)) ||
+		!read.IsZero() && !sameEncoding(p.typ, first, encodingOf(p, written)) {
 		return nil
 	}
 	return fmt.Errorf("this %v would not read back as written; "+

@@ -123,7 +123,8 @@ func TestQueriesIncludeTheWritesOfAVersionWithoutTheIndex(t *testing.T) {
 
 func TestAnIndexOfAReleasedProgramIsProtectedUntilPrepare(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
-		putRaw(t, store, "users/catalog", `{"format":1,"indexes":{"city":{"state":"ready","generation":1,"type":"string"}}}`)
+		putRaw(t, store, "users/catalog",
+			`{"format":1,"indexes":{"city":{"state":"ready","generation":1,"type":"string"}}}`)
 		users := newUsers()
 		require.ErrorIs(t, users.On(store).Put(ctx, "ann", user{}), table.ErrIndexMismatch)
 		require.NoError(t, table.Prepare(ctx, store, users))
@@ -259,8 +260,10 @@ func TestAnIndexIsRebuiltAfterARestoreOverItsTable(t *testing.T) {
 		require.NoError(t, store.Backup(ctx, &backup))
 		require.NoError(t, on.Put(ctx, "ann", user{Email: "b"}))
 		require.NoError(t, on.Put(ctx, "bob", user{Email: "a"}))
-		require.NoError(t, kv.Restore(ctx, store, strings.NewReader(backup.String()), kv.RestoreOptions{Overwrite: true}))
-		require.Contains(t, dump(t, store, "")["tenant/users/catalog"], `"building"`, "released writers keep checking it")
+		require.NoError(t,
+			kv.Restore(ctx, store, strings.NewReader(backup.String()), kv.RestoreOptions{Overwrite: true}))
+		require.Contains(t, dump(t, store, "")["tenant/users/catalog"], `"building"`,
+			"released writers keep checking it")
 
 		_, err := byEmail.Where("a").First(ctx, store)
 		requireDuplicate(t, err, "ann", "bob")
@@ -282,7 +285,8 @@ func TestARestoreDoesNotMakeANewerRowMigrateTwice(t *testing.T) {
 		require.NoError(t, store.Backup(ctx, &backup))
 		require.NoError(t, table.Prepare(ctx, store, prices))
 		require.NoError(t, prices.On(store).Put(ctx, "new", 200))
-		require.NoError(t, kv.Restore(ctx, store, strings.NewReader(backup.String()), kv.RestoreOptions{Overwrite: true}))
+		require.NoError(t,
+			kv.Restore(ctx, store, strings.NewReader(backup.String()), kv.RestoreOptions{Overwrite: true}))
 		require.NoError(t, table.Prepare(ctx, store, prices))
 		price, err := prices.On(store).Get(ctx, "new")
 		require.NoError(t, err)

@@ -21,7 +21,8 @@ func TestARowIsHiddenAfterDowntimeButNotDeletedByTheClock(t *testing.T) {
 		users := newUsers()
 		byEmail := table.UniqueIndex(users, "email", email)
 		for key, ttl := range map[string]time.Duration{"ann": time.Minute, "bob": time.Minute, "cy": time.Hour} {
-			require.NoError(t, users.On(cluster.Store(0)).PutWith(ctx, key, user{Email: key}, table.PutOptions{TTL: ttl}))
+			require.NoError(t,
+				users.On(cluster.Store(0)).PutWith(ctx, key, user{Email: key}, table.PutOptions{TTL: ttl}))
 		}
 		cluster.Stop(0)
 		time.Sleep(time.Minute)

@@ -190,7 +190,8 @@ func rollOut(t *testing.T, seed uint64) {
 	var step atomic.Int64
 	var workloads []func(context.Context)
 	for node := range 3 {
-		r := &replica{t: t, cluster: cluster, node: node, start: startV1, random: rand.New(rand.NewPCG(seed, uint64(node)))}
+		r := &replica{t: t, cluster: cluster, node: node, start: startV1,
+			random: rand.New(rand.NewPCG(seed, uint64(node)))}
 		deployed := int64(-1)
 		workloads = append(workloads, func(ctx context.Context) {
 			switch current := step.Load(); {

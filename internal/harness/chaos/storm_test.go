@@ -20,7 +20,8 @@ var stormy = flag.Duration("chaos.for", 10*time.Second, "how long TestShort brin
 // TestShort is a run of the command, short: a storm or two with a fresh seed.
 func TestShort(t *testing.T) {
 	t.Parallel()
-	o, err := parse([]string{"-writers", "3", "-for", stormy.String(), "-dir", filepath.Join(t.TempDir(), "run")}, os.Stderr)
+	o, err := parse([]string{"-writers", "3", "-for", stormy.String(),
+		"-dir", filepath.Join(t.TempDir(), "run")}, os.Stderr)
 	require.NoError(t, err)
 	var out bytes.Buffer
 	o.program, o.out = program, &out

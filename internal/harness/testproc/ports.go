@@ -82,7 +82,8 @@ func (r *Reservation) lock(n int, offsets []int) error {
 }
 
 func allowed(port int) bool {
-	return port < endPort && !slices.ContainsFunc(fixedPorts, func(r [2]int) bool { return r[0] <= port && port < r[1] })
+	return port < endPort &&
+		!slices.ContainsFunc(fixedPorts, func(r [2]int) bool { return r[0] <= port && port < r[1] })
 }
 
 // Release ends the reservation.

@@ -41,7 +41,8 @@ func TestMain(m *testing.M) {
 		log.Panicf("building etcdctl: %v\n%s", err, out)
 	}
 	for _, variable := range os.Environ() { // none may lead to another cluster
-		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "ETCD") || strings.HasPrefix(name, "LEDGERKV_") {
+		name, _, _ := strings.Cut(variable, "=")
+		if strings.HasPrefix(name, "ETCD") || strings.HasPrefix(name, "LEDGERKV_") {
 			os.Unsetenv(name)
 		}
 	}

@@ -55,7 +55,8 @@ func (c *Client) consumeQueue(
 		offset = next
 		var refused *RefusedError
 		// With a valid group, Illegal is not final here: a slave may not know of a new queue yet.
-		if IsFinal(err) && !(errors.As(err, &refused) && refused.Code == remoting.Illegal && names.Group(group) == nil) {
+		if IsFinal(err) &&
+			!(errors.As(err, &refused) && refused.Code == remoting.Illegal && names.Group(group) == nil) {
 			return err
 		}
 		if err != nil {
