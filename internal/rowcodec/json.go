@@ -120,7 +120,8 @@ func checkFit(p *plan, data []byte) error {
 	return err
 }
 
-// visitParts calls visit for each known field or element of valid JSON, and counts all of them.
+// visitParts calls visit for each known field or element of valid JSON, and counts all of them. A key that
+// matches a field only by ignoring case counts twice, because it may also be an unknown field.
 func visitParts(p *plan, data []byte, visit func(*plan, []byte) error) (count int, err error) {
 	isObject := data[0] == '{' && (p.form == formStruct || p.form == formMap)
 	if !isObject && (data[0] != '[' || p.form != formList) {
@@ -136,7 +137,13 @@ func visitParts(p *plan, data []byte, visit func(*plan, []byte) error) (count in
 			if err := visit(p.elem, part); err != nil {
 				return 0, inElement(cmp.Or(string(key), strconv.Itoa(count)), err)
 			}
-		} else if f := p.lookup(unquote(key)); f != nil {
+			continue
+		}
+		name := unquote(key)
+		if f := p.lookup(name); f != nil {
+			if f.name != name {
+				count++
+			}
 			if err := visit(f.plan, part); err != nil {
 				return 0, inField(f.goName, err)
 			}

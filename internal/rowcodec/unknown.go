@@ -161,6 +161,9 @@ func (m *merger) mergeStruct(p *plan, stored, known, updated *node) (kept bool) 
 		}
 	}
 	storedFields := byField(p, stored)
+	if p.format == jsonFormat && len(storedFields)+len(unknown) < len(byKey(stored)) {
+		m.err = fmt.Errorf("the stored %v has fields whose names differ only in case; declare all of them", p.typ)
+	}
 	knownFields := byField(p, known)
 	updatedFields := byField(p, updated)
 	for _, child := range updated.children {

@@ -170,3 +170,7 @@ func TestUnknownFieldsSurviveMarshalingMethods(t *testing.T) {
 func TestAnArrayWithoutRoomForUnknownFieldsIsRefused(t *testing.T) {
 	requireNotKept(t, msgpackFormat, struct{ A, New int }{1, 2}, Tuple{A: 1}, "as_array")
 }
+
+func TestJSONNamesThatDifferInCaseAreNotMerged(t *testing.T) {
+	requireNotKept(t, jsonFormat, map[string]int{"ID": 1, "Id": 2}, Base{1}, "only in case")
+}
