@@ -283,7 +283,13 @@ func (p *plan) decodeAlike(a, b []byte) bool {
 	second := p.zero()
 	_, errA := p.decode(a, first)
 	_, errB := p.decode(b, second)
-	return errA == nil && errB == nil && reflect.DeepEqual(first.Interface(), second.Interface())
+	if errA != nil || errB != nil {
+		return false
+	}
+	// DeepEqual is false for any value with a NaN or a function.
+	return reflect.DeepEqual(first.Interface(), second.Interface()) ||
+		compare(p, first, second) == nil && compare(p, second, first) == nil &&
+			sameEncoding(p.typ, encodingOf(p, first), encodingOf(p, second))
 }
 
 // allocated reports whether decoding the present fields allocates the embedded pointers that lead to f.

@@ -2,6 +2,7 @@ package rowcodec
 
 import (
 	"encoding/json"
+	"math"
 	"reflect"
 	"testing"
 
@@ -173,4 +174,15 @@ func TestAnArrayWithoutRoomForUnknownFieldsIsRefused(t *testing.T) {
 
 func TestJSONNamesThatDifferInCaseAreNotMerged(t *testing.T) {
 	requireNotKept(t, jsonFormat, map[string]int{"ID": 1, "Id": 2}, Base{1}, "only in case")
+}
+
+type gauge box[float64]
+
+func (g *gauge) UnmarshalMsgpack(b []byte) error { return msgpack.Unmarshal(b, (*box[float64])(g)) }
+
+func TestUnknownFieldsSurviveBesideNaN(t *testing.T) {
+	stored := mustMarshal(t, msgpackFormat, map[string]float64{"V": 1, "New": 2})
+	row, err := Msgpack(reflect.TypeFor[gauge]()).KeepUnknown(stored, mustMarshal(t, msgpackFormat, gauge{math.NaN()}))
+	require.NoError(t, err)
+	require.Contains(t, string(row), "New")
 }
