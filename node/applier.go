@@ -96,6 +96,9 @@ type gate interface {
 
 // turn switches to an installed machine, and applies a batch unless the machine is in use.
 func (s *applyState) turn() (more bool) {
+	if s.r.closing.requested.Load() {
+		return false
+	}
 	s.switchMachine()
 	s.abandonMachine()
 	if g, ok := s.machine.(gate); ok {

@@ -77,6 +77,9 @@ func (r *replica) copyRecords(after, last EntryID, maxBytes int) ([]byte, error)
 // must close the reader.
 func (e *Export) OldestSnapshot(from Index) (*snapshot.Reader, error) {
 	r := e.g.r
+	if err := r.closedError(); err != nil {
+		return nil, err
+	}
 	if r.snapshots.store == nil {
 		return nil, nil
 	}

@@ -64,8 +64,12 @@ func (g *Group) usable() error {
 
 // Serving returns nil unless the data of this replica's state machine is damaged or incomplete. In
 // that case, it returns an error that wraps [ErrStateLost]. Call Serving before you read directly
-// from the state machine (see [Group.Machine]). Serving does not block.
+// from the state machine (see [Group.Machine]). If the replica was closed while its node keeps
+// running, Serving returns a *FailedError. Serving does not block.
 func (g *Group) Serving() error {
+	if err := g.r.closedError(); err != nil {
+		return err
+	}
 	if l := g.r.snapshots.lostState.Load(); l != nil {
 		return l.err
 	}
@@ -186,6 +190,9 @@ func (g *Group) Ledger() *ledger.Ledger { return g.r.ledger }
 // Record returns the committed entry at the given index of this replica's log. Its errors include
 // *ledger.CompactedError, ErrNotCommitted and *ledger.CorruptionError.
 func (g *Group) Record(index Index) (ledger.Record, error) {
+	if err := g.r.closedError(); err != nil {
+		return ledger.Record{}, err
+	}
 	// A snapshot that is being installed moves the log's base before the commit index.
 	if last := max(g.Committed(), g.r.ledger.BaseID().Index); index > last || index == 0 {
 		return ledger.Record{}, fmt.Errorf("%w: index %d, the last one is %d", ErrNotCommitted, index, last)

@@ -20,16 +20,41 @@ type Loop struct {
 	afterTurn func()
 	// woken counts the tokens of all loops of the node, for a harness; nil in a running node.
 	woken *atomic.Int64
+	// queued are the functions of betweenTurns. anyQueued saves other turns the lock.
+	queued    mailbox[func()]
+	anyQueued atomic.Bool
 }
 
 // newLoop makes a loop. The watchdog reports it if a step takes longer than timeout: promptStep,
 // deviceStep or fillStep.
 func (n *Node) newLoop(name string, timeout time.Duration, turn func() bool) *Loop {
-	l := &Loop{task: watchdog.Task{Name: name, Timeout: timeout}, wake: make(chan struct{}, 1), turn: turn}
+	l := &Loop{task: watchdog.Task{Name: name, Timeout: timeout}, wake: make(chan struct{}, 1)}
+	l.turn = func() bool {
+		if l.anyQueued.Load() {
+			l.runQueued()
+		}
+		return turn()
+	}
 	if n.opts.Manual {
 		l.woken = &n.woken
 	}
 	return l
+}
+
+// betweenTurns runs f on the loop, once any turn under way has ended. Any goroutine.
+func (l *Loop) betweenTurns(f func()) {
+	l.queued.push(f)
+	l.anyQueued.Store(true)
+	l.notify()
+}
+
+func (l *Loop) runQueued() {
+	l.anyQueued.Store(false)
+	queued := l.queued.take()
+	for _, f := range queued {
+		f()
+	}
+	clear(queued)
 }
 
 // Name returns the loop's name, such as owner-0, syncer or applier. The loop that handles snapshots

@@ -1,12 +1,10 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"math/rand/v2"
 	"path"
 	"slices"
@@ -105,7 +103,7 @@ type Node struct {
 	recognisedBy map[raft.NodeID]bool
 
 	groupsMu sync.Mutex
-	groups   atomic.Pointer[groupTable] // replaced as a whole under groupsMu
+	groups   atomic.Pointer[groupTable] // replaced as a whole by changeGroups
 	closed   bool
 	closing  sync.Once
 	// closeBegun: Close was called. An OpenGroup that is under way sees it and fails soon, as Close
@@ -442,17 +440,7 @@ func (n *Node) ownedBy(o *owner) []*replica {
 
 // addReplica publishes an opened replica to the loops. groupsMu is held.
 func (n *Node) addReplica(r *replica) {
-	old := n.groups.Load()
-	next := &groupTable{byID: map[raft.GroupID]*replica{r.opts.ID: r}, owned: make([][]*replica, len(n.owners))}
-	maps.Copy(next.byID, old.byID)
-	next.order = append(slices.Clone(old.order), r)
-	slices.SortFunc(next.order, func(a, b *replica) int { return cmp.Compare(a.opts.ID, b.opts.ID) })
-	for _, x := range next.order {
-		i := slices.Index(n.owners, x.owner)
-		next.owned[i] = append(next.owned[i], x)
-	}
-	n.groups.Store(next)
-	n.peers.loop.notify()
+	n.changeGroups(func(byID map[GroupID]*replica) { byID[r.opts.ID] = r })
 }
 
 // Group returns the open group with the given name, or nil.
@@ -537,7 +525,7 @@ func (n *Node) close() error {
 	n.snapshots.close()
 	n.runs.close()
 	for _, r := range n.replicas() {
-		if err := r.close(); err != nil {
+		if err := r.closeWithNode(); err != nil {
 			errs = append(errs, fmt.Errorf("node: closing group %q: %w", r.opts.Name, err))
 		}
 	}

@@ -97,6 +97,9 @@ func (p *provisionState) turn() (more, full bool) {
 // were any. An idle group would never notice the full disk itself.
 func (p *provisioner) removeSpares() (removed bool) {
 	for _, r := range p.node.replicas() {
+		if r.closing.requested.Load() {
+			continue
+		}
 		removed = r.ledger.RemoveSpares() || removed
 		p.loop.step()
 	}

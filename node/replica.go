@@ -39,6 +39,7 @@ type replica struct {
 	snapshots       snapshotState
 	replay          replay
 	holds           logHolds
+	closing         closeState
 
 	// Queues to the owner, and from there to the syncer.
 	proposals pendingQueue

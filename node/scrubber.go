@@ -136,6 +136,9 @@ func (s *scrubber) addTargets() {
 		have[t.scope] = true
 	}
 	for _, r := range groups.order {
+		if r.closing.requested.Load() {
+			continue
+		}
 		for _, scope := range scopesOf(&r.opts) {
 			if !have[scope] {
 				have[scope], s.nextPass = true, 0
@@ -168,7 +171,8 @@ func (s *scrubber) readPiece() (cost int) {
 	t := s.reading[0]
 	s.reading = s.reading[1:]
 	id, ofReplica := t.scope.(GroupID)
-	if stopped := ofReplica && s.node.replica(id).failed(); stopped || len(t.checks) == 0 {
+	r := s.node.replica(id)
+	if stopped := ofReplica && (r == nil || r.failed()); stopped || len(t.checks) == 0 {
 		if !stopped {
 			s.damage.endPass(t.scope)
 		}

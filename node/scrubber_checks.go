@@ -24,7 +24,8 @@ func (c *replicaChecks) forScope(scope scrubScope) func() []scrubCheck {
 	case statemachine.Scrubber:
 		return func() []scrubCheck { return []scrubCheck{scope.Scrub()} }
 	}
-	return func() []scrubCheck { return []scrubCheck{once(c.r.node.checkNodeFile), once(c.r.node.checkJournal)} }
+	n := c.r.node // the target outlives the replica
+	return func() []scrubCheck { return []scrubCheck{once(n.checkNodeFile), once(n.checkJournal)} }
 }
 
 // once makes a check that ends after one call of f, not counting calls that could not read.

@@ -105,6 +105,9 @@ func (r *replica) damagedPlaces() (n int) {
 type logDamage struct{ r *replica }
 
 func (l logDamage) Damaged(err error) {
+	if l.r.closing.requested.Load() {
+		return
+	}
 	s := l.r.node.scrubber
 	s.damage.note(l.r.opts.ID, err)
 	s.loop.notify()
@@ -120,6 +123,9 @@ func (s *scrubber) reportDamage() {
 	for _, d := range reports {
 		log := s.node.opts.Logger
 		for _, r := range s.node.replicas() {
+			if r.closing.requested.Load() {
+				continue
+			}
 			if d.scope == r.opts.ID {
 				log = r.log
 				s.node.provisioner.work.add(r) // it writes a damaged sidecar again

@@ -158,6 +158,9 @@ func (m *snapshots) returnSpace(r *replica, index raft.Index) {
 // it decides instead. If KeepBytes is set, those within that much of the log stay, as past states can
 // be replayed from them.
 func (m *snapshots) removeLargeSnapshots(r *replica) {
+	if r.closing.requested.Load() {
+		return
+	}
 	s := &r.snapshots
 	if !r.opts.defaultKeepImages || !s.shrunk() {
 		return

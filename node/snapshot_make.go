@@ -307,6 +307,9 @@ func (m *snapshots) disconnected(peer raft.NodeID) {
 // arrived tells the core of a snapshot that is complete, or of a base.
 func (m *snapshots) arrived(a snapshot.Arrival) {
 	r := m.node.replica(a.Group)
+	if r == nil || r.closing.requested.Load() {
+		return
+	}
 	if a.Meta.Base.Format > m.node.opts.Format {
 		r.log.Error("refusing a snapshot", "err", m.node.newerFormat(a.Meta.Base.Format), "from", a.From)
 		return

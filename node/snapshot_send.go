@@ -104,6 +104,9 @@ func (s *snapshotState) newOffer(to raft.NodeID, term raft.Term) (snapshot.Offer
 // sent ends an offer.
 func (m *snapshots) sent(s snapshot.Sent) {
 	r := m.node.replica(s.Group)
+	if r == nil {
+		return
+	}
 	i := slices.IndexFunc(m.sentSnapshots, func(o sentSnapshot) bool {
 		return o.peer == s.Peer && o.group == s.Group && o.until == 0
 	})
@@ -135,7 +138,9 @@ func (m *snapshots) releaseKeptLog(now raft.Monotonic) {
 			continue
 		}
 		m.sentSnapshots = slices.Delete(m.sentSnapshots, i, i+1)
-		m.keepLogForPeers(m.node.replica(o.group))
+		if r := m.node.replica(o.group); r != nil {
+			m.keepLogForPeers(r)
+		}
 	}
 }
 

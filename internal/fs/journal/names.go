@@ -35,6 +35,28 @@ func (j *FS) Rename(from, to string) error {
 	return j.rename(from, to, func() error { return j.FS.Rename(from, to) })
 }
 
+// Release makes sure that the journal holds no writes to the files below dir, and forgets those
+// files. They may then be removed through the underlying file system. It blocks on the device.
+// REQUIRES: their remaining handles are only read.
+func (j *FS) Release(dir string) error {
+	if err := j.flushErrorBelow(path.Clean(dir)); err != nil {
+		return err // a checkpoint would stop the journal for all files
+	}
+	return j.rename(dir, "", func() error { return nil })
+}
+
+// flushErrorBelow returns the error of a failed flush of a file below dir with writes in the journal.
+func (j *FS) flushErrorBelow(dir string) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for at, n := range j.inodes {
+		if err := n.broken.Load(); err != nil && n.live.Load() && below(at, dir) {
+			return *err
+		}
+	}
+	return nil
+}
+
 // rename removes or renames a file. It makes sure that the journal has no writes under either name,
 // because a file that is created under that name later is a different file. REQUIRES: no affected
 // file is in a Sync.
