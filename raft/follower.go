@@ -30,6 +30,9 @@ func (c *Core) handleLeaderMessage(m *Message, entries []Entry) error {
 			c.votePromise.extend(m)
 			answer.Lease = m.Lease
 		}
+		if c.disk.reportedStalled {
+			answer.Commit = declinesLeadership
+		}
 		answer.Quiet = c.followQuiescence(m)
 		c.send(answer)
 	case MsgSnapshot:

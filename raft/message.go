@@ -123,6 +123,7 @@ type Message struct {
 	// Commit is the leader's commit index. In a MsgAppend, Commit is capped at Last. In a
 	// MsgHeartbeat, Commit is capped at the last entry that the receiver is known to share with the
 	// leader. In a MsgReadIndexResp it is the index at which the reads may be served.
+	// In a MsgHeartbeatResp it is 1 if the sender declines leadership ([Core.DiskStalled]), or else 0.
 	Commit Index
 	// Round numbers the rounds of heartbeats that a leader sends during its term. In a MsgTransfer,
 	// Round is the round in which the leader gave up its read lease (see [Core.LeaseRead]). The

@@ -6,6 +6,10 @@ import "time"
 // PreferenceDelay.
 const maxPreferenceBackoff = 64
 
+// declinesLeadership is the Commit of a MsgHeartbeatResp whose sender would refuse to lead. Older
+// releases ignore that field, whereas they reject a message with an unknown flag.
+const declinesLeadership Index = 1
+
 // preference delays transfers to a preferred voter that can't keep leadership. It lasts across this
 // replica's terms as leader.
 type preference struct {
@@ -47,7 +51,7 @@ func (c *Core) steadySuccessor(p *peer) bool {
 func (c *Core) handOverToPreferred() {
 	var best *peer
 	for _, p := range c.peers {
-		if !c.steadySuccessor(p) {
+		if p.declines || !c.steadySuccessor(p) {
 			p.steadySince = c.now
 		}
 		if p.Voter && p.Priority > c.self.Priority && c.now.Sub(p.steadySince) >= c.cfg.PreferenceDelay &&

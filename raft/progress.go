@@ -73,6 +73,8 @@ type peer struct {
 	// declined leadership.
 	noSpace    bool
 	declinedAt Monotonic
+	// declines is true if the peer's last heartbeat response said that it would refuse to lead.
+	declines bool
 	// steadySince is the time since which the peer has been continuously reachable and caught up.
 	// It is kept up to date only while a voter has a higher priority than the leader.
 	steadySince Monotonic

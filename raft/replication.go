@@ -192,6 +192,7 @@ func (c *Core) handleHeartbeatResp(p *peer, m *Message) error {
 	}
 	p.lastContact = c.now
 	c.handlePeerSpace(p, m.Reject)
+	p.declines = m.Commit == declinesLeadership
 	if m.Round > p.ackedRound {
 		p.ackedRound = m.Round
 		c.confirmReads()
