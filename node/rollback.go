@@ -74,6 +74,8 @@ type lossWatch struct {
 	forkReportedIn raft.Term
 	// voters are the addresses in the answers to the state query. dialed are those last published.
 	voters, dialed peerAddresses
+	// askedUntil is when the state query stops waiting for each node of queryOthers.
+	askedUntil map[raft.NodeID]raft.Monotonic
 }
 
 func newLossWatch(r *replica, core *raft.Core) lossWatch {
@@ -88,7 +90,37 @@ func (w *lossWatch) applyRollbacks() {
 	if rollbacks := w.r.node.Rollbacks(); rollbacks != w.applied || w.inherited {
 		w.applied, w.inherited, w.unrecorded, w.state.VotesLost = rollbacks, false, true, true
 		w.core.ForgetVotes()
+		w.askedUntil = nil
 	}
+	if w.state.VotesLost {
+		w.queryOthers()
+	}
+}
+
+// otherAnswerTimeouts is how many election timeouts a state query waits for a node that is not known
+// to be a voter. Such a node may not run the group, and then never answers.
+const otherAnswerTimeouts = 6
+
+// queryOthers extends the state query to the peer that revealed the rollback, and to all others that
+// this process has met. The voters in the replica's own log may all be outdated.
+func (w *lossWatch) queryOthers() {
+	n := w.r.node
+	now := n.opts.Clock.Monotonic()
+	if w.askedUntil == nil {
+		w.askedUntil = map[raft.NodeID]raft.Monotonic{}
+	}
+	ids := []raft.NodeID{n.runs.lastWitness()}
+	for _, p := range n.peers.table.Load().order {
+		if n.announcedProtocol(p.id) >= recoveryProtocol {
+			ids = append(ids, p.id)
+		}
+	}
+	for _, id := range ids {
+		if _, asked := w.askedUntil[id]; !asked && id != raft.None {
+			w.askedUntil[id] = now.Add(otherAnswerTimeouts * n.opts.ElectionTimeout)
+		}
+	}
+	w.core.QueryAlso(slices.DeleteFunc(ids, func(id raft.NodeID) bool { return now >= w.askedUntil[id] }))
 }
 
 // noteState handles a changed hard state. If the core has detected a rollback by itself, the other
@@ -132,6 +164,7 @@ func (w *lossWatch) publish() {
 	dial := peerAddresses{}
 	if !w.state.VotesLost {
 		w.voters = nil
+		w.askedUntil = nil
 	}
 	if w.state.VotesLost || w.state.VoteFloor != (raft.EntryID{}) {
 		s = &lossStatus{votesLost: w.state.VotesLost, floor: w.state.VoteFloor, awaited: w.core.Status().Awaited}

@@ -44,6 +44,8 @@ type runLog struct {
 	begun bool
 	// durable is the mark that is announced; zero until this run is on disk.
 	durable runMark
+	// witness is the peer whose handshake last revealed a rollback.
+	witness raft.NodeID
 }
 
 // load reads the runs file. If it is missing or damaged, peers that remember a mark treat the
@@ -79,6 +81,7 @@ func (l *runLog) checkHello(h transport.Hello) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if at := l.file.latest(); remembered.directory == l.node.directory && !l.file.hasReached(remembered) {
+		l.witness = h.Node
 		l.rolledBack(remembered.run, fmt.Sprintf("%s remembers step %d of its run %d, which is not in its history "+
 			"up to step %d of run %d", h.Node, remembered.step, remembered.run, at.step, at.run))
 	}
@@ -114,6 +117,12 @@ func (l *runLog) rolledBack(lostRun uint64, evidence string) {
 	for _, r := range n.replicas() {
 		r.owner.work.add(r)
 	}
+}
+
+func (l *runLog) lastWitness() raft.NodeID {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.witness
 }
 
 // isPending reports whether a group has yet to record a rollback.

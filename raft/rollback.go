@@ -25,6 +25,9 @@ type stateQuery struct {
 	// votersAt.
 	voters   []NodeID
 	votersAt EntryID
+	// others are the nodes of QueryAlso. consulted are those that have at least named their voters.
+	others    []NodeID
+	consulted map[NodeID]bool
 }
 
 // ForgetVotes tells the core that the replica may have lost votes that it cast or entries that it
@@ -42,10 +45,15 @@ func (c *Core) ForgetVotes() {
 	c.beginStateQuery()
 }
 
+// QueryAlso names nodes that must answer, besides the voters, before HardState.VotesLost is cleared.
+// They may know of a configuration that this replica has lost and its old voters never received. Each
+// call replaces the previous list, and ForgetVotes empties it. The core keeps the slice.
+func (c *Core) QueryAlso(nodes []NodeID) { c.query.others = nodes }
+
 func (c *Core) beginStateQuery() {
 	c.query = stateQuery{
 		id: ReadID{Boot: c.cfg.Boot, Counter: c.query.id.Counter + 1}, answers: map[NodeID]bool{},
-		voters: c.possibleVoters(), votersAt: c.log.lastID(),
+		voters: c.possibleVoters(), votersAt: c.log.lastID(), consulted: map[NodeID]bool{},
 	}
 	c.electionDeadline = c.now
 }
@@ -67,6 +75,11 @@ func (c *Core) awaitedAnswers() []NodeID {
 	needed := slices.Clone(c.query.voters)
 	if len(needed) == 1 && needed[0] == c.cfg.ID {
 		needed = c.activeConfiguration().Configuration.Learners()
+	}
+	for _, id := range c.query.others {
+		if !c.query.consulted[id] && !slices.Contains(needed, id) {
+			needed = append(needed, id)
+		}
 	}
 	return slices.DeleteFunc(needed, func(id NodeID) bool { return id == c.cfg.ID || c.query.answers[id] })
 }
@@ -118,15 +131,22 @@ func (c *Core) handleStateQuery(m *Message) {
 
 func (c *Core) handleStateResp(m *Message) {
 	q := &c.query
-	q.answers[m.From], q.term = true, max(q.term, m.Term)
-	if q.last.Less(m.Last) {
-		q.last = m.Last
-	}
 	// Of two equal logs, the one with fewer voters knows that its last configuration is committed.
 	at, voters := m.Image.Base.ID, m.Image.Base.Configuration.Voters()
 	better := q.votersAt.Less(at) || q.votersAt == at && len(voters) < len(q.voters)
 	if len(voters) > 0 && (better || len(q.voters) == 0) {
 		q.voters, q.votersAt = voters, at
+	}
+	// A bystander only names voters. Its uncommitted entries could set a floor that no voter reaches.
+	q.consulted[m.From] = true
+	alone := slices.Equal(q.voters, []NodeID{c.cfg.ID})
+	if !alone && slices.Contains(q.others, m.From) && !slices.Contains(q.voters, m.From) {
+		c.finishStateQuery()
+		return
+	}
+	q.answers[m.From], q.term = true, max(q.term, m.Term)
+	if q.last.Less(m.Last) {
+		q.last = m.Last
 	}
 	c.finishStateQuery()
 }
