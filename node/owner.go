@@ -194,6 +194,7 @@ func (d *driver) takeMessage(in *inbound) {
 		return
 	}
 	d.loss.noteVoterAddresses(&in.message)
+	d.loss.terms.checkFollower(&in.message)
 	if in.message.Type != raft.MsgAppend || len(in.records) == 0 {
 		d.step(in.message, nil)
 		return

@@ -72,6 +72,10 @@ type lossWatch struct {
 	state      raft.HardState
 	// forkReportedIn is the last term in which this leader has reported a peer with other committed entries.
 	forkReportedIn raft.Term
+	terms          termHistory
+	// beforeSnapshot is the last committed entry from before a snapshot arrived. The snapshot may overtake
+	// the heartbeat that contradicts this entry.
+	beforeSnapshot raft.EntryID
 	// voters are the addresses in the answers to the state query. dialed are those last published.
 	voters, dialed peerAddresses
 	// askedUntil is when the state query stops waiting for each node of queryOthers.
@@ -80,6 +84,7 @@ type lossWatch struct {
 
 func newLossWatch(r *replica, core *raft.Core) lossWatch {
 	w := lossWatch{r: r, core: core, inherited: r.node.runs.isPending(r.opts.ID), state: core.Status().State}
+	w.terms = loadTermHistory(r)
 	w.publish()
 	return w
 }
@@ -144,6 +149,7 @@ func (w *lossWatch) noteState(state raft.HardState) {
 
 // endTurn runs after the turn's writes were submitted.
 func (w *lossWatch) endTurn() {
+	w.terms.update(w.state.Term)
 	if w.state.VotesLost {
 		w.publish()
 	}
@@ -215,14 +221,29 @@ const forkAdvice = "a node was probably reset to an older copy and voted before 
 // checkLeaderCommit returns an error if a heartbeat shows that the group has lost an entry that this
 // replica has committed. The replica's state then belongs to another history, and must not be served.
 func (w *lossWatch) checkLeaderCommit(m *raft.Message) error {
-	if m.Type != raft.MsgHeartbeat || m.Hint.Term == 0 || uint64(m.Hint.Index) > w.r.progress.commit.load() {
+	if m.Type == raft.MsgSnapshot {
+		w.beforeSnapshot = w.committedNear(raft.Index(w.r.progress.commit.load()))
+	}
+	if m.Type != raft.MsgHeartbeat || m.Hint.Term == 0 {
 		return nil
 	}
-	if term, err := w.r.ledger.TermAt(m.Hint.Index); err == nil && term != m.Hint.Term {
-		return fmt.Errorf("the leader %s has committed %v in place of this replica's committed entry of term %d, so "+
-			"the group has lost acknowledged writes: %s", m.From, m.Hint, term, forkAdvice)
+	for _, own := range [...]raft.EntryID{w.committedNear(m.Hint.Index), w.beforeSnapshot} {
+		if contradict(own, m.Hint) {
+			return fmt.Errorf("the leader %s has committed %v, which contradicts this replica's committed entry %v, so "+
+				"the group has lost acknowledged writes: %s", m.From, m.Hint, own, forkAdvice)
+		}
 	}
 	return nil
+}
+
+// committedNear returns the committed entry closest to an index of those whose term the log knows.
+func (w *lossWatch) committedNear(index raft.Index) raft.EntryID {
+	index = min(index, raft.Index(w.r.progress.commit.load()))
+	term, err := w.r.ledger.TermAt(index)
+	if err != nil {
+		return w.r.ledger.BaseID()
+	}
+	return raft.EntryID{Index: index, Term: term}
 }
 
 // noteRefused handles a message that the core has refused. A follower acknowledges an entry that

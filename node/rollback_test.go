@@ -235,3 +235,35 @@ func TestRolledBackNodeAsksAVoterThatItHasNeverMet(t *testing.T) {
 		require.NoError(t, n2.Group("kv").Recovering())
 	})
 }
+
+func TestLostWritesAreDetectedAfterTrimAndRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, trimmedStore())
+		c.startAll()
+		c.propose("kv", "first")
+		require.NoError(t, c.leader("kv").Transfer(testContext(t), "n1"))
+		c.caughtUp("kv")
+		time.Sleep(2 * time.Second)
+		c.stop("n3")
+		copied := c.coldCopy("n2")
+		for range 10 {
+			c.propose("kv", "lost")
+		}
+		c.stop("n2")
+		c.stop("n1")
+		c.disks["n2"] = copied
+		c.start("n2")
+		c.start("n3")
+		c.trimmed()
+		time.Sleep(time.Second)
+		c.stop("n2")
+		c.stop("n3")
+		c.start("n2")
+		c.start("n3")
+		c.propose("kv", "later")
+		require.NoError(t, c.leader("kv").Transfer(testContext(t), "n3"))
+		c.start("n1")
+		time.Sleep(5 * time.Second)
+		require.ErrorContains(t, c.nodes["n1"].Group("kv").Role().Err, "the group has lost acknowledged writes")
+	})
+}
