@@ -1,0 +1,162 @@
+package catalog
+
+import (
+	"github.com/ledgerkv/ledgerkv/internal/cluster/codec"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// The methods of this file define the formats of docs/format/cluster.md.
+
+// formatVersion is the first byte of an entry and of a snapshot.
+const formatVersion = 1
+
+// Entry returns the body of an entry with as many of the commands as fit in limit bytes, but at least one.
+func Entry(commands []Command, limit int) (body []byte, used int) {
+	for size := 8; used < len(commands); used++ {
+		size += len(codec.Encode(commands[used].Code))
+		if size > limit && used > 0 {
+			break
+		}
+	}
+	commands = commands[:used]
+	return encode(func(c *codec.Coder) { codec.Records(c, &commands) }), used
+}
+
+func encode(code func(*codec.Coder)) []byte {
+	return append([]byte{formatVersion}, codec.Encode(code)...)
+}
+
+func decode(b []byte, code func(*codec.Coder)) error {
+	if len(b) == 0 || b[0] != formatVersion {
+		return codec.ErrMalformed
+	}
+	return codec.Decode(b[1:], code)
+}
+
+func codeChange(c *codec.Coder, x *raft.MemberChange) {
+	codec.Uint(c, &x.Kind)
+	codec.String(c, &x.ID)
+	codec.String(c, &x.Address)
+	codec.Uint(c, &x.Priority)
+	codec.String(c, &x.Replaces)
+	codec.UUID(c, &x.Directory)
+	codec.Flags(c, &x.Promote, &x.Force)
+}
+
+// Code codes the fields.
+func (x *Command) Code(c *codec.Coder) {
+	codec.Optional(c, &x.Found)
+	codec.Optional(c, &x.Join)
+	codec.Optional(c, &x.Change)
+	codec.Optional(c, &x.Create)
+	codec.Optional(c, &x.Drop)
+	codec.Optional(c, &x.Register)
+	codec.Optional(c, &x.Report)
+	codec.String(c, &x.Listed)
+}
+
+// Code codes the fields.
+func (f *Founding) Code(c *codec.Coder) {
+	codec.Configuration(c, &f.Members)
+	codec.Flags(c, &f.Empty)
+}
+
+// Code codes the fields.
+func (j *Join) Code(c *codec.Coder) {
+	codec.String(c, &j.ID)
+	codec.UUID(c, &j.Directory)
+	codec.String(c, &j.Address)
+	codec.String(c, &j.Follows)
+	codec.String(c, &j.Replace)
+	codec.Flags(c, &j.Permitted)
+}
+
+// Code codes the fields.
+func (x *Change) Code(c *codec.Coder) {
+	codec.List(c, &x.Changes, codeChange)
+}
+
+// Code codes the fields.
+func (x *Create) Code(c *codec.Coder) {
+	x.Definition.Code(c)
+	x.Placement.Code(c)
+	codec.List(c, &x.Nodes, codec.String)
+	codec.Uint(c, &x.Request)
+}
+
+// Code codes the fields.
+func (r *Register) Code(c *codec.Coder) {
+	r.Definition.Code(c)
+	r.Claim.Code(c)
+	codec.Optional(c, &r.Placement)
+	codec.Flags(c, &r.Started)
+	codec.Configuration(c, &r.Members)
+}
+
+// Code codes the fields.
+func (r *Report) Code(c *codec.Coder) {
+	r.Definition.Code(c)
+	codec.Uint(c, &r.Version)
+	codec.Uint(c, &r.Since)
+	codec.Uint(c, &r.At)
+	codec.Configuration(c, &r.Members)
+	codec.List(c, &r.Passed, codec.String)
+}
+
+// Code codes the fields.
+func (s *State) Code(c *codec.Coder) {
+	codec.Uint(c, &s.Version)
+	codec.Records(c, &s.Nodes)
+	codec.Records(c, &s.Groups)
+	codec.Uint(c, &s.LastID)
+	codec.List(c, &s.Dropped, codec.Uint)
+}
+
+// Code codes the fields.
+func (n *Node) Code(c *codec.Coder) {
+	codec.String(c, &n.ID)
+	codec.UUID(c, &n.Directory)
+	codec.String(c, &n.Address)
+	codec.Uint(c, &n.Priority)
+	codec.Uint(c, &n.Role)
+	codec.String(c, &n.ReplacedBy)
+	codec.Flags(c, &n.Enrolled, &n.Unlisted, &n.IfLost)
+}
+
+// Code codes the fields.
+func (d *Definition) Code(c *codec.Coder) {
+	codec.Uint(c, &d.ID)
+	codec.String(c, &d.Name)
+	codec.Flags(c, &d.Machine)
+	codec.Uint(c, &d.SegmentSize)
+}
+
+// Code codes the fields.
+func (p *Placement) Code(c *codec.Coder) {
+	codec.Uint(c, &p.Replicas)
+	codec.String(c, &p.Settings)
+}
+
+// Code codes the fields.
+func (g *Group) Code(c *codec.Coder) {
+	g.Definition.Code(c)
+	codec.Optional(c, &g.Placement)
+	codec.Uint(c, &g.Request)
+	codec.Flags(c, &g.Active, &g.Initial, &g.Imported, &g.Dropped)
+	codec.Configuration(c, &g.Members)
+	codec.Uint(c, &g.At)
+	codec.Records(c, &g.Goals)
+	codec.Records(c, &g.Claims)
+}
+
+// Code codes the fields.
+func (g *Goal) Code(c *codec.Coder) {
+	codec.Uint(c, &g.Version)
+	codeChange(c, &g.MemberChange)
+}
+
+// Code codes the fields.
+func (x *Claim) Code(c *codec.Coder) {
+	codec.String(c, &x.Node)
+	codec.Uint(c, &x.Number)
+}

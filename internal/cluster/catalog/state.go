@@ -1,0 +1,306 @@
+// Package catalog is a cluster's replicated record of its nodes and groups (docs/adr/0015).
+//
+// A [State] changes only by [Command]s, which a [Machine] applies. [State.Plan] says which membership
+// changes bring a group closer to the catalog. The package has no clock, goroutine or I/O; package node
+// runs it.
+package catalog
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+const (
+	// GroupID is reserved for the catalog's own Raft group.
+	GroupID raft.GroupID = 0x4c4b5643_41544c47
+	// MaxNodes limits the nodes that are not removed. The members of a group must fit in one entry.
+	MaxNodes = 128
+	// MaxGroups limits the groups that exist at one time.
+	MaxGroups = 16384
+	// MaxSettingsBytes limits Placement.Settings.
+	MaxSettingsBytes = 1024
+
+	maxRemovedNodes  = 1024
+	maxDroppedGroups = 1 << 16
+)
+
+// Role is what a node is meant to be in the groups that it belongs to.
+type Role uint8
+
+// The roles, in ascending order of rights.
+const (
+	Removed Role = iota
+	Learner
+	Voter
+)
+
+// State is the content of the catalog. A State that a Machine has published never changes.
+type State struct {
+	// Version is the index of the last command.
+	Version uint64
+	// Nodes is in the order of joining.
+	Nodes []Node
+	// Groups is sorted by ID. Nodes with different settings can declare several groups with one ID.
+	Groups []Group
+	// LastID is the highest ID that the catalog has chosen.
+	LastID raft.GroupID
+	// Dropped are the tombstones of groups that were created at run time and have no replica any more.
+	Dropped []raft.GroupID
+}
+
+// Node is a node with one data directory.
+type Node struct {
+	ID        raft.NodeID
+	Directory [16]byte
+	Address   string
+	Priority  uint16
+	Role      Role
+	// Enrolled is set if the node was added to the cluster as a whole, not group by group.
+	Enrolled bool
+	// Unlisted is set until a first member has claimed the groups that it had before the catalog began.
+	Unlisted bool
+	// ReplacedBy takes this node's place in every group. With IfLost, it waits while this node is reachable.
+	ReplacedBy raft.NodeID
+	IfLost     bool
+}
+
+// Definition is the part of a group's settings that never changes.
+type Definition struct {
+	ID          raft.GroupID
+	Name        string
+	Machine     bool
+	SegmentSize uint64
+}
+
+// Placement describes a group that was created at run time. It is immutable.
+type Placement struct {
+	// Replicas is the intended number of voters, or 0 for a group on all nodes.
+	Replicas uint16
+	// Settings belong to the program that opens the replicas.
+	Settings string
+}
+
+// Group is a group, and the way from its members to the intended ones.
+type Group struct {
+	Definition
+	// Placement is nil for a group that the nodes' settings declare.
+	Placement *Placement
+	// Request identifies the call that has created the group.
+	Request uint64
+	// Active is set once the first members are fixed. Initial is set while Members are those first members.
+	Active, Initial bool
+	// Imported is set for a group that is older than the catalog, until its leader has reported.
+	Imported bool
+	Dropped  bool
+	// Members are the committed members as of the group's entry At. The slice is never modified.
+	Members raft.Configuration
+	At      raft.Index
+	Goals   []Goal
+	Claims  []Claim
+}
+
+// Goal is a membership change that a group has yet to make. Goals of one version are made together.
+type Goal struct {
+	Version uint64
+	raft.MemberChange
+}
+
+// Claim is the random number with which a node has registered its replica.
+type Claim struct {
+	Node   raft.NodeID
+	Number uint64
+}
+
+func (s *State) clone() *State {
+	clone := *s
+	clone.Nodes = slices.Clone(s.Nodes)
+	clone.Groups = slices.Clone(s.Groups)
+	clone.Dropped = slices.Clip(s.Dropped)
+	for i := range clone.Groups {
+		g := &clone.Groups[i]
+		g.Goals = slices.Clone(g.Goals)
+		g.Claims = slices.Clone(g.Claims)
+	}
+	return &clone
+}
+
+// Node returns the node with an ID, or nil.
+func (s *State) Node(id raft.NodeID) *Node {
+	for i := len(s.Nodes) - 1; i >= 0; i-- {
+		if s.Nodes[i].ID == id {
+			return &s.Nodes[i]
+		}
+	}
+	return nil
+}
+
+// Latest returns the ID under which a name has joined last, or None.
+func (s *State) Latest(name raft.NodeID) raft.NodeID {
+	for _, n := range slices.Backward(s.Nodes) {
+		if n.ID.Name() == name {
+			return n.ID
+		}
+	}
+	return raft.None
+}
+
+// Resolve returns the ID of the member that an operator means by an ID or a name.
+func (s *State) Resolve(name raft.NodeID) raft.NodeID {
+	if latest := s.Latest(name); s.role(name) == Removed && s.role(latest) != Removed {
+		return latest
+	}
+	return name
+}
+
+func (s *State) role(id raft.NodeID) Role {
+	if n := s.Node(id); n != nil {
+		return n.Role
+	}
+	return Removed
+}
+
+// successor returns the node that takes a node's place, or else the node itself.
+func (s *State) successor(id raft.NodeID) raft.NodeID {
+	if n := s.Node(id); n != nil && n.ReplacedBy != raft.None {
+		return n.ReplacedBy
+	}
+	return id
+}
+
+// Stays reports whether a node is neither removed nor being replaced.
+func (n *Node) Stays() bool { return n != nil && n.Role != Removed && n.ReplacedBy == raft.None }
+
+func (n *Node) member() raft.Member {
+	return raft.Member{
+		ID: n.ID, Address: n.Address, Priority: n.Priority, Directory: n.Directory, Voter: n.Role == Voter,
+	}
+}
+
+// Voters returns the nodes that new groups can be placed on.
+func (s *State) Voters() (ids []raft.NodeID) {
+	for _, n := range s.Nodes {
+		if n.Stays() && n.Role == Voter {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
+func (s *State) find(id raft.GroupID) (int, bool) {
+	return slices.BinarySearchFunc(s.Groups, id, func(g Group, id raft.GroupID) int { return cmp.Compare(g.ID, id) })
+}
+
+// Group returns the group with a definition, which may be dropped, or nil.
+func (s *State) Group(d Definition) *Group {
+	for i, _ := s.find(d.ID); i < len(s.Groups) && s.Groups[i].ID == d.ID; i++ {
+		if s.Groups[i].Definition == d {
+			return &s.Groups[i]
+		}
+	}
+	return nil
+}
+
+// Named returns the group that has a name, or nil. A dropped group keeps its name until it has stopped.
+// Of several groups, an active one is returned.
+func (s *State) Named(name string) (found *Group) {
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		if g.Name == name && !s.Stopped(g) && (found == nil || len(g.Claims) > len(found.Claims)) {
+			found = g
+		}
+	}
+	return found
+}
+
+// IsDropped reports whether a group has a tombstone.
+func (s *State) IsDropped(d Definition) bool {
+	if g := s.Group(d); g != nil {
+		return g.Dropped
+	}
+	return slices.Contains(s.Dropped, d.ID)
+}
+
+// Stopped reports whether a group is dropped, and has too few replicas left to commit a write.
+func (s *State) Stopped(g *Group) bool { return g == nil || g.Dropped && !s.majorityClaimed(g) }
+
+func (s *State) majorityClaimed(g *Group) bool {
+	voters, claimed := g.Members.Voters(), 0
+	for _, id := range voters {
+		if g.Claim(id) != 0 && s.role(id) != Removed {
+			claimed++
+		}
+	}
+	return claimed > len(voters)/2
+}
+
+// running yields the groups that are active and not dropped.
+func (s *State) running(yield func(*Group) bool) {
+	for i := range s.Groups {
+		if g := &s.Groups[i]; g.Active && !g.Dropped && !yield(g) {
+			return
+		}
+	}
+}
+
+// Claim returns the number of a node's claim, or 0.
+func (g *Group) Claim(id raft.NodeID) uint64 {
+	if i := slices.IndexFunc(g.Claims, func(c Claim) bool { return c.Node == id }); i >= 0 {
+		return g.Claims[i].Number
+	}
+	return 0
+}
+
+func (g *Group) everywhere() bool { return g.Placement == nil || g.Placement.Replicas == 0 }
+
+// roleIn returns the role that a configuration has, or is about to give, a node.
+func roleIn(c raft.Configuration, id raft.NodeID) Role {
+	switch m, member := c.Member(id); {
+	case m.Voter || m.Promote:
+		return Voter
+	case member:
+		return Learner
+	}
+	return Removed
+}
+
+// highestRole returns a node's highest role in any group.
+func (s *State) highestRole(id raft.NodeID) (role Role) {
+	for g := range s.running {
+		role = max(role, roleIn(g.Members, id))
+	}
+	return role
+}
+
+// predecessors returns the members whose place a node is to take, voters first.
+func (s *State) predecessors(c raft.Configuration, id raft.NodeID) (found []raft.Member) {
+	for _, m := range c.Members {
+		switch {
+		case m.ID == id || s.successor(m.ID) != id:
+		case m.Voter:
+			found = slices.Insert(found, 0, m)
+		default:
+			found = append(found, m)
+		}
+	}
+	return found
+}
+
+// Places reports whether a node is, or is to become, a member of a group.
+func (s *State) Places(g *Group, id raft.NodeID) bool {
+	return roleIn(g.Members, id) != Removed || len(s.predecessors(g.Members, id)) > 0 ||
+		slices.ContainsFunc(g.Goals, func(x Goal) bool { return x.ID == id && adds(x.Kind) })
+}
+
+// Changing reports whether a node has yet to get its intended role in a group.
+func (s *State) Changing(g *Group, id raft.NodeID) bool {
+	m, _ := g.Members.Member(id)
+	return m.Promote || g.hasGoal(id) || len(s.predecessors(g.Members, id)) > 0
+}
+
+func (g *Group) hasGoal(id raft.NodeID) bool {
+	return slices.ContainsFunc(g.Goals, func(x Goal) bool { return x.ID == id })
+}
+
+func adds(kind raft.ChangeKind) bool { return kind == raft.AddLearner || kind == raft.AddVoter }
