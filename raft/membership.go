@@ -31,6 +31,26 @@ func (c *Core) ChangeMembers(changes []MemberChange, seen *EntryID) (EntryID, er
 	return c.appendConfiguration(next), nil
 }
 
+// SetFirstMembers tells a replica that was created without members which ones its group began with. They must
+// be durable, and the same on all replicas. The call does nothing if the replica knows them, or if its log no
+// longer begins at the first entry.
+func (c *Core) SetFirstMembers(first Configuration) {
+	base := &c.configurations[0]
+	if c.log.base.Index > 0 || len(base.Configuration.Members) > 0 {
+		return
+	}
+	base.Configuration = first.Clone()
+	c.switchConfiguration()
+	switch {
+	case c.votesLost:
+		c.beginStateQuery()
+	case c.onlyVoter():
+		c.electionDeadline = c.now
+	case c.leader == None:
+		c.setElectionDeadline(c.cfg.ElectionTimeout/10, c.cfg.ElectionTimeout/2)
+	}
+}
+
 // nextConfiguration returns the configuration that ChangeMembers appends, or its error.
 func (c *Core) nextConfiguration(changes []MemberChange, seen *EntryID) (Configuration, error) {
 	if err := c.MayReconfigure(); err != nil {
