@@ -54,6 +54,8 @@ type knownNode struct {
 	format, protocol uint32
 	// lastFormat is the highest entry format in its last hello, whether or not it is still connected.
 	lastFormat uint32
+	// older is set if that hello came from a release without the catalog.
+	older bool
 	// at is the address that the link connected to; empty if the transport doesn't report it.
 	at string
 	// recognised is set if the node has accepted a connection from this process.
@@ -135,30 +137,19 @@ func (m *knownNodes) noteCaller(id raft.NodeID, tick uint64) (first bool) {
 // id: from an active configuration on this node, committed or not, from a pin, or from the first
 // connection to this process. A member's directory is pinned durably.
 //
-// An unknown node may connect, too, as its configuration may be newer than any here. There are two
-// exceptions: a node that was started to begin a new cluster (Hello.Newcomer) may not, and no
-// unknown node may while this node is a cluster of its own (isAlone).
+// An unknown node of the same cluster may connect, too, as its configuration may be newer than any here.
 func (v receiver) Admit(h transport.Hello, dialed bool) error {
 	n := v.node
-	if err := n.admitTimeline(h, dialed); err != nil {
+	proven, err := n.admitCluster(h, dialed)
+	if err != nil {
 		return err
-	}
-	if h.Newcomer && !n.joined.Load() && !n.isMember(h.Node) {
-		return fmt.Errorf("node %s is not a member of this cluster as %s knows it, "+
-			"but was started as an initial member: "+
-			"to add it to a running cluster, start it with Join (--join)", h.Node, n.ID())
 	}
 	n.identityMu.Lock()
 	defer n.identityMu.Unlock()
-	if _, pinned := n.identity.pinned(h.Node); !pinned && !n.isMember(h.Node) &&
-		!n.knownNodes.isInvited(h.Node) && n.isAlone() {
-		if len(n.replicas()) < len(n.identity.Groups) {
-			return fmt.Errorf("node %s is opening its groups, and can't tell yet whether %s is a member of one",
-				n.ID(), h.Node)
+	if !proven {
+		if err := n.checkStranger(h); err != nil {
+			return err
 		}
-		return fmt.Errorf("node %s is a cluster of its own, which does not know %s; "+
-			"to add a node to a cluster, start it with an empty directory and Join (--join)",
-			n.ID(), h.Node)
 	}
 	if err := n.checkDirectory(h, false); err != nil {
 		return err
@@ -245,6 +236,7 @@ func (n *Node) checkDirectory(h transport.Hello, remember bool) error {
 	}
 	if remember {
 		known.directory, known.client, known.lastFormat = directory, h.Client, h.Format.Max
+		known.older = h.Identity == ""
 		if h.Address != "" {
 			known.address = h.Address
 		}
@@ -282,7 +274,7 @@ func (n *Node) isAlone() bool {
 			return false
 		}
 	}
-	replicas := n.replicas()
+	replicas := slices.DeleteFunc(slices.Clone(n.replicas()), func(r *replica) bool { return r.life.dormant.Load() })
 	if len(replicas) == 0 {
 		return len(n.identity.Groups) > 0 || !n.joined.Load() && len(n.opts.Peers) == 1
 	}
@@ -316,6 +308,7 @@ func (v receiver) Connected(peer raft.NodeID, c transport.Class) {
 	}
 	n.knownNodes.connected(peer)
 	n.clones.connected(peer)
+	n.catalog.loop.notify()
 	if p := n.peers.find(peer); p != nil && c == transport.Control {
 		p.announce()
 	}
@@ -326,29 +319,6 @@ func (v receiver) Connected(peer raft.NodeID, c transport.Class) {
 	defer n.identityMu.Unlock()
 	n.recognisedBy[peer] = true
 	n.tryAdmit()
-}
-
-// tryAdmit lets the node take part once every other initial member has recognised it and that is
-// recorded. identityMu is held.
-func (n *Node) tryAdmit() {
-	if n.admitted.Load() || !n.mayFoundCluster() {
-		return
-	}
-	for _, p := range n.opts.Peers {
-		if p.ID != n.ID() && !n.recognisedBy[p.ID] {
-			return
-		}
-	}
-	next := *n.identity
-	next.Admitted = true
-	if err := next.save(n.opts.FS, n.opts.Dir); err != nil {
-		n.opts.Logger.Error("could not record that this node is admitted; "+
-			"it takes part in no group until a retry succeeds", "err", err)
-		return
-	}
-	n.identity = &next
-	n.noteFounding()
-	n.admit()
 }
 
 // Refused notes why a handshake failed, and logs each new reason once, within a bound.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 )
 
 // closeState tracks the closing of a replica (docs/threads.md, "Closing one replica"). Any goroutine.
@@ -222,10 +224,14 @@ func (n *Node) changeGroups(change func(byID map[GroupID]*replica)) {
 			r := next.byID[id]
 			i := slices.Index(n.owners, r.owner)
 			next.order = append(next.order, r)
+			if id != catalog.GroupID {
+				next.data = append(next.data, r)
+			}
 			next.owned[i] = append(next.owned[i], r)
 		}
 		if n.groups.CompareAndSwap(old, next) {
 			n.peers.loop.notify()
+			n.catalog.loop.notify()
 			return
 		}
 	}

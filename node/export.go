@@ -140,7 +140,7 @@ func (k *snapshotInProgress) outdated() bool {
 
 // appliedBytes returns a number that changes whenever a replica of this node applies an entry.
 func (n *Node) appliedBytes() (sum uint64) {
-	for _, r := range n.replicas() {
+	for _, r := range n.dataReplicas() {
 		sum += r.progress.appliedEnd.load()
 	}
 	return sum

@@ -19,6 +19,14 @@ type formatState struct {
 	logged uint32
 }
 
+// needsStartFormat reports whether the group is new, or its first start was interrupted.
+func (r *replica) needsStartFormat() bool {
+	f := r.node.clusterFile()
+	isNew := r.ledger.Last().Index == 0 && (!r.node.joined.Load() || r.life.dormant.Load())
+	interrupted := r.ledger.Format() == ledger.FormatInitial && (f.Format > 0 || f.Group(r.opts.ID).Placement != nil)
+	return r.opts.NewestFormat && (isNew || interrupted)
+}
+
 // update logs a raised format, and makes the leader of a new group raise the group's format.
 func (s *formatState) update() {
 	active := s.ledger.Format()
@@ -48,12 +56,16 @@ func (s *formatState) startFormat() uint32 {
 		return 0
 	}
 	n := s.r.node
-	format := n.foundingFormat.Load()
+	format := max(n.foundingFormat.Load(), n.clusterFile().Format)
 	for _, other := range n.replicas() { // in an older cluster, don't exclude a release that still works
 		format = max(format, other.committedFormat())
 	}
 	for _, m := range s.core.Configuration().Configuration.Members {
-		format = min(format, n.lastFormat(m.ID))
+		known := n.lastFormat(m.ID)
+		if known == 0 && n.isBound() { // It has been down since this process began.
+			known = catalogFormat
+		}
+		format = min(format, known)
 	}
 	return format
 }

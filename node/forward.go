@@ -35,8 +35,10 @@ const (
 	copyProtocol = changeProtocol + 1
 	// recoveryProtocol is the first one in which nodes help a peer that has lost data.
 	recoveryProtocol = copyProtocol + 1
+	// catalogProtocol is the first one with the cluster's ID and catalog.
+	catalogProtocol = recoveryProtocol + 1
 	// highestProtocol is the newest version of the peer protocol that this program speaks.
-	highestProtocol = recoveryProtocol
+	highestProtocol = catalogProtocol
 )
 
 // errCallLost is the reason why a call's outcome is unknown.

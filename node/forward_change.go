@@ -99,7 +99,7 @@ func (c *remoteCaller) changeMembers(h *callHead, body []byte) error {
 	switch {
 	case !r.isSameGroup(c.node, h.fingerprint) || r.roles.load().Role != raft.Leader:
 		c.answer(Proposed{}, &raft.NotLeaderError{Leader: r.roles.load().Leader})
-	case !slices.ContainsFunc(r.node.replicas(), isCallersGroup): // it must not add itself this way
+	case !slices.ContainsFunc(r.node.dataReplicas(), isCallersGroup): // it must not add itself this way
 		c.answerChange(changeOutcome{err: fmt.Errorf("node: %w, and %s is not a member; nothing was done",
 			errOutsider, c.node)})
 	default:

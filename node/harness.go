@@ -1,8 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"context"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -97,4 +99,30 @@ func (g *Group) SubmitFormat(to uint32) (*Pending, error) {
 		return nil, err
 	}
 	return g.r.submitFormat(to, nil), nil
+}
+
+// SubmitCreateGroup starts the catalog write of [Node.CreateGroup] without waiting. If the catalog refuses
+// the write, the Data of its result is the error.
+func (n *Node) SubmitCreateGroup(g NewGroup) (*Pending, error) {
+	request := (n.boot + n.catalog.requests.Add(2)) | 1
+	return n.submitCommand(n.createCommand(n.catalog.state(), g, request))
+}
+
+// SubmitDropGroup is like [Node.SubmitCreateGroup], for [Node.DropGroup].
+func (n *Node) SubmitDropGroup(name string) (*Pending, error) {
+	return n.submitCommand(dropCommand(n.catalog.state(), name))
+}
+
+// SubmitChangeMembers is like [Node.SubmitCreateGroup], for [Node.ChangeMembers]. It does not check the
+// changes in any group. To add a node, invite it first.
+func (n *Node) SubmitChangeMembers(changes []MemberChange) (*Pending, error) {
+	return n.submitCommand(n.changeCommand(n.catalog.state(), changes))
+}
+
+func (n *Node) submitCommand(c catalog.Command, invalid error) (*Pending, error) {
+	n.catalog.demand()
+	if err := cmp.Or(n.catalogProblem(), invalid); err != nil {
+		return nil, err
+	}
+	return n.catalog.submit(c)
 }

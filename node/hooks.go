@@ -1,6 +1,9 @@
 package node
 
-import "github.com/ledgerkv/ledgerkv/internal/watchdog"
+import (
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/watchdog"
+)
 
 // SnapshotEvent says what happened to a snapshot. It is passed to the Image callback in [Hooks].
 type SnapshotEvent uint8
@@ -17,7 +20,7 @@ const (
 
 // reportSnapshot calls the hook for a snapshot.
 func (n *Node) reportSnapshot(group GroupID, event SnapshotEvent, index Index) {
-	if h := n.opts.Hooks.Image; h != nil {
+	if h := n.hooksOf(group).Image; h != nil {
 		h(group, event, index)
 	}
 }
@@ -25,7 +28,7 @@ func (n *Node) reportSnapshot(group GroupID, event SnapshotEvent, index Index) {
 // reportOpening calls the hook for OpenGroup's progress, and fails with ErrClosed once the node is
 // being closed.
 func (r *replica) reportOpening(o Opening) error {
-	if h := r.node.opts.Hooks.Opening; h != nil {
+	if h := r.node.hooksOf(r.opts.ID).Opening; h != nil {
 		h(r.opts.ID, r.opts.Name, o)
 	}
 	if r.node.closeBegun.Load() {
@@ -82,3 +85,13 @@ func hookTask(w *watchdog.Watchdog, name string) *watchdog.Task {
 	w.Watch(t)
 	return t
 }
+
+// hooksOf returns the hooks for the events of a group. The catalog has none: no caller knows its group.
+func (n *Node) hooksOf(group GroupID) *Hooks {
+	if group == catalog.GroupID {
+		return &noHooks
+	}
+	return &n.opts.Hooks
+}
+
+var noHooks Hooks

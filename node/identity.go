@@ -25,8 +25,8 @@ type UUID [16]byte
 // String returns the UUID in hexadecimal.
 func (u UUID) String() string { return hex.EncodeToString(u[:]) }
 
-// ClusterID returns the ID of the cluster with the given name: the first 16 bytes of the name's
-// SHA-256.
+// ClusterID returns the hash of a cluster's name that its files carry: the first 16 bytes of the name's
+// SHA-256. For the ID that tells clusters of the same name apart, see [Node.Lineage].
 func ClusterID(name string) [16]byte {
 	sum := sha256.Sum256([]byte(name))
 	return [16]byte(sum[:16])
@@ -71,6 +71,8 @@ type Identity struct {
 	// not finished; the entries of this and later terms were written by Recover.
 	restoring      bool
 	recoveringFrom Term
+	// needsCatalog keeps older releases out once a group was created at run time or dropped.
+	needsCatalog bool
 }
 
 // MemberID returns the ID under which the node is a member of its groups. That ID equals the Node
@@ -246,8 +248,7 @@ func (e *MembersMismatchError) Error() string {
 // checkInitialMembers checks that a group whose members were never changed has the members that the
 // options name. Once they have been changed, the options no longer count.
 func (n *Node) checkInitialMembers(c raft.Configuration) error {
-	if n.joined.Load() ||
-		slices.ContainsFunc(c.Members, func(m raft.Member) bool { return m.Directory != [16]byte{} }) {
+	if n.joined.Load() || !isFromSettings(c) {
 		return nil
 	}
 	if asked := n.opts.members(); !slices.Equal(c.Voters(), asked.Voters()) {
@@ -256,9 +257,18 @@ func (n *Node) checkInitialMembers(c raft.Configuration) error {
 	return nil
 }
 
+// isFromSettings reports whether a configuration has members that only Options.Peers has named.
+func isFromSettings(c raft.Configuration) bool {
+	return len(c.Members) > 0 &&
+		!slices.ContainsFunc(c.Members, func(m raft.Member) bool { return m.Directory != [16]byte{} })
+}
+
 // holdsGroup reports whether the node file lists a group. It returns an error if the group is
 // listed with different settings.
 func (n *Node) holdsGroup(asked HeldGroup) (bool, error) {
+	if asked == catalogGroup {
+		return n.hasCatalog(), nil
+	}
 	n.identityMu.Lock()
 	defer n.identityMu.Unlock()
 	for _, g := range n.identity.Groups {
@@ -294,6 +304,7 @@ func (n *Node) openLedger(lo ledger.Options, g HeldGroup) (*ledger.Ledger, error
 	if err != nil {
 		return nil, err
 	}
+	learnsMembers := n.joined.Load() || n.clusterFile().Group(g.ID).Claim != 0
 	exists, err := ledger.Exists(lo)
 	switch {
 	case err != nil:
@@ -304,8 +315,8 @@ func (n *Node) openLedger(lo ledger.Options, g HeldGroup) (*ledger.Ledger, error
 				"a new replica would lack its votes and acknowledged entries: "+
 				"if the directory %s was moved, put it back", g, lo.Dir)}
 	case !exists:
-		var initial raft.Configuration // a node that joins learns the members from the leader
-		if !n.joined.Load() {
+		var initial raft.Configuration
+		if !learnsMembers {
 			initial = n.opts.members()
 		}
 		if err := ledger.Create(lo, initial); err != nil {
@@ -316,7 +327,7 @@ func (n *Node) openLedger(lo ledger.Options, g HeldGroup) (*ledger.Ledger, error
 	if err != nil {
 		return nil, err
 	}
-	if n.joined.Load() { // it may have been undecided when it created the ledger
+	if learnsMembers && isFromSettings(l.Base().Configuration) { // it may have been undecided when it created the ledger
 		err = l.ForgetMembers()
 	}
 	if err == nil && !held {

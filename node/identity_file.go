@@ -24,6 +24,7 @@ const (
 	flagJoined    = 1 << 1
 	flagJournaled = 1 << 2
 	flagTimeline  = 1 << 3
+	flagCatalog   = 1 << 4
 	flagRejoined  = 1 << 7
 )
 
@@ -61,6 +62,9 @@ func (id *Identity) encode() []byte {
 	}
 	if id.Joined {
 		flags |= flagJoined
+	}
+	if id.needsCatalog {
+		flags |= flagCatalog
 	}
 	if id.Journaled {
 		flags |= flagJournaled
@@ -196,10 +200,11 @@ func (f *nodeFileReader) group() (g HeldGroup) {
 func (f *nodeFileReader) identity() *Identity {
 	id := &Identity{Cluster: [16]byte(f.take(16)), Node: f.nodeID(), Directory: UUID(f.take(16))}
 	flags := f.u32()
-	if f.err == nil && flags&^(flagAdmitted|flagJoined|flagRejoined|flagJournaled|flagTimeline) != 0 {
+	if f.err == nil && flags&^(flagAdmitted|flagJoined|flagRejoined|flagJournaled|flagTimeline|flagCatalog) != 0 {
 		f.err = fmt.Errorf("flags %#x: %w", flags, errUnknownFormat)
 	}
 	id.Admitted, id.Joined, id.Journaled = flags&flagAdmitted != 0, flags&flagJoined != 0, flags&flagJournaled != 0
+	id.needsCatalog = flags&flagCatalog != 0
 	id.Rejoined = flags&flagRejoined != 0
 	if flags&flagTimeline != 0 {
 		f.timeline(id)

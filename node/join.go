@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,20 +14,17 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// A node with Options.Seeds joins its cluster by itself, in rounds. In each round it sends one query
-// to the seeds and to all members that it has learned of. A member answers for the groups that it
-// leads, and starts the next change there (join_serve.go). The node asks for changes only after a
-// round in which it has asked every member and none has objected.
-//
-// A node with Options.Rejoin first finds out whether it has to join, and under which ID (rejoin.go).
-//
-// The only state is in the groups' configurations, so a crash of any node just repeats a step. Once
-// the node votes in every group it writes the join file, and never asks again.
+// A node joins its cluster in rounds. In each round it sends one query to the seeds and to all members that
+// it has learned of. An empty node first finds out whether there is a cluster (founding.go). After a round in
+// which no member has objected, it asks them to write it to the catalog (join_serve.go). The groups' leaders
+// do the rest. Once the node has its role in every group it writes the join file, and never asks again.
 
 // ErrJoinRefused means that the cluster refuses to let this node join. Waiting does not help: the
 // settings of this node or of the existing members have to change. [Node.Joining] and
@@ -89,6 +87,9 @@ type joinState struct {
 	// seedsAgree: in an undecided node's last probe, every seed has answered and none has objected to a
 	// new cluster. identityMu guards it.
 	seedsAgree bool
+	// foundsWithSeeds is Options.foundsWithSeeds, and found is emptySeed.Found or nil.
+	foundsWithSeeds bool
+	found           atomic.Pointer[identity.ID]
 }
 
 // joiner is a node's progress in joining. Only the goroutine that runs the rounds uses it.
@@ -96,10 +97,16 @@ type joiner struct {
 	node *Node
 	// members are the peer addresses that answers have named.
 	members map[NodeID]string
+	began   raft.Monotonic
+	// cluster is the ID in the last answers. enrolls: one of them came from a member that uses the catalog.
+	cluster string
+	enrolls bool
 	// cleared: the last round asked every known member, and none objected.
 	cleared bool
 	// progress is the last answer of each group's leader.
 	progress map[GroupID]joinProgress
+	// doubted: a member has said that the name is taken.
+	doubted bool
 	// unchanged counts the rounds since the status last changed.
 	unchanged int
 
@@ -119,7 +126,7 @@ func (n *Node) joinsByItself() bool {
 
 // prepareJoin decides, when the node is opened, whether it still has to join.
 func (n *Node) prepareJoin() error {
-	undecided := n.opts.Rejoin && !n.identity.Admitted && !n.identity.Joined
+	undecided := !n.identity.Admitted && !n.identity.Joined && (len(n.opts.Peers) > 1 || len(n.opts.Seeds) > 0)
 	_, queries := n.opts.Transport.(transport.Querier)
 	if !undecided && !n.joinsByItself() || !queries && (n.opts.Transport != nil || n.opts.Listen == "") {
 		return nil
@@ -128,35 +135,20 @@ func (n *Node) prepareJoin() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("node: reading %s: %w", joinFile(n.opts.Dir), err)
 	}
-	j := &joiner{node: n, members: map[NodeID]string{}, progress: map[GroupID]joinProgress{}}
+	j := &joiner{
+		node: n, members: map[NodeID]string{}, progress: map[GroupID]joinProgress{}, began: n.opts.Clock.Monotonic(),
+	}
 	if string(content) != n.directory.String() {
 		n.join.joiner = j
 		n.join.status.Store(new(errNotAsked))
-	} else if n.hasRejoined() {
+	} else if n.hasRejoined() && !n.hasCatalog() {
 		n.join.joiner, j.newGroupsOnly = j, true
 	}
 	return nil
 }
 
-// checkFirstNode keeps a cluster's only initial member from starting a second cluster after it has
-// lost its directory, if a seed still knows the old directory.
-func (n *Node) checkFirstNode() error {
-	n.identityMu.Lock()
-	admitted := n.identity.Admitted
-	n.identityMu.Unlock()
-	if len(n.opts.Seeds) == 0 || n.opts.Rejoin || n.joined.Load() || admitted || len(n.opts.Peers) > 1 {
-		return nil
-	}
-	for _, a := range n.askAll(context.Background(), n.opts.Seeds, joinQuery{}) {
-		if a.Refusal == refusedNameTaken {
-			return fmt.Errorf("%w: it would start a new cluster, but one is running: %s", ErrJoinRefused, a.Text)
-		}
-	}
-	return nil
-}
-
-// StartJoin starts joining the cluster in the background. Use it on a node that was opened with
-// Options.Seeds or Options.Rejoin. Call StartJoin after you have opened all groups. It does not
+// StartJoin starts joining the cluster in the background. A node needs it to use Options.Seeds,
+// and to rejoin. Call StartJoin after you have opened all groups. It does not
 // block, and does nothing if the node does not need to join.
 func (n *Node) StartJoin() {
 	n.groupsMu.Lock()
@@ -185,17 +177,6 @@ func (n *Node) StartJoin() {
 	})
 }
 
-// begin reports whether the node has any change to ask for. All groups must be open.
-func (j *joiner) begin() bool {
-	if j.newGroupsOnly && j.node.join.status.Load() == nil {
-		if j.isDone() {
-			return false
-		}
-		j.node.join.status.Store(new(errNotAsked))
-	}
-	return true
-}
-
 // Joining returns an error while a node with Options.Seeds or Options.Rejoin has yet to join its
 // cluster. The error says what the node is waiting for or why it was refused. Joining does not
 // block.
@@ -204,7 +185,7 @@ func (n *Node) Joining() error {
 	if status == nil || errors.Is(*status, ErrJoinRefused) && n.votesEverywhere() { // an operator has added it
 		return nil
 	}
-	if n.admitted.Load() && !n.joined.Load() { // it was undecided, and is an initial member
+	if !n.joined.Load() && (n.admitted.Load() || !n.opts.Rejoin) { // It is, or expects to be, an initial member.
 		return nil
 	}
 	return *status
@@ -236,17 +217,71 @@ func (n *Node) WaitJoined(ctx context.Context) error {
 // round asks every member once, and reports whether joining has ended.
 func (j *joiner) round(ctx context.Context) (ended bool) {
 	n := j.node
+	n.identityMu.Lock()
+	empty := n.isEmpty() && !n.hasRejoined()
+	n.identityMu.Unlock()
+	enrolls := j.enrolls || n.hasCatalog() && n.usesCatalog()
 	switch {
 	case n.isUndecided() || !n.joined.Load():
 		return j.decide(ctx)
-	case j.isDone():
+	case empty && !j.probe(ctx):
+		return false
+	case enrolls && n.awaitedRole() == "", !enrolls && j.isDone():
 		return j.end(nil)
 	}
-	asked := j.addresses()
-	answers := n.askAll(ctx, asked, j.query())
-	if ctx.Err() != nil {
+	return j.askToJoin(ctx)
+}
+
+// awaitedRole says what keeps a node that joins through the catalog from having its role, or "" if it has it.
+func (n *Node) awaitedRole() string {
+	s := n.catalog.state()
+	self := s.Node(n.ID())
+	if !self.Stays() || !self.Enrolled && !n.votesEverywhere() || s.Node(s.Resolve(n.opts.Replace)).Stays() {
+		return "waiting to be added"
+	}
+	for _, r := range n.dataReplicas() {
+		if s.Group(r.definition()) == nil && s.CheckDeclare(r.definition()) == nil {
+			return "registering its groups"
+		}
+	}
+	started := false
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		r := n.replica(g.ID)
+		if !g.Active || g.Dropped || g.Placement == nil && (r == nil || r.definition() != g.Definition) {
+			continue
+		}
+		started = true
+		m, member := g.Members.Member(self.ID)
+		if s.Places(g, self.ID) && s.Changing(g, self.ID) || member && (r == nil || !r.hasRole(m)) {
+			return fmt.Sprintf("group %q: catching up as a learner", g.Name)
+		}
+	}
+	if !started || !n.catalog.replica().hasRole(raft.Member{Voter: self.Role == catalog.Voter}) {
+		return "waiting for the groups and the catalog to start"
+	}
+	return ""
+}
+
+// hasRole reports whether a committed configuration gives this node a member's vote.
+func (r *replica) hasRole(want raft.Member) bool {
+	active, settled := r.settledMembers()
+	m, member := active.Configuration.Member(r.node.ID())
+	return settled && member && m.Voter == want.Voter
+}
+
+// askToJoin sends the query of a round, and reports whether joining has ended.
+func (j *joiner) askToJoin(ctx context.Context) (ended bool) {
+	asked, q := j.addresses(), j.query()
+	if j.cleared {
+		q.Enroll = j.cluster
+	}
+	answers, ok := j.ask(ctx, asked, q)
+	if !ok {
 		return false
 	}
+	j.enrolls = slices.ContainsFunc(answers, func(a joinAnswer) bool { return a.Catalog })
+	var delay string
 	var refusals []string
 	var veto *joinAnswer
 	accepted, lasting, led := false, false, map[GroupID]joinProgress{}
@@ -260,6 +295,7 @@ func (j *joiner) round(ctx context.Context) (ended bool) {
 			refusals, lasting = append(refusals, asked[i]+": "+a.Text), lasting || a.Refusal.isPermanent()
 		default:
 			accepted = true
+			delay = a.Text
 			maps.Copy(j.members, a.Members)
 			maps.Copy(led, a.Leads)
 		}
@@ -267,34 +303,22 @@ func (j *joiner) round(ctx context.Context) (ended bool) {
 	maps.Copy(j.progress, led)
 	j.cleared = accepted && veto == nil && slices.Equal(asked, j.addresses())
 	switch {
+	case veto != nil && veto.Refusal == refusedNameTaken && !j.doubted: // The last probe may have missed that member.
+		j.doubted = true
 	case veto != nil:
 		j.report(veto.Refusal.isPermanent(), veto.Text)
 	case !accepted:
 		j.report(lasting, strings.Join(refusals, "; "))
+	case j.enrolls:
+		j.report(false, cmp.Or(delay, j.node.awaitedRole(), "recording that this node has joined"))
 	default:
 		j.report(false, j.describe(led, refusals))
 	}
 	return false
 }
 
-// isDone reports whether, in every group, the node votes or has its predecessor's role.
-func (j *joiner) isDone() bool {
-	return len(j.node.replicas()) > 0 && !slices.ContainsFunc(j.node.replicas(), j.waitsFor)
-}
-
-func (j *joiner) waitsFor(r *replica) bool {
-	return j.asksFor(r) && r.lacksVote() && !j.progress[r.opts.ID].Settled
-}
-
-// asksFor reports whether the node may ask for changes in a group.
-func (j *joiner) asksFor(r *replica) bool {
-	c, n := r.configuration.Load().Configuration, j.node
-	return !j.newGroupsOnly || len(c.Members) == 0 ||
-		len(predecessors(c, transport.Hello{Node: n.ID(), Directory: n.directory})) > 0
-}
-
 func (n *Node) votesEverywhere() bool {
-	replicas := n.replicas()
+	replicas := n.dataReplicas()
 	return len(replicas) > 0 && !slices.ContainsFunc(replicas, (*replica).lacksVote)
 }
 
@@ -310,7 +334,7 @@ func (r *replica) lacksVote() bool {
 func (j *joiner) addresses() []string {
 	all := slices.Concat(j.node.opts.Seeds, slices.Collect(maps.Values(j.members)))
 	for _, p := range j.node.opts.Peers {
-		if p.ID != j.node.opts.ID && (j.node.opts.Rejoin || j.node.hasRejoined()) {
+		if p.ID != j.node.opts.ID && (j.node.opts.Rejoin || j.node.hasRejoined() || j.node.isUndecided()) {
 			all = append(all, p.Address)
 		}
 	}
@@ -318,28 +342,6 @@ func (j *joiner) addresses() []string {
 	all = slices.DeleteFunc(all, func(address string) bool { return address == "" || address == lost })
 	slices.Sort(all)
 	return slices.Compact(all)
-}
-
-// query returns the query of the next round. The first group goes ahead of the others, so that its
-// leader decides between two nodes that ask under one ID.
-func (j *joiner) query() joinQuery {
-	q := joinQuery{Replace: j.node.opts.Replace, Accepted: len(j.progress) > 0}
-	replicas, firstDecided := j.node.replicas(), j.newGroupsOnly
-	if len(replicas) > 0 {
-		// No leader answers for a group that this node leads itself.
-		first := j.progress[replicas[0].opts.ID]
-		firstDecided = firstDecided || first.Added || first.Settled || !replicas[0].lacksVote()
-		q.Accepted = q.Accepted || slices.ContainsFunc(replicas, func(r *replica) bool { return !r.lacksVote() })
-	}
-	for i, r := range replicas {
-		held, leader, last := r.opts.heldGroup(), j.progress[r.opts.ID], Index(r.progress.synced.Load())
-		q.Groups = append(q.Groups, joinGroup{
-			ID: held.ID, Name: held.Name, Machine: held.Machine, SegmentSize: held.SegmentSize, Last: last,
-			Act:      j.cleared && j.asksFor(r) && (i == 0 || firstDecided),
-			CaughtUp: leader.Added && last >= leader.Commit,
-		})
-	}
-	return q
 }
 
 // askAll sends a query to all addresses at once. No answer counts as a temporary refusal.
@@ -366,30 +368,6 @@ func (n *Node) askAll(ctx context.Context, addresses []string, q joinQuery) []jo
 	}
 	asking.Wait()
 	return answers
-}
-
-// describe returns what the node is waiting for in the first group in which it has no vote.
-func (j *joiner) describe(led map[GroupID]joinProgress, refusals []string) string {
-	all := j.node.replicas()
-	waiting := slices.DeleteFunc(slices.Clone(all), func(r *replica) bool { return !j.waitsFor(r) })
-	if len(waiting) == 0 {
-		return "recording that this node has joined"
-	}
-	p, hasLeader := led[waiting[0].opts.ID]
-	state := "waiting to be added"
-	switch {
-	case !hasLeader && j.newGroupsOnly && waiting[0].progress.synced.Load() == 0:
-		state = "waiting for this new group to start, which takes a majority of the initial members with their " +
-			`first directories; see docs/membership.md, "Add a group"`
-	case !hasLeader:
-		state = strings.Join(append([]string{"waiting for a leader that lets this node join"}, refusals...), "; ")
-	case p.Problem != "":
-		state = p.Problem
-	case p.Added:
-		state = "catching up as a learner"
-	}
-	return fmt.Sprintf("voting in %d of %d groups; group %q: %s",
-		len(all)-len(waiting), len(all), waiting[0].opts.Name, state)
 }
 
 // report publishes the status, and logs it if it is new.

@@ -14,6 +14,8 @@ type joinQuery struct {
 	// Accepted is set once the leader of any group has accepted the node. A member then does not
 	// refuse a rejoining node just because it does not know the node's name.
 	Accepted bool `json:"accepted,omitempty"`
+	// Enroll asks the members of the cluster with this ID to write the node to their catalog.
+	Enroll string `json:"enroll,omitempty"`
 }
 
 // joinGroup is one group of the joining node.
@@ -42,6 +44,16 @@ type joinAnswer struct {
 	Members map[NodeID]string `json:"members,omitempty"`
 	// Leads holds the progress of the join in each group that the answering node leads.
 	Leads map[GroupID]joinProgress `json:"leads,omitempty"`
+	// Cluster is the answering node's lineage. Catalog is set if the node joins through the catalog, and Text
+	// then says why that has to wait.
+	Cluster []string `json:"cluster,omitempty"`
+	Catalog bool     `json:"catalog,omitempty"`
+
+	// The remaining fields answer a probe. Self: the caller has reached itself. SameAddress: the member with
+	// the caller's name had the caller's address.
+	Self        bool       `json:"self,omitempty"`
+	SameAddress bool       `json:"same_address,omitempty"`
+	Seed        *emptySeed `json:"seed,omitempty"`
 }
 
 // joinProgress is what a leader knows about the joining node.

@@ -105,6 +105,9 @@ func TestARefusedNodeIsToldWhy(t *testing.T) {
 		"choose a new id": func(t *testing.T) (*testCluster, *node.Node) {
 			c := openToJoin(t)
 			c.stop("n2")
+			moved := node.MemberChange{Kind: node.SetAddress, ID: "n2", Address: "memory:elsewhere"}
+			require.NoError(t, c.nodes["n1"].ChangeMembers(testContext(t), []node.MemberChange{moved}))
+			time.Sleep(time.Second)
 			delete(c.disks, "n2")
 			return c, c.seed("n2", "")
 		},
@@ -149,8 +152,19 @@ func TestAllNodesStartFromTheSameOptions(t *testing.T) {
 
 		c.stop("n1")
 		c.disks["n1"] = disk.New(7)
-		_, err := node.Open(options("n1"))
-		require.ErrorContains(t, err, "it would start a new cluster, but one is running")
+		c.stop("n2")
+		c.stop("n3")
+		n1 := c.startWith(options("n1"))
+		n1.StartJoin()
+		time.Sleep(10 * time.Second)
+		require.Nil(t, n1.Lineage(), "it founds no second cluster while its seeds are down")
+		require.ErrorContains(t, n1.Cluster().Waiting, "memory:n2")
+
+		c.startWith(options("n2"))
+		c.startWith(options("n3"))
+		time.Sleep(15 * time.Second)
+		require.Equal(t, c.nodes["n2"].Lineage(), n1.Lineage())
+		c.requireVoters("n2", n1.ID(), "n2", "n3")
 	})
 }
 

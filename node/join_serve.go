@@ -6,13 +6,12 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// This file is the members' side of joining (join.go). A member keeps no state about a joining node
-// except the last error of each group. On each query it examines the configurations, and starts the
-// next change in the groups that it leads.
+// This file is the members' side of joining (join.go).
 
 // lostAfterTimeouts is how many ElectionTimeouts a member must be silent to count as lost.
 const lostAfterTimeouts = 10
@@ -24,28 +23,90 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 	if err := decodeJSON(query, maxJoinBytes, &q); err != nil {
 		return mustJSON(joinAnswer{Refusal: refusedSettings, Text: "the request to join can't be read: " + err.Error()})
 	}
-	if q.Probe {
-		return mustJSON(n.answerProbe(h))
+	theirs, err := n.greetingOf(h)
+	var a joinAnswer
+	switch mine := n.clusterFile().ID; {
+	case n.timeline.superseded.Load() != nil: // It must not veto the cluster that has stopped it.
+		return mustJSON(joinAnswer{Refusal: refusedForNow, Text: fmt.Sprintf("%s has stopped serving", n.ID())})
+	case err != nil || !mine.IsZero() && !theirs.ID.IsZero() && mine != theirs.ID:
+		a = joinAnswer{Refusal: refusedSettings, Text: fmt.Sprintf("%s belongs to another cluster", h.Node)}
+	case q.Probe:
+		a = n.answerProbe(h)
+	default:
+		a = n.answerJoin(h, mayJoin || n.opts.AllowJoin, &q)
 	}
-	mayJoin = mayJoin || n.opts.AllowJoin
-	if refusal, err := n.checkJoin(h, mayJoin, &q); err != nil {
+	a.Cluster = n.Lineage()
+	return mustJSON(a)
+}
+
+func (n *Node) answerJoin(h transport.Hello, mayJoin bool, q *joinQuery) joinAnswer {
+	a := joinAnswer{
+		Members: map[NodeID]string{}, Leads: map[GroupID]joinProgress{}, Catalog: h.Identity != "" && n.usesCatalog(),
+	}
+	refusal, err := n.checkJoin(h, mayJoin, a.Catalog, q)
+	if err == nil && a.Catalog {
+		refusal, err = n.enroll(h, mayJoin, q)
+	}
+	switch {
+	case refusal != "":
 		if refusal != refusedForNow {
 			n.logJoinRefusal(h.Node, err)
 		}
-		return mustJSON(joinAnswer{Refusal: refusal, Text: err.Error()})
+		return joinAnswer{Refusal: refusal, Text: err.Error()}
+	case err != nil:
+		a.Text = err.Error()
 	}
-	a := joinAnswer{Members: map[NodeID]string{}, Leads: map[GroupID]joinProgress{}}
-	for _, g := range q.Groups {
-		r := n.replica(g.ID)
-		if r == nil || !r.isMember() {
-			continue
+	for _, r := range n.replicas() {
+		if r.isMember() {
+			r.addMemberAddresses(a.Members, h.Node)
 		}
-		r.addMemberAddresses(a.Members, h.Node)
-		if r.roles.load().Ready {
+	}
+	for _, g := range q.Groups {
+		if r := n.replica(g.ID); r != nil && !a.Catalog && r.isDeclared() && r.isMember() && r.roles.load().Ready {
 			a.Leads[g.ID] = r.advanceJoin(h, g, q.Replace, mayJoin)
 		}
 	}
-	return mustJSON(a)
+	return a
+}
+
+// enroll writes a joining node to the catalog, if it asks for that. An error without a refusal is a delay.
+func (n *Node) enroll(h transport.Hello, mayJoin bool, q *joinQuery) (joinRefusal, error) {
+	n.catalog.demand()
+	if err := n.catalogProblem(); err != nil {
+		return "", err
+	}
+	s := n.catalog.state()
+	j := &catalog.Join{
+		ID: h.Node, Directory: h.Directory, Address: h.Address, Follows: s.Latest(h.Node.Name()),
+		Replace: q.Replace, Permitted: mayJoin,
+	}
+	if x := s.Node(h.Node); x != nil && (n.knownNodes.get(h.Node).at == x.Address || n.isVoter(h.Node)) {
+		j.Address = x.Address
+	}
+	needed, err := s.CheckJoin(j)
+	switch {
+	case errors.Is(err, catalog.ErrRemoved):
+		return refusedRemoved, err
+	case errors.Is(err, catalog.ErrNameTaken):
+		return refusedNameTaken, err
+	case err != nil:
+		return refusedSettings, err
+	case needed && q.Enroll == n.clusterFile().ID.String():
+		_, err = n.catalog.submit(catalog.Command{Join: j}) // The node asks until it has succeeded.
+	}
+	return "", err
+}
+
+func (n *Node) isVoter(id NodeID) bool {
+	return slices.ContainsFunc(n.replicas(), func(r *replica) bool {
+		return r.configuration.Load().Configuration.IsVoter(id)
+	})
+}
+
+// isDeclared reports whether the group comes from the nodes' settings, and has started here.
+func (r *replica) isDeclared() bool {
+	record := r.node.clusterFile().Group(r.opts.ID)
+	return r.opts.ID != catalog.GroupID && record.Placement == nil && record.Claim == 0 && r.closedError() == nil
 }
 
 // addMemberAddresses adds the peer addresses of the members by name, except for those with this
@@ -53,7 +114,7 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 func (r *replica) addMemberAddresses(addresses map[NodeID]string, caller NodeID) {
 	for _, m := range r.configuration.Load().Configuration.Members {
 		if name := m.ID.Name(); name != r.node.ID().Name() && name != caller.Name() {
-			addresses[name] = r.node.reachedAt(m)
+			addresses[name] = cmp.Or(addresses[name], r.node.reachedAt(m))
 		}
 	}
 }
@@ -77,7 +138,7 @@ func (n *Node) logJoinRefusal(id NodeID, reason error) {
 }
 
 // checkJoin returns why this node refuses a joining one, or a nil error.
-func (n *Node) checkJoin(h transport.Hello, mayJoin bool, q *joinQuery) (joinRefusal, error) {
+func (n *Node) checkJoin(h transport.Hello, mayJoin, enrolls bool, q *joinQuery) (joinRefusal, error) {
 	if UUID(h.Directory) == n.directory {
 		return refusedForNow, errors.New("it is this node itself")
 	}
@@ -91,7 +152,7 @@ func (n *Node) checkJoin(h transport.Hello, mayJoin bool, q *joinQuery) (joinRef
 		return refusedForNow, fmt.Errorf("%s is not a member of a running cluster", n.ID())
 	}
 	for _, r := range n.replicas() {
-		if refusal, err := r.checkFormerMember(h); err != nil {
+		if refusal, err := r.checkFormerMember(h); err != nil && r.isDeclared() {
 			return refusal, err
 		}
 	}
@@ -99,7 +160,7 @@ func (n *Node) checkJoin(h transport.Hello, mayJoin bool, q *joinQuery) (joinRef
 		return refusedAlive, err
 	}
 	switch {
-	case !mayJoin && !n.isRejoining(h) && !(q.Accepted && hasRejoinID(h)):
+	case !mayJoin && !n.isRejoining(h) && !(q.Accepted && hasRejoinID(h)) && !(enrolls && n.hasMember(h.Node)):
 		return refusedSettings, fmt.Errorf("%s does not let nodes join by themselves: set AllowJoin (--allow-join) on every "+
 			"member, give %s a certificate that permits joining, or add it with ChangeMembers (ledgerkv member add)",
 			n.ID(), h.Node)
@@ -110,13 +171,16 @@ func (n *Node) checkJoin(h transport.Hello, mayJoin bool, q *joinQuery) (joinRef
 		return refusedSettings, fmt.Errorf("%s is not a member, so it can't be replaced: correct Replace (--replace)",
 			q.Replace)
 	}
-	return n.checkJoinGroups(h, mayJoin, q.Groups)
+	return n.checkJoinGroups(h, mayJoin, enrolls, q.Groups)
 }
 
 // checkJoinGroups checks that a joining node has the groups of this one and knows the formats of
 // those that it will be added to. Without mayJoin, those are the groups that have its name.
-func (n *Node) checkJoinGroups(h transport.Hello, mayJoin bool, theirs []joinGroup) (joinRefusal, error) {
+func (n *Node) checkJoinGroups(h transport.Hello, mayJoin, enrolls bool, theirs []joinGroup) (joinRefusal, error) {
 	for _, r := range n.replicas() {
+		if !r.isDeclared() {
+			continue
+		}
 		held := r.opts.heldGroup()
 		if !slices.ContainsFunc(theirs, func(g joinGroup) bool { return g.held() == held }) {
 			return refusedSettings, fmt.Errorf("%s has %v, and %s does not: open the same groups on every node",
@@ -130,7 +194,7 @@ func (n *Node) checkJoinGroups(h transport.Hello, mayJoin bool, theirs []joinGro
 	}
 	for _, g := range theirs {
 		// A group that is damaged here must not block the others. One that is missing may be created soon.
-		if held, _ := n.holdsGroup(g.held()); !held {
+		if held, _ := n.holdsGroup(g.held()); !held && !enrolls {
 			return refusedForNow, fmt.Errorf("%s has %v, and %s does not: open the same groups on every node",
 				h.Node, g.held(), n.ID())
 		}
@@ -199,76 +263,55 @@ func (r *replica) checkFormerMember(h transport.Hello) (joinRefusal, error) {
 	return refusedRemoved, fmt.Errorf("%s was removed from group %q and does not add itself back", h.Node, r.opts.Name)
 }
 
-// joinProblem is why the last step for a joining node failed in a group.
-type joinProblem struct {
-	directory [16]byte
-	text      string
+// knowsAnotherDirectory reports whether this node has met, or has in a configuration, a node with the
+// caller's name and another directory.
+func (n *Node) knowsAnotherDirectory(h transport.Hello) bool {
+	other := func(id NodeID, directory UUID) bool {
+		return id.Name() == h.Node.Name() && directory != UUID{} && directory != UUID(h.Directory)
+	}
+	for _, r := range n.replicas() {
+		for _, e := range append(r.timelineConfigurations(), *r.configuration.Load()) {
+			if slices.ContainsFunc(e.Configuration.Members,
+				func(m raft.Member) bool { return other(m.ID, m.Directory) }) {
+				return true
+			}
+		}
+	}
+	if slices.ContainsFunc(n.catalog.state().Nodes, func(x catalog.Node) bool { return other(x.ID, x.Directory) }) {
+		return true
+	}
+	n.knownNodes.mu.Lock()
+	defer n.knownNodes.mu.Unlock()
+	for id, x := range n.knownNodes.nodes {
+		if other(id, x.directory) {
+			return true
+		}
+	}
+	return false
 }
 
-// advanceJoin starts the next change for a joining node, if it asks for that, and returns the
-// node's progress. Without mayJoin, the node may only replace its predecessors. Any goroutine.
-func (r *replica) advanceJoin(h transport.Hello, g joinGroup, replace NodeID, mayJoin bool) joinProgress {
-	n := r.node
-	progress := joinProgress{Commit: raft.Index(r.progress.commit.load())}
-	active := r.configuration.Load()
-	m, member := active.Configuration.Member(h.Node)
-	if p, ok := n.join.problems.Load(r.opts.ID); ok && p.(joinProblem).directory == h.Directory {
-		progress.Problem = p.(joinProblem).text
+// hasRejoinID reports whether the caller has the ID of a directory that replaces a lost one.
+func hasRejoinID(h transport.Hello) bool { return h.Node == h.Node.WithDirectory(h.Directory) }
+
+// predecessors returns the other members that have the name of a node that rejoins, voters first.
+func predecessors(c raft.Configuration, h transport.Hello) (found []raft.Member) {
+	if !hasRejoinID(h) {
+		return nil
 	}
-	if active.ID.Index > progress.Commit || active.Configuration.Joint {
-		return progress
+	for _, m := range c.Members {
+		switch {
+		case m.ID.Name() != h.Node.Name() || m.ID == h.Node:
+		case m.Voter:
+			found = slices.Insert(found, 0, m)
+		default:
+			found = append(found, m)
+		}
 	}
-	progress.Added = member
-	if !member && g.Last > 0 && g.Last <= r.ledger.BaseID().Index {
-		// It was sent entries, so it was added. Whether that was committed is no longer in the log.
-		progress.Problem = "this node was added before and may have been removed since; " +
-			"add it with ChangeMembers (ledgerkv member add), or start it with an empty directory and a new ID"
-		return progress
-	}
-	old, replaces := active.Configuration.Find(replace)
-	var changes []MemberChange
-	switch _, connected := n.Met(h.Node); {
-	case member && m.Address != h.Address && !connected && !m.Voter:
-		changes = []MemberChange{{Kind: raft.SetAddress, ID: h.Node, Address: h.Address}}
-	case len(predecessors(active.Configuration, h)) > 0:
-		changes = rejoinStep(active.Configuration, h, g.CaughtUp)
-	case m.Voter || m.Promote:
-	case !mayJoin || member && !replaces && n.isRejoining(h):
-		progress.Settled = !member || g.CaughtUp // its predecessor was a learner here, or no member
-	case !member:
-		// A learner that replaces a member is promoted by a later step, as that member may come back.
-		changes = []MemberChange{{Kind: raft.AddLearner, ID: h.Node, Address: h.Address, Directory: h.Directory,
-			Priority: old.Priority, Promote: !replaces}}
-	case !g.CaughtUp:
-	case replaces:
-		changes = []MemberChange{{Kind: raft.PromoteMember, ID: h.Node}, {Kind: raft.RemoveMember, ID: old.ID}}
-	default:
-		changes = []MemberChange{{Kind: raft.PromoteMember, ID: h.Node}}
-	}
-	if !g.Act || len(changes) == 0 {
-		return progress
-	}
-	r.startChange(&changeRequest{
-		changes: changes, seen: &active.ID, invite: true,
-		recheck: func() error { // checkJoin may have seen an older log, and a member may have come back
-			_, err := r.checkFormerMember(h)
-			return cmp.Or(err, n.checkReplacedAreLost(h, replace))
-		},
-		finish: func(out changeOutcome) { r.noteJoinStep(h, changes, out.err) },
-	})
-	return progress
+	return found
 }
 
-// noteJoinStep logs a change that was made for a joining node, or keeps its error for the node's
-// next query. Owner.
-func (r *replica) noteJoinStep(h transport.Hello, changes []MemberChange, err error) {
-	_, outdated := errors.AsType[*raft.ConfigurationChangedError](err)
-	switch {
-	case err == nil:
-		last := changes[len(changes)-1]
-		r.node.join.problems.Delete(r.opts.ID)
-		r.log.Info("changed the members for a joining node", "peer", h.Node, "change", last.Kind, "member", last.ID)
-	case !outdated && !errors.Is(err, raft.ErrConfigurationPending):
-		r.node.join.problems.Store(r.opts.ID, joinProblem{h.Directory, err.Error()})
-	}
+// isRejoining reports whether the caller has, or has already taken, the place of a predecessor in
+// some group.
+func (n *Node) isRejoining(h transport.Hello) bool {
+	return hasRejoinID(h) && n.hasMember(h.Node.Name())
 }

@@ -170,5 +170,6 @@ func TestLoopsThatAreWatched(t *testing.T) {
 	for _, l := range n.LoopStates() {
 		names = append(names, l.Name)
 	}
-	require.ElementsMatch(t, []string{"owner-0", "syncer", "applier", "provisioner", "images", "scrubber", "peers", "ticker"}, names)
+	require.ElementsMatch(t,
+		[]string{"owner-0", "syncer", "applier", "provisioner", "images", "scrubber", "peers", "catalog", "ticker"}, names)
 }

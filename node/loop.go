@@ -125,6 +125,15 @@ func (q *mailbox[T]) push(item T) {
 	q.mu.Unlock()
 }
 
+// pushBelow drops the item if the mailbox has reached the limit.
+func (q *mailbox[T]) pushBelow(limit int, item T) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.items) < limit {
+		q.items = append(q.items, item)
+	}
+}
+
 // take empties the mailbox. The result is valid until the next take.
 func (q *mailbox[T]) take() []T {
 	q.mu.Lock()

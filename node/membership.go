@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -24,8 +25,8 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 // configuration. If the change uses Raft's joint consensus, the call waits for both phases. If the
 // changes have already been made, ChangeMembers returns the active configuration. For an
 // [AddLearner] change with Promote set, the call waits only until the learner is added. The learner
-// becomes a voter later, when it has caught up. This method changes only this group; the
-// package-level function ChangeMembers changes several groups.
+// becomes a voter later, when it has caught up. This method changes only this group; it needs no
+// quorum of the cluster's catalog. [Node.ChangeMembers] changes all groups.
 //
 // You can call ChangeMembers on any member of the cluster; a member that is not the leader forwards
 // the changes to the leader. The call waits while there is no leader or another change is under
@@ -54,7 +55,12 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 func (g *Group) ChangeMembers(
 	ctx context.Context, changes []MemberChange, seen *raft.EntryID,
 ) (raft.ConfigurationEntry, error) {
-	return g.requestChange(ctx, changeRequest{changes: changes, seen: cloneID(seen)})
+	entry, err := g.requestChange(ctx, changeRequest{changes: changes, seen: cloneID(seen)})
+	takesVote := func(c MemberChange) bool { return c.Kind == RemoveMember || c.Kind == DemoteMember }
+	if err == nil && slices.ContainsFunc(changes, takesVote) {
+		g.r.node.awaitCatalogMembers(ctx, []*replica{g.r})
+	}
+	return entry, err
 }
 
 // CheckMemberChanges returns the error with which [Group.ChangeMembers] would refuse the changes
@@ -147,6 +153,8 @@ func (w changeWait) checking() bool { return w.at.Index == 0 }
 type changeRequest struct {
 	changes []MemberChange
 	seen    *raft.EntryID
+	// exact: the changes have IDs, never names.
+	exact bool
 	// checkOnly: the request ends after the check.
 	checkOnly bool
 	// invite: the leader dials the nodes that are added, and refuses the request until they answer.
@@ -181,7 +189,12 @@ func (mc *memberChanges) begin(request *changeRequest) error {
 	if slices.ContainsFunc(mc.pending, changeWait.checking) {
 		return raft.ErrConfigurationPending
 	}
-	request.changes = resolveNames(mc.core.Configuration().Configuration, request.changes)
+	if !request.exact {
+		request.changes = resolveNames(func(name NodeID) NodeID {
+			m, _ := mc.core.Configuration().Configuration.Find(name)
+			return m.ID
+		}, request.changes)
+	}
 	if request.invite {
 		if err := mc.inviteAdded(request.changes); err != nil {
 			return err
@@ -330,4 +343,22 @@ func (mc *memberChanges) abandon(why error) {
 		w.finish(changeOutcome{err: err})
 	}
 	mc.pending = nil
+}
+
+// resolveNames replaces the names in changes with the members' current IDs. A name never resolves
+// to an ID that the changes also contain in full, so that a repeated replacement does not remove
+// the new member.
+func resolveNames(find func(NodeID) NodeID, changes []MemberChange) []MemberChange {
+	resolve := func(name NodeID) NodeID {
+		id := find(name)
+		if slices.ContainsFunc(changes, func(x MemberChange) bool { return x.ID == id }) {
+			return name
+		}
+		return cmp.Or(id, name)
+	}
+	resolved := slices.Clone(changes)
+	for i, x := range resolved {
+		resolved[i].ID, resolved[i].Replaces = resolve(x.ID), resolve(x.Replaces)
+	}
+	return resolved
 }

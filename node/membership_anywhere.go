@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -103,7 +102,7 @@ func (g *Group) requestChange(ctx context.Context, request changeRequest) (Confi
 		default:
 			return ConfigurationEntry{}, err
 		}
-		g.pause(ctx)
+		_ = g.r.node.pause(ctx) // The next attempt reports the error.
 	}
 	return ConfigurationEntry{}, fmt.Errorf("%w (gave up waiting: %w)", refusal, ctx.Err())
 }
@@ -119,21 +118,15 @@ func mayRepeatChange(err error) bool {
 		errors.Is(err, ErrNotAdmitted)
 }
 
-// pause waits between two attempts or polls.
-func (g *Group) pause(ctx context.Context) {
-	select {
-	case <-time.After(g.r.node.opts.TickInterval):
-	case <-ctx.Done():
-	}
-}
-
 // awaitConfiguration waits until Members shows a committed configuration. The change is made either
 // way, so the wait is short.
 func (g *Group) awaitConfiguration(ctx context.Context, id EntryID) {
 	ctx, cancel := context.WithTimeout(ctx, g.r.node.opts.ElectionTimeout)
 	defer cancel()
-	for ctx.Err() == nil && g.Committed() < id.Index && !g.r.hasLeft() {
-		g.pause(ctx)
+	for g.Committed() < id.Index && !g.r.hasLeft() {
+		if g.r.node.pause(ctx) != nil {
+			return
+		}
 	}
 }
 
@@ -187,7 +180,7 @@ func (g *Group) submitChangeAnywhere(request changeRequest, attempt int) (*Pendi
 	r, n := g.r, g.r.node
 	request.changes, request.invite = slices.Clone(request.changes), true
 	leader := g.Role().Leader
-	if r.hasLeft() && !slices.ContainsFunc(n.replicas(), (*replica).isMember) {
+	if r.hasLeft() && !slices.ContainsFunc(n.dataReplicas(), (*replica).isMember) {
 		return nil, fmt.Errorf("%w: %w, and %s was removed", &raft.NotLeaderError{}, errOutsider, n.ID())
 	}
 	if !r.isMember() {

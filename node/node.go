@@ -54,6 +54,7 @@ type Node struct {
 	snapshots   *snapshots
 	scrubber    *scrubber
 	peers       *peers
+	catalog     *catalogLoop
 	ticker      *ticker
 	// loops are those that every node has. The links' loops come and go, and are not included.
 	loops []*Loop
@@ -90,6 +91,7 @@ type Node struct {
 	id         atomic.Pointer[NodeID]
 	joined     atomic.Bool
 	join       joinState
+	home       clusterState
 	knownNodes *knownNodes
 	timeline   timelineState
 	// dialErrors maps an address to the reason why the last attempt to reach it failed.
@@ -123,6 +125,7 @@ type Node struct {
 type groupTable struct {
 	byID  map[raft.GroupID]*replica
 	order []*replica // by id
+	data  []*replica // order without the catalog
 	owned [][]*replica
 }
 
@@ -137,6 +140,7 @@ func Open(opts Options) (*Node, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
+	foundsWithSeeds := opts.foundsWithSeeds()
 	opts.setDefaults()
 	if opts.Seed == 0 {
 		opts.Seed = rand.Uint64()
@@ -157,7 +161,7 @@ func Open(opts Options) (*Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("node: locking %s: %w", opts.Dir, err)
 	}
-	n, err := open(opts, lock, flushLog)
+	n, err := open(opts, foundsWithSeeds, lock, flushLog)
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
@@ -167,7 +171,7 @@ func Open(opts Options) (*Node, error) {
 	return n, nil
 }
 
-func open(opts Options, lock io.Closer, flushLog func()) (*Node, error) {
+func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (*Node, error) {
 	rng := rand.New(rand.NewPCG(opts.Seed, 0))
 	newUUID := randomUUID
 	if opts.Manual { // the same seed gives a harness the same UUIDs
@@ -194,7 +198,11 @@ func open(opts Options, lock io.Closer, flushLog func()) (*Node, error) {
 		pendings: new(sync.Pool), ticker: newTicker(&opts)}
 	n.id.Store(new(id.MemberID()))
 	n.joined.Store(id.Joined || opts.Join && !id.Admitted) // with Rejoin, the file says so only later
-	n.loadTimeline(id)
+	if err := n.loadCluster(); err != nil {
+		return nil, errors.Join(err, files.Close())
+	}
+	n.loadTimeline(n.identity)
+	n.join.foundsWithSeeds = foundsWithSeeds && !n.actsAsOlderRelease()
 	n.watchdog = watchdog.Watchdog{Log: opts.Logger, Excused: n.waitsForSpace}
 	if !opts.Manual {
 		n.opts.Hooks = watchHooks(&n.watchdog, opts.Hooks)
@@ -239,8 +247,10 @@ func (n *Node) makeLoops() {
 	n.ticker.follow(n.snapshots.loop, &n.snapshots.due)
 	n.scrubber = newScrubber(n)
 	n.peers = newPeers(n)
+	n.catalog = newCatalogLoop(n)
 	n.loops = append(n.loops,
-		n.syncer.loop, n.applier.loop, n.provisioner.loop, n.snapshots.loop, n.scrubber.loop, n.peers.loop)
+		n.syncer.loop, n.applier.loop, n.provisioner.loop, n.snapshots.loop, n.scrubber.loop, n.peers.loop,
+		n.catalog.loop)
 }
 
 // connect starts the transport, when the node has peers or an address.
@@ -265,11 +275,10 @@ func (n *Node) connect() error {
 		Address: n.address(), Client: n.opts.Client,
 		Newcomer: !n.identity.Admitted && !n.joined.Load() && len(n.opts.Peers) > 1,
 	}
-	err := n.transport.Start(hello, receiver{n})
-	if err == nil {
-		err = n.checkFirstNode()
+	if n.actsAsOlderRelease() {
+		hello.Protocol.Max = recoveryProtocol
 	}
-	if err != nil {
+	if err := n.transport.Start(hello, receiver{n}); err != nil {
 		return errors.Join(err, n.transport.Close())
 	}
 	return nil
@@ -375,6 +384,7 @@ func (n *Node) runTicks(ticks int) {
 func (n *Node) runPeriodic(t uint64) {
 	n.scrubber.tick(t)
 	n.runs.tick(t)
+	n.catalog.tick(t)
 	n.directoryWatch.tick(n, t)
 	if t%retryTicks == 0 {
 		n.provisioner.retry()
@@ -434,6 +444,9 @@ func (n *Node) replica(id raft.GroupID) *replica { return n.groups.Load().byID[i
 
 func (n *Node) replicas() []*replica { return n.groups.Load().order }
 
+// dataReplicas returns the replicas that OpenGroup has opened.
+func (n *Node) dataReplicas() []*replica { return n.groups.Load().data }
+
 func (n *Node) ownedBy(o *owner) []*replica {
 	return n.groups.Load().owned[slices.Index(n.owners, o)]
 }
@@ -445,7 +458,7 @@ func (n *Node) addReplica(r *replica) {
 
 // Group returns the open group with the given name, or nil.
 func (n *Node) Group(name string) *Group {
-	for _, r := range n.replicas() {
+	for _, r := range n.dataReplicas() {
 		if r.opts.Name == name {
 			return &Group{r}
 		}
@@ -456,7 +469,7 @@ func (n *Node) Group(name string) *Group {
 // Groups returns the open groups, sorted by ID.
 func (n *Node) Groups() []*Group {
 	var all []*Group
-	for _, r := range n.replicas() {
+	for _, r := range n.dataReplicas() {
 		all = append(all, &Group{r})
 	}
 	return all

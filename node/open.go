@@ -14,9 +14,10 @@ import (
 // OpenGroup opens this node's replica of a group, and creates the replica if necessary. OpenGroup
 // blocks while the log is recovered and the state machine is opened. Every node must open the same
 // groups with the same IDs, names and segment sizes. A group's ID, name and segment size cannot
-// change later, but you can add groups.
+// change later. A group that is added to a running cluster starts with the cluster's current members, once a
+// majority of the voters has opened it; see [Group.Starting].
 //
-// These errors mean that nothing was changed: *GroupMismatchError, *MembersMismatchError,
+// These errors mean that nothing was changed: ErrGroupDropped, *GroupMismatchError, *MembersMismatchError,
 // *ledger.IdentityError, *ledger.FormatError and *ledger.CorruptionError. OpenGroup treats the
 // missing files of an existing replica as corruption. OpenGroup returns ErrClosed if the node is
 // closed before or during the call. After ledger.ErrNoSpace or statemachine.ErrNoSpace, you can
@@ -36,7 +37,7 @@ func (n *Node) OpenGroup(opts GroupOptions) (*Group, error) {
 	if n.closed {
 		return nil, ErrClosed
 	}
-	for _, r := range n.replicas() {
+	for _, r := range n.dataReplicas() {
 		if r.opts.ID == opts.ID || r.opts.Name == opts.Name {
 			return nil, fmt.Errorf("node: a group with id %d or name %q is open already", opts.ID, opts.Name)
 		}
@@ -93,6 +94,10 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r.life.created, err = n.prepareReplica(opts.heldGroup()); err != nil {
+		return nil, err
+	}
+	r.life.dormant.Store(n.clusterFile().Group(opts.ID).Claim != 0)
 	if r.ledger, err = n.openLedger(lo, opts.heldGroup()); err != nil {
 		return nil, err
 	}

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -73,6 +75,9 @@ type Options struct {
 	ID NodeID
 	// Cluster names the cluster; nodes of different clusters refuse each other. Default "ledgerkv".
 	Cluster string
+	// ClusterID, if set, is the ID of the only cluster that the node may belong to, besides the successors of
+	// that cluster; see [Node.Lineage]. The node then never founds a cluster, even if all disks are lost.
+	ClusterID string
 	// Peers are the initial members, including this node. If the list is empty, and neither Join
 	// nor Seeds is set, the node forms a cluster of one. Such a node opens no port unless Listen is
 	// set.
@@ -82,10 +87,10 @@ type Options struct {
 	// empty. If Peers lists this node and other members, the node also tries to reach those members
 	// at the listed addresses. Join has no effect on a directory that has taken part in a cluster.
 	Join bool
-	// Seeds are the peer addresses of up to 64 members of the cluster to join. A new node joins
-	// through Seeds if Join is set. It also joins through Seeds if Peers does not list the node, and
-	// Peers is then ignored. To join, the node asks the members to add it to every group as a voter;
-	// see [Node.StartJoin]. Seeds can stay set after the node has joined.
+	// Seeds are the peer addresses of up to 64 nodes, and can be the same on every node forever. An empty
+	// node asks them all; see [Node.StartJoin]. If they have a cluster, it joins as a voter. If they are all
+	// empty and have the same Seeds, they found a cluster, unless Peers, Join, Replace or ClusterID is set.
+	// If Peers lists the node, it founds the cluster of Peers once all seeds have answered and are empty.
 	Seeds []string
 	// Replace names a permanently lost member. This node takes that member's place when joining
 	// through Seeds. The lost member is removed from each group when this node becomes a voter in
@@ -100,9 +105,8 @@ type Options struct {
 	// allow a rejoin. The node contacts the addresses in Peers and Seeds, so at least one of those
 	// lists must include another node. With Rejoin, ID may have at most 55 bytes.
 	//
-	// Rejoin can stay set, because a member that still has its directory keeps its ID. When a new
-	// cluster first starts, a node with Rejoin keeps its ID too, but waits until the nodes at all
-	// addresses in Seeds have answered.
+	// A node that comes back at its old address rejoins even without this option. Rejoin can stay set,
+	// because a member that still has its directory keeps its ID.
 	Rejoin bool
 	// AllowJoin lets new nodes add themselves to the cluster (see Seeds). Any node that can reach
 	// this node's peer port may then join. If TLS is set, the joining node still needs a node
@@ -160,6 +164,8 @@ type Options struct {
 	// ScrubInterval is the minimum time between the starts of two scrubbing passes over a group's
 	// files. The first pass starts when the group is opened. Default 24 h.
 	ScrubInterval time.Duration
+	// KeepDropped is how long the node keeps the files of a group that was dropped or has moved. Default 1 h.
+	KeepDropped time.Duration
 	// Format is the highest entry format that this node supports. An entry format is a version number
 	// that determines the kinds of entries in a log. The node announces Format to its peers, and
 	// refuses to open a log that uses a higher format. Default HighestFormat. Set Format only in
@@ -344,6 +350,7 @@ func (o *Options) setDefaults() {
 	o.QuietAfter = cmp.Or(o.QuietAfter, max(10*time.Second, o.HeartbeatInterval))
 	o.ImageBytesPerSecond = cmp.Or(o.ImageBytesPerSecond, 64<<20)
 	o.ScrubBytesPerSecond = cmp.Or(o.ScrubBytesPerSecond, 1<<20)
+	o.KeepDropped = cmp.Or(o.KeepDropped, time.Hour)
 	o.ScrubInterval = cmp.Or(o.ScrubInterval, 24*time.Hour)
 	if o.Logger == nil {
 		o.Logger = slog.Default()
@@ -378,6 +385,12 @@ func (o Options) Validate() error {
 	}
 	if o.Join && o.Listen == "" && o.Transport == nil {
 		fault("Options.Join needs Options.Listen, where the cluster reaches this node; so does Options.Seeds")
+	}
+	if _, err := identity.Parse(o.ClusterID); err != nil {
+		fault("Options.ClusterID: %w", err)
+	}
+	if o.KeepDropped < 0 {
+		fault("Options.KeepDropped is %s, expected 0 or more", o.KeepDropped)
 	}
 	o.validateJoin(fault)
 	o.validateRejoin(fault)
@@ -455,6 +468,9 @@ func (o GroupOptions) Validate() error {
 	o.setDefaults()
 	if o.ID == 0 {
 		fault("GroupOptions.ID is 0, expected at least 1")
+	}
+	if o.ID == catalog.GroupID {
+		fault("GroupOptions.ID is %d, which is reserved for the cluster's catalog", uint64(o.ID))
 	}
 	if o.Name == "" || len(o.Name) > maxNameBytes {
 		fault("GroupOptions.Name has %d bytes, expected 1 to %d", len(o.Name), maxNameBytes)

@@ -105,7 +105,7 @@ func newDriver(r *replica, core *raft.Core, ages *ageTracker) *driver {
 		opts: &r.opts, clock: n.opts.Clock, ages: ages}
 	d.members = memberChanges{r: r, node: n, driver: d, core: core, ledger: l}
 	d.format = formatState{r: r, driver: d, core: core, ledger: l, proposer: &d.proposer,
-		starting: r.opts.NewestFormat && !n.joined.Load() && l.Last().Index == 0, logged: l.Format()}
+		starting: r.needsStartFormat(), logged: l.Format()}
 	d.trust = memberTrust{node: n, log: r.log, configuration: &r.configuration, status: &r.status}
 	d.maintenance.init(r, d)
 	d.loss = newLossWatch(r, core)
@@ -186,7 +186,7 @@ func (d *driver) takeMessages() {
 
 func (d *driver) takeMessage(in *inbound) {
 	d.core.EnterTimeline(d.r.node.timeline.current()) // a node that joins adopts it with its first peer
-	if !d.trust.isTrusted(&in.message) {
+	if d.r.life.dormant.Load() || !d.trust.isTrusted(&in.message) || d.r.node.abstains(&in.message) {
 		return
 	}
 	if err := d.loss.checkLeaderCommit(&in.message); err != nil {
@@ -382,6 +382,9 @@ func (d *driver) publish(out *raft.Output) {
 	}
 	if d.progress.commit.raise(uint64(out.Commit)) {
 		d.retention.takeTrims(out.Commit)
+	}
+	if wasRemoved != out.Removed || configurationCommitted || out.ConfigurationChanged {
+		d.r.node.catalog.loop.notify()
 	}
 	d.members.end(out)
 	if out.Removed && !wasRemoved {

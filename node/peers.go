@@ -180,7 +180,7 @@ func (p *peers) wanted(now uint64) (addresses peerAddresses, temporary bool) {
 	needsInitial := len(n.replicas()) == 0 || !n.admitted.Load()
 	for _, r := range n.replicas() {
 		c := r.configuration.Load()
-		needsInitial = needsInitial || len(c.Configuration.Members) == 0
+		needsInitial = needsInitial || len(c.Configuration.Members) == 0 && !n.hasCatalog()
 		if !r.takesPart(c) {
 			continue
 		}

@@ -24,6 +24,9 @@ type link struct {
 	// markDue is set if this node's mark (runLog) has to be sent to the peer. Any goroutine to the
 	// loop.
 	markDue atomic.Bool
+	// cluster has the frames of the catalog loop, and clusterDue is set if there are any.
+	cluster    mailbox[transport.Frame]
+	clusterDue atomic.Bool
 	// sentRecently: something was sent since the last heartbeat was due, which serves as one. Loop to
 	// ticker.
 	sentRecently atomic.Bool
@@ -86,7 +89,7 @@ func (n *Node) send(r *replica, messages []raft.Message) {
 			n.snapshots.offer(r, m.To, m.Term)
 			continue
 		}
-		if m.Type == raft.MsgStateQuery && !n.canQueryState(m.To) {
+		if m.Type == raft.MsgStateQuery && !n.canQueryState(m.To) || n.abstains(m) {
 			continue
 		}
 		if m.Type == raft.MsgStateResp {
@@ -130,6 +133,7 @@ func (l *link) turn() (more bool) {
 		l.sentRecently.Store(true)
 	}
 	l.sendMark()
+	l.sendClusterMessages()
 	l.sendHeartbeat(len(batch) > 0)
 	for len(batch) > 0 {
 		n := l.fill(batch)

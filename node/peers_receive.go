@@ -37,7 +37,7 @@ func (v receiver) Receive(from raft.NodeID, c transport.Class, kind uint8, head,
 	if !n.admitted.Load() {
 		return
 	}
-	if kind != transport.KindBeat { // two nodes that join may be connected before either has met the cluster
+	if kind != transport.KindBeat && kind != kindCluster { // Neither node may have met the cluster yet.
 		n.settleTimeline()
 	}
 	n.peers.noteContact(from)
@@ -49,6 +49,8 @@ func (v receiver) Receive(from raft.NodeID, c transport.Class, kind uint8, head,
 		n.runs.receive(from, head)
 	case transport.KindCall:
 		err = v.call(from, head, body)
+	case kindCluster:
+		err = n.catalog.receive(from, head)
 	case transport.KindImage:
 		n.snapshots.receive(from, head, body)
 	}

@@ -9,6 +9,8 @@ import (
 	"path"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -22,6 +24,8 @@ import (
 // of the group's state machine.
 type ReplicaData struct {
 	Group HeldGroup
+	// Placement is set for a group that was created with [Node.CreateGroup].
+	Placement *Placement
 	// Base is where the log begins. Base.Configuration is not used.
 	Base raft.Base
 	// Records yields the records (encoded log entries) after Base. Each chunk holds whole records,
@@ -68,7 +72,12 @@ type offlineDir struct {
 
 func groupDirName(id GroupID) string { return fmt.Sprintf("%016x", uint64(id)) }
 
-func groupDirIn(dir string, id GroupID) string { return path.Join(dir, "groups", groupDirName(id)) }
+func groupDirIn(dir string, id GroupID) string {
+	if id == catalog.GroupID {
+		return path.Join(dir, "catalog")
+	}
+	return path.Join(dir, "groups", groupDirName(id))
+}
 
 func (d *offlineDir) ledgerOptions(dir string, g HeldGroup) ledger.Options {
 	return ledger.Options{
@@ -295,10 +304,15 @@ func (d *offlineDir) begin(g HeldGroup, s timelineStart, at timelineCut) (err er
 
 // publish writes the node file of the timeline's first member. That is the commit point: until then
 // the directory does not open.
-func (d *offlineDir) publish(timeline Term, groups []HeldGroup) error {
+func (d *offlineDir) publish(timeline Term, groups []HeldGroup, parent *identity.File, rehearsal bool) error {
 	id := Identity{
 		Cluster: d.id.Cluster, Node: d.id.Node, Directory: d.id.Directory, Journaled: d.id.Journaled,
 		Admitted: true, Groups: groups, Timeline: timeline,
 	}
+	f, err := (&offlineDir{d.fs, d.dir, &id}).beginCluster(parent, timeline, rehearsal)
+	if err != nil {
+		return err
+	}
+	id.needsCatalog = len(f.Groups) > 0
 	return id.save(d.fs, d.dir)
 }

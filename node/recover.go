@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -55,11 +56,12 @@ type RecoverOptions struct {
 	// AcceptDamage lets Recover proceed even if some entries are unreadable on all surviving nodes.
 	// The affected group loses those entries. A group with no readable data starts empty.
 	AcceptDamage bool
-	// FS, Clock, Begin and TrustClock are as in [RestoreOptions].
+	// FS, Clock, Begin, TrustClock and Rehearsal are as in [RestoreOptions].
 	FS         vfs.FS
 	Clock      Clock
 	Begin      BeginFunc
 	TrustClock bool
+	Rehearsal  bool
 	// Applied, if not nil, reports how far the on-disk state machines of a surviving node have
 	// applied their logs. dir is that node's data directory. Each element of places locates one state
 	// machine. For each place, Applied returns the index of the last applied entry, or 0 if the place
@@ -270,7 +272,11 @@ func (r *recovery) apply(ctx context.Context, d *offlineDir) error {
 	if err := d.fs.SyncDir(d.dir); err != nil {
 		return err
 	}
-	return d.publish(r.start.term, r.groups)
+	parent, err := identity.Load(d.fs, d.dir, d.id.Directory)
+	if err != nil {
+		return err
+	}
+	return d.publish(r.start.term, r.groups, parent, r.opts.Rehearsal)
 }
 
 // unusedName returns a name for a group's directory that no earlier run has used.

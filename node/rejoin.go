@@ -4,25 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// A node with Options.Rejoin and a new directory can't tell whether it is starting for the first time
-// or has lost an earlier directory. Until it knows, it is undecided: it opens its groups as usual,
-// takes no part in them, and probes the other nodes. One of three things ends that:
-//
-//   - A running member knows its name by another directory. The node takes a new ID and joins in place
-//     of the members that have its name (rejoin_serve.go).
-//   - A leader does not count it as an initial member. The node joins under its name.
-//   - All other initial members accept it, and all seeds have answered without objection. The node
-//     starts the cluster with them (docs/adr/0003).
-//
-// An undecided node has cast no vote and stored no entry, so its new ID starts with a clean record.
+// An empty node can't tell whether it is starting for the first time or has lost an earlier directory. If a
+// running member knows its name by another directory, the node takes a new ID, and joins in place of the
+// members that have its name. It has cast no vote and stored no entry, so its new ID starts with a clean record.
 
 // validateRejoin checks Options.Rejoin. REQUIRES: setDefaults.
 func (o *Options) validateRejoin(fault func(format string, args ...any)) {
@@ -47,15 +36,18 @@ func (o *Options) validateRejoin(fault func(format string, args ...any)) {
 }
 
 // isUndecided reports whether the node has yet to learn which ID it has, and whether it joins.
-func (n *Node) isUndecided() bool { return n.opts.Rejoin && !n.admitted.Load() }
+func (n *Node) isUndecided() bool { return !n.admitted.Load() }
+
+// mayRejoin reports whether the node may take the place of the member with its name. atOldAddress shows that
+// it is not a second node with that name.
+func (n *Node) mayRejoin(atOldAddress bool) bool {
+	_, reconnects := n.transport.(transport.Reconnector)
+	fits := len(n.opts.ID.WithDirectory(n.directory)) <= maxNodeIDBytes && n.opts.ID.Name() == n.opts.ID
+	return n.opts.Rejoin || atOldAddress && reconnects && fits
+}
 
 // hasRejoined reports whether the node has an ID for a directory that replaces a lost one.
 func (n *Node) hasRejoined() bool { return n.ID() != n.opts.ID }
-
-// mayFoundCluster reports whether the node may be admitted as an initial member. identityMu is held.
-func (n *Node) mayFoundCluster() bool {
-	return !n.joined.Load() && (!n.opts.Rejoin || len(n.opts.Seeds) == 0 || n.join.seedsAgree)
-}
 
 // decide runs one round for an undecided node. It reports whether the node has nothing left to ask.
 func (j *joiner) decide(ctx context.Context) (ended bool) {
@@ -67,6 +59,8 @@ func (j *joiner) decide(ctx context.Context) (ended bool) {
 	case j.oldCores.Load() == 0:
 		n.transport.(transport.Reconnector).Reconnect()
 		n.admit()
+		j.recorded = false
+		j.restarting = false
 		j.report(false, "the members have not been asked to add this node yet")
 	}
 	if n.isUndecided() || n.joinsByItself() {
@@ -74,38 +68,6 @@ func (j *joiner) decide(ctx context.Context) (ended bool) {
 	}
 	n.join.status.Store(nil)
 	return true
-}
-
-// probe asks all known nodes what they know of this node's name, and acts on the answers.
-func (j *joiner) probe(ctx context.Context) {
-	n, asked := j.node, j.addresses()
-	answers := n.askAll(ctx, asked, joinQuery{Probe: true})
-	if ctx.Err() != nil {
-		return
-	}
-	var waiting []string
-	lost, outsider, seedsAgree := false, false, true
-	for i, a := range answers {
-		maps.Copy(j.members, a.Members)
-		lost, outsider = lost || a.Refusal == refusedNameTaken, outsider || a.Refusal == refusedOutsider
-		if a.Refusal != "" {
-			waiting = append(waiting, asked[i]+": "+a.Text)
-			seedsAgree = seedsAgree && !slices.Contains(n.opts.Seeds, asked[i])
-		}
-	}
-	// A member that has not been asked yet may know a directory that the leader does not.
-	if lost || outsider && slices.Equal(asked, j.addresses()) || j.recorded {
-		if err := j.becomeJoiner(lost); err != nil {
-			j.report(false, err.Error())
-		}
-		return
-	}
-	n.identityMu.Lock()
-	n.join.seedsAgree = seedsAgree
-	n.tryAdmit()
-	n.identityMu.Unlock()
-	waiting = slices.Insert(waiting, 0, "waiting to learn whether the cluster has run before")
-	j.report(false, strings.Join(waiting, "; "))
 }
 
 // becomeJoiner turns an undecided node into one that joins, under a new ID if an earlier directory
@@ -120,7 +82,7 @@ func (j *joiner) becomeJoiner(lost bool) error {
 	}
 	n.groupsMu.Lock() // a group that is opened later has the new ID and no members
 	defer n.groupsMu.Unlock()
-	for _, r := range n.replicas() {
+	for _, r := range n.dataReplicas() {
 		if err := r.ledger.ForgetMembers(); err != nil {
 			return err
 		}
@@ -142,8 +104,11 @@ func (j *joiner) becomeJoiner(lost bool) error {
 func (n *Node) recordJoining(lost bool) error {
 	n.identityMu.Lock()
 	defer n.identityMu.Unlock()
-	if n.admitted.Load() {
-		return errors.New("the initial members have accepted this node")
+	if _, reconnects := n.transport.(transport.Reconnector); !reconnects {
+		return errors.New("the cluster runs without this node; " + joinAdvice)
+	}
+	if n.admitted.Load() && !n.isEmpty() {
+		return errors.New("the members have accepted this node")
 	}
 	next := *n.identity
 	// It may have pinned another node that had just lost its directory, too.
@@ -152,11 +117,12 @@ func (n *Node) recordJoining(lost bool) error {
 		return fmt.Errorf("recording that this node joins: %w", err)
 	}
 	n.identity = &next
+	n.admitted.Store(false)
 	n.knownNodes.mu.Lock()
 	defer n.knownNodes.mu.Unlock()
 	n.knownNodes.nodes = newKnownNodes(&next).nodes
 	clear(n.knownNodes.refusals)
-	n.timeline.undecided.Store(true)
+	n.timeline.undecided.Store(!n.isBound())
 	n.joined.Store(true)
 	n.id.Store(new(next.MemberID()))
 	if lost {

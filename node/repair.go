@@ -294,7 +294,7 @@ func (x *repairer) due() raft.Monotonic {
 // reportRepair logs a finished repair and calls the hook. Snapshots loop.
 func (n *Node) reportRepair(g HeldGroup, kind RepairKind) {
 	n.opts.Logger.Warn("damage was repaired; check the device", "group", g.Name, "kind", kind.String())
-	if h := n.opts.Hooks.Repaired; h != nil {
+	if h := n.hooksOf(g.ID).Repaired; h != nil {
 		h(g.ID, g.Name, kind)
 	}
 }

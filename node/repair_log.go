@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -222,7 +223,8 @@ func (x *repairer) answer(from NodeID, h *callHead, request []byte) []byte {
 		return g.ID == h.group && g.fingerprint() == h.fingerprint
 	})
 	n.identityMu.Unlock()
-	if !held {
+	isCatalog := h.group == catalog.GroupID && n.hasCatalog()
+	if !held && !isCatalog || n.clusterFile().Group(h.group).Claim != 0 {
 		return nil
 	}
 	source, r := ledger.RepairSource{FS: n.opts.FS, Dir: n.groupDir(h.group)}, n.replica(h.group)

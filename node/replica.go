@@ -39,6 +39,7 @@ type replica struct {
 	snapshots       snapshotState
 	replay          replay
 	holds           logHolds
+	life            lifecycle
 	closing         closeState
 
 	// Queues to the owner, and from there to the syncer.
@@ -180,7 +181,7 @@ func (r *replica) fail(err error) {
 	r.log.Error("the replica has stopped; restart the node once the cause is fixed", "err", err)
 	r.failWaiters(f)
 	r.notifyRoleChange(r.roles.fail(f))
-	if h := r.node.opts.Hooks.Failed; h != nil {
+	if h := r.node.hooksOf(r.opts.ID).Failed; h != nil {
 		h(r.opts.ID, r.opts.Name, err)
 	}
 }
@@ -201,8 +202,9 @@ func (r *replica) failWaiters(reason error) {
 func (r *replica) notifyRoleChange(s RoleState) {
 	if s.Ready {
 		r.maintainSoon()
+		r.node.catalog.loop.notify()
 	}
-	if h := r.node.opts.Hooks.RoleChanged; h != nil {
+	if h := r.node.hooksOf(r.opts.ID).RoleChanged; h != nil {
 		h(r.opts.ID, r.opts.Name, s)
 	}
 }

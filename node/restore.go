@@ -9,6 +9,8 @@ import (
 	"path"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
@@ -32,6 +34,11 @@ type RestoreOptions struct {
 	// TrustClock lets Restore proceed even if Clock is more than a minute behind the timestamp of a
 	// group's last entry. Set it if the clock is right and the timestamp is wrong.
 	TrustClock bool
+	// Lineage is the [Node.Lineage] of the cluster that was backed up. The new cluster is its successor: clients
+	// follow it, and old members that reach it elect no leader.
+	Lineage []string
+	// Rehearsal makes the new cluster an unrelated one, which has no effect on old members and their clients.
+	Rehearsal bool
 }
 
 // Validate checks the options. It returns the problems that it finds as one error, or nil if it
@@ -39,6 +46,9 @@ type RestoreOptions struct {
 func (o RestoreOptions) Validate() error {
 	faults := []error{cmp.Or(o.ID, "n1").Validate()}
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("node: "+format, args...)) }
+	if _, err := identity.ParseLineage(o.Lineage); err != nil {
+		fault("RestoreOptions.Lineage: %w", err)
+	}
 	if o.Dir == "" {
 		fault("RestoreOptions.Dir is required")
 	}
@@ -154,7 +164,21 @@ func (d *offlineDir) restore(ctx context.Context, opts *RestoreOptions, start ti
 		}
 	}
 	slices.SortFunc(groups, func(a, b HeldGroup) int { return cmp.Compare(a.ID, b.ID) })
-	return start.term, d.publish(start.term, groups)
+	return start.term, d.publish(start.term, groups, opts.parent(), opts.Rehearsal)
+}
+
+// parent returns what the options say about the cluster that was backed up.
+func (o *RestoreOptions) parent() *identity.File {
+	f := new(identity.File)
+	f.Lineage, _ = identity.ParseLineage(o.Lineage)
+	for _, r := range o.Replicas {
+		if p := r.Placement; p != nil {
+			f.Edit(catalog.Definition(r.Group), func(g *identity.Group) {
+				g.Placement = &catalog.Placement{Replicas: uint16(p.Replicas), Settings: p.Settings}
+			})
+		}
+	}
+	return f
 }
 
 // firstEngineEpoch is the engine epoch of a new ledger.
@@ -184,7 +208,8 @@ func (d *offlineDir) abandonRestore() error {
 		}
 	}
 	err := d.removeGroups()
-	for _, name := range []string{nodeFile(d.dir) + ".tmp", nodeFile(d.dir)} {
+	cluster := path.Join(d.dir, identity.FileName)
+	for _, name := range []string{cluster + ".tmp", cluster, nodeFile(d.dir) + ".tmp", nodeFile(d.dir)} {
 		if err == nil {
 			if err = d.fs.Remove(name); errors.Is(err, fs.ErrNotExist) {
 				err = nil

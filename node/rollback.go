@@ -85,6 +85,9 @@ type lossWatch struct {
 func newLossWatch(r *replica, core *raft.Core) lossWatch {
 	w := lossWatch{r: r, core: core, inherited: r.node.runs.isPending(r.opts.ID), state: core.Status().State}
 	w.terms = loadTermHistory(r)
+	if r.life.created { // Its claim shows whether it replaces a lost replica.
+		w.applied = r.node.Rollbacks()
+	}
 	w.publish()
 	return w
 }
@@ -160,6 +163,7 @@ func (w *lossWatch) endTurn() {
 	r, rollbacks := w.r, w.applied
 	r.writes.push(writeBatch{job: func() error { // runs once the hard state is durable
 		r.node.runs.recorded(r.opts.ID, rollbacks)
+		r.life.lossRecorded.Store(true)
 		return nil
 	}})
 	r.node.syncer.work.add(r)

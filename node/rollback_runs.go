@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -87,6 +88,21 @@ func (l *runLog) checkHello(h transport.Hello) {
 	}
 }
 
+// remembersPeers reports whether any peer has ever announced a mark. Any goroutine.
+func (l *runLog) remembersPeers() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.file.peers) > 0
+}
+
+// isForgotten reports whether a peer's mark shows that this directory was reset. Any goroutine.
+func (l *runLog) isForgotten(mark transport.Mark) bool {
+	remembered := decodeRunMark(mark)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return remembered.directory == l.node.directory && !l.file.hasReached(remembered)
+}
+
 // reportRollback handles evidence of a rollback other than a mark. It is ignored if a rollback was
 // detected since the caller saw the given count. Any goroutine.
 func (l *runLog) reportRollback(rollbacks uint64, evidence string) {
@@ -103,8 +119,8 @@ func (l *runLog) rolledBack(lostRun uint64, evidence string) {
 	n := l.node
 	run := max(l.file.latest().run, lostRun) + runsSkipped
 	l.file.own, l.begun = []runMark{{directory: n.directory, run: run, process: n.boot}}, true
-	l.durable = runMark{} // peers keep their evidence until the rollback is on disk
-	l.file.pending = slices.Clone(l.held)
+	l.durable = runMark{}                                          // peers keep their evidence until the rollback is on disk
+	l.file.pending = append(slices.Clone(l.held), catalog.GroupID) // The copy may be older than the catalog.
 	for _, r := range n.replicas() {
 		l.file.pending = append(l.file.pending, r.opts.ID)
 	}

@@ -133,7 +133,7 @@ func (s *scrubber) reportDamage() {
 			if !slices.Contains(scopesOf(&r.opts), d.scope) {
 				continue
 			}
-			if h := s.node.opts.Hooks.Damaged; h != nil {
+			if h := s.node.hooksOf(r.opts.ID).Damaged; h != nil {
 				h(r.opts.ID, r.opts.Name, d.err)
 			}
 			r.repairDamage(d.err)

@@ -270,7 +270,7 @@ func (m *snapshots) runTransfers(now raft.Monotonic) (more bool) {
 // fetchTarget returns where a group's received snapshots are stored.
 func (m *snapshots) fetchTarget(group raft.GroupID) (snapshot.Target, bool) {
 	r := m.node.replica(group)
-	if r == nil || r.failed() {
+	if r == nil || r.failed() || r.life.dormant.Load() {
 		return snapshot.Target{}, false
 	}
 	return snapshot.Target{Identity: r.snapshots.identity, Store: r.snapshots.store}, true

@@ -203,7 +203,7 @@ func (s *syncer) prepare(w *syncWork) bool {
 
 // finish ends the work on a group.
 func (s *syncer) finish(w *syncWork, start time.Time) {
-	if h := s.node.opts.Hooks.Flushed; h != nil && w.done > 0 {
+	if h := s.node.hooksOf(w.replica.opts.ID).Flushed; h != nil && w.done > 0 {
 		h(w.replica.opts.ID, w.done, time.Since(start))
 	}
 	s.progressed()

@@ -18,8 +18,8 @@ import (
 // each other (docs/adr/0012).
 
 // ErrSuperseded means that [Recover] was run on another member's directory, and has created a new
-// cluster that excludes this node. This node has stopped permanently, and Open refuses its
-// directory. The directory's data is kept, and can still be an input to Recover.
+// cluster that excludes this node. This node has stopped, and Open refuses its directory until
+// [Reinstate] is called. The directory's data is kept, and can still be an input to Recover.
 var ErrSuperseded = errors.New("node: the cluster was recovered without this node")
 
 // rejoinAdvice says what to do with a node of an earlier timeline.
@@ -55,7 +55,8 @@ func describeTimeline(t Term) string {
 }
 
 func supersededError(dir string, by Term) error {
-	return fmt.Errorf("%w: %s is superseded by %s, and serves nothing any more; %s",
+	return fmt.Errorf("%w: %s is superseded by %s, and serves nothing any more; %s; "+
+		"if the recovery was a trial, run ledgerkv reinstate",
 		ErrSuperseded, dir, describeTimeline(by), rejoinAdvice)
 }
 
@@ -76,7 +77,7 @@ func (id *Identity) checkUsable(dir string) error {
 // initial member, whatever Options.Peers still lists.
 func (n *Node) loadTimeline(id *Identity) {
 	n.timeline.term.Store(uint64(id.Timeline))
-	n.timeline.undecided.Store(id.Joined && id.Timeline == 0)
+	n.timeline.undecided.Store(id.Joined && id.Timeline == 0 && !n.isBound())
 	if id.Timeline != 0 && !id.Joined {
 		n.opts.Peers = slices.DeleteFunc(n.opts.Peers, func(p Peer) bool { return p.ID != n.opts.ID })
 	}
@@ -95,7 +96,7 @@ func (n *Node) settleTimeline() {
 // isBlank reports whether the node may adopt any timeline. It can't tell before its groups are open.
 // identityMu is held.
 func (n *Node) isBlank() bool {
-	return n.timeline.undecided.Load() && len(n.replicas()) >= len(n.identity.Groups)
+	return n.timeline.undecided.Load() && len(n.dataReplicas()) >= len(n.identity.Groups)
 }
 
 // Greet adds the node's current ID, timeline and process to its hello, and what it remembers of the peer.
@@ -106,6 +107,7 @@ func (v receiver) Greet(h *transport.Hello) {
 	h.Timeline, h.Blank = v.node.timeline.current(), v.node.isBlank()
 	h.Adopted = h.Timeline != 0 && v.node.identity.Joined
 	h.Process, h.PeerMark = v.node.boot, v.node.runs.markOf(h.To)
+	v.node.greetCluster(h)
 }
 
 // admitTimeline refuses a node of another timeline, unless one of the two is blank and adopts the
@@ -116,15 +118,13 @@ func (v receiver) Greet(h *transport.Hello) {
 // restored node has a new directory, and may be a trial, even under a member's name and address. So
 // may a caller, or the node from which a new member adopted its timeline.
 func (n *Node) admitTimeline(h transport.Hello, dialed bool) error {
-	if err := n.timeline.superseded.Load(); err != nil {
-		return *err
-	}
 	adopted, err := n.adoptTimeline(h)
 	mine := n.timeline.current()
 	switch {
 	case adopted || err != nil || h.Blank || h.Timeline == mine:
 		return err
-	case h.Timeline > mine && dialed && !h.Adopted && n.admitted.Load() && n.isMemberDirectory(h):
+	case h.Timeline > max(mine, n.clusterFile().IgnoredTimeline) && dialed && !h.Adopted &&
+		n.admitted.Load() && n.isMemberDirectory(h):
 		return n.supersede(h.Timeline)
 	case h.Timeline > mine:
 		return fmt.Errorf("node %[1]s is in %[2]s, and %[3]s is not; if %[1]s is a trial restore, stop it; "+
@@ -154,7 +154,7 @@ func (n *Node) isMemberDirectory(h transport.Hello) bool {
 func (n *Node) adoptTimeline(h transport.Hello) (adopted bool, err error) {
 	n.identityMu.Lock()
 	defer n.identityMu.Unlock()
-	if h.Timeline == 0 || !n.isBlank() {
+	if h.Timeline == 0 || !n.isBlank() || n.isBound() && h.Timeline != n.clusterFile().Timeline {
 		return false, nil
 	}
 	next := *n.identity
@@ -165,13 +165,18 @@ func (n *Node) adoptTimeline(h transport.Hello) (adopted bool, err error) {
 	n.identity = &next
 	n.timeline.term.Store(uint64(h.Timeline))
 	n.timeline.undecided.Store(false)
-	for _, id := range n.knownNodes.forgetOthers(n.ID()) {
-		for _, class := range transport.Classes {
-			n.transport.Disconnect(id, class, transport.ErrOldTimeline)
-		}
-	}
+	n.disconnectOthers(transport.ErrOldTimeline)
 	n.opts.Logger.Info("the cluster that this node joins was restored or recovered", "timeline", uint64(h.Timeline))
 	return true, nil
+}
+
+// disconnectOthers forgets the nodes that an empty node has met so far.
+func (n *Node) disconnectOthers(reason error) {
+	for _, id := range n.knownNodes.forgetOthers(n.ID()) {
+		for _, class := range transport.Classes {
+			n.transport.Disconnect(id, class, reason)
+		}
+	}
 }
 
 // forgetOthers forgets all nodes but this one, and returns them in order.
@@ -189,11 +194,8 @@ func (m *knownNodes) forgetOthers(self NodeID) []NodeID {
 // members could form a majority of their own. It returns the reason.
 func (n *Node) supersede(by Term) error {
 	reason := supersededError(n.opts.Dir, by)
-	if !n.timeline.superseded.CompareAndSwap(nil, &reason) {
+	if !n.stopReplicas(reason) {
 		return reason
-	}
-	for _, r := range n.replicas() {
-		r.fail(reason)
 	}
 	n.identityMu.Lock()
 	defer n.identityMu.Unlock()
@@ -204,6 +206,17 @@ func (n *Node) supersede(by Term) error {
 		n.opts.Logger.Error("could not record that this node is superseded; do not start it again", "err", err)
 	}
 	return reason
+}
+
+// stopReplicas stops all replicas, present and future. It returns false if they were stopped before.
+func (n *Node) stopReplicas(reason error) bool {
+	if !n.timeline.superseded.CompareAndSwap(nil, &reason) {
+		return false
+	}
+	for _, r := range n.replicas() {
+		r.fail(reason)
+	}
+	return true
 }
 
 // stopIfSuperseded stops a replica that was being opened when the node was superseded.

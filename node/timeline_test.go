@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"testing"
@@ -212,9 +213,11 @@ func TestANewMemberThatMeetsATrialRestoreStopsNoNode(t *testing.T) {
 		}
 		changeMember(testContext(t), t, leader,
 			node.MemberChange{Kind: raft.AddLearner, ID: "n4", Address: "memory:n4", Directory: directory})
-		_, err = trial.Invite(testContext(t), "n4", "memory:n4")
-		require.NoError(t, err)
-		require.Equal(t, trial.Timeline(), n4.Timeline())
+		short, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		_, err = trial.Invite(short, "n4", "memory:n4")
+		require.Error(t, err, "the first invitation has bound it")
+		require.Equal(t, c.nodes["n1"].Lineage(), n4.Lineage())
 
 		c.network.HealAll()
 		time.Sleep(10 * time.Second)

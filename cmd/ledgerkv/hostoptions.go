@@ -21,10 +21,12 @@ func hostOptions(dir string, c *config.Config, log *slog.Logger) (kv.HostOptions
 	if err != nil {
 		return kv.HostOptions{}, err
 	}
+	foundsWithSeeds := len(c.Seeds) > 0 && len(c.Peers) == 0 && !c.Join
 	opts := kv.HostOptions{Engine: c.Engine, CacheBytes: c.Limits.CacheBytes, Node: node.Options{
 		Dir: dir, ID: node.NodeID(c.ID), Cluster: c.Cluster, Listen: c.Peer, Client: c.Self().Client,
 		TLS: identity, Logger: log,
-		Join: c.Joins(), Seeds: c.Seeds, Replace: node.NodeID(c.Replace), Rejoin: c.Rejoin, AllowJoin: c.AllowJoin,
+		Join: c.Joins() && !foundsWithSeeds, Seeds: c.Seeds, Replace: node.NodeID(c.Replace),
+		Rejoin: c.Rejoin, AllowJoin: c.AllowJoin,
 		TickInterval: time.Duration(c.Timings.Tick), HeartbeatInterval: time.Duration(c.Timings.Heartbeat),
 		ElectionTimeout: time.Duration(c.Timings.Election), CommitTimeout: time.Duration(c.Timings.Commit),
 		ImageBytesPerSecond: c.Limits.SnapshotRate(), ScrubBytesPerSecond: c.Limits.Scrub(),
@@ -42,7 +44,9 @@ func hostOptions(dir string, c *config.Config, log *slog.Logger) (kv.HostOptions
 	}
 	for _, m := range c.Members() {
 		id := node.NodeID(m.ID)
-		opts.Node.Peers = append(opts.Node.Peers, node.Peer{ID: id, Address: m.Peer})
+		if !foundsWithSeeds {
+			opts.Node.Peers = append(opts.Node.Peers, node.Peer{ID: id, Address: m.Peer})
+		}
 		if m.ID == c.ID {
 			m = c.Self()
 		}

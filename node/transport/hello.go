@@ -36,7 +36,7 @@ type Hello struct {
 	Protocol Range
 	// Format is the range of entry formats that the node can read.
 	Format Range
-	// Cluster is the cluster's ID. Cluster and ClusterName are the same on every node of a cluster.
+	// Cluster is the hash of ClusterName. Cluster and ClusterName are the same on every node of a cluster.
 	// ClusterName has 1 to 255 bytes, and is used in error messages.
 	Cluster     [16]byte
 	ClusterName string
@@ -69,6 +69,9 @@ type Hello struct {
 	// Protocol.Max is below 7.
 	Process  uint64
 	PeerMark Mark
+	// Identity describes the node's cluster, in at most 1,024 bytes. The first 16 are the cluster's random
+	// ID, or zeros. The transport does not interpret the rest. Identity is not sent if Protocol.Max is below 8.
+	Identity string
 	// At is the address that was dialed. At is not sent to the peer. For an outgoing connection, the
 	// transports of [NewTCP] and [Network] set At in the hello that Handler.Admit receives. The
 	// transports of a [ManualNetwork] leave At empty.
@@ -150,8 +153,14 @@ func appendHello(dst []byte, h Hello) []byte {
 		return dst
 	}
 	dst = append(binary.LittleEndian.AppendUint64(appendTimeline(dst, h), h.Process), h.PeerMark[:]...)
+	hasIdentity := h.Protocol.Max >= identityProtocol && h.Identity != ""
 	if h.Adopted {
 		dst = append(dst, 1)
+	} else if hasIdentity {
+		dst = append(dst, 0)
+	}
+	if hasIdentity {
+		dst = append(binary.LittleEndian.AppendUint16(dst, uint16(len(h.Identity))), h.Identity...)
 	}
 	return dst
 }
@@ -202,6 +211,13 @@ func decodeHello(b []byte) (h Hello, err error) {
 		h.Process, h.PeerMark = binary.LittleEndian.Uint64(b), Mark(b[8:])
 		b = b[8+len(h.PeerMark):]
 		h.Adopted = len(b) > 0 && b[0] == 1
+	}
+	if h.Protocol.Max >= identityProtocol && len(b) >= 3 {
+		size := int(binary.LittleEndian.Uint16(b[1:]))
+		if size > min(len(b)-3, maxIdentityBytes) {
+			return h, fmt.Errorf("%w: the identity runs past the end", ErrHello)
+		}
+		h.Identity = string(b[3 : 3+size])
 	}
 	return h, h.validate()
 }

@@ -11,6 +11,9 @@ import (
 const (
 	// timelineProtocol is the first version of the peer protocol whose hello has a timeline.
 	timelineProtocol = 7
+	// identityProtocol is the first one whose hello has an identity.
+	identityProtocol = 8
+	maxIdentityBytes = 1 << 10
 	// maxTimeline leaves headroom for the terms that follow.
 	maxTimeline = 1 << 61
 )
@@ -57,7 +60,16 @@ func (h Hello) withCalledID(call Hello) Hello {
 	if call.Timeline < h.Timeline && !call.Blank && call.To == h.Node.WithDirectory(h.Directory) {
 		h.Node = call.To
 	}
+	mine, theirs := h.clusterID(), call.clusterID()
+	if mine != theirs && mine != [16]byte{} && theirs != [16]byte{} && call.To.Name() == h.Node.Name() {
+		h.Node = call.To // so that both learn of the other cluster
+	}
 	return h
+}
+
+func (h Hello) clusterID() (id [16]byte) {
+	copy(id[:], h.Identity)
+	return id
 }
 
 // greeting returns a node's current hello.

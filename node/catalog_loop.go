@@ -1,0 +1,242 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/ledger"
+)
+
+// catalogLoop is the loop that starts the catalog, and keeps this node's replicas in line with it. The
+// rules are in package catalog. When nothing is left to do, only events wake the loop.
+type catalogLoop struct {
+	node *Node
+	loop *Loop
+
+	// wanted: this node needs a catalog, even if it is alone.
+	wanted atomic.Bool
+	// current: this process has completed a linearizable read. Until then the state may be a replayed one.
+	current atomic.Bool
+	// wakeAt is the tick of the next turn, or 0. Loop to ticker.
+	wakeAt atomic.Uint64
+	// changed is closed when the result of Node.Cluster may have changed.
+	changed atomic.Pointer[chan struct{}]
+	// problem is why the last turn has failed, or nil.
+	problem atomic.Pointer[error]
+	inbox   mailbox[clusterMessage]
+	// closing maps the ID of a replica that is to be retired to whether it is closed.
+	closing sync.Map
+	// requests numbers the calls of Node.SubmitCreateGroup.
+	requests atomic.Uint64
+
+	// Loop only from here on. now is the tick of this turn, and next that of the next one, or 0.
+	now, next uint64
+	// pausedUntil delays the work on files after an error.
+	pausedUntil uint64
+	start       catalogStart
+	read, write catalogCall
+	// commands are those that this turn has found necessary.
+	commands []catalog.Command
+}
+
+// catalogCall is a read or a write that the loop waits for.
+type catalogCall struct {
+	pending *Pending
+	// until is the tick at which the pending call is abandoned, or else from which the next may begin.
+	until uint64
+}
+
+func newCatalogLoop(n *Node) *catalogLoop {
+	c := &catalogLoop{node: n}
+	c.loop = n.newLoop("catalog", deviceStep, c.turn)
+	c.changed.Store(new(make(chan struct{})))
+	return c
+}
+
+// catalogGroup describes the catalog's own group.
+var catalogGroup = HeldGroup{ID: catalog.GroupID, Name: "(catalog)", Machine: true, SegmentSize: 256 << 10}
+
+func (c *catalogLoop) groupOptions() GroupOptions {
+	size := catalogGroup.SegmentSize
+	o := GroupOptions{
+		ID: catalogGroup.ID, Name: catalogGroup.Name, SegmentSize: size, Factory: &catalog.Factory{Changed: c.announce},
+		ImageEveryBytes: size, KeepBytes: size, TailBytes: int(size),
+	}
+	o.setDefaults()
+	return o
+}
+
+// announce wakes the loop, and those who wait for a change. Any goroutine.
+func (c *catalogLoop) announce() {
+	close(*c.changed.Swap(new(make(chan struct{}))))
+	c.loop.notify()
+}
+
+// demand makes a node that is alone start its catalog. Any goroutine.
+func (c *catalogLoop) demand() {
+	if !c.wanted.Swap(true) {
+		c.loop.notify()
+	}
+}
+
+// replica returns this node's replica of the catalog, or nil. Any goroutine.
+func (c *catalogLoop) replica() *replica { return c.node.replica(catalog.GroupID) }
+
+// state returns the catalog, or an empty one until this process has read it. Any goroutine.
+func (c *catalogLoop) state() *catalog.State {
+	if r := c.replica(); r != nil && c.current.Load() {
+		if m, ok := (&Group{r}).Machine().(*catalog.Machine); ok {
+			return m.State()
+		}
+	}
+	return &catalog.State{}
+}
+
+// submit starts to write as many of the commands as fit in an entry. Any goroutine.
+func (c *catalogLoop) submit(commands ...catalog.Command) (*Pending, error) {
+	g := &Group{c.replica()}
+	body, _ := catalog.Entry(commands, g.MaxBody())
+	return g.start(AppendOptions{Forward: true}, body, ledger.BodyChecksum(body), nil)
+}
+
+// tick wakes the loop if a turn is due. Ticker.
+func (c *catalogLoop) tick(now uint64) {
+	if at := c.wakeAt.Load(); at != 0 && at <= now {
+		c.loop.notify()
+	}
+}
+
+// wakeBy asks for a turn at the given tick.
+func (c *catalogLoop) wakeBy(tick uint64) { c.next = min(cmp.Or(c.next, tick), tick) }
+
+// after returns the tick that follows a delay.
+func (c *catalogLoop) after(d time.Duration) uint64 {
+	return c.now + max(1, uint64(d/c.node.opts.TickInterval))
+}
+
+// reached reports whether a tick has come, and otherwise asks for a turn at that tick.
+func (c *catalogLoop) reached(tick uint64) bool {
+	if c.now < tick {
+		c.wakeBy(tick)
+	}
+	return c.now >= tick
+}
+
+// advance begins a call or polls it, and reports whether it has just succeeded. It repeats a failed call.
+func (c *catalogLoop) advance(call *catalogCall, begin func() (*Pending, error)) bool {
+	var err error
+	if call.pending == nil {
+		if !c.reached(call.until) {
+			return false
+		}
+		call.pending, err = begin()
+		call.until = c.after(queryTimeouts * c.node.opts.ElectionTimeout)
+	}
+	known := err != nil
+	if !known {
+		_, known, err = call.pending.Poll()
+	}
+	switch {
+	case known && err == nil:
+		*call = catalogCall{}
+		return true
+	case !known && c.now < call.until:
+		c.wakeBy(c.now + 1)
+		return false
+	case !known:
+		call.pending.GiveUp()
+	}
+	*call = catalogCall{until: c.after(c.node.opts.HeartbeatInterval)}
+	c.wakeBy(call.until)
+	return false
+}
+
+func (c *catalogLoop) turn() (more bool) {
+	n := c.node
+	if !n.admitted.Load() || n.actsAsOlderRelease() || n.closeBegun.Load() ||
+		n.timeline.superseded.Load() != nil || n.DirectoryLost() != nil {
+		c.wakeAt.Store(0)
+		return false
+	}
+	c.now = n.ticks.Load()
+	c.next = 0
+	c.commands = nil
+	c.startCatalog()
+	c.withFiles(c.deleteRetired)
+	if r := c.replica(); r != nil && !r.failed() && r.isMember() {
+		c.follow(r)
+	}
+	c.wakeAt.Store(c.next)
+	if c.next == c.now+1 {
+		n.ticker.wakeAtNextTick()
+	}
+	return false
+}
+
+// withFiles does work that writes files. After an error, such as a full disk, all such work pauses.
+func (c *catalogLoop) withFiles(work func() error) {
+	if !c.reached(c.pausedUntil) {
+		return
+	}
+	switch err := work(); {
+	case err == errGroupsLocked:
+		c.wakeBy(c.now + 1)
+	case err != nil && !errors.Is(err, ErrClosed):
+		if last := c.problem.Swap(&err); last == nil || (*last).Error() != err.Error() {
+			c.node.opts.Logger.Warn("the cluster's catalog can't be followed; trying again", "err", err)
+		}
+		c.pausedUntil = c.after(c.node.opts.ElectionTimeout)
+		c.wakeBy(c.pausedUntil)
+	case c.problem.Load() != nil && c.reached(c.pausedUntil+retryTicks):
+		c.problem.Store(nil)
+	}
+}
+
+var errGroupsLocked = errors.New("a group is being opened")
+
+// withGroupsLocked runs f unless OpenGroup is running, which can take minutes.
+func (n *Node) withGroupsLocked(f func() error) error {
+	if !n.groupsMu.TryLock() {
+		return errGroupsLocked
+	}
+	defer n.groupsMu.Unlock()
+	if n.closed {
+		return ErrClosed
+	}
+	return f()
+}
+
+// follow does what the catalog asks of this node, and tells the catalog what it lacks.
+func (c *catalogLoop) follow(own *replica) {
+	n := c.node
+	if !c.current.Load() {
+		if !c.advance(&c.read, (&Group{own}).SubmitRead) {
+			return
+		}
+		c.current.Store(true)
+		c.announce()
+	}
+	if c.write.pending != nil {
+		c.advance(&c.write, nil)
+	}
+	switch s := c.state(); {
+	case own.snapshots.lostState.Load() != nil:
+		c.wakeBy(c.after(n.opts.ElectionTimeout))
+	case len(s.Nodes) == 0 && own.roles.load().Ready:
+		c.commands = append(c.commands, catalog.Command{Found: n.clusterFile().Catalog})
+	case s.Node(n.ID()) != nil:
+		c.register(s)
+		c.withFiles(func() error { return c.updateReplicas(s) })
+		for _, r := range n.replicas() {
+			c.reconcile(r, s)
+		}
+	}
+	if len(c.commands) > 0 && c.write.pending == nil {
+		c.advance(&c.write, func() (*Pending, error) { return c.submit(c.commands...) })
+		c.wakeBy(max(c.now+1, min(c.write.until, c.after(n.opts.HeartbeatInterval))))
+	}
+}

@@ -1,0 +1,205 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// Cluster is what a node knows about its cluster.
+type Cluster struct {
+	// ID is the cluster's random ID. It is empty until the node has founded or joined a cluster, and while
+	// a cluster that an older release has founded still has a member that runs such a release.
+	ID string
+	// Nodes are the members. Groups are the groups, including those that have no replica on this node.
+	// While Unavailable is set, they may be outdated or incomplete.
+	Nodes  []ClusterNode
+	Groups []ClusterGroup
+	// Catalog lists the replicas of the catalog, the cluster's replicated record of its nodes and groups.
+	// It is empty until the catalog has begun. A node that is alone begins it when it first needs it.
+	Catalog Configuration
+	// Unavailable says why the catalog can't be changed through this node, or is nil. Existing groups serve
+	// without the catalog.
+	Unavailable error
+	// Waiting says whom an empty node waits for to found a cluster or to join one, or is nil.
+	Waiting error
+	// Conflicts describes the nodes that have recently disagreed with this one about their cluster.
+	Conflicts []string
+}
+
+// ClusterNode is a member of a cluster.
+type ClusterNode struct {
+	ID      NodeID
+	Address string
+	// Voter is false if the node is meant to be a learner.
+	Voter bool
+	// ReplacedBy is the node that is taking this one's place, or empty.
+	ReplacedBy NodeID
+}
+
+// Placement is the part of a group's definition that [Node.CreateGroup] adds.
+type Placement struct {
+	// Replicas is the number of nodes that hold the group, or 0 for all nodes.
+	Replicas int
+	// Settings are up to 1,024 bytes for the program that opens the replicas. The node only stores them.
+	Settings string
+}
+
+// ClusterGroup is a group of a cluster.
+type ClusterGroup struct {
+	HeldGroup
+	// Placement is nil unless the group was created with [Node.CreateGroup].
+	Placement *Placement
+	// Local is set if this node holds a replica, or is to open one with [Node.OpenGroup].
+	Local bool
+	// Starting is set until a majority of the group's voters has opened it.
+	Starting bool
+	// Members are those that the group's leader has last reported. IntendedVoters is how many of them are
+	// meant to vote. Both are zero if they are unknown.
+	Members        Configuration
+	IntendedVoters int
+}
+
+// ErrNoCatalog means that the cluster's catalog is not available. Nothing was done.
+var ErrNoCatalog = errors.New("node: the cluster's catalog is not available")
+
+// Lineage returns the cluster's ID, followed by the IDs of up to 16 clusters that it was restored or
+// recovered from, the latest first. It returns nil if the node has no cluster ID; see Cluster.ID.
+func (n *Node) Lineage() []string { return n.clusterFile().Strings() }
+
+// ClusterChanged returns a channel that is closed when the ID, nodes or groups of [Node.Cluster] may have
+// changed. Call it before Cluster.
+func (n *Node) ClusterChanged() <-chan struct{} { return *n.catalog.changed.Load() }
+
+// Cluster returns what this node knows about its cluster, without asking other nodes.
+func (n *Node) Cluster() Cluster {
+	s := n.catalog.state()
+	c := Cluster{ID: n.clusterFile().ID.String(), Groups: n.clusterGroups(s)}
+	c.Conflicts, _ = n.conflicts()
+	if status := n.join.status.Load(); status != nil && (!n.admitted.Load() || n.Joining() != nil) {
+		c.Waiting = *status
+	}
+	if r := n.catalog.replica(); r != nil {
+		c.Catalog = r.configuration.Load().Configuration.Clone()
+	}
+	if n.hasCatalog() || n.hasOtherMembers() {
+		c.Unavailable = n.catalogProblem()
+	}
+	for _, x := range s.Nodes {
+		if x.Role != catalog.Removed {
+			c.Nodes = append(c.Nodes, ClusterNode{x.ID, x.Address, x.Role == catalog.Voter, x.ReplacedBy})
+		}
+	}
+	return c
+}
+
+// ReadCluster is like [Node.Cluster], but its result includes all changes that were committed before the
+// call. It fails with ErrNoCatalog if ctx is done before the catalog has a quorum.
+func (n *Node) ReadCluster(ctx context.Context) (Cluster, error) {
+	if !n.hasCatalog() {
+		return n.Cluster(), nil
+	}
+	_, err := n.readCatalog(ctx)
+	return n.Cluster(), err
+}
+
+// clusterGroups merges the groups of the catalog, the cluster file and the node file.
+func (n *Node) clusterGroups(s *catalog.State) (all []ClusterGroup) {
+	held, file := map[string]HeldGroup{}, n.clusterFile()
+	known := map[HeldGroup]bool{}
+	for _, g := range n.heldGroups() {
+		held[g.Name] = g
+		known[g] = true
+	}
+	for _, g := range file.Groups {
+		known[HeldGroup(g.Definition)] = !g.Dropped
+	}
+	for _, g := range s.Groups {
+		known[HeldGroup(g.Definition)] = true
+	}
+	for d, exists := range known {
+		_, closing := n.catalog.closing.Load(d.ID)
+		x := ClusterGroup{HeldGroup: d, Local: held[d.Name] == d && !closing}
+		// A dropped replica is listed until it was opened, so that the state of its machine is dropped, too.
+		if !exists || s.IsDropped(catalog.Definition(d)) && (!x.Local || n.replica(d.ID) != nil) {
+			continue
+		}
+		placement := file.Group(d.ID).Placement
+		if g := s.Group(catalog.Definition(d)); g != nil {
+			_, nameTaken := held[d.Name]
+			x.Local = x.Local || placement != nil && !nameTaken && s.Places(g, n.ID())
+			x.Starting = !g.Active
+			x.Members = g.Members.Clone()
+			x.IntendedVoters = s.IntendedVoters(g)
+			placement = g.Placement
+		} else if r := n.replica(d.ID); r != nil {
+			x.Members = r.configuration.Load().Configuration.Clone()
+		}
+		if placement != nil {
+			x.Placement = &Placement{int(placement.Replicas), placement.Settings}
+		}
+		all = append(all, x)
+	}
+	slices.SortFunc(all, func(a, b ClusterGroup) int {
+		return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.String(), b.String()))
+	})
+	return all
+}
+
+// hasOtherMembers reports whether the node has, or waits for, a group with other members.
+func (n *Node) hasOtherMembers() bool {
+	return slices.ContainsFunc(n.dataReplicas(), func(r *replica) bool {
+		c := r.configuration.Load().Configuration
+		return n.hasOthers(c) || len(c.Members) == 0 && n.joined.Load()
+	})
+}
+
+// catalogProblem returns why the catalog can't be changed through this node now, or nil.
+func (n *Node) catalogProblem() error {
+	r, why := n.catalog.replica(), ""
+	switch problem := n.catalog.problem.Load(); {
+	case n.actsAsOlderRelease() || n.olderMember() != raft.None:
+		why = fmt.Sprintf("%s runs an older release; upgrade it", cmp.Or(n.olderMember(), n.ID()))
+	case r == nil && problem != nil:
+		why = (*problem).Error()
+	case r == nil:
+		why = "it begins once all members run and can reach each other"
+	case r.failed():
+		why = r.failure.Load().Error()
+	case !r.isMember():
+		why = fmt.Sprintf("%s is not a member of the cluster", n.ID())
+	case r.roles.load().Leader == raft.None || n.catalog.state().Node(n.ID()) == nil:
+		why = fmt.Sprintf("waiting for a leader, which needs a majority of %q; %s",
+			r.configuration.Load().Configuration.Voters(), lostMajorityAdvice)
+	case n.catalog.state().Node(n.ID()).Unlisted:
+		why = "it is recording the groups"
+	default:
+		return nil
+	}
+	return fmt.Errorf("%w: %s", ErrNoCatalog, why)
+}
+
+// Starting returns an error while a new replica waits for the cluster's catalog to start its group. The error
+// says what it waits for. Starting does not block.
+func (g *Group) Starting() error {
+	r, n := g.r, g.r.node
+	if len(r.configuration.Load().Configuration.Members) > 0 {
+		return nil
+	}
+	s := n.catalog.state()
+	switch x := s.Group(r.definition()); {
+	case x != nil && !x.Active:
+		return fmt.Errorf("node: the group starts once a majority of %q has opened it with the same settings",
+			x.Members.Voters())
+	case !r.life.dormant.Load():
+		return nil
+	case x == nil && s.CheckDeclare(r.definition()) != nil:
+		return fmt.Errorf("node: %w", s.CheckDeclare(r.definition()))
+	}
+	return cmp.Or(n.catalogProblem(), errors.New("node: the replica is being registered in the cluster's catalog"))
+}

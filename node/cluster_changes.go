@@ -1,0 +1,316 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// This file has the calls that change the catalog.
+
+var (
+	// ErrGroupExists means that the cluster has a group with this name. Nothing was done.
+	ErrGroupExists = catalog.ErrExists
+	// ErrNoGroup means that the cluster has no group with this name.
+	ErrNoGroup = errors.New("no group has this name")
+)
+
+// NewGroup describes the group that [Node.CreateGroup] creates.
+type NewGroup struct {
+	// Name and SegmentSize are as in [GroupOptions]. Machine is false for a log.
+	Name        string
+	Machine     bool
+	SegmentSize uint64
+	Placement
+	// Nodes are voters that get a replica. If Replicas is higher than their number, the node adds reachable
+	// voters with few replicas. If Replicas is 0, only these nodes get a replica.
+	Nodes []NodeID
+}
+
+// CreateGroup adds a group to the cluster's catalog, which chooses its ID. It blocks until a majority of the
+// group's voters has opened the group. Each node's program opens the groups that [Node.Cluster] lists as
+// Local; package kv does that for its stores and logs. The group has all its voters from the start.
+//
+// After ErrUncertain the group may exist. After any other error, such as ErrGroupExists or ErrNoCatalog,
+// nothing was done.
+func (n *Node) CreateGroup(ctx context.Context, g NewGroup) (ClusterGroup, error) {
+	request := rand.Uint64() | 1
+	err := n.writeCatalog(ctx, func(s *catalog.State) (catalog.Command, error) { return n.createCommand(s, g, request) })
+	var created ClusterGroup
+	if err == nil {
+		err = n.awaitCatalog(ctx, func(s *catalog.State) error {
+			groups := n.clusterGroups(s)
+			x := s.Named(g.Name)
+			i := slices.IndexFunc(groups, func(c ClusterGroup) bool { return x != nil && c.ID == x.ID })
+			if i < 0 || !x.Active {
+				return errors.New("it is recorded, and starts once a majority of its nodes has opened it")
+			}
+			created = groups[i]
+			return nil
+		})
+	}
+	if err != nil {
+		return ClusterGroup{}, fmt.Errorf("node: creating group %q: %w", g.Name, err)
+	}
+	return created, nil
+}
+
+func (n *Node) createCommand(s *catalog.State, g NewGroup, request uint64) (catalog.Command, error) {
+	o := GroupOptions{ID: 1, Name: g.Name, SegmentSize: g.SegmentSize}
+	if g.Machine {
+		o.Factory = &catalog.Factory{} // for the defaults of a group with any machine
+	}
+	o.setDefaults()
+	nodes, err := s.Place(g.Nodes, cmp.Or(g.Replicas, len(g.Nodes)), func(id NodeID) bool {
+		_, connected := n.Met(id)
+		return connected
+	})
+	if len(g.Settings) > catalog.MaxSettingsBytes {
+		err = fmt.Errorf("expected settings of at most %d bytes, found %d", catalog.MaxSettingsBytes, len(g.Settings))
+	}
+	return catalog.Command{Create: &catalog.Create{
+		Definition: catalog.Definition(o.heldGroup()), Nodes: nodes, Request: request,
+		Placement: catalog.Placement{Replicas: uint16(len(nodes)), Settings: g.Settings},
+	}}, errors.Join(o.Validate(), err)
+}
+
+// DropGroup removes a group and all its data from the cluster. It blocks until the group can commit no more
+// writes. Its replicas then fail with ErrGroupDropped, and delete their files after Options.KeepDropped. The
+// name can be used again, but not the ID.
+//
+// After ErrUncertain, repeat the call. After any other error, such as ErrNoGroup or ErrNoCatalog, nothing
+// was done.
+func (n *Node) DropGroup(ctx context.Context, name string) error {
+	var drop catalog.Command
+	err := n.writeCatalog(ctx, func(s *catalog.State) (_ catalog.Command, err error) {
+		if drop.Drop == nil { // A second attempt must not drop a new group with the same name.
+			drop, err = dropCommand(s, name)
+		}
+		return drop, err
+	})
+	if err == nil {
+		err = n.awaitCatalog(ctx, func(s *catalog.State) error {
+			if r := n.replica(drop.Drop.ID); !s.Stopped(s.Group(*drop.Drop)) || r != nil && r.definition() == *drop.Drop {
+				return errors.New("the drop is recorded, and ends once a majority of the group's nodes has learned of it")
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("node: dropping group %q: %w", name, err)
+	}
+	return nil
+}
+
+func dropCommand(s *catalog.State, name string) (catalog.Command, error) {
+	g := s.Named(name)
+	if g == nil {
+		return catalog.Command{}, ErrNoGroup
+	}
+	return catalog.Command{Drop: &g.Definition}, nil
+}
+
+// ChangeMembers changes the members of the whole cluster, with one write to its catalog. It blocks until the
+// groups have made the changes, as [Group.ChangeMembers] does. A new node is added to the groups that are on all
+// nodes. A group with a fixed number of replicas moves from a removed voter to another one.
+//
+// The changes are first checked in this node's groups. After ErrUncertain, the cluster may have recorded
+// the changes, and then completes them by itself; repeat the call to wait for that. After any other error
+// nothing was done.
+func (n *Node) ChangeMembers(ctx context.Context, changes []MemberChange) error {
+	if !n.usesCatalog() || n.catalog.replica() != nil && n.catalog.replica().hasLeft() {
+		return n.changeEachGroup(ctx, changes)
+	}
+	var command catalog.Command
+	err := n.writeCatalog(ctx, func(s *catalog.State) (_ catalog.Command, err error) {
+		if command.Change == nil {
+			if err = n.checkChanges(ctx, s, changes); err == nil {
+				command, err = n.changeCommand(s, changes)
+			}
+		}
+		return command, err
+	})
+	if errors.Is(err, ErrDiskFull) { // A dead node can be removed from full groups, too.
+		return n.changeEachGroup(ctx, changes)
+	}
+	if err != nil {
+		return err
+	}
+	err = n.awaitCatalog(ctx, func(s *catalog.State) error { return n.unfinished(s, command.Change.Changes) })
+	if err == nil {
+		n.awaitCatalogMembers(ctx, n.dataReplicas())
+	}
+	return err
+}
+
+// checkChanges returns the error with which a group on this node would refuse the changes, and learns the
+// directories of new nodes.
+func (n *Node) checkChanges(ctx context.Context, s *catalog.State, changes []MemberChange) error {
+	for _, r := range n.dataReplicas() {
+		if g := s.Group(r.definition()); g != nil && g.Active && !g.Dropped && g.Placement == nil {
+			if err := (&Group{r}).CheckMemberChanges(ctx, changes); err != nil {
+				return fmt.Errorf("group %q: %w", r.opts.Name, err)
+			}
+		}
+	}
+	for _, c := range changes {
+		if (c.Kind == AddLearner || c.Kind == AddVoter) && c.Directory == [16]byte{} && c.Address != "" &&
+			s.Node(s.Resolve(c.ID)) == nil {
+			if _, err := n.Invite(ctx, c.ID, c.Address); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (n *Node) changeCommand(s *catalog.State, changes []MemberChange) (catalog.Command, error) {
+	resolved := resolveNames(s.Resolve, changes)
+	for i, c := range resolved {
+		if known := n.knownNodes.get(c.ID); (c.Kind == AddLearner || c.Kind == AddVoter) && s.Node(c.ID) == nil {
+			resolved[i].Directory = cmp.Or(c.Directory, known.directory)
+			resolved[i].Address = cmp.Or(c.Address, known.address)
+		}
+	}
+	return catalog.Command{Change: &catalog.Change{Changes: resolved}}, s.CheckChange(resolved)
+}
+
+// unfinished returns an error that names a group which has yet to make the changes. A declared group that
+// is not open here may be open nowhere, and is not waited for.
+func (n *Node) unfinished(s *catalog.State, changes []MemberChange) error {
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		if (g.Placement != nil || n.replica(g.ID) != nil) && !s.Fulfills(g, changes) && !n.catalog.replica().hasLeft() {
+			return fmt.Errorf("the change is recorded, and group %q has yet to make it", g.Name)
+		}
+	}
+	return nil
+}
+
+// awaitCatalogMembers waits a short time for the catalog to agree with the replicas, and to adjust its own
+// voters. The caller may stop a removed node next.
+func (n *Node) awaitCatalogMembers(ctx context.Context, replicas []*replica) {
+	ctx, cancel := context.WithTimeout(ctx, 2*queryTimeouts*n.opts.ElectionTimeout)
+	defer cancel()
+	never := func(NodeID) bool { return false }
+	_ = n.awaitCatalog(ctx, func(s *catalog.State) error {
+		own := n.catalog.replica()
+		if !n.usesCatalog() || own == nil || own.failed() || own.hasLeft() {
+			return nil
+		}
+		active, settled := own.settledMembers()
+		for _, step := range s.PlanOwn(active.Configuration, catalog.Peers{CaughtUp: never, Lost: never}) {
+			settled = settled && step[0].Kind != DemoteMember
+		}
+		if !settled || slices.ContainsFunc(replicas, func(r *replica) bool { return r.differsFrom(s) }) {
+			return ErrNoCatalog
+		}
+		return nil
+	})
+}
+
+// differsFrom reports whether the catalog and the replica have different members for a running group.
+func (r *replica) differsFrom(s *catalog.State) bool {
+	g := s.Group(r.definition())
+	if g == nil || r.failed() {
+		return len(s.Groups) == 0
+	}
+	if _, member := g.Members.Member(r.node.ID()); !r.isMember() {
+		return member && r.hasLeft()
+	}
+	return g.Active && !g.Dropped && !g.Members.Equal(r.configuration.Load().Configuration)
+}
+
+// readCatalog returns the catalog after a linearizable read. It waits for a quorum.
+func (n *Node) readCatalog(ctx context.Context) (*catalog.State, error) {
+	n.catalog.demand()
+	for {
+		err := n.catalogProblem()
+		if err == nil {
+			if _, err = (&Group{n.catalog.replica()}).Read(ctx); err == nil {
+				return n.catalog.state(), nil
+			}
+			err = fmt.Errorf("%w: %w", ErrNoCatalog, err)
+		}
+		if n.actsAsOlderRelease() || n.olderMember() != raft.None {
+			return nil, err
+		}
+		if stopped := n.pause(ctx); stopped != nil {
+			return nil, fmt.Errorf("%w (gave up waiting: %w)", err, stopped)
+		}
+	}
+}
+
+// writeCatalog commits the command that build makes of the current catalog, and returns its refusal.
+func (n *Node) writeCatalog(ctx context.Context, build func(*catalog.State) (catalog.Command, error)) error {
+	sent := false
+	for {
+		out, err := n.tryWrite(ctx, build)
+		if err == nil {
+			refusal, _ := out.Result.Data.(error)
+			return refusal
+		}
+		sent = sent || errors.Is(err, ErrUncertain)
+		retries := errors.Is(err, ErrUncertain) || errors.Is(err, ErrNotLeader) && !errors.Is(err, errOutsider)
+		if !retries || n.pause(ctx) != nil {
+			if sent && !errors.Is(err, ErrUncertain) {
+				return uncertain(err)
+			}
+			return err
+		}
+	}
+}
+
+func (n *Node) tryWrite(ctx context.Context, build func(*catalog.State) (catalog.Command, error)) (Proposed, error) {
+	s, err := n.readCatalog(ctx)
+	if err != nil {
+		return Proposed{}, err
+	}
+	command, err := build(s)
+	if err != nil {
+		return Proposed{}, err
+	}
+	p, err := n.catalog.submit(command)
+	if err != nil {
+		return Proposed{}, err
+	}
+	out, err := p.Wait(ctx)
+	if err == nil {
+		if err := (&Group{n.catalog.replica()}).WaitApplied(ctx, out.Index); err != nil {
+			return out, uncertain(err)
+		}
+	}
+	return out, err
+}
+
+// awaitCatalog waits until pending returns nil. If it gives up, the error is ErrUncertain.
+func (n *Node) awaitCatalog(ctx context.Context, pending func(*catalog.State) error) error {
+	for {
+		why := pending(n.catalog.state())
+		if why == nil {
+			return nil
+		}
+		if stopped := n.pause(ctx); stopped != nil {
+			return fmt.Errorf("%w (gave up waiting: %w)", fault.New(fault.Uncertain, why.Error()), fault.Reason(stopped))
+		}
+	}
+}
+
+// pause waits between two attempts or polls. It fails if ctx is done or the node is closed.
+func (n *Node) pause(ctx context.Context) error {
+	select {
+	case <-time.After(n.opts.TickInterval):
+	case <-ctx.Done():
+	case <-n.stop:
+		return ErrClosed
+	}
+	return ctx.Err()
+}

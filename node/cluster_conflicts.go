@@ -1,0 +1,211 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/vfs"
+)
+
+// This file handles the nodes of other clusters that this one meets (docs/adr/0015).
+
+// ErrOtherCluster means that a directory or a node belongs to another cluster than expected.
+var ErrOtherCluster = errors.New("node: another cluster")
+
+const (
+	// conflictTimeouts is for how many ElectionTimeouts a node of another cluster is remembered.
+	conflictTimeouts = 20
+	maxConflicts     = 64
+)
+
+// conflicts are the nodes that disagree with this one about who belongs to which cluster.
+type conflicts struct {
+	mu    sync.Mutex
+	nodes map[NodeID]conflict // by name
+}
+
+type conflict struct {
+	text  string
+	until raft.Monotonic
+	// successor: the node is at a member's address, and its cluster replaces this one.
+	successor bool
+}
+
+func (c *conflicts) note(id NodeID, x conflict) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.nodes == nil || len(c.nodes) >= maxConflicts {
+		c.nodes = map[NodeID]conflict{}
+	}
+	// The node's own calls don't show where it is.
+	if old := c.nodes[id.Name()]; x.successor || !old.successor {
+		c.nodes[id.Name()] = x
+	}
+}
+
+func (c *conflicts) forget(id NodeID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.nodes, id.Name())
+}
+
+func (c *conflicts) clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.nodes = nil
+}
+
+// conflicts describes the current conflicts, and reports whether one is with a successor.
+func (n *Node) conflicts() (texts []string, successor bool) {
+	c := &n.home.conflicts
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id, x := range c.nodes {
+		if x.until <= n.opts.Clock.Monotonic() {
+			delete(c.nodes, id)
+			continue
+		}
+		texts = append(texts, x.text)
+		successor = successor || x.successor
+	}
+	slices.Sort(texts)
+	return texts, successor
+}
+
+// abstains reports whether a message is a request for a vote, and this cluster has a successor.
+func (n *Node) abstains(m *raft.Message) bool {
+	if m.Type != raft.MsgPreVote && m.Type != raft.MsgVote {
+		return false
+	}
+	_, successor := n.conflicts()
+	return successor
+}
+
+// refuseCluster acts on the hello of a node that checkCluster has refused, and returns the reason.
+func (n *Node) refuseCluster(h transport.Hello, theirs identity.Greeting, dialed, empty bool, reason error) error {
+	mine := n.clusterFile()
+	claimsMe := theirs.Member && theirs.Expects != n.directory
+	atMember := dialed && n.hasMember(h.Node)
+	// A cluster without an ID has only its timeline to go by.
+	byTimeline := mine.ID.IsZero() || theirs.ID.IsZero()
+	successor := theirs.Succeeds(mine.ID) || byTimeline && !theirs.Rehearsal && h.Timeline > n.timeline.current()
+	older := mine.Succeeds(theirs.ID) || h.Timeline < n.timeline.current()
+	x := conflict{until: n.opts.Clock.Monotonic().Add(conflictTimeouts * n.opts.ElectionTimeout)}
+	switch {
+	case empty && !claimsMe, h.Blank || h.Newcomer && theirs.ID.IsZero() && !claimsMe:
+		return reason
+	case empty && claimsMe && !theirs.ID.IsZero():
+		x.text = fmt.Sprintf("%s of cluster %s at %s expects %s as a member", h.Node, theirs.ID, h.Address, n.opts.ID)
+	case empty:
+	case successor && atMember:
+		x.successor = true
+		x.text = fmt.Sprintf("%s is in cluster %s, which replaces this one, so %s takes no part in elections; "+
+			"if %[1]s is a trial, stop it; otherwise stop %[3]s, then %[4]s", h.Node, theirs.ID, n.ID(), rejoinAdvice)
+	case !theirs.ID.IsZero() && (atMember || theirs.Member):
+		x.text = fmt.Sprintf("%s is in cluster %s, and %s is in cluster %s", h.Node, theirs.ID, n.ID(), mine.ID)
+	}
+	if x.text != "" {
+		n.home.conflicts.note(h.Node, x)
+	}
+	switch {
+	case empty:
+	case claimsMe && !older && !theirs.Rehearsal && n.stopIfAlone(theirs.ID, fmt.Sprintf(
+		"%s knows %s as a member with another directory, so it has lost its disk and started a second cluster",
+		h.Node, n.opts.ID)):
+		return *n.timeline.superseded.Load()
+	case successor || older:
+		reason = cmp.Or(n.admitTimeline(h, dialed), reason)
+	}
+	if !mine.ID.IsZero() && !theirs.ID.IsZero() {
+		return showHello{reason}
+	}
+	return reason
+}
+
+// showHello is a refusal after which the transport sends this node's hello, so that the caller learns of the
+// conflict, too.
+type showHello struct{ error }
+
+func (e showHello) Unwrap() []error { return []error{e.error, transport.ErrOldTimeline} }
+
+// stopIfOutgrown stops a node that was reset to a copy from before its cluster grew.
+func (n *Node) stopIfOutgrown(h transport.Hello, theirs identity.Greeting) error {
+	if theirs.ID.IsZero() || !theirs.Member || n.isMember(h.Node) || !n.runs.isForgotten(h.PeerMark) {
+		return nil
+	}
+	n.identityMu.Lock()
+	stranger := n.checkStranger(h)
+	n.identityMu.Unlock()
+	if stranger != nil {
+		n.stopIfAlone(theirs.ID, fmt.Sprintf("it was reset to a copy from before %s joined", h.Node))
+	}
+	return stranger
+}
+
+// stopIfAlone stops a node that is the only voter of its groups, and reports whether it did.
+func (n *Node) stopIfAlone(by identity.ID, why string) bool {
+	n.identityMu.Lock()
+	stops := len(n.dataReplicas()) >= len(n.identity.Groups) && n.isAlone() && n.isBound() &&
+		!slices.Contains(n.clusterFile().Ignored, by)
+	n.identityMu.Unlock()
+	if stops && n.stopReplicas(stoppedError(n.opts.Dir, why)) {
+		err := n.updateCluster(func(f *identity.File) {
+			f.Stopped = why
+			f.StoppedBy = by
+		})
+		if err != nil {
+			n.opts.Logger.Error("could not record that this node has stopped; do not start it again", "err", err)
+		}
+	}
+	return stops
+}
+
+func stoppedError(dir, why string) error {
+	return fmt.Errorf("%w: the node in %s belongs to a larger cluster, and has stopped: %s; its data is kept; "+
+		"move the directory away and start the node with --seeds, or run ledgerkv reinstate to let it serve on its own",
+		ErrOtherCluster, dir, why)
+}
+
+// Reinstate lets a node serve again that has stopped on a peer's word, with [ErrSuperseded] or
+// [ErrOtherCluster]. The same cluster can't stop it a second time. Use it if the peer was a trial, or
+// belongs to a cluster that you have given up. The node must not be running. A nil fsys selects the
+// operating system's file system.
+func Reinstate(fsys vfs.FS, dir string) (err error) {
+	fsys = cmp.Or(fsys, fs.OS)
+	if _, err := ReadIdentity(fsys, dir); err != nil {
+		return err
+	}
+	lock, err := lockStopped(fsys, dir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	id, err := ReadIdentity(fsys, dir)
+	if err != nil {
+		return err
+	}
+	f, err := identity.Load(fsys, dir, id.Directory)
+	if err != nil {
+		return fmt.Errorf("node: %w", err)
+	}
+	if f.Stopped == "" && id.SupersededBy == 0 {
+		return fmt.Errorf("node: no peer has stopped the node in %s; nothing was changed", dir)
+	}
+	if f.Stopped != "" {
+		f.Ignored = append(f.Ignored, f.StoppedBy)
+		f.Stopped = ""
+	}
+	f.IgnoredTimeline = max(f.IgnoredTimeline, id.SupersededBy)
+	if err := f.Save(fsys, dir); err != nil {
+		return err
+	}
+	id.SupersededBy = 0
+	return id.save(fsys, dir)
+}

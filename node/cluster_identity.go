@@ -1,0 +1,309 @@
+package node
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/codec"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// This file binds a directory to its cluster, and keeps other clusters out (docs/adr/0015).
+
+// catalogFormat is the entry format of the release that introduced the catalog. With a lower
+// Options.Format, a node acts as an older release.
+const catalogFormat = 7
+
+// clusterState is what a node knows about its cluster. Any goroutine may read it.
+type clusterState struct {
+	// file is the content of the cluster file. It is immutable, and replaced under identityMu.
+	file atomic.Pointer[identity.File]
+	// expected is Options.ClusterID. startedEmpty: the directory had no cluster when this process began.
+	expected     identity.ID
+	startedEmpty bool
+	conflicts    conflicts
+}
+
+func (n *Node) actsAsOlderRelease() bool { return n.opts.Format < catalogFormat }
+
+func (n *Node) clusterFile() *identity.File { return n.home.file.Load() }
+
+func (n *Node) isBound() bool { return !n.clusterFile().ID.IsZero() }
+
+func (n *Node) hasCatalog() bool { return n.clusterFile().Catalog != nil }
+
+// loadCluster reads the cluster file, and completes what a crash has left undone in the node file.
+func (n *Node) loadCluster() error {
+	n.home.file.Store(&identity.File{Directory: n.directory})
+	if n.actsAsOlderRelease() {
+		return nil
+	}
+	f, err := identity.Load(n.opts.FS, n.opts.Dir, n.directory)
+	if err != nil {
+		return fmt.Errorf("node: %w", err)
+	}
+	if !f.ID.IsZero() && f.Timeline < n.identity.Timeline { // An older release has recovered the directory.
+		d := offlineDir{fs: n.opts.FS, dir: n.opts.Dir, id: n.identity}
+		if f, err = d.beginCluster(f, n.identity.Timeline, false); err != nil {
+			return fmt.Errorf("node: %w", err)
+		}
+	}
+	n.home.expected, _ = identity.Parse(n.opts.ClusterID)
+	alone := len(n.opts.Peers) == 1 && len(n.opts.Seeds) == 0 && !n.joined.Load()
+	switch {
+	case f.Stopped != "":
+		return stoppedError(n.opts.Dir, f.Stopped)
+	case f.Matches(n.home.expected):
+	case !f.ID.IsZero():
+		return fmt.Errorf("%w: %s belongs to cluster %s, expected %s; nothing was changed",
+			ErrOtherCluster, n.opts.Dir, f.ID, n.home.expected)
+	case alone && !n.identity.Admitted:
+		return fmt.Errorf("%w: %s has no data of cluster %s, and no seeds to join it through; "+
+			"mount the right disk, or restore a backup", ErrOtherCluster, n.opts.Dir, n.home.expected)
+	}
+	n.home.file.Store(f)
+	n.home.startedEmpty = f.ID.IsZero()
+	retired := func(g HeldGroup) bool { return f.Group(g.ID).Retired != 0 }
+	if f.Timeline <= n.identity.Timeline && !slices.ContainsFunc(n.identity.Groups, retired) {
+		return nil
+	}
+	return n.editIdentity(func(id *Identity) {
+		id.Timeline = max(id.Timeline, f.Timeline)
+		id.Groups = slices.DeleteFunc(slices.Clone(id.Groups), retired)
+	})
+}
+
+// editIdentity durably changes the node file. identityMu is held.
+func (n *Node) editIdentity(edit func(*Identity)) error {
+	next := *n.identity
+	edit(&next)
+	if err := next.save(n.opts.FS, n.opts.Dir); err != nil {
+		return fmt.Errorf("node %s could not write its node file: %w", n.ID(), err)
+	}
+	n.identity = &next
+	return nil
+}
+
+// editCluster durably changes the cluster file. identityMu is held.
+func (n *Node) editCluster(edit func(*identity.File)) error {
+	next := n.clusterFile().Clone()
+	edit(next)
+	if bytes.Equal(codec.Encode(next.Code), codec.Encode(n.clusterFile().Code)) {
+		return nil
+	}
+	// An older release would ignore a placement or a tombstone, and create the group on its own.
+	managed := slices.ContainsFunc(next.Groups, func(g identity.Group) bool { return g.Placement != nil || g.Dropped })
+	if managed && !n.identity.needsCatalog {
+		if err := n.editIdentity(func(id *Identity) { id.needsCatalog = true }); err != nil {
+			return err
+		}
+	}
+	if err := next.Save(n.opts.FS, n.opts.Dir); err != nil {
+		return fmt.Errorf("node %s could not write its cluster file: %w", n.ID(), err)
+	}
+	n.home.file.Store(next)
+	n.catalog.announce()
+	return nil
+}
+
+// updateCluster is editCluster for a caller that does not hold identityMu.
+func (n *Node) updateCluster(edit func(*identity.File)) error {
+	n.identityMu.Lock()
+	defer n.identityMu.Unlock()
+	return n.editCluster(edit)
+}
+
+// bind ties the directory to a cluster for good. identityMu is held.
+func (n *Node) bind(l identity.Lineage, timeline Term) error {
+	switch mine := n.clusterFile().ID; {
+	case mine == l.ID:
+		return nil
+	case !mine.IsZero() || !l.Matches(n.home.expected):
+		return fmt.Errorf("%w: node %s expects cluster %s, found %s",
+			ErrOtherCluster, n.ID(), cmp.Or(mine, n.home.expected), l.ID)
+	}
+	err := n.editCluster(func(f *identity.File) {
+		f.Lineage = l
+		f.Timeline = timeline
+		f.Format = n.foundingFormat.Load()
+	})
+	if err == nil {
+		n.opts.Logger.Debug("the directory belongs to a cluster now", "cluster_id", l.ID.String())
+	}
+	return err
+}
+
+// isEmpty reports whether the node has taken part in no cluster. identityMu is held.
+func (n *Node) isEmpty() bool { return !n.isBound() && (!n.admitted.Load() || n.isBlank()) }
+
+// recordedDirectory returns the directory that a pin or a configuration has for an ID, or zero. member
+// reports whether that ID shares a group with this node. identityMu is held.
+func (n *Node) recordedDirectory(id NodeID) (directory [16]byte, member bool) {
+	directory, _ = n.identity.pinned(id)
+	for _, r := range n.replicas() {
+		if m, ok := r.configuration.Load().Configuration.Member(id); ok {
+			directory = cmp.Or(directory, m.Directory)
+			member = member || r.isMember()
+		}
+	}
+	for _, m := range n.snapshots.repairs.members() {
+		if m.ID == id {
+			directory = cmp.Or(directory, m.Directory)
+		}
+	}
+	return directory, member
+}
+
+// greetCluster adds the cluster's identity to a hello. identityMu is held.
+func (n *Node) greetCluster(h *transport.Hello) {
+	if h.Protocol.Max < catalogProtocol {
+		return
+	}
+	g := identity.Greeting{Lineage: n.clusterFile().Lineage, Invites: n.knownNodes.isInvited(h.To)}
+	g.Expects, g.Member = n.recordedDirectory(h.To)
+	if !n.admitted.Load() && !n.joined.Load() {
+		g.Founders = identity.Of(n.opts.members(), 0)
+	}
+	h.Identity = string(codec.Encode(g.Code))
+	h.Adopted = h.Adopted || g.Rehearsal // which keeps older releases from stopping, too
+}
+
+// greetingOf returns what a hello says about its sender's cluster.
+func (n *Node) greetingOf(h transport.Hello) (g identity.Greeting, err error) {
+	if h.Identity == "" || n.actsAsOlderRelease() {
+		g.Expects = decodeRunMark(h.PeerMark).directory
+		g.Member = g.Expects != [16]byte{}
+		return g, nil
+	}
+	err = codec.Decode([]byte(h.Identity), g.Code)
+	if err != nil || len(g.Ancestors) > identity.MaxAncestors {
+		return g, fmt.Errorf("the identity of node %s can't be read", h.Node)
+	}
+	return g, nil
+}
+
+// admitCluster refuses a node of another cluster. It binds this node if the peer may ask for that.
+// proven reports whether both nodes have the same cluster ID.
+func (n *Node) admitCluster(h transport.Hello, dialed bool) (proven bool, err error) {
+	if err := n.timeline.superseded.Load(); err != nil {
+		return false, *err
+	}
+	theirs, err := n.greetingOf(h)
+	if err != nil {
+		return false, err
+	}
+	n.identityMu.Lock()
+	err = n.checkCluster(h, theirs)
+	empty := n.isEmpty()
+	n.identityMu.Unlock()
+	if err != nil {
+		return false, n.refuseCluster(h, theirs, dialed, empty, err)
+	}
+	if err := n.admitTimeline(h, dialed); err != nil {
+		return false, err
+	}
+	if !theirs.ID.IsZero() {
+		n.settleTimeline()
+	}
+	n.home.conflicts.forget(h.Node)
+	return !theirs.ID.IsZero(), n.stopIfOutgrown(h, theirs)
+}
+
+// checkCluster compares the clusters of two nodes. identityMu is held.
+func (n *Node) checkCluster(h transport.Hello, theirs identity.Greeting) error {
+	mine := n.clusterFile().ID
+	switch {
+	case !mine.IsZero() && mine == theirs.ID:
+		return nil
+	case !mine.IsZero() && !theirs.ID.IsZero():
+		err := fmt.Errorf("%w: node %s is in cluster %s, and %s in %s", ErrOtherCluster, h.Node, theirs.ID, n.ID(), mine)
+		if n.knownNodes.isInvited(h.Node) {
+			return fmt.Errorf("%w; node %s is a cluster of its own, or part of one; %s", err, h.Node, joinAdvice)
+		}
+		return err
+	case !mine.IsZero():
+		return n.checkUnboundPeer(h, theirs)
+	case !theirs.ID.IsZero():
+		return n.acceptCluster(h, theirs)
+	case n.isBlank() && !n.home.expected.IsZero():
+		return fmt.Errorf("%w: node %s expects cluster %s, and %s has no ID", ErrOtherCluster, n.ID(), n.home.expected, h.Node)
+	case !n.admitted.Load() && !n.joined.Load() && !theirs.Founders.IsZero() &&
+		theirs.Founders != identity.Of(n.opts.members(), 0):
+		return fmt.Errorf("nodes %s and %s have different lists of initial members (Peers); %s has %q",
+			h.Node, n.ID(), n.ID(), n.opts.members().Voters())
+	}
+	return nil
+}
+
+// acceptCluster binds this node to a peer's cluster, if that cluster has recorded this directory or invites
+// an empty one. identityMu is held.
+func (n *Node) acceptCluster(h transport.Hello, theirs identity.Greeting) error {
+	recorded, blank := theirs.Expects == n.directory, n.isBlank()
+	switch {
+	case !recorded && theirs.Expects != [16]byte{}:
+		return fmt.Errorf("node %s is known to %s by the directory %s and now comes with %s: "+
+			"its directory was wiped or replaced, or another node uses its name; "+
+			wipedAdvice, n.ID(), h.Node, UUID(theirs.Expects), n.directory)
+	case !blank && (!recorded || h.Timeline != n.timeline.current()), !recorded && !theirs.Invites:
+		return fmt.Errorf("%w: node %s does not belong to the cluster of %s; %s", ErrOtherCluster, n.ID(), h.Node, joinAdvice)
+	}
+	err := n.bind(theirs.Lineage, h.Timeline)
+	if err == nil {
+		n.home.conflicts.clear()
+	}
+	switch {
+	case blank && err == nil:
+		n.disconnectOthers(ErrOtherCluster)
+	case !blank && fs.Shortage(err) != "": // A member with a full disk keeps its place, and binds later.
+		return nil
+	}
+	return err
+}
+
+const joinAdvice = "to add a node to a cluster, start it with an empty directory and Join (--join)"
+
+// checkUnboundPeer refuses a peer without a cluster ID, unless its directory is recorded here, or it is
+// invited and empty. identityMu is held.
+func (n *Node) checkUnboundPeer(h transport.Hello, theirs identity.Greeting) error {
+	directory, _ := n.recordedDirectory(h.Node)
+	mayBeEmpty := h.Blank || h.Protocol.Max < recoveryProtocol && !h.Newcomer
+	founding := !n.admitted.Load() && n.isInitialMember(h.Node)
+	if directory == h.Directory || theirs.Expects == n.directory || founding ||
+		mayBeEmpty && n.knownNodes.isInvited(h.Node) {
+		return nil
+	}
+	if met, _ := n.knownNodes.directory(h.Node); met == h.Directory {
+		return nil
+	}
+	return cmp.Or(n.checkDirectory(h, false), n.checkStranger(h),
+		fmt.Errorf("%w: node %s is not a member of the cluster of %s; %s", ErrOtherCluster, h.Node, n.ID(), joinAdvice))
+}
+
+// beginCluster gives a restored or recovered directory a new identity, without a catalog.
+func (d *offlineDir) beginCluster(parent *identity.File, timeline Term, rehearsal bool) (*identity.File, error) {
+	founder := raft.Configuration{Members: []raft.Member{{ID: d.id.Node, Directory: d.id.Directory}}}
+	f := &identity.File{
+		Directory: d.id.Directory, Timeline: timeline, Lineage: parent.Successor(identity.Of(founder, timeline), rehearsal),
+	}
+	for _, g := range parent.Groups {
+		held := slices.Contains(d.id.Groups, HeldGroup(g.Definition))
+		f.Edit(g.Definition, func(x *identity.Group) {
+			x.Dropped = g.Dropped && !held && g.Placement == nil
+			if held {
+				x.Placement = g.Placement
+			}
+		})
+	}
+	if err := errors.Join(d.fs.RemoveAll(groupDirIn(d.dir, catalog.GroupID)), d.fs.SyncDir(d.dir)); err != nil {
+		return nil, err
+	}
+	return f, f.Save(d.fs, d.dir)
+}

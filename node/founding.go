@@ -1,0 +1,267 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// An empty node asks all its peers and seeds (docs/adr/0015). If one of them has a cluster, the node joins
+// that, under a new ID if the cluster knows its name (rejoin.go). If all of them answer, are empty and
+// have the same list, they found a cluster. Otherwise the node waits.
+
+// foundingTimeouts is for how many ElectionTimeouts empty seeds give the members of a running cluster to
+// call them.
+const foundingTimeouts = 2
+
+// emptySeed is the answer of a node that would found a cluster with its seeds.
+type emptySeed struct {
+	Name      NodeID `json:"name"`
+	Directory UUID   `json:"directory"`
+	// Found is the ID that the seeds' last answers to this node yield, or empty.
+	Found string `json:"found,omitempty"`
+}
+
+// foundsWithSeeds reports whether the settings make the seeds the founders. It must see them before setDefaults.
+func (o *Options) foundsWithSeeds() bool {
+	return len(o.Seeds) > 0 && len(o.Peers) == 0 && !o.Join && o.Replace == raft.None
+}
+
+// otherSeeds returns the seeds that are not initial members.
+func (o *Options) otherSeeds() []string {
+	return slices.DeleteFunc(slices.Clone(o.Seeds), func(address string) bool {
+		return slices.ContainsFunc(o.Peers, func(p Peer) bool { return p.Address == address })
+	})
+}
+
+// foundingVeto returns why an empty node knows that its cluster exists, or nil.
+func (n *Node) foundingVeto() error {
+	if n.isBound() { // Another founder has finished first.
+		return nil
+	}
+	if !n.home.expected.IsZero() {
+		return fmt.Errorf("%s expects cluster %s, and founds no new one", n.opts.ID, n.home.expected)
+	}
+	if calls, _ := n.conflicts(); len(calls) > 0 {
+		return fmt.Errorf("%s; to rejoin that cluster, add the address to the seeds", calls[0])
+	}
+	return nil
+}
+
+// tryAdmit founds the cluster of Options.Peers once every other initial member has recorded this
+// directory, and no seed objects. identityMu is held.
+func (n *Node) tryAdmit() {
+	if n.admitted.Load() || n.joined.Load() || n.foundingVeto() != nil ||
+		len(n.opts.otherSeeds()) > 0 && !n.join.seedsAgree && !n.isBound() {
+		return
+	}
+	founders, binds := n.opts.members(), !n.actsAsOlderRelease() && !n.isBound()
+	for i, m := range founders.Members {
+		known := n.knownNodes.get(m.ID)
+		if m.ID != n.ID() && !n.recognisedBy[m.ID] {
+			return
+		}
+		founders.Members[i].Directory = known.directory
+		binds = binds && !known.older
+	}
+	n.noteFounding()
+	var err error
+	if binds {
+		err = n.bind(identity.Lineage{ID: identity.Of(founders, 0)}, 0)
+	} else if n.isBound() {
+		err = n.editCluster(func(f *identity.File) { f.Format = n.foundingFormat.Load() })
+	}
+	if err == nil {
+		err = n.editIdentity(func(id *Identity) { id.Admitted = true })
+	}
+	if err != nil {
+		n.opts.Logger.Error("could not record that this node is admitted; "+
+			"it takes part in no group until a retry succeeds", "err", err)
+		return
+	}
+	n.admit()
+}
+
+// probe asks all known nodes whether they have a cluster, and acts on the answers. It reports whether the
+// node can ask to join under its current ID.
+func (j *joiner) probe(ctx context.Context) (joins bool) {
+	n, asked := j.node, j.addresses()
+	answers, ok := j.ask(ctx, asked, joinQuery{Probe: true})
+	if !ok {
+		return false
+	}
+	var waiting []string
+	lost, outsider, running, seedsAgree := false, false, false, true
+	isSeed := slices.ContainsFunc(answers, func(a joinAnswer) bool { return a.Self })
+	for i, a := range answers {
+		maps.Copy(j.members, a.Members)
+		lost = lost || a.Refusal == refusedNameTaken && n.mayRejoin(a.SameAddress || isSeed)
+		outsider = outsider || a.Refusal == refusedOutsider && (n.opts.Rejoin || len(n.opts.Seeds) > 0)
+		running = running || a.Refusal != "" && a.Refusal != refusedForNow || a.Cluster != nil || len(a.Members) > 0
+		if a.Refusal != "" {
+			waiting = append(waiting, asked[i]+": "+a.Text)
+			seedsAgree = seedsAgree && !slices.Contains(n.opts.otherSeeds(), asked[i])
+		}
+	}
+	err := n.foundingVeto()
+	switch {
+	// A member that has not been asked yet may know a directory that the leader does not.
+	case lost || j.recorded || outsider && !n.admitted.Load() && slices.Equal(asked, j.addresses()):
+		if err := j.becomeJoiner(lost); err != nil {
+			j.report(false, err.Error())
+		}
+		return false
+	case running && n.admitted.Load() && n.joined.Load():
+		return slices.Equal(asked, j.addresses())
+	case n.joined.Load() && err == nil && waiting == nil:
+		err = j.foundWithSeeds(asked, answers)
+	default:
+		n.join.found.Store(nil)
+		n.identityMu.Lock()
+		n.join.seedsAgree = seedsAgree
+		n.tryAdmit()
+		n.identityMu.Unlock()
+	}
+	if err != nil {
+		waiting = append(waiting, err.Error())
+	}
+	if n.isUndecided() || n.joined.Load() && !n.isBound() {
+		j.report(false, strings.Join(append([]string{"waiting to learn whether the cluster has run before, " +
+			"as a new cluster needs all its peers and seeds"}, waiting...), "; "))
+	}
+	return false
+}
+
+// foundWithSeeds founds a cluster if all seeds have found each other, and this node has the lowest name.
+// Otherwise it returns what is missing.
+func (j *joiner) foundWithSeeds(asked []string, answers []joinAnswer) error {
+	n := j.node
+	n.join.found.Store(nil)
+	var founders raft.Configuration
+	for i, a := range answers {
+		if a.Seed == nil {
+			return fmt.Errorf("the node at %s is empty, but is not set up to found a cluster with its seeds", asked[i])
+		}
+		founders.Members = append(founders.Members,
+			raft.Member{ID: a.Seed.Name, Directory: a.Seed.Directory, Address: asked[i], Voter: true})
+	}
+	slices.SortFunc(founders.Members, func(a, b raft.Member) int { return cmp.Compare(a.ID, b.ID) })
+	// A single seed with another address may be a load balancer, which leads to this node only by chance.
+	if m, _ := founders.Member(n.ID()); m.Directory != n.directory || len(asked) == 1 && asked[0] != n.address() {
+		return errors.New("the seeds are empty; they found a cluster if each has the same list, with its own address")
+	}
+	if err := founders.Validate(); err != nil {
+		return fmt.Errorf("each seed must lead to another node: %w", err)
+	}
+	id := identity.Of(founders, 0)
+	n.join.found.Store(&id)
+	if i := slices.IndexFunc(answers, func(a joinAnswer) bool { return a.Seed.Found != id.String() }); i >= 0 {
+		return fmt.Errorf("the node at %s has other seeds, or has not reached them all yet", asked[i])
+	}
+	first := founders.Members[0].ID
+	if first != n.ID() || n.opts.Clock.Monotonic().Sub(j.began) < foundingTimeouts*n.opts.ElectionTimeout {
+		return fmt.Errorf("all seeds are empty, and %s is about to found the cluster", first)
+	}
+	if !n.admitted.Load() {
+		return j.becomeJoiner(false)
+	}
+	return n.adoptCatalog(identity.Lineage{ID: id}, &catalog.Founding{Members: founders, Empty: true})
+}
+
+// answerProbe tells an empty node what this one knows of its name. An answer without a refusal
+// means that this node does not object if the other founds a cluster.
+func (n *Node) answerProbe(h transport.Hello) joinAnswer {
+	n.identityMu.Lock()
+	pin, pinned := n.identity.pinned(h.Node)
+	unopened, empty := len(n.dataReplicas()) < len(n.identity.Groups), n.isEmpty()
+	n.identityMu.Unlock()
+	a := joinAnswer{Members: map[NodeID]string{}, Self: UUID(h.Directory) == n.directory}
+	if empty && n.join.foundsWithSeeds && !n.hasRejoined() {
+		a.Seed = &emptySeed{Name: n.ID(), Directory: n.directory}
+		if id := n.join.found.Load(); id != nil {
+			a.Seed.Found = id.String()
+		}
+	}
+	if a.Self {
+		return a
+	}
+	// Before the first election no node can be replaced, and the others may need this one to start.
+	running, leads, initial, named := false, false, false, false
+	for _, r := range n.replicas() {
+		c := r.configuration.Load().Configuration
+		m, member := c.Member(h.Node)
+		initial = initial || member && m.Directory == [16]byte{}
+		named = named || m.Directory == h.Directory
+		running = running || n.admitted.Load() && r.progress.synced.Load() > 0
+		leads = leads || r.roles.load().Ready
+		old, _ := c.Find(h.Node.Name())
+		a.SameAddress = a.SameAddress || h.Address != "" && n.addressOf(old) == h.Address
+		r.addMemberAddresses(a.Members, h.Node)
+	}
+	s, founding := n.catalog.state(), n.clusterFile().Catalog
+	if old := s.Node(s.Latest(h.Node.Name())); old != nil && old.Address == h.Address {
+		a.SameAddress = true
+	}
+	refuse := func(r joinRefusal, format string, args ...any) {
+		a.Refusal = r
+		a.Text = fmt.Sprintf(format, args...)
+	}
+	switch known := n.knowsAnotherDirectory(h); {
+	case known && running:
+		refuse(refusedNameTaken, "%s knows %s by another directory", n.ID(), h.Node)
+	case known:
+		refuse(refusedForNow, "%s knows %s by another directory, and has no entries yet", n.ID(), h.Node)
+	case pinned && pin == UUID(h.Directory) && n.isInitialMember(h.Node):
+	case leads && !initial, named && founding != nil && founding.Empty:
+		refuse(refusedOutsider, "%s is in a cluster that began without %s among its Peers", n.ID(), h.Node)
+	case !named && (running || unopened || n.isBound() || n.hasRejoined()):
+		refuse(refusedForNow, "%s has data and is not the leader", n.ID())
+	case empty && n.foundingVeto() != nil:
+		refuse(refusedForNow, "%v", n.foundingVeto())
+	}
+	return a
+}
+
+// ask sends a query to all addresses. It discards the answers of clusters that the node must not join. If two
+// clusters remain, it reports that and returns false.
+func (j *joiner) ask(ctx context.Context, addresses []string, q joinQuery) (answers []joinAnswer, ok bool) {
+	n := j.node
+	answers = n.askAll(ctx, addresses, q)
+	if ctx.Err() != nil || n.actsAsOlderRelease() {
+		return answers, ctx.Err() == nil
+	}
+	var replaced []string
+	for _, a := range answers {
+		replaced = append(replaced, a.Cluster[min(1, len(a.Cluster)):]...)
+	}
+	bound, expected := n.clusterFile().ID.String(), n.home.expected.String()
+	j.cluster = ""
+	for i, a := range answers {
+		switch {
+		case len(a.Cluster) == 0:
+		case bound != "" && a.Cluster[0] != bound, expected != "" && !slices.Contains(a.Cluster, expected):
+			answers[i] = joinAnswer{Refusal: refusedSettings,
+				Text: fmt.Sprintf("expected cluster %s, found %s", cmp.Or(bound, expected), a.Cluster[0])}
+		case bound == "" && slices.Contains(replaced, a.Cluster[0]):
+			answers[i] = joinAnswer{Refusal: refusedForNow, Text: "its cluster was restored or recovered without it"}
+		case j.cluster != "" && j.cluster != a.Cluster[0]:
+			j.cleared = false
+			clear(j.members)
+			j.report(true, fmt.Sprintf("the seeds lead to two clusters, %s and (at %s) %s; correct them, or set ClusterID",
+				j.cluster, addresses[i], a.Cluster[0]))
+			return nil, false
+		default:
+			j.cluster = a.Cluster[0]
+		}
+	}
+	return answers, true
+}
