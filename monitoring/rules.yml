@@ -25,6 +25,38 @@ groups:
           summary: "{{ $labels.instance }} knows no leader of {{ $labels.group }}."
           runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
 
+      - alert: LedgerKVClusterSplit
+        expr: ledgerkv_cluster_conflicts > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} and another node disagree about their cluster."
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+
+      - alert: LedgerKVClusterIDsDiffer
+        expr: count without (cluster_id) (count without (instance, pod) (ledgerkv_cluster_info)) > 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The nodes of {{ $labels.cluster }} are in {{ $value }} different clusters."
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+
+      - alert: LedgerKVTooFewVoters
+        expr: ledgerkv_group_voters < ledgerkv_group_intended_voters
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports that {{ $labels.group }} has fewer voters than intended."
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+
+      - alert: LedgerKVCatalogUnavailable
+        expr: ledgerkv_catalog_available == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} can't reach a quorum of the cluster's catalog."
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+
       - alert: LedgerKVLoopStalled
         expr: ledgerkv_loop_stalled_seconds > 0
         labels: {severity: critical}

@@ -36,6 +36,50 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{instance="bad"}', value: 1}]
 
+  - name: LedgerKVClusterSplit
+    interval: 1m
+    input_series:
+      - {series: 'ledgerkv_cluster_conflicts{instance="bad"}', values: '1x20'}
+      - {series: 'ledgerkv_cluster_conflicts{instance="good"}', values: '0x14 1 0x5'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVClusterSplit", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - name: LedgerKVClusterIDsDiffer
+    interval: 1m
+    input_series:
+      - {series: 'ledgerkv_cluster_info{instance="a", cluster="bad", cluster_id="1"}', values: '1x20'}
+      - {series: 'ledgerkv_cluster_info{instance="b", cluster="bad", cluster_id="2"}', values: '1x20'}
+      - {series: 'ledgerkv_cluster_info{instance="c", cluster="good", cluster_id="3"}', values: '1x20'}
+      - {series: 'ledgerkv_cluster_info{instance="d", cluster="good", cluster_id="3"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (cluster) (ALERTS{alertname="LedgerKVClusterIDsDiffer", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - name: LedgerKVTooFewVoters
+    interval: 1m
+    input_series:
+      - {series: 'ledgerkv_group_voters{instance="bad", group="kv"}', values: '2x20'}
+      - {series: 'ledgerkv_group_voters{instance="good", group="kv"}', values: '3x10 2x9'}
+      - {series: 'ledgerkv_group_intended_voters{instance="bad", group="kv"}', values: '3x20'}
+      - {series: 'ledgerkv_group_intended_voters{instance="good", group="kv"}', values: '3x20'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVTooFewVoters", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - name: LedgerKVCatalogUnavailable
+    interval: 1m
+    input_series:
+      - {series: 'ledgerkv_catalog_available{instance="bad"}', values: '0x20'}
+      - {series: 'ledgerkv_catalog_available{instance="good"}', values: '1x14 0 1x5'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVCatalogUnavailable", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
   - name: LedgerKVLoopStalled
     interval: 1m
     input_series:

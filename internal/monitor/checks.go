@@ -57,9 +57,9 @@ func isOpening(m *Monitor) string {
 	if m.node.Load() == nil {
 		return fmt.Sprintf("the node is starting: its directory is being opened, after %v", took)
 	}
-	open, all := 0, m.replicas
+	open, all := 0, m.replicas.all()
 	for i := range all {
-		if !all[i].group.Load().opening() {
+		if !all[i].delaysStart() {
 			open++
 		}
 	}
@@ -101,8 +101,16 @@ func notRecognised(m *Monitor) string {
 			}
 		}
 	}
-	return fmt.Sprintf("the node is new, and not every initial member has recognised it yet: %s; %s",
+	waiting := nodeProblem(n.Cluster().Waiting)
+	if missing == nil && waiting != "" {
+		return waiting
+	}
+	text := fmt.Sprintf("the node is new, and not every initial member has recognised it yet: %s; %s",
 		strings.Join(missing, "; "), todo)
+	if waiting != "" {
+		text += "; " + waiting
+	}
+	return text
 }
 
 // peerProblem explains why a peer doesn't work with this node.
@@ -145,6 +153,9 @@ func hasStopped(_ *Monitor, g *Group) string {
 	var failed *node.FailedError
 	if errors.As(err, &failed) {
 		err = failed.Err
+	}
+	if errors.Is(err, node.ErrOtherCluster) { // It has its own advice.
+		return "has stopped: " + nodeProblem(err)
 	}
 	return fmt.Sprintf("has stopped: %v; restart the node once the cause is fixed", err)
 }
@@ -195,11 +206,14 @@ func withoutLeader(m *Monitor, g *Group) string {
 // whyNoLeader explains what a group without a leader lacks, as far as this node can tell.
 func (m *Monitor) whyNoLeader(g *node.Group) string {
 	n, config := m.node.Load(), g.Members().Configuration
+	starting := g.Starting()
 	switch _, member := g.Self(); {
 	case n == nil || !n.Admitted():
 		return "the node can't participate until it is recognised"
 	case !member && n.Joining() != nil:
 		return "this node is still joining"
+	case starting != nil && n.Lineage() != nil:
+		return nodeProblem(starting)
 	case len(config.Members) == 0:
 		return fmt.Sprintf("no cluster has added this node yet: run ledgerkv member add %s=%s",
 			n.ID(), cmp.Or(m.opts.Peer, "HOST:PORT"))

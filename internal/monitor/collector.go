@@ -32,11 +32,13 @@ func (m *Monitor) Collect(out chan<- prometheus.Metric) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), statusWait)
 	defer cancel()
-	disk, scans := m.measureSpace(), make([]*call[ConsumerSummary], len(m.replicas))
+	replicas := m.replicas.all()
+	disk := m.measureSpace()
+	scans := make([]*call[ConsumerSummary], len(replicas))
 	for i := range scans {
-		scans[i] = m.replicas[i].scanConsumers()
+		scans[i] = replicas[i].scanConsumers()
 	}
-	at := &scrape{Monitor: m, statuses: m.Statuses(ctx), disk: disk.await(ctx), out: out}
+	at := &scrape{Monitor: m, statuses: statuses(ctx, replicas), cluster: m.cluster(), disk: disk.await(ctx), out: out}
 	for i, scan := range scans {
 		at.consumers = append(at.consumers, scan.await(ctx))
 		at.stores = append(at.stores, storeStats(&at.statuses[i].Group))
@@ -67,15 +69,17 @@ func (s *Status) LogBytes() uint64 {
 // statusWait bounds the wait for a replica: a status is needed most when something hangs.
 const statusWait = time.Second
 
-// Statuses returns the state of all groups, in the order of Options.Groups, within a second.
-func (m *Monitor) Statuses(ctx context.Context) []Status {
+// Statuses returns the state of all groups, in the order in which they were added, within a second.
+func (m *Monitor) Statuses(ctx context.Context) []Status { return statuses(ctx, m.replicas.all()) }
+
+func statuses(ctx context.Context, replicas []*replica) []Status {
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()
-	all := make([]Status, len(m.replicas))
+	all := make([]Status, len(replicas))
 	var asked sync.WaitGroup
 	for i := range all {
 		s := &all[i]
-		if s.Group = *m.replicas[i].group.Load(); s.Group.Group != nil {
+		if s.Group = *replicas[i].group.Load(); s.Group.Group != nil {
 			asked.Go(func() { s.Status, s.StatusErr = s.Group.Group.Status(ctx) })
 		}
 	}
@@ -109,6 +113,7 @@ func newFamily(name, labels, help string, collect func(*scrape)) family {
 type scrape struct {
 	*Monitor
 	statuses []Status
+	cluster  *node.Cluster
 	// consumers are in the order of statuses, with nil for a group that was not scanned.
 	consumers []*ConsumerSummary
 	// stores are in the order of statuses, with nil for a group that is not a serving store.

@@ -47,6 +47,18 @@ var families = []family{
 	ofDisk("disk_size_bytes", "Size of the disk that holds the data directory, excluding space reserved for root.",
 		func(s *space) uint64 { return s.total }),
 
+	metric("cluster_info", "cluster cluster_id",
+		"Name and ID of the node's cluster; always 1. Absent until the cluster has an ID.", clusterInfo),
+	metric("cluster_conflicts", "", "Nodes that have recently disagreed with this one about their cluster.",
+		func(at *scrape) { at.add(float64(len(at.cluster.Conflicts))) }),
+	metric("catalog_available", "",
+		"1 while the cluster's catalog can be changed through this node. Absent until the cluster has an ID.",
+		catalogAvailable),
+	ofClusterGroups("group_voters", "Voters of the group, reachable or not. Covers the groups on other nodes, too.",
+		func(g *node.ClusterGroup) int { return len(g.Members.Voters()) }),
+	ofClusterGroups("group_intended_voters", "Voters that the group is meant to have; 0 without a catalog.",
+		func(g *node.ClusterGroup) int { return g.IntendedVoters }),
+
 	ofNode("archive_enabled", "1 once this node has started with continuous archiving configured.",
 		func(m *Monitor) float64 { return float64(oneIf(m.Archive.maxAge.Load() > 0)) }),
 	ofNode("archive_active", "1 while this node is the one that takes the cluster's continuous backups.",
@@ -277,7 +289,7 @@ func stalledLoops(at *scrape) {
 
 func problems(at *scrape) {
 	found := map[string]int{}
-	for _, f := range at.Findings() {
+	for _, f := range append(at.ownFindings(), at.clusterFindings(at.cluster)...) {
 		found[f.Name]++
 	}
 	for _, c := range checks {
@@ -303,7 +315,7 @@ func replicaRoles(at *scrape) {
 
 func replicasUp(at *scrape) {
 	for _, s := range at.statuses {
-		if !s.opening() {
+		if !s.opening() && !s.dropped() {
 			lost := s.StateLost != nil && s.FetchingTo == 0
 			at.add(float64(oneIf(s.Err == nil && s.Role.Err == nil && !lost)), s.Group.Name)
 		}

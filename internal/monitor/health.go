@@ -1,5 +1,11 @@
 package monitor
 
+import (
+	"sync"
+
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
 // Check is one condition for the node to serve.
 type Check struct {
 	// Name identifies the check in the log and the metrics. It never changes.
@@ -13,6 +19,8 @@ type Check struct {
 	// to do, or "". The result of group continues the text "group NAME ". Neither blocks.
 	node  func(*Monitor) string
 	group func(*Monitor, *Group) string
+	// cluster is like node, for a warning about the whole cluster.
+	cluster func(*Monitor, *node.Cluster) string
 }
 
 // Level is how serious a finding is. Each level fails the probes of the lower ones, too.
@@ -55,6 +63,10 @@ var checks = []Check{
 	{Name: "repair", Level: Warning, group: repairProblem},
 	{Name: "certificate", Level: Warning, node: certificateEnds},
 	{Name: "archive", Level: Warning, node: archiveFailing},
+	{Name: "split", Level: Warning, cluster: isSplit},
+	{Name: "voters", Level: Warning, cluster: lacksVoters},
+	{Name: "catalog", Level: Warning, cluster: lacksCatalog},
+	inTransit,
 }
 
 // Finding is the result of a check that failed.
@@ -75,6 +87,11 @@ func (f *Finding) String() string {
 
 // Findings runs all checks. It does not block.
 func (m *Monitor) Findings() []Finding {
+	return append(m.ownFindings(), m.clusterFindings(m.cluster())...)
+}
+
+// ownFindings runs the checks of the node and its groups.
+func (m *Monitor) ownFindings() []Finding {
 	var found []Finding
 	for i := range checks {
 		if c := &checks[i]; c.node != nil {
@@ -83,24 +100,36 @@ func (m *Monitor) Findings() []Finding {
 			}
 		}
 	}
-	for _, g := range m.opts.Groups {
-		if f := m.GroupProblem(g.Name); f != nil {
-			found = append(found, *f)
+	established := sync.OnceValue(m.established)
+	cluster := sync.OnceValue(m.cluster)
+	for _, r := range m.replicas.all() {
+		g := r.group.Load()
+		f := m.checkGroup(g)
+		if f == nil || g.dropped() {
+			continue
 		}
+		if f.Level == Unready && established() && (r.arriving(g) || leaving(g, cluster)) {
+			f.Check = &inTransit
+		}
+		found = append(found, *f)
 	}
 	return found
 }
 
 // GroupProblem returns the first failed check of a group, or nil if all pass or there is no such group.
 func (m *Monitor) GroupProblem(name string) *Finding {
-	if !m.Has(name) {
+	r := m.replicas.named(name)
+	if r == nil {
 		return nil
 	}
-	g := m.byName[name].group.Load()
+	return m.checkGroup(r.group.Load())
+}
+
+func (m *Monitor) checkGroup(g *Group) *Finding {
 	for i := range checks {
 		if c := &checks[i]; c.group != nil {
 			if text := c.group(m, g); text != "" {
-				return &Finding{Check: c, Group: name, Text: text}
+				return &Finding{Check: c, Group: g.Name, Text: text}
 			}
 		}
 	}

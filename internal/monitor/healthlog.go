@@ -10,6 +10,8 @@ import (
 const (
 	// healthInterval is how often the checks run for the log.
 	healthInterval = time.Second
+	// clusterPollPerGroup spaces the looks at the cluster, whose cost grows with its groups.
+	clusterPollPerGroup = 50 * time.Millisecond
 	// maxLogged bounds the lines per run: a node may have thousands of groups.
 	maxLogged = 16
 	// certificateReminder is how often the warning about a certificate is repeated.
@@ -21,6 +23,7 @@ func (m *Monitor) logHealth() {
 	ticker := time.NewTicker(healthInterval)
 	defer ticker.Stop()
 	log := healthLog{logger: m.opts.Logger, logged: map[string]string{}}
+	var polled time.Time
 	for reminded, logged := (time.Time{}), ""; ; {
 		warnings := certificateEnds(m)
 		if kind := strings.Map(dropDigit, warnings); kind != logged || time.Since(reminded) >= certificateReminder {
@@ -35,7 +38,11 @@ func (m *Monitor) logHealth() {
 			return
 		}
 		if m.ctx.Err() == nil {
-			log.report(m.Findings())
+			log.report(m.ownFindings())
+		}
+		if time.Since(polled) >= time.Duration(len(m.replicas.all()))*clusterPollPerGroup {
+			m.cluster() // so that the first probe knows for how long the catalog has been unavailable
+			polled = time.Now()
 		}
 	}
 }

@@ -20,7 +20,7 @@ type Options struct {
 	Cluster string
 	// Peer is the address at which other nodes reach this one, for messages.
 	Peer string
-	// Groups are all groups of the node, open or not. Their names must be distinct.
+	// Groups are the groups that the node starts with, open or not. Their names must be distinct.
 	Groups []Group
 	// TLS is the identity whose certificates are checked; nil without TLS.
 	TLS *secure.Identity
@@ -28,26 +28,6 @@ type Options struct {
 	Logger *slog.Logger
 	// Counters are those whose hooks the node was opened with. Default: new ones.
 	Counters *Counters
-}
-
-// Group is a group of the node. While it is being opened, Group and Err are both nil.
-type Group struct {
-	ID    node.GroupID
-	Name  string
-	Group *node.Group
-	// Err is why the group could not be opened.
-	Err error
-}
-
-func (g *Group) opening() bool { return g.Group == nil && g.Err == nil }
-
-// replica is this node's part of a group.
-type replica struct {
-	// group is replaced by the result of opening it, and again after a repair.
-	group atomic.Pointer[Group]
-	// caughtUp is set once the replica has applied what was committed when it was opened.
-	caughtUp  atomic.Bool
-	consumers sharedCall[ConsumerSummary]
 }
 
 // Monitor reports the metrics and health of a node, from before the node is opened until after it
@@ -59,11 +39,11 @@ type Monitor struct {
 	Activity inspect.Activity
 	Holders  inspect.Holders
 
-	opts  Options
-	start time.Time
-	// replicas are in the order of Options.Groups. Neither they nor byName change.
-	replicas []replica
-	byName   map[string]*replica
+	opts     Options
+	start    time.Time
+	replicas replicaSet
+	// catalogLost is when the catalog was first found unavailable, or nil while it is available.
+	catalogLost atomic.Pointer[time.Time]
 	// node is nil while it is being opened.
 	node       atomic.Pointer[node.Node]
 	clientPort atomic.Pointer[clientPort]
@@ -93,12 +73,10 @@ func New(opts Options) *Monitor {
 		opts.Counters = new(Counters)
 	}
 	opts.Logger = cmp.Or(opts.Logger, slog.Default())
-	m := &Monitor{Counters: opts.Counters, opts: opts, start: time.Now(), byName: map[string]*replica{}}
+	m := &Monitor{Counters: opts.Counters, opts: opts, start: time.Now()}
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	m.SetClientPort("", func() int { return 0 }, 0)
-	m.replicas = make([]replica, len(opts.Groups))
-	for i, g := range opts.Groups {
-		m.byName[g.Name] = &m.replicas[i]
+	for _, g := range opts.Groups {
 		m.SetGroup(g)
 	}
 	return m
@@ -109,15 +87,6 @@ func (m *Monitor) Start() { m.run(m.logHealth) }
 
 // SetNode records that the node is open.
 func (m *Monitor) SetNode(n *node.Node) { m.node.Store(n) }
-
-// SetGroup records the result of opening one of Options.Groups.
-func (m *Monitor) SetGroup(g Group) {
-	r := m.byName[g.Name]
-	r.group.Store(&g)
-	if g.Group != nil {
-		m.run(func() { m.awaitCaughtUp(r) })
-	}
-}
 
 // SetClientPort adds the server's version, its connections and their limit to the metrics.
 func (m *Monitor) SetClientPort(version string, conns func() int, maxConns int) {
@@ -141,35 +110,6 @@ func (m *Monitor) run(job func()) {
 	defer m.mu.Unlock()
 	if m.ctx.Err() == nil {
 		m.jobs.Go(job)
-	}
-}
-
-// Has reports whether a group is one of Options.Groups.
-func (m *Monitor) Has(group string) bool { return m.byName[group] != nil }
-
-// CaughtUp reports whether a group's replica has applied what was committed when it was opened.
-func (m *Monitor) CaughtUp(group string) bool {
-	r := m.byName[group]
-	return r != nil && r.caughtUp.Load()
-}
-
-// catchUpRetry is the longest pause after a failed attempt to catch up.
-const catchUpRetry = 100 * time.Millisecond
-
-// awaitCaughtUp waits for a linearizable read to succeed. A follower that was down has no other way
-// to learn how far behind it is.
-func (m *Monitor) awaitCaughtUp(r *replica) {
-	g := r.group.Load().Group
-	for role := g.Role(); role.Err == nil && m.ctx.Err() == nil; role = g.Role() {
-		if _, err := g.Read(m.ctx); err == nil {
-			r.caughtUp.Store(true)
-			return
-		}
-		pause, cancel := context.WithTimeout(m.ctx, catchUpRetry)
-		if _, err := g.AwaitRole(pause, role.Seq); err != nil {
-			<-pause.Done() // a closed node fails at once
-		}
-		cancel()
 	}
 }
 

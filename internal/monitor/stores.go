@@ -35,8 +35,8 @@ func (m *Monitor) countKeys() {
 			return
 		}
 		pause = countInterval
-		for i := range m.replicas {
-			g := m.replicas[i].group.Load()
+		for _, r := range m.replicas.all() {
+			g := r.group.Load()
 			machine := g.machine()
 			if machine == nil {
 				continue

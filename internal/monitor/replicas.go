@@ -1,0 +1,133 @@
+package monitor
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// Group is a group of the node. While it is being opened, Group and Err are both nil.
+type Group struct {
+	ID    node.GroupID
+	Name  string
+	Group *node.Group
+	// Err is why the group could not be opened.
+	Err error
+}
+
+func (g *Group) opening() bool { return g.Group == nil && g.Err == nil }
+
+// dropped reports whether the replica has ended because its group was dropped or has moved.
+func (g *Group) dropped() bool {
+	return errors.Is(g.Err, node.ErrGroupDropped) || g.Group != nil && errors.Is(g.Group.Role().Err, node.ErrGroupDropped)
+}
+
+// replica is this node's part of a group.
+type replica struct {
+	// group is replaced by the result of opening it, and again after a repair.
+	group atomic.Pointer[Group]
+	// late is set if the replica was added after the node had started.
+	late bool
+	// empty is set if the replica knew no members when it was opened.
+	empty atomic.Bool
+	// caughtUp is set once the replica has applied what was committed when it was opened.
+	caughtUp  atomic.Bool
+	consumers sharedCall[ConsumerSummary]
+}
+
+// replicaSet holds the node's replicas. Requests look them up without a lock.
+type replicaSet struct {
+	byName sync.Map // of *replica
+	// mu orders the changes. ordered is only appended to or replaced, so readers can keep it.
+	mu      sync.Mutex
+	ordered []*replica
+}
+
+// all returns the replicas in the order in which they were added.
+func (s *replicaSet) all() []*replica {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.ordered
+}
+
+// named returns the replica of a group, or nil.
+func (s *replicaSet) named(group string) *replica {
+	found, _ := s.byName.Load(group)
+	r, _ := found.(*replica)
+	return r
+}
+
+// remove forgets a replica. mu is held.
+func (s *replicaSet) remove(r *replica) {
+	s.byName.Delete(r.group.Load().Name)
+	s.ordered = slices.DeleteFunc(slices.Clone(s.ordered), func(x *replica) bool { return x == r })
+}
+
+// delaysStart reports whether the node's start is still waiting for the replica to be opened.
+func (r *replica) delaysStart() bool { return !r.late && r.group.Load().opening() }
+
+// SetGroup adds a group, or records the result of opening it. It replaces another group of the same name.
+func (m *Monitor) SetGroup(g Group) {
+	s := &m.replicas
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := s.named(g.Name)
+	if r != nil && r.group.Load().ID != g.ID {
+		s.remove(r)
+		r = nil
+	}
+	if r == nil {
+		r = &replica{late: m.node.Load() != nil && !slices.ContainsFunc(s.ordered, (*replica).delaysStart)}
+		s.ordered = append(s.ordered, r)
+	}
+	r.empty.Store(g.Group != nil && len(g.Group.Members().Configuration.Members) == 0)
+	r.group.Store(&g)
+	s.byName.Store(g.Name, r)
+	if g.Group != nil {
+		m.run(func() { m.awaitCaughtUp(r, g.Group) })
+	}
+}
+
+// RemoveGroup ends the checks and metrics of a group that has left the node. It ignores an unknown ID.
+func (m *Monitor) RemoveGroup(id node.GroupID) {
+	s := &m.replicas
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if i := slices.IndexFunc(s.ordered, func(r *replica) bool { return r.group.Load().ID == id }); i >= 0 {
+		s.remove(s.ordered[i])
+	}
+	m.groups.Delete(id)
+}
+
+// Has reports whether the monitor knows a group.
+func (m *Monitor) Has(group string) bool { return m.replicas.named(group) != nil }
+
+// CaughtUp reports whether a group's replica has applied what was committed when it was opened.
+func (m *Monitor) CaughtUp(group string) bool {
+	r := m.replicas.named(group)
+	return r != nil && r.caughtUp.Load()
+}
+
+// catchUpRetry is the longest pause after a failed attempt to catch up.
+const catchUpRetry = 100 * time.Millisecond
+
+// awaitCaughtUp waits for a linearizable read to succeed. A follower that was down has no other way
+// to learn how far behind it is.
+func (m *Monitor) awaitCaughtUp(r *replica, g *node.Group) {
+	for role := g.Role(); role.Err == nil && m.ctx.Err() == nil; role = g.Role() {
+		if _, err := g.Read(m.ctx); err == nil {
+			r.caughtUp.Store(true)
+			return
+		}
+		pause, cancel := context.WithTimeout(m.ctx, catchUpRetry)
+		if _, err := g.AwaitRole(pause, role.Seq); err != nil {
+			<-pause.Done() // a closed node fails at once
+		}
+		cancel()
+	}
+}

@@ -1,0 +1,55 @@
+package monitor
+
+import (
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// inTransit replaces the failed readiness check of a replica that arrives at a working member, or leaves it.
+// Otherwise a new group would take all its nodes out of service, and stall the rolling restart that adds it.
+var inTransit = Check{Name: "transit", Level: Warning}
+
+// established reports whether the node is a member that has finished its first start.
+func (m *Monitor) established() bool {
+	member, caughtUp := false, true
+	for _, r := range m.replicas.all() {
+		g := r.group.Load()
+		caughtUp = caughtUp && (r.late || r.caughtUp.Load())
+		if g.Group == nil || g.Group.Removed() {
+			continue
+		}
+		if self, in := g.Group.Self(); in && !self.Promote {
+			if !r.empty.Load() {
+				return true
+			}
+			member = true
+		}
+	}
+	return member && caughtUp
+}
+
+// arriving reports whether the replica is new on this node, and has yet to take up its role.
+func (r *replica) arriving(g *Group) bool {
+	if g.Group == nil {
+		return r.late
+	}
+	self, _ := g.Group.Self()
+	if self.Voter && g.Group.Recovering() != nil { // The group counts on what this replica has lost.
+		return false
+	}
+	return self.Promote || r.empty.Load() && !r.caughtUp.Load()
+}
+
+// leaving reports whether a group that was created at run time has moved to other nodes.
+func leaving(g *Group, cluster func() *node.Cluster) bool {
+	if g.Group == nil {
+		return false
+	}
+	if self, member := g.Group.Self(); member && !self.Leaves && !g.Group.Removed() {
+		return false
+	}
+	return slices.ContainsFunc(cluster().Groups, func(x node.ClusterGroup) bool {
+		return x.ID == g.ID && x.Placement != nil
+	})
+}
