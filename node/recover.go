@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
@@ -55,6 +56,7 @@ type RecoverOptions struct {
 	DryRun bool
 	// AcceptDamage lets Recover proceed even if some entries are unreadable on all surviving nodes.
 	// The affected group loses those entries. A group with no readable data starts empty.
+	// So does a group that is placed only on nodes that are not among the survivors.
 	AcceptDamage bool
 	// FS, Clock, Begin, TrustClock and Rehearsal are as in [RestoreOptions].
 	FS         vfs.FS
@@ -130,6 +132,9 @@ type RecoveredGroup struct {
 // old directories. Such a member stops permanently with [ErrSuperseded] once it has dialed the
 // recovered node and recognized that node as a member of the old cluster.
 //
+// The new cluster is the old one's successor, and builds a new catalog. So Recover also helps if only
+// the catalog has lost its quorum. A group stays dropped if a survivor knows that it was dropped.
+//
 // Writes that only the lost nodes held are gone. Make sure that those nodes stay down. Recover does
 // not notify them. If a majority of the old members runs and cannot contact the recovered node,
 // those members elect a leader, and you have two separate clusters.
@@ -173,10 +178,17 @@ type recovery struct {
 	start timelineStart
 	// survivors begins with the one that is recovered.
 	survivors []*survivor
+	// parent has the lineage, placements and tombstones of the lost cluster. lostID says why it has no ID,
+	// if damage is the reason.
+	parent identity.File
+	lostID string
+	// catalog is empty if no survivor has a readable one.
+	catalog       *catalog.State
+	catalogIntact bool
 	// groups are those of all survivors, sorted by ID. choices omits those that stay without a replica.
 	groups  []HeldGroup
 	choices []*choice
-	// unlisted are the directories in groups/ that no node file lists.
+	// unlisted are the directories in groups/ that belong to none of groups.
 	unlisted []string
 	report   Recovery
 }
@@ -186,6 +198,9 @@ func (r *recovery) notef(format string, args ...any) {
 }
 
 func (r *recovery) losses() (lost []string) {
+	if r.lostID != "" {
+		lost = append(lost, r.lostID)
+	}
 	for _, g := range r.report.Groups {
 		for _, text := range g.Lost {
 			lost = append(lost, fmt.Sprintf("group %q: %s", g.Name, text))
@@ -205,11 +220,12 @@ func (r *recovery) decide(ctx context.Context) error {
 		for _, s := range r.survivors {
 			copies = append(copies, s.replicas[g.ID]...)
 		}
-		if len(copies) == 0 && !r.opts.AcceptDamage {
+		if len(copies) == 0 && r.parent.Group(g.ID).Placement == nil && !r.opts.AcceptDamage {
 			r.notef("no survivor has the directory of group %q, so it is left out; accept the damage to start it empty",
 				g.Name)
 			continue
 		}
+		copies = slices.DeleteFunc(copies, func(x *survivingReplica) bool { return x.isDormant(g.ID) })
 		c, err := r.choose(ctx, g, copies)
 		if err == nil {
 			c.first, err = r.start.follow(g, c.last().ID.Term, c.last().Time)
@@ -217,16 +233,18 @@ func (r *recovery) decide(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		r.choices, r.report.Groups = append(r.choices, c), append(r.report.Groups, r.describe(c, copies))
+		r.choices = append(r.choices, c)
+		r.report.Groups = append(r.report.Groups, r.describe(c, copies))
 		if !c.inPlace && own.holds(g.ID) {
 			r.notef("the old replica of group %q is kept in %s; remove it once you don't need it",
 				g.Name, path.Join(own.dir, replacedDir))
 		}
 	}
+	slices.SortStableFunc(r.report.Groups, func(a, b RecoveredGroup) int { return cmp.Compare(a.ID, b.ID) })
 	for _, name := range own.groupDirs {
 		if !slices.ContainsFunc(r.groups, func(g HeldGroup) bool { return groupDirName(g.ID) == name }) {
 			r.unlisted = append(r.unlisted, name)
-			r.notef("no node file lists groups/%s; it is kept in %s", name, path.Join(own.dir, replacedDir))
+			r.notef("groups/%s belongs to no current group; it is kept in %s", name, path.Join(own.dir, replacedDir))
 		}
 	}
 	return nil
@@ -244,6 +262,9 @@ func (r *recovery) apply(ctx context.Context, d *offlineDir) error {
 		}
 	}
 	if err := r.mark(d); err != nil {
+		return err
+	}
+	if err := r.saveParent(d); err != nil {
 		return err
 	}
 	for _, name := range r.unlisted {
@@ -272,11 +293,7 @@ func (r *recovery) apply(ctx context.Context, d *offlineDir) error {
 	if err := d.fs.SyncDir(d.dir); err != nil {
 		return err
 	}
-	parent, err := identity.Load(d.fs, d.dir, d.id.Directory)
-	if err != nil {
-		return err
-	}
-	return d.publish(r.start.term, r.groups, parent, r.opts.Rehearsal)
+	return d.publish(r.start.term, r.groups, &r.parent, r.opts.Rehearsal)
 }
 
 // unusedName returns a name for a group's directory that no earlier run has used.

@@ -167,6 +167,9 @@ func (r *recovery) verify(ctx context.Context, x *survivingReplica, meta snapsho
 
 // describe returns a group's part of the report.
 func (r *recovery) describe(c *choice, copies []*survivingReplica) RecoveredGroup {
+	if len(copies) == 0 {
+		return r.describeAbsent(c.group, "it starts empty")
+	}
 	last := c.last()
 	g := RecoveredGroup{HeldGroup: c.group, Last: last.ID}
 	lostf := func(format string, args ...any) { g.Lost = append(g.Lost, fmt.Sprintf(format, args...)) }

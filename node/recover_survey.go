@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -29,9 +30,12 @@ type survivor struct {
 	files        fs.FS
 	journalFault error
 	groupDirs    []string
+	// cluster is the cluster file. It is empty if clusterFault is set.
+	cluster      *identity.File
+	clusterFault error
 	// replicas has more than one for a group only after an interrupted recovery.
 	replicas map[GroupID][]*survivingReplica
-	// knows are the directories that its pins and configurations name, and its own.
+	// knows are the directories that its pins and configurations name, its own, and its cluster's ID.
 	knows map[UUID]bool
 }
 
@@ -138,9 +142,15 @@ func (r *recovery) survey(ctx context.Context) error {
 		if err := s.open(r.opts.FS, i == 0 && !r.opts.DryRun); err != nil {
 			return err
 		}
-		if err := r.addGroups(s); err != nil {
-			return err
-		}
+	}
+	if err := r.chooseParent(); err != nil {
+		return err
+	}
+	if err := r.readCatalog(ctx); err != nil {
+		return err
+	}
+	if err := r.mergeGroups(); err != nil {
+		return err
 	}
 	for _, s := range r.survivors {
 		if err := r.readReplicas(ctx, s); err != nil {
@@ -178,6 +188,9 @@ func (s *survivor) open(fsys fs.FS, willChange bool) (err error) {
 	for _, pin := range s.id.Pins {
 		s.knows[pin.Directory] = true
 	}
+	if err := s.readCluster(reading); err != nil {
+		return err
+	}
 	if s.files, err = View(reading, s.dir); isDamage(err) {
 		s.files, s.journalFault = reading, err
 	} else if err != nil {
@@ -202,24 +215,6 @@ func listIfThere(fsys fs.FS, dir string) ([]string, error) {
 		return nil, fmt.Errorf("node: listing %s: %w", dir, err)
 	}
 	return names, nil
-}
-
-// addGroups adds a survivor's groups to those of the others, which must not contradict them.
-func (r *recovery) addGroups(s *survivor) error {
-	if own := r.survivors[0]; s.id.Cluster != own.id.Cluster {
-		return fmt.Errorf("node: %s and %s belong to clusters with different names; nothing was changed",
-			own.dir, s.dir)
-	}
-	for _, g := range s.id.Groups {
-		i := slices.IndexFunc(r.groups, func(x HeldGroup) bool { return x.ID == g.ID || x.Name == g.Name })
-		if i < 0 {
-			r.groups = append(r.groups, g)
-		} else if r.groups[i] != g {
-			return fmt.Errorf("node: %s holds %v, and another survivor %v; nothing was changed", s.dir, g, r.groups[i])
-		}
-	}
-	slices.SortFunc(r.groups, func(a, b HeldGroup) int { return cmp.Compare(a.ID, b.ID) })
-	return nil
 }
 
 // checkRelated refuses survivors that have no member in common. Unrelated clusters often have the
@@ -259,7 +254,7 @@ func (r *recovery) readReplicas(ctx context.Context, s *survivor) error {
 	}
 	for _, g := range r.groups {
 		var dirs []string
-		if s.holds(g.ID) {
+		if s.hasReplica(g) {
 			dirs = append(dirs, groupDirIn(s.dir, g.ID))
 		}
 		for _, name := range staged {

@@ -220,8 +220,12 @@ func (c fixedClock) Wall() int64 { return c.at.UnixNano() }
 
 func TestARecoveryRefusesWrongInput(t *testing.T) {
 	withLostCluster(t, func(t *testing.T, c *lostCluster) {
-		for dir, cluster := range map[string]string{"unrelated": "", "renamed": "other"} {
-			n, err := node.Open(node.Options{Dir: dir, Cluster: cluster, FS: c.disk, Logger: c.options("n3").Logger})
+		for dir, cluster := range map[string]string{"unrelated": "", "older": "", "renamed": "other"} {
+			opts := node.Options{Dir: dir, Cluster: cluster, FS: c.disk, Logger: c.options("n3").Logger}
+			if dir == "older" {
+				opts.Format = 6
+			}
+			n, err := node.Open(opts)
 			require.NoError(t, err)
 			g, err := n.OpenGroup(logGroup())
 			require.NoError(t, err)
@@ -230,7 +234,8 @@ func TestARecoveryRefusesWrongInput(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, n.Close())
 		}
-		c.refuses(node.RecoverOptions{Others: []string{"unrelated"}}, "no member in common")
+		c.refuses(node.RecoverOptions{Others: []string{"unrelated"}}, "belong to different clusters")
+		c.refuses(node.RecoverOptions{Others: []string{"older"}}, "no member in common")
 		c.refuses(node.RecoverOptions{Others: []string{"renamed"}}, "clusters with different names")
 		c.refuses(node.RecoverOptions{Others: []string{"missing"}}, "is not a node's directory")
 		c.refuses(node.RecoverOptions{Others: []string{"./data"}}, "is given twice")

@@ -65,6 +65,10 @@ func (o RestoreOptions) Validate() error {
 		switch {
 		case slices.ContainsFunc(o.Replicas[:i], same):
 			fault("RestoreOptions.Replicas has the ID or the name of %v twice", g)
+		case r.Placement != nil && (r.Placement.Replicas < 0 || r.Placement.Replicas > catalog.MaxNodes ||
+			len(r.Placement.Settings) > catalog.MaxSettingsBytes):
+			fault("group %q has %d replicas and %d bytes of settings, expected 0 to %d and at most %d",
+				g.Name, r.Placement.Replicas, len(r.Placement.Settings), catalog.MaxNodes, catalog.MaxSettingsBytes)
 		case !g.Machine && r.Snapshot != nil:
 			fault("group %q is log-only, but has a snapshot", g.Name)
 		case g.Machine && r.Snapshot == nil && r.Base.ID.Index > 0:
@@ -108,6 +112,9 @@ func Restore(ctx context.Context, opts RestoreOptions) (timeline Term, err error
 	}
 	return timeline, nil
 }
+
+// Rehearsal reports whether the cluster was restored or recovered as a rehearsal; see RestoreOptions.Rehearsal.
+func (n *Node) Rehearsal() bool { return n.clusterFile().Rehearsal }
 
 // lockStopped locks the directory of a node that must not be running.
 func lockStopped(fsys fs.FS, dir string) (io.Closer, error) {

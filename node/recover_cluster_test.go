@@ -1,0 +1,144 @@
+package node_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// lose stops all nodes, and copies the directories of others to n1's disk, under their names.
+func (c *seeded) lose(others ...node.NodeID) *lostCluster {
+	for name := range c.nodes {
+		c.stop(name)
+	}
+	for _, name := range others {
+		copyFiles(c.t, c.disks[name], "data", c.disks["n1"], string(name))
+	}
+	return &lostCluster{testCluster: c.testCluster, disk: c.disks["n1"]}
+}
+
+func (c *seeded) createOn(name string, nodes ...node.NodeID) node.ClusterGroup {
+	spec := node.NewGroup{Name: name, SegmentSize: 1 << 16, Nodes: nodes}
+	g, err := c.nodes[nodes[0]].CreateGroup(testContext(c.t), spec)
+	require.NoError(c.t, err)
+	time.Sleep(2 * time.Second)
+	return g
+}
+
+func TestARecoveryMergesPlacementsAndTombstones(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSeeded(t, "n1", "n2", "n3")
+		c.waitJoined()
+		parent := c.nodes["n1"].Lineage()
+		c.createOn("gone", "n1", "n2", "n3")
+		c.createOn("jobs", "n1", "n2", "n3")
+		c.stop("n1")
+		for _, name := range []string{"gone", "jobs"} {
+			require.NoError(t, c.nodes["n2"].DropGroup(testContext(t), name))
+		}
+		jobs := c.createOn("jobs", "n2")
+		c.createOn("far", "n3")
+		index := c.appendTo("n2", "jobs", "new")
+		time.Sleep(10 * time.Second) // The cluster files forget the dropped groups.
+
+		lost := c.lose("n2", "n3")
+		_, err := lost.recover(node.RecoverOptions{Others: []string{"n2", "n3"}, DryRun: true})
+		require.NoError(t, err)
+		lost.refuses(node.RecoverOptions{Others: []string{"n2"}}, `group "far": no survivor`)
+		report, err := lost.recover(node.RecoverOptions{Others: []string{"n2"}, AcceptDamage: true})
+		require.NoError(t, err)
+		require.Equal(t, []node.NodeID{"n3"}, report.Groups[2].Missing)
+		c.run("n1")
+		time.Sleep(3 * time.Second)
+		groups := c.nodes["n1"].Cluster().Groups
+		require.Len(t, groups, 3)
+		require.Equal(t, jobs.HeldGroup, groups[1].HeldGroup)
+		require.Equal(t, jobs.Placement, groups[1].Placement)
+		require.Equal(t, parent, c.nodes["n1"].Lineage()[1:])
+		c.requireEntry("jobs", index, "new")
+	})
+}
+
+func TestARecoveryReplacesACatalogWithoutAMajority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSeeded(t, "n1", "n2", "n3")
+		c.waitJoined()
+		c.createOn("jobs", "n1")
+		require.NoError(t, c.nodes["n1"].DropGroup(testContext(t), "kv"))
+		c.lose()
+		c.groups = []node.GroupOptions{logGroup()} // It stays dormant.
+		c.run("n1")
+		time.Sleep(3 * time.Second)
+		index := c.appendTo("n1", "jobs", "served")
+		require.ErrorIs(t, c.nodes["n1"].Cluster().Unavailable, node.ErrNoCatalog)
+
+		_, err := c.lose().recover(node.RecoverOptions{})
+		require.NoError(t, err)
+		c.run("n1")
+		c.createOn("more", "n1")
+		c.requireEntry("jobs", index, "served")
+		c.appendTo("n1", "log", "started")
+		_, err = c.nodes["n1"].OpenGroup(newestStore())
+		require.ErrorIs(t, err, node.ErrGroupDropped)
+	})
+}
+
+func TestARecoveryReadsTheClusterFilesFirst(t *testing.T) {
+	for _, opts := range []node.RecoverOptions{{AcceptDamage: true}, {Others: []string{"n2"}}} {
+		withLostCluster(t, func(t *testing.T, c *lostCluster) {
+			require.NoError(t, fs.WriteFileAtomic(c.disk, "data", "data/CLUSTER", []byte("damaged")))
+			c.refuses(node.RecoverOptions{}, "CLUSTER is damaged")
+			_, err := c.recover(opts)
+			require.NoError(t, err)
+			c.serves(40, 0, 40)
+			require.Len(t, c.nodes["n1"].Lineage(), 1+len(opts.Others))
+		})
+	}
+}
+
+func TestOldMembersThatReachARestoredSuccessorElectNoLeader(t *testing.T) {
+	for _, rehearsal := range []bool{false, true} {
+		withLostCluster(t, func(t *testing.T, c *lostCluster) {
+			lineage := c.start("n2").Lineage()
+			c.disks["n1"] = disk.New(8)
+			_, err := node.Restore(testContext(t), node.RestoreOptions{
+				Dir: "data", FS: c.disks["n1"], Replicas: c.wholeLogs(), Lineage: lineage, Rehearsal: rehearsal})
+			require.NoError(t, err)
+			require.Equal(t, rehearsal, c.start("n1").Rehearsal())
+			n3 := c.start("n3")
+			for range 10 {
+				time.Sleep(5 * time.Second)
+				require.Equal(t, rehearsal, n3.Group("log").Role().Leader != "")
+			}
+		})
+	}
+}
+
+func TestATrialRecoveryStopsNobodyForGood(t *testing.T) {
+	for _, rehearsal := range []bool{false, true} {
+		withLostCluster(t, func(t *testing.T, c *lostCluster) {
+			_, err := c.recover(node.RecoverOptions{Rehearsal: rehearsal})
+			require.NoError(t, err)
+			c.startAll()
+			time.Sleep(3 * time.Second)
+			for _, name := range []node.NodeID{"n2", "n3"} {
+				if !rehearsal {
+					require.ErrorIs(t, c.nodes[name].Group("log").Role().Err, node.ErrSuperseded)
+					c.stop(name)
+					require.NoError(t, node.Reinstate(c.disks[name], "data"))
+					c.start(name)
+					time.Sleep(3 * time.Second)
+				}
+				require.NoError(t, c.nodes[name].Group("log").Role().Err)
+			}
+			c.stop("n1")
+			c.propose("log", "production")
+		})
+	}
+}
