@@ -32,6 +32,9 @@ type NodeStatus struct {
 	Warning string `json:"warning,omitempty"`
 	// Etcd is the address of the node's etcd port, or empty if it has none.
 	Etcd string `json:"etcd,omitempty"`
+	// Cluster is what this node knows about its cluster, without asking other nodes. It is nil while the
+	// node is being opened.
+	Cluster *ClusterInfo `json:"cluster,omitempty"`
 }
 
 // GroupStatus is a replica's state.

@@ -12,6 +12,8 @@ type Call struct {
 	// Verb is the operation, and Group its target. Group is empty for verbs without a group.
 	Verb  Verb
 	Group string
+	// GroupID, if not 0, is the ID that the group must have.
+	GroupID uint64
 	// Session identifies the request as a write of a session. Its ID is 0 outside of a session.
 	Session session.Write
 	// Forward is true if the client can't reach the leader, so this node must forward the request.
@@ -19,6 +21,7 @@ type Call struct {
 
 	conn       *serverConn
 	id         uint64
+	servedBy   uint64
 	body       []byte
 	requestCtx requestContext
 	stream     bool
@@ -35,6 +38,7 @@ func newCall(c *serverConn, head *requestHead) *Call {
 	call := &Call{
 		Verb:       head.Verb,
 		Group:      head.Group,
+		GroupID:    head.GroupID,
 		Forward:    head.Forward,
 		conn:       c,
 		id:         head.ID,
@@ -127,7 +131,7 @@ func (c *Call) Offer(part Message) (bool, error) {
 	if !c.Wanted() {
 		return false, nil
 	}
-	f, err := c.conn.answerFrame(answerHead{ID: c.id, More: true}, part)
+	f, err := c.partFrame(part)
 	if err != nil {
 		return false, err
 	}
@@ -147,7 +151,7 @@ func (c *Call) Send(ctx context.Context, part Message) error {
 	if err := c.Await(ctx); err != nil {
 		return err
 	}
-	f, err := c.conn.answerFrame(answerHead{ID: c.id, More: true}, part)
+	f, err := c.partFrame(part)
 	if err != nil {
 		return err
 	}
@@ -157,6 +161,13 @@ func (c *Call) Send(ctx context.Context, part Message) error {
 	c.spend()
 	c.conn.out.push(f)
 	return nil
+}
+
+func (c *Call) partFrame(part Message) (outgoing, error) {
+	if err := c.CheckLineage(); err != nil {
+		return outgoing{}, err
+	}
+	return c.conn.answerFrame(answerHead{ID: c.id, More: true, GroupID: c.servedBy}, part)
 }
 
 func (c *Call) spend() {

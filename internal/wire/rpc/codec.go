@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -206,6 +207,28 @@ func (c *codec) string(v *string) {
 	}
 }
 
+// strings is a list of strings.
+func (c *codec) strings(v *[]string) {
+	switch {
+	case c.out != nil && *v == nil:
+		c.null()
+		return
+	case c.out != nil:
+		c.count++
+		c.out.encoder.EncodeArrayLen(len(*v))
+	case c.next():
+		*v = make([]string, c.array())
+	default:
+		return
+	}
+	outer := c.count
+	c.count = len(*v)
+	for i := range *v {
+		c.string(&(*v)[i])
+	}
+	c.count = outer
+}
+
 func (c *codec) bool(v *bool) {
 	switch {
 	case c.out != nil:
@@ -304,6 +327,16 @@ func (c *codec) duration(v *time.Duration) {
 	number(c, &n)
 	if c.out == nil {
 		*v = time.Duration(min(n, math.MaxInt64/uint64(time.Millisecond))) * time.Millisecond
+	}
+}
+
+// signedDuration is sent in milliseconds, and never rounded to 0, which means a default.
+func (c *codec) signedDuration(v *time.Duration) {
+	const most = math.MaxInt64 / int64(time.Millisecond)
+	n := cmp.Or(v.Milliseconds(), int64(cmp.Compare(*v, 0)))
+	c.int64(&n)
+	if c.out == nil {
+		*v = time.Duration(max(-most, min(n, most))) * time.Millisecond
 	}
 }
 

@@ -33,7 +33,7 @@ func types() []Message {
 		&StreamList{}, &header{}, &Process{}, &Client{}, &UsageArgs{}, &UsageResult{}, &UsageRow{},
 		&BusiestArgs{}, &BusiestResult{}, &Traffic{}, &KeyCount{}, &ClientCount{}, &LocksArgs{},
 		&LocksResult{}, &Lock{}, &Waiter{}, &HoldersArgs{}, &HoldersResult{}, &Place{}, &DrainArgs{},
-		&RevisionAtArgs{}, &RevisionAtResult{},
+		&RevisionAtArgs{}, &RevisionAtResult{}, &NewGroup{}, &GroupInfo{}, &ClusterInfo{}, &DropGroupArgs{},
 	}
 }
 
@@ -190,7 +190,7 @@ func TestTheBytesOfAPut(t *testing.T) {
 	b := encoded(&PutArgs{Key: []byte("k"), Value: []byte("v")})
 	require.Equal(t, []byte{0x93, 0xc4, 1, 'k', 0xc4, 1, 'v', 0}, b)
 	b = encoded(&requestHead{ID: 1, Verb: VerbPut, Millis: 300, Group: "kv"})
-	require.Equal(t, []byte{0x97, 1, 1, 0xcd, 1, 44, 0xa2, 'k', 'v', 0, 0xc0, 0xc2}, b)
+	require.Equal(t, []byte{0x98, 1, 1, 0xcd, 1, 44, 0xa2, 'k', 'v', 0, 0xc0, 0xc2, 0}, b)
 }
 
 // One item of a range may be kept for long, and does not keep the others.

@@ -78,10 +78,11 @@ const (
 
 // Values of Error.Field that distinguish the causes of CodeNotFound and CodeBadRequest.
 const (
-	FieldGroup    = "group"
-	FieldIndex    = "index"
-	FieldMembers  = "members"  // a membership change that can't be made
-	FieldMajority = "majority" // one that would leave no reachable majority
+	FieldGroup     = "group"
+	FieldIndex     = "index"
+	FieldMembers   = "members"    // a membership change that can't be made
+	FieldMajority  = "majority"   // one that would leave no reachable majority
+	FieldGroupName = "group name" // a group to create exists, or one to drop does not
 )
 
 // The gRPC status codes that etcd uses, by their numbers in the gRPC protocol.

@@ -18,6 +18,8 @@ import (
 type ConnOptions struct {
 	// Cluster is the name of the cluster that the node must belong to; empty for any.
 	Cluster string
+	// ChecksLineage asks a node without a cluster ID to serve nothing more on the connection once it has one.
+	ChecksLineage bool
 	// Agent names the client's program in the node's log.
 	Agent string
 	// Token authenticates the client. It is not sent to another machine without TLS.
@@ -129,7 +131,7 @@ func (c *Conn) handshake(reader *wire.Reader) error {
 	}
 	h := hello{
 		MinProtocol: Protocol, MaxProtocol: Protocol, Cluster: c.opts.Cluster, Agent: c.opts.Agent,
-		Token: c.opts.Token,
+		Token: c.opts.Token, ChecksLineage: c.opts.ChecksLineage,
 	}
 	h.Process = ThisProcess()
 	if err := writeFirst(wire.NewWriter(c.conn, helloLimits), kindHello, &h); err != nil {
@@ -281,6 +283,9 @@ func (c *Conn) deliver(a answer) error {
 	case len(call.answers) == cap(call.answers)-1:
 		return fmt.Errorf("%w: more answers to request %d than it asked for", ErrMalformed, a.head.ID)
 	}
+	if a.head.GroupID != 0 && call.groupID != nil && (a.head.Code == CodeOK || call.stream) {
+		call.groupID.CompareAndSwap(0, a.head.GroupID)
+	}
 	call.answers <- a
 	return nil
 }
@@ -320,7 +325,9 @@ func (c *Conn) requestKeepAlive() {
 }
 
 // begin sends a request and registers the call that waits for its answers. It completes head.
-func (c *Conn) begin(ctx context.Context, patience Timeouts, head *requestHead, args Message) (*pendingCall, error) {
+func (c *Conn) begin(
+	ctx context.Context, patience Timeouts, group Target, head *requestHead, args Message,
+) (*pendingCall, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, &CallError{Err: err}
 	}
@@ -328,6 +335,11 @@ func (c *Conn) begin(ctx context.Context, patience Timeouts, head *requestHead, 
 		return nil, &CallError{Err: ErrGoingAway}
 	}
 	call := c.newPendingCall(head.Credit)
+	call.groupID = group.ID
+	head.Group = group.Name
+	if group.ID != nil {
+		head.GroupID = group.ID.Load()
+	}
 	head.ID = c.lastID.Add(1)
 	if head.Verb.Streams() {
 		call.timeouts, call.began = patience, time.Now()
@@ -459,11 +471,18 @@ func (c *Conn) CallWithin(
 func (c *Conn) Await(
 	ctx context.Context, patience Timeouts, handOn bool, group string, verb Verb, args, result Message,
 ) error {
-	head := requestHead{Verb: verb, Group: group, Forward: handOn}
+	return c.AwaitAt(ctx, patience, handOn, Target{Name: group}, verb, args, result)
+}
+
+// AwaitAt is Await for a Target.
+func (c *Conn) AwaitAt(
+	ctx context.Context, patience Timeouts, handOn bool, group Target, verb Verb, args, result Message,
+) error {
+	head := requestHead{Verb: verb, Forward: handOn}
 	if w := session.Of(ctx); w.ID != 0 {
 		head.Session = &sessionWrite{w.ID, w.Sequence, w.Acknowledged}
 	}
-	call, err := c.begin(ctx, patience, &head, args)
+	call, err := c.begin(ctx, patience, group, &head, args)
 	if err != nil {
 		return err
 	}

@@ -40,6 +40,19 @@ type ExportedCluster struct {
 	Name     string
 	Timeline uint64
 	Groups   []ExportedGroup
+	// The rest is as in archive.Cluster.
+	Lineage   []string
+	Rehearsal bool
+	Existing  []GroupID
+}
+
+// GroupID is a group's ID in a list.
+type GroupID struct{ ID uint64 }
+
+// ExportedPlacement is an archive.Placement.
+type ExportedPlacement struct {
+	Replicas int
+	Settings []byte
 }
 
 // ExportedGroup is an archive.GroupState. LastTerm is the term at the end of the replica's log.
@@ -50,6 +63,7 @@ type ExportedGroup struct {
 	Revision                      int64
 	Unconfirmed                   bool
 	Problem                       string
+	Placement                     *ExportedPlacement
 }
 
 // ExportedSnapshot is an archive.Snapshot.
@@ -87,6 +101,16 @@ func (e *ExportedCluster) fields(c *codec) {
 	c.string(&e.Name)
 	number(c, &e.Timeline)
 	list(c, &e.Groups)
+	c.strings(&e.Lineage)
+	c.bool(&e.Rehearsal)
+	list(c, &e.Existing)
+}
+
+func (g *GroupID) fields(c *codec) { number(c, &g.ID) }
+
+func (p *ExportedPlacement) fields(c *codec) {
+	c.int(&p.Replicas)
+	c.bytes(&p.Settings)
 }
 
 func (g *ExportedGroup) fields(c *codec) {
@@ -99,6 +123,7 @@ func (g *ExportedGroup) fields(c *codec) {
 	c.int64(&g.Revision)
 	c.bool(&g.Unconfirmed)
 	c.string(&g.Problem)
+	optional(c, &g.Placement)
 }
 
 func (s *ExportedSnapshot) fields(c *codec) {

@@ -9,6 +9,7 @@ func (h *hello) fields(c *codec) {
 	c.string(&h.Agent)
 	c.string(&h.Token)
 	c.message(&h.Process)
+	c.bool(&h.ChecksLineage)
 }
 
 func (w *Welcome) fields(c *codec) {
@@ -16,6 +17,7 @@ func (w *Welcome) fields(c *codec) {
 	c.string(&w.Cluster)
 	c.string(&w.Node)
 	c.string(&w.Refused)
+	c.strings(&w.Lineage)
 }
 
 func (h *requestHead) fields(c *codec) {
@@ -26,12 +28,14 @@ func (h *requestHead) fields(c *codec) {
 	number(c, &h.Credit)
 	optional(c, &h.Session)
 	c.bool(&h.Forward)
+	number(c, &h.GroupID)
 }
 
 func (h *answerHead) fields(c *codec) {
 	number(c, &h.ID)
 	number(c, &h.Code)
 	c.bool(&h.More)
+	number(c, &h.GroupID)
 }
 
 func (h *creditHead) fields(c *codec) {
@@ -335,6 +339,7 @@ func (n *NodeStatus) fields(c *codec) {
 	number(c, &n.UptimeSeconds)
 	c.string(&n.Warning)
 	c.string(&n.Etcd)
+	optionalAs(c, &n.Cluster, func(i *model.ClusterInfo) Message { return (*ClusterInfo)(i) })
 }
 
 func (g *groupStatus) fields(c *codec) {

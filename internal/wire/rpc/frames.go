@@ -42,6 +42,8 @@ type hello struct {
 	Token string
 	// Process describes the client to operators.
 	Process Process
+	// ChecksLineage is ConnOptions.ChecksLineage.
+	ChecksLineage bool
 }
 
 // Welcome introduces a node.
@@ -52,6 +54,8 @@ type Welcome struct {
 	Node string
 	// Refused, when not empty, is why the connection is closed now.
 	Refused string
+	// Lineage is the cluster's ID and those of its ancestors. It is empty if the node has no cluster ID.
+	Lineage []string
 }
 
 type requestHead struct {
@@ -66,6 +70,8 @@ type requestHead struct {
 	Session *sessionWrite
 	// Forward asks the node to forward the request, because the client can't reach the leader.
 	Forward bool
+	// GroupID, if not 0, is the ID that the group must have.
+	GroupID uint64
 }
 
 type answerHead struct {
@@ -73,6 +79,8 @@ type answerHead struct {
 	Code Code
 	// More marks a part of a stream. Further parts or the final answer follow.
 	More bool
+	// GroupID is the group that has served a request without a GroupID, or 0.
+	GroupID uint64
 }
 
 type creditHead struct {

@@ -112,7 +112,7 @@ func TestCreditAndCancelOfNothingAreIgnored(t *testing.T) {
 		{Kind: 1, Head: msgpackOf(t, []any{1, 1})},
 		{Kind: 5, Head: msgpackOf(t, []any{9, 9})},
 		{Kind: 6, Head: msgpackOf(t, []any{9})},
-		{Kind: 3, Head: msgpackOf(t, []any{1, 6, 0, "g", 0, nil, false, "a field of a later version"}), Body: msgpackOf(t, []any{5})},
+		{Kind: 3, Head: msgpackOf(t, []any{1, 6, 0, "g", 0, nil, false, 0, "a field of a later version"}), Body: msgpackOf(t, []any{5})},
 	} {
 		require.NoError(t, w.Append(f.Kind, true, f.Head, f.Body))
 	}

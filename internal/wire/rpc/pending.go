@@ -10,6 +10,9 @@ import (
 // pendingCall is a request that has no answer yet.
 type pendingCall struct {
 	claim atomic.Uint32
+	// groupID is Target.ID, and stream is true if the answer comes in parts.
+	groupID *atomic.Uint64
+	stream  bool
 	// timeouts bound the wait for the answer. deadline is when Total has passed, zero without one.
 	timeouts Timeouts
 	deadline time.Time
@@ -27,7 +30,7 @@ type pendingCall struct {
 // newPendingCall returns a call that expects credit parts and a final answer.
 func (c *Conn) newPendingCall(credit uint32) *pendingCall {
 	if credit > 0 {
-		return &pendingCall{answers: make(chan answer, credit+1)}
+		return &pendingCall{answers: make(chan answer, credit+1), stream: true}
 	}
 	if p, ok := c.idleCalls.Get().(*pendingCall); ok {
 		return p

@@ -35,6 +35,8 @@ type serverConn struct {
 	credentials Credentials
 	remote      string
 	process     Process
+	// owesLineage is true if the client checks the lineage, and the welcome had none.
+	owesLineage bool
 
 	mu       sync.Mutex
 	calls    map[uint64]*Call
@@ -117,6 +119,10 @@ func (c *serverConn) handshake() error {
 	c.credentials, c.remote = credentialsOf(c.conn, &h), c.conn.RemoteAddr().String()
 	c.process = h.Process.clipped()
 	w := answerHello(h, c.server.opts.Cluster, c.server.opts.Node)
+	if lineage := c.server.opts.Lineage; lineage != nil {
+		w.Lineage = lineage()
+		c.owesLineage = h.ChecksLineage && len(w.Lineage) == 0
+	}
 	if w.Refused == "" && c.overLimit {
 		w.Refused = strings.TrimSuffix(fmt.Sprintf(
 			"this node has reached its limit of %d connections: try another one, or later; %s",
@@ -299,7 +305,7 @@ func (c *serverConn) answerFrame(h answerHead, result Message) (outgoing, error)
 // send queues a call's last answer, which takes over the call's memory. It fails with an *Error if
 // the answer is too long, or is large and was not reserved and there is no memory for it.
 func (c *serverConn) send(call *Call, code Code, result Message) error {
-	f, err := c.answerFrame(answerHead{ID: call.id, Code: code}, result)
+	f, err := c.answerFrame(answerHead{ID: call.id, Code: code, GroupID: call.servedBy}, result)
 	if err != nil {
 		return err
 	}

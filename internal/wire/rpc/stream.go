@@ -43,8 +43,15 @@ func (c *Conn) Stream(ctx context.Context, group string, verb Verb, args Message
 func (c *Conn) StreamWhileAlive(
 	ctx context.Context, silence time.Duration, group string, verb Verb, args Message,
 ) (*Stream, error) {
-	head := requestHead{Verb: verb, Group: group, Credit: streamParts}
-	call, err := c.begin(ctx, Timeouts{Silence: silence}, &head, args)
+	return c.StreamAt(ctx, silence, Target{Name: group}, verb, args)
+}
+
+// StreamAt is StreamWhileAlive for a Target.
+func (c *Conn) StreamAt(
+	ctx context.Context, silence time.Duration, group Target, verb Verb, args Message,
+) (*Stream, error) {
+	head := requestHead{Verb: verb, Credit: streamParts}
+	call, err := c.begin(ctx, Timeouts{Silence: silence}, group, &head, args)
 	if err != nil {
 		return nil, err
 	}

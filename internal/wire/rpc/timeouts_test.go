@@ -53,6 +53,6 @@ func TestABusyNodeShowsLife(t *testing.T) {
 	life, err := r.Next()
 	require.NoError(t, err)
 	require.EqualValues(t, 4, life.Kind)
-	require.Equal(t, msgpackOf(t, []any{0, 0, false}), life.Head, "an answer to request 0")
+	require.Equal(t, msgpackOf(t, []any{0, 0, false, 0}), life.Head, "an answer to request 0")
 	close(g.door("x"))
 }

@@ -56,6 +56,12 @@ const (
 	VerbHolders    Verb = 34 // HoldersArgs → HoldersResult
 	VerbDrain      Verb = 35 // DrainArgs → Empty; without a group
 	VerbRevisionAt Verb = 36 // RevisionAtArgs → RevisionAtResult
+
+	// These are about the whole cluster, and are sent without a group.
+	VerbCluster       Verb = 37 // Empty → ClusterInfo
+	VerbCreateGroup   Verb = 38 // NewGroup → GroupInfo
+	VerbDropGroup     Verb = 39 // DropGroupArgs → Empty
+	VerbChangeCluster Verb = 40 // ChangeArgs without Seen → Empty
 )
 
 var verbNames = [...]string{
@@ -63,6 +69,7 @@ var verbNames = [...]string{
 	"status", "transfer", "members", "hash", "change members", "raise format", "watch", "grant", "renew",
 	"revoke", "leases", "append batch", "access", "change access", "check members", "trim", "read stream",
 	"streams", "raise revision", "export", "usage", "busiest", "locks", "holders", "drain", "revision at",
+	"cluster", "create group", "drop group", "change cluster",
 }
 
 // Verbs is one more than the highest verb, Codes one more than the highest code: the sizes of
@@ -85,7 +92,8 @@ func (v Verb) String() string {
 func (v Verb) Writes() bool {
 	switch v {
 	case VerbPut, VerbDelete, VerbTxn, VerbCompact, VerbSwap, VerbAppend, VerbTransfer, VerbChange, VerbFormat,
-		VerbGrant, VerbRenew, VerbRevoke, VerbAppendBatch, VerbChangeAccess, VerbTrim, VerbRaiseRevision, VerbDrain:
+		VerbGrant, VerbRenew, VerbRevoke, VerbAppendBatch, VerbChangeAccess, VerbTrim, VerbRaiseRevision, VerbDrain,
+		VerbCreateGroup, VerbDropGroup, VerbChangeCluster:
 		return true
 	}
 	return false
@@ -94,7 +102,7 @@ func (v Verb) Writes() bool {
 // hasLists reports whether the arguments have lists that take much more memory once decoded.
 func (v Verb) hasLists() bool {
 	return v == VerbTxn || v == VerbChange || v == VerbCheckChange || v == VerbAppendBatch || v == VerbChangeAccess ||
-		v == VerbHolders
+		v == VerbHolders || v == VerbCreateGroup || v == VerbChangeCluster
 }
 
 // Streams reports whether the answer to a request with this verb comes in parts.

@@ -1,0 +1,65 @@
+package rpc
+
+import "github.com/ledgerkv/ledgerkv/kv/model"
+
+// The types of package kv/model for clusters, as messages.
+type (
+	// NewGroup creates a group.
+	NewGroup model.NewGroup
+	// GroupInfo answers NewGroup.
+	GroupInfo model.GroupInfo
+	// ClusterInfo answers VerbCluster.
+	ClusterInfo model.ClusterInfo
+
+	nodeInfo model.NodeInfo
+)
+
+// DropGroupArgs drops a group.
+type DropGroupArgs struct{ Name string }
+
+func (a *DropGroupArgs) fields(c *codec) { c.string(&a.Name) }
+
+func (g *NewGroup) fields(c *codec) {
+	c.string(&g.Name)
+	c.bool(&g.Log)
+	c.int(&g.Replicas)
+	c.strings(&g.Nodes)
+	number(c, &g.KeepBytes)
+	c.signedDuration(&g.KeepFor)
+	c.signedDuration(&g.KeepHistory)
+	number(c, &g.HistoryBytes)
+}
+
+func (g *GroupInfo) fields(c *codec) {
+	number(c, &g.ID)
+	c.string(&g.Name)
+	c.bool(&g.Log)
+	c.bool(&g.Declared)
+	c.bool(&g.Starting)
+	c.strings(&g.Voters)
+	c.strings(&g.Learners)
+	c.int(&g.IntendedVoters)
+	c.int(&g.Replicas)
+	number(c, &g.KeepBytes)
+	c.signedDuration(&g.KeepFor)
+	c.signedDuration(&g.KeepHistory)
+	number(c, &g.HistoryBytes)
+}
+
+func (i *ClusterInfo) fields(c *codec) {
+	c.string(&i.ID)
+	c.strings(&i.Lineage)
+	listAs(c, &i.Nodes, func(n *model.NodeInfo) Message { return (*nodeInfo)(n) })
+	listAs(c, &i.Groups, func(g *model.GroupInfo) Message { return (*GroupInfo)(g) })
+	c.strings(&i.CatalogVoters)
+	c.string(&i.Unavailable)
+	c.string(&i.Waiting)
+	c.strings(&i.Conflicts)
+}
+
+func (n *nodeInfo) fields(c *codec) {
+	c.string(&n.ID)
+	c.string(&n.Peer)
+	c.bool(&n.Voter)
+	c.string(&n.ReplacedBy)
+}

@@ -1,0 +1,116 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"time"
+)
+
+// ErrGroupExists means that the cluster already has a group with this name. Nothing was done.
+var ErrGroupExists = errors.New("a group with this name exists")
+
+// NewGroup describes a store or a log to create on a running cluster. Only Name is required.
+type NewGroup struct {
+	// Name is 1 to 64 ASCII letters, digits, '.', '_' or '-', and begins with a letter or a digit.
+	Name string
+	// Log makes the group a log instead of a key-value store.
+	Log bool
+	// Replicas is the number of nodes that hold the group, and Nodes names some or all of them. The cluster
+	// chooses the rest. If both are unset, the group is on all nodes, including those that join later.
+	Replicas int
+	Nodes    []string
+	// KeepBytes and KeepFor limit how much of the group's log is retained; see node.GroupOptions. Leave
+	// KeepFor zero for a store.
+	KeepBytes uint64
+	KeepFor   time.Duration
+	// KeepHistory and HistoryBytes limit how long a store's old revisions stay readable; see kv.Options.
+	// Leave them zero for a log.
+	KeepHistory  time.Duration
+	HistoryBytes uint64
+}
+
+var groupName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,63}$`)
+
+// Validate returns an *InvalidError for each problem, joined into one error, or nil.
+func (g NewGroup) Validate() error {
+	var problems []error
+	add := func(field, format string, args ...any) {
+		problems = append(problems, &InvalidError{Field: field, Problem: fmt.Sprintf(format, args...)})
+	}
+	if !groupName.MatchString(g.Name) {
+		add("name", "expected 1 to 64 letters, digits, '.', '_' or '-', beginning with a letter or a digit, "+
+			"found %.80q", g.Name)
+	}
+	if g.Replicas != 0 && g.Replicas < len(g.Nodes) {
+		add("replicas", "expected at least %d, found %d", max(1, len(g.Nodes)), g.Replicas)
+	}
+	if g.KeepFor < 0 {
+		add("retention", "expected a duration of 0 or more, found %v", g.KeepFor)
+	}
+	if !g.Log && g.KeepFor > 0 {
+		add("retention", "expected no age limit on the log of a store; limit its history instead")
+	}
+	if g.Log && (g.KeepHistory != 0 || g.HistoryBytes != 0) {
+		add("history", "expected no limits on the history of a log, which has no revisions")
+	}
+	return errors.Join(problems...)
+}
+
+// ClusterInfo is what a node knows about its cluster.
+type ClusterInfo struct {
+	// ID is the cluster's random ID. It is empty until the node has founded or joined a cluster, and while
+	// a cluster that an older release has founded still has a member that runs such a release.
+	ID string `json:"id"`
+	// Lineage is ID, followed by the IDs of the clusters that this one was restored or recovered from, the
+	// latest first.
+	Lineage []string   `json:"lineage,omitempty"`
+	Nodes   []NodeInfo `json:"nodes,omitempty"`
+	// Groups are all groups, including those that have no replica on this node, in the order of their IDs.
+	Groups []GroupInfo `json:"groups,omitempty"`
+	// CatalogVoters are the nodes of which a majority is needed to create or drop a group, or to add a node.
+	CatalogVoters []string `json:"catalog_voters,omitempty"`
+	// Unavailable says why such changes can't be made through this node. Nodes and Groups may then be outdated.
+	Unavailable string `json:"unavailable,omitempty"`
+	// Waiting says whom an empty node waits for to found a cluster or to join one.
+	Waiting string `json:"waiting,omitempty"`
+	// Conflicts describes the nodes that have recently disagreed with this one about their cluster.
+	Conflicts []string `json:"conflicts,omitempty"`
+}
+
+// NodeInfo is a member of a cluster.
+type NodeInfo struct {
+	// ID is the node's name. While a node rejoins, its second entry has a suffix, as in "n2~5f0c91ab".
+	ID string `json:"id"`
+	// Peer is the address to which other nodes connect.
+	Peer string `json:"peer"`
+	// Voter is false if the node is meant to be a learner.
+	Voter bool `json:"voter"`
+	// ReplacedBy is the node that is taking this one's place.
+	ReplacedBy string `json:"replaced_by,omitempty"`
+}
+
+// GroupInfo is a group of a cluster.
+type GroupInfo struct {
+	// ID is never used again, even if the group is dropped and another one gets its name.
+	ID   uint64 `json:"id"`
+	Name string `json:"name"`
+	// Log is false for a store, and for a group with a program's own state machine.
+	Log bool `json:"log"`
+	// Declared is set if the group comes from the nodes' settings, rather than from CreateGroup.
+	Declared bool `json:"declared"`
+	// Starting is set until a majority of the group's voters has opened it.
+	Starting bool `json:"starting,omitempty"`
+	// Voters and Learners are the members that the group's leader has last reported. IntendedVoters is how
+	// many voters the group is meant to have. All are zero if they are unknown.
+	Voters         []string `json:"voters"`
+	Learners       []string `json:"learners,omitempty"`
+	IntendedVoters int      `json:"intended_voters"`
+	// The remaining fields are as in [NewGroup], and zero for a declared group. Replicas is 0 for a group
+	// that is on all nodes.
+	Replicas     int           `json:"replicas,omitempty"`
+	KeepBytes    uint64        `json:"keep_bytes,omitempty"`
+	KeepFor      time.Duration `json:"keep_for_ns,omitempty"`
+	KeepHistory  time.Duration `json:"keep_history_ns,omitempty"`
+	HistoryBytes uint64        `json:"history_bytes,omitempty"`
+}
