@@ -43,8 +43,8 @@ func (k *maintainer) sharedLimits(m *kvmachine.Machine) kvmachine.MemberSettings
 	return shared
 }
 
-// recordSettings keeps the recorded settings up to date until ctx is done. It never raises the
-// entry format, since that would rule out a downgrade.
+// recordSettings keeps the recorded settings up to date until ctx is done or the group is dropped. It
+// never raises the entry format, since that would rule out a downgrade.
 func (s *Store) recordSettings(ctx context.Context) error {
 	etcd := s.host.Addr("etcd")
 	if len(etcd) > kvmachine.MaxAddressBytes {
@@ -63,6 +63,9 @@ func (s *Store) recordSettings(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-ticker.C:
+		}
+		if isDropped(s.group) {
+			return nil
 		}
 		if entry := s.maintainer.outdatedRecord(etcd); entry != nil {
 			attempt, cancel := context.WithTimeout(ctx, recordTimeout)

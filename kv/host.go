@@ -36,18 +36,20 @@ type Host struct {
 
 	// opening is held while the groups are opened. It guards factory.
 	opening sync.Mutex
-	// publishing is held while a repaired group is handed to the frontends.
+	// publishing is held while a change of the groups is handed to the frontends.
 	publishing sync.Mutex
 	openCalled atomic.Bool
 	factory    *Factory
 	node       atomic.Pointer[node.Node]
+	// following is set once the host opens the groups that are created at run time.
+	following atomic.Bool
 
 	// reloaded replaces opts once Reload has changed them. reloading is held while it is applied.
 	reloaded  atomic.Pointer[HostOptions]
 	reloading sync.Mutex
 
 	mu     sync.Mutex
-	groups []HostedGroup // in the order of opts.Groups
+	groups []HostedGroup // see Groups
 	jobs   sync.WaitGroup
 	// callers counts the running calls of Store.WhileOpen. callerReturned wakes Close when one ends.
 	callers        atomic.Int64
@@ -84,7 +86,7 @@ type HostedGroup struct {
 	Engine EngineKind
 	// Err is set if the replica is damaged and was not opened. Err is a *node.RepairingError if the
 	// replica is being repaired, after which the host opens the group. Otherwise Err normally wraps
-	// a *ledger.CorruptionError.
+	// a *ledger.CorruptionError. The host keeps trying to open a group that was created at run time.
 	Err error
 }
 
@@ -124,11 +126,7 @@ func NewHost(opts HostOptions) (*Host, error) {
 	defer h.flushLog()
 	h.opts.Node.Logger = h.log
 	for _, g := range opts.Groups {
-		hosted := HostedGroup{ID: g.ID, Name: g.Name}
-		if g.Store {
-			hosted.Engine = opts.Engine
-		}
-		h.groups = append(h.groups, hosted)
+		h.groups = append(h.groups, h.unopened(g.ID, g.Name, g.Store))
 	}
 	h.newObserver()
 	h.startMonitor()
@@ -153,14 +151,15 @@ func (h *Host) groupOptions(i int) GroupOptions { return cmp.Or(h.reloaded.Load(
 // yourself.
 func (h *Host) Node() *node.Node { return h.node.Load() }
 
-// Groups returns the current state of all groups, in the order of HostOptions.Groups.
+// Groups returns the current state of this node's groups: those of HostOptions.Groups in their order, and
+// then those from [Host.CreateGroup]. The list changes as groups are created, moved and dropped.
 func (h *Host) Groups() []HostedGroup {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Clone(h.groups)
 }
 
-// Store returns the named store. It returns nil if there is no such store, or if the store is
+// Store returns the named store. It returns nil if this node has no such store, or if the store is
 // damaged or not open yet. Use Host.Groups to tell these cases apart.
 //
 // If the result is the store that the function [Open] returned, [Store.Close] closes the whole

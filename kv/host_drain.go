@@ -21,7 +21,7 @@ const drainPoll = 50 * time.Millisecond
 // if no other node can.
 //
 // Drain blocks until the node leads no group. If ctx ends during that wait, Drain returns ctx's
-// error and the node stays drained.
+// error and the node stays drained. Drain ignores groups that were created with one replica.
 //
 // The node must be open. In each group in which the node votes, it must also be connected to
 // another voter. Otherwise Drain fails with ErrNotReady and changes nothing. Drain fails with
@@ -39,7 +39,7 @@ func (h *Host) Drain(ctx context.Context) error {
 		}
 		members := status.Members.Configuration
 		successor := func(p node.PeerState) bool { return p.Connected && members.IsVoter(p.ID) }
-		if err == nil && members.IsVoter(n.ID()) && !slices.ContainsFunc(n.Peers(), successor) {
+		if err == nil && members.IsVoter(n.ID()) && !h.placedAlone(g) && !slices.ContainsFunc(n.Peers(), successor) {
 			return fmt.Errorf("kv: can't drain: no other voter of group %q is connected: %w", g.Name(), ErrNotReady)
 		}
 	}
@@ -52,7 +52,9 @@ func (h *Host) Drain(ctx context.Context) error {
 	}
 	for {
 		groups := n.Groups()
-		i := slices.IndexFunc(groups, func(g *node.Group) bool { return g.Role().Role == raft.Leader })
+		i := slices.IndexFunc(groups, func(g *node.Group) bool {
+			return g.Role().Role == raft.Leader && !h.placedAlone(g)
+		})
 		if i < 0 {
 			return nil
 		}
@@ -62,6 +64,11 @@ func (h *Host) Drain(ctx context.Context) error {
 			return fmt.Errorf("kv: the node is drained, but still leads group %q: %w", groups[i].Name(), ctx.Err())
 		}
 	}
+}
+
+// placedAlone reports whether a group was created at run time and has one member, so that no node can take over.
+func (h *Host) placedAlone(g *node.Group) bool {
+	return len(g.Members().Configuration.Members) == 1 && !h.declares(g.ID()) && h.Group(g.Name()) != nil
 }
 
 // Undrain reverses [Host.Drain] or the command "ledgerkv drain", so that the node accepts

@@ -27,6 +27,9 @@ type Frontend struct {
 	// called when you pass this Frontend to [Host.Reload], provided that a running frontend shares
 	// an endpoint name with this Frontend. The function must not block.
 	Reload func(*Host)
+	// Groups, if set, returns the names of the groups that the frontend can't work without. [Host.DropGroup]
+	// refuses to drop them.
+	Groups func(HostOptions) []string
 }
 
 // Endpoint is a port of a Frontend. Set either Address or Listener.
@@ -50,8 +53,9 @@ type FrontendServer interface {
 	// or Close is called, or until l fails.
 	Serve(endpoint string, l net.Listener) error
 	// Update tells the server that the result of Host.Node or Host.Groups has changed. The host
-	// calls Update during Host.Open. It calls Update again when it opens a damaged group after a
-	// repair. If Update returns an error during Host.Open, Host.Open fails.
+	// calls Update during Host.Open. It calls Update again after a group was repaired, created,
+	// moved or dropped, but never concurrently. If Update returns an error during Host.Open for a group of
+	// HostOptions.Groups, Host.Open fails.
 	Update() error
 	// Shutdown refuses new requests and waits for the running ones, until ctx is done. The groups
 	// are still open during the call. Host.Stop does not call Shutdown.

@@ -7,10 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"syscall"
 
-	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -31,6 +29,9 @@ import (
 // HostOptions.Groups omits. If ctx ends or the host is closed while Open is running, Open fails as
 // soon as the current disk operation returns. The error of an interrupted Open wraps ErrClosed.
 // Once Open has returned, ctx has no effect.
+//
+// Open also opens this node's groups from [Host.CreateGroup], and never fails because of one. It skips a group
+// of HostOptions.Groups that was dropped, unless that is Required.
 //
 // Call Open only once. If Open fails, it closes the host.
 func (h *Host) Open(ctx context.Context) error {
@@ -85,6 +86,7 @@ func (h *Host) openNode() (n *node.Node, err error) {
 	if err != nil {
 		return nil, err
 	}
+	h.listCreated(n)
 	h.node.Store(n)
 	h.monitor.SetNode(n)
 	if h.audit != nil { // Only now is it certain that no other process writes the file for this node.
@@ -92,7 +94,7 @@ func (h *Host) openNode() (n *node.Node, err error) {
 			return nil, err
 		}
 	}
-	return n, errors.Join(h.checkOmittedGroups(), h.updateFrontends())
+	return n, errors.Join(h.checkOmittedGroups(n), h.updateFrontends())
 }
 
 func (h *Host) openGroups(n *node.Node) error {
@@ -108,32 +110,26 @@ func (h *Host) openGroups(n *node.Node) error {
 			h.log.Error("a group could not be opened; the others are served, /healthz fails",
 				"group", opts.Name, "err", err)
 			damaged = append(damaged, err)
-		} else if err != nil {
+		} else if err != nil && (opts.Required || !errors.Is(err, ErrGroupDropped)) {
 			return err
 		}
-		if err := h.publishGroup(i, group, store, err); err != nil {
+		if err := h.publishDeclared(i, group, store, err); err != nil {
 			return err
 		}
 	}
 	if len(damaged) == len(h.opts.Groups) {
 		return fmt.Errorf("kv: no group could be opened: %w", errors.Join(damaged...))
 	}
+	follower := &catalogFollower{host: h, node: n, failed: map[node.GroupID]failedOpen{}}
+	follower.update()
+	h.following.Store(true)
+	h.Go("follow the catalog", follower.run)
 	n.StartJoin()
 	archiver.start()
 	if err := h.openRepaired(n, repairing); err != nil {
 		return err
 	}
 	return h.servePorts()
-}
-
-// publishGroup publishes the outcome of opening the group at index i of the options.
-func (h *Host) publishGroup(i int, group *node.Group, store *Store, err error) error {
-	opts := &h.opts.Groups[i]
-	h.monitor.SetGroup(monitor.Group{ID: opts.ID, Name: opts.Name, Group: group, Err: err})
-	h.mu.Lock()
-	h.groups[i].Group, h.groups[i].Store, h.groups[i].Err = group, store, err
-	h.mu.Unlock()
-	return errors.Join(h.catchUpWithReload(i), h.updateFrontends())
 }
 
 func (h *Host) openGroup(n *node.Node, opts GroupOptions) (group *node.Group, store *Store, err error) {
@@ -156,17 +152,15 @@ func (h *Host) openGroup(n *node.Node, opts GroupOptions) (group *node.Group, st
 
 // checkOmittedGroups refuses options that omit a group that has a replica in the directory. The
 // group would silently lose this replica's vote.
-func (h *Host) checkOmittedGroups() error {
+func (h *Host) checkOmittedGroups(n *node.Node) error {
 	opts := &h.opts.Node
-	identity, err := node.ReadIdentity(opts.FS, opts.Dir)
-	if err != nil {
-		return err
-	}
+	var err error
 	var omitted []error
-	for _, held := range identity.Groups {
-		if slices.ContainsFunc(h.opts.Groups, func(g GroupOptions) bool { return g.ID == held.ID }) {
+	for _, g := range n.Cluster().Groups {
+		if !g.Local || g.Placement != nil || h.declares(g.ID) {
 			continue
 		}
+		held := g.HeldGroup
 		dir := filepath.Join(opts.Dir, "groups", fmt.Sprintf("%016x", uint64(held.ID)))
 		if opts.FS == nil {
 			_, err = os.Stat(dir)

@@ -87,8 +87,8 @@ func (h *Host) applyOptions(opts *HostOptions) error {
 	if n := h.Node(); n != nil {
 		errs = append(errs, n.SetRates(opts.Node.ImageBytesPerSecond, opts.Node.ScrubBytesPerSecond))
 	}
-	for i, g := range h.Groups() {
-		errs = append(errs, g.applyOptions(&opts.Groups[i]))
+	for _, g := range h.Groups() {
+		errs = append(errs, g.applyOptions(opts))
 	}
 	for _, f := range opts.Frontends {
 		if f.Reload != nil {
@@ -98,18 +98,21 @@ func (h *Host) applyOptions(opts *HostOptions) error {
 	return errors.Join(errs...)
 }
 
-func (g HostedGroup) applyOptions(opts *GroupOptions) error {
-	if g.Group == nil {
+// applyOptions does nothing for a group that was created at run time, whose settings are in the catalog.
+func (g HostedGroup) applyOptions(host *HostOptions) error {
+	i := slices.IndexFunc(host.Groups, func(o GroupOptions) bool { return o.ID == g.ID })
+	if i < 0 || g.Group == nil {
 		return nil
 	}
+	opts := &host.Groups[i]
 	if g.Store != nil {
 		g.Store.maintainer.setLimits(opts.KeepHistory, opts.HistoryBytes)
 	}
 	return g.Group.SetRetention(opts.GroupOptions)
 }
 
-// catchUpWithReload applies a Reload that ran while the node or the group at index i was being opened.
-func (h *Host) catchUpWithReload(i int) error {
+// catchUpWithReload applies a Reload that ran while the node or the group was being opened.
+func (h *Host) catchUpWithReload(g HostedGroup) error {
 	h.reloading.Lock()
 	defer h.reloading.Unlock()
 	opts := h.reloaded.Load()
@@ -117,7 +120,7 @@ func (h *Host) catchUpWithReload(i int) error {
 		return nil
 	}
 	err := h.Node().SetRates(opts.Node.ImageBytesPerSecond, opts.Node.ScrubBytesPerSecond)
-	return errors.Join(err, h.Groups()[i].applyOptions(&opts.Groups[i]))
+	return errors.Join(err, g.applyOptions(opts))
 }
 
 // setLimits replaces the limits with which the store was opened. The samples of its history stay valid.

@@ -28,11 +28,7 @@ func (h *Host) openRepaired(n *node.Node, groups []int) error {
 		outcomes[k] = make(chan error, 1)
 		h.Go("open a repaired group", func(context.Context) error {
 			group, store, err := h.reopenGroup(n, i)
-			h.publishing.Lock()
-			defer h.publishing.Unlock()
-			if h.closing.ctx.Err() == nil {
-				err = errors.Join(err, h.publishGroup(i, group, store, err))
-			}
+			err = errors.Join(err, h.publishDeclared(i, group, store, err))
 			outcomes[k] <- err
 			return err
 		})

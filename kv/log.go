@@ -64,7 +64,8 @@ var _ model.Log = (*Log)(nil)
 func (h *Host) Log(name string) *Log {
 	switch g := h.hosted(name); {
 	case g.Name == "":
-		return &Log{err: fmt.Errorf("kv: %w: %q; add kv.LogGroup to the groups in the options", ErrNoGroup, name)}
+		return &Log{err: fmt.Errorf("kv: %w: %q; add kv.LogGroup to the groups in the options, or call "+
+			"Host.CreateGroup", ErrNoGroup, name)}
 	case g.Err != nil:
 		return &Log{err: g.Err}
 	case g.Group == nil:

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -62,16 +64,17 @@ func (s *Store) ChangeMembers(ctx context.Context, changes []MemberChange, seen 
 	return entry, err
 }
 
-// ChangeMembers applies the changes to every group of the host, and blocks until they are committed
+// ChangeMembers applies the changes to the whole cluster, and blocks until they are committed
 // or ctx is done. You can call it on any member. It waits for each group to have a leader and to
 // finish earlier changes. Changes that are already in effect are skipped, so you can repeat a call.
-// Start a new node with Options.Join before you add it.
+// Start a new node with Options.Join before you add it. It gets a replica of the groups that are on all nodes.
+// A group with a fixed number of replicas moves from a removed node to another one.
 //
 // ChangeMembers checks the changes against all groups before it changes any group. If the set of
 // voters changes, a majority of the resulting voters must respond and be able to store entries.
 // Otherwise the call fails with ErrNoMajority. MemberChange.Force lifts this requirement. After
 // ErrUncertain some groups may have changed; repeat the call to change the rest. After any other
-// error nothing was done; see node.Group.ChangeMembers.
+// error nothing was done; see [node.Node.ChangeMembers].
 func (h *Host) ChangeMembers(ctx context.Context, changes []MemberChange) error {
 	_, err := h.changeMembers(ctx, changes, nil)
 	return err
@@ -80,6 +83,9 @@ func (h *Host) ChangeMembers(ctx context.Context, changes []MemberChange) error 
 func (h *Host) changeMembers(ctx context.Context, changes []MemberChange, seen *EntryID) (ConfigurationEntry, error) {
 	var groups []*node.Group
 	for _, g := range h.Groups() {
+		if !h.declares(g.ID) {
+			continue
+		}
 		if g.Group == nil {
 			return ConfigurationEntry{}, fmt.Errorf("kv: group %q is not open on this node; nothing was done, "+
 				"change the members on another node: %w", g.Name, cmp.Or(g.Err, node.ErrNotReady))
@@ -88,10 +94,35 @@ func (h *Host) changeMembers(ctx context.Context, changes []MemberChange, seen *
 	}
 	var entry ConfigurationEntry
 	err := h.administer(ctx, rpc.VerbChange, "", fmt.Sprintf("%+v", changes), func() (err error) {
-		entry, err = node.ChangeMembers(ctx, groups, changes, seen)
+		if seen != nil {
+			entry, err = changeMembersIfSeen(ctx, h.Node(), groups, changes, seen)
+		} else if err = h.Node().ChangeMembers(ctx, changes); err == nil && len(groups) > 0 {
+			entry = latestMembers(ctx, groups[0])
+		}
 		return err
 	})
 	return entry, err
+}
+
+// changeMembersIfSeen begins with the declared groups, because only the first one's leader can check seen. The
+// catalog learns of those changes from the groups, and is asked only for the sake of the other groups.
+func changeMembersIfSeen(
+	ctx context.Context, n *node.Node, declared []*node.Group, changes []MemberChange, seen *EntryID,
+) (ConfigurationEntry, error) {
+	entry, err := node.ChangeMembers(ctx, declared, changes, seen)
+	created := func(g node.ClusterGroup) bool { return g.Placement != nil }
+	if err != nil || !slices.ContainsFunc(n.Cluster().Groups, created) {
+		return entry, err
+	}
+	return entry, partlyDone("only the groups in the settings have changed so far", n.ChangeMembers(ctx, changes))
+}
+
+// latestMembers returns a group's members, after giving the replica a moment to catch up with the leader.
+func latestMembers(ctx context.Context, g *node.Group) ConfigurationEntry {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, _ = g.Read(ctx) // It fails on a node that was removed.
+	return g.Members()
 }
 
 // ErrJoinRefused means that the cluster has refused to let this node join; see [Host.WaitJoined].

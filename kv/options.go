@@ -33,6 +33,9 @@ type Options struct {
 	Node NodeID
 	// Cluster names the cluster; nodes of different clusters refuse each other. Default "ledgerkv".
 	Cluster string
+	// ClusterID, if set, is the ID of the only cluster that the node may belong to, besides those restored
+	// or recovered from it; see [Host.Cluster]. The node then never founds a cluster, even if all disks are lost.
+	ClusterID string
 	// Peers are the initial members, including this node. The list must be the same on every node.
 	// If none of Peers, Join and Seeds is set, the node forms a one-node cluster. It then listens
 	// for other nodes only if Listen is set.
@@ -40,20 +43,20 @@ type Options struct {
 	// Join makes a new node wait until it is added to a running cluster. To add the node, call
 	// Store.ChangeMembers on any member. With Join, Peers may be empty if Listen is set.
 	Join bool
-	// Seeds lets a new node join a running cluster by itself. It lists the peer addresses (see
-	// Listen) of some of the cluster's members. Unless the new node is listed in Peers, it asks
-	// those members to make it a voter in every group; see Host.WaitJoined. The joining node must
-	// set Node and Listen. Seeds can stay set after the node has joined.
+	// Seeds are the peer addresses (see Listen) of some nodes, and can be the same on every node forever.
+	// An empty node asks them all. If they have a cluster, it joins as a voter; see Host.WaitJoined. If
+	// they are all empty and have the same Seeds, they found a cluster, unless Peers, Join, Replace or
+	// ClusterID is set. A node in Peers founds that cluster once all seeds have answered and are empty.
+	// Seeds requires Node and Listen.
 	Seeds []string
 	// Replace names a member that is permanently lost. When this node joins through Seeds, it takes
 	// that member's place. The lost member is removed when this node becomes a voter. If the named
 	// member is still reachable, the join waits.
 	Replace NodeID
-	// Rejoin lets the node return to the cluster under the same name after losing its directory.
-	// The node catches up as a learner with a new ID, and then replaces its old ID in the
-	// membership. Rejoin can stay set afterwards, and the other nodes don't need to set Rejoin. To
-	// rejoin, the node contacts the nodes in Peers and Seeds; see node.Options.Rejoin and
-	// Host.WaitJoined.
+	// Rejoin lets a node that has lost its directory return under the same name at another address. At
+	// its old address it rejoins even without this option. The node contacts Peers and Seeds, catches
+	// up as a learner with a new ID, and then replaces its old ID. Rejoin can stay set; see
+	// node.Options.Rejoin and Host.WaitJoined.
 	Rejoin bool
 	// AllowJoin lets new nodes join through Seeds. Set it on every member. Without AllowJoin, a new
 	// node can join through Seeds only if its certificate permits joining; see
@@ -138,6 +141,7 @@ func (o *Options) validateUnset() error {
 		{n.Dir != "", "NodeOptions.Dir", "set Options.Dir"},
 		{n.ID != "", "NodeOptions.ID", "set Options.Node"},
 		{n.Cluster != "", "NodeOptions.Cluster", "set Options.Cluster"},
+		{n.ClusterID != "", "NodeOptions.ClusterID", "set Options.ClusterID"},
 		{n.Peers != nil, "NodeOptions.Peers", "set Options.Peers"},
 		{n.Join, "NodeOptions.Join", "set Options.Join"},
 		{n.Seeds != nil, "NodeOptions.Seeds", "set Options.Seeds"},
@@ -162,6 +166,7 @@ func (o *Options) validateUnset() error {
 func (o *Options) host() HostOptions {
 	n := o.NodeOptions
 	n.Dir, n.ID, n.Cluster, n.Peers = o.Dir, o.Node, o.Cluster, o.Peers
+	n.ClusterID = o.ClusterID
 	n.Join, n.Listen, n.Logger = o.Join, o.Listen, o.Logger
 	n.Seeds, n.Replace, n.Rejoin, n.AllowJoin = o.Seeds, o.Replace, o.Rejoin, o.AllowJoin
 	h := HostOptions{Node: n, Engine: o.Engine, CacheBytes: o.CacheBytes, Frontends: o.Frontends, lenient: true}

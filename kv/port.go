@@ -10,10 +10,10 @@ import (
 
 // Port is a network server that serves a node's groups to other processes; see Options.Serve. Open
 // calls Port.Serve once, after opening the groups. The Port never receives a group that is damaged
-// or still under repair at that time.
+// or still under repair at that time, or one from [Host.CreateGroup].
 //
 // A Port from package kv/server works differently. Open runs it as a [Frontend] and does not call
-// its Serve method. Such a Port also serves a group that is repaired later.
+// its Serve method. Such a Port also serves a group that is repaired or created later.
 type Port interface {
 	// Address returns the port's address, host:port. It is advertised to peers, unless
 	// Options.NodeOptions.Client is set.
@@ -54,7 +54,7 @@ func frontendOf(port Port) (f Frontend, abandon func() error) {
 func (h *Host) servePorts() error {
 	var served []Served
 	for _, g := range h.Groups() {
-		if g.Group != nil {
+		if g.Group != nil && h.declares(g.ID) {
 			served = append(served, Served{Group: g.Group, Store: g.Store, Engine: g.Engine})
 		}
 	}

@@ -36,6 +36,9 @@ import (
 func (s *Store) Txn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
 	ctx = once.Restore(ctx, &txn)
 	if once.Requested(ctx) && !txn.ReadOnly() {
+		if s.group != nil && isDropped(s.group) { // Its session would only say that it is closed.
+			return TxnResult{}, s.group.Serving()
+		}
 		return s.implicit.Txn(ctx, txn)
 	}
 	var c call

@@ -1,0 +1,289 @@
+package kv
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/clusterinfo"
+	"github.com/ledgerkv/ledgerkv/internal/errcode"
+	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// The types that describe a cluster and its groups; see package kv/model.
+type (
+	NewGroup    = model.NewGroup
+	GroupInfo   = model.GroupInfo
+	ClusterInfo = model.ClusterInfo
+)
+
+var (
+	// ErrGroupExists means that the cluster already has a group with this name. Nothing was done.
+	ErrGroupExists = model.ErrGroupExists
+	// ErrGroupDropped is the permanent error of a Store or Log whose group was dropped, or has moved to other
+	// nodes. The handle does not continue with a new group of the same name.
+	ErrGroupDropped = node.ErrGroupDropped
+	// ErrNoCatalog means that the cluster's catalog has no quorum, or that a member runs an older release.
+	// Nothing was done.
+	ErrNoCatalog = node.ErrNoCatalog
+)
+
+// groupPoll is how often CreateGroup and DropGroup check whether this host has followed the catalog.
+const groupPoll = 5 * time.Millisecond
+
+// Cluster returns the cluster's ID, nodes and groups, with all changes that were completed before the call. If
+// the catalog has no quorum until ctx is done, it returns what this node knows, and ErrNoCatalog.
+func (h *Host) Cluster(ctx context.Context) (ClusterInfo, error) {
+	n, err := h.runningNode()
+	if err != nil {
+		return ClusterInfo{}, err
+	}
+	_, err = n.ReadCluster(ctx)
+	return clusterinfo.Of(n), err
+}
+
+// runningNode returns the node, once the host follows the catalog.
+func (h *Host) runningNode() (*node.Node, error) {
+	switch {
+	case h.closing.ctx.Err() != nil:
+		return nil, ErrClosed
+	case !h.following.Load():
+		return nil, fmt.Errorf("kv: the host has not opened its groups yet: %w", ErrNotReady)
+	}
+	return h.Node(), nil
+}
+
+// CreateGroup creates a store or a log on the running cluster. The hosts that get a replica open it by
+// themselves, now and after each restart. CreateGroup blocks until a majority of them has done so. If this host
+// is one of them, [Host.Store] or [Host.Log] then returns the group. Otherwise use package client.
+//
+// The group gets the SegmentSize of the first group of its kind in HostOptions.Groups.
+//
+// After ErrUncertain the group may exist. After any other error, such as ErrGroupExists, ErrNoCatalog or an
+// *InvalidError, nothing was done.
+func (h *Host) CreateGroup(ctx context.Context, g NewGroup) (GroupInfo, error) {
+	n, err := h.runningNode()
+	if err = cmp.Or(g.Validate(), err); err != nil {
+		return GroupInfo{}, err
+	}
+	var info GroupInfo
+	err = h.administer(ctx, rpc.VerbCreateGroup, "", fmt.Sprintf("%+v", g), func() error {
+		if h.whyNeeded(g.Name) != "" {
+			return fmt.Errorf("kv: %w: %q", ErrGroupExists, g.Name)
+		}
+		created, err := n.CreateGroup(ctx, h.definitionOf(g))
+		if err != nil {
+			return catalogError(g.Name, err)
+		}
+		if _, local := created.Members.Member(n.ID()); local {
+			if err := h.awaitServing(ctx, created.HeldGroup); err != nil {
+				return partlyDone("the group was created, but this node does not serve it yet", err)
+			}
+		}
+		info = clusterinfo.Group(created)
+		return nil
+	})
+	return info, err
+}
+
+func (h *Host) definitionOf(g NewGroup) node.NewGroup {
+	d := node.NewGroup{Name: g.Name, Machine: !g.Log, Placement: clusterinfo.Placement(g)}
+	for _, name := range g.Nodes {
+		d.Nodes = append(d.Nodes, NodeID(name))
+	}
+	sameKind := func(o GroupOptions) bool { return o.Store == d.Machine && o.Factory == nil }
+	if i := slices.IndexFunc(h.opts.Groups, sameKind); i >= 0 {
+		d.SegmentSize = h.opts.Groups[i].SegmentSize
+	}
+	return d
+}
+
+// awaitServing waits until a new group is open here and has a leader, and a store has the newest entry format.
+func (h *Host) awaitServing(ctx context.Context, created node.HeldGroup) error {
+	var g HostedGroup
+	var open bool
+	err := h.awaitGroups(ctx, func() bool {
+		g = h.hosted(created.Name)
+		open = g.ID == created.ID && g.Group != nil
+		return open || !slices.ContainsFunc(h.Node().Cluster().Groups, func(c node.ClusterGroup) bool {
+			_, member := c.Members.Member(h.Node().ID())
+			return c.ID == created.ID && member
+		})
+	})
+	if !open {
+		return errors.Join(cmp.Or(err, ErrGroupDropped), g.Err)
+	}
+	err = groupReplica{Group: kvmachine.Group{Group: g.Group}}.waitForReadLevel(ctx, Linearizable)
+	if err != nil || g.Store == nil {
+		return err
+	}
+	err = g.Store.raiseFormatWithin(ctx, h.Node().Format(), connectTimeout)
+	if errors.As(err, new(*node.FormatRefusedError)) {
+		return nil // A member is down, so the store keeps the format of the cluster's other groups.
+	}
+	return err
+}
+
+// awaitGroups waits until done returns true. The frontends then know the groups that it has seen.
+func (h *Host) awaitGroups(ctx context.Context, done func() bool) error {
+	for {
+		if h.publishing.TryLock() {
+			finished := done()
+			h.publishing.Unlock()
+			if finished {
+				return nil
+			}
+		}
+		select {
+		case <-time.After(groupPoll):
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-h.closing.ctx.Done():
+			return ErrClosed
+		}
+	}
+}
+
+// DropGroup removes a group and all its data from the cluster. It blocks until the group can commit no more
+// writes. Its Stores and Logs then fail with ErrGroupDropped, and its files are deleted after
+// node.Options.KeepDropped. Roles lose the rules that name the group, so that they grant nothing in a later
+// group of that name.
+//
+// DropGroup returns an *InvalidError for a group that this host needs: its first or lowest group, a Required one,
+// the store with the users, and a group that a Frontend depends on. After ErrUncertain, repeat the call. After
+// any other error, such as ErrNoGroup or ErrNoCatalog, nothing was done.
+func (h *Host) DropGroup(ctx context.Context, name string) error {
+	n, err := h.runningNode()
+	if err != nil {
+		return err
+	}
+	return h.administer(ctx, rpc.VerbDropGroup, "", fmt.Sprintf("%.80q", name), func() error {
+		return h.dropGroup(ctx, n, name)
+	})
+}
+
+func (h *Host) dropGroup(ctx context.Context, n *node.Node, name string) error {
+	local := h.hosted(name)
+	why := h.whyNeeded(name)
+	if h.hasUsers(local) {
+		why = "it holds the users"
+	}
+	if why != "" {
+		return &InvalidError{Field: "group", Problem: fmt.Sprintf("%q can't be dropped, because %s", name, why)}
+	}
+	c, err := n.ReadCluster(ctx)
+	if err = cmp.Or(err, c.Unavailable); err != nil {
+		return err
+	}
+	// The rights go first, so that no crash leaves the name free and the rights in place.
+	revoked := false
+	if slices.ContainsFunc(c.Groups, func(g node.ClusterGroup) bool { return g.Name == name }) {
+		revoked, err = h.revokeRights(ctx, name)
+	}
+	if err == nil {
+		err = catalogError(name, n.DropGroup(ctx, name))
+	}
+	if err != nil && revoked {
+		return partlyDone("the rights on the group were revoked", err)
+	}
+	if err != nil || local.Group == nil {
+		return err
+	}
+	err = h.awaitGroups(ctx, func() bool { return h.hosted(name).ID != local.ID })
+	return partlyDone("the group was dropped, but this node still lists it", err)
+}
+
+// whyNeeded returns why the host's settings rule out dropping a group, or "".
+func (h *Host) whyNeeded(name string) string {
+	lowest := slices.MinFunc(h.opts.Groups, func(a, b GroupOptions) int { return cmp.Compare(a.ID, b.ID) })
+	switch {
+	case name == h.opts.Groups[0].Name || name == lowest.Name:
+		return "it is the cluster's first group"
+	case slices.ContainsFunc(h.opts.Groups, func(g GroupOptions) bool { return g.Name == name && g.Required }):
+		return "it is required by the node's settings"
+	case h.frontendNeeds(name):
+		return "it holds the users or the data of one of the node's ports"
+	}
+	return ""
+}
+
+func (h *Host) frontendNeeds(name string) bool {
+	return slices.ContainsFunc(h.opts.Frontends, func(f Frontend) bool {
+		return f.Groups != nil && slices.Contains(f.Groups(h.opts), name)
+	})
+}
+
+// hasUsers reports whether g is a declared store with users. A port never takes them from another store.
+func (h *Host) hasUsers(g HostedGroup) bool {
+	return g.Store != nil && h.declares(g.ID) && kvmachine.AccessOf(g.Group).AuthEnabled()
+}
+
+// revokeRights removes the rules that name a group from all roles, and reports whether it has removed any.
+func (h *Host) revokeRights(ctx context.Context, name string) (revoked bool, _ error) {
+	for _, g := range h.Groups() {
+		if g.Engine == "" || h.whyNeeded(g.Name) == "" && !h.hasUsers(g) {
+			continue
+		}
+		if g.Store == nil {
+			return revoked, fmt.Errorf("kv: store %q may hold the users, and is not open here: %w", g.Name, ErrNotReady)
+		}
+		changed, err := g.Store.removeRules(ctx, name)
+		revoked = revoked || changed
+		if err != nil {
+			return revoked, err
+		}
+	}
+	return revoked, nil
+}
+
+// removeRules changes one role at a time, as all of them may not fit into one entry.
+func (s *Store) removeRules(ctx context.Context, group string) (changed bool, _ error) {
+	namesGroup := func(r access.Rule) bool { return r.Group != "" && r.Group == group }
+	for {
+		state, err := s.Access(ctx)
+		if err != nil {
+			return changed, err
+		}
+		roles := state.Roles()
+		i := slices.IndexFunc(roles, func(r access.Role) bool { return slices.ContainsFunc(r.Rules, namesGroup) })
+		if i < 0 {
+			return changed, nil
+		}
+		role := roles[i]
+		role.Rules = slices.DeleteFunc(slices.Clone(role.Rules), namesGroup)
+		_, err = s.ChangeAccess(ctx, state.Version, access.SetRole(role))
+		if err != nil && !errors.Is(err, ErrAccessChanged) {
+			return changed, err
+		}
+		changed = changed || err == nil
+	}
+}
+
+// catalogError converts the catalog's refusals to the errors that this package shares with package client.
+func catalogError(name string, err error) error {
+	switch {
+	case errcode.Of(err) != rpc.CodeFailed:
+		return err
+	case errors.Is(err, node.ErrGroupExists):
+		return fmt.Errorf("kv: %w: %q", ErrGroupExists, name)
+	case errors.Is(err, node.ErrNoGroup):
+		return fmt.Errorf("kv: %w: %.80q", ErrNoGroup, name)
+	}
+	return &InvalidError{Field: "group", Problem: cmp.Or(errors.Unwrap(err), err).Error()}
+}
+
+// partlyDone returns ErrUncertain for a call that has failed after it changed something. err may be nil.
+func partlyDone(done string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", fault.New(fault.Uncertain, "kv: "+done), fault.Reason(err))
+}
