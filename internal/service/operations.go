@@ -53,6 +53,10 @@ const (
 	OpHolders
 	OpDrain
 	OpRevisionAt
+	OpCluster
+	OpCreateGroup
+	OpDropGroup
+	OpChangeCluster
 
 	// Ops is the number of operations.
 	Ops
@@ -76,6 +80,7 @@ const (
 	changesKeys // the audit log records it, as it does the audited ones
 	lengthy     // it is expected to take long, and is never logged as slow
 	forNodes    // other nodes may call it, too
+	onCluster   // it has no group, and needs its right on all groups
 
 	storeWrite = write | viaLeader | onStore
 )
@@ -129,9 +134,16 @@ var operations = [Ops]struct {
 	OpHolders:       {rpc.VerbHolders, access.Read, onStore | forNodes},
 	OpDrain:         {rpc.VerbDrain, access.Members, write | audited},
 	OpRevisionAt:    {rpc.VerbRevisionAt, access.Admin, onStore},
+	OpCluster:       {rpc.VerbCluster, access.Admin, onCluster},
+	OpCreateGroup:   {rpc.VerbCreateGroup, access.Admin, write | onCluster | audited | lengthy},
+	OpDropGroup:     {rpc.VerbDropGroup, access.Admin, write | onCluster | audited | lengthy},
+	OpChangeCluster: {rpc.VerbChangeCluster, access.Admin, write | onCluster | audited | lengthy},
 }
 
 func (op Op) has(t trait) bool { return operations[op].traits&t != 0 }
+
+// OnCluster reports whether the operation is about the whole cluster.
+func (op Op) OnCluster() bool { return op.has(onCluster) }
 
 // String returns the operation's label in metrics.
 func (op Op) String() string { return monitor.VerbName(operations[op].label) }

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // Caller identifies the sender of a request, and the port at which it arrived.
@@ -31,6 +32,8 @@ type Request struct {
 	Caller
 	Op    Op
 	Group string
+	// GroupID, if not 0, is the ID that the group must have.
+	GroupID node.GroupID
 	// Served, if not nil, is the group itself, for a port that serves only one. Options.Lookup may
 	// know it under another name, or not at all.
 	Served *Group

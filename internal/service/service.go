@@ -139,8 +139,18 @@ func (s *Service) groupOf(r *Request) Group {
 	if r.Served != nil {
 		return *r.Served
 	}
-	return s.opts.Lookup(r.Group)
+	g := s.opts.Lookup(r.Group)
+	if r.GroupID != 0 && g.Replica != nil && g.Replica.ID() != r.GroupID {
+		return Absent(r.Group)
+	}
+	return g
 }
+
+// ErrAbsent is the error of a group that is not on this node. Other nodes may have it.
+var ErrAbsent = &rpc.Error{Code: rpc.CodeNotFound, Field: rpc.FieldGroup, Problem: "this node has no such group"}
+
+// Absent returns a group that is not on this node. It counts as a log, so that a log's readers may learn where it is.
+func Absent(name string) Group { return Group{Name: name, Log: true, Err: ErrAbsent} }
 
 // attempt takes a request through the policies once.
 func (s *Service) attempt(ctx context.Context, r *Request, g Group, call func(context.Context) error) error {
@@ -175,6 +185,10 @@ func (s *Service) attempt(ctx context.Context, r *Request, g Group, call func(co
 // checkGroup fails if the group can't serve the operation.
 func (s *Service) checkGroup(r *Request, g Group) error {
 	switch {
+	case r.Op.has(onCluster) && (r.Group != "" || r.Session.ID != 0): // The right on one group is not enough.
+		return rpc.BadRequest(rpc.FieldGroup, "expected no group and no session for %v", r.Op)
+	case r.Op.has(onCluster):
+		return nil
 	case r.Op == OpStatus, r.Op == OpDrain, (r.Op == OpMembers || r.Op == OpExport) && r.Group == "":
 		return nil // These are about the node.
 	case g.Err != nil:

@@ -59,6 +59,10 @@ func Frontend(port PortOptions) kv.Frontend {
 			}
 			return err
 		},
+		Groups: func(host kv.HostOptions) []string {
+			store, _ := port.store(host) // Validate reports the error.
+			return []string{store}
+		},
 		Start: func(h *kv.Host) (kv.FrontendServer, error) {
 			store, err := port.store(h.Options())
 			return &frontend{host: h, store: store, port: port, closed: make(chan struct{})}, err

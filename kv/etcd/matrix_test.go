@@ -209,6 +209,10 @@ func otherRows(unique uint64) []row {
 			viaEtcd("Maintenance/MoveLeader", &pb.MoveLeaderRequest{TargetID: idOf("n9")})}},
 		{service.OpCheckMembers, operators, []request{native("kv", rpc.VerbCheckChange, members)}},
 		{service.OpChangeMembers, operators, []request{native("kv", rpc.VerbChange, members)}},
+		{service.OpCluster, admins, []request{native("", rpc.VerbCluster, &rpc.Empty{})}},
+		{service.OpCreateGroup, admins, []request{native("", rpc.VerbCreateGroup, &rpc.NewGroup{Name: "kv"})}},
+		{service.OpDropGroup, admins, []request{native("", rpc.VerbDropGroup, &rpc.DropGroupArgs{Name: "kv"})}},
+		{service.OpChangeCluster, admins, []request{native("", rpc.VerbChangeCluster, members)}},
 		{service.OpCompact, admins, []request{native("kv", rpc.VerbCompact, &rpc.CompactArgs{Revision: 1 << 40}),
 			viaEtcd("KV/Compact", &pb.CompactionRequest{Revision: 1 << 40})}},
 		{service.OpRaiseRevision, admins, []request{
@@ -236,7 +240,8 @@ func otherRows(unique uint64) []row {
 
 // rejected are the operations whose requests above are invalid, so that they leave the node as it is.
 var rejected = []service.Op{service.OpAppendBatch, service.OpTransfer, service.OpCheckMembers,
-	service.OpChangeMembers, service.OpCompact, service.OpRaiseRevision, service.OpRaiseFormat}
+	service.OpChangeMembers, service.OpCompact, service.OpRaiseRevision, service.OpRaiseFormat,
+	service.OpCreateGroup, service.OpDropGroup, service.OpChangeCluster}
 
 // Leases have no owner in format 4.
 func TestEveryPortHasTheSameVerdict(t *testing.T) {

@@ -111,7 +111,8 @@ func idleFamilies() []string {
 	idle = append(idle, "node_rollbacks_total")
 	// The tests of internal/monitor move these.
 	idle = append(idle, "store_compacted_revision", "store_leases", "store_watches")
-	idle = append(idle, "store_bytes") // The applier updates it after it has answered.
+	idle = append(idle, "store_bytes")                                // The applier updates it after it has answered.
+	idle = append(idle, "cluster_conflicts", "group_intended_voters") // These need several nodes.
 	// These need a consumer. The tests of kv/stream move them.
 	idle = append(idle, "stream_consumers", "stream_consumer_max_lag_messages", "stream_consumers_failing",
 		"stream_consumers_truncated")

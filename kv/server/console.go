@@ -26,9 +26,7 @@ func (s *Server) newConsole() http.Handler {
 	if access.Data == AccessIdentity {
 		opts.Identify = s.opts.Identify
 	}
-	for _, g := range s.opts.Groups {
-		opts.Groups = append(opts.Groups, g.Name)
-	}
+	opts.Groups = s.groupNames
 	self := s.opts.member(s.opts.ID)
 	for _, address := range []string{self.Admin, self.Client, self.Peer} {
 		if host, _, err := net.SplitHostPort(address); err == nil && host != "" {

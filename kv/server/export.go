@@ -78,16 +78,21 @@ func (e *exporter) sendGroups(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cluster := &rpc.ExportedCluster{Name: e.source.Cluster, Timeline: e.source.Timeline()}
-	for i, s := range states {
+	cluster := &rpc.ExportedCluster{
+		Name: e.source.Cluster, Timeline: e.source.Timeline(),
+		Lineage: e.source.Node.Lineage(), Rehearsal: e.source.Node.Rehearsal(),
+	}
+	for _, id := range e.source.Existing {
+		cluster.Existing = append(cluster.Existing, rpc.GroupID{ID: uint64(id)})
+	}
+	for _, s := range states {
 		g := rpc.ExportedGroup{
 			ID: uint64(s.ID), Name: s.Name, Kind: string(s.Kind), SegmentSize: s.SegmentSize,
 			Commit: uint64(s.Commit), Revision: s.Revision, Unconfirmed: s.Unconfirmed,
+			LastTerm: uint64(s.LastTerm), Placement: (*rpc.ExportedPlacement)(s.Placement),
 		}
 		if s.Err != nil {
 			g.Problem = s.Err.Error()
-		} else {
-			g.LastTerm = uint64(e.source.Groups[i].Replica.Ledger().Last().Term)
 		}
 		cluster.Groups = append(cluster.Groups, g)
 	}

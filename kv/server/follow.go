@@ -18,13 +18,18 @@ const maxFollowBytes = 4 << 20
 
 // follow sends the log's committed entries from an index on, and then new ones, until the client
 // ends the stream.
-func (h handler) follow(ctx context.Context, r *service.Request, call *rpc.Call, args *rpc.LogFollowArgs) error {
+func (h handler) follow(
+	ctx context.Context, r *service.Request, allowed service.Group, call *rpc.Call, args *rpc.LogFollowArgs,
+) error {
 	if args.From == 0 {
 		return rpc.BadRequest("from", "expected 1 or more, found 0")
 	}
-	g := h.group(r.Group)
+	g, err := h.stateOf(allowed)
+	if err != nil {
+		return err
+	}
 	group := g.Group.Group
-	err := fault.Guard(ctx, service.StreamInterval, group.KeepingUp, func(ctx context.Context) error {
+	err = fault.Guard(ctx, service.StreamInterval, group.KeepingUp, func(ctx context.Context) error {
 		return commitlog.CheckStart(ctx, h.node.Load(), group, kv.Index(args.From), args.Term)
 	})
 	if err != nil {

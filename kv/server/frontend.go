@@ -34,7 +34,7 @@ type PortOptions struct {
 	// damaged or under repair. [Of] is another way to get the server.
 	Serving func(*Server)
 	// Users names the store that holds the cluster's user accounts. The default is the store named
-	// "kv". If there is no such store, the default is the host's first store.
+	// "kv". If there is no such store, the default is the first store in kv.HostOptions.Groups.
 	Users string
 	// Members lists the client and admin addresses of the nodes, where they are known in advance.
 	// It is optional, as peers announce their client addresses when they connect.
@@ -63,8 +63,10 @@ func Frontend(ports PortOptions) kv.Frontend {
 	return kv.Frontend{
 		Endpoints: ports.endpoints(),
 		Validate:  ports.validate,
+		Groups:    func(host kv.HostOptions) []string { return []string{ports.usersStore(host)} },
 		Start: func(h *kv.Host) (kv.FrontendServer, error) {
 			ports := ports
+			ports.Users = ports.usersStore(h.Options())
 			ports.Etcd = cmp.Or(ports.Etcd, h.Addr("etcd"))
 			return ports.newFrontend(h, h.Options().Node, h.Groups(), h.Addr("admin"))
 		},
@@ -92,6 +94,16 @@ func (p PortOptions) endpoints() []kv.Endpoint {
 		all = append(all, kv.Endpoint{Name: "admin", Address: p.Admin, Listener: p.AdminListener})
 	}
 	return all
+}
+
+// usersStore returns the name of the store with the users, or "". It is never one that was created at run time.
+func (p PortOptions) usersStore(host kv.HostOptions) (name string) {
+	for _, g := range host.Groups {
+		if g.Store && (name == "" || g.Name == "kv") {
+			name = g.Name
+		}
+	}
+	return cmp.Or(p.Users, name)
 }
 
 func (p PortOptions) validate(host kv.HostOptions) error {
@@ -131,9 +143,6 @@ func (p PortOptions) newFrontend(h *kv.Host, n node.Options, groups []kv.HostedG
 	}
 	for _, g := range groups {
 		opts.Groups = append(opts.Groups, Group{ID: g.ID, Name: g.Name})
-		if isStore := g.Engine != ""; isStore && p.Users == "" && (opts.Users == "" || g.Name == "kv") {
-			opts.Users = g.Name
-		}
 	}
 	for _, peer := range slices.Concat(n.Peers, []node.Peer{{ID: n.ID, Address: n.Listen}}) {
 		if slices.ContainsFunc(opts.Members, func(m Member) bool { return m.ID == peer.ID }) {
@@ -165,32 +174,27 @@ func (f *frontend) Serve(endpoint string, l net.Listener) error {
 	return f.Server.Serve(l)
 }
 
-func (f *frontend) Update() error { return f.update(f.host.Node(), f.host.Groups()) }
+func (f *frontend) Update() error {
+	f.update(f.host.Node(), f.host.Groups())
+	return nil
+}
 
-func (f *frontend) update(n *node.Node, groups []kv.HostedGroup) error {
+func (f *frontend) update(n *node.Node, groups []kv.HostedGroup) {
 	f.SetNode(n)
-	for _, g := range groups {
-		if g.Group == nil && g.Err == nil {
-			return nil // groups are opened in order
-		}
-		if !f.group(g.Name).pending() {
-			continue
-		}
-		err := f.SetGroup(Group{
-			ID: g.ID, Name: g.Name, Group: g.Group, Err: g.Err, Store: g.Store, Engine: string(g.Engine),
-		})
-		if err != nil {
-			return err
-		}
+	all := make([]Group, len(groups))
+	opening := false
+	for i, g := range groups {
+		all[i] = Group{ID: g.ID, Name: g.Name, Group: g.Group, Err: g.Err, Store: g.Store, Engine: string(g.Engine)}
+		opening = opening || all[i].opening()
 	}
-	if f.opened.Load() || f.awaitsRequiredGroup() {
-		return nil
+	f.setGroups(all)
+	if opening || f.opened.Load() || f.awaitsRequiredGroup() {
+		return
 	}
 	if f.serving != nil {
 		f.serving(f.Server)
 	}
 	f.opened.Store(true)
-	return nil
 }
 
 // awaitsRequiredGroup reports whether a group that the host can't run without is not open. It is

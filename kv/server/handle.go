@@ -3,10 +3,8 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 	"sync"
 
 	"github.com/ledgerkv/ledgerkv/internal/errcode"
@@ -32,7 +30,7 @@ func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error
 	*r = service.Request{
 		Caller: service.Caller{Port: monitor.Client, Who: call.Credentials(), Address: call.Remote(),
 			Process: call.Process()},
-		Group: call.Group, Session: call.Session, Forward: call.Forward,
+		Group: call.Group, GroupID: node.GroupID(call.GroupID), Session: call.Session, Forward: call.Forward,
 	}
 	args := newArgs(r, call.Verb)
 	if args != nil {
@@ -42,8 +40,21 @@ func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error
 		r.Invalid = describe(r, args)
 	}
 	result, err := service.Do(ctx, h.svc, r, func(ctx context.Context, g service.Group) (rpc.Message, error) {
+		if r.Op.OnCluster() {
+			return h.serveCluster(ctx, r, call, args)
+		}
+		if err := call.CheckLineage(); err != nil {
+			return nil, err
+		}
+		if g.Replica != nil {
+			call.ServedBy(uint64(g.Replica.ID()))
+		}
 		return h.call(ctx, r, g, call, args)
 	})
+	if errors.Is(err, service.ErrAbsent) {
+		err = h.locate(ctx, r.Group, r.GroupID)
+		err = cmp.Or(call.CheckLineage(), err)
+	}
 	if err != nil {
 		return nil, h.translate(err)
 	}
@@ -101,6 +112,11 @@ var verbs = [rpc.Verbs]struct {
 	rpc.VerbHolders:    {service.OpHolders, empty[rpc.HoldersArgs]},
 	rpc.VerbDrain:      {service.OpDrain, empty[rpc.DrainArgs]},
 	rpc.VerbRevisionAt: {service.OpRevisionAt, empty[rpc.RevisionAtArgs]},
+
+	rpc.VerbCluster:       {service.OpCluster, nil},
+	rpc.VerbCreateGroup:   {service.OpCreateGroup, empty[rpc.NewGroup]},
+	rpc.VerbDropGroup:     {service.OpDropGroup, empty[rpc.DropGroupArgs]},
+	rpc.VerbChangeCluster: {service.OpChangeCluster, empty[rpc.ChangeArgs]},
 }
 
 func empty[T any]() rpc.Message { return any(new(T)).(rpc.Message) }
@@ -202,7 +218,7 @@ func (h handler) call(
 	case *rpc.TxnArgs:
 		return txn(ctx, r, g.Store, a.Txn)
 	case *rpc.WatchArgs:
-		return nil, h.watch(ctx, r, call, a)
+		return nil, h.watch(ctx, r, g, call, a)
 	case *rpc.ReadStreamArgs:
 		return h.readStream(ctx, r, g, a)
 	case *rpc.StreamsArgs:
@@ -229,7 +245,7 @@ func (h handler) call(
 	case *rpc.LogGetArgs:
 		return h.logGet(ctx, r, g, a)
 	case *rpc.LogFollowArgs:
-		return nil, h.follow(ctx, r, call, a)
+		return nil, h.follow(ctx, r, g, call, a)
 	case *rpc.ExportArgs:
 		return nil, h.export(ctx, r, call, a)
 	case *rpc.TrimArgs:
@@ -246,7 +262,7 @@ func (h handler) call(
 		return readAccess(ctx, g.Store)
 	case *rpc.ChangeAccessArgs:
 		return h.changeAccess(ctx, r, g, a)
-	case nil: // the only verb without arguments
+	case nil: // rpc.VerbStatus
 		return new(rpc.NodeStatus(h.Report(ctx))), nil
 	}
 	return h.inspect(ctx, r, g, args)
@@ -258,20 +274,17 @@ func (s *Server) translate(err error) *rpc.Error {
 	if answer.Code == rpc.CodeNotLeader && answer.Address == "" {
 		answer.Address = s.clientOf(node.NodeID(answer.Leader))
 	}
-	answer.Leader = string(node.NodeID(answer.Leader).Name())
+	if answer.Leader != "" { // Other errors may be shared.
+		answer.Leader = string(node.NodeID(answer.Leader).Name())
+	}
 	return answer
 }
 
 // lookup is service.Options.Lookup.
 func (s *Server) lookup(name string) service.Group {
 	g := s.group(name)
-	if g == nil {
-		problem := fmt.Sprintf("expected one of %s, found %q",
-			strings.Join(slices.Sorted(maps.Keys(s.groupIndex)), ", "), name)
-		return service.Group{
-			Name: name,
-			Err:  &rpc.Error{Code: rpc.CodeNotFound, Field: rpc.FieldGroup, Problem: problem},
-		}
+	if g == nil || g.Group.Group != nil && errors.Is(g.Group.Group.Serving(), node.ErrGroupDropped) {
+		return service.Absent(name)
 	}
 	out := service.Group{Name: name, Replica: g.Group.Group, Store: g.Store, Log: g.Engine == "" && g.Store == nil}
 	if out.Replica == nil {

@@ -61,7 +61,11 @@ func (s *Server) inspect(
 	case *rpc.HoldersArgs:
 		return s.svc.DescribeHolders(ctx, r, g, a)
 	case *rpc.RevisionAtArgs:
-		return new(s.ages[s.groupIndex[r.Group]].At(a.Age)), nil
+		state, err := s.stateOf(g)
+		if err != nil {
+			return nil, err
+		}
+		return new(state.ages.At(a.Age)), nil
 	}
 	return &rpc.Empty{}, s.drain(r, args.(*rpc.DrainArgs).Drained)
 }
@@ -142,10 +146,10 @@ func (s *Server) noteAges() {
 	ticker := time.NewTicker(inspect.AgeInterval)
 	defer ticker.Stop()
 	for {
-		for i := range s.groups {
-			if g := s.groups[i].Load(); g.Store != nil {
+		for _, g := range s.all() {
+			if g.Store != nil {
 				_, revision := kvmachine.Revisions(g.Group.Group)
-				s.ages[i].Note(uint64(revision))
+				g.ages.Note(uint64(revision))
 			}
 		}
 		select {

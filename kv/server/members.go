@@ -134,20 +134,8 @@ func (h handler) change(
 	ctx context.Context, r *service.Request, g service.Group, args *rpc.ChangeArgs,
 ) (rpc.Message, error) {
 	r.Change = fmt.Sprintf("%+v", args.Changes)
-	var changes []kv.MemberChange
-	for _, c := range args.Changes {
-		changes = append(changes, kv.MemberChange{Kind: raft.ChangeKind(c.Kind), ID: node.NodeID(c.ID),
-			Address: c.Address, Priority: c.Priority,
-			Promote: c.Promote, Replaces: node.NodeID(c.Replaces), Force: c.Force})
-	}
-	inviting, cancel := context.WithTimeout(ctx, inviteWait)
-	err := kv.Invite(inviting, h.node.Load(), g.Replica, changes)
-	late := inviting.Err() != nil
-	cancel()
-	if err != nil && late {
-		return nil, rpc.BadRequest(rpc.FieldMembers,
-			"%v; was it started with ledgerkv server --join, and is that its peer port?", err)
-	}
+	changes := changesOf(args)
+	err := invite(ctx, func(ctx context.Context) error { return kv.Invite(ctx, h.node.Load(), g.Replica, changes) })
 	if err != nil {
 		return nil, err
 	}
@@ -160,6 +148,27 @@ func (h handler) change(
 	}
 	_, err = g.Replica.ChangeMembers(ctx, changes, seen)
 	return &rpc.Empty{}, err
+}
+
+func changesOf(args *rpc.ChangeArgs) (changes []kv.MemberChange) {
+	for _, c := range args.Changes {
+		changes = append(changes, kv.MemberChange{Kind: raft.ChangeKind(c.Kind), ID: node.NodeID(c.ID),
+			Address: c.Address, Priority: c.Priority,
+			Promote: c.Promote, Replaces: node.NodeID(c.Replaces), Force: c.Force})
+	}
+	return changes
+}
+
+// invite limits the time in which contact has to reach the new nodes.
+func invite(ctx context.Context, contact func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, inviteWait)
+	defer cancel()
+	err := contact(ctx)
+	if err != nil && ctx.Err() != nil {
+		return rpc.BadRequest(rpc.FieldMembers,
+			"%v; was it started with ledgerkv server --join, and is that its peer port?", err)
+	}
+	return err
 }
 
 // overviewMembers returns the nodes of the cluster, with the state of this node's links to them.

@@ -73,7 +73,7 @@ type Options struct {
 	Identify func(r *http.Request) (user string, err error)
 	// Users names the store that holds the user accounts, which apply to all groups; see package
 	// kv/access. The default is the first element of Groups whose Store field is set when New is
-	// called.
+	// called, other than a store from kv.Host.CreateGroup.
 	Users string
 	// Etcd is the address of the node's etcd port. [Server.Report] includes this address. Leave
 	// Etcd empty if the node has no etcd port.

@@ -86,9 +86,7 @@ func (p *boundPorts) Serve(n *node.Node, served []kv.Served) error {
 		return err
 	}
 	p.server = f.Server
-	if err := f.update(n, groups); err != nil {
-		return err
-	}
+	f.update(n, groups)
 	for _, e := range p.endpoints {
 		p.serving.Go(func() {
 			if err := f.Serve(e.Name, e.Listener); err != nil {

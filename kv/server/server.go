@@ -3,20 +3,17 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
 
-	"github.com/ledgerkv/ledgerkv/internal/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/listen"
 	"github.com/ledgerkv/ledgerkv/internal/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
@@ -33,13 +30,9 @@ type Server struct {
 	ownsMonitor bool
 	// node is nil while it is being opened.
 	node atomic.Pointer[node.Node]
-	// groups are those of Options.Groups, in that order. Each is replaced as a whole when it has been
-	// opened.
-	groups []atomic.Pointer[served]
-	// groupIndex maps a group's name to its index in groups. It never changes.
-	groupIndex map[string]int
-	// ages has an element for each of groups.
-	ages []inspect.Ages
+	// groups is replaced as a whole, under changing.
+	groups   atomic.Pointer[groupTable]
+	changing sync.Mutex
 	// profiles is a semaphore for the profile requests being served.
 	profiles chan struct{}
 	// watches holds the watches of all clients.
@@ -71,12 +64,6 @@ type Server struct {
 
 type serviceHolder = service.Holder
 
-// served is a group and the state needed to serve it.
-type served struct {
-	Group
-	progress progress
-}
-
 // New returns a server that is not listening yet; see Serve.
 func New(opts Options) (*Server, error) {
 	if err := opts.Validate(); err != nil {
@@ -87,17 +74,16 @@ func New(opts Options) (*Server, error) {
 	var flushLog func()
 	opts.Logger, flushLog = logqueue.Wrap(opts.Logger)
 	s := &Server{opts: opts, flushLog: flushLog,
-		groups: make([]atomic.Pointer[served], len(opts.Groups)), groupIndex: map[string]int{},
 		profiles: make(chan struct{}, maxProfiles), adminTimeouts: defaultAdminTimeouts}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.accepting, s.stopAccepting = context.WithCancel(s.ctx)
 	s.watches.translate = s.translate
 	s.startMonitor()
 	s.SetNode(opts.Node)
-	for i, g := range opts.Groups {
-		s.groupIndex[g.Name] = i
-		s.serve(i, g)
-		if opts.Users == "" && g.Store != nil {
+	s.groups.Store(new(groupTable))
+	s.setGroups(opts.Groups)
+	for _, g := range opts.Groups {
+		if opts.Users == "" && g.Store != nil && !createdAtRunTime(opts.Node, g.Store.Group().ID()) {
 			opts.Users = g.Name
 		}
 	}
@@ -108,6 +94,7 @@ func New(opts Options) (*Server, error) {
 	port := s.clientPort()
 	port.Cluster, port.Node, port.Handler, port.Log = opts.Cluster, string(opts.ID), handler{s}, opts.Logger
 	port.Answered = func(verb rpc.Verb, code rpc.Code) { s.monitor.Request(monitor.Client, verb, code) }
+	port.Lineage = s.lineage
 	port.Budget = s.svc.Budget
 	s.rpc = rpc.NewServer(port)
 	s.monitor.SetClientPort(opts.Version, s.rpc.Conns, s.limits.clients)
@@ -115,7 +102,6 @@ func New(opts Options) (*Server, error) {
 	s.console = s.newConsole()
 	s.loops.Go(s.watchDisk)
 	s.loops.Go(s.monitorWatches)
-	s.ages = make([]inspect.Ages, len(s.groups))
 	s.loops.Go(s.noteAges)
 	if opts.Users != "" {
 		s.loops.Go(s.watchDirectory)
@@ -136,57 +122,6 @@ func (s *Server) SetNode(n *node.Node) {
 	if s.ownsMonitor {
 		s.monitor.SetNode(n)
 	}
-}
-
-// SetGroup tells the server that a group has opened (g.Group is set) or has failed to open (g.Err
-// is set). Options.Groups must have listed the group with Group and Err both nil. The group is
-// served immediately, even if other groups are still being opened. If g.Err is a
-// *node.RepairingError, open the group again after the repair, and call SetGroup again with the
-// outcome. Call SetNode before the first SetGroup.
-func (s *Server) SetGroup(g Group) error {
-	place, named := s.groupIndex[g.Name]
-	switch {
-	case !named:
-		return fmt.Errorf("server: Options.Groups does not name the group %q", g.Name)
-	case g.opening() || !s.groups[place].Load().pending():
-		return fmt.Errorf("server: SetGroup must be called once for group %q, with either Group or Err", g.Name)
-	}
-	s.serve(place, g)
-	return nil
-}
-
-// opening reports whether the group is still being opened.
-func (g *Group) opening() bool { return g.Group == nil && g.Err == nil }
-
-// pending reports whether the group is being opened, or will be opened again after its repair.
-func (g *Group) pending() bool { return g.opening() || errors.As(g.Err, new(*node.RepairingError)) }
-
-// serve stores a group at its index in groups.
-func (s *Server) serve(place int, g Group) {
-	if g.Store != nil {
-		g.Store = monitor.Uncounted(g.Store).(*kv.Store)
-	}
-	s.groups[place].Store(&served{Group: g, progress: progress{group: g.Group}})
-	if s.ownsMonitor {
-		s.monitor.SetGroup(monitor.Group{ID: g.ID, Name: g.Name, Group: g.Group, Err: g.Err})
-	}
-}
-
-// group returns the named group, or nil if there is none.
-func (s *Server) group(name string) *served {
-	if place, ok := s.groupIndex[name]; ok {
-		return s.groups[place].Load()
-	}
-	return nil
-}
-
-// all returns the current state of all groups.
-func (s *Server) all() []*served {
-	all := make([]*served, len(s.groups))
-	for i := range s.groups {
-		all[i] = s.groups[i].Load()
-	}
-	return all
 }
 
 // Serve serves the client port on l, and closes l before returning. It blocks until Shutdown or

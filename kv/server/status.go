@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -31,6 +32,7 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 		Groups: []model.GroupStatus{}, Format: node.HighestFormat, Etcd: s.opts.Etcd}
 	if n := s.node.Load(); n != nil {
 		out.Format = n.Format()
+		out.Cluster = new(clusterinfo.Of(n))
 	}
 	out.DiskFree, out.DiskTotal = s.diskFree.Load(), s.diskTotal.Load()
 	out.Requests, out.UptimeSeconds = s.monitor.Answered(), uint64(s.monitor.Uptime().Seconds())
@@ -44,10 +46,12 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 	}
 	out.Unready, out.Warning = reasons[""], warnings[""]
 	for _, r := range s.monitor.Statuses(ctx) {
-		if s.group(r.Group.Name) == nil {
+		g := s.group(r.Group.Name)
+		if g == nil {
 			continue // a host's group that this server doesn't serve
 		}
 		st := s.groupStatus(&r)
+		st.Engine = g.Engine
 		st.Unready, st.Warning = reasons[r.Group.Name], warnings[r.Group.Name]
 		if st.Role == RoleOpening {
 			st.Problem = st.Unready
@@ -59,7 +63,7 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 
 // groupStatus returns as much of a replica's status as is known, even if it has stopped or stalled.
 func (s *Server) groupStatus(r *monitor.Status) model.GroupStatus {
-	out := model.GroupStatus{ID: uint64(r.Group.ID), Name: r.Group.Name, Engine: s.group(r.Group.Name).Engine}
+	out := model.GroupStatus{ID: uint64(r.Group.ID), Name: r.Group.Name}
 	if r.Group.Group == nil {
 		if out.Role = RoleOpening; r.Err != nil {
 			out.Role, out.Problem = RoleStopped, r.Err.Error()

@@ -18,7 +18,9 @@ import (
 )
 
 // watch starts a watch, which is then served whenever it has events.
-func (h handler) watch(ctx context.Context, r *service.Request, call *rpc.Call, args *rpc.WatchArgs) error {
+func (h handler) watch(
+	ctx context.Context, r *service.Request, allowed service.Group, call *rpc.Call, args *rpc.WatchArgs,
+) error {
 	if args.Revision == 0 {
 		return rpc.BadRequest("revision", "expected 1 or more, found 0; any read returns the newest revision")
 	}
@@ -28,11 +30,15 @@ func (h handler) watch(ctx context.Context, r *service.Request, call *rpc.Call, 
 	if err := opts.Validate(); err != nil {
 		return err
 	}
+	g, err := h.stateOf(allowed)
+	if err != nil {
+		return err
+	}
 	release, err := h.svc.OpenWatch(r.Who)
 	if err != nil {
 		return err
 	}
-	w := &remoteWatch{all: &h.watches, group: h.group(r.Group), ctx: ctx, call: call, permission: h.svc.Stream(r),
+	w := &remoteWatch{all: &h.watches, group: g, ctx: ctx, call: call, permission: h.svc.Stream(r),
 		wantsProgress: args.Progress, sentRevision: opts.Revision - 1, release: release}
 	w.hold = budget.From(ctx)
 	w.changes = chargedWatcher{kvmachine.NewWatcher(w.group.Group.Group, opts, w.wake), w.hold}
@@ -326,10 +332,23 @@ func (s *Server) monitorWatches() {
 		}
 		s.watches.wakeIf(func(w *remoteWatch) bool {
 			w.behindErr = cut[w.group]
+			if s.group(w.group.Name) != w.group {
+				w.behindErr = errReplicaGone
+			}
 			w.report = w.wantsProgress || w.sentRevision < half[w.group]
 			return w.report || w.behindErr != nil
 		})
 	}
+}
+
+// endIf ends the watches of the groups for which gone returns true.
+func (a *watches) endIf(gone func(*served) bool, reason error) {
+	a.wakeIf(func(w *remoteWatch) bool {
+		if gone(w.group) {
+			w.behindErr = reason
+		}
+		return w.behindErr != nil
+	})
 }
 
 // wakeIf queues the watches for which due returns true.

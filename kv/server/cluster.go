@@ -1,0 +1,81 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/clusterinfo"
+	"github.com/ledgerkv/ledgerkv/internal/service"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// lineage is rpc.ServerOptions.Lineage.
+func (s *Server) lineage() []string {
+	if n := s.node.Load(); n != nil {
+		return n.Lineage()
+	}
+	return nil
+}
+
+// serveCluster serves the requests about the whole cluster.
+func (s *Server) serveCluster(
+	ctx context.Context, r *service.Request, call *rpc.Call, args rpc.Message,
+) (result rpc.Message, err error) {
+	if err := cmp.Or(s.catchUpWithCatalog(ctx), call.CheckLineage()); err != nil {
+		return nil, err
+	}
+	if r.Op == service.OpCluster {
+		return new(rpc.ClusterInfo(clusterinfo.Of(s.node.Load()))), nil
+	}
+	host := s.opts.host
+	if host == nil {
+		return nil, &rpc.Error{Code: rpc.CodeUnsupported, Field: "verb",
+			Problem: "this port serves a fixed list of groups; use server.Frontend"}
+	}
+	result = &rpc.Empty{}
+	switch a := args.(type) {
+	case *rpc.NewGroup:
+		r.Change = fmt.Sprintf("%.1024s", fmt.Sprintf("%+v", *a))
+		var info kv.GroupInfo
+		info, err = host.CreateGroup(ctx, kv.NewGroup(*a))
+		result = (*rpc.GroupInfo)(&info)
+	case *rpc.DropGroupArgs:
+		r.Change = fmt.Sprintf("%.80q", a.Name)
+		err = host.DropGroup(ctx, a.Name)
+	case *rpc.ChangeArgs:
+		r.Change = fmt.Sprintf("%+v", a.Changes)
+		err = changeCluster(ctx, host, a)
+	}
+	if lacksCatalog(ctx, err) {
+		err = &rpc.Error{Code: rpc.CodeUnsupported, Field: "cluster", Problem: err.Error()}
+	}
+	return result, err
+}
+
+func changeCluster(ctx context.Context, host *kv.Host, args *rpc.ChangeArgs) error {
+	if args.Seen {
+		return rpc.BadRequest(rpc.FieldMembers, "expected no condition on a change of the whole cluster")
+	}
+	changes := changesOf(args)
+	members := clusterinfo.Of(host.Node()).Nodes
+	err := invite(ctx, func(ctx context.Context) error {
+		for _, c := range changes {
+			known := slices.ContainsFunc(members, func(m model.NodeInfo) bool { return m.ID == string(c.ID.Name()) })
+			if known || c.Kind != kv.AddLearner && c.Kind != kv.AddVoter {
+				continue
+			}
+			if _, err := host.Node().Invite(ctx, c.ID, c.Address); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return host.ChangeMembers(ctx, changes)
+}

@@ -1,0 +1,119 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/service"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// groupTable has the groups that a server serves. It is never modified.
+type groupTable struct {
+	all    []*served
+	byName map[string]*served
+}
+
+// served is a group and the state needed to serve it.
+type served struct {
+	Group
+	progress progress
+	ages     inspect.Ages
+}
+
+// SetGroup tells the server that a group has opened (g.Group is set) or has failed to open (g.Err
+// is set). Options.Groups must have listed the group with Group and Err both nil. The group is
+// served immediately, even if other groups are still being opened. If g.Err is a
+// *node.RepairingError, open the group again after the repair, and call SetGroup again with the
+// outcome. Call SetNode before the first SetGroup.
+func (s *Server) SetGroup(g Group) error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	old := s.group(g.Name)
+	switch {
+	case old == nil:
+		return fmt.Errorf("server: Options.Groups does not name the group %q", g.Name)
+	case g.opening() || !old.pending():
+		return fmt.Errorf("server: SetGroup must be called once for group %q, with either Group or Err", g.Name)
+	}
+	all := slices.Clone(s.all())
+	all[slices.Index(all, old)] = s.newServed(g)
+	s.groups.Store(newGroupTable(all))
+	return nil
+}
+
+// opening reports whether the group is still being opened.
+func (g *Group) opening() bool { return g.Group == nil && g.Err == nil }
+
+// pending reports whether the group is being opened, or will be opened again after its repair.
+func (g *Group) pending() bool { return g.opening() || errors.As(g.Err, new(*node.RepairingError)) }
+
+// setGroups replaces the list of groups. Open replicas keep their state.
+func (s *Server) setGroups(groups []Group) {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	all := make([]*served, len(groups))
+	for i, g := range groups {
+		all[i] = s.group(g.Name)
+		if all[i] == nil || g.Group == nil || all[i].Group.Group != g.Group {
+			all[i] = s.newServed(g)
+		}
+	}
+	s.groups.Store(newGroupTable(all))
+	s.watches.endIf(func(g *served) bool { return s.group(g.Name) != g }, errReplicaGone)
+}
+
+// errReplicaGone makes a client ask again, and so learn what has become of the group.
+var errReplicaGone = &rpc.Error{Code: rpc.CodeUnavailable, Message: node.ErrGroupDropped.Error()}
+
+func newGroupTable(all []*served) *groupTable {
+	t := &groupTable{all: all, byName: make(map[string]*served, len(all))}
+	for _, g := range all {
+		t.byName[g.Name] = g
+	}
+	return t
+}
+
+func (s *Server) newServed(g Group) *served {
+	if g.Store != nil {
+		g.Store = monitor.Uncounted(g.Store).(*kv.Store)
+	}
+	if s.ownsMonitor {
+		s.monitor.SetGroup(monitor.Group{ID: g.ID, Name: g.Name, Group: g.Group, Err: g.Err})
+	}
+	return &served{Group: g, progress: progress{group: g.Group}}
+}
+
+// group returns the named group, or nil if there is none.
+func (s *Server) group(name string) *served { return s.groups.Load().byName[name] }
+
+// all returns the current state of all groups. The slice must not be modified.
+func (s *Server) all() []*served { return s.groups.Load().all }
+
+// groupNames returns the names of all groups.
+func (s *Server) groupNames() (names []string) {
+	for _, g := range s.all() {
+		names = append(names, g.Name)
+	}
+	return names
+}
+
+// stateOf returns the state of the very replica for which a request was allowed.
+func (s *Server) stateOf(allowed service.Group) (*served, error) {
+	if g := s.group(allowed.Name); g != nil && g.Group.Group == allowed.Replica {
+		return g, nil
+	}
+	return nil, errReplicaGone
+}
+
+// createdAtRunTime reports whether a group is from CreateGroup. n may be nil.
+func createdAtRunTime(n *node.Node, id node.GroupID) bool {
+	return n != nil && slices.ContainsFunc(n.Cluster().Groups, func(g node.ClusterGroup) bool {
+		return g.ID == id && g.Placement != nil
+	})
+}

@@ -1,0 +1,97 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// maxListedGroups is how many names the error for an unknown group suggests.
+const maxListedGroups = 20
+
+// locate answers a request for a group that is not on this node. id may be 0. Clients give up on a group that does
+// not exist, so that answer needs the catalog's quorum: the group may be too new for this node to know.
+func (s *Server) locate(ctx context.Context, name string, id node.GroupID) error {
+	if s.opts.host == nil || name == "" {
+		return s.noSuchGroup(name, id)
+	}
+	if answer := s.redirect(name, id); answer != nil {
+		return answer
+	}
+	if err := s.catchUpWithCatalog(ctx); err != nil {
+		return err
+	}
+	return cmp.Or(s.redirect(name, id), s.noSuchGroup(name, id))
+}
+
+// redirect sends the client to a voter of a group that was created at run time, or returns nil if it knows no such
+// group. It names that voter as the leader, which clients of all releases follow.
+func (s *Server) redirect(name string, id node.GroupID) error {
+	n := s.node.Load()
+	if n == nil {
+		return nil
+	}
+	groups := n.Cluster().Groups
+	i := slices.IndexFunc(groups, func(g node.ClusterGroup) bool {
+		return g.Name == name && g.Placement != nil && (id == 0 || g.ID == id)
+	})
+	if i < 0 {
+		return nil
+	}
+	members := groups[i].Members
+	peers := slices.DeleteFunc(slices.Clone(n.Peers()), func(p node.PeerState) bool {
+		return !p.Connected || !members.IsVoter(p.ID)
+	})
+	where := fmt.Sprintf("group %q is on the nodes %q", name, members.Voters())
+	if len(peers) == 0 {
+		return &rpc.Error{Code: rpc.CodeUnavailable, Message: where + ", and this node reaches no open replica"}
+	}
+	return &rpc.Error{Code: rpc.CodeNotLeader, Message: where, Leader: string(peers[rand.IntN(len(peers))].ID)}
+}
+
+func (s *Server) noSuchGroup(name string, id node.GroupID) error {
+	names := slices.Sorted(slices.Values(s.groupNames()))
+	if len(names) > maxListedGroups {
+		names = append(names[:maxListedGroups], "…")
+	}
+	problem := fmt.Sprintf("expected one of %s, found %q", strings.Join(names, ", "), name)
+	if id != 0 {
+		problem = fmt.Sprintf("%q with the ID %d was dropped; a new group of that name needs a new client", name, id)
+	}
+	return &rpc.Error{Code: rpc.CodeNotFound, Field: rpc.FieldGroup, Problem: problem}
+}
+
+// catchUpWithCatalog fails soon if this node may lack changes to the catalog, so that the client tries another one.
+func (s *Server) catchUpWithCatalog(ctx context.Context) error {
+	n := s.node.Load()
+	if n == nil {
+		return &rpc.Error{Code: rpc.CodeUnavailable, Message: "the node is starting"}
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.opts.LeaderWait)
+	defer cancel()
+	c, err := n.ReadCluster(ctx)
+	hasMembers := func(g node.ClusterGroup) bool { return len(g.Members.Members) > 0 }
+	switch {
+	case err != nil && !lacksCatalog(ctx, err):
+		return err
+	case len(c.Nodes) == 0 && c.Waiting != nil:
+		return &rpc.Error{Code: rpc.CodeUnavailable, Message: c.Waiting.Error()}
+	case !slices.ContainsFunc(c.Groups, hasMembers):
+		return &rpc.Error{Code: rpc.CodeUnavailable, Message: "the node is not a member of a cluster yet"}
+	}
+	return nil
+}
+
+// lacksCatalog reports whether a call has failed without waiting for the catalog, as it does if a member runs an
+// older release.
+func lacksCatalog(ctx context.Context, err error) bool {
+	return errors.Is(err, node.ErrNoCatalog) && ctx.Err() == nil &&
+		!errors.Is(err, node.ErrClosed) && !errors.Is(err, node.ErrUncertain)
+}
