@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -46,6 +47,11 @@ type Client struct {
 	closed bool
 	// cluster is the name of the configured endpoints' cluster. Discovered endpoints must belong to it.
 	cluster atomic.Pointer[string]
+	// lineage is that of the cluster to which the client is bound, or nil. binding is held to set it first.
+	lineage atomic.Pointer[[]string]
+	binding chan struct{}
+	// storeID is the rpc.Target.ID of Options.Group.
+	storeID atomic.Pointer[atomic.Uint64]
 }
 
 // Open returns a client. The client connects on first use, so Open fails only for invalid options.
@@ -60,6 +66,11 @@ func Open(opts Options) (*Client, error) {
 		c.addEndpoint(address)
 	}
 	c.configured = len(c.endpoints)
+	c.binding = make(chan struct{}, 1)
+	if opts.ClusterID != "" {
+		c.lineage.Store(&[]string{strings.ToLower(opts.ClusterID)})
+	}
+	c.storeID.Store(new(atomic.Uint64))
 	c.implicit = once.NewImplicit(c)
 	return c, nil
 }
@@ -91,6 +102,8 @@ type request struct {
 	verb   rpc.Verb
 	args   rpc.Message
 	result rpc.Message
+	// groupID is rpc.Target.ID. Default: Client.storeID for Options.Group.
+	groupID *atomic.Uint64
 	// waits is how long the node is asked to wait. It is added to Options.AttemptTimeout; see attempt.
 	waits time.Duration
 	// lengthy makes attempt wait as long as the node is alive and the call has time left.
@@ -115,6 +128,9 @@ func (c *Client) newRead(level ReadLevel, verb rpc.Verb, args, result rpc.Messag
 func (c *Client) do(ctx context.Context, r request) error {
 	if session.Of(ctx).ID != 0 { // the session makes it safe to resend
 		r.Repeatable = true
+	}
+	if r.groupID == nil && r.Group == c.opts.Group {
+		r.groupID = c.storeID.Load()
 	}
 	s := span{caller: ctx, until: time.Now().Add(c.opts.RetryTimeout)}
 	defer s.end()
@@ -178,7 +194,9 @@ type attemptErrors struct {
 func (r *attemptErrors) add(e *endpoint, err error) {
 	var answer *rpc.Error
 	r.err = err
-	if errors.As(err, &answer) {
+	if errors.As(err, new(*foreignError)) {
+		r.answer = err
+	} else if errors.As(err, &answer) {
 		r.err = fmt.Errorf("%s: %w", e.address, err)
 		r.answer = r.err
 	}
@@ -247,6 +265,9 @@ func (c *Client) nextStep(call *retry.Call, e *endpoint, err error) (retry.Step,
 		return step, fmt.Errorf("%w: %s: %w", ErrUncertain, e.address, err)
 	case errors.Is(err, ErrClosed) || c.ctx.Err() != nil:
 		return retry.Finish, ErrClosed
+	}
+	if unsent, ok := errors.AsType[*rpc.CallError](err); ok && errors.Is(err, ErrWrongCluster) {
+		return retry.Finish, unsent.Err
 	}
 	var refused *rpc.RefusedError
 	if errors.As(err, &refused) && c.opts.Cluster != "" && refused.Cluster != c.opts.Cluster &&

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
@@ -76,19 +78,31 @@ func (e *endpoint) connect(ctx context.Context) (*rpc.Conn, error) {
 	}
 }
 
-func (e *endpoint) dial(d *dialing) {
-	defer e.client.loops.Done()
+// handshake opens a connection, without checking the cluster's ID.
+func (e *endpoint) handshake(ctx context.Context) (*rpc.Conn, error) {
 	opts, cluster := e.client.opts, e.client.opts.Cluster
 	if met := e.client.cluster.Load(); cluster == "" && met != nil && int(e.number) >= e.client.configured {
 		cluster = *met // the address may lead to another cluster from here, or have been reassigned
 	}
-	d.conn, d.err = rpc.Dial(e.client.ctx, e.address, rpc.ConnOptions{
-		Cluster:      cluster,
-		Agent:        opts.Agent,
-		Token:        opts.Token,
-		Dial:         opts.Dial,
-		HelloTimeout: opts.DialTimeout,
+	return rpc.Dial(ctx, e.address, rpc.ConnOptions{
+		Cluster:       cluster,
+		Agent:         opts.Agent,
+		Token:         opts.Token,
+		Dial:          opts.Dial,
+		HelloTimeout:  opts.DialTimeout,
+		ChecksLineage: true,
 	})
+}
+
+func (e *endpoint) dial(d *dialing) {
+	defer e.client.loops.Done()
+	began := time.Now()
+	d.conn, d.err = e.handshake(e.client.ctx)
+	if d.err == nil {
+		if d.err = e.client.admit(e, d.conn, time.Since(began)); d.err != nil {
+			d.conn.Close()
+		}
+	}
 	if d.err == nil && int(e.number) < e.client.configured {
 		name := d.conn.Welcome().Cluster
 		e.client.cluster.Store(&name)
@@ -100,6 +114,9 @@ func (e *endpoint) dial(d *dialing) {
 	case e.closed:
 		defer d.conn.Close()
 		d.err = ErrClosed
+	case !e.client.mayUse(d.conn):
+		defer d.conn.Close()
+		d.err = &foreignError{"its cluster has just been replaced"}
 	default:
 		e.replace(d.conn)
 		e.client.loops.Go(func() { e.client.fetchMembers(d.conn) })
@@ -198,6 +215,16 @@ func (e *endpoint) isLocal() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.local
+}
+
+// closeForeign closes the connections to a cluster that the client has left.
+func (e *endpoint) closeForeign() {
+	e.mu.Lock()
+	conns := slices.DeleteFunc(e.live(), e.client.mayUse)
+	e.mu.Unlock()
+	for _, conn := range conns {
+		conn.Close()
+	}
 }
 
 func (e *endpoint) close() {

@@ -47,14 +47,16 @@ var (
 	// ErrCorrupt means that the requested data is damaged on one node's disk, and that no other
 	// node could serve it.
 	ErrCorrupt = errors.New("client: the requested data is damaged on the disk of a node")
-	// ErrNoGroup means that the node has no group with the requested name.
+	// ErrNoGroup means that there is no group with the requested name, or that it was dropped.
 	ErrNoGroup = model.ErrNoGroup
 	// ErrNoEntry means that the log has not reached the requested index yet.
 	ErrNoEntry = model.ErrNoEntry
 	// ErrDenied means that authentication failed, that the user lacks a right, or that a
 	// certificate was rejected. See Options.TLS and Options.Token.
 	ErrDenied = fault.Permanent("client: denied")
-	// ErrWrongCluster means that an endpoint belongs to a cluster other than Options.Cluster.
+	// ErrWrongCluster means that an endpoint belongs to a cluster other than Options.Cluster, that
+	// a new client's endpoints are of two unrelated clusters, or that only other clusters than the client's
+	// respond; see Options.ClusterID.
 	ErrWrongCluster = fault.Permanent("client: an endpoint belongs to another cluster")
 	// ErrClosed means that the client was closed.
 	ErrClosed = fault.New(fault.Closed, "client: closed")
@@ -97,14 +99,19 @@ func (e *resourceError) Error() string {
 // Unwrap returns ErrDiskFull and the node's error.
 func (e *resourceError) Unwrap() []error { return []error{ErrDiskFull, e.answer} }
 
-// streamError is ErrNoStream or ErrStreamDeleted with the node's message, which names the stream.
-type streamError struct{ answer *rpc.Error }
+// refusal is a sentinel error with the node's message, which names the stream or group.
+type refusal struct {
+	message string
+	cause   error
+}
 
 // Error returns the node's message.
-func (e *streamError) Error() string { return e.answer.Message }
+func (e *refusal) Error() string { return e.message }
 
 // Unwrap returns the sentinel error.
-func (e *streamError) Unwrap() error { return e.answer.Code.Cause() }
+func (e *refusal) Unwrap() error { return e.cause }
+
+const olderNode = "the node runs an older version that does not support this request; upgrade all nodes"
 
 // publicError converts a node's error to this package's public error. REQUIRES: the error is final.
 func publicError(e *rpc.Error) error {
@@ -118,11 +125,13 @@ func publicError(e *rpc.Error) error {
 	case rpc.CodeOffsetRemoved:
 		return &OffsetError{Stream: e.Field, Asked: e.Asked, First: e.Bound}
 	case rpc.CodeNoStream, rpc.CodeStreamDeleted:
-		return &streamError{e}
+		return &refusal{e.Message, e.Code.Cause()}
 	case rpc.CodeNotFound:
 		switch e.Field {
 		case rpc.FieldGroup:
 			return fmt.Errorf("%w: %w", ErrNoGroup, e)
+		case rpc.FieldGroupName:
+			return &refusal{e.Message, ErrNoGroup}
 		case rpc.FieldIndex:
 			return fmt.Errorf("%w: %w", ErrNoEntry, e)
 		case "", "key":
@@ -131,13 +140,15 @@ func publicError(e *rpc.Error) error {
 	case rpc.CodeDenied:
 		return fmt.Errorf("%w: %s", ErrDenied, e.Message)
 	case rpc.CodeBadRequest:
+		if e.Field == rpc.FieldGroupName {
+			return &refusal{e.Message, ErrGroupExists}
+		}
 		if e.Field == rpc.FieldMajority {
 			return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrNoMajority}
 		}
 		// The first release treats an unknown verb as a store verb, and refuses it on a log.
 		if e.Field == rpc.FieldGroup && strings.HasPrefix(e.Problem, "expected a key-value group for verb(") {
-			return &InvalidError{Field: e.Field, Err: ErrUnsupported,
-				Problem: "the node runs an older version that does not support this request; upgrade all nodes"}
+			return &InvalidError{Field: e.Field, Err: ErrUnsupported, Problem: olderNode}
 		}
 		return &InvalidError{Field: e.Field, Problem: e.Problem}
 	case rpc.CodeConfigurationChanged:

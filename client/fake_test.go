@@ -39,6 +39,7 @@ type fakeNode struct {
 	members reply
 	asked   []rpc.Verb
 	conns   []net.Conn
+	lineage []string
 }
 
 // tap is a listener that lets a test cut connections.
@@ -78,7 +79,7 @@ func (n *fakeNode) start(address string) {
 }
 
 func (n *fakeNode) serve(l net.Listener) {
-	n.server = rpc.NewServer(rpc.ServerOptions{Cluster: n.cluster, Node: n.id, Handler: n})
+	n.server = rpc.NewServer(rpc.ServerOptions{Cluster: n.cluster, Node: n.id, Handler: n, Lineage: n.currentLineage})
 	served := make(chan struct{})
 	n.served = served
 	go func() {
@@ -116,6 +117,20 @@ func (n *fakeNode) has(members reply) {
 	n.members = members
 }
 
+// of sets the node's lineage.
+func (n *fakeNode) of(lineage ...string) *fakeNode {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.lineage = lineage
+	return n
+}
+
+func (n *fakeNode) currentLineage() []string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.lineage
+}
+
 // count is the number of requests so far.
 func (n *fakeNode) count() int {
 	n.mu.Lock()
@@ -130,6 +145,9 @@ func (n *fakeNode) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, err
 		answer := n.members
 		n.mu.Unlock()
 		return answer(ctx, call)
+	}
+	if err := call.CheckLineage(); err != nil {
+		return nil, err
 	}
 	n.mu.Lock()
 	n.asked = append(n.asked, call.Verb)

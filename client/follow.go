@@ -179,7 +179,7 @@ func (f *Follower) open(ctx context.Context) error {
 	}
 	f.waited = 0
 	args := rpc.LogFollowArgs{From: uint64(f.next), Term: f.term}
-	f.stream, err = conn.Stream(ctx, f.log.group, rpc.VerbLogFollow, &args)
+	f.stream, err = conn.StreamAt(ctx, 0, rpc.Target{Name: f.log.group, ID: f.log.id}, rpc.VerbLogFollow, &args)
 	return err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
@@ -39,12 +40,20 @@ const (
 type Log struct {
 	client *Client
 	group  string
+	id     *atomic.Uint64 // rpc.Target.ID
 }
 
 var _ model.Log = (*Log)(nil)
 
-// Log returns the log with the given group name.
-func (c *Client) Log(group string) *Log { return &Log{client: c, group: group} }
+// Log returns the log with the given group name. Once used, the handle stays with that log: after
+// [Client.DropGroup] it fails with ErrNoGroup, even if another log gets the name.
+func (c *Client) Log(group string) *Log { return &Log{client: c, group: group, id: new(atomic.Uint64)} }
+
+func (l *Log) newRequest(verb rpc.Verb, args, result rpc.Message) request {
+	r := newRequest(l.group, verb, args, result)
+	r.groupID = l.id
+	return r
+}
 
 // Append appends an entry and returns once a quorum has it on disk.
 func (l *Log) Append(ctx context.Context, body []byte) (Appended, error) {
@@ -58,7 +67,7 @@ func (l *Log) AppendWith(ctx context.Context, body []byte, opts AppendOptions) (
 		return Appended{}, err
 	}
 	var result rpc.AppendResult
-	if err := l.client.do(ctx, newRequest(l.group, rpc.VerbAppend,
+	if err := l.client.do(ctx, l.newRequest(rpc.VerbAppend,
 		&rpc.AppendArgs{Body: body, Ack: uint8(opts.Ack)}, &result)); err != nil {
 		return Appended{}, err
 	}
@@ -98,7 +107,7 @@ func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptio
 		return nil, err
 	}
 	var result rpc.AppendBatchResult
-	err := l.client.do(ctx, newRequest(l.group, rpc.VerbAppendBatch, &args, &result))
+	err := l.client.do(ctx, l.newRequest(rpc.VerbAppendBatch, &args, &result))
 	if invalid := new(InvalidError); errors.As(err, &invalid) && invalid.Field == "group" {
 		return l.appendEach(ctx, bodies, opts) // an older node treats the verb as a store verb
 	}
@@ -141,7 +150,7 @@ func (l *Log) Get(ctx context.Context, index Index) (Record, error) {
 		return Record{}, &InvalidError{Field: "index", Problem: "expected 1 or more, found 0"}
 	}
 	var result rpc.Record
-	if err := l.client.do(ctx, newRequest(l.group, rpc.VerbLogGet,
+	if err := l.client.do(ctx, l.newRequest(rpc.VerbLogGet,
 		&rpc.LogGetArgs{Index: uint64(index)}, &result)); err != nil {
 		return Record{}, err
 	}
@@ -155,7 +164,7 @@ func (l *Log) Get(ctx context.Context, index Index) (Record, error) {
 // Trim fails with ErrNoEntry if "first" is greater than the commit index plus 1. Trimming what is
 // already trimmed does nothing, so the call can be repeated after ErrUncertain.
 func (l *Log) Trim(ctx context.Context, first Index) error {
-	r := newRequest(l.group, rpc.VerbTrim, &rpc.TrimArgs{First: uint64(first)}, &rpc.Empty{})
+	r := l.newRequest(rpc.VerbTrim, &rpc.TrimArgs{First: uint64(first)}, &rpc.Empty{})
 	r.Repeatable = true
 	return l.client.do(ctx, r)
 }

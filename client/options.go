@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
@@ -21,8 +22,13 @@ type Options struct {
 	// ReadFrom selects the replica that serves reads. Default Leader.
 	ReadFrom ReadFrom
 	// Cluster is the expected name of the cluster. Nodes of other clusters refuse the connection.
-	// If Cluster is empty, Endpoints may belong to any cluster.
+	// If Cluster is empty, any name will do.
 	Cluster string
+	// ClusterID is the ID of the cluster to use; see [Client.Cluster]. By default the client binds to the
+	// first cluster that it meets. It skips the nodes of other clusters; see ErrWrongCluster. Once its cluster
+	// no longer serves, the client moves for good to one that was restored or recovered from it. Nodes
+	// without an ID, such as those of older releases, are always accepted.
+	ClusterID string
 	// Agent is the program name that a node logs if it refuses this client. Default
 	// "ledgerkv-client".
 	Agent string
@@ -78,6 +84,10 @@ func (o Options) Validate() error {
 		if host, port, err := net.SplitHostPort(e); err != nil || host == "" || port == "" {
 			faults = append(faults, fmt.Errorf("client: Options.Endpoints: expected host:port, found %q", e))
 		}
+	}
+	if id, err := hex.DecodeString(o.ClusterID); err != nil || len(id) != 0 && len(id) != 16 {
+		faults = append(faults,
+			fmt.Errorf("client: Options.ClusterID: expected 32 hexadecimal digits, found %q", o.ClusterID))
 	}
 	if o.ReadFrom > Any {
 		faults = append(faults, fmt.Errorf("client: Options.ReadFrom: expected Leader or Any, found %d", o.ReadFrom))

@@ -59,7 +59,7 @@ func (s *Source) Describe(ctx context.Context) (archive.Cluster, error) {
 	err := s.retry(ctx, func() (again bool, _ error) {
 		nodes, groups, err := s.candidates(ctx)
 		if err != nil {
-			return !errors.Is(err, ErrDenied), err
+			return !errors.Is(err, ErrDenied) && !errors.Is(err, ErrWrongCluster), err
 		}
 		for _, e := range nodes {
 			if _, err = s.connect(ctx, e); err != nil {
@@ -167,6 +167,9 @@ func confirmed(g *rpc.ExportedGroup) bool { return g != nil && g.Problem == "" &
 
 // better reports whether a backup should prefer replica a to b.
 func better(a, b *rpc.ExportedGroup) bool {
+	if a.ID != b.ID { // The older group of this name was dropped.
+		return a.ID > b.ID
+	}
 	if a.Problem != "" || confirmed(b) {
 		return false
 	}
@@ -176,12 +179,13 @@ func better(a, b *rpc.ExportedGroup) bool {
 
 // choose selects the best open node for each group, and reports whether all are confirmed.
 func (s *Source) choose(groups map[string]uint64) (complete bool) {
-	newest := slices.MaxFunc(s.open, func(a, b *provider) int { return cmp.Compare(a.Timeline, b.Timeline) })
-	s.cluster, s.providers = archive.Cluster{Name: newest.Name, Timeline: newest.Timeline}, map[string]*provider{}
+	s.describeCluster()
+	s.providers = map[string]*provider{}
 	for _, p := range s.open {
 		for i := range p.Groups {
 			g := &p.Groups[i]
-			if best := s.providers[g.Name]; s.belongs(p) && (best == nil || better(g, best.group(g.Name))) {
+			best := s.providers[g.Name]
+			if s.belongs(p) && s.exists(g.ID) && (best == nil || better(g, best.group(g.Name))) {
 				s.providers[g.Name] = p
 			}
 		}
@@ -192,6 +196,7 @@ func (s *Source) choose(groups map[string]uint64) (complete bool) {
 		state := archive.GroupState{Commit: raft.Index(g.Commit), Revision: g.Revision, Group: archive.Group{
 			ID: raft.GroupID(g.ID), Name: name, Kind: archive.GroupKind(g.Kind), SegmentSize: g.SegmentSize,
 		}}
+		state.Placement = (*archive.Placement)(g.Placement)
 		switch {
 		case g.Problem != "":
 			state.Err = fmt.Errorf("%w: %s: %s", ErrUnavailable, p.endpoint.address, g.Problem)
@@ -204,7 +209,7 @@ func (s *Source) choose(groups map[string]uint64) (complete bool) {
 		complete = complete && confirmed(g)
 	}
 	for name, id := range groups {
-		if s.providers[name] == nil {
+		if s.providers[name] == nil && s.exists(id) {
 			complete = false
 			s.cluster.Groups = append(s.cluster.Groups, archive.GroupState{
 				Group: archive.Group{ID: raft.GroupID(id), Name: name},
@@ -214,6 +219,28 @@ func (s *Source) choose(groups map[string]uint64) (complete bool) {
 	}
 	slices.SortFunc(s.cluster.Groups, func(a, b archive.GroupState) int { return cmp.Compare(a.ID, b.ID) })
 	return complete
+}
+
+// describeCluster sets all of s.cluster but its groups, from the nodes of the newest timeline.
+func (s *Source) describeCluster() {
+	newest := slices.MaxFunc(s.open, func(a, b *provider) int { return cmp.Compare(a.Timeline, b.Timeline) })
+	s.cluster = archive.Cluster{Name: newest.Name, Timeline: newest.Timeline}
+	for _, p := range s.open {
+		if s.belongs(p) && s.cluster.Lineage == nil {
+			s.cluster.Lineage = p.Lineage
+			s.cluster.Rehearsal = p.Rehearsal
+		}
+		if s.belongs(p) && s.cluster.Existing == nil {
+			for _, g := range p.Existing {
+				s.cluster.Existing = append(s.cluster.Existing, raft.GroupID(g.ID))
+			}
+		}
+	}
+}
+
+// exists is false for a group that is known to be dropped, or not to have started.
+func (s *Source) exists(id uint64) bool {
+	return s.cluster.Existing == nil || slices.Contains(s.cluster.Existing, raft.GroupID(id))
 }
 
 // belongs reports whether a node is in the cluster and timeline that Describe returned.

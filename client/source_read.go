@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -141,7 +142,11 @@ func (s *Source) Records(ctx context.Context, group string, after raft.EntryID, 
 func (s *Source) request(
 	ctx context.Context, conn *rpc.Conn, group string, args *rpc.ExportArgs,
 ) (stream *rpc.Stream, first rpc.ExportPart, err error) {
-	if stream, err = conn.StreamWhileAlive(ctx, s.client.opts.AttemptTimeout, group, rpc.VerbExport, args); err != nil {
+	target := rpc.Target{Name: group, ID: new(atomic.Uint64)}
+	if p := s.providers[group]; p != nil {
+		target.ID.Store(p.group(group).ID)
+	}
+	if stream, err = conn.StreamAt(ctx, s.client.opts.AttemptTimeout, target, rpc.VerbExport, args); err != nil {
 		return nil, first, err
 	}
 	if err = stream.Next(ctx, &first); err != nil {

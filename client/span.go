@@ -2,8 +2,10 @@ package client
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
@@ -63,7 +65,11 @@ func (c *Client) try(s *span, call *retry.Call, e *endpoint, r request) error {
 	c.mu.Lock()
 	handOn := call.ShouldForward(&c.routes, c.now())
 	c.mu.Unlock()
-	return conn.Await(s.caller, call.Timeouts(c.opts.AttemptTimeout, left), handOn, r.Group, r.verb, r.args, r.result)
+	if r.verb == rpc.VerbRange {
+		revisions.ReportCluster(s.caller, clusterOf(conn))
+	}
+	group := rpc.Target{Name: r.Group, ID: r.groupID}
+	return conn.AwaitAt(s.caller, call.Timeouts(c.opts.AttemptTimeout, left), handOn, group, r.verb, r.args, r.result)
 }
 
 // attempt makes the only attempt of a request that is meant for one node, connecting first if
@@ -73,6 +79,20 @@ func (c *Client) attempt(ctx context.Context, e *endpoint, r request) error {
 	if err != nil {
 		return &rpc.CallError{Err: err}
 	}
+	err = c.attemptOn(ctx, conn, r)
+	answer, answered := errors.AsType[*rpc.Error](err)
+	turnedAway := answered && answer.Code == rpc.CodeClosed || errors.Is(err, rpc.ErrGoingAway) && !rpc.IsSent(err)
+	if !turnedAway || clusterOf(conn) != "" || conn.Usable() {
+		return err
+	}
+	// The node may have got its cluster ID, which takes a new handshake.
+	if conn, err = e.connect(ctx); err != nil {
+		return &rpc.CallError{Err: err}
+	}
+	return c.attemptOn(ctx, conn, r)
+}
+
+func (c *Client) attemptOn(ctx context.Context, conn *rpc.Conn, r request) error {
 	if !r.lengthy {
 		return conn.CallWithin(ctx, c.opts.AttemptTimeout+r.waits, r.Group, r.verb, r.args, r.result)
 	}

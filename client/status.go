@@ -60,7 +60,7 @@ func (m Members) Member(id string) (Member, bool) {
 // NodeStatus is a node's state.
 type NodeStatus struct {
 	// Endpoint is the address that was queried. Reachable is true if the node responded. Otherwise
-	// Err is the reason, and the remaining fields are zero.
+	// Err is the reason, and the remaining fields are zero. For ErrWrongCluster, see [Client.Status].
 	Endpoint  string
 	Reachable bool
 	Err       error
@@ -148,6 +148,9 @@ func (c *Client) RaiseFormat(ctx context.Context, group string, to uint32) (uint
 // parallel. It then queries any other members that those nodes report. The result includes the
 // endpoints that did not respond. Status fails only if no node returns its status. The result is
 // sorted by ID and then by endpoint.
+//
+// A node of another cluster counts as unreachable, with ErrWrongCluster. If the client has no cluster yet, because
+// its endpoints are of two, Status returns the nodes of both together with ErrWrongCluster.
 func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
 	var nodes []NodeStatus
 	for asked := 0; ; {
@@ -159,6 +162,11 @@ func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
 		asked = len(endpoints)
 	}
 	nodes = oncePerNode(nodes)
+	for _, n := range nodes {
+		if n.Reachable && n.Err != nil {
+			return nodes, n.Err
+		}
+	}
 	failures := []error{ErrUnavailable}
 	denied := c.refused()
 	for _, n := range nodes {
@@ -196,12 +204,25 @@ func (c *Client) statusesOf(ctx context.Context, endpoints []*endpoint) (nodes [
 
 func (c *Client) statusOf(ctx context.Context, e *endpoint) NodeStatus {
 	var s rpc.NodeStatus
-	if err := c.attempt(ctx, e, newRequest("", rpc.VerbStatus, &rpc.Empty{}, &s)); err != nil {
+	r := newRequest("", rpc.VerbStatus, &rpc.Empty{}, &s)
+	err := c.attempt(ctx, e, r)
+	reachable := err == nil
+	if foreign, ok := errors.AsType[*foreignError](err); ok {
+		err = fmt.Errorf("%w: %s: %w", ErrWrongCluster, e.address, foreign)
+	} else if errors.Is(err, ErrWrongCluster) { // The client has no cluster, so show both sides.
+		err = errors.Unwrap(err)
+		if conn, failed := e.handshake(ctx); failed == nil {
+			defer conn.Close()
+			reachable = c.attemptOn(ctx, conn, r) == nil
+		}
+	}
+	if !reachable {
 		return NodeStatus{Endpoint: e.address, Err: err}
 	}
 	n := NodeStatus{
 		Endpoint:  e.address,
 		Reachable: true,
+		Err:       err,
 		ID:        s.ID,
 		PID:       int(s.PID),
 		Version:   s.Version,
@@ -249,5 +270,5 @@ func oncePerNode(nodes []NodeStatus) []NodeStatus {
 		}
 		return strings.Compare(a.Endpoint, b.Endpoint)
 	})
-	return slices.CompactFunc(nodes, func(a, b NodeStatus) bool { return a.Reachable && b.Reachable && a.ID == b.ID })
+	return slices.CompactFunc(nodes, func(a, b NodeStatus) bool { return a.Err == nil && b.Err == nil && a.ID == b.ID })
 }

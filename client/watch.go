@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"github.com/ledgerkv/ledgerkv/internal/paging"
+	"github.com/ledgerkv/ledgerkv/internal/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -28,6 +29,7 @@ import (
 // ErrCompacted. A slow reader can get this error.
 func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBatch, error] {
 	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
+	store := rpc.Target{Name: c.opts.Group, ID: c.storeID.Load()}
 	err := opts.Validate()
 	if err == nil && opts.Revision == 0 && !opts.Initial {
 		var newest RangeResult
@@ -37,7 +39,7 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBa
 	return func(yield func(WatchBatch, error) bool) {
 		ended := err
 		if ended == nil {
-			ended = c.watch(ctx, opts, yield)
+			ended = c.watch(ctx, store, opts, yield)
 		}
 		if ended != nil {
 			yield(WatchBatch{}, ended)
@@ -46,7 +48,9 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBa
 }
 
 // watch yields batches until an error occurs or yield returns false.
-func (c *Client) watch(ctx context.Context, opts WatchOptions, yield func(WatchBatch, error) bool) error {
+func (c *Client) watch(
+	ctx context.Context, store rpc.Target, opts WatchOptions, yield func(WatchBatch, error) bool,
+) error {
 	if opts.Initial {
 		current, err := paging.Current(ctx, c, opts)
 		if err != nil || !yield(current, nil) {
@@ -58,6 +62,7 @@ func (c *Client) watch(ctx context.Context, opts WatchOptions, yield func(WatchB
 	r.AnyReplica, r.PreferNearest = true, c.opts.ReadFrom == Any
 	w := &watcher{
 		client: c,
+		store:  store,
 		args:   rpc.WatchArgs{Revision: uint64(opts.Revision), Previous: opts.Previous, Progress: opts.Progress},
 		call:   retry.Call{Request: r.Request},
 	}
@@ -82,6 +87,7 @@ func (c *Client) watch(ctx context.Context, opts WatchOptions, yield func(WatchB
 // watcher is the state of a watch, which can move from one node to another.
 type watcher struct {
 	client *Client
+	store  rpc.Target
 	// args.Revision is the first revision that has not been received yet.
 	args   rpc.WatchArgs
 	stream *rpc.Stream
@@ -122,7 +128,9 @@ func (w *watcher) receive(ctx context.Context) (WatchBatch, error) {
 		if err != nil {
 			return WatchBatch{}, &rpc.CallError{Err: err}
 		}
-		if w.stream, err = conn.StreamWhileAlive(ctx, w.client.opts.AttemptTimeout, w.client.opts.Group, rpc.VerbWatch, &w.args); err != nil {
+		revisions.ReportCluster(ctx, clusterOf(conn))
+		w.stream, err = conn.StreamAt(ctx, w.client.opts.AttemptTimeout, w.store, rpc.VerbWatch, &w.args)
+		if err != nil {
 			return WatchBatch{}, err
 		}
 	}

@@ -161,8 +161,8 @@ func (c *Cluster) ClientWith(opts client.Options) *client.Client {
 	return remote
 }
 
-// Add starts a new node, makes it a voter of every group, and returns the node's number. A majority
-// of each group's voters must be running and reachable.
+// Add starts a new node, makes it a voter of every group that is on all nodes, and returns the node's
+// number. A majority of each group's voters must be running and reachable.
 func (c *Cluster) Add() int {
 	c.t.Helper()
 	m := c.newMember()

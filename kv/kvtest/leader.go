@@ -49,7 +49,7 @@ func (c *Cluster) Leader() int {
 // LeaderOf waits for its successor. The test fails if no leader is confirmed within a minute.
 func (c *Cluster) LeaderOf(group string) (leader int) {
 	c.t.Helper()
-	if c.Host(0).Group(group) == nil {
+	if !c.hasGroup(group) {
 		c.t.Fatalf("kvtest: the cluster has no group %q", group)
 	}
 	await(c.t, fmt.Sprintf("waiting for a leader of group %q", group), func(ctx context.Context) error {
@@ -59,6 +59,9 @@ func (c *Cluster) LeaderOf(group string) (leader int) {
 		ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond+4*c.opts.Latency)
 		defer cancel()
 		g := c.Host(leader).Group(group)
+		if g == nil { // It has just moved.
+			return errNoLeader
+		}
 		if _, err := g.Read(ctx); err != nil {
 			return err
 		}
@@ -68,6 +71,16 @@ func (c *Cluster) LeaderOf(group string) (leader int) {
 		return nil
 	})
 	return leader
+}
+
+// hasGroup reports whether any node has opened a group.
+func (c *Cluster) hasGroup(name string) bool {
+	for i := range c.Size() {
+		if c.Host(i).Group(name) != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // presumedLeader returns the running node that claims to lead a group in the highest term, or -1.
@@ -83,7 +96,7 @@ func (c *Cluster) presumedLeader(group string) int {
 	return leader
 }
 
-// SetLeader transfers the leadership of every group to node i, and waits for the transfers.
+// SetLeader transfers the leadership of every group on node i to that node, and waits for the transfers.
 func (c *Cluster) SetLeader(i int) {
 	c.t.Helper()
 	for _, g := range c.Host(i).Node().Groups() {

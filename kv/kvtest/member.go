@@ -146,9 +146,8 @@ func (c *Cluster) Crash(i int) {
 	_ = m.host.Load().Stop() // It fails, as the disk has no power.
 }
 
-// Wipe crashes node i, if it is running, and gives it an empty disk. By default, the other nodes
-// refuse a wiped node when it restarts. To let it join the cluster again, set Node.Rejoin in
-// Options.Configure.
+// Wipe crashes node i, if it is running, and gives it an empty disk. After [Cluster.Restart], the
+// node rejoins the cluster.
 func (c *Cluster) Wipe(i int) {
 	c.Crash(i)
 	m := c.member(i)

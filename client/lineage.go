@@ -1,0 +1,186 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// This file binds a client to one cluster. A lineage is a cluster's ID, followed by those of its ancestors.
+
+const (
+	// Before its first request, a client gives its other endpoints twice the time of its first handshake to name
+	// their cluster, within these limits.
+	minCompareWait = 25 * time.Millisecond
+	maxCompareWait = 250 * time.Millisecond
+	// electionWait is how long a cluster may have no leader before its clients move to a successor.
+	electionWait = 3 * time.Second
+	electionPoll = 250 * time.Millisecond
+)
+
+// foreignError refuses a node of another cluster. Calls continue at other endpoints, unless it comes with
+// ErrWrongCluster.
+type foreignError struct{ text string }
+
+func (e *foreignError) Error() string { return e.text }
+
+// clusterOf returns the ID of a node's cluster, or "" if the node has none.
+func clusterOf(conn *rpc.Conn) string {
+	if lineage := conn.Welcome().Lineage; len(lineage) > 0 {
+		return lineage[0]
+	}
+	return ""
+}
+
+// mayUse reports whether a node is not known to be of another cluster.
+func (c *Client) mayUse(conn *rpc.Conn) bool {
+	own := c.lineage.Load()
+	return clusterOf(conn) == "" || own != nil && (*own)[0] == clusterOf(conn)
+}
+
+// admit decides whether the client may use a new connection. It may bind the client to the node's cluster.
+func (c *Client) admit(e *endpoint, conn *rpc.Conn, handshake time.Duration) error {
+	found := conn.Welcome().Lineage
+	for len(found) > 0 {
+		var err error
+		switch own := c.lineage.Load(); {
+		case own == nil:
+			err = c.bind(e, found, min(max(2*handshake, minCompareWait), maxCompareWait))
+		case (*own)[0] == found[0]:
+			if len(found) > len(*own) { // Options.ClusterID has no ancestors.
+				c.lineage.CompareAndSwap(own, &found)
+			}
+			return nil
+		case slices.Contains(found, (*own)[0]):
+			err = c.moveToSuccessor(e, own, found)
+		default:
+			err = c.refuse(e, *own, found[0])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// bind binds the client to its first cluster, unless a configured endpoint is of an unrelated one.
+func (c *Client) bind(e *endpoint, found []string, wait time.Duration) error {
+	c.binding <- struct{}{}
+	defer func() { <-c.binding }()
+	if c.lineage.Load() != nil {
+		return nil
+	}
+	conflict := c.findNode(c.known()[:c.configured], e, wait, func(_ context.Context, conn *rpc.Conn) bool {
+		other := conn.Welcome().Lineage
+		return len(other) > 0 && !slices.Contains(other, found[0]) && !slices.Contains(found, other[0])
+	})
+	if conflict != nil {
+		return fmt.Errorf("%w: %s is of cluster %q, but %s is of cluster %q; list the nodes of one cluster",
+			ErrWrongCluster, e.address, found[0], conflict.Address(), clusterOf(conflict))
+	}
+	c.lineage.Store(&found)
+	return nil
+}
+
+// moveToSuccessor leaves the client's cluster, unless that still has a leader. The successor may be a mere trial.
+func (c *Client) moveToSuccessor(e *endpoint, own *[]string, found []string) error {
+	serves := func(ctx context.Context, conn *rpc.Conn) bool {
+		return clusterOf(conn) == (*own)[0] && c.findsLeader(ctx, conn)
+	}
+	if c.findNode(c.known(), e, max(electionWait, c.opts.DialTimeout), serves) != nil {
+		return &foreignError{fmt.Sprintf("cluster %q was restored from %q, which still serves", found[0], (*own)[0])}
+	}
+	if c.lineage.CompareAndSwap(own, &found) {
+		for _, other := range c.known() {
+			other.closeForeign()
+		}
+	}
+	return nil
+}
+
+// findsLeader waits until a node knows a leader of the client's store, or else of the node's first group.
+func (c *Client) findsLeader(ctx context.Context, conn *rpc.Conn) bool {
+	for {
+		var status rpc.NodeStatus
+		err := conn.Call(ctx, "", rpc.VerbStatus, &rpc.Empty{}, &status)
+		if errors.As(err, new(*rpc.CallError)) {
+			return false
+		}
+		i := slices.IndexFunc(status.Groups, func(g model.GroupStatus) bool { return g.Name == c.opts.Group })
+		if len(status.Groups) > 0 && status.Groups[max(i, 0)].Leader != "" {
+			return true
+		}
+		if answer, ok := errors.AsType[*rpc.Error](err); ok && answer.Code == rpc.CodeDenied {
+			return true // A node denies a request only after it has asked a leader.
+		}
+		select {
+		case <-time.After(electionPoll):
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// refuse returns the error for a node of an ancestor or an unrelated cluster. It ends the call if the endpoint is a
+// configured one, and the client can't expect to find its cluster at another.
+func (c *Client) refuse(e *endpoint, own []string, found string) error {
+	err := &foreignError{fmt.Sprintf("expected cluster %q, found %q", own[0], found)}
+	ancestor := slices.Contains(own, found)
+	if ancestor {
+		err.text += ", which it has replaced"
+	}
+	if int(e.number) >= c.configured {
+		return err
+	}
+	known := c.known()
+	var answers atomic.Int64
+	usable := c.findNode(known, e, c.opts.DialTimeout, func(_ context.Context, conn *rpc.Conn) bool {
+		answers.Add(1)
+		return clusterOf(conn) == "" || slices.Contains(conn.Welcome().Lineage, own[0])
+	})
+	// An old member that comes back must not end the calls that wait for the successor to restart.
+	if usable != nil || ancestor && int(answers.Load()) < len(known)-1 {
+		return err
+	}
+	return fmt.Errorf("%w: %s: %w", ErrWrongCluster, e.address, err)
+}
+
+// findNode connects to all endpoints but one in parallel, and returns the first connection that matches within
+// the time, or nil. All connections are closed.
+func (c *Client) findNode(
+	endpoints []*endpoint, except *endpoint, wait time.Duration, matches func(context.Context, *rpc.Conn) bool,
+) *rpc.Conn {
+	ctx, cancel := context.WithTimeout(c.ctx, wait)
+	defer cancel()
+	var found atomic.Pointer[rpc.Conn]
+	var probes sync.WaitGroup
+	for _, e := range endpoints {
+		if e == except {
+			continue
+		}
+		probes.Go(func() {
+			conn, err := e.handshake(ctx)
+			if err != nil {
+				return
+			}
+			defer conn.Close()
+			if matches(ctx, conn) {
+				found.CompareAndSwap(nil, conn)
+				cancel()
+			}
+		})
+	}
+	c.loops.Go(func() { // Options.Dial may be slow to give up.
+		probes.Wait()
+		cancel()
+	})
+	<-ctx.Done()
+	return found.Load()
+}
