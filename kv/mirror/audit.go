@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -24,7 +25,8 @@ var errDiverged = errors.New("the store's keys differ from the mirror's, as afte
 // audit is the progress of comparing the mirror with the store. It is never modified.
 //
 // A restored store can use the same revisions for other changes, and a watch resumes on it without
-// an error. So only the data can show that the mirror is current. Each freshness check compares one
+// an error. Where the cluster's ID does not reveal that (see noteCluster), only the data can show
+// that the mirror is current. Each freshness check compares one
 // page, in rotation. That detects a restore from a file, which gives all keys new revisions. After
 // an outage, nothing is confirmed until all pages have been compared.
 type audit struct {
@@ -50,7 +52,28 @@ func (m *Mirror[K, V]) requireFullAudit() {
 	}
 }
 
-// isRefuted reports whether an audit has found that a snapshot's load differs from the store.
+// noteCluster refutes all that was loaded when a client moves to a restored or recovered cluster.
+func (m *Mirror[K, V]) noteCluster(id string) {
+	if last := m.cluster.Load(); last != nil && *last != id {
+		m.refute(m.lastLoad.Load())
+		m.refute(m.current.Load().refuted)
+	}
+	m.cluster.Store(&id)
+}
+
+// refute makes the follower replace a load, which may be nil.
+func (m *Mirror[K, V]) refute(load *atomic.Bool) {
+	if load == nil {
+		return
+	}
+	load.Store(true)
+	select {
+	case m.refutations <- struct{}{}:
+	default:
+	}
+}
+
+// isRefuted reports whether a snapshot's load is known to differ from the store.
 func (s *Snapshot[K, V]) isRefuted() bool { return s.refuted != nil && s.refuted.Load() }
 
 // confirm is Sync with an audit, and records that the mirror is current. Unless timeout is 0, it
@@ -108,11 +131,7 @@ func (m *Mirror[K, V]) auditPage(ctx context.Context, timeout time.Duration) (*S
 		return nil, err
 	}
 	if !agree(before, after, read, page) {
-		before.refuted.Store(true)
-		select {
-		case m.refutations <- struct{}{}:
-		default:
-		}
+		m.refute(before.refuted)
 		return before, nil
 	}
 	m.audit.CompareAndSwap(at, &audit{from: next, full: at.full && next != ""})

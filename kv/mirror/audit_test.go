@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/revisions"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -92,5 +93,28 @@ func TestChangesDuringAnAuditCauseNoReload(t *testing.T) {
 		}
 		require.NoError(t, m.Stale())
 		require.EqualValues(t, 1, p.pages.Load())
+	})
+}
+
+// restorable reports its cluster as a client does.
+type restorable struct{ replaceable }
+
+func (r *restorable) Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error) {
+	revisions.ReportCluster(ctx, fmt.Sprint("restored: ", r.replaced.Load()))
+	return r.replaceable.Range(ctx, opts)
+}
+
+func TestAMirrorReloadsAsSoonAsItsClusterIsAnother(t *testing.T) {
+	withCluster(t, 1, func(t *testing.T, f *fixture) {
+		restored := &fixture{kvtest.NewWith(t, 1, kvtest.Options{}), t, f.ctx}
+		f.do(put("m/a", "lost"))
+		restored.do(put("m/a", "instead"))
+		db := &restorable{replaceable{DB: f.Store(0), next: restored.Store(0)}}
+		m := f.mirror(db)
+		f.wait(m, 1)
+		db.replaced.Store(true)
+		s, err := m.Sync(f.ctx)
+		require.NoError(t, err)
+		restored.requireEqualsStore(s)
 	})
 }

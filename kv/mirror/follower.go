@@ -102,6 +102,8 @@ func (f *follower[K, V]) follow() error {
 }
 
 func (f *follower[K, V]) beginLoad() error {
+	f.refuted = new(atomic.Bool)
+	f.mirror.lastLoad.Store(f.refuted)
 	revision, err := f.mirror.storeRevision(f.mirror.life)
 	if err != nil {
 		return err
@@ -110,7 +112,6 @@ func (f *follower[K, V]) beginLoad() error {
 	from, to := model.RangeOptions{Prefix: opts.Prefix, From: opts.From, To: opts.To}.Bounds()
 	f.tree, f.applied, f.changed = newTree[K, V](), revision, true
 	f.deadlines = deadlines{}
-	f.refuted = new(atomic.Bool)
 	f.load = &load{more: true, next: model.RangeOptions{From: from, To: to, MaxBytes: pageBytes}}
 	return nil
 }
@@ -134,6 +135,9 @@ func (f *follower[K, V]) finishLoad(changes *feed) error {
 		if err != nil {
 			return err
 		}
+	}
+	if f.refuted.Load() {
+		return errDiverged
 	}
 	readAt := f.load.readAt
 	f.load, f.recent = nil, changeLog{}
@@ -196,6 +200,9 @@ func (f *follower[K, V]) receive(changes *feed, p *poller) error {
 		case batch := <-changes.batches:
 			if batch.err != nil {
 				return fmt.Errorf("watching the keys: %w", batch.err)
+			}
+			if f.refuted.Load() {
+				return errDiverged
 			}
 			if err := f.apply(batch.WatchBatch); err != nil {
 				return err

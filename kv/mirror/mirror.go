@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/revisions"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -82,6 +83,9 @@ type Mirror[K, V any] struct {
 	audit  atomic.Pointer[audit]
 	// refutations tells the follower that an audit has refuted a load.
 	refutations chan struct{}
+	// cluster is the ID of the cluster that was last asked, and lastLoad is Snapshot.refuted of the latest load.
+	cluster  atomic.Pointer[string]
+	lastLoad atomic.Pointer[atomic.Bool]
 }
 
 // New starts a mirror of raw keys and values. The mirror uses the store's full keys: it does not
@@ -102,7 +106,7 @@ func NewTyped[K, V any](ctx context.Context, db model.DB, opts Options, codec Co
 	m.refutations = make(chan struct{}, 1)
 	m.audit.Store(new(audit))
 	m.health.confirmed = now()
-	m.life, m.stop = context.WithCancelCause(ctx)
+	m.life, m.stop = context.WithCancelCause(revisions.WithClusterReports(ctx, m.noteCluster))
 	m.current.Store(&Snapshot[K, V]{replaced: make(chan struct{})})
 	err := opts.validate()
 	if codec.EncodeKey == nil || codec.Decode == nil {
@@ -210,7 +214,11 @@ func (m *Mirror[K, V]) Sync(ctx context.Context) (*Snapshot[K, V], error) {
 	if err != nil {
 		return nil, err
 	}
-	return m.Wait(ctx, revision)
+	s, err = m.Wait(ctx, revision)
+	if err == nil && s.isRefuted() {
+		return m.confirm(ctx, 0)
+	}
+	return s, err
 }
 
 // storeRevision reads the store's newest revision, linearizably.
@@ -222,7 +230,7 @@ func (m *Mirror[K, V]) storeRevision(ctx context.Context) (model.Revision, error
 // readNewest reads a range linearizably, and checks that the store's revision has not gone back.
 func (m *Mirror[K, V]) readNewest(ctx context.Context, read model.RangeOptions) (model.RangeResult, error) {
 	known := m.Revision()
-	page, err := m.db.Range(ctx, read)
+	page, err := m.db.Range(revisions.WithClusterReports(ctx, m.noteCluster), read)
 	if err != nil {
 		return model.RangeResult{}, fmt.Errorf("reading the store's revision: %w", err)
 	}
