@@ -7,6 +7,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -20,6 +22,9 @@ func checkConfig(dir string, c *config.Config, call *cli.Call) error {
 	if err := checkLimits(dir, *c); err != nil {
 		return err
 	}
+	if err := checkClusterID(dir, c); err != nil {
+		return err
+	}
 	warnings := identity.Warnings()
 	if err := checkCertificate(identity, c); err != nil && hasPeers(dir, c) {
 		return fmt.Errorf("peers or clients would refuse the node's certificate:\n%w", err)
@@ -31,6 +36,23 @@ func checkConfig(dir string, c *config.Config, call *cli.Call) error {
 		fmt.Fprintln(call.Err, "warning: "+warning)
 	}
 	return writeJSON(call.Out, c)
+}
+
+// checkClusterID refuses an expected ID that the directory contradicts.
+func checkClusterID(dir string, c *config.Config) error {
+	expected, err := identity.Parse(c.ClusterID)
+	if err != nil || expected.IsZero() {
+		return err
+	}
+	held, err := node.ReadIdentity(nil, dir)
+	if err != nil {
+		return nil // The directory is new, or the node itself reports what is wrong with it.
+	}
+	file, err := identity.Load(fs.OS, dir, held.Directory)
+	if err == nil && !file.ID.IsZero() && !file.Matches(expected) {
+		return fmt.Errorf("cluster_id: expected cluster %s, but %s belongs to cluster %s", expected, dir, file.ID)
+	}
+	return err
 }
 
 // checkLimits applies the library's own validation, which knows more limits than package config.

@@ -24,7 +24,7 @@ func hostOptions(dir string, c *config.Config, log *slog.Logger) (kv.HostOptions
 	foundsWithSeeds := len(c.Seeds) > 0 && len(c.Peers) == 0 && !c.Join
 	opts := kv.HostOptions{Engine: c.Engine, CacheBytes: c.Limits.CacheBytes, Node: node.Options{
 		Dir: dir, ID: node.NodeID(c.ID), Cluster: c.Cluster, Listen: c.Peer, Client: c.Self().Client,
-		TLS: identity, Logger: log,
+		TLS: identity, Logger: log, ClusterID: c.ClusterID, KeepDropped: time.Duration(c.KeepDropped),
 		Join: c.Joins() && !foundsWithSeeds, Seeds: c.Seeds, Replace: node.NodeID(c.Replace),
 		Rejoin: c.Rejoin, AllowJoin: c.AllowJoin,
 		TickInterval: time.Duration(c.Timings.Tick), HeartbeatInterval: time.Duration(c.Timings.Heartbeat),

@@ -25,8 +25,9 @@ after SIGHUP. Setting a numeric or duration flag to 0 is the same as omitting th
 file and exits; the file must not exist yet.
 
 The node's ID and the cluster's name cannot be changed after the first start. To form a new cluster,
-start all its initial members. Once they have all connected and accepted each other, the cluster
-needs only a majority of its voting members to run.
+start all its initial members with the same --seeds or --peers. From then on, the cluster needs only
+a majority of its voting members to run. With the same --seeds, a node that has lost its disk
+rejoins, and a new node joins if the members have --allow-join.
 
 The default client and admin ports can depend on the peer port; see "Default addresses" in
 docs/configuration.md.
@@ -41,6 +42,8 @@ func serverVerb() cli.Verb {
 		Long:  serverHelp,
 		Examples: [][2]string{
 			{"@ server --dir data --id n1", "run a single node on the default ports"},
+			{"@ server --dir data --id n1 --peer host-a:7412 --seeds host-a:7412,host-b:7412,host-c:7412 --allow-join",
+				"found, join or rejoin a cluster; only --id and --peer differ between the nodes"},
 			{"@ server --dir data/n1 --id n1 --peers n1=host-a:7412,n2=host-b:7412,n3=host-c:7412",
 				"run one of three nodes; clients connect to host-a:17412"},
 			{"@ server --dir data --id n0 --peers 'n0-127.0.0.1:40911;n1-127.0.0.1:40912;n2-127.0.0.1:40913'",

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -178,36 +177,30 @@ func TestPeersInDLedgersForm(t *testing.T) {
 	require.Regexp(t, `^\d+\tone\n\d+\ttwo\n$`, s.good("log", "tail", "--from", "1", "--count", "2"))
 }
 
-// TestAWipedNodeStaysOut: under its old name it may not vote again.
-func TestAWipedNodeStaysOut(t *testing.T) {
+// TestAWipedNodeRejoins: it takes the place of its lost directory as a new member.
+func TestAWipedNodeRejoins(t *testing.T) {
 	t.Parallel()
 	base, dir := freeBase(t), t.TempDir()
 	dev, _ := startDev(t, dir, base)
 	s := newSession(t, base, 3)
 	s.good("put", "k", "v")
+	m := &members{session: s}
+	lost := m.list("kv").Members[2].Directory
 	require.NoError(t, syscall.Kill(dev.pids(t)["n3"], syscall.SIGKILL))
 	dev.line(t, "n3 has ended")
-	for _, name := range []string{"NODE", "groups", "engines", "LOCK"} {
+	for _, name := range []string{"NODE", "groups", "engines", "LOCK", "CLUSTER", "catalog"} {
 		require.NoError(t, os.RemoveAll(filepath.Join(dir, "n3", name)))
 	}
 	wiped := start(t, "server", "--dir", filepath.Join(dir, "n3"))
 	wiped.line(t, "n3 pid=")
-	wiped.logged(t, "its directory was wiped or replaced")
-	var reason string
-	eventually(t, "the page and the log give both refusals as the reason", func() bool {
-		code, body := page(t, fmt.Sprintf("127.0.0.1:%d", base+33), "/readyz")
-		require.Equal(t, http.StatusServiceUnavailable, code)
-		require.Contains(t, body, "not every initial member has recognised it yet")
-		reason, _, _ = strings.Cut(body, "\n")
-		return strings.Count(reason, "its directory was wiped or replaced") == 2 &&
-			strings.Contains(wiped.errs.String(), strconv.Quote(reason))
+	eventually(t, "n3 is ready", func() bool {
+		s.good("status") // This is no split.
+		code, _ := page(t, fmt.Sprintf("127.0.0.1:%d", base+33), "/readyz")
+		return code == http.StatusOK
 	})
-	require.Contains(t, reason, "ledgerkv member replace n3 NEW=HOST:PORT")
-	require.Contains(t, s.good("status"), "n3: "+reason+"\n")
-	s.good("put", "k", "v2")
-	for _, n := range s.nodes() {
-		require.Equal(t, n.ID == "n3", strings.Contains(n.Groups[0].Problem, "recognise"), "%+v", n)
-	}
+	require.Equal(t, []string{"n1 voter", "n2 voter", "n3 voter"}, m.roles("kv"))
+	require.NotEqual(t, lost, m.list("kv").Members[2].Directory)
+	require.Equal(t, "v", s.good("get", "k", "--nearest", "--endpoints", fmt.Sprintf("127.0.0.1:%d", base+31)))
 }
 
 // TestDamage: the offline commands say where a ledger is damaged, and read what is left.

@@ -24,6 +24,10 @@ type Config struct {
 	// The cluster's permanent name. Nodes refuse peers with another cluster name. Default:
 	// `ledgerkv`.
 	Cluster string `json:"cluster"`
+	// The ID of the only cluster that the node may belong to, as `ledgerkv status` shows it. A cluster that was
+	// restored or recovered from that one counts, too. The node then never founds a cluster, even if all disks
+	// are lost. Default: any cluster with the right name.
+	ClusterID string `json:"cluster_id,omitempty"`
 	// The address to listen on for clients. Default: see [default addresses](#default-addresses).
 	Client string `json:"client"`
 	// The address to listen on for other nodes. Default: see [default addresses](#default-addresses).
@@ -60,15 +64,14 @@ type Config struct {
 	// Marks a new node that will be added to an existing cluster. Set `cluster` and `groups` as on
 	// the existing members; `peers` is not needed. Default: `false`.
 	Join bool `json:"join,omitempty"`
-	// The peer addresses of one or more existing members. A new node that is not listed in `peers` asks
-	// these members to add it to every group. You can leave `seeds` set once the node is a voter.
-	// Default: none.
+	// The peer addresses of some nodes, the same on every node. An empty node joins or rejoins their cluster.
+	// If all of them answer and are empty, they found one. Default: none.
 	Seeds []string `json:"seeds,omitempty"`
 	// The ID of a lost member that this node replaces when it joins through `seeds`. Default: none.
 	Replace string `json:"replace,omitempty"`
 	// Lets the node [rejoin the cluster under the same name](membership.md#rejoin-with-an-empty-disk)
-	// after it has lost its directory. Requires `seeds`, or other nodes in `peers`. You can leave
-	// `rejoin` set. Default: `false`.
+	// after it has lost its directory. A node that keeps its peer address does so without this setting.
+	// Requires `seeds`, or other nodes in `peers`. Default: `false`.
 	Rejoin bool `json:"rejoin,omitempty"`
 	// Lets new nodes join through `seeds` without a certificate from `cert node --join`. Set it on
 	// every member. Default: `false`.
@@ -76,10 +79,13 @@ type Config struct {
 	// The storage engine of this node's stores: `pebble` (on disk) or `btree` (in memory).
 	// Default: `pebble`.
 	Engine kv.EngineKind `json:"engine"`
-	// The cluster's groups, the same on every node. You can [add a group](membership.md#add-a-group). A
-	// node refuses to start if the list omits a group that exists in its data directory. Default: the
+	// The groups that every node has, besides those from `ledgerkv group create`. A node refuses to start
+	// if the list omits a group that it had before, unless that group was dropped. Default: the
 	// store `kv` with ID 1 and the log `log` with ID 2.
 	Groups []Group `json:"groups"`
+	// How long the node keeps the files of a group that was dropped or has moved to other nodes.
+	// Default: `"1h"`.
+	KeepDropped Duration `json:"keep_dropped,omitempty"`
 	// Raft's timers.
 	Timings Timings `json:"timings,omitzero"`
 	// The node's resource limits.

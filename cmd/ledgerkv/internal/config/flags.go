@@ -16,10 +16,10 @@ import (
 
 // Flags are the settings as flags. They override the file.
 type Flags struct {
-	seeds, replace                                                          string
+	seeds, replace, clusterID                                               string
 	join, rejoin, allowJoin, acceptPlain                                    boolValue
 	id, cluster, client, peer, admin, peers, clients, engine, groups, level string
-	tick, heartbeat, election, lease                                        time.Duration
+	tick, heartbeat, election, lease, keepDropped                           time.Duration
 	cacheBytes, memoryBudget, snapshotBytesPerSecond, imageBytesPerSecond   int64
 	tls                                                                     TLS
 	etcd                                                                    string
@@ -60,6 +60,10 @@ func (b *boolValue) apply(to *bool) {
 func (f *Flags) Define(flags *flag.FlagSet) {
 	flags.StringVar(&f.id, "id", "", "`ID` of this node (default n1)")
 	flags.StringVar(&f.cluster, "cluster", "", "`name` of the cluster (default ledgerkv)")
+	flags.StringVar(&f.clusterID, "cluster-id", "",
+		"`ID` of the only cluster that the node may belong to; the node then never founds one")
+	flags.DurationVar(&f.keepDropped, "keep-dropped", 0,
+		"how long to keep the files of a group that was dropped or has moved (default 1h)")
 	flags.StringVar(&f.client, "client", "",
 		"`host:port` to listen on for clients (default this node's address in --clients, if any;\n"+
 			"else the peer port + 10000 if --peers is set or a joining node sets --peer; else 127.0.0.1:7411)")
@@ -76,8 +80,8 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 			"(list this node too, unless it joins with --seeds)")
 	flags.Var(&f.join, "join", "start a new node that will be added to an existing cluster")
 	flags.StringVar(&f.seeds, "seeds", "",
-		"peer `addresses` of some members, as host:port,...; if this node is new and\n"+
-			"is not listed in --peers, it asks those members to add it to the cluster")
+		"peer `addresses` of some nodes, as host:port,..., the same on every node; an empty node\n"+
+			"joins or rejoins their cluster, and if all of them are empty, they found one")
 	flags.StringVar(&f.replace, "replace", "", "`ID` of a lost member that this node replaces; needs --seeds")
 	flags.Var(&f.rejoin, "rejoin", "if the data directory was lost, rejoin the cluster under the same ID")
 	flags.Var(&f.allowJoin, "allow-join", "accept new nodes that ask to join with --seeds")
@@ -125,7 +129,7 @@ var Names = []string{
 	"etcd-advertise", "etcd-explicit-auth", "etcd-tls12", "tls-crl", "etcd-max-txn-ops",
 	"etcd-max-request-bytes", "seeds", "replace", "rejoin", "allow-join", "snapshot-bytes-per-second",
 	"log-format", "slow-request", "audit-log", "archive", "archive-interval", "archive-snapshot-every",
-	"archive-keep", "archive-recipients",
+	"archive-keep", "archive-recipients", "cluster-id", "keep-dropped",
 }
 
 // Apply overrides a configuration with the flags that were set.
@@ -135,7 +139,7 @@ func (f *Flags) Apply(c *Config) error {
 		to   *string
 	}{
 		{f.id, &c.ID}, {f.cluster, &c.Cluster}, {f.client, &c.Client}, {f.peer, &c.Peer},
-		{f.admin, &c.Admin}, {f.etcd, &c.Etcd}, {f.level, &c.LogLevel},
+		{f.admin, &c.Admin}, {f.etcd, &c.Etcd}, {f.level, &c.LogLevel}, {f.clusterID, &c.ClusterID},
 	} {
 		if s.from != "" {
 			*s.to = s.from
@@ -154,7 +158,7 @@ func (f *Flags) Apply(c *Config) error {
 		to   *Duration
 	}{
 		{f.tick, &c.Timings.Tick}, {f.heartbeat, &c.Timings.Heartbeat}, {f.election, &c.Timings.Election},
-		{f.lease, &c.Timings.Lease},
+		{f.lease, &c.Timings.Lease}, {f.keepDropped, &c.KeepDropped},
 	} {
 		if d.from != 0 {
 			*d.to = Duration(d.from)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -58,6 +59,12 @@ func (c *Config) Validate() error {
 	}
 	if _, err := c.Level(); err != nil {
 		fault("log_level: expected debug, info, warn or error, found %s", text.Found(c.LogLevel))
+	}
+	if _, err := identity.Parse(c.ClusterID); err != nil {
+		fault("cluster_id: %w", err)
+	}
+	if c.KeepDropped < 0 {
+		fault("keep_dropped: expected no negative time, found %v", time.Duration(c.KeepDropped))
 	}
 	faults = append(faults, c.checkLogFormat())
 	if err := budget.Validate(c.Limits.MemoryBudget); err != nil {
