@@ -9,6 +9,8 @@ import (
 // Cluster is the state of a cluster as one node sees it.
 type Cluster struct {
 	Cluster string `json:"cluster"`
+	// ID is the ID of the reporting node's cluster, or empty if it has none yet.
+	ID string `json:"cluster_id,omitempty"`
 	// Node is the ID of the reporting node. Time is when that node last polled the other nodes.
 	Node string    `json:"node"`
 	Time time.Time `json:"time"`

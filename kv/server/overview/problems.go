@@ -15,7 +15,7 @@ const lowSpace = 0.1
 // reasonOf returns why a replica is not ready, or "". Older nodes report less detail.
 func reasonOf(g *model.GroupStatus) string {
 	reason := cmp.Or(g.Unready, g.Problem)
-	if reason == "" && g.Leader == "" {
+	if reason == "" && g.Leader == "" && g.Warning == "" { // A replica that is starting only warns.
 		reason = "knows no leader: there is no majority, or an election is under way"
 	}
 	return reason
@@ -33,6 +33,7 @@ func lowOnSpace(s *model.NodeStatus) bool {
 // addProblems lists the problems that need an operator's attention, the most severe first.
 func (c *Cluster) addProblems() {
 	c.Problems, c.merged = []Problem{}, map[[2]string]int{}
+	c.addSplit()
 	for i := range c.Nodes {
 		c.addUnresponsive(&c.Nodes[i])
 	}
@@ -48,6 +49,22 @@ func (c *Cluster) addProblems() {
 		}
 	}
 	slices.SortStableFunc(c.Problems, func(a, b Problem) int { return strings.Compare(a.Severity, b.Severity) })
+}
+
+// addSplit sets the cluster's ID, and adds a problem for the nodes that respond with another one.
+func (c *Cluster) addSplit() {
+	for i := range c.Nodes {
+		if n := &c.Nodes[i]; n.ID == c.Node && n.Status.Cluster != nil {
+			c.ID = n.Status.Cluster.ID
+		}
+	}
+	for i := range c.Nodes {
+		n := &c.Nodes[i]
+		if theirs := n.Status.Cluster; n.up() && theirs != nil && theirs.ID != "" && c.ID != "" && theirs.ID != c.ID {
+			c.add(SeverityProblem, n.ID, "", fmt.Sprintf(
+				"is in cluster %s, but %s is in cluster %s: the two share no data", theirs.ID, c.Node, c.ID))
+		}
+	}
 }
 
 // addUnresponsive adds the problem of a node that does not respond: why, and what to do.

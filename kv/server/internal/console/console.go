@@ -39,8 +39,8 @@ const (
 // Options are the settings of the console.
 type Options struct {
 	Service *service.Service
-	// Groups are the names of the node's groups, and Lookup is service.Options.Lookup.
-	Groups []string
+	// Groups returns the names of the node's current groups, and Lookup is service.Options.Lookup.
+	Groups func() []string
 	Lookup func(name string) service.Group
 	// Cluster and Node are the names to show.
 	Cluster, Node string
@@ -186,7 +186,7 @@ func read[T any](
 
 // chooseStore sets the group of a page about a store: the one in the query, or else the default.
 func (v *visit) chooseStore() {
-	for _, name := range v.c.Groups {
+	for _, name := range v.c.Groups() {
 		if v.c.Lookup(name).Store != nil {
 			v.Stores = append(v.Stores, name)
 		}

@@ -29,8 +29,9 @@ func (v *visit) logs() (any, error) {
 	from, r := v.number("from"), service.Request{Op: service.OpStatus}
 	return read(v, r, func(context.Context, *service.Request, service.Group) (*logList, error) {
 		l := &logList{}
-		for i := from; i < uint64(len(v.c.Groups)); i++ {
-			g := v.c.Lookup(v.c.Groups[i])
+		names := v.c.Groups()
+		for i := from; i < uint64(len(names)); i++ {
+			g := v.c.Lookup(names[i])
 			if !g.Log {
 				continue
 			}

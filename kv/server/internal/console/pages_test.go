@@ -237,3 +237,13 @@ func TestBadAddressesAreExplained(t *testing.T) {
 	}
 	require.Equal(t, http.StatusMethodNotAllowed, s.request("/console/keys", map[string][]string{}).Code)
 }
+
+func TestPagesFollowCreatedAndDroppedGroups(t *testing.T) {
+	s := newSite(t)
+	_, err := s.host.CreateGroup(t.Context(), model.NewGroup{Name: "events", Log: true})
+	require.NoError(t, err)
+	require.Contains(t, s.get(http.StatusOK, "/console/logs"), "events")
+	require.NoError(t, s.host.DropGroup(t.Context(), "events"))
+	require.NotContains(t, s.get(http.StatusOK, "/console/logs"), "events")
+	s.get(http.StatusNotFound, "/console/log?group=events")
+}
