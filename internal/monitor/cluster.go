@@ -25,6 +25,9 @@ func (m *Monitor) cluster() *node.Cluster {
 		return &node.Cluster{}
 	}
 	c := n.Cluster()
+	if c.ID == "" && c.Waiting != nil { // An empty node that a cluster calls is about to rejoin it.
+		c.Conflicts = nil
+	}
 	if c.ID == "" || c.Unavailable == nil { // A cluster without an ID has no catalog to lose.
 		m.catalogLost.Store(nil)
 	} else {
