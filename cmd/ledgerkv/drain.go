@@ -207,7 +207,11 @@ func voterRisks(self, group string, voters []string, nodes []client.NodeStatus) 
 	for _, id := range voters {
 		ready := func(n client.NodeStatus) bool {
 			replica := groupOn(&n, group)
-			return n.ID == id && n.Unready == "" && replica != nil && replica.Unready == "" && replica.Problem == ""
+			if n.ID != id || n.Unready != "" || replica == nil {
+				return false
+			}
+			leaderless := replica.Role != "" && replica.Leader == "" // Only a warning while the replica is starting.
+			return replica.Unready == "" && replica.Problem == "" && !leaderless
 		}
 		if id != self && !slices.ContainsFunc(nodes, ready) {
 			lacking = append(lacking, id)

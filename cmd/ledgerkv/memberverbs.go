@@ -15,8 +15,8 @@ import (
 // repeatable is part of the help of every verb that changes members.
 const repeatable = `
 
-The command changes all groups, one at a time, unless you select one with --group. If the command is
-interrupted, run it again to finish.`
+The command changes the whole cluster, unless you select one group with --group. A group with a fixed
+number of replicas keeps that number. If the command is interrupted, run it again to finish.`
 
 // checksMajority is part of the help of every verb that may change the voters.
 const checksMajority = `
@@ -45,7 +45,7 @@ this check.` + repeatable,
 			c.defineForce(flags)
 			voter := flags.Bool("voter", false,
 				"add the node as a voter immediately; writes may stall until it has caught up")
-			stays := flags.Bool("no-promote", false, "keep the node a learner; the node must run without --seeds")
+			stays := flags.Bool("no-promote", false, "keep the node a learner")
 			return func(ctx context.Context, call *cli.Call) error {
 				id, address, err := newNodeAt(call.Args[0])
 				if err != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -21,6 +22,8 @@ type nodeJSON struct {
 	Reachable bool   `json:"reachable"`
 	Error     string `json:"error,omitempty"`
 	model.NodeStatus
+	// foreign is set if the client has refused the node as one of another cluster.
+	foreign bool
 }
 
 func statusVerb() cli.Verb {
@@ -31,13 +34,17 @@ func statusVerb() cli.Verb {
 replica's role and its commit, applied and synced (flushed) indexes. It also shows the range of
 entries in the replica's log, the byte position of the log's end, and a checksum that covers all
 entries up to that end. To check that the replicas of an idle group agree, compare the columns LAST,
-POSITION and CHECKSUM. A member that is contacted but does not respond is listed as unreachable.`,
+POSITION and CHECKSUM. A member that is contacted but does not respond is listed as unreachable.
+
+The cluster's ID and any problems follow the table.`,
 		Examples: [][2]string{
 			{"@ status", "print a table"},
 			{"@ status -o json",
 				`prints {"nodes":[{"id","pid","reachable","client","peer","admin","groups":[{"name","role","term","leader",...}]}]}`},
 		},
-		Exits: map[int]string{cli.ExitFailed: "no node responds, or another error occurred"},
+		Exits: map[int]string{
+			cli.ExitFailed: "no node responds, nodes disagree about their cluster, or another error occurred",
+		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connection
 			var out format
@@ -46,16 +53,16 @@ POSITION and CHECKSUM. A member that is contacted but does not respond is listed
 			return func(ctx context.Context, call *cli.Call) error {
 				return conn.with(ctx, func(ctx context.Context, c *client.Client) error {
 					printed, err := askNodes(ctx, c, conn.group)
-					if err != nil {
+					if err != nil && len(nodesByCluster(printed)) < 2 { // Both sides of a split are printed.
 						return err
 					}
 					if !conn.named() { // of the default endpoints, keep only those in the cluster that was found
 						printed = slices.DeleteFunc(printed, func(n nodeJSON) bool { return n.ID == "" })
 					}
 					if out == asJSON {
-						return writeJSON(call.Out, map[string][]nodeJSON{"nodes": printed})
+						return errors.Join(writeJSON(call.Out, map[string][]nodeJSON{"nodes": printed}), splitOf(printed))
 					}
-					return printNodes(call.Out, printed)
+					return errors.Join(printNodes(call.Out, printed), splitOf(printed))
 				})
 			}
 		},
@@ -63,17 +70,17 @@ POSITION and CHECKSUM. A member that is contacted but does not respond is listed
 }
 
 // askNodes returns the nodes' status for printing, with one group or all. It fails if no node has
-// the named group.
+// the named group. After an error it still returns the nodes that were asked.
 func askNodes(ctx context.Context, c *client.Client, group string) ([]nodeJSON, error) {
 	answers, err := c.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
 	nodes := describeNodes(answers, group)
+	if err != nil {
+		return nodes, err
+	}
 	reachable := func(n nodeJSON) bool { return n.Reachable }
 	has := func(n nodeJSON) bool { return len(n.Groups) > 0 }
 	if group != "" && slices.ContainsFunc(nodes, reachable) && !slices.ContainsFunc(nodes, has) {
-		return nil, fmt.Errorf("%w: %q", client.ErrNoGroup, group)
+		return nodes, fmt.Errorf("%w: %q", client.ErrNoGroup, group)
 	}
 	return nodes, nil
 }
@@ -95,6 +102,7 @@ func describeNodes(nodes []client.NodeStatus, group string) []nodeJSON {
 		if !n.Reachable {
 			m := known[n.Endpoint]
 			j.ID, j.Client, j.Peer, j.Error = m.ID, n.Endpoint, m.Peer, n.Err.Error()
+			j.foreign = errors.Is(n.Err, client.ErrWrongCluster)
 		}
 		j.Groups = slices.DeleteFunc(append([]model.GroupStatus{}, j.Groups...), func(g model.GroupStatus) bool {
 			return group != "" && g.Name != group
@@ -108,7 +116,7 @@ func describeNodes(nodes []client.NodeStatus, group string) []nodeJSON {
 func printNodes(w io.Writer, nodes []nodeJSON) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "NODE\tPID\tCLIENT\tGROUP\tROLE\tTERM\tLEADER\tCOMMIT\tAPPLIED\tSYNCED\tFIRST\tLAST\tPOSITION\tCHECKSUM")
-	var problems []string
+	problems := clusterLines(nodes)
 	for _, n := range nodes {
 		if !n.Reachable {
 			fmt.Fprintf(t, "%s\t-\t%s\t-\tunreachable%s\n", orDash(n.ID), n.Client, strings.Repeat("\t-", 9))
@@ -157,7 +165,7 @@ func transferVerb() cli.Verb {
 command to one group. NODE must be a reachable voter that can catch up with the leader within one
 election timeout. A drained node (see "ledgerkv drain") declines to take over. If NODE's disk is
 full, the leader refuses the transfer as long as a majority of the voters is reachable and has disk
-space.`,
+space. Groups that are placed on other nodes are skipped.`,
 		Examples: [][2]string{
 			{"@ transfer --to n2", "make n2 the leader of all groups"},
 			{"@ transfer --to n2 --group log", "make n2 the leader of the group log"},
@@ -173,7 +181,7 @@ space.`,
 					return cli.Misuse("--to is required: the node that is to lead")
 				}
 				return conn.with(ctx, func(ctx context.Context, c *client.Client) error {
-					groups, err := conn.groups(ctx, c)
+					groups, err := conn.groupsOf(ctx, c, *to)
 					if err != nil {
 						return err
 					}
@@ -196,24 +204,4 @@ space.`,
 			}
 		},
 	}
-}
-
-// groupNames returns the names of the cluster's groups, in the order of their ids.
-func groupNames(ctx context.Context, c *client.Client) ([]string, error) {
-	nodes, err := c.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var groups []client.GroupStatus
-	for _, n := range nodes {
-		groups = append(groups, n.Groups...)
-	}
-	slices.SortFunc(groups, func(a, b client.GroupStatus) int { return cmp.Compare(a.ID, b.ID) })
-	var names []string
-	for _, g := range groups {
-		if !slices.Contains(names, g.Name) {
-			names = append(names, g.Name)
-		}
-	}
-	return names, nil
 }
