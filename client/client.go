@@ -47,8 +47,8 @@ type Client struct {
 	closed bool
 	// cluster is the name of the configured endpoints' cluster. Discovered endpoints must belong to it.
 	cluster atomic.Pointer[string]
-	// lineage is that of the cluster to which the client is bound, or nil. binding is held to set it first.
-	lineage atomic.Pointer[[]string]
+	// lineage is a welcome of the cluster to which the client is bound, or nil. binding is held to set it first.
+	lineage atomic.Pointer[rpc.Welcome]
 	binding chan struct{}
 	// storeID is the rpc.Target.ID of Options.Group.
 	storeID atomic.Pointer[atomic.Uint64]
@@ -68,7 +68,7 @@ func Open(opts Options) (*Client, error) {
 	c.configured = len(c.endpoints)
 	c.binding = make(chan struct{}, 1)
 	if opts.ClusterID != "" {
-		c.lineage.Store(&[]string{strings.ToLower(opts.ClusterID)})
+		c.lineage.Store(&rpc.Welcome{Lineage: []string{strings.ToLower(opts.ClusterID)}})
 	}
 	c.storeID.Store(new(atomic.Uint64))
 	c.implicit = once.NewImplicit(c)

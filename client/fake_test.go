@@ -125,10 +125,10 @@ func (n *fakeNode) of(lineage ...string) *fakeNode {
 	return n
 }
 
-func (n *fakeNode) currentLineage() []string {
+func (n *fakeNode) currentLineage() ([]string, uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.lineage
+	return n.lineage, 0
 }
 
 // count is the number of requests so far.

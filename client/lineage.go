@@ -39,29 +39,40 @@ func clusterOf(conn *rpc.Conn) string {
 	return ""
 }
 
+// replaces reports whether a node's cluster is a successor of the client's, or a later one of a common ancestor, as
+// when a backup is restored for the second time.
+func replaces(found, own *rpc.Welcome) bool {
+	shared := func(id string) bool { return slices.Contains(own.Lineage, id) }
+	if len(found.Lineage) == 0 || shared(found.Lineage[0]) {
+		return false
+	}
+	return slices.Contains(found.Lineage, own.Lineage[0]) ||
+		found.Timeline > own.Timeline && slices.ContainsFunc(found.Lineage, shared)
+}
+
 // mayUse reports whether a node is not known to be of another cluster.
 func (c *Client) mayUse(conn *rpc.Conn) bool {
 	own := c.lineage.Load()
-	return clusterOf(conn) == "" || own != nil && (*own)[0] == clusterOf(conn)
+	return clusterOf(conn) == "" || own != nil && own.Lineage[0] == clusterOf(conn)
 }
 
 // admit decides whether the client may use a new connection. It may bind the client to the node's cluster.
 func (c *Client) admit(e *endpoint, conn *rpc.Conn, handshake time.Duration) error {
-	found := conn.Welcome().Lineage
-	for len(found) > 0 {
+	found := new(conn.Welcome())
+	for len(found.Lineage) > 0 {
 		var err error
 		switch own := c.lineage.Load(); {
 		case own == nil:
 			err = c.bind(e, found, min(max(2*handshake, minCompareWait), maxCompareWait))
-		case (*own)[0] == found[0]:
-			if len(found) > len(*own) { // Options.ClusterID has no ancestors.
-				c.lineage.CompareAndSwap(own, &found)
+		case own.Lineage[0] == found.Lineage[0]:
+			if len(found.Lineage) > len(own.Lineage) { // Options.ClusterID has no ancestors.
+				c.lineage.CompareAndSwap(own, found)
 			}
 			return nil
-		case slices.Contains(found, (*own)[0]):
+		case replaces(found, own):
 			err = c.moveToSuccessor(e, own, found)
 		default:
-			err = c.refuse(e, *own, found[0])
+			err = c.refuse(e, own, found.Lineage[0])
 		}
 		if err != nil {
 			return err
@@ -71,7 +82,7 @@ func (c *Client) admit(e *endpoint, conn *rpc.Conn, handshake time.Duration) err
 }
 
 // bind binds the client to its first cluster, unless a configured endpoint is of an unrelated one.
-func (c *Client) bind(e *endpoint, found []string, wait time.Duration) error {
+func (c *Client) bind(e *endpoint, found *rpc.Welcome, wait time.Duration) error {
 	c.binding <- struct{}{}
 	defer func() { <-c.binding }()
 	if c.lineage.Load() != nil {
@@ -79,25 +90,26 @@ func (c *Client) bind(e *endpoint, found []string, wait time.Duration) error {
 	}
 	conflict := c.findNode(c.known()[:c.configured], e, wait, func(_ context.Context, conn *rpc.Conn) bool {
 		other := conn.Welcome().Lineage
-		return len(other) > 0 && !slices.Contains(other, found[0]) && !slices.Contains(found, other[0])
+		return len(other) > 0 && !slices.Contains(other, found.Lineage[0]) && !slices.Contains(found.Lineage, other[0])
 	})
 	if conflict != nil {
 		return fmt.Errorf("%w: %s is of cluster %q, but %s is of cluster %q; list the nodes of one cluster",
-			ErrWrongCluster, e.address, found[0], conflict.Address(), clusterOf(conflict))
+			ErrWrongCluster, e.address, found.Lineage[0], conflict.Address(), clusterOf(conflict))
 	}
-	c.lineage.Store(&found)
+	c.lineage.Store(found)
 	return nil
 }
 
 // moveToSuccessor leaves the client's cluster, unless that still has a leader. The successor may be a mere trial.
-func (c *Client) moveToSuccessor(e *endpoint, own *[]string, found []string) error {
+func (c *Client) moveToSuccessor(e *endpoint, own, found *rpc.Welcome) error {
 	serves := func(ctx context.Context, conn *rpc.Conn) bool {
-		return clusterOf(conn) == (*own)[0] && c.findsLeader(ctx, conn)
+		return clusterOf(conn) == own.Lineage[0] && c.findsLeader(ctx, conn)
 	}
 	if c.findNode(c.known(), e, max(electionWait, c.opts.DialTimeout), serves) != nil {
-		return &foreignError{fmt.Sprintf("cluster %q was restored from %q, which still serves", found[0], (*own)[0])}
+		return &foreignError{fmt.Sprintf("cluster %q is to replace %q, which still serves",
+			found.Lineage[0], own.Lineage[0])}
 	}
-	if c.lineage.CompareAndSwap(own, &found) {
+	if c.lineage.CompareAndSwap(own, found) {
 		for _, other := range c.known() {
 			other.closeForeign()
 		}
@@ -130,9 +142,9 @@ func (c *Client) findsLeader(ctx context.Context, conn *rpc.Conn) bool {
 
 // refuse returns the error for a node of an ancestor or an unrelated cluster. It ends the call if the endpoint is a
 // configured one, and the client can't expect to find its cluster at another.
-func (c *Client) refuse(e *endpoint, own []string, found string) error {
-	err := &foreignError{fmt.Sprintf("expected cluster %q, found %q", own[0], found)}
-	ancestor := slices.Contains(own, found)
+func (c *Client) refuse(e *endpoint, own *rpc.Welcome, found string) error {
+	err := &foreignError{fmt.Sprintf("expected cluster %q, found %q", own.Lineage[0], found)}
+	ancestor := slices.Contains(own.Lineage, found)
 	if ancestor {
 		err.text += ", which it has replaced"
 	}
@@ -143,7 +155,7 @@ func (c *Client) refuse(e *endpoint, own []string, found string) error {
 	var answers atomic.Int64
 	usable := c.findNode(known, e, c.opts.DialTimeout, func(_ context.Context, conn *rpc.Conn) bool {
 		answers.Add(1)
-		return clusterOf(conn) == "" || slices.Contains(conn.Welcome().Lineage, own[0])
+		return c.mayUse(conn) || replaces(new(conn.Welcome()), own)
 	})
 	// An old member that comes back must not end the calls that wait for the successor to restart.
 	if usable != nil || ancestor && int(answers.Load()) < len(known)-1 {

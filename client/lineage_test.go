@@ -141,3 +141,14 @@ func TestAWatchReportsItsNewClusterWhenItResumes(t *testing.T) {
 		require.Equal(t, []string{"a", "b"}, reported)
 	})
 }
+
+func TestAClientRefusesARestoreThatIsNotLaterThanItsOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := nodeOf(t, "second", "a")
+		c := newClient(t, nil, n)
+		require.NoError(t, putOnce(t, c))
+		n.of("first", "a").cut()
+		synctest.Wait()
+		require.ErrorIs(t, putOnce(t, c), client.ErrWrongCluster)
+	})
+}

@@ -14,11 +14,11 @@ import (
 )
 
 // lineage is rpc.ServerOptions.Lineage.
-func (s *Server) lineage() []string {
+func (s *Server) lineage() (ids []string, timeline uint64) {
 	if n := s.node.Load(); n != nil {
-		return n.Lineage()
+		return n.Lineage(), uint64(n.Timeline())
 	}
-	return nil
+	return nil, 0
 }
 
 // serveCluster serves the requests about the whole cluster.

@@ -18,6 +18,7 @@ func (w *Welcome) fields(c *codec) {
 	c.string(&w.Node)
 	c.string(&w.Refused)
 	c.strings(&w.Lineage)
+	number(c, &w.Timeline)
 }
 
 func (h *requestHead) fields(c *codec) {

@@ -56,6 +56,8 @@ type Welcome struct {
 	Refused string
 	// Lineage is the cluster's ID and those of its ancestors. It is empty if the node has no cluster ID.
 	Lineage []string
+	// Timeline orders the clusters that have a common ancestor; see node.Node.Timeline.
+	Timeline uint64
 }
 
 type requestHead struct {

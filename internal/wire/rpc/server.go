@@ -30,8 +30,8 @@ type ServerOptions struct {
 	// Cluster and Node are sent to clients in the handshake. Clients of another cluster are refused.
 	Cluster string
 	Node    string
-	// Lineage returns Welcome.Lineage. It must not block. May be nil.
-	Lineage func() []string
+	// Lineage returns Welcome.Lineage and Welcome.Timeline. It must not block. May be nil.
+	Lineage func() ([]string, uint64)
 	// Handler is required.
 	Handler Handler
 	// Answered is called once for each request, with the code that the client gets, even if the

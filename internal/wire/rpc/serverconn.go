@@ -120,7 +120,7 @@ func (c *serverConn) handshake() error {
 	c.process = h.Process.clipped()
 	w := answerHello(h, c.server.opts.Cluster, c.server.opts.Node)
 	if lineage := c.server.opts.Lineage; lineage != nil {
-		w.Lineage = lineage()
+		w.Lineage, w.Timeline = lineage()
 		c.owesLineage = h.ChecksLineage && len(w.Lineage) == 0
 	}
 	if w.Refused == "" && c.overLimit {

@@ -21,7 +21,10 @@ func (c *Call) ServedBy(group uint64) {
 // CheckLineage fails, and makes the client connect again, if the node has got its cluster ID after the handshake.
 // An empty node may have founded another cluster than the client's. Call it last before serving a request.
 func (c *Call) CheckLineage() error {
-	if !c.conn.owesLineage || len(c.conn.server.opts.Lineage()) == 0 {
+	if !c.conn.owesLineage {
+		return nil
+	}
+	if lineage, _ := c.conn.server.opts.Lineage(); len(lineage) == 0 {
 		return nil
 	}
 	c.conn.drain()

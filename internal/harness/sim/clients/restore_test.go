@@ -36,6 +36,8 @@ type restorable struct {
 	// logs has the records of each group at the last backup, and bases what they follow.
 	logs  map[node.HeldGroup][][]byte
 	bases map[node.HeldGroup]raft.Base
+	// lineage is the cluster's at that time.
+	lineage []string
 	// restores counts the restores, and restored those that have a directory.
 	restores, restored int
 }
@@ -53,6 +55,7 @@ func withRestorable(t *testing.T, test func(ctx context.Context, c *restorable))
 }
 
 func (c *restorable) backUp() {
+	c.lineage = c.Host(0).Node().Lineage()
 	c.logs, c.bases = map[node.HeldGroup][][]byte{}, map[node.HeldGroup]raft.Base{}
 	for id, name := range map[node.GroupID]string{1: "kv", 2: "log"} {
 		log := c.Host(0).Node().Group(name).Ledger()
@@ -87,6 +90,7 @@ func (c *restorable) configure(_ int, opts *kv.HostOptions) {
 	}
 	c.restored = c.restores
 	restore := node.RestoreOptions{Dir: o.Dir, ID: o.ID, Cluster: o.Cluster, FS: o.FS, Clock: o.Clock,
+		Lineage: c.lineage,
 		Begin: func(_ node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
 			floor, err := revisions.Floor(now, written, 0, 0)
 			return node.FirstCommand{Format: kvmachine.FormatRaise, Body: kvmachine.AppendRaise(nil, floor)}, err
