@@ -63,8 +63,12 @@ var (
 	ErrEmpty = errors.New("archive: there is no backup at this location")
 	// ErrOtherCluster means that the archive's backups don't match the cluster that is being backed
 	// up. For example, they are backups of a different cluster. The error also occurs if you back
-	// up an old cluster after its restored or recovered replacement has written to the archive.
+	// up an old cluster after its restored or recovered replacement has taken over the archive, and
+	// if you back up that replacement before it has done so; see BackupOptions.TakeOver.
 	ErrOtherCluster = errors.New("archive: it holds the backups of another cluster")
+	// ErrNotHeld, as a GroupState.Err, means that another node has to back up the group. Even a first backup
+	// then records the other groups, so that several nodes can complete it together.
+	ErrNotHeld = errors.New("archive: the group is on other nodes; back it up there, or through a client")
 	// ErrOutOfRange means that the archive does not cover the requested time or revision.
 	ErrOutOfRange = errors.New("archive: no backup covers that point")
 	// ErrEncrypted means that the archive is encrypted, and a required option is not set. Reading

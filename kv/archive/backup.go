@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,11 @@ type BackupOptions struct {
 	// confirm that the data is up to date; see Cluster.Unconfirmed. A backup of such data is always
 	// a full backup. By default, Backup rejects such data with ErrNoMajority.
 	AllowUnconfirmed bool
+	// TakeOver makes a restored or recovered cluster the archive's owner. The earlier backups are kept, and
+	// the former owner's backups fail from then on, unless it takes the archive back in the same way. TakeOver
+	// also confirms the owner of an archive without a cluster ID whose logs no longer overlap the cluster's.
+	// A cluster that is known to be unrelated is still refused, and a rehearsal can take only an empty archive.
+	TakeOver bool
 }
 
 // Result describes the backup that a call of [Archive.Backup] made.
@@ -71,7 +77,7 @@ const maxRun = 24 * time.Hour
 // cluster includes all groups or none. A backup taken without a quorum (see
 // BackupOptions.AllowUnconfirmed) also includes all groups or none. No group is backed up if ctx
 // ends before the logs are copied, or if the archive holds the backups of another cluster
-// ([ErrOtherCluster]).
+// ([ErrOtherCluster]). A group that fails with [ErrNotHeld] never keeps the others from being recorded.
 func (a *Archive) Backup(ctx context.Context, source Source, opts BackupOptions) (Result, error) {
 	b := &backup{Archive: a, BackupOptions: opts, source: source, meter: a.newMeter(0)}
 	result, due, err := b.update(ctx, nil)
@@ -92,6 +98,18 @@ type backup struct {
 	meter  *meter
 	// timeline is the source's at the last update.
 	timeline uint64
+}
+
+// withoutNotHeld removes the errors that each update of a call would repeat.
+func withoutNotHeld(err error) (rest error) {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok && errors.Is(err, ErrNotHeld) {
+		for _, err := range joined.Unwrap() {
+			rest = errors.Join(rest, withoutNotHeld(err))
+		}
+	} else if !errors.Is(err, ErrNotHeld) {
+		rest = err
+	}
+	return rest
 }
 
 // update brings the logs up to date, and adds a copied snapshot if there is one. It returns the groups
@@ -127,6 +145,7 @@ func (b *backup) addSnapshot(ctx context.Context, g Group, result *Result) error
 				result.Groups[i] = now
 			}
 		}
+		err = withoutNotHeld(err)
 		if err == nil {
 			result.Time = next.Time
 		}
@@ -177,11 +196,17 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 	if r.timeline = cluster.Timeline; r.copied != nil && r.copied.timeline != r.timeline {
 		return Result{}, errors.New("archive: the cluster was restored or recovered during the backup")
 	}
-	s, err := l.seriesFor(cluster)
+	if len(cluster.Groups) == 0 {
+		return Result{}, errors.New("archive: the cluster has no groups")
+	}
+	if err := r.checkOwner(ctx, l.manifest, cluster); err != nil {
+		return Result{}, err
+	}
+	base, err := l.clone()
 	if err != nil {
 		return Result{}, err
 	}
-	groups, failed := r.copyGroups(ctx, s, cluster.Groups)
+	groups, failed := r.copyGroups(ctx, l.seriesFor(cluster), cluster)
 	if len(groups) == 0 {
 		return Result{}, failed
 	}
@@ -193,7 +218,12 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 		return Result{}, fmt.Errorf("archive: the backup took more than %v, and is discarded", maxRun)
 	}
 	l.Cluster, l.Encrypted = cluster.Name, r.opts.Encrypt != nil
-	if r.concurrent, err = r.commit(ctx, l, r.writer.run); err != nil {
+	if failed != nil && !cluster.Unconfirmed { // Other nodes may copy the other groups.
+		r.concurrent, err = r.commitShared(ctx, base, l)
+	} else {
+		r.concurrent, err = r.commit(ctx, l, r.writer.run)
+	}
+	if err != nil {
 		return Result{}, errors.Join(failed, err)
 	}
 	result := Result{Time: r.writer.started, Unconfirmed: cluster.Unconfirmed, Groups: groups}
@@ -203,47 +233,44 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 	return result, failed
 }
 
-// seriesFor returns the series that a cluster continues, and adds it if necessary.
-func (m *manifest) seriesFor(c Cluster) (*series, error) {
-	switch {
-	case len(c.Groups) == 0:
-		return nil, errors.New("archive: the cluster has no groups")
-	case len(m.Series) > 0 && m.Cluster != c.Name:
-		return nil, fmt.Errorf("%w: its name is %q, not %q; choose another destination",
-			ErrOtherCluster, m.Cluster, c.Name)
-	case len(m.Series) > 0 && last(m.Series).Timeline > c.Timeline:
-		return nil, fmt.Errorf("%w: that cluster was restored or recovered after this one; choose another destination",
-			ErrOtherCluster)
+// seriesFor makes a cluster the owner, and returns the series that it continues.
+func (m *manifest) seriesFor(c Cluster) *series {
+	for _, s := range m.Series {
+		s.Abandoned = s.Timeline > c.Timeline || s.Abandoned && s.Timeline != c.Timeline
 	}
+	s := m.confirmed(c.Timeline)
 	// The entries of an unconfirmed backup may be replaced later, so no other run builds on it.
-	i := slices.IndexFunc(m.Series, func(s *series) bool { return s.Timeline == c.Timeline && !s.Unconfirmed })
-	if i >= 0 && !c.Unconfirmed {
-		return m.Series[i], nil
+	if s == nil || c.Unconfirmed {
+		s = &series{Timeline: c.Timeline, Unconfirmed: c.Unconfirmed, Lineage: m.lineage(c.Timeline)}
+		m.Series = append(m.Series, s)
 	}
-	m.Series = append(m.Series, &series{Timeline: c.Timeline, Unconfirmed: c.Unconfirmed})
-	return last(m.Series), nil
+	if len(c.Lineage) > 0 {
+		s.Lineage = c.Lineage
+	}
+	return s
 }
 
 // copyGroups returns no results if the series must not be recorded.
-func (r *run) copyGroups(ctx context.Context, s *series, groups []GroupState) (results []GroupResult, failed error) {
+func (r *run) copyGroups(ctx context.Context, s *series, c Cluster) (results []GroupResult, failed error) {
 	first := len(s.Groups) == 0
-	for _, g := range s.Groups {
-		g.Omitted = !slices.ContainsFunc(groups, func(state GroupState) bool { return state.Name == g.Name })
-	}
-	for _, state := range groups {
+	for _, state := range c.Groups {
 		r.meter.Group = state.Name
 		result, err := r.copyGroup(ctx, s, state)
 		if err == nil {
+			g := s.group(state.ID)
+			g.Writer = cmp.Or(c.Writer, g.Writer)
+			g.Placement = cmp.Or(state.Placement, g.Placement)
 			results = append(results, result)
 			continue
 		}
 		failed = errors.Join(failed, fmt.Errorf("group %q: %w", state.Name, err))
-		if first || ctx.Err() != nil || errors.Is(err, ErrOtherCluster) {
+		if first && !errors.Is(err, ErrNotHeld) || ctx.Err() != nil || errors.Is(err, ErrOtherCluster) {
 			return nil, failed
 		}
 	}
-	if failed == nil {
-		s.Until = max(s.Until, r.writer.started.UnixNano())
+	s.noteGroups(c, r.writer.started.UnixNano())
+	if s.Unconfirmed { // No later run completes it.
+		s.Until = r.writer.started.UnixNano()
 	}
 	return results, failed
 }

@@ -35,9 +35,9 @@ func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (resul
 	if state.SegmentSize == 0 {
 		return result, errors.New("the source did not name its segment size")
 	}
-	g, known := s.group(state.Name), true
+	g, known := s.group(state.ID), true
 	if g == nil {
-		g, known = &groupHistory{Group: state.Group, AbsentAt: s.Until}, false
+		g, known = &groupHistory{Group: state.Group, AbsentAt: s.absentAt(state, r.writer.started)}, false
 	} else if g.Group != state.Group {
 		return result, fmt.Errorf("%w: the group is %+v in the archive and %+v in this cluster",
 			ErrOtherCluster, g.Group, state.Group)
@@ -51,7 +51,12 @@ func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (resul
 		}
 	}
 	if result.Full = result.Full || result.Gap; result.Full {
-		c, err := r.newChain(ctx, state)
+		open := r.source.Snapshot
+		// Beginning as early as possible keeps the time since a group's creation restorable.
+		if source, ok := r.source.(retainingSource); ok && !known && state.Placement != nil && s.Until != 0 {
+			open = source.OldestSnapshot
+		}
+		c, err := r.newChain(ctx, state, open)
 		if err != nil {
 			return result, err
 		}
@@ -69,8 +74,7 @@ func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (resul
 
 func (r *run) extendChain(ctx context.Context, c *chain, state GroupState) error {
 	if state.Commit < c.End.Index {
-		return fmt.Errorf("%w: its log has reached entry %d, and this cluster's only %d; choose another destination",
-			ErrOtherCluster, c.End.Index, state.Commit)
+		return shorterLog(c.End.Index, state.Commit)
 	}
 	if err := r.copyLog(ctx, c, state, state.Commit, state.Revision); err != nil {
 		return err
@@ -94,17 +98,25 @@ func (r *run) snapshotDue(c *chain) bool {
 	return grown >= max(previous.Bytes, snapshotAfterBytes) && (age >= snapshotPause || grown >= snapshotAnyTimeBytes)
 }
 
-func (r *run) newChain(ctx context.Context, state GroupState) (c *chain, err error) {
+// retainingSource is a Source that can also provide the earliest state that its log continues.
+type retainingSource interface {
+	OldestSnapshot(ctx context.Context, group string) (*Snapshot, error)
+}
+
+type snapshotFunc func(ctx context.Context, group string) (*Snapshot, error)
+
+func (r *run) newChain(ctx context.Context, state GroupState, open snapshotFunc) (c *chain, err error) {
 	for range maxAttempts {
-		if c, err = r.copyChain(ctx, state); !trimmed(err) {
+		if c, err = r.copyChain(ctx, state, open); !trimmed(err) {
 			return c, err
 		}
+		open = r.source.Snapshot
 	}
 	return nil, fmt.Errorf("the log is trimmed faster than it can be copied: %w", err)
 }
 
-func (r *run) copyChain(ctx context.Context, state GroupState) (*chain, error) {
-	s, err := r.source.Snapshot(ctx, state.Name)
+func (r *run) copyChain(ctx context.Context, state GroupState, open snapshotFunc) (*chain, error) {
+	s, err := open(ctx, state.Name)
 	if err != nil {
 		return nil, fmt.Errorf("taking a snapshot: %w", err)
 	}
@@ -126,7 +138,7 @@ func (r *run) copyChain(ctx context.Context, state GroupState) (*chain, error) {
 func (r *run) copyLog(ctx context.Context, c *chain, state GroupState, until raft.Index, revision int64) error {
 	var pack []byte
 	for end := c.End; end.Index < until; {
-		records, err := r.fetch(ctx, state.Group, end)
+		records, err := fetch(ctx, r.source, state.Group, end, min(requestBytes, r.partBytes))
 		if err != nil {
 			return err
 		}
@@ -145,8 +157,8 @@ func (r *run) copyLog(ctx context.Context, c *chain, state GroupState, until raf
 }
 
 // fetch returns at least one verified record.
-func (r *run) fetch(ctx context.Context, g Group, after tip) (records []ledger.Record, err error) {
-	raw, err := r.source.Records(ctx, g.Name, after.id(), min(requestBytes, r.partBytes))
+func fetch(ctx context.Context, source Source, g Group, after tip, maxBytes int) (records []ledger.Record, err error) {
+	raw, err := source.Records(ctx, g.Name, after.id(), maxBytes)
 	if err == nil {
 		records, _, err = ledger.VerifyCopy(after.ledger(), raw, g.SegmentSize)
 	}

@@ -137,6 +137,8 @@ func TestAGroupThatWasAddedLater(t *testing.T) {
 func TestAnotherClusterIsRefused(t *testing.T) {
 	for name, change := range map[string]func(f *fixture){
 		"name":           func(f *fixture) { f.cluster.Name = "other" },
+		"ID":             func(f *fixture) { f.cluster.Lineage = []string{"b"} },
+		"later timeline": func(f *fixture) { f.cluster.Timeline = 8 },
 		"older timeline": func(f *fixture) { f.cluster.Timeline = 0 },
 		"settings":       func(f *fixture) { f.log.SegmentSize /= 2 },
 		"shorter log":    func(f *fixture) { f.log.records = f.log.records[:3] },
@@ -176,7 +178,7 @@ func TestTimelinesAndUnconfirmedBackupsStayApart(t *testing.T) {
 		// A restore to entry 5 begins a timeline.
 		f.cluster.Timeline, f.store.records, f.log.records = 9, f.store.records[:5], f.log.records[:5]
 		f.write(3)
-		require.True(t, f.backup(BackupOptions{}).Groups[0].Full)
+		require.True(t, f.backup(BackupOptions{TakeOver: true}).Groups[0].Full)
 		f.requireLatest(8)
 		catalog, err := f.Open(t.Context())
 		require.NoError(t, err)
@@ -195,7 +197,7 @@ func TestATimeSelectsTheTimelineThatWasRunning(t *testing.T) {
 		time.Sleep(time.Minute)
 		f.cluster.Timeline, f.log.records = uint64(time.Now().UnixMicro()), f.log.records[:2]
 		f.write(1)
-		restored := f.backup(BackupOptions{}).Time
+		restored := f.backup(BackupOptions{TakeOver: true}).Time
 		catalog, err := f.Open(t.Context())
 		require.NoError(t, err)
 		for at, want := range map[time.Time]int{old: 0, old.Add(time.Second): 1, restored: 1, {}: 1} {

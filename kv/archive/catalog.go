@@ -15,9 +15,13 @@ import (
 type Catalog struct {
 	Cluster   string `json:"cluster"`
 	Encrypted bool   `json:"encrypted"`
+	// Lineage is the ID of the cluster that owns the archive, followed by those of its ancestors. It is nil
+	// if the owner had no ID at its last backup.
+	Lineage []string `json:"lineage,omitempty"`
 	// Bytes is the size of the snapshots and logs.
 	Bytes int64 `json:"bytes"`
 	// Series has at least one element, and is ordered by Series.Timeline and then by Series.Until.
+	// The last one is the owner's: if that has taken the archive back, the later timelines come first.
 	Series []*Series `json:"series"`
 }
 
@@ -29,9 +33,13 @@ type Series struct {
 	// Unconfirmed means that the backup was taken without a majority of the voters confirming that
 	// the data was up to date; see Cluster.Unconfirmed.
 	Unconfirmed bool `json:"unconfirmed"`
-	// Until is the time of the last backup that included all groups.
+	// Until is the time of the last backup that included all groups, or zero if there was none yet.
 	Until  time.Time     `json:"until"`
 	Groups []GroupRanges `json:"groups"`
+	// Lineage is that of the timeline's cluster, or nil if it had no ID.
+	Lineage []string `json:"lineage,omitempty"`
+	// Missing names the cluster's groups that have no backup in this series.
+	Missing []string `json:"missing,omitempty"`
 
 	archive *Archive
 	stored  *series
@@ -43,6 +51,13 @@ type GroupRanges struct {
 	// Ranges is sorted oldest first, and is never empty. The archive may lack the log entries
 	// between two ranges.
 	Ranges []Range `json:"ranges"`
+	// Placement is nil unless the group was created at run time.
+	Placement *Placement `json:"placement,omitempty"`
+	// Dropped is when a backup first found the group dropped, or zero. A restore to an earlier time includes
+	// the group. A later group may have the same name.
+	Dropped time.Time `json:"dropped,omitzero"`
+	// Writer is the node that has last archived the group continuously, or empty.
+	Writer string `json:"writer,omitempty"`
 }
 
 // Range is an interval of a group's history. The group can be restored to any time in that
@@ -79,8 +94,13 @@ func (a *Archive) catalogOf(m *manifest) *Catalog {
 	catalog := &Catalog{Cluster: m.Cluster, Encrypted: m.Encrypted}
 	for _, s := range m.ordered() {
 		out := &Series{Timeline: s.Timeline, Unconfirmed: s.Unconfirmed, Until: timeOf(s.Until), archive: a, stored: s}
+		out.Lineage = m.lineage(s.Timeline)
+		catalog.Lineage = out.Lineage
+		for _, g := range s.Missing {
+			out.Missing = append(out.Missing, g.Name)
+		}
 		for _, g := range s.Groups {
-			group := GroupRanges{Group: g.Group}
+			group := GroupRanges{Group: g.Group, Placement: g.Placement, Dropped: timeOf(g.DroppedAt), Writer: g.Writer}
 			for _, c := range g.Chains {
 				group.Ranges = append(group.Ranges, c.describe(g.Kind))
 				catalog.Bytes += last(group.Ranges).Bytes
@@ -123,6 +143,9 @@ type Target struct {
 	// Revision selects a revision of a store. If Revision is set, Group must name that store, and
 	// Time must be zero.
 	Revision int64
+	// GroupID selects one of several groups that have had the name Group. By default, that is the one that
+	// existed at Time, or else the latest.
+	GroupID raft.GroupID
 }
 
 func (t Target) String() string {
@@ -167,21 +190,24 @@ type location struct {
 }
 
 func (s *series) locate(t Target) (found []location, err error) {
-	switch g := s.group(t.Group); {
+	named := s.named(t)
+	switch {
 	case t.Revision != 0 && !t.Time.IsZero():
 		return nil, errors.New("a target has either a time or a revision")
-	case t.Group != "" && g == nil:
+	case t.Group != "" && named == nil:
 		return nil, fmt.Errorf("there is no group %q", t.Group)
-	case t.Revision != 0 && (g == nil || g.Kind != Store):
+	case t.Group == "" && !t.Time.IsZero() && t.Time.Before(timeOf(s.From)):
+		return nil, fmt.Errorf("a group that existed until %s was pruned", timeOf(s.From).Format(time.RFC3339Nano))
+	case t.Revision != 0 && (named == nil || named.Kind != Store):
 		return nil, errors.New("a revision needs the name of a store")
 	}
 	for _, g := range s.Groups {
-		absent := g.AbsentAt != 0 && !t.Time.IsZero() && !t.Time.After(timeOf(g.AbsentAt))
-		if t.Group != g.Name && (t.Group != "" || absent) {
+		if g != named && (t.Group != "" || !g.existsAt(t.Time)) {
 			continue
 		}
 		at := t
-		if g.Omitted && t.Time.After(timeOf(last(g.Chains).Until)) && !t.Time.After(timeOf(s.Until)) {
+		ended := g.Omitted && !t.Time.After(timeOf(s.Until)) || t.Time.Before(timeOf(g.DroppedAt))
+		if ended && t.Time.After(timeOf(g.until())) {
 			at.Time = time.Time{} // it keeps its last state
 		}
 		l, ok := g.locate(at)
@@ -189,6 +215,9 @@ func (s *series) locate(t Target) (found []location, err error) {
 			return nil, fmt.Errorf("group %q has %s", g.Name, g.describeRanges(t.Revision != 0))
 		}
 		found = append(found, l)
+	}
+	if len(found) == 0 {
+		return nil, errors.New("no group existed then")
 	}
 	return found, nil
 }

@@ -27,6 +27,8 @@ const (
 	latestFile  = "latest"
 	magicPrefix = "ledgerkv archive "
 	magic       = magicPrefix + "1\n"
+	// magic2 keeps older releases from a manifest that they would misread.
+	magic2 = magicPrefix + "2\n"
 )
 
 var manifestName = regexp.MustCompile(`^manifests/[0-9a-f]{16}-[0-9a-f]{16}-[0-9a-f]{16}-[0-9a-f]{8}$`)
@@ -35,12 +37,22 @@ func (m *manifest) name() string {
 	return fmt.Sprintf("%s/%016x-%016x-%s", manifestDir, m.Generation, m.Sequence, m.Run)
 }
 
+func (m *manifest) magic() string {
+	managed := func(g *groupHistory) bool { return g.Placement != nil || g.DroppedAt != 0 }
+	for _, s := range m.Series {
+		if s.Abandoned || s.Until == 0 || slices.ContainsFunc(s.Groups, managed) {
+			return magic2
+		}
+	}
+	return magic
+}
+
 func encodeManifest(m *manifest) ([]byte, error) {
 	body, err := json.Marshal(m)
 	if err != nil {
 		return nil, err
 	}
-	data := append(append([]byte(magic), body...), '\n')
+	data := append(append([]byte(m.magic()), body...), '\n')
 	if len(data) > MaxFileBytes/2 {
 		return nil, fmt.Errorf("archive: the manifest has grown to %d bytes; prune the archive", len(data))
 	}
@@ -55,6 +67,9 @@ func decodeManifest(data []byte) (*manifest, error) {
 		return nil, errChecksum
 	}
 	body, ok := bytes.CutPrefix(data[:end], []byte(magic))
+	if !ok {
+		body, ok = bytes.CutPrefix(data[:end], []byte(magic2))
+	}
 	if !ok {
 		return nil, errNewerFormat
 	}
@@ -192,6 +207,14 @@ func (a *Archive) commit(ctx context.Context, l *loaded, run string) (rivals []s
 // this one's own is now current, as the other may have reported success.
 func (a *Archive) loadConcurrent(ctx context.Context, own *manifest, rivals []string) (loaded, error) {
 	m, err := a.readManifest(ctx, last(rivals))
+	for i := 0; err == nil && i < len(rivals)-1; i++ {
+		var other *manifest
+		if other, err = a.readManifest(ctx, rivals[i]); err == nil {
+			m.absorb(other)
+		} else if isDamage(err) { // A later run has included it.
+			err = nil
+		}
+	}
 	if isDamage(err) {
 		return a.load(ctx) // a later run has replaced it
 	}

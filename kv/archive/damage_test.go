@@ -92,7 +92,7 @@ func TestAFullBackupNeedsNoDamagedFile(t *testing.T) {
 
 func TestANewerFormatIsNotDamage(t *testing.T) {
 	withFixture(t, func(t *testing.T, f *fixture) {
-		data := []byte(magicPrefix + "2\n{}\n")
+		data := []byte(magicPrefix + "3\n{}\n")
 		f.disk.files[latestFile] = fmt.Appendf(data, "%x\n", sha256.Sum256(data))
 		_, err := f.Backup(t.Context(), f, BackupOptions{})
 		require.ErrorIs(t, err, errNewerFormat)

@@ -10,4 +10,7 @@
 // Snapshot and log files in an archive are never modified. A backup becomes part of the archive
 // only when Backup writes the manifest, the file that lists the archive's contents. An interrupted
 // backup therefore damages nothing. Several processes can back up to one archive concurrently.
+//
+// An archive belongs to the cluster that first wrote to it. A restored or recovered cluster continues
+// it only after an explicit takeover; see BackupOptions.TakeOver.
 package archive

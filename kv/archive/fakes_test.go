@@ -151,6 +151,7 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, disk: &memory{files: map[string][]byte{}}, cluster: Cluster{Name: "orders"}}
+	f.cluster.Lineage = []string{"a"}
 	f.Archive = &Archive{storage: f.disk, partBytes: 300, pageParts: 3}
 	f.store, f.log = f.addGroup("kv", Store), f.addGroup("log", Log)
 	f.write(5)
@@ -177,7 +178,7 @@ func (f *fixture) group(name string) *fakeGroup {
 func (f *fixture) Describe(context.Context) (Cluster, error) {
 	c := f.cluster
 	for _, g := range f.groups {
-		c.Groups = append(c.Groups, GroupState{g.Group, raft.Index(len(g.records)), int64(len(g.records)), g.err})
+		c.Groups = append(c.Groups, GroupState{g.Group, raft.Index(len(g.records)), int64(len(g.records)), g.err, nil})
 	}
 	return c, nil
 }

@@ -29,6 +29,14 @@ type manifest struct {
 type series struct {
 	Timeline    uint64 `json:"timeline"`
 	Unconfirmed bool   `json:"unconfirmed,omitempty"`
+	// Lineage is nil until a cluster with an ID has written to the series.
+	Lineage []string `json:"lineage,omitempty"`
+	// Abandoned means that an earlier timeline has taken the archive back.
+	Abandoned bool `json:"abandoned,omitempty"`
+	// From is the earliest time for a restore of all groups, if Prune has removed a dropped group.
+	From int64 `json:"from,omitempty"`
+	// Missing are the cluster's groups that have no backup yet.
+	Missing []Group `json:"missing,omitempty"`
 	// Until is the time of the last backup that included all groups.
 	Until  int64           `json:"until"`
 	Groups []*groupHistory `json:"groups"`
@@ -36,7 +44,14 @@ type series struct {
 
 type groupHistory struct {
 	Group
-	// AbsentAt is the time of the last complete backup before this group first appeared, or 0.
+	Placement *Placement `json:"placement,omitempty"`
+	// Listed means that Cluster.Existing has had this group.
+	Listed bool `json:"listed,omitempty"`
+	// DroppedAt is the earliest time at which the group is known to have been dropped, or 0.
+	DroppedAt int64 `json:"dropped_at,omitempty"`
+	// Writer is the last Cluster.Writer that has copied the group.
+	Writer string `json:"writer,omitempty"`
+	// AbsentAt is the latest time at which the group is known not to have existed yet, or 0.
 	AbsentAt int64 `json:"absent_at,omitempty"`
 	// Omitted means that the source no longer listed this group in the last run.
 	Omitted bool `json:"omitted,omitempty"`
@@ -157,9 +172,9 @@ func (m *manifest) check() error {
 	return nil
 }
 
-func (s *series) group(name string) *groupHistory {
+func (s *series) group(id raft.GroupID) *groupHistory {
 	for _, g := range s.Groups {
-		if g.Name == name {
+		if g.ID == id {
 			return g
 		}
 	}
@@ -168,9 +183,16 @@ func (s *series) group(name string) *groupHistory {
 
 func last[T any](list []T) T { return list[len(list)-1] }
 
-// ordered returns the series by timeline, and then by their last run.
+// ordered returns the series by timeline, and then by their last run. Abandoned ones come first, so the
+// last one is the owner's.
 func (m *manifest) ordered() []*series {
 	return slices.SortedStableFunc(slices.Values(m.Series), func(a, b *series) int {
+		switch {
+		case a.Abandoned && !b.Abandoned:
+			return -1
+		case b.Abandoned && !a.Abandoned:
+			return 1
+		}
 		return cmp.Or(cmp.Compare(a.Timeline, b.Timeline), cmp.Compare(a.Until, b.Until))
 	})
 }

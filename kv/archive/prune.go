@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,12 @@ type Pruned struct {
 //
 // A concurrent restore or Verify fails if it needs a file that Prune has removed.
 func (a *Archive) Prune(ctx context.Context, keep time.Duration) (Pruned, error) {
+	return a.PruneAs(ctx, "", keep)
+}
+
+// PruneAs is like [Archive.Prune], but fails with ErrOtherCluster unless the cluster with the given ID owns
+// the archive. An empty ID stands for any owner.
+func (a *Archive) PruneAs(ctx context.Context, clusterID string, keep time.Duration) (Pruned, error) {
 	if keep < 0 {
 		return Pruned{}, fmt.Errorf("archive: the time to keep must not be negative, and is %v", keep)
 	}
@@ -35,6 +42,11 @@ func (a *Archive) Prune(ctx context.Context, keep time.Duration) (Pruned, error)
 		err = fmt.Errorf("%w; take a backup, which repairs it", l.damage)
 	}
 	for attempt := 0; err == nil; attempt++ {
+		if owner := l.owner(); owner != nil && clusterID != "" {
+			if id := cmp.Or(l.lineage(owner.Timeline)...); id != clusterID {
+				return Pruned{}, otherOwner(cmp.Or(id, "unknown"), clusterID)
+			}
+		}
 		var pruned Pruned
 		var rivals []string
 		if pruned, rivals, err = a.prune(ctx, &l, keep, attempt > 0); err != nil || len(rivals) == 0 {
@@ -57,11 +69,7 @@ func (a *Archive) prune(
 	}
 	// Little is read before the commit, so that it fits between two runs of a continuous backup.
 	w := a.newWriter(nil)
-	encoded, err := encodeManifest(l.manifest)
-	if err != nil {
-		return pruned, nil, err
-	}
-	old, err := decodeManifest(encoded)
+	old, err := l.clone()
 	if err == nil {
 		err = a.expire(ctx, l.manifest, min(w.started.UnixNano(), last(l.ordered()).Until)-int64(keep))
 	}
@@ -126,6 +134,7 @@ func (a *Archive) expire(ctx context.Context, m *manifest, cutoff int64) error {
 		return s != newest && s != confirmed && s.Until <= cutoff && !recent
 	})
 	for _, s := range m.Series {
+		s.expireDropped(cutoff)
 		for _, g := range s.Groups {
 			for len(g.Chains) > 1 && (g.Chains[0].Until < cutoff || g.Chains[1].Checkpoints[0].From <= cutoff) {
 				g.Chains = g.Chains[1:]

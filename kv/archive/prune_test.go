@@ -48,6 +48,7 @@ func TestPruneRemovesOldTimelines(t *testing.T) {
 	withFixture(t, func(t *testing.T, f *fixture) {
 		f.history(1)
 		f.cluster.Timeline = 5
+		f.backup(BackupOptions{TakeOver: true})
 		f.history(1)
 		f.cluster.Unconfirmed = true
 		f.history(2)
@@ -104,6 +105,7 @@ func TestPruneKeepsRecentBackupsOfATimelineWithAFailedGroup(t *testing.T) {
 		partial, err := f.Backup(t.Context(), f, BackupOptions{})
 		require.ErrorIs(t, err, f.store.err)
 		f.store.err, f.cluster.Timeline = nil, 5
+		f.backup(BackupOptions{TakeOver: true})
 		f.history(1)
 
 		_, err = f.Prune(t.Context(), time.Hour)

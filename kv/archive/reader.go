@@ -31,6 +31,8 @@ type Reader struct {
 	// entry.
 	Last         ledger.Tip
 	LastRevision int64
+	// Placement is nil unless the group was created at run time.
+	Placement *Placement
 
 	archive  *Archive
 	chunks   []file
@@ -40,8 +42,8 @@ type Reader struct {
 }
 
 // Read returns a reader for each group that a target selects. Unless the target names a group, Read
-// skips groups known to have been created after the target's time. The error wraps ErrOutOfRange if
-// the series does not cover the target.
+// skips groups known to have been created after the target's time, or dropped before it. The error wraps
+// ErrOutOfRange if the series does not cover the target.
 func (s *Series) Read(ctx context.Context, target Target) ([]*Reader, error) {
 	found, err := s.stored.locate(target)
 	if err != nil {
@@ -72,8 +74,8 @@ func (a *Archive) newReader(ctx context.Context, l location) (*Reader, error) {
 	newest := last(l.group.Chains)
 	r := &Reader{
 		Group: l.group.Group, Base: base, LogBase: logBase, Revision: l.point.Revision,
-		HasSnapshot: len(index.Chunks) > 0,
-		Last:        newest.End.ledger(), LastRevision: newest.Revision,
+		HasSnapshot: len(index.Chunks) > 0, Placement: l.group.Placement,
+		Last: newest.End.ledger(), LastRevision: newest.Revision,
 		archive: a, chunks: index.Chunks, log: l.chain.Log,
 	}
 	r.logBytes = int64(l.chain.End.Position - logBase.Position)

@@ -29,6 +29,10 @@ type Source interface {
 // Cluster describes the cluster that a [Source] reads.
 type Cluster struct {
 	Name string
+	// Lineage is the cluster's ID, followed by those of its ancestors. It is nil if the cluster has no ID yet.
+	Lineage []string
+	// Rehearsal is set if the cluster was restored or recovered as a rehearsal.
+	Rehearsal bool
 	// Timeline is 0 in a new cluster, and rises with each restore or recovery. Its value is normally
 	// the time of the last restore or recovery, in microseconds since the Unix epoch.
 	Timeline uint64
@@ -37,6 +41,17 @@ type Cluster struct {
 	// writes, and may include entries that were never committed.
 	Unconfirmed bool
 	Groups      []GroupState
+	// Existing has the IDs of all groups that had started and were not dropped, at some time during the call
+	// of Describe. It is nil if that is not certain. Backup records other groups as dropped.
+	Existing []raft.GroupID
+	// Writer names a node that archives continuously, or is empty; see GroupRanges.Writer.
+	Writer string
+}
+
+// Placement is the definition of a group that was created at run time; see node.Placement.
+type Placement struct {
+	Replicas int    `json:"replicas"`
+	Settings []byte `json:"settings,omitempty"`
 }
 
 // GroupKind says whether a group is a log, a key-value store or a custom state machine.
@@ -73,6 +88,8 @@ type GroupState struct {
 	// Err, if not nil, explains why the group can't be read now. Backup treats a non-nil Err as a
 	// failure to copy the group.
 	Err error
+	// Placement is nil unless the group was created at run time.
+	Placement *Placement
 }
 
 // Snapshot is a group's state as of one log entry.

@@ -1,0 +1,130 @@
+package archive
+
+import (
+	"context"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"time"
+)
+
+// Nodes that hold different groups share one manifest. Starting over after each conflict would keep a
+// long copy from ever finishing, so such a writer moves its changes to the current manifest.
+
+const (
+	// maxMerges bounds the commits of one run. mergePause is the unit of the random pause between them.
+	maxMerges  = 20
+	mergePause = 50 * time.Millisecond
+)
+
+func (m *manifest) clone() (*manifest, error) {
+	encoded, err := encodeManifest(m)
+	if err != nil {
+		return nil, err
+	}
+	return decodeManifest(encoded)
+}
+
+// confirmed returns the series that the backups of a timeline extend, or nil.
+func (m *manifest) confirmed(timeline uint64) *series {
+	i := slices.IndexFunc(m.Series, func(s *series) bool { return s.Timeline == timeline && !s.Unconfirmed })
+	if i < 0 {
+		return nil
+	}
+	return m.Series[i]
+}
+
+// commitShared is like commit, for a run that has changed the manifest base into l.
+func (r *run) commitShared(ctx context.Context, base *manifest, l *loaded) (rivals []string, err error) {
+	mine := l.manifest
+	current, err := r.load(ctx)
+	if err == nil && current.highestName == l.highestName {
+		if rivals, err = r.commit(ctx, l, r.writer.run); err != nil || len(rivals) == 0 {
+			return nil, err
+		}
+		current, err = r.loadConcurrent(ctx, l.manifest, rivals)
+	}
+	for attempt := 1; err == nil; attempt++ {
+		if attempt == maxMerges || !r.merge(base, mine, current.manifest) {
+			if rivals == nil {
+				rivals = []string{current.name()}
+			}
+			return rivals, nil
+		}
+		l.manifest = current.manifest
+		if rivals, err = r.commit(ctx, &current, r.writer.run); err != nil || len(rivals) == 0 {
+			return nil, err
+		}
+		select {
+		case <-time.After(rand.N(time.Duration(attempt) * mergePause)):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		current, err = r.loadConcurrent(ctx, l.manifest, rivals)
+	}
+	return nil, err
+}
+
+// merge applies the changes from base to mine to theirs. It fails if theirs has another owner, or if both
+// have copied the same group.
+func (r *run) merge(base, mine, theirs *manifest) bool {
+	before := base.confirmed(r.timeline)
+	from := mine.confirmed(r.timeline)
+	to := theirs.confirmed(r.timeline)
+	if to == nil || theirs.owner().Timeline != r.timeline || theirs.Encrypted != mine.Encrypted ||
+		!slices.Equal(to.Lineage, from.Lineage) || before == nil && from.Lineage == nil {
+		return false
+	}
+	if before == nil {
+		before = new(series)
+	}
+	for _, g := range from.Groups {
+		old := before.group(g.ID)
+		switch other := to.group(g.ID); {
+		case sameChains(g, old), sameChains(g, other):
+			if other != nil && other.DroppedAt == 0 && sameChains(g, other) {
+				other.DroppedAt = g.DroppedAt
+			}
+		case sameChains(old, other):
+			to.replace(g)
+		default:
+			return false
+		}
+	}
+	to.Missing = append(to.Missing, from.Missing...)
+	to.settle(r.writer.started.UnixNano())
+	return true
+}
+
+func sameChains(a, b *groupHistory) bool {
+	return a == b || a != nil && b != nil && reflect.DeepEqual(a.Chains, b.Chains)
+}
+
+// replace sets a group's history. A dropped group stays dropped.
+func (s *series) replace(g *groupHistory) {
+	old := s.group(g.ID)
+	if old == nil {
+		s.Groups = append(s.Groups, new(*g))
+		return
+	}
+	dropped := max(old.DroppedAt, g.DroppedAt)
+	*old = *g
+	old.DroppedAt = dropped
+}
+
+// absorb takes over the groups that a concurrent manifest has copied further, as its writer may have
+// reported success. Within one generation, no file is removed.
+func (m *manifest) absorb(other *manifest) {
+	for _, from := range other.Series {
+		to := m.confirmed(from.Timeline)
+		if other.Generation != m.Generation || from.Unconfirmed || to == nil || to.Lineage == nil ||
+			!slices.Equal(to.Lineage, from.Lineage) {
+			continue
+		}
+		for _, g := range from.Groups {
+			if old := to.group(g.ID); old == nil || old.until() < g.until() {
+				to.replace(g)
+			}
+		}
+	}
+}
