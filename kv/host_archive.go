@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,7 +17,11 @@ import (
 
 // ArchiveOptions configure continuous archiving: periodic incremental backups of a cluster (see
 // package [archive]). Set the same options on every node. The node that leads the group with the
-// lowest ID backs up all groups. After a failover, that group's new leader takes over.
+// lowest ID backs up all groups that it holds. After a failover, that group's new leader takes over.
+// Other nodes back up the groups that it lacks, and those that they find falling behind. So a group is
+// archived as long as it has a quorum and one of its nodes has these options.
+//
+// A restored or recovered cluster archives only after a takeover; see archive.BackupOptions.TakeOver.
 //
 // The cluster keeps accepting writes if archiving fails. The failure is logged, counted in the
 // metrics and shown as a warning in the node's status. So that archiving can catch up later, each
@@ -71,18 +74,23 @@ func (o *ArchiveOptions) validate(p *problems) {
 	}
 }
 
-// archiver is the background job of continuous archiving. It runs on every node, and writes to the
-// archive on one. The others follow its progress, to keep the log that they need if they take over.
+// archiver is the background job of continuous archiving. It runs on every node, and one node writes
+// each group. The others follow its progress, to keep the log that they need if they take over.
 type archiver struct {
 	host    *Host
 	opts    ArchiveOptions
 	archive *archive.Archive
 	log     *slog.Logger
 	state   *monitor.Archive
-	// holds keep unarchived log entries from being trimmed, by group name.
-	holds map[string]*heldLog
-	// pending are the snapshots that an earlier run has requested, by group name.
-	pending map[string]*pendingSnapshot
+	// holds keep unarchived log entries from being trimmed, by group.
+	holds map[node.GroupID]*heldLog
+	// pending are the snapshots that an earlier run has requested, by group.
+	pending map[node.GroupID]*pendingSnapshot
+	// progress has the cluster's groups, as of followedAt.
+	progress   map[node.GroupID]groupProgress
+	followedAt time.Time
+	// leads is set while this node leads the first group.
+	leads bool
 	// prunedAt is when pruning last began, and pruning is set while it runs.
 	prunedAt time.Time
 	pruning  atomic.Bool
@@ -104,16 +112,19 @@ func (h *Host) newArchiver() *archiver {
 	return &archiver{
 		host: h, opts: opts, log: h.log, state: &h.monitor.Archive,
 		archive: archive.New(timedStorage{opts.Storage}, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID}),
-		holds:   map[string]*heldLog{}, pending: map[string]*pendingSnapshot{},
+		holds:   map[node.GroupID]*heldLog{}, pending: map[node.GroupID]*pendingSnapshot{},
 	}
 }
 
 // hold keeps the log of an open group until the archive is known to have it. A group that had to be
 // repaired may be opened while the job runs.
 func (a *archiver) hold(g *node.Group) {
-	if g != nil && a.opts.Storage != nil && a.holds[g.Name()] == nil {
+	if g == nil || a.opts.Storage == nil {
+		return
+	}
+	if old := a.holds[g.ID()]; old == nil || old.group != g {
 		base := g.Ledger().BaseID().Index
-		a.holds[g.Name()] = &heldLog{LogHold: g.HoldLog(base), group: g, archived: base}
+		a.holds[g.ID()] = &heldLog{LogHold: g.HoldLog(base), group: g, archived: base}
 	}
 }
 
@@ -123,25 +134,25 @@ func (a *archiver) start() {
 		return
 	}
 	a.state.Enable(2*a.opts.Interval + overdueAfter)
-	first := slices.MinFunc(a.host.Groups(), func(x, y HostedGroup) int { return cmp.Compare(x.ID, y.ID) })
+	a.moveHolds()
 	a.host.Go("archive", func(ctx context.Context) error {
 		defer a.state.Active.Store(false)
 		for ctx.Err() == nil {
-			a.runInRole(ctx, first.Name)
+			a.runInRole(ctx)
 		}
 		return nil
 	})
 }
 
-// runInRole works as the writer or as a standby, until this node gains or loses the leadership of a
-// group, or opens it.
-func (a *archiver) runInRole(ctx context.Context, group string) {
+// runInRole works as the writer or as a standby, until this node gains or loses the leadership of the
+// first group, or opens it.
+func (a *archiver) runInRole(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer a.state.PruneProblem.Store(nil)
 	defer a.tasks.Wait()
 	defer a.discardPending()
 	defer cancel()
-	g, leads := a.host.Group(group), false
+	g, leads := a.firstGroup(), false
 	if g != nil && g.Role().Err == nil {
 		role := g.Role()
 		leads = role.Ready
@@ -155,15 +166,16 @@ func (a *archiver) runInRole(ctx context.Context, group string) {
 		})
 	}
 	a.state.Active.Store(leads)
-	step, interval := a.follow, max(a.opts.Interval, standbyInterval)
-	if leads {
-		step, interval = a.backup, a.opts.Interval
-	}
-	for ctx.Err() == nil && a.host.Group(group) == g {
-		began, pause := time.Now(), interval
-		err := step(ctx)
-		if ctx.Err() == nil {
-			a.report(&a.state.Problem, "archiving", err)
+	a.leads = leads
+	a.followedAt = time.Time{}
+	for ctx.Err() == nil && a.firstGroup() == g {
+		began, pause := time.Now(), a.opts.Interval
+		var err error
+		if a.isDue() {
+			err = a.step(ctx)
+			if ctx.Err() == nil {
+				a.report(&a.state.Problem, "archiving", cmp.Or(err, a.overdue()))
+			}
 		}
 		if err != nil && a.state.Last.Load() == 0 {
 			// Each attempt at a first backup writes new snapshots, which must not keep the disk busy.
@@ -177,19 +189,42 @@ func (a *archiver) runInRole(ctx context.Context, group string) {
 	}
 }
 
-// backup is one step of the writer.
-func (a *archiver) backup(ctx context.Context) error {
+// step backs up the groups that fall to this node, if any.
+func (a *archiver) step(ctx context.Context) error {
 	source := &archiverSource{Source: a.host.source(), archiver: a}
 	defer source.Close()
-	if a.state.Problem.Load() != nil || len(a.pending) > 0 {
-		_ = a.follow(ctx) // the archive may have been emptied, and then this is a first backup
+	// After a problem, the archive may have been emptied, and then this is a first backup.
+	if !a.leads || !a.holdsAll() || a.state.Problem.Load() != nil || len(a.pending) > 0 {
+		// A backup repairs a damaged manifest.
+		err := a.follow(ctx)
+		if err != nil && !a.state.Active.Load() {
+			return err
+		}
 	}
+	if err := source.assign(ctx); err != nil {
+		return err
+	}
+	a.state.Active.Store(len(source.assigned) > 0)
+	if len(source.assigned) == 0 {
+		a.discardPending()
+		return nil
+	}
+	defer a.announce(ctx, &source.copying)()
+	return a.backup(ctx, source)
+}
+
+func (a *archiver) backup(ctx context.Context, source *archiverSource) error {
 	opts := archive.BackupOptions{SnapshotEvery: a.opts.SnapshotEvery, Interval: a.opts.Interval}
 	result, err := a.archive.Backup(ctx, source, opts)
 	a.state.Bytes.Add(uint64(result.Bytes))
 	for _, g := range result.Groups {
-		a.hold(a.host.Group(g.Name))
-		a.holds[g.Name].archived = g.Index
+		replica := source.replica(g.Name)
+		a.hold(replica)
+		a.holds[replica.ID()].archived = g.Index
+		if p, known := a.progress[replica.ID()]; known {
+			p.until = result.Time
+			a.progress[replica.ID()] = p
+		}
 		if g.Gap {
 			a.state.Gaps.Add(1)
 			a.log.Warn("entries were trimmed before they were archived, so the archive has a gap", "group", g.Name)
@@ -198,14 +233,15 @@ func (a *archiver) backup(ctx context.Context) error {
 	if result.Repaired != "" {
 		a.log.Warn("a damaged manifest of the archive was replaced", "err", result.Repaired)
 	}
-	if len(result.Groups) == len(source.Groups) {
+	if len(result.Groups) > 0 && len(result.Groups) == source.groups {
 		a.state.Last.Store(result.Time.UnixNano())
 	}
-	if err == nil {
-		a.discardPending() // another writer has taken them meanwhile
+	if failure := withoutPostponed(err); failure != nil || errors.Is(err, errSnapshotPending) {
+		return failure
+	}
+	a.discardPending() // another writer has taken them meanwhile
+	if len(result.Groups) > 0 && a.prunes(source.assigned) {
 		a.pruneIfDue(ctx)
-	} else if !onlyPending(err) {
-		return err
 	}
 	return nil
 }
@@ -226,15 +262,15 @@ func (a *archiver) pruneIfDue(ctx context.Context) {
 	a.prunedAt = time.Now()
 	a.tasks.Go(func() {
 		defer a.pruning.Store(false)
-		if _, err := a.archive.Prune(ctx, keep); ctx.Err() == nil {
+		if _, err := a.archive.PruneAs(ctx, a.host.Node().Cluster().ID, keep); ctx.Err() == nil {
 			a.report(&a.state.PruneProblem, "pruning the archive", err)
 		}
 	})
 }
 
-// follow is one step of a standby. It also shows whether this node could reach the archive as the
-// writer.
+// follow reads the archive's progress. It also shows whether this node could reach the archive as a writer.
 func (a *archiver) follow(ctx context.Context) error {
+	a.followedAt = time.Now()
 	catalog, err := a.archive.Open(ctx)
 	if errors.Is(err, archive.ErrEmpty) {
 		catalog, err = &archive.Catalog{}, nil
@@ -246,14 +282,25 @@ func (a *archiver) follow(ctx context.Context) error {
 	for _, h := range a.holds {
 		h.archived = h.group.Committed() // a first backup needs no earlier entry
 	}
+	a.resetProgress()
+	lineage := a.host.Node().Lineage()
 	for _, s := range catalog.Series {
-		if s.Unconfirmed || s.Timeline != uint64(a.host.Node().Timeline()) {
+		foreign := len(s.Lineage) > 0 && len(lineage) > 0 && s.Lineage[0] != lineage[0]
+		if foreign || s.Unconfirmed || s.Timeline != uint64(a.host.Node().Timeline()) {
 			continue
 		}
-		last = s.Until.UnixNano()
+		if !s.Until.IsZero() {
+			last = s.Until.UnixNano()
+		}
 		for _, g := range s.Groups {
-			if h := a.holds[g.Name]; h != nil {
-				h.archived = g.Ranges[len(g.Ranges)-1].LastIndex
+			end := g.Ranges[len(g.Ranges)-1]
+			if h := a.holds[g.ID]; h != nil {
+				h.archived = end.LastIndex
+			}
+			if p, known := a.progress[g.ID]; known {
+				p.until = end.Until
+				p.writer = g.Writer
+				a.progress[g.ID] = p
 			}
 		}
 	}
@@ -263,11 +310,18 @@ func (a *archiver) follow(ctx context.Context) error {
 
 // moveHolds releases what was archived, and adjusts the holds to the free disk space.
 func (a *archiver) moveHolds() {
+	open := map[*node.Group]bool{}
 	for _, g := range a.host.Groups() {
 		a.hold(g.Group)
+		open[g.Group] = true
 	}
-	for _, h := range a.holds {
-		h.Move(h.archived)
+	for id, h := range a.holds {
+		if open[h.group] {
+			h.Move(h.archived)
+		} else {
+			h.Release()
+			delete(a.holds, id)
+		}
 	}
 }
 

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/export"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 const (
@@ -21,12 +23,19 @@ const (
 // log may stay unarchived.
 var errSnapshotPending = errors.New("the snapshot is still being written")
 
-// onlyPending reports whether errSnapshotPending is the only cause of an error.
-func onlyPending(err error) bool {
-	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		return !slices.ContainsFunc(joined.Unwrap(), func(err error) bool { return !onlyPending(err) })
+// withoutPostponed removes the errors of groups that a later run or another node backs up, or that are gone.
+func withoutPostponed(err error) (rest error) {
+	postponed := []error{errSnapshotPending, archive.ErrNotHeld, node.ErrGroupDropped}
+	if !slices.ContainsFunc(postponed, func(target error) bool { return errors.Is(err, target) }) {
+		return err
 	}
-	return err == errSnapshotPending || errors.Unwrap(err) != nil && onlyPending(errors.Unwrap(err))
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		for _, err := range joined.Unwrap() {
+			rest = errors.Join(rest, withoutPostponed(err))
+		}
+		return rest
+	}
+	return withoutPostponed(errors.Unwrap(err))
 }
 
 // pendingSnapshot is a snapshot that is prepared in the background, with a hold of its own on the log.
@@ -48,6 +57,17 @@ type archiverSource struct {
 	*export.Source
 	archiver  *archiver
 	described bool
+	// assigned are the groups that fall to this node, and copying those of them that it can read.
+	assigned []node.GroupID
+	copying  atomic.Pointer[[]node.GroupID]
+	// groups is the number of the cluster's groups.
+	groups int
+}
+
+// replica returns the replica of a group that Describe has reported without an error.
+func (s *archiverSource) replica(name string) *node.Group {
+	i := slices.IndexFunc(s.Groups, func(g export.Group) bool { return g.Name == name && g.Replica != nil })
+	return s.Groups[i].Replica
 }
 
 // Describe is called again while a snapshot is copied. The archive advances meanwhile, which the
@@ -56,9 +76,23 @@ func (s *archiverSource) Describe(ctx context.Context) (archive.Cluster, error) 
 	if s.described {
 		_ = s.archiver.follow(ctx) // the run reports an archive that can't be read
 		s.archiver.moveHolds()
+		if err := s.assign(ctx); err != nil {
+			return archive.Cluster{}, err
+		}
 	}
 	s.described = true
-	return s.Source.Describe(ctx)
+	s.Skip = func(id node.GroupID) bool { return !slices.Contains(s.assigned, id) }
+	c, err := s.Source.Describe(ctx)
+	c.Writer = string(s.Node.ID())
+	s.groups = len(c.Groups)
+	var copying []node.GroupID
+	for _, g := range c.Groups {
+		if g.Err == nil {
+			copying = append(copying, g.ID)
+		}
+	}
+	s.copying.Store(&copying)
+	return c, err
 }
 
 // Snapshot does not wait long, unless this may be the first backup, which needs all snapshots at once.
@@ -67,15 +101,17 @@ func (s *archiverSource) Snapshot(ctx context.Context, group string) (*archive.S
 	if a.state.Last.Load() == 0 {
 		return s.Source.Snapshot(ctx, group)
 	}
-	p := a.pending[group]
+	replica := s.replica(group)
+	p := a.pending[replica.ID()]
 	if p == nil {
 		p = &pendingSnapshot{done: make(chan struct{})}
-		a.pending[group] = p
-		a.tasks.Go(func() { p.prepare(ctx, a.host.source(), group) })
+		a.pending[replica.ID()] = p
+		source, _ := export.OfReplica(replica)
+		a.tasks.Go(func() { p.prepare(ctx, source, group) })
 	}
 	select {
 	case <-p.done:
-		delete(a.pending, group)
+		delete(a.pending, replica.ID())
 		return p.snapshot, p.err
 	case <-time.After(snapshotWait):
 		return nil, errSnapshotPending

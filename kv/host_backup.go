@@ -14,6 +14,9 @@ import (
 // call, and does not block writers. To back up a store that [Open] returned, call
 // store.Host().Backup. For continuous backups, set HostOptions.Archive.
 //
+// A group that is placed only on other nodes fails with archive.ErrNotHeld, and the others are backed
+// up. Call Backup on one of that group's nodes as well, or use client.Client.Backup, which reads all nodes.
+//
 // If a group has no leader for 5 s, Backup fails with archive.ErrNoMajority. With
 // opts.AllowUnconfirmed, Backup instead copies this node's replica of that group, including
 // uncommitted entries. Backup fails with ErrClosed if the host closes. For other errors, see

@@ -41,6 +41,10 @@ type RecoverOptions struct {
 	// clock is more than a minute behind the time of the last log entry. Setting MinRevision skips
 	// that check.
 	MinRevision Revision
+	// Rehearsal makes the new cluster an unrelated one, for a trial. It has no effect on the old cluster's
+	// nodes and clients, and can't write to its archive. Otherwise the new cluster is the old one's successor,
+	// which continues the archive after one backup with archive.BackupOptions.TakeOver.
+	Rehearsal bool
 }
 
 // Recover makes a cluster available again after it has lost a majority of its voters. It converts
@@ -56,7 +60,7 @@ type RecoverOptions struct {
 func Recover(ctx context.Context, opts RecoverOptions) (*node.Recovery, error) {
 	return node.Recover(ctx, node.RecoverOptions{
 		Dir: opts.Dir, Others: opts.Others, DryRun: opts.DryRun, AcceptDamage: opts.AcceptDamage,
-		TrustClock: opts.MinRevision != 0, Applied: appliedInEngines,
+		TrustClock: opts.MinRevision != 0, Applied: appliedInEngines, Rehearsal: opts.Rehearsal,
 		Begin: func(g node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
 			found := machineEvidence{written: written}
 			for _, dir := range append([]string{opts.Dir}, opts.Others...) {

@@ -49,6 +49,10 @@ type RestoreArchiveOptions struct {
 	Step func(name string)
 	// FS is the file system that holds Dir. Default: the operating system's.
 	FS vfs.FS
+	// Rehearsal makes the new cluster an unrelated one, for a trial. It has no effect on the old cluster's
+	// nodes and clients, and can't write to its archive. Otherwise the new cluster is the old one's successor,
+	// which continues the archive after one backup with archive.BackupOptions.TakeOver.
+	Rehearsal bool
 }
 
 // Validate checks the options, and returns an error that lists all problems found.
@@ -79,8 +83,10 @@ type RestoredNode struct {
 	// RevisionFloor is a lower bound: every store continues at this revision or a higher one.
 	RevisionFloor Revision `json:"revision_floor"`
 	// Groups are the restored groups. Open the node with the same group IDs, names, kinds and
-	// segment sizes.
+	// segment sizes, except for those with a Placement, which the host opens by itself.
 	Groups []RestoredGroup `json:"groups"`
+	// Missing names the archived cluster's groups that had no backup yet, and so were not restored.
+	Missing []string `json:"missing,omitempty"`
 }
 
 // RestoredGroup describes one group of a RestoredNode.
@@ -89,6 +95,8 @@ type RestoredGroup struct {
 	// Index is the index of the last restored entry. Time is when that entry was appended.
 	Index raft.Index `json:"index"`
 	Time  time.Time  `json:"time,omitzero"`
+	// Placement is nil unless the group was created at run time.
+	Placement *archive.Placement `json:"placement,omitempty"`
 }
 
 // RestoreArchive restores all groups from a backup archive into the data directory of a new node.
@@ -129,6 +137,9 @@ func RestoreArchive(ctx context.Context, from *archive.Archive, opts RestoreArch
 		return RestoredNode{}, err
 	}
 	result.Unconfirmed = series.Unconfirmed
+	if opts.Time.IsZero() || opts.Time.After(series.Until) {
+		result.Missing = series.Missing
+	}
 	opts.Step("verifying")
 	for _, g := range groups {
 		restored, err := g.verify(ctx)
@@ -138,7 +149,7 @@ func RestoreArchive(ctx context.Context, from *archive.Archive, opts RestoreArch
 		result.Groups = append(result.Groups, restored)
 	}
 	opts.Step("restoring")
-	if err := writeNode(ctx, groups, &opts, &result); err != nil {
+	if err := writeNode(ctx, groups, catalog.Lineage, &opts, &result); err != nil {
 		return RestoredNode{}, err
 	}
 	return result, nil
@@ -160,14 +171,16 @@ func floorAbove(catalog *archive.Catalog, minimum Revision) (Revision, error) {
 	return revisions.Floor(time.Now(), written, known, minimum)
 }
 
-func writeNode(ctx context.Context, groups []archivedGroup, opts *RestoreArchiveOptions, as *RestoredNode) error {
+func writeNode(
+	ctx context.Context, groups []archivedGroup, lineage []string, opts *RestoreArchiveOptions, as *RestoredNode,
+) error {
 	isStore := func(held node.HeldGroup) bool {
 		return slices.ContainsFunc(groups, func(g archivedGroup) bool {
 			return g.ID == held.ID && g.Kind == archive.Store
 		})
 	}
 	restore := node.RestoreOptions{
-		Dir: opts.Dir, FS: opts.FS, ID: as.Node, Cluster: as.Cluster,
+		Dir: opts.Dir, FS: opts.FS, ID: as.Node, Cluster: as.Cluster, Lineage: lineage, Rehearsal: opts.Rehearsal,
 		Begin: beginStores(isStore, as.RevisionFloor), TrustClock: opts.MinRevision != 0,
 	}
 	for _, g := range groups {
@@ -176,6 +189,9 @@ func writeNode(ctx context.Context, groups []archivedGroup, opts *RestoreArchive
 		replica := node.ReplicaData{
 			Group: node.HeldGroup{ID: g.ID, Name: g.Name, Machine: g.Kind != archive.Log, SegmentSize: g.SegmentSize},
 			Base:  g.LogBase, Records: &recordChunks{next: next}, SnapshotAt: g.Base.ID,
+		}
+		if p := g.Placement; p != nil {
+			replica.Placement = &node.Placement{Replicas: p.Replicas, Settings: string(p.Settings)}
 		}
 		if g.HasSnapshot {
 			chunks := g.Chunks(ctx)
@@ -223,7 +239,7 @@ func (g archivedGroup) verify(ctx context.Context) (RestoredGroup, error) {
 		}
 		index, appended = record.ID.Index, record.Time
 	}
-	restored := RestoredGroup{Group: g.Group, Index: index}
+	restored := RestoredGroup{Group: g.Group, Index: index, Placement: g.Placement}
 	if appended > 0 {
 		restored.Time = time.Unix(0, appended).UTC()
 	}

@@ -78,6 +78,12 @@ func (a *archived) backup() {
 	require.NoError(a.t, err)
 }
 
+func (a *archived) takeOver() {
+	time.Sleep(time.Second)
+	_, err := a.host.Backup(a.t.Context(), a.archive, archive.BackupOptions{TakeOver: true})
+	require.NoError(a.t, err)
+}
+
 // twoBackups archives four rounds: the first in a snapshot, and the others in the log.
 func (a *archived) twoBackups() {
 	a.write()
@@ -268,7 +274,7 @@ func TestRestoreArchiveWithTwoTimelines(t *testing.T) {
 		a.host, _ = a.restore(kv.RestoreArchiveOptions{MinRevision: ahead})
 		a.write()
 		require.Greater(t, a.moments[4].revision, ahead)
-		a.backup()
+		a.takeOver()
 
 		h, _ := a.restore(kv.RestoreArchiveOptions{})
 		a.requireRound(h, 4)
@@ -295,7 +301,7 @@ func TestRestoreArchiveOfALogUsesTheTimelineOfThatTime(t *testing.T) {
 			a.moments = append(a.moments, moment{time: time.Now(), appended: appended})
 		}
 		for _, m := range a.moments {
-			a.backup()
+			a.takeOver()
 			opts := kv.RestoreArchiveOptions{Dir: "data", FS: disk.New(1), Time: m.time}
 			restored, err := kv.RestoreArchive(t.Context(), a.archive, opts)
 			require.NoError(t, err)

@@ -42,7 +42,7 @@ func selectGroups(
 func firstStore(series *archive.Series) string {
 	var first archive.Group
 	for _, g := range series.Groups {
-		if g.Kind == archive.Store && (first.Name == "" || g.ID < first.ID) {
+		if g.Kind == archive.Store && g.Dropped.IsZero() && (first.Name == "" || g.ID < first.ID) {
 			first = g.Group
 		}
 	}
@@ -71,6 +71,11 @@ func groupsAtRevision(
 	} else if store.LastRevision > int64(revision) { // a gap in the archive follows
 		others.Time = time.Unix(0, next.Time)
 	}
+	for _, g := range series.Groups {
+		if g.ID == store.ID && !g.Dropped.IsZero() && others.Time.IsZero() {
+			others.Time = g.Ranges[len(g.Ranges)-1].Until
+		}
+	}
 	readers, err := series.Read(ctx, others)
 	if errors.Is(err, archive.ErrOutOfRange) && others.Time.After(series.Until) {
 		// The entry was appended during the last backup, so that one has the closest state.
@@ -79,7 +84,7 @@ func groupsAtRevision(
 	if err != nil {
 		return nil, fmt.Errorf("kv: restoring all groups to the time of revision %d: %w", revision, err)
 	}
-	groups := slices.DeleteFunc(wholeGroups(readers), func(g archivedGroup) bool { return g.ID == store.ID })
+	groups := slices.DeleteFunc(wholeGroups(readers), func(g archivedGroup) bool { return g.Name == store.Name })
 	groups = append(groups, archivedGroup{Reader: store, before: next.ID.Index})
 	slices.SortFunc(groups, func(a, b archivedGroup) int { return cmp.Compare(a.ID, b.ID) })
 	return groups, nil

@@ -44,6 +44,10 @@ type Source struct {
 	AllowUnconfirmed bool
 	// Unconfirmed lets Records return entries that are not known to be committed. Describe sets it.
 	Unconfirmed bool
+	// Existing is as in archive.Cluster. States sets it.
+	Existing []raft.GroupID
+	// Skip, if set, reports whether another node is to copy a group.
+	Skip func(node.GroupID) bool
 
 	exports map[string]*node.Export
 }
@@ -53,6 +57,8 @@ type State struct {
 	archive.GroupState
 	// Unconfirmed means that the group has no leader, and Commit is the end of this replica's log.
 	Unconfirmed bool
+	// LastTerm is the term at the end of the replica's log.
+	LastTerm raft.Term
 }
 
 // Describe implements archive.Source.
@@ -61,7 +67,10 @@ func (s *Source) Describe(ctx context.Context) (archive.Cluster, error) {
 	if err != nil {
 		return archive.Cluster{}, err
 	}
-	c := archive.Cluster{Name: s.Cluster, Timeline: s.Timeline()}
+	c := archive.Cluster{
+		Name: s.Cluster, Timeline: s.Timeline(), Existing: s.Existing,
+		Lineage: s.Node.Lineage(), Rehearsal: s.Node.Rehearsal(),
+	}
 	for _, state := range states {
 		if state.Unconfirmed && s.AllowUnconfirmed {
 			c.Unconfirmed = true
@@ -83,13 +92,17 @@ func (s *Source) States(ctx context.Context) ([]State, error) {
 	if s.Node == nil {
 		return nil, fmt.Errorf("%w: the node is still starting", node.ErrNotReady)
 	}
-	states := make([]State, len(s.Groups))
+	states := s.listGroups(ctx)
 	var waits sync.WaitGroup
-	for i, g := range s.Groups {
+	for i := range states {
 		state := &states[i]
-		state.ID, state.Name = g.ID, g.Name
-		if state.Err = s.Hold(ctx, g.Name); state.Err == nil {
-			waits.Go(func() { state.Err = state.fill(ctx, g.Replica, s.Node.ID()) })
+		if state.Err != nil || s.Skip != nil && s.Skip(state.ID) {
+			state.Err = archive.ErrNotHeld
+			continue
+		}
+		var g *node.Group
+		if g, _, state.Err = s.open(ctx, state.Name); state.Err == nil {
+			waits.Go(func() { state.Err = state.fill(ctx, g, s.Node.ID()) })
 		}
 	}
 	waits.Wait()
@@ -119,6 +132,7 @@ func (s *State) fill(ctx context.Context, g *node.Group, self node.NodeID) error
 		}
 		s.Commit, s.Revision = max(s.Commit, raft.Index(at.Applied)), int64(at.Revision)
 	}
+	s.LastTerm = g.Ledger().Last().Term
 	if s.Unconfirmed {
 		// A survivor does not know how much of its log was acknowledged, least of all after a crash.
 		s.Commit = g.Ledger().Last().Index
@@ -169,7 +183,9 @@ func (s *Source) Hold(ctx context.Context, group string) error {
 
 // open returns a group's replica and its export, which it begins if necessary.
 func (s *Source) open(ctx context.Context, name string) (*node.Group, *node.Export, error) {
-	i := slices.IndexFunc(s.Groups, func(g Group) bool { return g.Name == name })
+	i := slices.IndexFunc(s.Groups, func(g Group) bool {
+		return g.Name == name && !errors.Is(g.Err, node.ErrGroupDropped)
+	})
 	if i < 0 {
 		return nil, nil, fmt.Errorf("%w: %q", model.ErrNoGroup, name)
 	}

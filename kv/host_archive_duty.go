@@ -1,0 +1,222 @@
+package kv
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/export"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// This file decides which node archives a group. Nodes can't see each other's settings, so they go by the
+// archive: the leader of the first group writes all that it holds, another node continues what it wrote last,
+// and any node steps in for a group that falls behind. Two writers for one group only waste work.
+
+const (
+	// stepInAfter is added to the interval, once for each member that may step in before this node.
+	stepInAfter = 3 * time.Second
+	// A run that takes longer than busyAfter names its groups in a file in busyDir, so that nobody steps in.
+	// It renews the file every busyEvery. The file counts for busyFor.
+	busyDir   = "busy"
+	busyAfter = 2 * time.Second
+	busyEvery = 10 * time.Second
+	busyFor   = 3 * busyEvery
+	// maxOverdueNames limits the groups that a warning names.
+	maxOverdueNames = 20
+)
+
+// groupProgress is how far the archive has a group.
+type groupProgress struct {
+	name, writer string
+	// since is when this process learned of the group. until is zero if the group has no backup.
+	since, until time.Time
+}
+
+func (p groupProgress) lag() time.Duration { return min(time.Since(p.since), time.Since(p.until)) }
+
+// firstGroup returns the replica of the lowest group in the settings, or nil if it is not open.
+func (a *archiver) firstGroup() *node.Group {
+	var first HostedGroup
+	for _, g := range a.host.Groups() {
+		declared := slices.ContainsFunc(a.host.opts.Groups, func(o GroupOptions) bool { return o.ID == g.ID })
+		if declared && !errors.Is(g.Err, node.ErrGroupDropped) && (first.Name == "" || g.ID < first.ID) {
+			first = g
+		}
+	}
+	return first.Group
+}
+
+// clusterGroups returns the groups that need backups.
+func (a *archiver) clusterGroups() []node.ClusterGroup {
+	return slices.DeleteFunc(a.host.Node().Cluster().Groups, func(g node.ClusterGroup) bool {
+		return g.Starting || export.Omitted(g) && a.host.hosted(g.Name).Name == ""
+	})
+}
+
+func (a *archiver) resetProgress() {
+	old := a.progress
+	a.progress = map[node.GroupID]groupProgress{}
+	for _, g := range a.clusterGroups() {
+		p := groupProgress{name: g.Name, since: time.Now()}
+		if before, known := old[g.ID]; known {
+			p.since = before.since
+		}
+		a.progress[g.ID] = p
+	}
+}
+
+// holdsAll reports whether this node has all groups, and they are those of the last call of follow.
+func (a *archiver) holdsAll() bool {
+	groups := a.clusterGroups()
+	return len(groups) == len(a.progress) && !slices.ContainsFunc(groups, func(g node.ClusterGroup) bool {
+		return !g.Local || a.progress[g.ID].name == ""
+	})
+}
+
+// isDue reports whether to take a step now. A standby reads the archive less often than a writer, except
+// while one of its groups waits for a first backup.
+func (a *archiver) isDue() bool {
+	if a.leads || a.state.Active.Load() || time.Since(a.followedAt) >= standbyInterval {
+		return true
+	}
+	return slices.ContainsFunc(a.clusterGroups(), func(g node.ClusterGroup) bool {
+		p, known := a.progress[g.ID]
+		return g.Local && a.state.Problem.Load() == nil && (!known || p.until.IsZero())
+	})
+}
+
+// assign chooses the groups that this node is to back up.
+func (s *archiverSource) assign(ctx context.Context) error {
+	a := s.archiver
+	var behind []node.GroupID
+	s.assigned = nil
+	for _, g := range s.Groups {
+		switch p, known := a.progress[g.ID]; {
+		case a.leads:
+			s.assigned = append(s.assigned, g.ID)
+		case !known || g.Replica == nil || g.Replica.Role().Leader == "":
+		case p.writer == string(s.Node.ID()):
+			s.assigned = append(s.assigned, g.ID)
+		case a.stepsIn(g.Replica, p):
+			behind = append(behind, g.ID)
+		}
+	}
+	if len(behind) == 0 {
+		return nil
+	}
+	busy, err := a.busyGroups(ctx)
+	behind = slices.DeleteFunc(behind, func(id node.GroupID) bool { return slices.Contains(busy, id) })
+	s.assigned = append(s.assigned, behind...)
+	return err
+}
+
+// stepsIn reports whether this node has waited long enough for another one to back up a group.
+func (a *archiver) stepsIn(g *node.Group, p groupProgress) bool {
+	members := g.Members().Configuration
+	if first := a.firstGroup(); first != nil && p.until.IsZero() && g.Role().Ready {
+		leader := first.Role().Leader
+		if _, holds := members.Member(leader); leader != "" && !holds {
+			return true
+		}
+	}
+	for rank, m := range members.Members {
+		if m.ID == a.host.Node().ID() {
+			return p.lag() > a.opts.Interval+time.Duration(rank+1)*(a.opts.Interval+stepInAfter)
+		}
+	}
+	return false
+}
+
+// prunes reports whether pruning falls to this node, as the writer of the lowest group.
+func (a *archiver) prunes(assigned []node.GroupID) bool {
+	ids := slices.Sorted(maps.Keys(a.progress))
+	return a.leads || len(ids) > 0 && slices.Contains(assigned, ids[0])
+}
+
+// overdue names the groups that no node backs up.
+func (a *archiver) overdue() error {
+	var names []string
+	for _, p := range a.progress {
+		// The progress of other nodes is known only as of the last look.
+		if p.lag()-time.Since(a.followedAt) > 2*a.opts.Interval+overdueAfter {
+			names = append(names, p.name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return fmt.Errorf("the archive is behind for %d of %d groups, including %q; each needs a quorum, "+
+		"and a node that archives to this destination",
+		len(names), len(a.progress), names[:min(len(names), maxOverdueNames)])
+}
+
+// busyFile is the content of a file in busyDir.
+type busyFile struct {
+	Time   time.Time      `json:"time"`
+	Groups []node.GroupID `json:"groups"`
+}
+
+// busyName returns the name of this node's file, and the directory that it shares with its cluster only.
+func (a *archiver) busyName() (dir, name string) {
+	n := a.host.Node()
+	dir = fmt.Sprintf("%s/%s-%d", busyDir, n.Cluster().ID, n.Timeline())
+	return dir, fmt.Sprintf("%s/%x", dir, string(n.ID()))
+}
+
+// announce keeps other nodes from stepping in during a long run, until stop is called. If the file can't be
+// written, they only step in sooner. It is left to expire, because a group's progress dates from the start
+// of the run, and so looks overdue until the next one.
+func (a *archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.GroupID]) (stop func()) {
+	running, cancel := context.WithCancel(ctx)
+	storage := timedStorage{a.opts.Storage}
+	var task sync.WaitGroup
+	task.Go(func() {
+		for pause := busyAfter; ; {
+			select {
+			case <-running.Done():
+				return
+			case <-time.After(pause):
+			}
+			if ids := groups.Load(); ids != nil {
+				_, name := a.busyName()
+				data, _ := json.Marshal(busyFile{time.Now(), *ids})
+				_ = storage.Put(running, name, data)
+				pause = busyEvery
+			}
+		}
+	})
+	return func() {
+		cancel()
+		task.Wait()
+	}
+}
+
+// busyGroups returns the groups that other nodes are copying.
+func (a *archiver) busyGroups(ctx context.Context) (ids []node.GroupID, err error) {
+	storage := timedStorage{a.opts.Storage}
+	dir, own := a.busyName()
+	names, err := storage.List(ctx, dir)
+	if err != nil {
+		return nil, fmt.Errorf("archive: listing %s: %w", dir, err)
+	}
+	for _, name := range names {
+		data, err := storage.Get(ctx, name)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("archive: reading %s: %w", name, err)
+		}
+		var f busyFile
+		if name != own && json.Unmarshal(data, &f) == nil && time.Since(f.Time).Abs() < busyFor {
+			ids = append(ids, f.Groups...)
+		}
+	}
+	return ids, nil
+}
