@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // Store is an embedded store, or a client of a remote one.
@@ -24,6 +25,10 @@ type cluster interface {
 	LeaseStatus(ctx context.Context, id model.LeaseID) (model.LeaseStatus, error)
 	// name returns the name of the store's group.
 	name() string
+	// identify returns the cluster's lineage and the group's ID, as far as they are known.
+	identify(ctx context.Context) ([]string, raft.GroupID, error)
+	// compareLog fails if the cluster's log contradicts an archive.
+	compareLog(ctx context.Context, catalog *archive.Catalog) error
 	// openLog holds the store's log until it is closed, and returns how far it is committed.
 	openLog(ctx context.Context) (retainedLog, archive.GroupState, error)
 }

@@ -105,12 +105,14 @@ func (s *search) inLog(ctx context.Context, c cluster) error {
 }
 
 func (s *search) inArchive(ctx context.Context, c cluster) error {
-	catalog, err := s.opts.Archive.Open(ctx)
+	catalog, store, err := openArchive(ctx, s.opts.Archive, c)
 	if err != nil {
 		return err
 	}
 	series := catalog.Series[len(catalog.Series)-1]
-	i := slices.IndexFunc(series.Groups, func(g archive.GroupRanges) bool { return g.Name == c.name() })
+	i := slices.IndexFunc(series.Groups, func(g archive.GroupRanges) bool {
+		return g.Name == c.name() && g.Dropped.IsZero() && (store.GroupID == 0 || g.ID == store.GroupID)
+	})
 	if i < 0 {
 		return fmt.Errorf("%w: the archive has no store %q", model.ErrNoGroup, c.name())
 	}
@@ -120,14 +122,16 @@ func (s *search) inArchive(ctx context.Context, c cluster) error {
 		}
 		first := r.FirstRevision
 		if s.opts.Since.After(r.From) { // Begin at the last snapshot before that time.
-			readers, err := series.Read(ctx, archive.Target{Group: c.name(), Time: s.opts.Since})
+			since := archive.Target{Group: c.name(), GroupID: store.GroupID, Time: s.opts.Since}
+			readers, err := series.Read(ctx, since)
 			if err != nil {
 				return err
 			}
 			first = readers[0].Revision
 		}
 		// Unlike one with a time, a target with a revision reads to the end of its range.
-		past, err := openArchived(ctx, series, archive.Target{Group: c.name(), Revision: max(first, 1)})
+		store.Revision = max(first, 1)
+		past, err := openArchived(ctx, series, store)
 		if err != nil {
 			return err
 		}

@@ -54,11 +54,12 @@ func (p *plan) fromHistory(ctx context.Context) error {
 }
 
 func (p *plan) fromArchive(ctx context.Context) error {
-	catalog, err := p.opts.Archive.Open(ctx)
+	catalog, target, err := openArchive(ctx, p.opts.Archive, p.cluster)
 	if err != nil {
 		return err
 	}
-	target := archive.Target{Group: p.cluster.name(), Time: p.opts.Time, Revision: int64(p.opts.Revision)}
+	target.Time = p.opts.Time
+	target.Revision = int64(p.opts.Revision)
 	series, err := catalog.Find(target)
 	if err != nil {
 		return err

@@ -1,0 +1,86 @@
+package undo
+
+import (
+	"context"
+	"errors"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// openArchive opens an archive, unless it belongs to an unrelated cluster. The target that it returns
+// selects the store, and no other group that has had its name.
+func openArchive(ctx context.Context, a *archive.Archive, c cluster) (*archive.Catalog, archive.Target, error) {
+	target := archive.Target{Group: c.name()}
+	catalog, err := a.Open(ctx)
+	if err != nil {
+		return nil, target, err
+	}
+	var described archive.Cluster
+	if described.Lineage, target.GroupID, err = c.identify(ctx); err != nil {
+		return nil, target, err
+	}
+	if len(described.Lineage) > 0 && len(catalog.Lineage) > 0 {
+		return catalog, target, catalog.CheckSource(ctx, nil, described)
+	}
+	err = c.compareLog(ctx, catalog)
+	if errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrUnsupported) {
+		err = nil // An undo from an archive needs no access to the log.
+	}
+	return catalog, target, err
+}
+
+func (e embedded) identify(context.Context) (lineage []string, _ raft.GroupID, _ error) {
+	if h := e.Host(); h != nil {
+		lineage = h.Node().Lineage()
+	}
+	return lineage, e.Group().ID(), nil
+}
+
+func (e embedded) compareLog(ctx context.Context, catalog *archive.Catalog) error {
+	log, state, err := e.openLog(ctx)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	described := archive.Cluster{Groups: []archive.GroupState{state}}
+	// Only a restore or a recovery, which takes its term from the clock, leads to a term this high.
+	const restoredTerm = 1 << 40
+	if h := e.Host(); h != nil {
+		described.Timeline = uint64(h.Node().Timeline())
+	} else if e.Group().Role().Term >= restoredTerm {
+		return nil
+	}
+	return catalog.CheckSource(ctx, log, described)
+}
+
+func (r remote) identify(ctx context.Context) (lineage []string, id raft.GroupID, _ error) {
+	nodes, err := r.Status(ctx)
+	if errors.Is(err, client.ErrDenied) {
+		return nil, 0, nil
+	} else if err != nil {
+		return nil, 0, err
+	}
+	for _, n := range nodes {
+		for _, g := range n.Groups {
+			if g.Name == r.name() {
+				id = max(id, raft.GroupID(g.ID))
+			}
+		}
+		if n.Reachable && n.Report.Cluster != nil && len(n.Report.Cluster.Lineage) > len(lineage) {
+			lineage = n.Report.Cluster.Lineage
+		}
+	}
+	return lineage, id, nil
+}
+
+func (r remote) compareLog(ctx context.Context, catalog *archive.Catalog) error {
+	source := r.Source()
+	defer source.Close()
+	described, err := source.Describe(ctx)
+	if err != nil {
+		return err
+	}
+	return catalog.CheckSource(ctx, source, described)
+}
