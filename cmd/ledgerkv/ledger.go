@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -21,6 +22,8 @@ type offline struct {
 	out   format
 	group string
 	live  bool
+	// withCatalog makes find return the catalogs, too.
+	withCatalog bool
 }
 
 func (o *offline) define(flags *flag.FlagSet) {
@@ -46,6 +49,35 @@ type ledgerLocation struct {
 	unlisted bool
 	// machine is true if the node file lists the group as having a state machine.
 	machine bool
+	// retired is true if the group was dropped or has moved, and the node has yet to delete its files.
+	retired bool
+}
+
+// catalogDir holds a node's replica of the cluster's catalog, and catalogName is its name for --group.
+const (
+	catalogDir  = "catalog"
+	catalogName = "(catalog)"
+)
+
+func (p ledgerLocation) isCatalog() bool { return p.node != "" && filepath.Base(p.dir) == catalogDir }
+
+// clusterFileIn returns a node's cluster file, or an empty one if it can't be read.
+func clusterFileIn(dir string) *identity.File {
+	if id, err := node.ReadIdentity(fs.ReadOnly, dir); err == nil {
+		if f, err := identity.Load(fs.ReadOnly, dir, id.Directory); err == nil {
+			return f
+		}
+	}
+	return new(identity.File)
+}
+
+// withoutHidden removes a node's catalog and retired replicas, unless the flags ask for them. A name means
+// a retired replica only if no current one has it.
+func (o *offline) withoutHidden(places []ledgerLocation) []ledgerLocation {
+	current := slices.ContainsFunc(places, func(p ledgerLocation) bool { return !p.retired && p.name == o.group })
+	return slices.DeleteFunc(places, func(p ledgerLocation) bool {
+		return p.retired && (o.group == "" || current) || p.isCatalog() && o.group == "" && !o.withCatalog
+	})
 }
 
 // named returns the ledger's name for output.
@@ -96,7 +128,7 @@ func (o *offline) find(dir string) ([]ledgerLocation, error) {
 			if err != nil {
 				return nil, err
 			}
-			places = append(places, more...)
+			places = append(places, o.withoutHidden(more)...)
 		}
 	}
 	if places == nil {
@@ -120,9 +152,15 @@ func groupLocation(dir string) ledgerLocation {
 	if absolute, err := filepath.Abs(dir); err == nil {
 		if owner := filepath.Dir(filepath.Dir(absolute)); isNode(owner) {
 			p.dir, p.name, p.node = absolute, filepath.Base(absolute), owner
+		} else if owner := filepath.Dir(absolute); isNode(owner) && filepath.Base(absolute) == catalogDir {
+			p = catalogOf(owner)
 		}
 	}
 	return p
+}
+
+func catalogOf(dir string) ledgerLocation {
+	return ledgerLocation{dir: filepath.Join(dir, catalogDir), node: dir, name: catalogName, machine: true}
 }
 
 func isGroupID(dir, text string) bool {
@@ -155,6 +193,7 @@ func ledgersIn(dir string) ([]ledgerLocation, error) {
 	ids = append(slices.Clone(ids), listed...)
 	slices.Sort(ids)
 	var places []ledgerLocation
+	cluster := clusterFileIn(dir)
 	for _, id := range slices.Compact(ids) {
 		p := ledgerLocation{
 			dir: filepath.Join(dir, "groups", id), node: dir, name: id, unlisted: !slices.Contains(listed, id),
@@ -165,8 +204,16 @@ func ledgersIn(dir string) ([]ledgerLocation, error) {
 			if name := names[id]; name != "" {
 				p.name = name
 			}
+			if g := cluster.Group(node.GroupID(id)); g.Retired != 0 {
+				p.name = g.Name
+				p.machine = g.Machine
+				p.retired = true
+			}
 		}
 		places = append(places, p)
+	}
+	if cluster.Catalog != nil {
+		places = append(places, catalogOf(dir))
 	}
 	return places, nil
 }

@@ -59,8 +59,11 @@ Nothing in DIR is changed. The whole store must fit in memory.`,
 	}
 }
 
-// isLog reports whether the node file lists the group as a log rather than a store.
+// isLog reports whether the group is known not to be a store.
 func (p ledgerLocation) isLog() bool {
+	if p.isCatalog() || p.retired && !p.machine {
+		return true
+	}
 	id, err := node.ReadIdentity(fs.ReadOnly, p.node)
 	return err == nil && slices.ContainsFunc(id.Groups, func(g node.HeldGroup) bool {
 		return !g.Machine && groupDir(g.ID) == filepath.Base(p.dir)

@@ -97,6 +97,8 @@ type verifiedJSON struct {
 	Nodes   []nodeFileJSON `json:"nodes,omitempty"`
 	Ledgers []ledgerJSON   `json:"ledgers"`
 	Engines []engineJSON   `json:"engines,omitempty"`
+	// Catalogs are the nodes' replicas of the cluster's catalog.
+	Catalogs []ledgerJSON `json:"catalogs,omitempty"`
 	// Advice explains what to do if something is damaged.
 	Advice string `json:"advice,omitempty"`
 }
@@ -125,8 +127,9 @@ func ledgerVerifyVerb() cli.Verb {
 		Long: `Checks DIR for damage, and changes nothing. DIR can be a group's directory, a node's data directory,
 or the parent of several data directories. For each group, the command checks the log records and
 their checksum chain, the GROUP file, the base file (which records where the log begins), the
-segment indexes and the snapshots. For a node, it checks the NODE file, the journal, the syntax of
-config.json, and Pebble's files if the node uses that engine. docs/format.md describes these files.
+segment indexes and the snapshots. For a node, it checks the NODE and CLUSTER files, the catalog,
+the journal, the syntax of config.json, and Pebble's files if the node uses that engine.
+docs/format.md describes these files. A dropped group is checked only if --group names it.
 
 The command prints the problems that it finds; docs/recovery.md explains the repairs. One problem
 can hide others. After a crash, the command can mistake damage in a recently written record for the
@@ -140,7 +143,7 @@ failures, truncations and reused files leave such bytes. Stop the nodes first, o
 			cli.ExitFailed: "the output says DAMAGED, a file could not be read, or another error occurred",
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
-			var o offline
+			o := offline{withCatalog: true}
 			o.define(flags)
 			var source config.Source
 			source.Define(flags)
@@ -175,7 +178,11 @@ func verify(ctx context.Context, o *offline, configFile string, call *cli.Call) 
 	for _, p := range places {
 		l, err := verifyLedger(ctx, p, o.live)
 		if err == nil {
-			all.Ledgers = append(all.Ledgers, l)
+			if p.isCatalog() {
+				all.Catalogs = append(all.Catalogs, l)
+			} else {
+				all.Ledgers = append(all.Ledgers, l)
+			}
 			err = report(&l.findings, l.print)
 		}
 		if err != nil {

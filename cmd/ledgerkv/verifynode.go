@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -19,6 +21,7 @@ type nodeFileJSON struct {
 	Dir       string     `json:"dir"`
 	Node      string     `json:"node,omitempty"`
 	Directory string     `json:"directory,omitempty"`
+	ClusterID string     `json:"cluster_id,omitempty"`
 	Admitted  bool       `json:"admitted"`
 	Peers     []string   `json:"peers,omitempty"`
 	Groups    []heldJSON `json:"groups,omitempty"`
@@ -74,16 +77,44 @@ func verifyNode(source config.Source) nodeFileJSON {
 		j.Groups = append(j.Groups, heldJSON{uint64(g.ID), g.Name, g.Machine, g.SegmentSize})
 		j.check(files, id, g)
 	}
+	j.checkCluster(files, id)
 	places, err := ledgersIn(dir)
 	if err != nil {
 		j.fault(err)
 	}
 	for _, p := range places {
-		if p.unlisted {
+		if p.retired {
+			j.note("%s holds group %q, which was dropped or has moved; the node deletes it later", p.dir, p.name)
+		} else if p.unlisted {
 			j.note("%s is not listed: a crash interrupted its creation, and the next start lists it", p.dir)
 		}
 	}
 	return j
+}
+
+// checkCluster reads the cluster file, and compares it with the catalog on disk.
+func (j *nodeFileJSON) checkCluster(files fs.FS, id *node.Identity) {
+	f, err := identity.Load(fs.ReadOnly, j.Dir, id.Directory)
+	if err != nil {
+		j.fault(err)
+		return
+	}
+	j.ClusterID = f.ID.String()
+	name := filepath.Join(j.Dir, identity.FileName)
+	if raw, err := os.ReadFile(name); err == nil && !slices.Equal(raw[:len(raw)/2], raw[len(raw)/2:]) {
+		j.fault(fmt.Errorf("one of the two copies in %s is damaged; the node uses the other", name))
+	}
+	dir := catalogOf(j.Dir).dir
+	in, err := ledger.Inspect(files, dir)
+	if err != nil {
+		return // the error is reported for the ledger, if the node should have one
+	}
+	switch own := in.Identity.Directory == id.Directory && in.Identity.Group == catalog.GroupID; {
+	case f.Catalog != nil && !own:
+		j.fault(fmt.Errorf("%s is not the catalog of this directory", dir))
+	case f.Catalog == nil && own && in.State.Term > 0:
+		j.fault(fmt.Errorf("%s is missing or outdated: it does not record the catalog in %s", name, dir))
+	}
 }
 
 // check compares a group on disk with its entry in the node file.
