@@ -59,13 +59,25 @@ func printCatalog(w io.Writer, catalog *archive.Catalog) error {
 		encryption = "encrypted"
 	}
 	fmt.Fprintf(t, "cluster %s, %s, %s\n", catalog.Cluster, describeBytes(catalog.Bytes), encryption)
+	if len(catalog.Lineage) > 0 {
+		fmt.Fprintf(t, "owned by cluster ID %q\n", catalog.Lineage[0])
+	}
 	for _, s := range catalog.Series {
-		fmt.Fprintf(t, "\ntimeline %d, last backup at %s", s.Timeline, describeInstant(s.Until, false))
+		fmt.Fprintf(t, "\ntimeline %d", s.Timeline)
+		if !s.Until.IsZero() {
+			fmt.Fprintf(t, ", last backup at %s", describeInstant(s.Until, false))
+		}
+		if len(s.Missing) > 0 {
+			fmt.Fprintf(t, ", no backup of the groups %q", s.Missing)
+		}
 		if s.Unconfirmed {
 			fmt.Fprint(t, ", "+unconfirmedNote)
 		}
 		fmt.Fprint(t, "\nGROUP\tKIND\tFROM\tUNTIL\tREVISIONS\tENTRIES\tSIZE\n")
 		for _, g := range s.Groups {
+			if !g.Dropped.IsZero() {
+				g.Name += " (dropped)"
+			}
 			for _, r := range g.Ranges {
 				from, revisions, entries := "the start", "-", "-"
 				if !r.From.IsZero() {
@@ -199,6 +211,7 @@ restore or verification fails if it needs a file that this command has removed.`
 			var out format
 			keep := flags.Duration("keep", 0,
 				"how much history to keep, counted back from the latest complete backup (required)")
+			owner := flags.String("cluster-id", "", "refuse an archive that the cluster with this `ID` does not own")
 			out.define(flags)
 			return func(ctx context.Context, call *cli.Call) error {
 				if !call.AnyGiven("keep") || *keep < 0 {
@@ -208,7 +221,7 @@ restore or verification fails if it needs a file that this command has removed.`
 				if err != nil {
 					return err
 				}
-				pruned, err := a.Prune(ctx, *keep)
+				pruned, err := a.PruneAs(ctx, *owner, *keep)
 				if errors.Is(err, archive.ErrEmpty) {
 					return explainArchive(call.Args[0], err)
 				} else if err != nil {

@@ -28,6 +28,9 @@ incremental in these cases:
   - The only backups to build on were taken without a majority.
   - Log entries were trimmed before they were archived.
 
+An archive belongs to one cluster. After "backup restore" or "recover", run the command once with
+--take-over. Continuous archiving then resumes, and the old cluster's backups are refused.
+
 Interrupting the command does not damage earlier backups. --timeout limits how long a failed request
 to the cluster is retried.
 
@@ -67,6 +70,8 @@ func backupCreateVerb() cli.Verb {
 				"public `key` with which to encrypt the backup, as created by age-keygen; may be repeated")
 			flags.BoolVar(&opts.Full, "full", false,
 				"copy everything again, for example if an archived log or snapshot is damaged")
+			flags.BoolVar(&opts.TakeOver, "take-over", false,
+				"make this cluster the archive's owner, after a restore or recovery")
 			flags.BoolVar(&opts.AllowUnconfirmed, "allow-unconfirmed", false,
 				"if a group has lost the majority of its voters, copy a surviving node's data")
 			flags.DurationVar(&opts.SnapshotEvery, "snapshot-every", 0,

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -38,6 +39,10 @@ settings, put the old config.json into --dir first, or name it with --config. Th
 updates the configuration file, unless a restored group runs your own state machine. With --id or
 --peer, the command removes the other nodes from the "peers" list in that file. It also removes this
 node's entry if the peer address changes.
+
+The new cluster is the archived one's successor, which its clients follow. It writes to the archive
+only after "backup create --take-over". For a trial, pass --rehearsal. The settings are then saved in
+--dir, without the archive and the other nodes, and a file named with --config stays unchanged.
 
 The command refuses a directory that already holds a node's groups. If the command is interrupted,
 run it again with a new directory.`
@@ -68,6 +73,7 @@ func backupRestoreVerb() cli.Verb {
 			flags.Uint64Var(&r.minRevision, "min-revision", 0,
 				"raise each store to at least this `revision`, and proceed even if this machine's clock is "+
 					"behind the timestamps in the archive")
+			flags.BoolVar(&r.rehearsal, "rehearsal", false, rehearsalUsage)
 			return r.run
 		},
 	}
@@ -82,6 +88,7 @@ type archiveRestore struct {
 	source      config.Source
 	store       string
 	minRevision uint64
+	rehearsal   bool
 }
 
 // defineSettings declares the server's flags that apply to a restore.
@@ -118,14 +125,15 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 	if err != nil {
 		return explainArchive(call.Args[0], err)
 	}
-	c, changed, err := r.configure(catalog, call.AnyGiven("id", "peer"))
+	moved := call.AnyGiven("id", "peer") || r.rehearsal
+	c, _, err := r.configure(catalog, currentGroups(catalog), moved)
 	if err != nil {
 		return err
 	}
 	restored, err := kv.RestoreArchive(ctx, a, kv.RestoreArchiveOptions{
 		Dir: r.source.Dir, Node: kv.NodeID(c.ID), Cluster: c.Cluster, Step: progress.setStep,
 		Time: r.point.time.Time, Revision: kv.Revision(r.point.revision), Store: r.store,
-		MinRevision: kv.Revision(r.minRevision),
+		MinRevision: kv.Revision(r.minRevision), Rehearsal: r.rehearsal,
 	})
 	if progress.clear(); err != nil {
 		return explainArchive(call.Args[0], err)
@@ -133,13 +141,14 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 	if restored.Unconfirmed {
 		fmt.Fprintln(call.Err, "warning: this backup was "+unconfirmedNote)
 	}
-	report := restoreJSON{RestoredNode: restored, Dir: r.source.Dir}
+	if len(restored.Missing) > 0 {
+		fmt.Fprintf(call.Err, "warning: the archive has no backup of the groups %q\n", restored.Missing)
+	}
+	report := restoreJSON{RestoredNode: restored, Dir: r.source.Dir, rehearsal: r.rehearsal}
 	if !slices.ContainsFunc(restored.Groups, func(g kv.RestoredGroup) bool { return g.Kind == archive.Machine }) {
-		if changed {
-			if err := r.source.Save(&c); err != nil {
-				return fmt.Errorf("the data was restored, but not the settings; remove %s and repeat: %w",
-					r.source.Dir, err)
-			}
+		if c, err = r.saveSettings(catalog, restored.Groups, moved); err != nil {
+			return fmt.Errorf("the data was restored, but not the settings; remove %s and repeat: %w",
+				r.source.Dir, err)
 		}
 		report.Start, report.Join = startCommands(r.source, &c)
 	}
@@ -149,10 +158,68 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 	return report.print(call.Out, &c, r.source.Path())
 }
 
+// currentGroups returns the groups of an archive's latest state.
+func currentGroups(catalog *archive.Catalog) (groups []kv.RestoredGroup) {
+	for _, g := range catalog.Series[len(catalog.Series)-1].Groups {
+		if g.Dropped.IsZero() {
+			groups = append(groups, kv.RestoredGroup{Group: g.Group, Placement: g.Placement})
+		}
+	}
+	return groups
+}
+
+// saveSettings writes the settings for the groups that were restored, and returns them.
+func (r *archiveRestore) saveSettings(
+	catalog *archive.Catalog, groups []kv.RestoredGroup, moved bool,
+) (config.Config, error) {
+	c, changed, err := r.configure(catalog, groups, moved)
+	if err != nil {
+		return c, err
+	}
+	expected, _ := identity.Parse(c.ClusterID)
+	if restored := clusterFileIn(r.source.Dir); !restored.Matches(expected) {
+		c.ClusterID = restored.ID.String()
+		changed = true
+	}
+	if r.rehearsal {
+		r.source.File = "" // The live cluster may use that file.
+		c.Archive = config.Archive{}
+	}
+	if changed || r.rehearsal {
+		err = r.source.Save(&c)
+	}
+	return c, err
+}
+
+// declareGroups makes a configuration declare the restored groups, except for those that were created at
+// run time. It removes the groups that were dropped.
+func declareGroups(c *config.Config, catalog *archive.Catalog, groups []kv.RestoredGroup) error {
+	for _, s := range catalog.Series {
+		for _, g := range s.Groups {
+			restored := slices.ContainsFunc(groups, func(x kv.RestoredGroup) bool { return x.ID == g.ID })
+			c.Groups = slices.DeleteFunc(c.Groups, func(x config.Group) bool {
+				return restored && g.Placement != nil && x.Name == g.Name ||
+					!restored && !g.Dropped.IsZero() && x.ID == uint64(g.ID)
+			})
+		}
+	}
+	for _, g := range groups {
+		if g.Placement != nil {
+			continue
+		}
+		if err := addGroup(c, g.Group); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // configure returns the new node's settings: those in its directory, the flags, and the archive's
 // groups. changed reports whether they differ from the file. If the node has moved to another name or
 // address, the file's members no longer apply.
-func (r *archiveRestore) configure(catalog *archive.Catalog, moved bool) (c config.Config, changed bool, err error) {
+func (r *archiveRestore) configure(
+	catalog *archive.Catalog, groups []kv.RestoredGroup, moved bool,
+) (c config.Config, changed bool, err error) {
 	saved, err := r.source.Load()
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return c, false, err
@@ -170,12 +237,13 @@ func (r *archiveRestore) configure(catalog *archive.Catalog, moved bool) (c conf
 		keepAddresses(&c, saved)
 	}
 	c.Cluster = cmp.Or(c.Cluster, catalog.Cluster)
-	for _, s := range catalog.Series {
-		for _, g := range s.Groups {
-			if err := addGroup(&c, g.Group); err != nil {
-				return c, false, fmt.Errorf("%s: %w", r.source.Path(), err)
-			}
-		}
+	if err := declareGroups(&c, catalog, groups); err != nil {
+		return c, false, fmt.Errorf("%s: %w", r.source.Path(), err)
+	}
+	ids := catalog.Lineage
+	if c.ClusterID != "" && len(ids) > 0 && !slices.Contains(ids, strings.ToLower(c.ClusterID)) {
+		return c, false, fmt.Errorf("%s expects cluster %q, but the archive belongs to %q; "+
+			"name another archive, or remove cluster_id; nothing was changed", r.source.Path(), c.ClusterID, ids[0])
 	}
 	c.SetDefaults()
 	saved.SetDefaults()
@@ -257,6 +325,8 @@ type restoreJSON struct {
 	// Start and Join are empty if a group has a state machine that the server can't run.
 	Start string `json:"start_command,omitempty"`
 	Join  string `json:"join_command,omitempty"`
+
+	rehearsal bool
 }
 
 func (r *restoreJSON) print(w io.Writer, c *config.Config, file string) error {
@@ -275,12 +345,15 @@ func (r *restoreJSON) print(w io.Writer, c *config.Config, file string) error {
 	if r.Start == "" {
 		text.WriteString("\nThe archive has an application's own state machine. " +
 			"Open the directory with that application.\n")
+	} else if r.rehearsal {
+		fmt.Fprintf(&text, "\nThis is a rehearsal, unrelated to the archived cluster. Start it:\n  %s\n", r.Start)
 	} else {
 		fmt.Fprintf(&text, "\nStop any remaining node of the lost cluster. Then start this one:\n  %s\n", r.Start)
 		fmt.Fprintf(&text, "Start each further node with an empty directory:\n  %s\n", r.Join)
 		if hasGroupSettings(c) || c.TLS != nil {
 			fmt.Fprintf(&text, "Its config.json needs the \"groups\" and any \"tls\" settings of %s.\n", file)
 		}
+		text.WriteString(takeOverText)
 	}
 	_, err := io.WriteString(w, text.String())
 	return err

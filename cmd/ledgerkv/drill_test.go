@@ -86,6 +86,8 @@ func TestDrill(t *testing.T) {
 	require.True(t, d.guardedWrite(next))
 
 	t.Log("checking that the new cluster archives to the same place")
+	takeover := d.createBackup(d.url, "--take-over", "--recipient", d.archiving[3])
+	require.Zero(t, takeover.status, takeover.err)
 	d.awaitArchive(time.Now())
 	verified := decode[verificationJSON](t, succeed(t, "backup", "verify", d.url, "--identity", d.identity, "-o", "json"))
 	require.Len(t, verified.Catalog.Series, 2)

@@ -39,6 +39,10 @@ Afterwards, start the recovered node with --allow-join. Then start each further 
 directory and its usual settings, but without the "replace" setting. On each of these nodes, also
 pass --allow-join and --join, and set --seeds to the recovered node's peer address.
 
+A group that is placed only on nodes whose directories are not given is lost, and needs
+--accept-damage. The command also rebuilds the cluster's catalog. To try a recovery, run the command
+with --rehearsal on a copy of DIR.
+
 The clock of the machine that runs this command must be correct, because the command uses the time
 to raise each store's revision above the lost cluster's revisions. A watch that resumes from a
 revision of the lost cluster fails. If the command is interrupted, run it again.`,
@@ -54,6 +58,7 @@ revision of the lost cluster fails. If the command is interrupted, run it again.
 			flags.BoolVar(&opts.DryRun, "dry-run", false, "change nothing, and print what would be done")
 			flags.BoolVar(&opts.AcceptDamage, "accept-damage", false,
 				"recover even if data must be discarded because no survivor has a usable copy")
+			flags.BoolVar(&opts.Rehearsal, "rehearsal", false, rehearsalUsage)
 			minimum := flags.Uint64("min-revision", 0,
 				"raise each store to at least this `revision`, and proceed even if this machine's clock is "+
 					"behind the timestamps of the recovered entries")
@@ -82,14 +87,29 @@ func recoverNode(ctx context.Context, call *cli.Call, opts kv.RecoverOptions, ou
 	}
 	var text strings.Builder
 	j.print(&text)
-	if j.Recovered {
+	if j.Recovered && opts.Rehearsal {
+		fmt.Fprintf(&text, rehearsedText, j.Node, clusterFileIn(opts.Dir).ID)
+	} else if j.Recovered {
 		fmt.Fprintf(&text, recoveredText, j.Node, j.Timeline)
+		text.WriteString(takeOverText)
 	} else if err == nil {
 		text.WriteString("dry run: nothing was changed\n")
 	}
 	_, writeErr := io.WriteString(call.Out, text.String())
 	return errors.Join(err, writeErr)
 }
+
+const rehearsalUsage = "make an unrelated cluster for a trial, which can't affect the original's nodes, " +
+	"clients or archive"
+
+const rehearsedText = `%s is now a rehearsal, unrelated to the original cluster.
+Start it on other addresses, and add:
+  --cluster-id %s
+`
+
+const takeOverText = `To continue the old cluster's archive, run this once the node is up:
+  ledgerkv backup create --take-over ARCHIVE
+`
 
 // recoveredText names only the flags to add, because the directory need not hold the node's settings.
 const recoveredText = `%[1]s is now a cluster of its own, in timeline %[2]d. Keep the old members down.

@@ -1,0 +1,98 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// nodeWithReusedName returns a stopped node that has created a store twice, and its archive.
+func nodeWithReusedName(t *testing.T) (dir, backups string) {
+	dir, backups = t.TempDir(), t.TempDir()
+	store, err := kv.Open(kv.Options{Dir: dir})
+	require.NoError(t, err)
+	h, ctx := store.Host(), t.Context()
+	for _, key := range []string{"dropped", "current"} {
+		_, err = h.CreateGroup(ctx, model.NewGroup{Name: "jobs"})
+		require.NoError(t, err)
+		_, err = h.Store("jobs").Put(ctx, []byte(key), nil)
+		require.NoError(t, err)
+		_, err = h.Backup(ctx, archive.New(archive.Dir(backups), archive.Options{}), archive.BackupOptions{})
+		require.NoError(t, err)
+		if key == "dropped" {
+			require.NoError(t, h.DropGroup(ctx, "jobs"))
+		}
+	}
+	require.NoError(t, store.Close())
+	return dir, backups
+}
+
+func TestARestoreFitsTheSettingsToItsCluster(t *testing.T) {
+	t.Parallel()
+	dir, backups := nodeWithReusedName(t)
+	id := clusterFileIn(dir).ID.String()
+	require.Regexp(t, `(?s)`+id+`.*jobs \(dropped\)`, succeed(t, "backup", "list", backups))
+	live := config.Source{Dir: t.TempDir()}
+	expect := func(id string) {
+		require.NoError(t, os.WriteFile(live.Path(), []byte(`{"cluster_id": "`+id+`"}`), 0o600))
+	}
+	other := strings.Repeat("1", 32)
+	expect(other)
+	require.Contains(t, run("backup", "restore", backups, "--dir", live.Dir).err, "expects cluster")
+	require.Contains(t, run("backup", "prune", backups, "--keep", "0", "--cluster-id", other).err, "another cluster")
+
+	expect(id)
+	trial := t.TempDir()
+	succeed(t, "backup", "restore", backups, "--dir", trial, "--config", live.Path(), "--rehearsal")
+	require.Contains(t, succeed(t, "backup", "restore", backups, "--dir", live.Dir), "--take-over")
+	for dir, want := range map[string]string{live.Dir: id, trial: clusterFileIn(trial).ID.String()} {
+		saved, err := config.Load(dir)
+		require.NoError(t, err)
+		require.Equal(t, want, saved.ClusterID)
+		require.Len(t, saved.Groups, 1)
+		require.Contains(t, succeed(t, "ledger", "backup", dir, "--group", "jobs"), "current")
+	}
+}
+
+func TestOfflineCommandsKnowTheClusterFiles(t *testing.T) {
+	t.Parallel()
+	dir, _ := nodeWithReusedName(t)
+	text, v := verifyDir(t, dir)
+	require.Empty(t, v.Advice, text)
+	require.Contains(t, text, "n1 (catalog): good")
+	require.Contains(t, text, "was dropped or has moved")
+	require.Len(t, v.Ledgers, 2)
+	require.Equal(t, 2, strings.Count(succeed(t, "ledger", "digest", dir), "\n"))
+	succeed(t, "ledger", "dump", dir, "--group", catalogName)
+	require.Contains(t, succeed(t, "ledger", "backup", dir, "--group", "jobs"), "current")
+	for _, name := range []string{"CLUSTER", catalogDir} {
+		name = filepath.Join(dir, name)
+		require.NoError(t, os.Rename(name, name+".aside"))
+		require.Equal(t, cli.ExitFailed, run("ledger", "verify", dir).status, name)
+		require.NoError(t, os.Rename(name+".aside", name))
+	}
+
+	require.Equal(t, cli.ExitMisuse, run("reinstate").status)
+	require.Contains(t, run("reinstate", "--dir", dir).err, "nothing was changed")
+	f := clusterFileIn(dir)
+	f.Stopped = "a trial"
+	require.NoError(t, f.Save(fs.OS, dir))
+	succeed(t, "reinstate", "--dir", dir)
+	require.Empty(t, clusterFileIn(dir).Stopped)
+
+	require.Contains(t, succeed(t, "recover", "--rehearsal", dir), "--cluster-id")
+	require.True(t, clusterFileIn(dir).Rehearsal)
+	require.NoError(t, os.Truncate(filepath.Join(dir, "CLUSTER"), 20))
+	text, _ = verifyDir(t, dir)
+	require.Contains(t, text, "CLUSTER is damaged")
+}
