@@ -73,7 +73,7 @@ func (p *placed) restored(name string, at time.Time) string {
 }
 
 func TestBackupsFollowGroupsThatAreCreatedAndDropped(t *testing.T) {
-	for _, archiving := range []int{3} {
+	for _, archiving := range []int{0, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			p, ctx := newPlaced(t, archiving), t.Context()
 			backup := func() time.Time {
@@ -161,5 +161,22 @@ func TestARestoredClusterArchivesOnlyAfterATakeover(t *testing.T) {
 		require.NoError(t, err)
 		time.Sleep(11 * time.Second)
 		require.Equal(t, "successor", p.restored("kv", time.Time{}))
+	})
+}
+
+func TestABackupOfASurvivorNamesTheGroupsThatItLacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPlaced(t, 0)
+		p.create("far", 2, "lost")
+		p.put("kv", 0, "kept")
+		time.Sleep(time.Second)
+		p.Crash(1)
+		p.Crash(2)
+		_, err := p.Client().Backup(t.Context(), p.archive, archive.BackupOptions{AllowUnconfirmed: true})
+		require.ErrorContains(t, err, `group "far"`)
+		restored, err := kv.RestoreArchive(t.Context(), p.archive, kv.RestoreArchiveOptions{Dir: "d", FS: disk.New(1)})
+		require.NoError(t, err)
+		require.Equal(t, []string{"far"}, restored.Missing)
+		require.Equal(t, "kept", p.restored("kv", time.Time{}))
 	})
 }

@@ -78,6 +78,7 @@ const maxRun = 24 * time.Hour
 // BackupOptions.AllowUnconfirmed) also includes all groups or none. No group is backed up if ctx
 // ends before the logs are copied, or if the archive holds the backups of another cluster
 // ([ErrOtherCluster]). A group that fails with [ErrNotHeld] never keeps the others from being recorded.
+// Without a quorum, neither does an unreadable group that was created at run time.
 func (a *Archive) Backup(ctx context.Context, source Source, opts BackupOptions) (Result, error) {
 	b := &backup{Archive: a, BackupOptions: opts, source: source, meter: a.newMeter(0)}
 	result, due, err := b.update(ctx, nil)
@@ -264,7 +265,9 @@ func (r *run) copyGroups(ctx context.Context, s *series, c Cluster) (results []G
 			continue
 		}
 		failed = errors.Join(failed, fmt.Errorf("group %q: %w", state.Name, err))
-		if first && !errors.Is(err, ErrNotHeld) || ctx.Err() != nil || errors.Is(err, ErrOtherCluster) {
+		// The survivors of a cluster may have no replica of a placed group.
+		absent := errors.Is(err, ErrNotHeld) || c.Unconfirmed && state.Placement != nil && state.Err != nil
+		if first && !absent || ctx.Err() != nil || errors.Is(err, ErrOtherCluster) {
 			return nil, failed
 		}
 	}
