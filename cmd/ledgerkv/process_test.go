@@ -258,8 +258,8 @@ func (s session) run(args ...string) result { return s.runIn("", args...) }
 
 func (s session) runIn(in string, args ...string) result {
 	verb := 1
-	if slices.Contains([]string{"log", "lease", "member", "user", "role", "token", "quota", "stream"}, args[0]) ||
-		len(args) > 1 && args[1] == "raise" {
+	nouns := []string{"log", "lease", "member", "user", "role", "token", "quota", "stream", "group"}
+	if slices.Contains(nouns, args[0]) || len(args) > 1 && args[1] == "raise" {
 		verb = 2
 	}
 	return runIn(in, slices.Insert(slices.Clone(args), verb,
