@@ -42,9 +42,14 @@ func (n *scriptedNode) Handle(_ context.Context, call *rpc.Call) (rpc.Message, e
 
 // scripted returns a session with a scriptedNode.
 func scripted(t *testing.T, answers map[rpc.Verb][]any) session {
+	return sessionWith(t, &scriptedNode{answers: answers})
+}
+
+// sessionWith returns a session with a node that a handler plays.
+func sessionWith(t *testing.T, handler rpc.Handler) session {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	server := rpc.NewServer(rpc.ServerOptions{Cluster: "c", Node: "n1", Handler: &scriptedNode{answers: answers}})
+	server := rpc.NewServer(rpc.ServerOptions{Cluster: "c", Node: "n1", Handler: handler})
 	var serving sync.WaitGroup
 	serving.Go(func() { server.Serve(l) })
 	t.Cleanup(func() {
