@@ -65,7 +65,8 @@ func TestManyClientsLeaveFilesToTheDisk(t *testing.T) {
 	}
 	var nodes []*proc
 	for i := 1; i <= 3; i++ {
-		nodes = append(nodes, startLimited(t, "server", "--dir", filepath.Join(dir, fmt.Sprint(i)), "--id", fmt.Sprintf("n%d", i),
+		nodes = append(nodes, startLimited(t, "server", "--dir", filepath.Join(dir, fmt.Sprint(i)),
+			"--id", fmt.Sprintf("n%d", i),
 			"--peers", strings.Join(peers, ","), "--clients", strings.Join(clients, ","),
 			"--client", endpoints[i-1], "--admin", fmt.Sprintf("127.0.0.1:%d", base+10*i+3)))
 	}

@@ -17,6 +17,7 @@ import (
 // TestRollingUpgrade replaces the nodes of a released commit one at a time under load. In each mix
 // of versions every node leads once. No call fails, nothing is lost, and the replicas stay equal.
 // What needs the new version is refused until the last node has it, and then works under the same load.
+// The cluster gains one ID and a catalog by itself.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	m, nodes := newMembersOf(t, *released)
@@ -65,6 +66,13 @@ func TestRollingUpgrade(t *testing.T) {
 		m.sameState(c, 1, 2, 3)
 		checkCoordination()
 	}
+	m.awaitCatalog(3)
+	m.good("group", "create", "upgraded")
+	groups := m.groupList()
+	for _, name := range []string{"kv", "log", "upgraded"} {
+		require.Equal(t, []string{"n1", "n2", "n3"}, groups[name].Voters, name)
+	}
+	m.good("put", "k", "new", "--group", "upgraded")
 	m.checkFirstStream(c)
 	m.sameState(c, 1, 2, 3)
 	checkCoordination()

@@ -6,6 +6,7 @@ import (
 	"context"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -26,13 +27,18 @@ func TestAClusterIsClosed(t *testing.T) {
 	m.program = "" // from now on
 	certs := filepath.Join(m.dir, "certs")
 	file := func(name string) string { return filepath.Join(certs, name) }
-	for _, args := range [][]string{{"cert", "ca"}, {"cert", "node", "n1", "127.0.0.1"}, {"cert", "node", "n2", "127.0.0.1"}, {"cert", "node", "n3", "127.0.0.1"}, {"cert", "client", "alice"}, {"cert", "client", "root"}} {
+	for _, args := range [][]string{
+		{"cert", "ca"}, {"cert", "node", "n1", "127.0.0.1"}, {"cert", "node", "n2", "127.0.0.1"},
+		{"cert", "node", "n3", "127.0.0.1"}, {"cert", "client", "alice"}, {"cert", "client", "root"},
+	} {
 		r := run(append(args, "--dir", certs)...)
 		require.Zero(t, r.status, r.err)
 	}
 	as := func(name string) session {
 		s := m.session
-		s.flags = []string{"--tls-ca", file("ca.crt"), "--tls-cert", file(name + ".crt"), "--tls-key", file(name + ".key")}
+		s.flags = []string{
+			"--tls-ca", file("ca.crt"), "--tls-cert", file(name + ".crt"), "--tls-key", file(name + ".key"),
+		}
 		return s
 	}
 	restart := func(more ...string) {
@@ -40,7 +46,7 @@ func TestAClusterIsClosed(t *testing.T) {
 			nodes[i].signal(t, syscall.SIGTERM)
 			<-nodes[i].done
 			name := m.name(i)
-			nodes[i] = m.server(i, name, append(append(m.initial(), "--tls-cert", file(name+".crt"), "--tls-key", file(name+".key"), "--tls-ca", file("ca.crt")), more...)...)
+			nodes[i] = m.server(i, name, slices.Concat(m.initial(), as(name).flags, more)...)
 			eventually(t, name+" is ready", func() bool { return securePage(m.port(i, 3), "/readyz") == "ok\n" })
 		}
 	}
@@ -57,6 +63,7 @@ func TestAClusterIsClosed(t *testing.T) {
 		require.NoError(t, <-failed, "the writer has seen nothing")
 	}
 	under(client.Options{}, func() { restart("--tls-accept-plain") })
+	id := m.awaitCatalog(3)
 	alice, err := secure.Load(secure.Options{Cert: file("alice.crt"), Key: file("alice.key"), CA: file("ca.crt")})
 	require.NoError(t, err)
 	under(client.Options{TLS: alice}, func() {
@@ -66,8 +73,12 @@ func TestAClusterIsClosed(t *testing.T) {
 		root.good("user", "add", "root=admin", "alice=writer")
 		restart() // a node that comes back knows that there are users
 	})
+	require.Equal(t, id, as("root").awaitCatalog(3))
 
-	for reason, flags := range map[string][]string{"this port accepts only TLS connections": nil, "certificate required": {"--tls-ca", file("ca.crt")}} {
+	for reason, flags := range map[string][]string{
+		"this port accepts only TLS connections": nil,
+		"certificate required":                   {"--tls-ca", file("ca.crt")},
+	} {
 		eventually(t, "it says: "+reason, func() bool { // a busy machine may not get as far in time
 			r := runIn("", append([]string{"get", "k", "--endpoints", m.port(1, 1), "--timeout", "500ms"}, flags...)...)
 			return r.status == cli.ExitFailed && strings.Contains(r.err, reason)
