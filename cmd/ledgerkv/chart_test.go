@@ -183,7 +183,7 @@ func TestChartScalesAndRejoins(t *testing.T) {
 	r.upgrade("replicas=3")
 	s.good("put", "order", "paid")
 	before := r.objects["StatefulSet"].Spec.Template
-	r.upgrade("replicas=5")
+	r.upgrade("replicas=5,clusterID=" + s.awaitCatalog(3))
 	require.Equal(t, before, r.objects["StatefulSet"].Spec.Template, "scaling restarts no pod")
 	awaitVoters(s, 5)
 	r.loseVolume(1)
@@ -198,6 +198,26 @@ func TestChartScalesAndRejoins(t *testing.T) {
 	r.upgrade("replicas=3")
 	awaitVoters(s, 3)
 	require.Equal(t, "paid", s.good("get", "order"))
+}
+
+func TestChartWithAClusterIDFoundsNoSecondCluster(t *testing.T) {
+	t.Parallel()
+	r := newRelease(t)
+	r.upgrade("replicas=3")
+	id := session{t: t, endpoints: r.address(0, 0)}.awaitCatalog(3)
+	r.upgrade("replicas=3,clusterID=" + id)
+	r.kill(0, 1, 2)
+	for pod := range 3 {
+		require.NoError(t, os.RemoveAll(r.volume("/data", pod)))
+		r.start(pod, r.objects["StatefulSet"].Spec.Template.Spec.Containers[0]).line(t, "ledgerkv-")
+	}
+	for pod := range 3 {
+		eventually(t, "the pod has reached the others, and founds no cluster", func() bool {
+			code, text := page(t, r.address(pod, 2), "/readyz")
+			require.Equal(t, http.StatusServiceUnavailable, code)
+			return strings.Contains(text, "expects cluster "+id) && !strings.Contains(text, "connection refused")
+		})
+	}
 }
 
 func TestChartGrowsFromOneNode(t *testing.T) {
@@ -244,6 +264,7 @@ func TestChartRefusesWrongValues(t *testing.T) {
 		"image.tag=":          "set image.tag",
 		"replicas=4":          "must be odd",
 		"replicas=1":          "cannot be less than initialReplicas",
+		"clusterID=mine":      "clusterID",
 		"replica=5":           "replica",
 		"backup.to=/backups":  "must be a URL",
 		"config.cluster=mine": "config.cluster is set by the chart",

@@ -10,6 +10,9 @@ image:
 replicas: 3
 # How many nodes started the cluster. Never change it after the installation.
 initialReplicas: 3
+# After the installation, set this to the ID that "ledgerkv status" shows. Pods that have all lost their
+# volumes then wait for a restore, instead of starting an empty cluster. Setting it restarts no pod.
+clusterID: ""
 
 storage:
   size: 20Gi

@@ -34,7 +34,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $_ := set $c "archive" $archive -}}
 {{- end -}}
 {{- end -}}
-{{- range list "id" "cluster" "groups" "peers" "seeds" "join" "rejoin" "client" "peer" "admin" "etcd" -}}
+{{- range list "id" "cluster" "cluster_id" "groups" "peers" "seeds" "join" "rejoin" "client" "peer" "admin" "etcd" -}}
 {{- if hasKey $.Values.config . }}{{ fail (printf "config.%s is set by the chart" .) }}{{ end -}}
 {{- end -}}
 {{- mergeOverwrite $c (deepCopy .Values.config) | toJson -}}

@@ -31,6 +31,7 @@ data:
 {{- $c := include "ledgerkv.settings" $ | fromJson }}
 {{- $c = merge $c (dict "id" $member.id "rejoin" (gt $replicas 1)) }}
 {{- $_ := set $c "peers" (slice $members 0 $initial) }}
+{{- with $.Values.clusterID }}{{ $_ := set $c "cluster_id" . }}{{ end }}
 {{- /* With seeds, initial members that have all lost their volumes start no second cluster. */}}
 {{- if gt $replicas $initial }}
 {{- $seeds := list }}
