@@ -28,7 +28,7 @@ func (c *cluster) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.
 		return nil, err
 	}
 	response := &pb.MemberListResponse{Header: &pb.ResponseHeader{
-		ClusterId: idOf(c.opts.Cluster), MemberId: idOf(c.opts.Node), RaftTerm: uint64(c.group.Role().Term),
+		ClusterId: c.clusterID(), MemberId: idOf(c.opts.Node), RaftTerm: uint64(c.group.Role().Term),
 	}}
 	for _, m := range c.members(ctx) {
 		out := &pb.Member{ID: idOf(m.Name), Name: m.Name, IsLearner: m.Learner}
@@ -41,6 +41,22 @@ func (c *cluster) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.
 		response.Members = append(response.Members, out)
 	}
 	return response, nil
+}
+
+// clusterID returns the ID for response headers. Clients such as Patroni forget the highest term that they
+// have seen when it changes, so a rebuilt or restored cluster must have a new one. Until the cluster has a
+// random ID, its name stands in, as on older releases: nodes agree during a rolling upgrade.
+func (s *Server) clusterID() uint64 {
+	if id := s.boundID.Load(); id != 0 {
+		return id
+	}
+	if host := s.store.Host(); host != nil {
+		if lineage := host.Node().Lineage(); lineage != nil {
+			s.boundID.Store(idOf(lineage[0]))
+			return idOf(lineage[0])
+		}
+	}
+	return idOf(s.opts.Cluster)
 }
 
 func (s *Server) scheme() string {

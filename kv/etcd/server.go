@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -32,7 +33,8 @@ type Options struct {
 	// Store is the store to serve. Required.
 	Store *kv.Store
 	// Node is the name of this node, and Cluster is the name of the cluster. etcd's clients see
-	// hashes of these names as the member ID and the cluster ID. By default the names come from the
+	// a hash of Node as the member ID. Their cluster ID is a hash of the cluster's random ID, or of
+	// Cluster if the store has no host or the cluster no ID yet. By default the names come from the
 	// store's kv.Host. Without a host, the defaults are "n1" and "ledgerkv".
 	Node, Cluster string
 	// Address is the address advertised to clients, host:port. Default: the listener's address.
@@ -99,6 +101,8 @@ type Server struct {
 	health  *health.Server
 	monitor *monitor.Monitor
 	counts  counts
+	// boundID is the result of clusterID once that is final, or 0.
+	boundID atomic.Uint64
 	// background are the goroutines that Close waits for.
 	background sync.WaitGroup
 
@@ -239,7 +243,7 @@ func (s *Server) header() *pb.ResponseHeader {
 
 func (s *Server) headerAt(r kv.Revision) *pb.ResponseHeader {
 	return &pb.ResponseHeader{
-		ClusterId: idOf(s.opts.Cluster), MemberId: idOf(s.opts.Node),
+		ClusterId: s.clusterID(), MemberId: idOf(s.opts.Node),
 		Revision: outRevision(r), RaftTerm: uint64(s.group.Role().Term),
 	}
 }
