@@ -179,7 +179,7 @@ func Example_join() {
 		Dir:       "data",
 		Node:      "n2",
 		Listen:    "host-b:7412",
-		Seeds:     []string{"host-a:7412"},
+		Seeds:     []string{"host-a:7412", "host-b:7412", "host-c:7412"}, // the same on every node
 		AllowJoin: true,
 	})
 	if err != nil {

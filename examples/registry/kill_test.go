@@ -43,7 +43,6 @@ type process struct {
 	running                       *testproc.Process
 }
 
-// start starts the process and waits until it is ready.
 func (p *process) start(t *testing.T) {
 	program, err := os.Executable()
 	require.NoError(t, err)
@@ -53,6 +52,9 @@ func (p *process) start(t *testing.T) {
 	_, err = cmd.StdinPipe()
 	require.NoError(t, err)
 	p.running = testproc.Start(t, cmd)
+}
+
+func (p *process) awaitReady(t *testing.T) {
 	eventually(t, p.name+" is ready", func() bool {
 		status, _ := p.request("GET", "/readyz", "")
 		return status == http.StatusOK
@@ -78,15 +80,18 @@ func eventually(t *testing.T, what string, holds func() bool) {
 	}
 }
 
-// startReplicas starts one replica, and lets two more join it.
+// startReplicas starts three replicas with the same seeds.
 func startReplicas(t *testing.T) (all []*process) {
 	dir := t.TempDir()
-	for i := range 3 {
-		p := &process{dir: dir, name: fmt.Sprint("n", i+1), web: testproc.Address(t), listen: testproc.Address(t)}
-		if all = append(all, p); i > 0 {
-			p.seeds = all[0].listen
-		}
+	seeds := []string{testproc.Address(t), testproc.Address(t), testproc.Address(t)}
+	for i, listen := range seeds {
+		p := &process{dir: dir, name: fmt.Sprint("n", i+1), web: testproc.Address(t), listen: listen}
+		p.seeds = strings.Join(seeds, " ")
 		p.start(t)
+		all = append(all, p)
+	}
+	for _, p := range all {
+		p.awaitReady(t)
 	}
 	return all
 }
@@ -138,6 +143,7 @@ func TestNoJobIsLostOrDoubledWhenProcessesAreKilled(t *testing.T) {
 		victim.running.Kill()
 		time.Sleep(time.Duration(rng.IntN(500)) * time.Millisecond)
 		victim.start(t)
+		victim.awaitReady(t)
 	}
 	ids := stop()
 	t.Logf("%d jobs, %d kills", len(ids), kills)

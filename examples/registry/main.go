@@ -39,7 +39,7 @@ func main() {
 	name := flag.String("node", "n1", "the name of this replica, and of its directory")
 	web := flag.String("http", "127.0.0.1:8081", "the address for HTTP")
 	listen := flag.String("listen", "127.0.0.1:9081", "the address for other replicas")
-	seeds := flag.String("seeds", "", "the -listen addresses of replicas to join, separated by spaces")
+	seeds := flag.String("seeds", "", "the first replicas' -listen addresses, separated by spaces; the same on all")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
