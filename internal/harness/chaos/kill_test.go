@@ -162,7 +162,7 @@ func TestStopLeader(t *testing.T) {
 	require.NoError(t, c.Converged(ctx))
 }
 
-// TestWipedNode removes a node's directory. The node must not take part under its old name.
+// TestWipedNode removes a node's directory. The node has no vote until a majority has let it rejoin.
 func TestWipedNode(t *testing.T) {
 	t.Parallel()
 	c, ctx := start(t, "btree", process.Limits{})
@@ -180,6 +180,11 @@ func TestWipedNode(t *testing.T) {
 	require.NoError(t, os.RemoveAll(groups))
 	require.NoError(t, os.RemoveAll(filepath.Join(victim.Dir, "engines")))
 	require.NoError(t, os.Remove(filepath.Join(victim.Dir, "NODE")))
+	_, err = c.Client.Put(ctx, []byte("a"), []byte("2")) // the two others go on
+	require.NoError(t, err)
+	// Without the leader only the wiped node and one other are left: no quorum, so nothing may be
+	// elected.
+	require.NoError(t, leader.Kill())
 	require.NoError(t, victim.Start())
 	require.NoError(t, c.Await(ctx, "the wiped node to answer", func(nodes []client.NodeStatus) bool {
 		for _, n := range nodes {
@@ -189,11 +194,6 @@ func TestWipedNode(t *testing.T) {
 		}
 		return false
 	}))
-	_, err = c.Client.Put(ctx, []byte("a"), []byte("2")) // the two others go on
-	require.NoError(t, err)
-	// Without the leader only the wiped node and one other are left: no quorum, so nothing may be
-	// elected.
-	require.NoError(t, leader.Kill())
 	require.NoError(t, c.Await(ctx, "whoever leads to step down", func(nodes []client.NodeStatus) bool {
 		return c.LeaderIn(nodes, storeGroup) == nil
 	}))
