@@ -21,7 +21,10 @@ func (b *Broker) followRole(ctx context.Context) {
 	for seq := uint64(0); ; {
 		role, err := b.messages.AwaitRole(ctx, seq)
 		if err != nil {
-			if ctx.Err() == nil && !errors.Is(err, kv.ErrClosed) {
+			if errors.Is(err, node.ErrOtherCluster) {
+				b.log.Error("this master has stopped, because a slave has the data of an earlier one", "err", err,
+					"if_empty", emptyMasterAdvice)
+			} else if ctx.Err() == nil && !errors.Is(err, kv.ErrClosed) {
 				b.log.Error("this broker has stopped; the other brokers continue", "err", err)
 			}
 			return

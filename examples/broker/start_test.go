@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"net"
@@ -15,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/config"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/caller"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 func TestTheFlagBeatsTheFileAndTheFileTheEnvironment(t *testing.T) {
@@ -188,9 +190,10 @@ func TestAMasterAndItsSlaveLoseTheirDisks(t *testing.T) {
 	c.stop(1, 2) // so the master finds no slave
 	c.start(0, 2)
 	require.Eventually(t, func() bool {
-		err := c.brokers[1].askMaster(t.Context())
-		return err != nil && strings.Contains(err.Error(), "The master has come back empty")
-	}, patience, 5*time.Millisecond)
+		empty := c.brokers[0]
+		return errors.Is(empty.messages.Role().Err, node.ErrOtherCluster) && empty.master.Load() == nil
+	}, patience, 5*time.Millisecond, "the slave's call stops the empty master")
+	require.Error(t, c.brokers[1].askMaster(t.Context()))
 	c.stop(0, 2)
 	require.NoError(t, promote(t.Context(), c.configs[1], logger()))
 	c.start(1, 2)
