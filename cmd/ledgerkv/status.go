@@ -59,10 +59,11 @@ The cluster's ID and any problems follow the table.`,
 					if !conn.named() { // of the default endpoints, keep only those in the cluster that was found
 						printed = slices.DeleteFunc(printed, func(n nodeJSON) bool { return n.ID == "" })
 					}
+					split := splitOf(printed)
 					if out == asJSON {
-						return errors.Join(writeJSON(call.Out, map[string][]nodeJSON{"nodes": printed}), splitOf(printed))
+						return errors.Join(writeJSON(call.Out, map[string][]nodeJSON{"nodes": printed}), split)
 					}
-					return errors.Join(printNodes(call.Out, printed), splitOf(printed))
+					return errors.Join(printNodes(call.Out, printed), split)
 				})
 			}
 		},
