@@ -185,6 +185,8 @@ type recovery struct {
 	// catalog is empty if no survivor has a readable one.
 	catalog       *catalog.State
 	catalogIntact bool
+	// catalogHolders are the survivors whose replica of the catalog is intact.
+	catalogHolders []NodeID
 	// groups are those of all survivors, sorted by ID. choices omits those that stay without a replica.
 	groups  []HeldGroup
 	choices []*choice

@@ -83,7 +83,9 @@ func (r *recovery) readCatalog(ctx context.Context) error {
 			r.notef("the catalog in %s is not used: %v", dir, err)
 			continue
 		}
-		if !found.Complete {
+		if found.Complete {
+			r.catalogHolders = append(r.catalogHolders, s.id.Node)
+		} else {
 			r.notef("the catalog in %s is damaged, and is used up to entry %d", dir, found.Last.Index)
 		}
 		if last.Less(found.Last) {
@@ -119,10 +121,19 @@ func (r *recovery) knownGroups() (all []*knownGroup) {
 		note(g.Definition, g.Placement).started = g.Active && len(g.Members.Members) > 0
 	}
 	for _, s := range r.survivors {
+		// What an ancestor has created or dropped says nothing about its successor.
+		ancestor := r.isAncestor(s)
 		for _, g := range s.id.Groups {
+			if x := s.cluster.Group(g.ID); ancestor && (x.Placement != nil || x.Dropped) {
+				continue
+			}
 			k := note(catalog.Definition(g), nil)
 			k.held = true
 			k.started = k.started || s.cluster.Group(g.ID).Claim == 0
+		}
+		if ancestor {
+			r.notef("%s is from an earlier cluster, so it neither adds created groups nor drops any", s.dir)
+			continue
 		}
 		for _, g := range s.cluster.Groups {
 			k := note(g.Definition, g.Placement)
@@ -131,6 +142,10 @@ func (r *recovery) knownGroups() (all []*knownGroup) {
 	}
 	slices.SortStableFunc(all, func(a, b *knownGroup) int { return cmp.Compare(b.ID, a.ID) })
 	return all
+}
+
+func (r *recovery) isAncestor(s *survivor) bool {
+	return !s.cluster.ID.IsZero() && s.cluster.ID != r.parent.ID
 }
 
 // mergeGroups sets the groups of the new cluster, with their placements and the tombstones.
@@ -181,6 +196,10 @@ func (r *recovery) record(g *knownGroup, dropped bool) {
 func (r *recovery) saveParent(d *offlineDir) error {
 	f := r.survivors[0].cluster.Clone()
 	f.Lineage = r.parent.Lineage
+	if r.isAncestor(r.survivors[0]) {
+		f.Catalog = nil
+		f.Groups = nil
+	}
 	for _, g := range r.parent.Groups {
 		f.Edit(g.Definition, func(x *identity.Group) {
 			g.Claim = x.Claim
@@ -190,7 +209,20 @@ func (r *recovery) saveParent(d *offlineDir) error {
 	return f.Save(d.fs, d.dir)
 }
 
-// neverStarted reports whether the catalog shows that a group can't have accepted a write.
+// absentVoters returns the cluster's voters whose catalog was not read, if they are a majority. They may
+// then have changed the catalog without the survivors.
+func (r *recovery) absentVoters() []NodeID {
+	voters := r.catalog.Voters()
+	absent := slices.DeleteFunc(slices.Clone(voters), func(id NodeID) bool {
+		return slices.Contains(r.catalogHolders, id)
+	})
+	if len(absent) <= len(voters)/2 {
+		return nil
+	}
+	return absent
+}
+
+// neverStarted reports whether a group had not started as of the survivors' catalog.
 func (r *recovery) neverStarted(g HeldGroup) bool {
 	s := r.catalog
 	unlisted := slices.ContainsFunc(s.Nodes, func(n catalog.Node) bool { return n.Unlisted })
@@ -204,14 +236,18 @@ func (r *recovery) neverStarted(g HeldGroup) bool {
 // describeAbsent returns the report for a group of which no survivor has a started replica.
 func (r *recovery) describeAbsent(g HeldGroup, outcome string) RecoveredGroup {
 	out := RecoveredGroup{HeldGroup: g}
+	x := r.catalog.Group(catalog.Definition(g))
 	if r.neverStarted(g) {
-		return out
+		out.Missing = r.absentVoters()
+		if x == nil || out.Missing == nil {
+			return out
+		}
 	}
-	if x := r.catalog.Group(catalog.Definition(g)); x != nil {
+	if x != nil && len(x.Members.Members) > 0 {
 		out.Missing = x.Members.Voters()
 	}
 	out.Lost = []string{"no survivor has received any of its entries, " +
-		"which are only on nodes that were not given, so " + outcome}
+		"which are only on nodes that were not given, so " + outcome + " (a backup archive may have them)"}
 	return out
 }
 

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -86,6 +87,46 @@ func TestARecoveryReplacesACatalogWithoutAMajority(t *testing.T) {
 		c.appendTo("n1", "log", "started")
 		_, err = c.nodes["n1"].OpenGroup(newestStore())
 		require.ErrorIs(t, err, node.ErrGroupDropped)
+	})
+}
+
+func TestARecoveryDoesNotTrustAMinoritysCatalogThatAGroupIsEmpty(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSeeded(t, "n1", "n2", "n3")
+		c.waitJoined()
+		c.stop("n3")
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		spec := node.NewGroup{Name: "far", SegmentSize: 1 << 16, Nodes: []node.NodeID{"n3"}}
+		_, err := c.nodes["n1"].CreateGroup(ctx, spec)
+		require.Error(t, err)
+
+		lost := c.lose("n2")
+		lost.refuses(node.RecoverOptions{}, `group "far": no survivor`)
+		_, err = lost.recover(node.RecoverOptions{Others: []string{"n2"}})
+		require.NoError(t, err)
+	})
+}
+
+func TestARecoveryIgnoresWhatAnAncestorHasDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSeeded(t, "n1", "n2", "n3")
+		c.waitJoined()
+		c.createOn("jobs", "n1", "n2", "n3")
+		c.stop("n1")
+		require.NoError(t, c.nodes["n2"].DropGroup(testContext(t), "jobs"))
+		c.createOn("jobs", "n2")
+		_, err := c.lose("n2").recover(node.RecoverOptions{})
+		require.NoError(t, err)
+		c.run("n1")
+		time.Sleep(3 * time.Second)
+		index := c.appendTo("n1", "jobs", "kept")
+
+		_, err = c.lose().recover(node.RecoverOptions{Others: []string{"n2"}})
+		require.NoError(t, err)
+		c.run("n1")
+		time.Sleep(3 * time.Second)
+		c.requireEntry("jobs", index, "kept")
 	})
 }
 
