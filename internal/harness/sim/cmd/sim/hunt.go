@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/clusters"
 )
 
 // seedRange is the seeds [from, to], both included.
@@ -50,18 +51,23 @@ type tally struct {
 	virtual               time.Duration
 	failures              []uint64
 	reached               sim.Reached
+	clusterReached        clusters.Reached
 }
 
 // runSeeds runs the seeds of a range, prints the results and returns the exit status.
 func runSeeds(r seedRange, o *options, out io.Writer) int {
 	fmt.Fprintf(out, "seeds from %d on\n", r.from)
-	t := &tally{next: r.from}
+	t := &tally{next: r.from, clusterReached: clusters.Reached{}}
 	start, cpu := time.Now(), cpuTime()
 	var workers sync.WaitGroup
 	for range max(o.jobs, 1) {
 		workers.Go(func() {
 			for seed, ok := t.take(r, o); ok; seed, ok = t.take(r, o) {
-				t.put(seed, sim.Run(o.planOf(seed), sim.RunOptions{}), out)
+				if o.cluster {
+					t.putCluster(seed, clusters.Run(o.clusterPlanOf(seed), clusters.RunOptions{}), out)
+				} else {
+					t.put(seed, sim.Run(o.planOf(seed), sim.RunOptions{}), out)
+				}
 			}
 		})
 	}
@@ -77,6 +83,9 @@ func runSeeds(r seedRange, o *options, out io.Writer) int {
 			"%.0f events a second\n", t.runs, len(t.failures),
 		t.virtual.Round(time.Second), used.Round(time.Millisecond),
 		t.virtual.Seconds()/used.Seconds(), float64(t.events)/used.Seconds())
+	if o.cluster {
+		return t.summarizeClusters(o, out)
+	}
 	if o.reach {
 		fmt.Fprint(out, t.reached.String())
 	}

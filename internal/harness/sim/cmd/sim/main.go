@@ -43,6 +43,8 @@ type options struct {
 	reach     bool
 	streams   bool
 	damage    bool
+	cluster   bool
+	older     bool
 	stopAfter int
 	rate      float64
 	profile   string
@@ -67,6 +69,9 @@ func run(args []string, out, errs io.Writer) int {
 	flags.BoolVar(&o.streams, "streams", false, "with -seed, -seeds or -for: run only plans with streams")
 	flags.BoolVar(&o.damage, "damage", false,
 		"with -seed, -seeds or -for: run plans in which nodes repair damaged disks")
+	flags.BoolVar(&o.cluster, "cluster", false,
+		"with -seed, -seeds or -for: run plans that found clusters, and change their nodes and groups")
+	flags.BoolVar(&o.older, "older", false, "with -cluster: all nodes act as a release without a catalog")
 	flags.IntVar(&o.stopAfter, "failures", 1, "stop after so many failing seeds")
 	flags.Float64Var(&o.rate, "rate", 0,
 		"with -seed, -seeds or -for: about how many operations the clients begin in a second of virtual time; "+
@@ -81,6 +86,10 @@ func run(args []string, out, errs io.Writer) int {
 	runtime.MemProfileRate = 0 // the memory profile is never read
 	var err error
 	switch {
+	case o.cluster && (o.streams || o.damage || o.rate != 0 || o.plan+o.stories+o.picture != ""), o.older && !o.cluster:
+		err = errors.New("sim: -older needs -cluster, which excludes -streams, -damage, -rate, -plan, -stories and -picture")
+	case o.cluster && o.seed != 0:
+		return replayCluster(&o, out)
 	case o.plan != "":
 		var p sim.Plan
 		if p, err = sim.DecodePlan(o.plan); err == nil {
@@ -152,11 +161,16 @@ func replay(p sim.Plan, o *options, out, errs io.Writer) int {
 	}
 	fmt.Fprintf(out, "%d events in %v of virtual time, %d operations, trace %016x\n",
 		result.Events, result.Virtual.Round(time.Millisecond), result.Operations, result.Hash)
-	if result.Violation == nil {
+	return verdict(result.Violation, out)
+}
+
+// verdict prints how a run has ended, and returns the exit status.
+func verdict(violation error, out io.Writer) int {
+	if violation == nil {
 		fmt.Fprintln(out, "no law was broken")
 		return 0
 	}
-	fmt.Fprintf(out, "BROKEN: %v\n", result.Violation)
+	fmt.Fprintf(out, "BROKEN: %v\n", violation)
 	return 1
 }
 

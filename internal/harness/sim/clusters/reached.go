@@ -1,0 +1,63 @@
+package clusters
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Reached counts the situations that runs got into, by name.
+type Reached map[string]int
+
+// The situations besides the ways of founding and the steps.
+const (
+	killed            = "process killed"
+	powerCut          = "power cut"
+	cutInClusterFile  = "power cut while the cluster file is written"
+	diskFull          = "disk full"
+	partitioned       = "partition"
+	framesHeld        = "frames held"
+	framesLost        = "frames lost"
+	loopDelayed       = "loop delayed"
+	nameReused        = "group name reused"
+	addressReused     = "address reused by a new node"
+	filesDeleted      = "files of a retired replica deleted"
+	snapshotInstalled = "snapshot installed"
+	copyLacksGroup    = "rollback to before a group"
+	copyLacksCatalog  = "rollback to before the catalog"
+	founderStopped    = "lone founder stopped"
+	catalogReelected  = "catalog changed its leader"
+)
+
+// EnoughRuns is the number of drawn plans in which every situation has to occur.
+const EnoughRuns = 500
+
+// Merge adds the counts of other.
+func (r Reached) Merge(other Reached) {
+	for name, count := range other {
+		r[name] += count
+	}
+}
+
+// Missing returns the situations that have not occurred.
+func (r Reached) Missing() []string {
+	all := []string{
+		string(BySeeds), string(ByPeers), string(Alone), killed, powerCut, cutInClusterFile, diskFull, partitioned,
+		framesHeld, framesLost, loopDelayed, nameReused, addressReused, filesDeleted, snapshotInstalled,
+		copyLacksGroup, copyLacksCatalog, founderStopped, catalogReelected,
+	}
+	for _, step := range slices.Sorted(maps.Keys(steps)) {
+		all = append(all, string(step))
+	}
+	return filter(all, func(name string) bool { return r[name] == 0 })
+}
+
+// String returns one line for each situation.
+func (r Reached) String() string {
+	var b strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(r)) {
+		fmt.Fprintf(&b, "%8d  %s\n", r[name], name)
+	}
+	return b.String()
+}

@@ -1,0 +1,171 @@
+package clusters
+
+import (
+	"bytes"
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// diskCopy is an earlier state of a host's disk.
+type diskCopy struct {
+	disk      *disk.Disk
+	directory node.UUID
+	// alone: the cluster had no other node yet.
+	alone bool
+}
+
+// victim lets the cluster converge, and returns a suitable member without which all groups have a majority.
+// The catalog has the voters of the first group.
+func (w *world) victim(suits func(*host) bool) *host {
+	w.settle()
+	return pick(w.random, filter(w.main.members(), func(h *host) bool {
+		return suits(h) && !slices.ContainsFunc(w.main.liveGroups(), func(g *group) bool {
+			return g.committed.Configuration.IsVoter(h.id) && len(g.committed.Configuration.Voters()) < 3
+		})
+	}))
+}
+
+func (h *host) startsAlone() bool { return len(h.settings.Peers) == 1 }
+
+func (w *world) wipeAny() bool {
+	return w.wipe(w.victim(func(h *host) bool { return !h.startsAlone() }))
+}
+
+func (w *world) wipeFounder() bool {
+	return w.wipe(w.victim(func(h *host) bool { return h.founder && h.id == h.settings.ID }))
+}
+
+func (w *world) wipe(h *host) bool {
+	if h == nil {
+		return false
+	}
+	w.tracef("%v is wiped", h)
+	h.replaceDisk(disk.New(w.random.Uint64()))
+	if h.startsAlone() {
+		w.awaitStop(h)
+		return true
+	}
+	h.settings.Rejoin = w.format == olderFormat || w.oneIn(2)
+	if len(w.main.hosts) > 3 || h.settings.Peers == nil {
+		h.setSeeds()
+	}
+	return true
+}
+
+func (h *host) replaceDisk(d *disk.Disk) {
+	h.stop(true)
+	h.disk = d
+	h.disk.SetCapacity(0)
+	h.boundTo = ""
+	h.copied = nil
+	h.world.fragile = true
+}
+
+// awaitStop requires that a lone founder which has forgotten its cluster stops. The operator then does what
+// the error says.
+func (w *world) awaitStop(h *host) {
+	h.stray = true
+	w.await("split", func() error { return need(h.stopped, "%v serves a second cluster", h) })
+	w.reached[founderStopped]++
+	h.stray = false
+	h.settings.Peers = nil
+	w.wipe(h)
+}
+
+// copyDisks copies the disks of the running members. It leaves out one that is a group's only voter in a larger
+// cluster: after a rollback, it would commit writes before any node could tell it.
+func (w *world) copyDisks() bool {
+	alone := len(w.main.hosts) == 1
+	for _, h := range filter(w.main.members(), (*host).up) {
+		decides := slices.ContainsFunc(w.main.groups, func(g *group) bool {
+			r := h.replica(g)
+			if r == nil {
+				_, err := h.disk.List(g.directory())
+				return err == nil
+			}
+			durable, err := r.Ledger().BaseAt(r.Synced())
+			return err != nil || g.replicas == 1 || slices.Equal(durable.Configuration.Voters(), []node.NodeID{h.id})
+		})
+		catalog := h.node.Cluster().Catalog
+		if !h.rolledBack && (alone || !decides && !(h.startsAlone() && w.format != olderFormat && len(catalog.Voters()) < 3)) {
+			h.copied = &diskCopy{h.disk.Crash(disk.Cut{Seed: w.random.Uint64()}), h.node.Directory(), alone}
+		}
+	}
+	return true
+}
+
+func (w *world) rollBack() bool {
+	h := w.victim(func(h *host) bool { return h.copied != nil })
+	if h == nil {
+		return false
+	}
+	c, old := w.main, h.copied
+	for _, x := range c.with(outside) {
+		x.switchOff() // It can't tell that the copy is outdated.
+	}
+	w.await("the peers record no progress", func() error {
+		unaware := filter(c.members(), func(x *host) bool {
+			return slices.Compare(durableMark(x.disk, old.directory), durableMark(old.disk, old.directory)) <= 0
+		})
+		return need(len(unaware) == 0, "%v know no later mark of %v", unaware, h)
+	})
+	lacks := func(dir string) bool {
+		_, errThen := old.disk.List(dir)
+		_, errNow := h.disk.List(dir)
+		return errThen != nil && errNow == nil
+	}
+	if lacks("data/catalog") {
+		w.reached[copyLacksCatalog]++
+	}
+	if slices.ContainsFunc(c.liveGroups(), func(g *group) bool { return lacks(g.directory()) }) {
+		w.reached[copyLacksGroup]++
+	}
+	if !old.alone && w.oneIn(2) {
+		defer w.writeWithBareMajority(h)()
+	}
+	w.tracef("%v is rolled back", h)
+	h.replaceDisk(old.disk)
+	h.rolledBack = true
+	// A candidate's vote for itself binds it only if it has won: no peer need have seen that term.
+	maps.DeleteFunc(c.votes, func(b ballot, choice node.NodeID) bool {
+		return b.voter == h.id && choice == h.id && c.votes[ballot{group: b.group, term: b.term}] != h.id
+	})
+	if old.alone {
+		w.awaitStop(h)
+	}
+	return true
+}
+
+// writeWithBareMajority prepares the worst case for a rollback: some voters miss the latest writes. The
+// returned function lets only those run beside h for a while.
+func (w *world) writeWithBareMajority(h *host) (swap func()) {
+	others := filter(w.main.with(voter), func(x *host) bool { return x != h })
+	behind, ahead := others[:len(others)/2], others[len(others)/2:]
+	keepOff := func(hosts []*host) {
+		for _, x := range hosts {
+			x.switchOff()
+		}
+		w.sleep(8 * electionTimeout)
+		for _, x := range hosts {
+			x.off = false
+		}
+	}
+	keepOff(behind)
+	return func() { keepOff(ahead) }
+}
+
+// durableMark returns the run and step of a directory's latest mark in a disk's runs file, or nil.
+func durableMark(d *disk.Disk, directory node.UUID) []uint64 {
+	const name = "data/RUNS"
+	raw, _ := fs.ReadFile(d.Crash(disk.Cut{Keep: disk.Nothing, Only: name}), name) // No file has no marks.
+	at := bytes.LastIndex(raw, directory[:])
+	if at < 0 {
+		return nil
+	}
+	return []uint64{binary.LittleEndian.Uint64(raw[at+16:]), binary.LittleEndian.Uint64(raw[at+32:])}
+}

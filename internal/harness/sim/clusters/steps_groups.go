@@ -1,0 +1,115 @@
+package clusters
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// declare adds a group to the settings. Each node opens it a little later.
+func (w *world) declare() bool {
+	c := w.main
+	c.addGroup(node.GroupID(len(c.groups)+1), fmt.Sprintf("declared%d", len(c.groups)), w.oneIn(4)).declared = true
+	if len(c.hosts) == 1 {
+		w.settle()
+	}
+	return true
+}
+
+// create creates a group, with the name of a dropped one if there is any.
+func (w *world) create() bool {
+	c := w.main
+	spec := node.NewGroup{Name: fmt.Sprintf("created%d", len(c.groups)), Machine: w.oneIn(4), SegmentSize: segmentSize}
+	spec.Settings = strconv.Itoa(len(c.groups))
+	spec.Replicas = min(pick(w.random, []int{0, 0, 1, 2, 3, 3}), len(c.with(voter)))
+	for _, old := range c.groups {
+		if !slices.ContainsFunc(c.liveGroups(), func(g *group) bool { return g.Name == old.Name }) {
+			spec.Name = old.Name
+			old.declared = false
+			w.reached[nameReused]++
+			break
+		}
+	}
+	c.addGroup(0, spec.Name, spec.Machine).replicas = spec.Replicas
+	w.tracef("the operator creates %+v", spec)
+	_, refusal := w.writeCatalog(func(n *node.Node) (*node.Pending, error) { return n.SubmitCreateGroup(spec) })
+	if refusal != nil && !errors.Is(refusal, node.ErrGroupExists) { // An earlier attempt may have succeeded.
+		violate("the catalog refuses group %q: %w", spec.Name, refusal)
+	}
+	return true
+}
+
+// drop drops a group, and waits until its name is free, which is when Node.DropGroup returns.
+func (w *world) drop() bool {
+	g := pick(w.random, w.main.liveGroups()[1:])
+	if g == nil {
+		return false
+	}
+	if g.declared || w.oneIn(2) {
+		w.await("a group does not start", func() error { return need(g.last > 0, "%q takes no write", g.Name) })
+	}
+	w.tracef("the operator drops %q", g.Name)
+	g.dropping = true
+	recorded := !g.declared
+	w.await("a drop does not complete", func() error {
+		// An empty change brings the node's catalog up to date.
+		n, _ := w.writeCatalog(func(n *node.Node) (*node.Pending, error) { return n.SubmitChangeMembers(nil) })
+		_, err := n.SubmitDropGroup(g.Name)
+		recorded = recorded || err == nil
+		return need(recorded && errors.Is(err, node.ErrNoGroup), "%q has not stopped", g.Name)
+	})
+	g.dropped = true
+	return true
+}
+
+// changeGroup takes a voter's place or vote in one group that is on all nodes, or returns it.
+func (w *world) changeGroup() bool {
+	c := w.main
+	g := pick(w.random, filter(c.liveGroups()[1:], func(g *group) bool { return g.replicas == 0 }))
+	if g == nil {
+		return false
+	}
+	w.settle()
+	h := pick(w.random, filter(c.with(voter), func(h *host) bool { return c.otherVoters(g, h) >= 2 }))
+	if h == nil {
+		return false
+	}
+	change := node.MemberChange{ID: h.id}
+	switch {
+	case g.roleOf(h) != voter:
+		change = node.MemberChange{Kind: node.AddLearner, ID: h.id, Address: h.address(), Promote: true}
+		delete(g.exceptions, h)
+		delete(g.barred, h)
+	case w.oneIn(2):
+		change.Kind = node.DemoteMember
+		g.exceptions[h] = learner
+	default:
+		change.Kind = node.RemoveMember
+		g.exceptions[h] = outside
+	}
+	w.changeOneGroup(g, change, g.roleOf(h))
+	return true
+}
+
+// move moves one replica of a placed group to another node.
+func (w *world) move() bool {
+	c := w.main
+	g := pick(w.random, filter(c.liveGroups(), func(g *group) bool { return g.replicas > 0 }))
+	if g == nil {
+		return false
+	}
+	w.settle()
+	voters := g.committed.Configuration.Voters()
+	to := pick(w.random, filter(c.with(voter), func(h *host) bool { return !slices.Contains(voters, h.id) }))
+	if to == nil {
+		return false
+	}
+	g.replicas = len(voters)
+	w.changeOneGroup(g, node.MemberChange{
+		Kind: node.AddLearner, ID: to.id, Address: to.address(), Promote: true, Replaces: pick(w.random, voters),
+	}, voter)
+	return true
+}
