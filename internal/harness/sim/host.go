@@ -30,12 +30,13 @@ const (
 	provisionerLoop
 	snapshotsLoop
 	peersLoop
+	catalogLoop
 	linkLoop
 )
 
 // usesDisk reports whether a loop of this kind waits for the disk.
 func (k loopKind) usesDisk() bool {
-	return k == syncerLoop || k == provisionerLoop || k == snapshotsLoop
+	return k == syncerLoop || k == provisionerLoop || k == snapshotsLoop || k == catalogLoop
 }
 
 func kindOf(l *node.Loop) loopKind {
@@ -52,6 +53,8 @@ func kindOf(l *node.Loop) loopKind {
 		return snapshotsLoop
 	case name == "peers":
 		return peersLoop
+	case name == "catalog":
+		return catalogLoop
 	}
 	return linkLoop
 }

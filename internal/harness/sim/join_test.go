@@ -234,14 +234,8 @@ func TestAMemberThatComesBackIsNotReplaced(t *testing.T) {
 
 func TestANodeRemovedWhileJoiningDoesNotAddItselfBack(t *testing.T) {
 	for reason, writes := range map[string]int{"does not add itself back": 0, "may have been removed": 600} {
-		m := openCluster(t, 2, 0)
-		s := m.seeded(raft.None)
-		m.until("the new node to get entries", func() bool { return s.node.Group(kvGroup).Synced() > 0 })
-		s.PowerCut()
-		m.change(raft.MemberChange{Kind: raft.RemoveMember, ID: s.id})
-		m.write(writes) // with many, no log has the removal any more
-		m.runFor(time.Second)
-		require.NoError(t, s.Start())
+		m := openCluster(t, 2, 6) // With an older member, nodes join group by group.
+		s := m.removeWhileJoining(writes)
 		m.until("the refusal", func() bool {
 			_, added := m.inStore(s.id)
 			require.False(t, added, "it has added itself back")
@@ -251,4 +245,29 @@ func TestANodeRemovedWhileJoiningDoesNotAddItselfBack(t *testing.T) {
 		_, added := m.inStore(s.id)
 		require.False(t, added)
 	}
+}
+
+func TestTheCatalogDoesNotAddBackANodeRemovedWhileJoining(t *testing.T) {
+	for _, writes := range []int{0, 600} {
+		m := openCluster(t, 2, 0)
+		s := m.removeWhileJoining(writes)
+		m.until("the end of the join", func() bool { // It may remain a member of the other group.
+			return s.node.Joining() == nil || errors.Is(s.node.Joining(), node.ErrJoinRefused)
+		})
+		m.runFor(3 * time.Second)
+		_, added := m.inStore(s.id)
+		require.False(t, added)
+	}
+}
+
+// removeWhileJoining removes a joining node from the store while it is down, and starts it again.
+func (m *members) removeWhileJoining(writes int) *Server {
+	s := m.seeded(raft.None)
+	m.until("the new node to get entries", func() bool { return s.node.Group(kvGroup).Synced() > 0 })
+	s.PowerCut()
+	m.change(raft.MemberChange{Kind: raft.RemoveMember, ID: s.id})
+	m.write(writes) // with many, no log has the removal any more
+	m.runFor(time.Second)
+	require.NoError(m.t, s.Start())
+	return s
 }

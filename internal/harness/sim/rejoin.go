@@ -78,7 +78,20 @@ func (w *World) mayLoseDisk(l *host) bool {
 		_, is := m.last().Configuration.Find(l.id.Name())
 		member = member || is
 	}
-	return member && len(w.laws.committed[kvAt]) > 0
+	return member && len(w.laws.committed[kvAt]) > 0 && w.catalogSpares(l)
+}
+
+// catalogSpares reports whether the catalog has a majority without a host, as each of its members sees it.
+// A rejoin needs that.
+func (w *World) catalogSpares(l *host) bool {
+	remains := func(id raft.NodeID) bool { return id != l.id && !w.isLost(id) }
+	return !slices.ContainsFunc(w.healthy(), func(x *host) bool {
+		if !x.up() {
+			return false
+		}
+		c := x.node.Cluster().Catalog
+		return c.IsVoter(x.id) && !isQuorum(&c, remains)
+	})
 }
 
 // forgetDisk drops what the checks remember of a host's disk.

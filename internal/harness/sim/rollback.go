@@ -105,7 +105,7 @@ func (l *host) mayStartAlone() bool {
 			return true
 		}
 	}
-	return false
+	return alone(raft.ConfigurationEntry{Configuration: l.node.Cluster().Catalog})
 }
 
 // recordedMark returns the run and step of the latest mark of a host in a disk's runs file, or nil.

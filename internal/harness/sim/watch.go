@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -120,6 +121,9 @@ func (w *World) onSnapshotEvent(l *host, at int, event node.SnapshotEvent, index
 // sent checks a message that leaves a node (law 5): whatever it claims to be durable has to be.
 func (w *World) sent(s *Server, to raft.NodeID, group raft.GroupID, m *raft.Message) {
 	l, at := w.hosts[s.number], int(group)-1
+	if group == catalog.GroupID {
+		return // The observer has checked its votes.
+	}
 	if w.trace.record && (m.Type <= raft.MsgVoteResp || m.Type == raft.MsgTransfer) {
 		no := ""
 		if m.Reject {
