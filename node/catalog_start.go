@@ -110,8 +110,8 @@ func (c *catalogLoop) startCatalog() {
 	switch {
 	case c.replica() != nil:
 	case n.hasCatalog():
-		// A node that has opened no group changes nothing, as its settings may be wrong.
-		if len(n.dataReplicas()) > 0 || len(n.heldGroups()) == 0 {
+		// A node that has opened no group changes nothing at first, as its settings may be wrong.
+		if len(n.dataReplicas()) > 0 || len(n.heldGroups()) == 0 || c.reached(c.openingEnds()) {
 			c.withFiles(func() error { return n.withGroupsLocked(n.openCatalog) })
 		}
 	case founding != nil && lowest.roles.load().Ready:
@@ -126,7 +126,8 @@ func (r *replica) runsAsMember() bool { return r.isMember() && r.progress.synced
 // view returns the lowest running group of which this node is a member, and the founding record that it yields.
 // The record is nil, and the digest zero, while the members are changing.
 func (c *catalogLoop) view() (lowest *replica, f *catalog.Founding, p proposal) {
-	n, replicas := c.node, c.node.dataReplicas()
+	n := c.node
+	replicas := n.dataReplicas()
 	i := slices.IndexFunc(replicas, (*replica).runsAsMember)
 	if n.hasCatalog() || i < 0 {
 		return nil, nil, proposal{group: math.MaxUint64}
@@ -151,7 +152,8 @@ func (c *catalogLoop) view() (lowest *replica, f *catalog.Founding, p proposal) 
 }
 
 func (c *catalogLoop) handle(m clusterMessage) {
-	n, mine := c.node, c.node.clusterFile().ID
+	n := c.node
+	mine := n.clusterFile().ID
 	switch {
 	case !mine.IsZero() && !m.lineage.ID.IsZero() && mine != m.lineage.ID:
 		// The two have connected before either had an ID.
@@ -172,6 +174,10 @@ func (c *catalogLoop) handle(m clusterMessage) {
 	case m.founding != nil:
 		if !n.hasCatalog() && !m.lineage.ID.IsZero() && (mine == m.lineage.ID || n.hasMember(m.from)) {
 			c.withFiles(func() error { return n.adoptCatalog(m.lineage, m.founding) })
+		}
+	case mine.IsZero() && !m.lineage.ID.IsZero(): // Its handshake has not bound this node, which must not derive an ID.
+		if n.hasMember(m.from) {
+			c.withFiles(func() error { return n.bindInTimeline(m.lineage) })
 		}
 	case m.round == c.start.round && !slices.Contains(c.start.agreed, m.from):
 		c.start.agreed = append(c.start.agreed, m.from)
@@ -209,13 +215,15 @@ func (c *catalogLoop) propose(f *catalog.Founding) {
 	if lineage.ID.IsZero() {
 		lineage.ID = identity.Of(f.Members, n.timeline.current())
 	}
+	if !lineage.Matches(n.home.expected) {
+		n.stopReplicas(n.checkBind(lineage))
+		return
+	}
 	c.withFiles(func() error {
 		if len(c.start.agreed) > 0 || c.wanted.Load() || len(n.clusterFile().Groups) > 0 {
 			return n.adoptCatalog(lineage, f)
 		}
-		n.identityMu.Lock()
-		defer n.identityMu.Unlock()
-		return n.bind(lineage, n.timeline.current())
+		return n.bindInTimeline(lineage)
 	})
 	if n.hasCatalog() {
 		for _, id := range c.start.agreed {
@@ -224,10 +232,19 @@ func (c *catalogLoop) propose(f *catalog.Founding) {
 	}
 }
 
+func (n *Node) bindInTimeline(l identity.Lineage) error {
+	n.identityMu.Lock()
+	defer n.identityMu.Unlock()
+	return n.bind(l, n.timeline.current())
+}
+
 // adoptCatalog creates this node's replica of the catalog. The cluster file is the commit point. Groups
 // that are created from then on begin dormant.
 func (n *Node) adoptCatalog(l identity.Lineage, f *catalog.Founding) error {
 	return n.withGroupsLocked(func() error {
+		if err := n.checkBind(l); err != nil || n.hasCatalog() {
+			return err
+		}
 		var first raft.Configuration
 		if m, _ := f.Members.Member(n.ID()); m.Directory == n.directory {
 			first = f.Configuration()
@@ -237,8 +254,8 @@ func (n *Node) adoptCatalog(l identity.Lineage, f *catalog.Founding) error {
 		}
 		n.identityMu.Lock()
 		defer n.identityMu.Unlock()
-		if mine := n.clusterFile().ID; mine != l.ID && (!mine.IsZero() || !l.Matches(n.home.expected)) {
-			return n.bind(l, 0) // which says why it can't
+		if err := n.checkBind(l); err != nil { // A handshake may have bound it meanwhile.
+			return err
 		}
 		return n.editCluster(func(file *identity.File) {
 			file.Lineage = l

@@ -90,69 +90,86 @@ func (n *Node) abstains(m *raft.Message) bool {
 
 // refuseCluster acts on the hello of a node that checkCluster has refused, and returns the reason.
 func (n *Node) refuseCluster(h transport.Hello, theirs identity.Greeting, dialed, empty bool, reason error) error {
-	mine := n.clusterFile()
-	claimsMe := theirs.Member && theirs.Expects != n.directory
-	atMember := dialed && n.hasMember(h.Node)
-	// A cluster without an ID has only its timeline to go by.
-	byTimeline := mine.ID.IsZero() || theirs.ID.IsZero()
-	successor := theirs.Succeeds(mine.ID) || byTimeline && !theirs.Rehearsal && h.Timeline > n.timeline.current()
-	older := mine.Succeeds(theirs.ID) || h.Timeline < n.timeline.current()
-	x := conflict{until: n.opts.Clock.Monotonic().Add(conflictTimeouts * n.opts.ElectionTimeout)}
-	switch {
-	case empty && !claimsMe, h.Blank || h.Newcomer && theirs.ID.IsZero() && !claimsMe:
+	claimsMe := theirs.Member && theirs.Expects != [16]byte{} && theirs.Expects != n.directory
+	if empty && claimsMe && !theirs.ID.IsZero() {
+		n.noteConflict(h, false, "%s of cluster %s at %s expects %s as a member", h.Node, theirs.ID, h.Address, n.opts.ID)
+	}
+	if empty || h.Blank || h.Newcomer && theirs.ID.IsZero() && !claimsMe {
 		return reason
-	case empty && claimsMe && !theirs.ID.IsZero():
-		x.text = fmt.Sprintf("%s of cluster %s at %s expects %s as a member", h.Node, theirs.ID, h.Address, n.opts.ID)
-	case empty:
-	case successor && atMember:
-		x.successor = true
-		x.text = fmt.Sprintf("%s is in cluster %s, which replaces this one, so %s takes no part in elections; "+
+	}
+	mine := n.clusterFile()
+	relation := mine.RelationOf(theirs.Lineage, n.timeline.current(), h.Timeline)
+	switch atMember := dialed && n.hasMember(h.Node); {
+	case relation == identity.Successor && atMember && h.Timeline > mine.IgnoredTimeline:
+		n.noteConflict(h, true, "%s is in cluster %s, which replaces this one, so %s takes no part in elections; "+
 			"if %[1]s is a trial, stop it; otherwise stop %[3]s, then %[4]s", h.Node, theirs.ID, n.ID(), rejoinAdvice)
 	case !theirs.ID.IsZero() && (atMember || theirs.Member):
-		x.text = fmt.Sprintf("%s is in cluster %s, and %s is in cluster %s", h.Node, theirs.ID, n.ID(), mine.ID)
-	}
-	if x.text != "" {
-		n.home.conflicts.note(h.Node, x)
+		n.noteConflict(h, false, "%s is in cluster %s, and %s is in cluster %s", h.Node, theirs.ID, n.ID(), mine.ID)
 	}
 	switch {
-	case empty:
-	case claimsMe && !older && !theirs.Rehearsal && n.stopIfAlone(theirs.ID, fmt.Sprintf(
-		"%s knows %s as a member with another directory, so it has lost its disk and started a second cluster",
-		h.Node, n.opts.ID)):
-		return *n.timeline.superseded.Load()
-	case successor || older:
+	case relation == identity.Predecessor || theirs.Rehearsal:
+	case claimsMe:
+		n.stopIfAlone(theirs.ID, fmt.Sprintf(
+			"%s knows %s as a member with another directory, so it has lost its disk and started a second cluster",
+			h.Node, n.opts.ID))
+	case relation == identity.Unrelated && theirs.Member:
+		n.stopIfReset(h, theirs)
+	}
+	if stopped := n.timeline.superseded.Load(); stopped != nil {
+		reason = *stopped
+	} else if relation != identity.Unrelated {
 		reason = cmp.Or(n.admitTimeline(h, dialed), reason)
 	}
-	if !mine.ID.IsZero() && !theirs.ID.IsZero() {
+	return n.withHello(theirs, reason)
+}
+
+func (n *Node) noteConflict(h transport.Hello, successor bool, format string, args ...any) {
+	until := n.opts.Clock.Monotonic().Add(conflictTimeouts * n.opts.ElectionTimeout)
+	n.home.conflicts.note(h.Node, conflict{fmt.Sprintf(format, args...), until, successor})
+}
+
+// withHello makes a refusal a showHello if the two nodes have different cluster IDs.
+func (n *Node) withHello(theirs identity.Greeting, reason error) error {
+	if mine := n.clusterFile().ID; !mine.IsZero() && !theirs.ID.IsZero() && mine != theirs.ID {
 		return showHello{reason}
 	}
 	return reason
 }
 
 // showHello is a refusal after which the transport sends this node's hello, so that the caller learns of the
-// conflict, too.
+// conflict, too. Transports do that for ErrOldTimeline.
 type showHello struct{ error }
 
 func (e showHello) Unwrap() []error { return []error{e.error, transport.ErrOldTimeline} }
 
-// stopIfOutgrown stops a node that was reset to a copy from before its cluster grew.
-func (n *Node) stopIfOutgrown(h transport.Hello, theirs identity.Greeting) error {
-	if theirs.ID.IsZero() || !theirs.Member || n.isMember(h.Node) || !n.runs.isForgotten(h.PeerMark) {
+// refuseIfOutgrown refuses a member that a sole voter does not know, as their logs may have diverged.
+func (n *Node) refuseIfOutgrown(h transport.Hello, theirs identity.Greeting) error {
+	if theirs.ID.IsZero() || !theirs.Member || n.isMember(h.Node) || !n.votesSomewhere() {
 		return nil
 	}
 	n.identityMu.Lock()
 	stranger := n.checkStranger(h)
 	n.identityMu.Unlock()
 	if stranger != nil {
-		n.stopIfAlone(theirs.ID, fmt.Sprintf("it was reset to a copy from before %s joined", h.Node))
+		n.stopIfReset(h, theirs)
 	}
 	return stranger
 }
 
-// stopIfAlone stops a node that is the only voter of its groups, and reports whether it did.
-func (n *Node) stopIfAlone(by identity.ID, why string) bool {
+// votesSomewhere reports whether the node has founded its groups, or has a vote in one.
+func (n *Node) votesSomewhere() bool { return !n.joined.Load() || n.isVoter(n.ID()) }
+
+// stopIfReset stops a sole voter that was reset to a copy from before its cluster grew.
+func (n *Node) stopIfReset(h transport.Hello, theirs identity.Greeting) {
+	if n.runs.isForgotten(h.PeerMark) {
+		n.stopIfAlone(theirs.ID, fmt.Sprintf("it was reset to a copy from before %s joined", h.Node))
+	}
+}
+
+// stopIfAlone stops a node that is the only voter of its groups.
+func (n *Node) stopIfAlone(by identity.ID, why string) {
 	n.identityMu.Lock()
-	stops := len(n.dataReplicas()) >= len(n.identity.Groups) && n.isAlone() && n.isBound() &&
+	stops := len(n.dataReplicas()) >= len(n.identity.Groups) && n.isAlone() && n.isBound() && n.votesSomewhere() &&
 		!slices.Contains(n.clusterFile().Ignored, by)
 	n.identityMu.Unlock()
 	if stops && n.stopReplicas(stoppedError(n.opts.Dir, why)) {
@@ -164,7 +181,6 @@ func (n *Node) stopIfAlone(by identity.ID, why string) bool {
 			n.opts.Logger.Error("could not record that this node has stopped; do not start it again", "err", err)
 		}
 	}
-	return stops
 }
 
 func stoppedError(dir, why string) error {

@@ -18,8 +18,8 @@ import (
 
 // This file binds a directory to its cluster, and keeps other clusters out (docs/adr/0015).
 
-// catalogFormat is the entry format of the release that introduced the catalog. With a lower
-// Options.Format, a node acts as an older release.
+// catalogFormat is the entry format that every release with a catalog supports. With a lower
+// Options.Format, a node acts as a release without one.
 const catalogFormat = 7
 
 // clusterState is what a node knows about its cluster. Any goroutine may read it.
@@ -61,11 +61,14 @@ func (n *Node) loadCluster() error {
 	switch {
 	case f.Stopped != "":
 		return stoppedError(n.opts.Dir, f.Stopped)
+	case f.ID.IsZero() && n.identity.needsCatalog:
+		return fmt.Errorf(`node: %s has lost its file %s; nothing was changed; see docs/recovery.md, "A file is damaged"`,
+			n.opts.Dir, identity.FileName)
 	case f.Matches(n.home.expected):
 	case !f.ID.IsZero():
 		return fmt.Errorf("%w: %s belongs to cluster %s, expected %s; nothing was changed",
 			ErrOtherCluster, n.opts.Dir, f.ID, n.home.expected)
-	case alone && !n.identity.Admitted:
+	case alone && len(n.identity.Pins) == 0:
 		return fmt.Errorf("%w: %s has no data of cluster %s, and no seeds to join it through; "+
 			"mount the right disk, or restore a backup", ErrOtherCluster, n.opts.Dir, n.home.expected)
 	}
@@ -99,9 +102,8 @@ func (n *Node) editCluster(edit func(*identity.File)) error {
 	if bytes.Equal(codec.Encode(next.Code), codec.Encode(n.clusterFile().Code)) {
 		return nil
 	}
-	// An older release would ignore a placement or a tombstone, and create the group on its own.
-	managed := slices.ContainsFunc(next.Groups, func(g identity.Group) bool { return g.Placement != nil || g.Dropped })
-	if managed && !n.identity.needsCatalog {
+	// An older release would ignore a placement, a tombstone or a stop.
+	if (next.HasManagedGroups() || next.Stopped != "") && !n.identity.needsCatalog {
 		if err := n.editIdentity(func(id *Identity) { id.needsCatalog = true }); err != nil {
 			return err
 		}
@@ -121,14 +123,20 @@ func (n *Node) updateCluster(edit func(*identity.File)) error {
 	return n.editCluster(edit)
 }
 
+// checkBind returns an error unless the directory belongs, or may belong, to a cluster.
+func (n *Node) checkBind(l identity.Lineage) error {
+	mine := n.clusterFile().ID
+	if mine == l.ID || mine.IsZero() && l.Matches(n.home.expected) {
+		return nil
+	}
+	return fmt.Errorf("%w: node %s expects cluster %s, found %s",
+		ErrOtherCluster, n.ID(), cmp.Or(mine, n.home.expected), l.ID)
+}
+
 // bind ties the directory to a cluster for good. identityMu is held.
 func (n *Node) bind(l identity.Lineage, timeline Term) error {
-	switch mine := n.clusterFile().ID; {
-	case mine == l.ID:
-		return nil
-	case !mine.IsZero() || !l.Matches(n.home.expected):
-		return fmt.Errorf("%w: node %s expects cluster %s, found %s",
-			ErrOtherCluster, n.ID(), cmp.Or(mine, n.home.expected), l.ID)
+	if err := n.checkBind(l); err != nil || n.isBound() {
+		return err
 	}
 	err := n.editCluster(func(f *identity.File) {
 		f.Lineage = l
@@ -193,12 +201,12 @@ func (n *Node) greetingOf(h transport.Hello) (g identity.Greeting, err error) {
 // admitCluster refuses a node of another cluster. It binds this node if the peer may ask for that.
 // proven reports whether both nodes have the same cluster ID.
 func (n *Node) admitCluster(h transport.Hello, dialed bool) (proven bool, err error) {
-	if err := n.timeline.superseded.Load(); err != nil {
-		return false, *err
-	}
 	theirs, err := n.greetingOf(h)
 	if err != nil {
 		return false, err
+	}
+	if err := n.timeline.superseded.Load(); err != nil {
+		return false, n.withHello(theirs, *err)
 	}
 	n.identityMu.Lock()
 	err = n.checkCluster(h, theirs)
@@ -214,7 +222,7 @@ func (n *Node) admitCluster(h transport.Hello, dialed bool) (proven bool, err er
 		n.settleTimeline()
 	}
 	n.home.conflicts.forget(h.Node)
-	return !theirs.ID.IsZero(), n.stopIfOutgrown(h, theirs)
+	return !theirs.ID.IsZero(), n.refuseIfOutgrown(h, theirs)
 }
 
 // checkCluster compares the clusters of two nodes. identityMu is held.
@@ -235,23 +243,29 @@ func (n *Node) checkCluster(h transport.Hello, theirs identity.Greeting) error {
 		return n.acceptCluster(h, theirs)
 	case n.isBlank() && !n.home.expected.IsZero():
 		return fmt.Errorf("%w: node %s expects cluster %s, and %s has no ID", ErrOtherCluster, n.ID(), n.home.expected, h.Node)
-	case !n.admitted.Load() && !n.joined.Load() && !theirs.Founders.IsZero() &&
-		theirs.Founders != identity.Of(n.opts.members(), 0):
+	case n.admitted.Load() || n.joined.Load() || theirs.Founders.IsZero():
+		return nil
+	case theirs.Founders != identity.Of(n.opts.members(), 0):
 		return fmt.Errorf("nodes %s and %s have different lists of initial members (Peers); %s has %q",
 			h.Node, n.ID(), n.ID(), n.opts.members().Voters())
 	}
-	return nil
+	return n.foundingVeto() // Otherwise the other founders would go ahead without this one.
 }
 
 // acceptCluster binds this node to a peer's cluster, if that cluster has recorded this directory or invites
 // an empty one. identityMu is held.
 func (n *Node) acceptCluster(h transport.Hello, theirs identity.Greeting) error {
-	recorded, blank := theirs.Expects == n.directory, n.isBlank()
+	recorded := theirs.Expects == n.directory
+	blank := n.isBlank()
 	switch {
 	case !recorded && theirs.Expects != [16]byte{}:
 		return fmt.Errorf("node %s is known to %s by the directory %s and now comes with %s: "+
 			"its directory was wiped or replaced, or another node uses its name; "+
 			wipedAdvice, n.ID(), h.Node, UUID(theirs.Expects), n.directory)
+	case h.To != n.ID() && h.To != raft.None:
+		return fmt.Errorf("node %s has not taken the ID %s", n.ID(), h.To)
+	case !recorded && !n.admitted.Load() && !n.joined.Load() && theirs.Founders == identity.Of(n.opts.members(), 0):
+		return n.foundingVeto() // The peer has its ID from a third founder, and meets this one only now.
 	case !blank && (!recorded || h.Timeline != n.timeline.current()), !recorded && !theirs.Invites:
 		return fmt.Errorf("%w: node %s does not belong to the cluster of %s; %s", ErrOtherCluster, n.ID(), h.Node, joinAdvice)
 	}

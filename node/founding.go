@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
@@ -19,9 +20,11 @@ import (
 // that, under a new ID if the cluster knows its name (rejoin.go). If all of them answer, are empty and
 // have the same list, they found a cluster. Otherwise the node waits.
 
-// foundingTimeouts is for how many ElectionTimeouts empty seeds give the members of a running cluster to
-// call them.
-const foundingTimeouts = 2
+// foundingDelay is how long empty seeds give the members of a running cluster to call them. Those redial
+// at least once a second.
+func (o *Options) foundingDelay() time.Duration {
+	return max(2*o.ElectionTimeout, 1500*time.Millisecond)
+}
 
 // emptySeed is the answer of a node that would found a cluster with its seeds.
 type emptySeed struct {
@@ -64,7 +67,8 @@ func (n *Node) tryAdmit() {
 		len(n.opts.otherSeeds()) > 0 && !n.join.seedsAgree && !n.isBound() {
 		return
 	}
-	founders, binds := n.opts.members(), !n.actsAsOlderRelease() && !n.isBound()
+	founders := n.opts.members()
+	binds := !n.actsAsOlderRelease() && !n.isBound()
 	for i, m := range founders.Members {
 		known := n.knownNodes.get(m.ID)
 		if m.ID != n.ID() && !n.recognisedBy[m.ID] {
@@ -94,17 +98,19 @@ func (n *Node) tryAdmit() {
 // probe asks all known nodes whether they have a cluster, and acts on the answers. It reports whether the
 // node can ask to join under its current ID.
 func (j *joiner) probe(ctx context.Context) (joins bool) {
-	n, asked := j.node, j.addresses()
+	n := j.node
+	asked := j.addresses()
 	answers, ok := j.ask(ctx, asked, joinQuery{Probe: true})
 	if !ok {
 		return false
 	}
 	var waiting []string
-	lost, outsider, running, seedsAgree := false, false, false, true
-	isSeed := slices.ContainsFunc(answers, func(a joinAnswer) bool { return a.Self })
+	var lost, outsider, running bool
+	seedsAgree := true
 	for i, a := range answers {
 		maps.Copy(j.members, a.Members)
-		lost = lost || a.Refusal == refusedNameTaken && n.mayRejoin(a.SameAddress || isSeed)
+		old := slices.Index(asked, a.OldAddress)
+		lost = lost || a.Refusal == refusedNameTaken && n.mayRejoin(a.SameAddress || old >= 0 && answers[old].Self)
 		outsider = outsider || a.Refusal == refusedOutsider && (n.opts.Rejoin || len(n.opts.Seeds) > 0)
 		running = running || a.Refusal != "" && a.Refusal != refusedForNow || a.Cluster != nil || len(a.Members) > 0
 		if a.Refusal != "" {
@@ -125,6 +131,7 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 	case n.joined.Load() && err == nil && waiting == nil:
 		err = j.foundWithSeeds(asked, answers)
 	default:
+		j.meetFounders(answers)
 		n.join.found.Store(nil)
 		n.identityMu.Lock()
 		n.join.seedsAgree = seedsAgree
@@ -141,6 +148,17 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 	return false
 }
 
+// meetFounders repeats the handshakes once another initial member has founded the cluster with this directory.
+// This node then takes that ID. It would derive another one if a third founder lost its disk meanwhile.
+func (j *joiner) meetFounders(answers []joinAnswer) {
+	n := j.node
+	founded := slices.ContainsFunc(answers, func(a joinAnswer) bool { return a.Refusal == "" && a.Cluster != nil })
+	if t, ok := n.transport.(transport.Reconnector); ok && founded && !j.reconnected && !n.isBound() && !n.joined.Load() {
+		j.reconnected = true
+		t.Reconnect()
+	}
+}
+
 // foundWithSeeds founds a cluster if all seeds have found each other, and this node has the lowest name.
 // Otherwise it returns what is missing.
 func (j *joiner) foundWithSeeds(asked []string, answers []joinAnswer) error {
@@ -155,9 +173,12 @@ func (j *joiner) foundWithSeeds(asked []string, answers []joinAnswer) error {
 			raft.Member{ID: a.Seed.Name, Directory: a.Seed.Directory, Address: asked[i], Voter: true})
 	}
 	slices.SortFunc(founders.Members, func(a, b raft.Member) int { return cmp.Compare(a.ID, b.ID) })
-	// A single seed with another address may be a load balancer, which leads to this node only by chance.
-	if m, _ := founders.Member(n.ID()); m.Directory != n.directory || len(asked) == 1 && asked[0] != n.address() {
+	if m, _ := founders.Member(n.ID()); m.Directory != n.directory {
 		return errors.New("the seeds are empty; they found a cluster if each has the same list, with its own address")
+	}
+	if len(asked) == 1 && asked[0] != n.address() {
+		return fmt.Errorf("the only seed %s may be a load balancer, as this node's address is %s; "+
+			"to found a cluster of one, list the node in Peers with the seed's address", asked[0], n.address())
 	}
 	if err := founders.Validate(); err != nil {
 		return fmt.Errorf("each seed must lead to another node: %w", err)
@@ -168,7 +189,7 @@ func (j *joiner) foundWithSeeds(asked []string, answers []joinAnswer) error {
 		return fmt.Errorf("the node at %s has other seeds, or has not reached them all yet", asked[i])
 	}
 	first := founders.Members[0].ID
-	if first != n.ID() || n.opts.Clock.Monotonic().Sub(j.began) < foundingTimeouts*n.opts.ElectionTimeout {
+	if first != n.ID() || n.opts.Clock.Monotonic().Sub(j.began) < n.opts.foundingDelay() {
 		return fmt.Errorf("all seeds are empty, and %s is about to found the cluster", first)
 	}
 	if !n.admitted.Load() {
@@ -182,7 +203,8 @@ func (j *joiner) foundWithSeeds(asked []string, answers []joinAnswer) error {
 func (n *Node) answerProbe(h transport.Hello) joinAnswer {
 	n.identityMu.Lock()
 	pin, pinned := n.identity.pinned(h.Node)
-	unopened, empty := len(n.dataReplicas()) < len(n.identity.Groups), n.isEmpty()
+	unopened := len(n.dataReplicas()) < len(n.identity.Groups)
+	empty := n.isEmpty()
 	n.identityMu.Unlock()
 	a := joinAnswer{Members: map[NodeID]string{}, Self: UUID(h.Directory) == n.directory}
 	if empty && n.join.foundsWithSeeds && !n.hasRejoined() {
@@ -195,7 +217,7 @@ func (n *Node) answerProbe(h transport.Hello) joinAnswer {
 		return a
 	}
 	// Before the first election no node can be replaced, and the others may need this one to start.
-	running, leads, initial, named := false, false, false, false
+	var running, leads, initial, named bool
 	for _, r := range n.replicas() {
 		c := r.configuration.Load().Configuration
 		m, member := c.Member(h.Node)
@@ -205,11 +227,14 @@ func (n *Node) answerProbe(h transport.Hello) joinAnswer {
 		leads = leads || r.roles.load().Ready
 		old, _ := c.Find(h.Node.Name())
 		a.SameAddress = a.SameAddress || h.Address != "" && n.addressOf(old) == h.Address
+		a.OldAddress = cmp.Or(a.OldAddress, n.addressOf(old))
 		r.addMemberAddresses(a.Members, h.Node)
 	}
-	s, founding := n.catalog.state(), n.clusterFile().Catalog
-	if old := s.Node(s.Latest(h.Node.Name())); old != nil && old.Address == h.Address {
-		a.SameAddress = true
+	s := n.catalog.state()
+	founding := n.clusterFile().Catalog
+	if old := s.Node(s.Latest(h.Node.Name())); old != nil {
+		a.SameAddress = a.SameAddress || old.Address == h.Address
+		a.OldAddress = old.Address
 	}
 	refuse := func(r joinRefusal, format string, args ...any) {
 		a.Refusal = r

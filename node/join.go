@@ -107,6 +107,8 @@ type joiner struct {
 	progress map[GroupID]joinProgress
 	// doubted: a member has said that the name is taken.
 	doubted bool
+	// reconnected: meetFounders has repeated the handshakes.
+	reconnected bool
 	// unchanged counts the rounds since the status last changed.
 	unchanged int
 
@@ -185,7 +187,8 @@ func (n *Node) Joining() error {
 	if status == nil || errors.Is(*status, ErrJoinRefused) && n.votesEverywhere() { // an operator has added it
 		return nil
 	}
-	if !n.joined.Load() && (n.admitted.Load() || !n.opts.Rejoin) { // It is, or expects to be, an initial member.
+	asks := n.opts.Rejoin || len(n.opts.Seeds) > 0
+	if !n.joined.Load() && (n.admitted.Load() || !asks) { // It is, or expects to be, an initial member.
 		return nil
 	}
 	return *status

@@ -50,9 +50,10 @@ type joinAnswer struct {
 	Catalog bool     `json:"catalog,omitempty"`
 
 	// The remaining fields answer a probe. Self: the caller has reached itself. SameAddress: the member with
-	// the caller's name had the caller's address.
+	// the caller's name had the caller's address. OldAddress is where that member was called.
 	Self        bool       `json:"self,omitempty"`
 	SameAddress bool       `json:"same_address,omitempty"`
+	OldAddress  string     `json:"old_address,omitempty"`
 	Seed        *emptySeed `json:"seed,omitempty"`
 }
 

@@ -87,7 +87,7 @@ type Node struct {
 	foundingFormat atomic.Uint32
 
 	// id is the node's ID as a member, and joined says that the directory was made to be added to a
-	// running cluster. Both are fixed from the node's admission on. Options.ID is only the name.
+	// running cluster. Both are fixed once a cluster has accepted the node. Options.ID is only the name.
 	id         atomic.Pointer[NodeID]
 	joined     atomic.Bool
 	join       joinState
@@ -217,6 +217,7 @@ func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (
 	if err := n.prepareJoin(); err != nil {
 		return nil, errors.Join(err, files.Close())
 	}
+	n.admitted.Store(id.Admitted || id.Joined) // The first handshake must not take it for an empty node.
 	if err := n.connect(); err != nil {
 		return nil, errors.Join(err, files.Close())
 	}
@@ -415,7 +416,7 @@ func (n *Node) Loops() []*Loop {
 
 // ID returns the ID under which the node is a member of its groups. That ID is Options.ID, unless
 // the node has rejoined the cluster with a new data directory. A rejoined node's ID has a suffix,
-// as in "n2~5f0c91ab". The ID does not change once [Node.Admitted] is true.
+// as in "n2~5f0c91ab". The ID does not change once the node is a member of a running group.
 func (n *Node) ID() NodeID { return *n.id.Load() }
 
 // Directory returns the UUID of the node's directory.

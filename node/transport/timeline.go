@@ -61,7 +61,8 @@ func (h Hello) withCalledID(call Hello) Hello {
 		h.Node = call.To
 	}
 	mine, theirs := h.clusterID(), call.clusterID()
-	if mine != theirs && mine != [16]byte{} && theirs != [16]byte{} && call.To.Name() == h.Node.Name() {
+	mayFound := h.Identity != "" && h.Node == h.Node.Name()
+	if mine != theirs && (mine != [16]byte{} || mayFound) && theirs != [16]byte{} && call.To.Name() == h.Node.Name() {
 		h.Node = call.To // so that both learn of the other cluster
 	}
 	return h

@@ -101,6 +101,11 @@ func (f *File) Group(id raft.GroupID) Group {
 	return Group{}
 }
 
+// HasManagedGroups reports whether the file lists a group that was created at run time or dropped.
+func (f *File) HasManagedGroups() bool {
+	return slices.ContainsFunc(f.Groups, func(g Group) bool { return g.Placement != nil || g.Dropped })
+}
+
 // Edit changes the record of a group. It removes a record that is no longer needed.
 func (f *File) Edit(d catalog.Definition, edit func(*Group)) {
 	i, found := f.find(d.ID)

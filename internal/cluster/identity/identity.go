@@ -87,6 +87,28 @@ func (l Lineage) Successor(id ID, rehearsal bool) Lineage {
 	return next
 }
 
+// Relation is what another cluster is to this one.
+type Relation uint8
+
+// The relations. A successor replaces its predecessor.
+const (
+	Unrelated Relation = iota
+	Predecessor
+	Successor
+)
+
+// RelationOf classifies another cluster. If either has no ID, only their timelines tell.
+func (l Lineage) RelationOf(other Lineage, timeline, otherTimeline raft.Term) Relation {
+	byTimeline := (l.ID.IsZero() || other.ID.IsZero()) && !other.Rehearsal
+	switch {
+	case other.Succeeds(l.ID) || byTimeline && otherTimeline > timeline:
+		return Successor
+	case l.Succeeds(other.ID) || otherTimeline < timeline:
+		return Predecessor
+	}
+	return Unrelated
+}
+
 // Strings returns the ID and then the ancestors, or nil if the ID is unknown.
 func (l Lineage) Strings() []string {
 	if l.ID.IsZero() {
