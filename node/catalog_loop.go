@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // catalogLoop is the loop that starts the catalog, and keeps this node's replicas in line with it. The
@@ -39,6 +41,13 @@ type catalogLoop struct {
 	pausedUntil uint64
 	start       catalogStart
 	read, write catalogCall
+	// deleteAt delays the deletion of a retired replica after an error.
+	deleteAt map[GroupID]uint64
+	// machine is the catalog's machine as of the last turn.
+	machine statemachine.Machine
+	// copiedTo is the cluster file that has the groups of copiedFrom.
+	copiedFrom *catalog.State
+	copiedTo   *identity.File
 	// commands are those that this turn has found necessary.
 	commands []catalog.Command
 }
@@ -51,7 +60,7 @@ type catalogCall struct {
 }
 
 func newCatalogLoop(n *Node) *catalogLoop {
-	c := &catalogLoop{node: n}
+	c := &catalogLoop{node: n, deleteAt: map[GroupID]uint64{}}
 	c.loop = n.newLoop("catalog", deviceStep, c.turn)
 	c.changed.Store(new(make(chan struct{})))
 	return c
@@ -166,7 +175,7 @@ func (c *catalogLoop) turn() (more bool) {
 	c.next = 0
 	c.commands = nil
 	c.startCatalog()
-	c.withFiles(c.deleteRetired)
+	c.deleteRetired()
 	if r := c.replica(); r != nil && !r.failed() && r.isMember() {
 		c.follow(r)
 	}
@@ -218,6 +227,9 @@ func (c *catalogLoop) follow(own *replica) {
 			return
 		}
 		c.current.Store(true)
+	}
+	if m := (&Group{own}).Machine(); m != c.machine { // A snapshot replaces it.
+		c.machine = m
 		c.announce()
 	}
 	if c.write.pending != nil {

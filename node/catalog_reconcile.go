@@ -34,11 +34,16 @@ var (
 
 // reconcile takes the next step for a group that this node leads.
 func (c *catalogLoop) reconcile(r *replica, s *catalog.State) {
-	x, role := &r.life.reconciliation, r.roles.load()
+	x := &r.life.reconciliation
+	role := r.roles.load()
 	if x.term != role.Term || !role.Ready {
 		*x = reconciliation{term: role.Term}
 	}
-	if !role.Ready || x.outcome != nil && !c.finishChange(r) {
+	if !role.Ready {
+		c.reportOutsiders(r, s)
+		return
+	}
+	if x.outcome != nil && !c.finishChange(r) {
 		return
 	}
 	if r.report(s) == nil && len(r.plan(s, c.hopefulPeers())) == 0 {
@@ -53,20 +58,42 @@ func (c *catalogLoop) reconcile(r *replica, s *catalog.State) {
 		x.state = c.state()
 	}
 	// A deposed leader must not end a goal with outdated members.
-	x.confirmed = x.confirmed || c.advance(&x.call, (&Group{r}).SubmitRead)
+	if !x.confirmed {
+		x.confirmed = c.advance(&x.call, (&Group{r}).SubmitRead)
+	}
 	if !x.confirmed {
 		return
 	}
 	if report := r.report(x.state); report == nil {
 		c.beginChange(r)
 	} else if c.write.pending == nil {
-		c.commands = append(c.commands, catalog.Command{Report: report})
+		c.addReport(report, s)
 		x.call.until = c.now + 1
 	} else {
 		return
 	}
 	x.state = nil
 	x.confirmed = false
+}
+
+// reportOutsiders reports in the place of a leader that may be no member of the catalog.
+func (c *catalogLoop) reportOutsiders(r *replica, s *catalog.State) {
+	if r.failed() || !s.AddsOutsider(s.Group(r.definition()), r.configuration.Load().Configuration) {
+		return
+	}
+	if report := r.report(s); report != nil {
+		report.Version = 0
+		c.addReport(report, s)
+	}
+}
+
+func (c *catalogLoop) addReport(report *catalog.Report, s *catalog.State) {
+	for i := range s.Groups {
+		if g := &s.Groups[i]; g.Placement == nil && g.Active && !g.Dropped && c.node.replica(g.ID) == nil {
+			report.Omitted = append(report.Omitted, g.ID)
+		}
+	}
+	c.commands = append(c.commands, catalog.Command{Report: report})
 }
 
 // hopefulPeers tells whether an attempt is worth its reads. As no event says that a node is lost, the loop

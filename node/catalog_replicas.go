@@ -4,17 +4,15 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// This file takes a replica through its life: dormant, running, retired and deleted (docs/adr/0015).
+// This file registers and starts replicas, which begin dormant (docs/adr/0015).
 
 // ErrGroupDropped means that a group was dropped, or that it is no longer placed on this node.
 var ErrGroupDropped = errors.New("node: the group was dropped, or has moved to other nodes")
@@ -62,6 +60,10 @@ func (n *Node) prepareReplica(g HeldGroup) (created bool, err error) {
 	if _, closing := n.catalog.closing.Load(g.ID); closing || record.Dropped && record.Definition == d {
 		return false, ErrGroupDropped
 	}
+	if record.Definition != d && (record.Dropped || record.Placement != nil) && !slices.ContainsFunc(n.heldGroups(),
+		func(held HeldGroup) bool { return held.ID == g.ID }) {
+		return false, fmt.Errorf("the ID %d belongs to the dropped or run-time group %q; choose another", g.ID, record.Name)
+	}
 	if held, err := n.holdsGroup(g); held || err != nil || !n.needsClaims() {
 		return false, err
 	}
@@ -84,13 +86,33 @@ func (n *Node) prepareReplica(g HeldGroup) (created bool, err error) {
 func (n *Node) needsClaims() bool {
 	n.identityMu.Lock()
 	defer n.identityMu.Unlock()
-	if !n.hasCatalog() { // The only initial member must not start a group without those who have joined it.
-		grown := len(n.identity.Pins) > 0 || n.hasOtherMembers() || n.runs.remembersPeers()
-		return !n.actsAsOlderRelease() && !n.joined.Load() && len(n.opts.Peers) == 1 && len(n.identity.Groups) > 0 && grown
+	if !n.hasCatalog() {
+		return !n.actsAsOlderRelease() && !n.joined.Load() && len(n.identity.Groups) > 0 && n.peersAreOutdated()
 	}
 	// A node that was invited while it opened its groups is no member of the catalog yet.
 	r := n.catalog.replica()
 	return !n.joined.Load() || !n.home.startedEmpty || n.Rollbacks() > 0 || r != nil && r.progress.synced.Load() > 0
+}
+
+// peersAreOutdated reports whether Options.Peers must not start a group: others have joined the only initial
+// member, or the initial members that remain are no majority. identityMu is held.
+func (n *Node) peersAreOutdated() bool {
+	if len(n.opts.Peers) == 1 {
+		return len(n.identity.Pins) > 0 || n.hasOtherMembers() || n.runs.remembersPeers()
+	}
+	if !n.hasOtherMembers() { // No group is open yet, but a pin shows who has rejoined.
+		return !isMajority(n.opts.members(), func(id NodeID) bool {
+			return !slices.ContainsFunc(n.identity.Pins, func(p Pin) bool { return p.Node != id && p.Node.Name() == id })
+		})
+	}
+	return !isMajority(n.opts.members(), n.isInDataGroup)
+}
+
+func (n *Node) isInDataGroup(id NodeID) bool {
+	return slices.ContainsFunc(n.dataReplicas(), func(r *replica) bool {
+		_, member := r.configuration.Load().Configuration.Member(id)
+		return member
+	})
 }
 
 // register claims this node's replicas, and releases the claims on those that it has dropped.
@@ -144,13 +166,7 @@ func (c *catalogLoop) updateReplicas(s *catalog.State) error {
 			waking = append(waking, r)
 		}
 	}
-	err := n.updateCluster(func(f *identity.File) {
-		for _, r := range waking {
-			f.Edit(r.definition(), func(g *identity.Group) { g.Claim = 0 })
-		}
-		f.CopyGroups(s, func(d catalog.Definition) bool { return slices.Contains(n.identity.Groups, HeldGroup(d)) })
-	})
-	if err != nil {
+	if err := c.copyGroups(s, waking); err != nil {
 		return err
 	}
 	for _, r := range waking {
@@ -160,6 +176,27 @@ func (c *catalogLoop) updateReplicas(s *catalog.State) error {
 		c.boot(r, s.Group(r.definition()))
 	}
 	return c.retireClosed(s)
+}
+
+// copyGroups brings the cluster file up to date, and records that the waking replicas are no longer dormant.
+func (c *catalogLoop) copyGroups(s *catalog.State, waking []*replica) error {
+	n := c.node
+	if len(waking) == 0 && c.copiedFrom == s && c.copiedTo == n.clusterFile() {
+		return nil
+	}
+	n.identityMu.Lock()
+	defer n.identityMu.Unlock()
+	err := n.editCluster(func(f *identity.File) {
+		for _, r := range waking {
+			f.Edit(r.definition(), func(g *identity.Group) { g.Claim = 0 })
+		}
+		f.CopyGroups(s, func(d catalog.Definition) bool { return slices.Contains(n.identity.Groups, HeldGroup(d)) })
+	})
+	if err == nil {
+		c.copiedFrom = s
+		c.copiedTo = n.clusterFile()
+	}
+	return err
 }
 
 // mayWake reports whether a dormant replica of an active group may take part.
@@ -193,9 +230,10 @@ func (c *catalogLoop) boot(r *replica, g *catalog.Group) {
 	// The catalog may not know that the group has grown, so a sole voter that has lost its votes waits for
 	// another member to name the voters.
 	loss := r.status.loss.Load()
-	if loss != nil && loss.votesLost && len(g.Members.Voters()) == 1 || r.life.booting.Swap(true) {
+	if loss != nil && loss.votesLost && len(g.Members.Voters()) == 1 || r.life.booting.Load() {
 		return
 	}
+	r.life.booting.Store(true)
 	r.writes.push(writeBatch{job: func() error {
 		defer r.life.booting.Store(false)
 		if err := r.ledger.SetFirstMembers(g.Members); err != nil {
@@ -209,106 +247,4 @@ func (c *catalogLoop) boot(r *replica, g *catalog.Group) {
 		return nil
 	}})
 	c.node.syncer.work.add(r)
-}
-
-// hasMoved reports whether both the catalog and the replica say that the group no longer needs this node.
-// A node that leaves the cluster keeps its data.
-func (c *catalogLoop) hasMoved(r *replica, s *catalog.State, g *catalog.Group) bool {
-	self := c.node.ID()
-	if g == nil || g.Placement == nil || !g.Active || g.Imported || s.Places(g, self) || !s.Node(self).Stays() {
-		return false
-	}
-	return r.status.removed.Load() || !r.configuration.Load().Configuration.IsVoter(self)
-}
-
-// close closes a replica for good.
-func (c *catalogLoop) close(r *replica) {
-	if r.closedError() != nil {
-		return
-	}
-	r.log.Info("the group was dropped or has moved; its files are kept for a while", "keep", c.node.opts.KeepDropped)
-	c.closing.Store(r.opts.ID, false)
-	c.node.closeReplica(r, ErrGroupDropped, func(err error) {
-		if err != nil && !errors.Is(err, ErrClosed) {
-			r.log.Error("the replica could not be closed; it is removed after a restart", "err", err)
-		}
-		c.closing.Store(r.opts.ID, err == nil)
-		c.announce()
-	})
-}
-
-// retireClosed removes the closed replicas from the node file. The cluster file is the commit point.
-func (c *catalogLoop) retireClosed(s *catalog.State) error {
-	n := c.node
-	retires := func(g HeldGroup) bool {
-		if closed, closing := c.closing.Load(g.ID); closing {
-			return closed.(bool)
-		}
-		return n.replica(g.ID) == nil && s.IsDropped(catalog.Definition(g)) && n.Repairing(g.ID) == nil &&
-			c.reached(c.openingEnds()) // Only an open replica can drop the state of its machine.
-	}
-	if !slices.ContainsFunc(n.heldGroups(), retires) {
-		return nil
-	}
-	return n.withGroupsLocked(func() error {
-		n.identityMu.Lock()
-		defer n.identityMu.Unlock()
-		var kept, retired []HeldGroup
-		err := n.editCluster(func(f *identity.File) {
-			for _, g := range n.identity.Groups {
-				if !retires(g) {
-					kept = append(kept, g)
-					continue
-				}
-				retired = append(retired, g)
-				f.Edit(catalog.Definition(g), func(x *identity.Group) {
-					x.Claim = 0
-					x.Dropped = s.IsDropped(x.Definition)
-					x.Retired = max(1, n.unixSeconds())
-				})
-			}
-		})
-		if err == nil {
-			err = n.editIdentity(func(id *Identity) { id.Groups = kept })
-		}
-		if err == nil {
-			for _, g := range retired {
-				c.closing.Delete(g.ID)
-			}
-			c.announce()
-		}
-		return err
-	})
-}
-
-func (n *Node) unixSeconds() uint64 { return uint64(max(0, n.opts.Clock.Wall()/int64(time.Second))) }
-
-// deleteRetired deletes the files of one replica whose delay is over.
-func (c *catalogLoop) deleteRetired() error {
-	n := c.node
-	for _, g := range n.clusterFile().Groups {
-		if g.Retired == 0 {
-			continue
-		}
-		c.wakeBy(c.after(min(time.Minute, max(time.Second, n.opts.KeepDropped/4))))
-		due := n.unixSeconds() >= g.Retired+uint64(n.opts.KeepDropped/time.Second)
-		if due && !slices.Contains(n.heldGroups(), HeldGroup(g.Definition)) {
-			return n.withGroupsLocked(func() error { return n.deleteReplica(n.clusterFile().Group(g.ID)) })
-		}
-	}
-	return nil
-}
-
-// deleteReplica deletes the files of a replica if it is retired. groupsMu is held.
-func (n *Node) deleteReplica(g identity.Group) error {
-	if g.Retired == 0 {
-		return nil
-	}
-	dir := n.groupDir(g.ID)
-	if err := errors.Join(n.opts.FS.RemoveAll(dir), n.opts.FS.SyncDir(path.Dir(dir))); err != nil {
-		return fmt.Errorf("deleting %s: %w", dir, err)
-	}
-	return n.updateCluster(func(f *identity.File) {
-		f.Edit(g.Definition, func(g *identity.Group) { g.Retired = 0 })
-	})
 }

@@ -167,12 +167,7 @@ func (m *snapshots) forget(r *replica) {
 		}
 		return f.replica == r
 	})
-	m.repairs.logs = slices.DeleteFunc(m.repairs.logs, func(p *logRepair) bool {
-		if p.replica == r {
-			m.repairs.end(p.key)
-		}
-		return p.replica == r
-	})
+	m.repairs.abandonLogs(id)
 	m.lostMachines = slices.DeleteFunc(m.lostMachines, func(l *lostMachine) bool { return l.replica == r })
 	m.sentSnapshots = slices.DeleteFunc(m.sentSnapshots, func(s sentSnapshot) bool { return s.group == id })
 	m.delayedReports = slices.DeleteFunc(m.delayedReports, func(d delayedReport) bool { return d.replica == r })

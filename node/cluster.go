@@ -161,7 +161,9 @@ func (n *Node) hasOtherMembers() bool {
 
 // catalogProblem returns why the catalog can't be changed through this node now, or nil.
 func (n *Node) catalogProblem() error {
-	r, why := n.catalog.replica(), ""
+	var why string
+	r := n.catalog.replica()
+	self := n.catalog.state().Node(n.ID())
 	switch problem := n.catalog.problem.Load(); {
 	case n.actsAsOlderRelease() || n.olderMember() != raft.None:
 		why = fmt.Sprintf("%s runs an older release; upgrade it", cmp.Or(n.olderMember(), n.ID()))
@@ -171,12 +173,15 @@ func (n *Node) catalogProblem() error {
 		why = "it begins once all members run and can reach each other"
 	case r.failed():
 		why = r.failure.Load().Error()
+	case n.catalogIsOutdated():
+		why = "most of its voters have left the groups; if an older release has replaced them, stop all nodes, " +
+			"and remove CLUSTER and catalog from their directories, which gives the cluster a new ID"
 	case !r.isMember():
 		why = fmt.Sprintf("%s is not a member of the cluster", n.ID())
-	case r.roles.load().Leader == raft.None || n.catalog.state().Node(n.ID()) == nil:
+	case r.roles.load().Leader == raft.None || self == nil:
 		why = fmt.Sprintf("waiting for a leader, which needs a majority of %q; %s",
 			r.configuration.Load().Configuration.Voters(), lostMajorityAdvice)
-	case n.catalog.state().Node(n.ID()).Unlisted:
+	case self.Unlisted:
 		why = "it is recording the groups"
 	default:
 		return nil
@@ -193,6 +198,8 @@ func (g *Group) Starting() error {
 	}
 	s := n.catalog.state()
 	switch x := s.Group(r.definition()); {
+	case x != nil && !x.Active && s.Unlisted() != raft.None:
+		return fmt.Errorf("node: the group starts once %s has recorded its groups; start or remove that node", s.Unlisted())
 	case x != nil && !x.Active:
 		return fmt.Errorf("node: the group starts once a majority of %q has opened it with the same settings",
 			x.Members.Voters())

@@ -47,13 +47,18 @@ func (n *Node) CreateGroup(ctx context.Context, g NewGroup) (ClusterGroup, error
 	var created ClusterGroup
 	if err == nil {
 		err = n.awaitCatalog(ctx, func(s *catalog.State) error {
-			groups := n.clusterGroups(s)
 			x := s.Named(g.Name)
-			i := slices.IndexFunc(groups, func(c ClusterGroup) bool { return x != nil && c.ID == x.ID })
-			if i < 0 || !x.Active {
+			if x == nil || !x.Active || x.Dropped {
+				if s.Unlisted() != raft.None {
+					return fmt.Errorf("it is recorded, and starts once %s runs or is removed", s.Unlisted())
+				}
 				return errors.New("it is recorded, and starts once a majority of its nodes has opened it")
 			}
-			created = groups[i]
+			for _, listed := range n.clusterGroups(s) {
+				if listed.ID == x.ID {
+					created = listed
+				}
+			}
 			return nil
 		})
 	}
@@ -69,10 +74,7 @@ func (n *Node) createCommand(s *catalog.State, g NewGroup, request uint64) (cata
 		o.Factory = &catalog.Factory{} // for the defaults of a group with any machine
 	}
 	o.setDefaults()
-	nodes, err := s.Place(g.Nodes, cmp.Or(g.Replicas, len(g.Nodes)), func(id NodeID) bool {
-		_, connected := n.Met(id)
-		return connected
-	})
+	nodes, err := s.Place(g.Nodes, cmp.Or(g.Replicas, len(g.Nodes)), n.isConnected)
 	if len(g.Settings) > catalog.MaxSettingsBytes {
 		err = fmt.Errorf("expected settings of at most %d bytes, found %d", catalog.MaxSettingsBytes, len(g.Settings))
 	}
@@ -83,7 +85,7 @@ func (n *Node) createCommand(s *catalog.State, g NewGroup, request uint64) (cata
 }
 
 // DropGroup removes a group and all its data from the cluster. It blocks until the group can commit no more
-// writes. Its replicas then fail with ErrGroupDropped, and delete their files after Options.KeepDropped. The
+// writes. Its replicas then fail with ErrGroupDropped, and delete their logs after Options.KeepDropped. The
 // name can be used again, but not the ID.
 //
 // After ErrUncertain, repeat the call. After any other error, such as ErrNoGroup or ErrNoCatalog, nothing
@@ -155,7 +157,7 @@ func (n *Node) ChangeMembers(ctx context.Context, changes []MemberChange) error 
 // directories of new nodes.
 func (n *Node) checkChanges(ctx context.Context, s *catalog.State, changes []MemberChange) error {
 	for _, r := range n.dataReplicas() {
-		if g := s.Group(r.definition()); g != nil && g.Active && !g.Dropped && g.Placement == nil {
+		if g := s.Group(r.definition()); g != nil && g.Active && !g.Dropped && g.Everywhere() {
 			if err := (&Group{r}).CheckMemberChanges(ctx, changes); err != nil {
 				return fmt.Errorf("group %q: %w", r.opts.Name, err)
 			}
@@ -180,7 +182,18 @@ func (n *Node) changeCommand(s *catalog.State, changes []MemberChange) (catalog.
 			resolved[i].Address = cmp.Or(c.Address, known.address)
 		}
 	}
-	return catalog.Command{Change: &catalog.Change{Changes: resolved}}, s.CheckChange(resolved)
+	change := &catalog.Change{Changes: resolved, Unreachable: slices.DeleteFunc(s.Voters(), n.isConnected)}
+	return catalog.Command{Change: change}, s.CheckChange(resolved)
+}
+
+func (n *Node) isConnected(id NodeID) bool {
+	_, connected := n.Met(id)
+	return connected
+}
+
+// isMajority reports whether counts is true for most voters.
+func isMajority(c Configuration, counts func(NodeID) bool) bool {
+	return 2*len(slices.DeleteFunc(c.Voters(), counts)) < len(c.Voters())
 }
 
 // unfinished returns an error that names a group which has yet to make the changes. A declared group that
@@ -207,6 +220,9 @@ func (n *Node) awaitCatalogMembers(ctx context.Context, replicas []*replica) {
 			return nil
 		}
 		active, settled := own.settledMembers()
+		if own.noSpace() || own.isMember() && !isMajority(active.Configuration, n.isConnected) {
+			return nil
+		}
 		for _, step := range s.PlanOwn(active.Configuration, catalog.Peers{CaughtUp: never, Lost: never}) {
 			settled = settled && step[0].Kind != DemoteMember
 		}
@@ -256,6 +272,9 @@ func (n *Node) writeCatalog(ctx context.Context, build func(*catalog.State) (cat
 		out, err := n.tryWrite(ctx, build)
 		if err == nil {
 			refusal, _ := out.Result.Data.(error)
+			if sent && errors.As(refusal, new(*raft.ChangeError)) { // The earlier attempt may be its cause.
+				return uncertain(refusal)
+			}
 			return refusal
 		}
 		sent = sent || errors.Is(err, ErrUncertain)

@@ -23,7 +23,23 @@ func (n *Node) olderMember() NodeID {
 
 // usesCatalog reports whether changes of the whole cluster go through the catalog.
 func (n *Node) usesCatalog() bool {
-	return !n.actsAsOlderRelease() && n.olderMember() == raft.None && (n.hasCatalog() || !n.hasOtherMembers())
+	return !n.actsAsOlderRelease() && n.olderMember() == raft.None && (n.hasCatalog() || !n.hasOtherMembers()) &&
+		!n.catalogIsOutdated()
+}
+
+// catalogIsOutdated reports whether the catalog has no leader, and the groups' members are no majority of its
+// voters. That happens if an older release replaces them after a downgrade.
+func (n *Node) catalogIsOutdated() bool {
+	own := n.catalog.replica()
+	if own == nil || own.roles.load().Leader != raft.None || n.clusterFile().HasManagedGroups() ||
+		!slices.ContainsFunc(n.dataReplicas(), (*replica).runsAsMember) {
+		return false
+	}
+	members := own.configuration.Load().Configuration
+	if len(members.Members) == 0 {
+		members = n.clusterFile().Catalog.Members
+	}
+	return !isMajority(members, n.isInDataGroup)
 }
 
 // changeEachGroup is Node.ChangeMembers without the catalog.

@@ -164,7 +164,8 @@ type Options struct {
 	// ScrubInterval is the minimum time between the starts of two scrubbing passes over a group's
 	// files. The first pass starts when the group is opened. Default 24 h.
 	ScrubInterval time.Duration
-	// KeepDropped is how long the node keeps the files of a group that was dropped or has moved. Default 1 h.
+	// KeepDropped is how long the node keeps the log and snapshots of a group that was dropped or has moved. The
+	// state of its machine is dropped at once. Default 1 h.
 	KeepDropped time.Duration
 	// Format is the highest entry format that this node supports. An entry format is a version number
 	// that determines the kinds of entries in a log. The node announces Format to its peers, and

@@ -89,6 +89,16 @@ func (x *repairer) beginOpen(r *replica, cause *ledger.CorruptionError) {
 	}
 }
 
+// abandonLogs ends the repairs of a group's log.
+func (x *repairer) abandonLogs(id GroupID) {
+	x.logs = slices.DeleteFunc(x.logs, func(p *logRepair) bool {
+		if p.key.group == id {
+			x.end(p.key)
+		}
+		return p.key.group == id
+	})
+}
+
 // continueLog does the work that is due in a repair, and reports whether the repair has ended.
 func (x *repairer) continueLog(p *logRepair, now raft.Monotonic) (ended bool) {
 	switch {

@@ -25,7 +25,7 @@ const markInterval = time.Second
 // A node that never meets a peer has no runs file.
 type runLog struct {
 	node *Node
-	// held are the groups that the directory held when it was opened.
+	// held are the groups that the directory held when it was opened, and still holds. mu guards it.
 	held []raft.GroupID
 	// rollbacks counts those that this process has detected. Any goroutine may read it.
 	rollbacks atomic.Uint64
@@ -155,6 +155,17 @@ func (l *runLog) recorded(id raft.GroupID, rollbacks uint64) {
 	if i := slices.Index(l.file.pending, id); i >= 0 && rollbacks == l.rollbacks.Load() {
 		l.file.pending = slices.Delete(l.file.pending, i, i+1)
 		l.saveSoon() // Until then, a restart makes the group ask all voters again.
+	}
+}
+
+// forget drops a retired replica. The claim of the group's next one shows what that may have lost.
+func (l *runLog) forget(id raft.GroupID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.held = slices.DeleteFunc(l.held, func(held raft.GroupID) bool { return held == id })
+	if i := slices.Index(l.file.pending, id); i >= 0 {
+		l.file.pending = slices.Delete(l.file.pending, i, i+1)
+		l.unsaved.Store(true)
 	}
 }
 

@@ -51,7 +51,11 @@ type Join struct {
 }
 
 // Change is an operator's change of the members of the whole cluster.
-type Change struct{ Changes []raft.MemberChange }
+type Change struct {
+	Changes []raft.MemberChange
+	// Unreachable are the nodes to which groups should not move.
+	Unreachable []raft.NodeID
+}
 
 // Create creates a group. The catalog chooses its ID.
 type Create struct {
@@ -77,12 +81,15 @@ type Register struct {
 // Report is a leader's statement of its group's committed members.
 type Report struct {
 	Definition
-	// Version and Since are State.Version and Group.At, as the leader has read them.
+	// Version and Since are State.Version and Group.At, as the leader has read them. Another replica
+	// reports with a Version of 0, which ends no goal.
 	Version   uint64
 	Since, At raft.Index
 	Members   raft.Configuration
 	// Passed are the nodes that were added and removed again between Since and At.
 	Passed []raft.NodeID
+	// Omitted are the declared groups that the reporting node has not opened.
+	Omitted []raft.GroupID
 }
 
 // ErrExists means that a group's name is taken.
@@ -99,7 +106,7 @@ func (s *State) apply(c *Command, now uint64) error {
 	case c.Join != nil:
 		return s.join(c.Join)
 	case c.Change != nil:
-		return s.change(c.Change.Changes)
+		return s.change(c.Change)
 	case c.Create != nil:
 		return s.create(c.Create, now)
 	case c.Drop != nil:
@@ -217,7 +224,7 @@ func (s *State) importGroup(g *Group, members raft.Configuration) {
 	g.Members = members
 	g.Initial = len(members.Members) > 0 && members.Members[0].Directory == [16]byte{}
 	for _, n := range s.Nodes {
-		if n.Enrolled && n.Stays() && g.everywhere() && n.ID == n.ID.Name() {
+		if n.Enrolled && n.Stays() && g.Everywhere() && n.ID == n.ID.Name() {
 			s.setGoal(g, addition(&n))
 		}
 	}

@@ -74,6 +74,7 @@ func (j *Join) Code(c *codec.Coder) {
 // Code codes the fields.
 func (x *Change) Code(c *codec.Coder) {
 	codec.List(c, &x.Changes, codeChange)
+	codec.List(c, &x.Unreachable, codec.String)
 }
 
 // Code codes the fields.
@@ -101,6 +102,7 @@ func (r *Report) Code(c *codec.Coder) {
 	codec.Uint(c, &r.At)
 	codec.Configuration(c, &r.Members)
 	codec.List(c, &r.Passed, codec.String)
+	codec.List(c, &r.Omitted, codec.Uint)
 }
 
 // Code codes the fields.
@@ -120,7 +122,7 @@ func (n *Node) Code(c *codec.Coder) {
 	codec.Uint(c, &n.Priority)
 	codec.Uint(c, &n.Role)
 	codec.String(c, &n.ReplacedBy)
-	codec.Flags(c, &n.Enrolled, &n.Unlisted, &n.IfLost)
+	codec.Flags(c, &n.Enrolled, &n.Unlisted, &n.IfLost, &n.Unreachable)
 }
 
 // Code codes the fields.
@@ -142,7 +144,7 @@ func (g *Group) Code(c *codec.Coder) {
 	g.Definition.Code(c)
 	codec.Optional(c, &g.Placement)
 	codec.Uint(c, &g.Request)
-	codec.Flags(c, &g.Active, &g.Initial, &g.Imported, &g.Dropped)
+	codec.Flags(c, &g.Active, &g.Initial, &g.Imported, &g.Dropped, &g.Omitted)
 	codec.Configuration(c, &g.Members)
 	codec.Uint(c, &g.At)
 	codec.Records(c, &g.Goals)

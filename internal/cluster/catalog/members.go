@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -17,6 +18,9 @@ var (
 
 // CheckJoin returns why a node can't join, or nil. needed is false if the catalog has the request.
 func (s *State) CheckJoin(j *Join) (needed bool, err error) {
+	if err := cmp.Or(j.ID.Validate(), checkAddress(j.Address)); err != nil {
+		return false, err
+	}
 	n := s.Node(j.ID)
 	switch {
 	case n == nil && !j.Permitted && len(s.replacedByJoin(j)) == 0:
@@ -29,6 +33,13 @@ func (s *State) CheckJoin(j *Join) (needed bool, err error) {
 		return false, fmt.Errorf("%s %w", j.ID, ErrRemoved)
 	}
 	return !n.Enrolled || len(s.replacedByJoin(j)) > 0 || j.Address != "" && j.Address != n.Address, nil
+}
+
+func checkAddress(address string) error {
+	if len(address) > raft.MaxAddressBytes || !utf8.ValidString(address) {
+		return fmt.Errorf("expected an address of at most %d bytes of UTF-8, found %.300q", raft.MaxAddressBytes, address)
+	}
+	return nil
 }
 
 func (s *State) checkCapacity() error {
@@ -123,11 +134,17 @@ func (s *State) cancelJoin(id raft.NodeID) {
 }
 
 // CheckChange returns why the catalog would refuse an operator's changes, or nil.
-func (s *State) CheckChange(changes []raft.MemberChange) error { return s.clone().change(changes) }
+func (s *State) CheckChange(changes []raft.MemberChange) error {
+	trial := *s
+	return trial.change(&Change{Changes: changes})
+}
 
-func (s *State) change(changes []raft.MemberChange) error {
+func (s *State) change(x *Change) error {
 	next := s.clone()
-	for i, c := range changes {
+	for i, n := range next.Nodes {
+		next.Nodes[i].Unreachable = slices.Contains(x.Unreachable, n.ID)
+	}
+	for i, c := range x.Changes {
 		if err := next.changeNode(c); err != nil {
 			return &raft.ChangeError{Position: i, Change: c, Reason: err.Error()}
 		}
@@ -142,14 +159,15 @@ func (s *State) change(changes []raft.MemberChange) error {
 func (s *State) changeNode(c raft.MemberChange) error {
 	n := s.Node(c.ID)
 	switch {
-	case c.Priority > raft.MaxPriority || len(c.Address) > raft.MaxAddressBytes:
-		return errors.New("its priority or the length of its address is out of range")
+	case c.Priority > raft.MaxPriority:
+		return errors.New("its priority is out of range")
+	case checkAddress(c.Address) != nil:
+		return checkAddress(c.Address)
 	case adds(c.Kind):
 		return s.addNode(c)
 	case c.Kind == raft.RemoveMember:
 		if n != nil {
-			n.Role = Removed
-			s.cancelJoin(c.ID)
+			s.removeNode(n)
 		}
 	case s.role(c.ID) == Removed:
 		return errors.New("it is not a member; add it first")
@@ -168,7 +186,26 @@ func (s *State) changeNode(c raft.MemberChange) error {
 	return nil
 }
 
+func (s *State) removeNode(n *Node) {
+	n.Role = Removed
+	s.cancelJoin(n.ID)
+	s.releaseDropped(n.ID)
+	for g := range s.running { // A successor can't take over a vote that is gone.
+		if by := s.Node(n.ReplacedBy); by.Stays() && g.Members.IsVoter(n.ID) {
+			s.setGoal(g, addition(by))
+		}
+	}
+}
+
 func (s *State) addNode(c raft.MemberChange) error {
+	switch {
+	case c.Kind == raft.AddVoter && c.Promote, c.Replaces != raft.None && !c.Promote:
+		return errors.New("only a learner that is to be promoted can replace another member; use AddLearner with Promote")
+	case c.Replaces != raft.None && (s.Node(c.Replaces) == nil || c.Replaces == c.ID):
+		return fmt.Errorf("it is to replace %q, which is not another member", c.Replaces)
+	case c.Kind == raft.AddLearner && !c.Promote && s.anyRunning(func(g *Group) bool { return g.Members.IsVoter(c.ID) }):
+		return errors.New("it is a voter; demote it instead")
+	}
 	if s.Node(c.ID) == nil {
 		if err := cmp.Or(c.ID.Validate(), s.checkCapacity()); err != nil {
 			return err
@@ -202,7 +239,7 @@ func (s *State) addNode(c raft.MemberChange) error {
 // setGoals sets a goal in all groups. A node is not added to groups that are placed on other nodes.
 func (s *State) setGoals(c raft.MemberChange) {
 	for g := range s.running {
-		if g.everywhere() || !adds(c.Kind) || s.Places(g, c.ID) {
+		if g.Everywhere() || !adds(c.Kind) || s.Places(g, c.ID) {
 			s.setGoal(g, c)
 		}
 	}

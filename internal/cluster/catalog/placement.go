@@ -10,23 +10,28 @@ import (
 
 // settle draws the consequences of the commands of one entry.
 func (s *State) settle() {
-	listed := true
+	lost := map[raft.NodeID]bool{}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if n.Role != Removed && n.ReplacedBy != raft.None && s.highestRole(n.ID) == Removed {
 			n.Role = Removed
 		}
-		listed = listed && !(n.Unlisted && n.Stays())
+		if n.Role == Removed && n.ReplacedBy != raft.None && n.IfLost {
+			lost[n.ID] = true
+		}
 	}
+	listed := s.Unlisted() == raft.None
+	load := &load{state: s}
 	for i := range s.Groups {
 		switch g := &s.Groups[i]; {
 		case g.Dropped:
+			g.Claims = slices.DeleteFunc(g.Claims, func(c Claim) bool { return lost[c.Node] })
 		case !g.Active:
-			g.Members = s.firstMembers(g)
-			g.Active = listed && s.majorityClaimed(g)
+			g.Members = s.firstMembers(g, load)
+			g.Active = listed && g.majorityClaimed(g.Members.Voters())
 			g.Initial = g.Active
-		case !g.everywhere() && !g.Imported:
-			for _, id := range s.missingVoters(g) {
+		case !g.Everywhere() && !g.Imported:
+			for _, id := range s.missingVoters(g, load) {
 				s.setGoal(g, addition(s.Node(id)))
 			}
 		}
@@ -35,9 +40,9 @@ func (s *State) settle() {
 }
 
 // firstMembers returns the members with which a group would start now.
-func (s *State) firstMembers(g *Group) raft.Configuration {
-	if !g.everywhere() {
-		return s.membersOf(append(s.plannedVoters(g), s.missingVoters(g)...))
+func (s *State) firstMembers(g *Group, load *load) raft.Configuration {
+	if !g.Everywhere() {
+		return s.membersOf(append(s.plannedVoters(g), s.missingVoters(g, load)...))
 	}
 	var all []raft.NodeID
 	for _, n := range s.Nodes {
@@ -80,7 +85,7 @@ func (s *State) plannedVoters(g *Group) (ids []raft.NodeID) {
 // IntendedVoters returns how many voters a group is meant to have.
 func (s *State) IntendedVoters(g *Group) int {
 	switch {
-	case !g.everywhere():
+	case !g.Everywhere():
 		return int(g.Placement.Replicas)
 	case g.Initial: // An older release may have started it on the founder alone.
 		return max(len(s.plannedVoters(g)), min(3, len(s.Voters())))
@@ -89,38 +94,61 @@ func (s *State) IntendedVoters(g *Group) int {
 }
 
 // missingVoters returns the nodes that bring a placed group up to its number of replicas.
-func (s *State) missingVoters(g *Group) []raft.NodeID {
+func (s *State) missingVoters(g *Group, load *load) []raft.NodeID {
 	planned := s.plannedVoters(g)
 	missing := int(g.Placement.Replicas) - len(planned)
 	if missing <= 0 {
 		return nil
 	}
 	free := slices.DeleteFunc(s.Voters(), func(id raft.NodeID) bool { return slices.Contains(planned, id) })
-	return s.leastLoaded(free, missing)
+	return load.choose(free, missing, func(id raft.NodeID) bool { return !s.Node(id).Unreachable })
 }
 
-// leastLoaded returns up to count of the nodes, those with the fewest replicas first.
-func (s *State) leastLoaded(nodes []raft.NodeID, count int) []raft.NodeID {
-	if len(nodes) <= count {
-		return nodes
+// load is the number of replicas on each node. It is counted when it is first needed.
+type load struct {
+	state    *State
+	replicas map[raft.NodeID]int
+}
+
+// choose returns up to count of the nodes for new replicas: reachable ones first, then those with the fewest.
+func (l *load) choose(nodes []raft.NodeID, count int, reachable func(raft.NodeID) bool) []raft.NodeID {
+	if len(nodes) == 0 {
+		return nil
 	}
-	load := map[raft.NodeID]int{}
-	for i := range s.Groups {
-		if g := &s.Groups[i]; !g.Dropped {
-			for _, id := range s.plannedVoters(g) {
-				load[id]++
+	if l.replicas == nil {
+		l.count()
+	}
+	cost := map[raft.NodeID]int{}
+	for _, id := range nodes {
+		cost[id] = l.replicas[id]
+		if !reachable(id) {
+			cost[id] += MaxGroups
+		}
+	}
+	slices.SortStableFunc(nodes, func(a, b raft.NodeID) int { return cmp.Compare(cost[a], cost[b]) })
+	nodes = nodes[:min(count, len(nodes))]
+	for _, id := range nodes {
+		l.replicas[id]++
+	}
+	return nodes
+}
+
+func (l *load) count() {
+	l.replicas = map[raft.NodeID]int{}
+	for i := range l.state.Groups {
+		if g := &l.state.Groups[i]; !g.Dropped {
+			for _, id := range l.state.plannedVoters(g) {
+				l.replicas[id]++
 			}
 		}
 	}
-	slices.SortStableFunc(nodes, func(a, b raft.NodeID) int { return cmp.Compare(load[a], load[b]) })
-	return nodes[:count]
 }
 
 // Place chooses the voters of a new group: the named nodes, and as many others as it takes to have count.
 // It prefers reachable nodes, and then those with few replicas.
 func (s *State) Place(named []raft.NodeID, count int, reachable func(raft.NodeID) bool) ([]raft.NodeID, error) {
 	voters := s.Voters()
-	var chosen, up, down []raft.NodeID
+	var chosen []raft.NodeID
 	for _, name := range named {
 		id := s.successor(s.Resolve(name))
 		if !slices.Contains(voters, id) || slices.Contains(chosen, id) {
@@ -131,23 +159,14 @@ func (s *State) Place(named []raft.NodeID, count int, reachable func(raft.NodeID
 	if count < len(chosen) || count > len(voters) {
 		return nil, fmt.Errorf("expected %d to %d replicas, found %d", max(1, len(chosen)), len(voters), count)
 	}
-	for _, id := range voters {
-		switch {
-		case slices.Contains(chosen, id):
-		case reachable(id):
-			up = append(up, id)
-		default:
-			down = append(down, id)
-		}
-	}
-	chosen = append(chosen, s.leastLoaded(up, count-len(chosen))...)
-	return append(chosen, s.leastLoaded(down, count-len(chosen))...), nil
+	free := slices.DeleteFunc(voters, func(id raft.NodeID) bool { return slices.Contains(chosen, id) })
+	return append(chosen, (&load{state: s}).choose(free, count-len(chosen), reachable)...), nil
 }
 
 // prune keeps the tombstones within their limits.
 func (s *State) prune() {
 	s.Groups = slices.DeleteFunc(s.Groups, func(g Group) bool {
-		gone := g.Dropped && g.Placement != nil &&
+		gone := g.Placement != nil && s.Stopped(&g) &&
 			!slices.ContainsFunc(g.Claims, func(c Claim) bool { return s.role(c.Node) != Removed })
 		if gone {
 			s.Dropped = append(s.Dropped, g.ID)

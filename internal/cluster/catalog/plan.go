@@ -32,6 +32,10 @@ func (s *State) Plan(g *Group, peers Peers) (steps []Step) {
 		if !needed || s.mustWait(g, goal, peers) {
 			continue
 		}
+		if goal.Kind == raft.AddLearner && !g.Everywhere() { // A node that is down must not hold up a removal.
+			steps = slices.Insert(steps, 0, Step{change})
+			continue
+		}
 		if goal.Version != version {
 			steps = append(steps, nil)
 			version = goal.Version
@@ -49,7 +53,7 @@ func (s *State) mustWait(g *Group, goal Goal, peers Peers) bool {
 	case raft.RemoveMember, raft.DemoteMember:
 		// A placed group gives up a working copy only once it has the new one.
 		copying := slices.ContainsFunc(s.plannedVoters(g), func(id raft.NodeID) bool { return !g.Members.IsVoter(id) })
-		return copying && !g.everywhere() && !goal.Force && g.Members.IsVoter(goal.ID) && !peers.Lost(goal.ID)
+		return copying && !g.Everywhere() && !goal.Force && g.Members.IsVoter(goal.ID) && !peers.Lost(goal.ID)
 	}
 	return false
 }
@@ -107,7 +111,7 @@ func (s *State) openGoals(g *Group, c raft.Configuration, version uint64) (open 
 // Fulfills reports whether a group has reported the changes. A learner need not be promoted yet.
 func (s *State) Fulfills(g *Group, changes []raft.MemberChange) bool {
 	goals := g.Goals
-	if !g.everywhere() { // A group without a leader holds up only the changes that concern it.
+	if !g.Everywhere() { // A group without a leader holds up only the changes that concern it.
 		goals = s.openGoals(g, g.Members, s.Version)
 	}
 	return !slices.ContainsFunc(goals, func(goal Goal) bool {
@@ -177,7 +181,7 @@ func (s *State) PlanOwn(c raft.Configuration, peers Peers) (steps []Step) {
 			votes = append(votes, raft.MemberChange{Kind: raft.PromoteMember, ID: n.ID})
 		case m.Voter && s.losesVote(c, n, peers):
 			votes = append(votes, raft.MemberChange{Kind: raft.DemoteMember, ID: n.ID})
-		case !m.Voter && max(n.Role, s.highestRole(n.ID)) == Removed:
+		case !m.Voter && max(n.Role, s.highestRole(n.ID)) == Removed && !s.delaysDrop(n.ID):
 			steps = append(steps, removal([]raft.Member{m}))
 		}
 	}
@@ -208,5 +212,9 @@ func (s *State) losesVote(c raft.Configuration, n *Node, peers Peers) bool {
 		m, member := c.Member(by.ID)
 		return m.Voter || member && m.Address == by.Address && s.getsVote(c, by, peers)
 	}
-	return n.Role != Voter
+	if n.Role == Voter {
+		return false
+	}
+	// Like a placed group, the catalog keeps a working voter until its copies are made.
+	return !s.anyRunning(func(g *Group) bool { return !g.Everywhere() && g.Members.IsVoter(n.ID) }) || peers.Lost(n.ID)
 }

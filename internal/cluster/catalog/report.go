@@ -20,7 +20,7 @@ func (s *State) NewReport(g *Group, log []raft.ConfigurationEntry, commit raft.I
 			}
 		}
 	}
-	if !g.Imported && r.Members.Equal(g.Members) && r.Passed == nil &&
+	if !g.Imported && !g.Omitted && r.Members.Equal(g.Members) && r.Passed == nil &&
 		len(s.openGoals(g, r.Members, s.Version)) == len(g.Goals) {
 		return nil
 	}
@@ -31,31 +31,40 @@ func (s *State) NewReport(g *Group, log []raft.ConfigurationEntry, commit raft.I
 // operator, and becomes the intent.
 func (s *State) report(r *Report) {
 	g := s.Group(r.Definition)
-	if g == nil || !g.Active || r.Since != g.At || r.At < g.At {
+	if g == nil || !g.Active || g.Dropped || r.Since != g.At || r.At < g.At {
 		return
 	}
 	s.learnNodes(g.Members, r.Members)
 	unasked := s.unasked(g, r)
-	resized := !g.Imported && !g.everywhere() && len(unasked) > 0
+	resized := !g.Imported && !g.Everywhere() && len(unasked) > 0
 	g.Goals = s.openGoals(g, r.Members, r.Version)
 	g.Initial = g.Initial && g.Members.Equal(r.Members)
 	g.Imported = false
 	g.Members = r.Members
 	g.At = r.At
+	for x := range s.running {
+		x.Omitted = x != g && (x.Omitted || slices.Contains(r.Omitted, x.ID))
+	}
 	for _, id := range unasked {
-		if roleIn(g.Members, id) == Removed && s.Changing(g, id) {
-			s.cancelJoin(id)
-		}
-		if n := s.Node(id); n != nil {
-			n.Role = s.highestRole(id)
-			n.ReplacedBy = raft.None
-		}
-		if s.role(id) == Removed {
-			s.cancelJoin(id)
-		}
+		s.adoptRole(g, s.Node(id))
 	}
 	if resized {
 		g.Placement = &Placement{Replicas: uint16(max(1, len(s.plannedVoters(g)))), Settings: g.Placement.Settings}
+	}
+}
+
+// adoptRole makes an operator's change of one group the intent.
+func (s *State) adoptRole(g *Group, n *Node) {
+	if roleIn(g.Members, n.ID) == Removed && s.Changing(g, n.ID) {
+		s.cancelJoin(n.ID)
+	}
+	n.ReplacedBy = raft.None
+	// A node needs no replica of a placed group to keep its role.
+	if role := s.highestRole(n.ID); role > n.Role || s.anyRunning((*Group).Everywhere) {
+		n.Role = role
+	}
+	if n.Role == Removed {
+		s.cancelJoin(n.ID)
 	}
 }
 
@@ -63,17 +72,24 @@ func (s *State) report(r *Report) {
 func (s *State) unasked(g *Group, r *Report) (ids []raft.NodeID) {
 	for _, n := range s.Nodes {
 		before, after := roleIn(g.Members, n.ID), roleIn(r.Members, n.ID)
-		switch {
-		case before == after && !slices.Contains(r.Passed, n.ID) && !(g.Imported && after != Removed):
-		case n.ReplacedBy != raft.None &&
-			(n.Role != Removed || after <= before || n.ID.Name() == n.ReplacedBy.Name()):
-		case after != Removed && (g.hasGoal(n.ID) || len(s.predecessors(g.Members, n.ID)) > 0):
-		case after == Removed && (n.Role == Removed || before != Removed && g.hasGoal(n.ID)):
-		default:
+		unseen := g.Imported && after != Removed || g.Omitted && after > n.Role
+		changed := before != after || unseen || slices.Contains(r.Passed, n.ID)
+		replaced := n.ReplacedBy != raft.None && (n.Role != Removed || after <= before || n.ID.Name() == n.ReplacedBy.Name())
+		arrives := after != Removed && (g.hasGoal(n.ID) || len(s.predecessors(g.Members, n.ID)) > 0)
+		leaves := after == Removed && (n.Role == Removed || before != Removed && g.hasGoal(n.ID))
+		if changed && !replaced && !arrives && !leaves {
 			ids = append(ids, n.ID)
 		}
 	}
 	return ids
+}
+
+// AddsOutsider reports whether a group's members include a new one that is not in the catalog. Such a node
+// may lead the group, and can't report.
+func (s *State) AddsOutsider(g *Group, members raft.Configuration) bool {
+	return g != nil && !g.Imported && slices.ContainsFunc(members.Members, func(m raft.Member) bool {
+		return roleIn(g.Members, m.ID) == Removed && s.role(m.ID) == Removed
+	})
 }
 
 // learnNodes records new nodes, addresses and priorities.

@@ -64,6 +64,8 @@ type Node struct {
 	// ReplacedBy takes this node's place in every group. With IfLost, it waits while this node is reachable.
 	ReplacedBy raft.NodeID
 	IfLost     bool
+	// Unreachable is set if the node was down at the last Change.
+	Unreachable bool
 }
 
 // Definition is the part of a group's settings that never changes.
@@ -94,6 +96,9 @@ type Group struct {
 	// Imported is set for a group that is older than the catalog, until its leader has reported.
 	Imported bool
 	Dropped  bool
+	// Omitted is set from when a node has omitted the group until its leader has reported. It may run nowhere,
+	// so it keeps no node in the cluster.
+	Omitted bool
 	// Members are the committed members as of the group's entry At. The slice is never modified.
 	Members raft.Configuration
 	At      raft.Index
@@ -203,11 +208,14 @@ func (s *State) Group(d Definition) *Group {
 }
 
 // Named returns the group that has a name, or nil. A dropped group keeps its name until it has stopped.
-// Of several groups, an active one is returned.
+// Of several groups, an active one is returned, or else the one with the most claims.
 func (s *State) Named(name string) (found *Group) {
 	for i := range s.Groups {
 		g := &s.Groups[i]
-		if g.Name == name && !s.Stopped(g) && (found == nil || len(g.Claims) > len(found.Claims)) {
+		if g.Name != name || s.Stopped(g) {
+			continue
+		}
+		if found == nil || !found.Active && (g.Active || len(g.Claims) > len(found.Claims)) {
 			found = g
 		}
 	}
@@ -222,13 +230,30 @@ func (s *State) IsDropped(d Definition) bool {
 	return slices.Contains(s.Dropped, d.ID)
 }
 
-// Stopped reports whether a group is dropped, and has too few replicas left to commit a write.
-func (s *State) Stopped(g *Group) bool { return g == nil || g.Dropped && !s.majorityClaimed(g) }
+// Stopped reports whether a group is dropped, and has too few replicas left to commit a write. It may have
+// made its pending changes without reporting them.
+func (s *State) Stopped(g *Group) bool {
+	return g == nil || g.Dropped && !g.majorityClaimed(g.Members.Voters()) && !g.majorityClaimed(s.plannedVoters(g))
+}
 
-func (s *State) majorityClaimed(g *Group) bool {
-	voters, claimed := g.Members.Voters(), 0
+// delaysDrop reports whether a dropped group that has not stopped has a replica on a node.
+func (s *State) delaysDrop(id raft.NodeID) bool {
+	return slices.ContainsFunc(s.Groups, func(g Group) bool { return g.Dropped && g.Claim(id) != 0 && !s.Stopped(&g) })
+}
+
+// releaseDropped gives up on a node's replicas of dropped groups.
+func (s *State) releaseDropped(id raft.NodeID) {
+	for i := range s.Groups {
+		if g := &s.Groups[i]; g.Dropped {
+			g.Claims = slices.DeleteFunc(g.Claims, func(c Claim) bool { return c.Node == id })
+		}
+	}
+}
+
+func (g *Group) majorityClaimed(voters []raft.NodeID) bool {
+	claimed := 0
 	for _, id := range voters {
-		if g.Claim(id) != 0 && s.role(id) != Removed {
+		if g.Claim(id) != 0 {
 			claimed++
 		}
 	}
@@ -244,6 +269,23 @@ func (s *State) running(yield func(*Group) bool) {
 	}
 }
 
+func (s *State) anyRunning(is func(*Group) bool) bool {
+	for g := range s.running {
+		if is(g) {
+			return true
+		}
+	}
+	return false
+}
+
+// Unlisted returns a node that keeps new groups from starting, or None.
+func (s *State) Unlisted() raft.NodeID {
+	if i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Unlisted && n.Stays() }); i >= 0 {
+		return s.Nodes[i].ID
+	}
+	return raft.None
+}
+
 // Claim returns the number of a node's claim, or 0.
 func (g *Group) Claim(id raft.NodeID) uint64 {
 	if i := slices.IndexFunc(g.Claims, func(c Claim) bool { return c.Node == id }); i >= 0 {
@@ -252,7 +294,8 @@ func (g *Group) Claim(id raft.NodeID) uint64 {
 	return 0
 }
 
-func (g *Group) everywhere() bool { return g.Placement == nil || g.Placement.Replicas == 0 }
+// Everywhere reports whether the group is meant for all nodes.
+func (g *Group) Everywhere() bool { return g.Placement == nil || g.Placement.Replicas == 0 }
 
 // roleIn returns the role that a configuration has, or is about to give, a node.
 func roleIn(c raft.Configuration, id raft.NodeID) Role {
@@ -265,10 +308,12 @@ func roleIn(c raft.Configuration, id raft.NodeID) Role {
 	return Removed
 }
 
-// highestRole returns a node's highest role in any group.
+// highestRole returns a node's highest role in any group that is not omitted.
 func (s *State) highestRole(id raft.NodeID) (role Role) {
 	for g := range s.running {
-		role = max(role, roleIn(g.Members, id))
+		if !g.Omitted {
+			role = max(role, roleIn(g.Members, id))
+		}
 	}
 	return role
 }

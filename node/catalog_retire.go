@@ -1,0 +1,151 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+)
+
+// This file closes, retires and deletes the replica of a group that was dropped or has moved (docs/adr/0015).
+
+// hasMoved reports whether both the catalog and the replica say that the group no longer needs this node.
+// A node that leaves the cluster keeps its data.
+func (c *catalogLoop) hasMoved(r *replica, s *catalog.State, g *catalog.Group) bool {
+	self := c.node.ID()
+	if g == nil || g.Placement == nil || !g.Active || g.Imported || s.Places(g, self) || !s.Node(self).Stays() {
+		return false
+	}
+	return r.status.removed.Load() || !r.configuration.Load().Configuration.IsVoter(self)
+}
+
+// close closes a replica for good.
+func (c *catalogLoop) close(r *replica) {
+	if r.closedError() != nil {
+		return
+	}
+	r.log.Info("the group was dropped or has moved; its log is kept for a while", "keep", c.node.opts.KeepDropped)
+	c.closing.Store(r.opts.ID, false)
+	c.node.closeReplica(r, ErrGroupDropped, func(err error) {
+		if err != nil && !errors.Is(err, ErrClosed) {
+			r.log.Error("the replica could not be closed; it is removed after a restart", "err", err)
+		}
+		c.closing.Store(r.opts.ID, err == nil)
+		c.announce()
+	})
+}
+
+// closeUnopened gives up on a held replica that is not open, if it was dropped, or is empty and unknown to the
+// catalog. It waits for a while, as only an open replica can drop the state of its machine.
+func (c *catalogLoop) closeUnopened(s *catalog.State, d catalog.Definition) error {
+	n := c.node
+	if _, closing := c.closing.Load(d.ID); closing || n.replica(d.ID) != nil {
+		return nil
+	}
+	refused := n.clusterFile().Group(d.ID).Claim != 0 && s.Group(d) == nil && s.CheckDeclare(d) != nil
+	if !refused && !s.IsDropped(d) || !c.reached(c.openingEnds()) {
+		return nil
+	}
+	return n.withGroupsLocked(func() error {
+		if n.replica(d.ID) == nil {
+			c.closing.Store(d.ID, false)
+			n.snapshots.runOnLoop(func() {
+				n.snapshots.repairs.abandonLogs(d.ID) // The peers no longer have the group.
+				c.closing.Store(d.ID, true)
+				c.announce()
+			})
+		}
+		return nil
+	})
+}
+
+// retireClosed removes the closed replicas from the node file. The cluster file is the commit point.
+func (c *catalogLoop) retireClosed(s *catalog.State) error {
+	n := c.node
+	for _, g := range n.heldGroups() {
+		if err := c.closeUnopened(s, catalog.Definition(g)); err != nil {
+			return err
+		}
+	}
+	retires := func(g HeldGroup) bool {
+		closed, closing := c.closing.Load(g.ID)
+		return closing && closed.(bool)
+	}
+	if !slices.ContainsFunc(n.heldGroups(), retires) {
+		return nil
+	}
+	return n.withGroupsLocked(func() error {
+		n.identityMu.Lock()
+		defer n.identityMu.Unlock()
+		var kept, retired []HeldGroup
+		err := n.editCluster(func(f *identity.File) {
+			for _, g := range n.identity.Groups {
+				if !retires(g) {
+					kept = append(kept, g)
+					continue
+				}
+				retired = append(retired, g)
+				f.Edit(catalog.Definition(g), func(x *identity.Group) {
+					x.Claim = 0
+					x.Dropped = s.IsDropped(x.Definition)
+					x.Retired = max(1, n.unixSeconds())
+				})
+			}
+		})
+		if err == nil {
+			err = n.editIdentity(func(id *Identity) { id.Groups = kept })
+		}
+		if err == nil {
+			for _, g := range retired {
+				n.runs.forget(g.ID)
+				c.closing.Delete(g.ID)
+			}
+			c.announce()
+		}
+		return err
+	})
+}
+
+func (n *Node) unixSeconds() uint64 { return uint64(max(0, n.opts.Clock.Wall()/int64(time.Second))) }
+
+// deleteRetired deletes the files of one replica whose delay is over.
+func (c *catalogLoop) deleteRetired() {
+	n := c.node
+	for _, g := range n.clusterFile().Groups {
+		if g.Retired == 0 {
+			continue
+		}
+		c.wakeBy(c.after(min(time.Minute, max(time.Second, n.opts.KeepDropped/4))))
+		due := n.unixSeconds() >= g.Retired+uint64(n.opts.KeepDropped/time.Second)
+		if !due || c.now < c.deleteAt[g.ID] || slices.Contains(n.heldGroups(), HeldGroup(g.Definition)) {
+			continue
+		}
+		err := n.withGroupsLocked(func() error { return n.deleteReplica(n.clusterFile().Group(g.ID)) })
+		if err == nil || err == errGroupsLocked || err == ErrClosed {
+			delete(c.deleteAt, g.ID)
+			return
+		}
+		if c.deleteAt[g.ID] == 0 {
+			n.opts.Logger.Warn("a retired replica can't be deleted; trying again", "group", g.Name, "err", err)
+		}
+		c.deleteAt[g.ID] = c.after(queryTimeouts * n.opts.ElectionTimeout)
+	}
+}
+
+// deleteReplica deletes the files of a replica if it is retired. groupsMu is held.
+func (n *Node) deleteReplica(g identity.Group) error {
+	if g.Retired == 0 {
+		return nil
+	}
+	dir := n.groupDir(g.ID)
+	if err := errors.Join(n.opts.FS.RemoveAll(dir), n.opts.FS.SyncDir(path.Dir(dir))); err != nil {
+		return fmt.Errorf("deleting %s: %w", dir, err)
+	}
+	return n.updateCluster(func(f *identity.File) {
+		f.Edit(g.Definition, func(g *identity.Group) { g.Retired = 0 })
+	})
+}
