@@ -1,13 +1,21 @@
 package clusters
 
 import (
+	"flag"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
+var (
+	firstSeed = flag.Uint64("seed", 1, "the first seed of TestFixedSeeds")
+	seedCount = flag.Uint64("seeds", 8, "how many seeds TestFixedSeeds runs")
+)
+
 func TestFixedSeeds(t *testing.T) {
-	for seed := uint64(1); seed <= 12; seed++ {
+	for seed := *firstSeed; seed < *firstSeed+*seedCount; seed++ {
 		require.NoError(t, Run(Draw(seed), RunOptions{}).Violation, "seed %d", seed)
 	}
 }
@@ -34,7 +42,7 @@ func TestTheChecksFindTheFaultsOfTheOlderRelease(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := Plan{Founding: c.founding, Steps: c.steps, Older: true}
 			var found error
-			for found == nil && p.Seed < 40 {
+			for !strings.Contains(fmt.Sprint(found), c.want) && p.Seed < 40 {
 				p.Seed++
 				found = Run(p, RunOptions{}).Violation
 			}

@@ -3,6 +3,7 @@ package clusters
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,6 +30,8 @@ type host struct {
 	boundTo string
 	copied  *diskCopy
 	full    bool
+	// omitted are the declared groups that its settings lack.
+	omitted []*group
 	// rolledBack: its disk was reset since the cluster last converged.
 	rolledBack bool
 	// stray: it is a lone founder that has forgotten its cluster. stopped: it has learned of that.
@@ -161,7 +164,7 @@ func (h *host) tick() {
 
 func (h *host) openDeclared() error {
 	for _, g := range h.cluster.groups {
-		if g.declared && !h.opened[g] {
+		if g.declared && !h.opened[g] && !slices.Contains(h.omitted, g) {
 			if err := h.open(g.HeldGroup); err != nil {
 				return err
 			}

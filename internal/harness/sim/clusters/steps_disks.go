@@ -70,6 +70,9 @@ func (h *host) replaceDisk(d *disk.Disk) {
 // the error says.
 func (w *world) awaitStop(h *host) {
 	h.stray = true
+	if !w.calm && w.oneIn(2) {
+		w.separate(h, framesHeld, w.network.Hold, w.network.Release)
+	}
 	w.await("split", func() error { return need(h.stopped, "%v serves a second cluster", h) })
 	w.reached[founderStopped]++
 	h.stray = false
@@ -91,8 +94,8 @@ func (w *world) copyDisks() bool {
 			durable, err := r.Ledger().BaseAt(r.Synced())
 			return err != nil || g.replicas == 1 || slices.Equal(durable.Configuration.Voters(), []node.NodeID{h.id})
 		})
-		catalog := h.node.Cluster().Catalog
-		if !h.rolledBack && (alone || !decides && !(h.startsAlone() && w.format != olderFormat && len(catalog.Voters()) < 3)) {
+		decidesCatalog := h.startsAlone() && w.format != olderFormat && len(h.node.Cluster().Catalog.Voters()) < 3
+		if !h.rolledBack && (alone || !decides && !decidesCatalog) {
 			h.copied = &diskCopy{h.disk.Crash(disk.Cut{Seed: w.random.Uint64()}), h.node.Directory(), alone}
 		}
 	}
@@ -114,6 +117,21 @@ func (w *world) rollBack() bool {
 		})
 		return need(len(unaware) == 0, "%v know no later mark of %v", unaware, h)
 	})
+	switch {
+	case old.alone:
+		h.resetToCopy()
+		w.awaitStop(h)
+	case w.oneIn(2):
+		h.resetToCopy()
+	default:
+		w.resetBesideLaggards(h)
+	}
+	return true
+}
+
+// resetToCopy resets the disk. Sometimes the node first runs with the settings of the copy's time.
+func (h *host) resetToCopy() {
+	w, c, old := h.world, h.cluster, h.copied
 	lacks := func(dir string) bool {
 		_, errThen := old.disk.List(dir)
 		_, errNow := h.disk.List(dir)
@@ -122,12 +140,8 @@ func (w *world) rollBack() bool {
 	if lacks("data/catalog") {
 		w.reached[copyLacksCatalog]++
 	}
-	if slices.ContainsFunc(c.liveGroups(), func(g *group) bool { return lacks(g.directory()) }) {
-		w.reached[copyLacksGroup]++
-	}
-	if !old.alone && w.oneIn(2) {
-		defer w.writeWithBareMajority(h)()
-	}
+	later := filter(c.liveGroups(), func(g *group) bool { return lacks(g.directory()) })
+	w.reached[copyLacksGroup] += len(later)
 	w.tracef("%v is rolled back", h)
 	h.replaceDisk(old.disk)
 	h.rolledBack = true
@@ -135,28 +149,30 @@ func (w *world) rollBack() bool {
 	maps.DeleteFunc(c.votes, func(b ballot, choice node.NodeID) bool {
 		return b.voter == h.id && choice == h.id && c.votes[ballot{group: b.group, term: b.term}] != h.id
 	})
-	if old.alone {
-		w.awaitStop(h)
+	if len(later) > 0 && !old.alone && w.oneIn(2) {
+		h.omitted = later
+		w.sleep(4 * electionTimeout)
+		h.omitted = nil
+		h.stop(false)
 	}
-	return true
 }
 
-// writeWithBareMajority prepares the worst case for a rollback: some voters miss the latest writes. The
-// returned function lets only those run beside h for a while.
-func (w *world) writeWithBareMajority(h *host) (swap func()) {
+// resetBesideLaggards is the worst case of a rollback: some voters miss the latest writes, and then only those
+// run beside h.
+func (w *world) resetBesideLaggards(h *host) {
 	others := filter(w.main.with(voter), func(x *host) bool { return x != h })
-	behind, ahead := others[:len(others)/2], others[len(others)/2:]
-	keepOff := func(hosts []*host) {
+	without := func(hosts []*host, then func()) {
 		for _, x := range hosts {
 			x.switchOff()
 		}
-		w.sleep(8 * electionTimeout)
+		w.sleep(7 * electionTimeout)
+		then()
 		for _, x := range hosts {
 			x.off = false
 		}
 	}
-	keepOff(behind)
-	return func() { keepOff(ahead) }
+	without(others[:len(others)/2], h.resetToCopy)
+	without(others[len(others)/2:], func() {})
 }
 
 // durableMark returns the run and step of a directory's latest mark in a disk's runs file, or nil.

@@ -14,7 +14,12 @@ func (w *world) foundTwin() {
 // inviteForeign keeps trying to add a node of the twin to a group.
 func (w *world) inviteForeign() bool {
 	w.foundTwin()
-	foreign, g := w.twin.hosts[1], w.main.groups[0]
+	foreign := w.twin.hosts[1]
+	for _, h := range w.hosts {
+		h.stop(false) // A founder's first process says that it is new, and then any release refuses it.
+	}
+	w.settle()
+	g := w.main.groups[0]
 	add := []node.MemberChange{{Kind: node.AddLearner, ID: foreign.id, Address: foreign.address()}}
 	for range 2 * electionTimeout / tick {
 		if h := w.main.leader(g); h != nil {

@@ -145,12 +145,16 @@ func (w *world) sleep(d time.Duration) {
 
 // await runs until pending returns nil. If that takes long, the faults pause.
 func (w *world) await(failure string, pending func() error) {
-	began, wasCalm := w.now, w.calm
+	wasCalm := w.calm
+	pauseAt := w.now + patience
+	if w.fragile && w.oneIn(2) {
+		pauseAt += 10 * electionTimeout // A lost member is replaced only after this time.
+	}
 	for err := pending(); err != nil; err = pending() {
-		if w.now > began+patience+progressWithin {
+		if w.now > pauseAt+progressWithin {
 			violate("%s: %w", failure, err)
 		}
-		if w.now > began+patience && !w.calm {
+		if w.now > pauseAt && !w.calm {
 			w.pauseFaults()
 		}
 		w.advance()

@@ -9,7 +9,7 @@ import (
 )
 
 // largeBody is the size of a write to a state machine. It makes new replicas need a snapshot soon.
-const largeBody = 12 << 10
+const largeBody = 15 << 10
 
 // entry is a write in a log. Each write has another value.
 type entry struct {
@@ -32,13 +32,14 @@ type write struct {
 // maybeWrite sometimes writes to a replica that takes itself for the leader.
 func (h *host) maybeWrite(r *node.Group) {
 	w, g := h.world, h.cluster.group(r.ID())
-	eager := g.last == 0 || g.dropping || h.rolledBack
+	large := g.Machine && len(g.acknowledged) < 8
+	eager := large || g.last == 0 || g.dropping || h.rolledBack
 	if w.writesPaused || !r.Role().Ready || !eager && !w.oneIn(8) {
 		return
 	}
 	w.lastWrite++
 	body := binary.LittleEndian.AppendUint64(nil, w.lastWrite)
-	if g.Machine && len(g.acknowledged) < 8 {
+	if large {
 		body = append(body, make([]byte, largeBody)...)
 	}
 	receipt, err := r.Append(context.Background(), node.AppendOptions{Async: true}, body)
