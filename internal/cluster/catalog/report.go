@@ -70,9 +70,12 @@ func (s *State) adoptRole(g *Group, n *Node) {
 
 // unasked returns the nodes whose role a report changes although the catalog has not asked for that.
 func (s *State) unasked(g *Group, r *Report) (ids []raft.NodeID) {
+	// A first member of the catalog may have left the groups before they were recorded.
+	importsKnown := g.Imported && !s.anyRunning(func(x *Group) bool { return x != g && len(x.Members.Members) == 0 })
 	for _, n := range s.Nodes {
 		before, after := roleIn(g.Members, n.ID), roleIn(r.Members, n.ID)
-		unseen := g.Imported && after != Removed || g.Omitted && after > n.Role
+		unseen := g.Imported && after != Removed || g.Omitted && after > n.Role ||
+			importsKnown && !n.Enrolled && s.highestRole(n.ID) == Removed
 		changed := before != after || unseen || slices.Contains(r.Passed, n.ID)
 		replaced := n.ReplacedBy != raft.None && (n.Role != Removed || after <= before || n.ID.Name() == n.ReplacedBy.Name())
 		arrives := after != Removed && (g.hasGoal(n.ID) || len(s.predecessors(g.Members, n.ID)) > 0)

@@ -243,3 +243,12 @@ func TestInvalidRequestsAreRefused(t *testing.T) {
 	}
 	require.Equal(t, before.Nodes, f.Nodes)
 }
+
+func TestAFirstMemberThatHasLeftTheGroupsIsRemoved(t *testing.T) {
+	f := &fixture{t: t}
+	f.must(Command{Found: &Founding{Members: members("n1 n2 n3")}})
+	d := Definition{ID: 1, Name: "a"}
+	f.must(Command{Register: &Register{Definition: d, Claim: Claim{"n1", 1}, Started: true, Members: members("n1 n2")}})
+	f.tell(d, "n1 n2")
+	require.Equal(t, Removed, f.role("n3"))
+}
