@@ -53,6 +53,14 @@ var drivers = []driver{
 		},
 	},
 	{
+		name: "sim-cluster", dir: "internal/harness/sim/clusters", module: ".", first: from(20),
+		args: func(n int) []string { return seeds("^(TestFixedSeeds|TestTheChecks.*)$", "seed", "seeds", n, 20) },
+	},
+	{
+		name: "catalog", dir: "internal/cluster/catalog", module: ".", first: from(1), last: 1,
+		args: func(int) []string { return []string{"-test.skip", "Golden"} },
+	},
+	{
 		name: "raft", dir: "raft/rafttest", module: ".", first: from(90),
 		args: func(n int) []string { return seeds("^TestSimulate$", "seed", "seeds", n, 90) },
 	},
