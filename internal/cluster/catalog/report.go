@@ -90,8 +90,8 @@ func (s *State) unasked(g *Group, r *Report) (ids []raft.NodeID) {
 // AddsOutsider reports whether a group's members include a new one that is not in the catalog. Such a node
 // may lead the group, and can't report.
 func (s *State) AddsOutsider(g *Group, members raft.Configuration) bool {
-	return g != nil && !g.Imported && slices.ContainsFunc(members.Members, func(m raft.Member) bool {
-		return roleIn(g.Members, m.ID) == Removed && s.role(m.ID) == Removed
+	return g != nil && slices.ContainsFunc(members.Members, func(m raft.Member) bool {
+		return (g.Imported || roleIn(g.Members, m.ID) == Removed) && s.role(m.ID) == Removed
 	})
 }
 

@@ -252,3 +252,13 @@ func TestAFirstMemberThatHasLeftTheGroupsIsRemoved(t *testing.T) {
 	f.tell(d, "n1 n2")
 	require.Equal(t, Removed, f.role("n3"))
 }
+
+func TestAnyReplicaReportsANodeAddedBeforeItsGroupWasRecorded(t *testing.T) {
+	f := &fixture{t: t}
+	f.must(Command{Found: &Founding{Members: members("n1")}})
+	d := Definition{ID: 1, Name: "a"}
+	f.must(Command{Register: &Register{Definition: d, Claim: Claim{"n1", 1}, Started: true, Members: members("n1 n2")}})
+	require.True(t, f.AddsOutsider(f.Group(d), members("n1 n2")))
+	f.tell(d, "n1 n2")
+	require.False(t, f.AddsOutsider(f.Group(d), members("n1 n2")))
+}
