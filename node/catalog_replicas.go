@@ -129,11 +129,13 @@ func (c *catalogLoop) register(s *catalog.State) {
 		record := file.Group(g.ID)
 		x := catalog.Register{Definition: catalog.Definition(g), Placement: record.Placement}
 		x.Number = cmp.Or(record.Claim, unclaimed)
+		x.Inherited = self.Unlisted && record.Claim == 0
+		x.Founder = !n.joined.Load()
 		if r := n.replica(g.ID); r != nil {
 			x.Members = r.configuration.Load().Configuration
 			x.Started = len(x.Members.Members) > 0 || r.progress.synced.Load() > 0
 			add(x)
-		} else if self.Unlisted && record.Claim == 0 {
+		} else if x.Inherited {
 			x.Started = true
 			add(x)
 		}

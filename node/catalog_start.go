@@ -114,11 +114,19 @@ func (c *catalogLoop) startCatalog() {
 		if len(n.dataReplicas()) > 0 || len(n.heldGroups()) == 0 || c.reached(c.openingEnds()) {
 			c.withFiles(func() error { return n.withGroupsLocked(n.openCatalog) })
 		}
-	case founding != nil && lowest.roles.load().Ready:
+	case founding != nil && lowest.roles.load().Ready && !n.isOutsideLowerGroup(lowest):
 		c.propose(founding)
 	case n.isBound() || lowest != nil:
 		c.ask(clusterMessage{question: true})
 	}
+}
+
+// isOutsideLowerGroup reports whether a group with a lower ID may run without this node. Its leader starts the
+// catalog. The two groups may share no member that could object to a second one.
+func (n *Node) isOutsideLowerGroup(own *replica) bool {
+	return slices.ContainsFunc(n.dataReplicas(), func(r *replica) bool {
+		return r.opts.ID < own.opts.ID && !r.isMember() && !r.life.dormant.Load()
+	})
 }
 
 func (r *replica) runsAsMember() bool { return r.isMember() && r.progress.synced.Load() > 0 }

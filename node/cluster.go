@@ -200,6 +200,9 @@ func (g *Group) Starting() error {
 	switch x := s.Group(r.definition()); {
 	case x != nil && !x.Active && s.Unlisted() != raft.None:
 		return fmt.Errorf("node: the group starts once %s has recorded its groups; start or remove that node", s.Unlisted())
+	case x != nil && x.MayRunElsewhere():
+		return errors.New("node: the group is older than the catalog, and may run on other nodes; " +
+			"add this node to it there, or, if it has never run, drop it and declare it with another ID")
 	case x != nil && !x.Active:
 		return fmt.Errorf("node: the group starts once a majority of %q has opened it with the same settings",
 			x.Members.Voters())

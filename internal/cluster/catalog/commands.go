@@ -76,6 +76,9 @@ type Register struct {
 	// knows, if any.
 	Started bool
 	Members raft.Configuration
+	// Inherited is set if a first member had the replica before the catalog began, and Founder if the node is
+	// one of the Peers with which the cluster began.
+	Inherited, Founder bool
 }
 
 // Report is a leader's statement of its group's committed members.
@@ -212,6 +215,8 @@ func (s *State) register(r *Register) {
 	if r.Number != 0 && g.Claim(r.Node) == 0 {
 		g.Claims = append(g.Claims, r.Claim)
 	}
+	g.Inherited = g.Inherited || r.Inherited
+	g.Vouched = g.Vouched || r.Founder
 	if r.Started && (!g.Active || len(g.Members.Members) == 0) {
 		s.importGroup(g, r.Members)
 	}

@@ -90,7 +90,7 @@ func (r *Register) Code(c *codec.Coder) {
 	r.Definition.Code(c)
 	r.Claim.Code(c)
 	codec.Optional(c, &r.Placement)
-	codec.Flags(c, &r.Started)
+	codec.Flags(c, &r.Started, &r.Inherited, &r.Founder)
 	codec.Configuration(c, &r.Members)
 }
 
@@ -144,7 +144,7 @@ func (g *Group) Code(c *codec.Coder) {
 	g.Definition.Code(c)
 	codec.Optional(c, &g.Placement)
 	codec.Uint(c, &g.Request)
-	codec.Flags(c, &g.Active, &g.Initial, &g.Imported, &g.Dropped, &g.Omitted)
+	codec.Flags(c, &g.Active, &g.Initial, &g.Imported, &g.Dropped, &g.Omitted, &g.Inherited, &g.Vouched)
 	codec.Configuration(c, &g.Members)
 	codec.Uint(c, &g.At)
 	codec.Records(c, &g.Goals)

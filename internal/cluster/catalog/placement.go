@@ -28,7 +28,7 @@ func (s *State) settle() {
 			g.Claims = slices.DeleteFunc(g.Claims, func(c Claim) bool { return lost[c.Node] })
 		case !g.Active:
 			g.Members = s.firstMembers(g, load)
-			g.Active = listed && g.majorityClaimed(g.Members.Voters())
+			g.Active = listed && !g.MayRunElsewhere() && g.majorityClaimed(g.Members.Voters())
 			g.Initial = g.Active
 		case !g.Everywhere() && !g.Imported:
 			for _, id := range s.missingVoters(g, load) {

@@ -80,7 +80,8 @@ func (f *fixture) ask(kind raft.ChangeKind, id raft.NodeID, unreachable ...raft.
 }
 
 func (f *fixture) enroll(id, replace raft.NodeID) {
-	f.must(Command{Join: &Join{ID: id, Directory: directory(id), Follows: f.Latest(id), Replace: replace, Permitted: true}})
+	j := Join{ID: id, Directory: directory(id), Follows: f.Latest(id), Replace: replace, Permitted: true}
+	f.must(Command{Join: &j})
 }
 
 func (f *fixture) rejoin(name raft.NodeID) raft.NodeID {
@@ -261,4 +262,14 @@ func TestAnyReplicaReportsANodeAddedBeforeItsGroupWasRecorded(t *testing.T) {
 	require.True(t, f.AddsOutsider(f.Group(d), members("n1 n2")))
 	f.tell(d, "n1 n2")
 	require.False(t, f.AddsOutsider(f.Group(d), members("n1 n2")))
+}
+
+func TestAGroupFromBeforeTheCatalogStartsOnlyWithAFounder(t *testing.T) {
+	f := founded(t, "n1 n2 n3")
+	d := Definition{ID: 1, Name: "a"}
+	f.must(Command{Register: &Register{Definition: d, Claim: Claim{"n2", 1}, Inherited: true}})
+	f.claim(d, 7, "n3")
+	require.False(t, f.Group(d).Active)
+	f.must(Command{Register: &Register{Definition: d, Claim: Claim{"n1", 7}, Founder: true}})
+	require.True(t, f.Group(d).Active)
 }

@@ -99,6 +99,8 @@ type Group struct {
 	// Omitted is set from when a node has omitted the group until its leader has reported. It may run nowhere,
 	// so it keeps no node in the cluster.
 	Omitted bool
+	// Inherited and Vouched are set by a Register with Inherited and with Founder.
+	Inherited, Vouched bool
 	// Members are the committed members as of the group's entry At. The slice is never modified.
 	Members raft.Configuration
 	At      raft.Index
@@ -293,6 +295,10 @@ func (g *Group) Claim(id raft.NodeID) uint64 {
 	}
 	return 0
 }
+
+// MayRunElsewhere reports whether a group that has not started here may run on nodes outside the catalog. Before
+// the catalog, groups began on the founders, so only a founder can rule that out.
+func (g *Group) MayRunElsewhere() bool { return !g.Active && g.Inherited && !g.Vouched }
 
 // Everywhere reports whether the group is meant for all nodes.
 func (g *Group) Everywhere() bool { return g.Placement == nil || g.Placement.Replicas == 0 }
