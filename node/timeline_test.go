@@ -180,7 +180,10 @@ func TestACallFromALaterTimelineStopsNoNode(t *testing.T) {
 func TestATrialRestoreInAMembersPlaceStopsNoNode(t *testing.T) {
 	withLostCluster(t, func(t *testing.T, c *lostCluster) {
 		c.disks["n1"] = disk.New(8)
-		_, err := node.Restore(testContext(t), node.RestoreOptions{Dir: "data", FS: c.disks["n1"], Replicas: c.wholeLogs()})
+		lineage := c.start("n2").Lineage()
+		c.stop("n2")
+		_, err := node.Restore(testContext(t), node.RestoreOptions{
+			Dir: "data", FS: c.disks["n1"], Replicas: c.wholeLogs(), Lineage: lineage})
 		require.NoError(t, err)
 		c.startAll()
 		time.Sleep(3 * time.Second)
