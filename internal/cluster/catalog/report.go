@@ -38,12 +38,14 @@ func (s *State) report(r *Report) {
 	unasked := s.unasked(g, r)
 	resized := !g.Imported && !g.Everywhere() && len(unasked) > 0
 	g.Goals = s.openGoals(g, r.Members, r.Version)
+	// Otherwise two leaders that each omit the other's group would report in turn forever.
+	marksOmitted := !g.Omitted || !g.Members.Equal(r.Members)
 	g.Initial = g.Initial && g.Members.Equal(r.Members)
 	g.Imported = false
 	g.Members = r.Members
 	g.At = r.At
 	for x := range s.running {
-		x.Omitted = x != g && (x.Omitted || slices.Contains(r.Omitted, x.ID))
+		x.Omitted = x != g && (x.Omitted || marksOmitted && slices.Contains(r.Omitted, x.ID))
 	}
 	for _, id := range unasked {
 		s.adoptRole(g, s.Node(id))

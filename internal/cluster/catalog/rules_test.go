@@ -273,3 +273,15 @@ func TestAGroupFromBeforeTheCatalogStartsOnlyWithAFounder(t *testing.T) {
 	f.must(Command{Register: &Register{Definition: d, Claim: Claim{"n1", 7}, Founder: true}})
 	require.True(t, f.Group(d).Active)
 }
+
+func TestLeadersThatOmitEachOthersGroupStopReporting(t *testing.T) {
+	f := founded(t, "n1 n2 n3")
+	a, b := f.declare("a"), f.declare("b")
+	f.tell(b, "n1 n2 n3")
+	f.tell(a, "n1 n2 n3", b.ID)
+	f.tell(b, "n1 n2 n3", a.ID)
+	for _, d := range []Definition{a, b} {
+		g := f.Group(d)
+		require.Nil(t, f.NewReport(g, []raft.ConfigurationEntry{{Configuration: g.Members}}, g.At))
+	}
+}
