@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/node/transport"
@@ -235,44 +234,6 @@ func (j *joiner) round(ctx context.Context) (ended bool) {
 	return j.askToJoin(ctx)
 }
 
-// awaitedRole says what keeps a node that joins through the catalog from having its role, or "" if it has it.
-func (n *Node) awaitedRole() string {
-	s := n.catalog.state()
-	self := s.Node(n.ID())
-	if !self.Stays() || !self.Enrolled && !n.votesEverywhere() || s.Node(s.Resolve(n.opts.Replace)).Stays() {
-		return "waiting to be added"
-	}
-	for _, r := range n.dataReplicas() {
-		if s.Group(r.definition()) == nil && s.CheckDeclare(r.definition()) == nil {
-			return "registering its groups"
-		}
-	}
-	started := false
-	for i := range s.Groups {
-		g := &s.Groups[i]
-		r := n.replica(g.ID)
-		if !g.Active || g.Dropped || g.Placement == nil && (r == nil || r.definition() != g.Definition) {
-			continue
-		}
-		started = true
-		m, member := g.Members.Member(self.ID)
-		if s.Places(g, self.ID) && s.Changing(g, self.ID) || member && (r == nil || !r.hasRole(m)) {
-			return fmt.Sprintf("group %q: catching up as a learner", g.Name)
-		}
-	}
-	if !started || !n.catalog.replica().hasRole(raft.Member{Voter: self.Role == catalog.Voter}) {
-		return "waiting for the groups and the catalog to start"
-	}
-	return ""
-}
-
-// hasRole reports whether a committed configuration gives this node a member's vote.
-func (r *replica) hasRole(want raft.Member) bool {
-	active, settled := r.settledMembers()
-	m, member := active.Configuration.Member(r.node.ID())
-	return settled && member && m.Voter == want.Voter
-}
-
 // askToJoin sends the query of a round, and reports whether joining has ended.
 func (j *joiner) askToJoin(ctx context.Context) (ended bool) {
 	asked, q := j.addresses(), j.query()
@@ -412,4 +373,26 @@ func (j *joiner) end(removed error) bool {
 	}
 	n.join.status.Store(nil)
 	return true
+}
+
+// query returns the query of the next round. The first group goes ahead of the others, so that its
+// leader decides between two nodes that ask under one ID.
+func (j *joiner) query() joinQuery {
+	q := joinQuery{Replace: j.node.opts.Replace, Accepted: len(j.progress) > 0}
+	replicas, firstDecided := j.node.dataReplicas(), j.newGroupsOnly
+	if len(replicas) > 0 {
+		// No leader answers for a group that this node leads itself.
+		first := j.progress[replicas[0].opts.ID]
+		firstDecided = firstDecided || first.Added || first.Settled || !replicas[0].lacksVote()
+		q.Accepted = q.Accepted || slices.ContainsFunc(replicas, func(r *replica) bool { return !r.lacksVote() })
+	}
+	for i, r := range replicas {
+		held, leader, last := r.opts.heldGroup(), j.progress[r.opts.ID], Index(r.progress.synced.Load())
+		q.Groups = append(q.Groups, joinGroup{
+			ID: held.ID, Name: held.Name, Machine: held.Machine, SegmentSize: held.SegmentSize, Last: last,
+			Act:      j.cleared && !j.enrolls && j.asksFor(r) && (i == 0 || firstDecided),
+			CaughtUp: leader.Added && last >= leader.Commit,
+		})
+	}
+	return q
 }

@@ -69,40 +69,6 @@ func (n *Node) answerJoin(h transport.Hello, mayJoin bool, q *joinQuery) joinAns
 	return a
 }
 
-// enroll writes a joining node to the catalog, if it asks for that. An error without a refusal is a delay.
-func (n *Node) enroll(h transport.Hello, mayJoin bool, q *joinQuery) (joinRefusal, error) {
-	n.catalog.demand()
-	if err := n.catalogProblem(); err != nil {
-		return "", err
-	}
-	s := n.catalog.state()
-	j := &catalog.Join{
-		ID: h.Node, Directory: h.Directory, Address: h.Address, Follows: s.Latest(h.Node.Name()),
-		Replace: q.Replace, Permitted: mayJoin,
-	}
-	if x := s.Node(h.Node); x != nil && (n.knownNodes.get(h.Node).at == x.Address || n.isVoter(h.Node)) {
-		j.Address = x.Address
-	}
-	needed, err := s.CheckJoin(j)
-	switch {
-	case errors.Is(err, catalog.ErrRemoved):
-		return refusedRemoved, err
-	case errors.Is(err, catalog.ErrNameTaken):
-		return refusedNameTaken, err
-	case err != nil:
-		return refusedSettings, err
-	case needed && q.Enroll == n.clusterFile().ID.String():
-		_, err = n.catalog.submit(catalog.Command{Join: j}) // The node asks until it has succeeded.
-	}
-	return "", err
-}
-
-func (n *Node) isVoter(id NodeID) bool {
-	return slices.ContainsFunc(n.replicas(), func(r *replica) bool {
-		return r.configuration.Load().Configuration.IsVoter(id)
-	})
-}
-
 // isDeclared reports whether the group comes from the nodes' settings, and has started here.
 func (r *replica) isDeclared() bool {
 	record := r.node.clusterFile().Group(r.opts.ID)

@@ -42,28 +42,6 @@ func (j *joiner) asksFor(r *replica) bool {
 		len(predecessors(c, transport.Hello{Node: n.ID(), Directory: n.directory})) > 0
 }
 
-// query returns the query of the next round. The first group goes ahead of the others, so that its
-// leader decides between two nodes that ask under one ID.
-func (j *joiner) query() joinQuery {
-	q := joinQuery{Replace: j.node.opts.Replace, Accepted: len(j.progress) > 0}
-	replicas, firstDecided := j.node.dataReplicas(), j.newGroupsOnly
-	if len(replicas) > 0 {
-		// No leader answers for a group that this node leads itself.
-		first := j.progress[replicas[0].opts.ID]
-		firstDecided = firstDecided || first.Added || first.Settled || !replicas[0].lacksVote()
-		q.Accepted = q.Accepted || slices.ContainsFunc(replicas, func(r *replica) bool { return !r.lacksVote() })
-	}
-	for i, r := range replicas {
-		held, leader, last := r.opts.heldGroup(), j.progress[r.opts.ID], Index(r.progress.synced.Load())
-		q.Groups = append(q.Groups, joinGroup{
-			ID: held.ID, Name: held.Name, Machine: held.Machine, SegmentSize: held.SegmentSize, Last: last,
-			Act:      j.cleared && !j.enrolls && j.asksFor(r) && (i == 0 || firstDecided),
-			CaughtUp: leader.Added && last >= leader.Commit,
-		})
-	}
-	return q
-}
-
 // describe returns what the node is waiting for in the first group in which it has no vote.
 func (j *joiner) describe(led map[GroupID]joinProgress, refusals []string) string {
 	all := j.node.dataReplicas()

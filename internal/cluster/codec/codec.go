@@ -1,5 +1,3 @@
-// Package codec encodes the records of the cluster's identity and catalog (docs/format/cluster.md).
-// A record lists its fields once, in a method that both encodes and decodes them.
 package codec
 
 import (
@@ -116,6 +114,7 @@ func List[T any](c *Coder, list *[]T, item func(*Coder, *T)) {
 // Record is a pointer to a struct that codes its fields.
 type Record[T any] interface {
 	*T
+	// Code visits the fields in the order of their encoding.
 	Code(*Coder)
 }
 
