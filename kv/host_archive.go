@@ -219,6 +219,9 @@ func (a *archiver) backup(ctx context.Context, source *archiverSource) error {
 	a.state.Bytes.Add(uint64(result.Bytes))
 	for _, g := range result.Groups {
 		replica := source.replica(g.Name)
+		if replica == nil {
+			continue
+		}
 		a.hold(replica)
 		a.holds[replica.ID()].archived = g.Index
 		if p, known := a.progress[replica.ID()]; known {

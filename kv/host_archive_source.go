@@ -64,9 +64,13 @@ type archiverSource struct {
 	groups int
 }
 
-// replica returns the replica of a group that Describe has reported without an error.
+// replica returns the replica of a group that Describe has reported without an error, or nil if the
+// group has left this node since.
 func (s *archiverSource) replica(name string) *node.Group {
 	i := slices.IndexFunc(s.Groups, func(g export.Group) bool { return g.Name == name && g.Replica != nil })
+	if i < 0 {
+		return nil
+	}
 	return s.Groups[i].Replica
 }
 
@@ -98,10 +102,13 @@ func (s *archiverSource) Describe(ctx context.Context) (archive.Cluster, error) 
 // Snapshot does not wait long, unless this may be the first backup, which needs all snapshots at once.
 func (s *archiverSource) Snapshot(ctx context.Context, group string) (*archive.Snapshot, error) {
 	a := s.archiver
+	replica := s.replica(group)
+	if replica == nil {
+		return nil, node.ErrGroupDropped
+	}
 	if a.state.Last.Load() == 0 {
 		return s.Source.Snapshot(ctx, group)
 	}
-	replica := s.replica(group)
 	p := a.pending[replica.ID()]
 	if p == nil {
 		p = &pendingSnapshot{done: make(chan struct{})}
