@@ -53,6 +53,7 @@ can be older than --since, and are not combined into a series.`,
 				}
 				return past.with(ctx, call, func(c *client.Client, from *archive.Archive, progress *progressLine) error {
 					opts.Since, opts.Archive = since.Time, from
+					opts.ArchiveClusterID = past.owner
 					found, err := undo.Deletes(ctx, c, opts)
 					if progress.clear(); err != nil {
 						return err

@@ -72,6 +72,7 @@ type pastFlags struct {
 	out         format
 	archive     archiveFlags
 	destination string
+	owner       string
 }
 
 func (f *pastFlags) define(flags *flag.FlagSet) {
@@ -80,6 +81,8 @@ func (f *pastFlags) define(flags *flag.FlagSet) {
 	f.archive.define(flags)
 	flags.StringVar(&f.destination, "archive", "",
 		"read past revisions from this `archive`: a directory or an s3:// URL")
+	flags.StringVar(&f.owner, "archive-cluster-id", "",
+		"accept an archive of the unrelated cluster with this `ID`, as after a restore from a file")
 }
 
 // with calls run with a client, and with the archive if there is one.
@@ -95,9 +98,15 @@ func (f *pastFlags) with(
 		}
 	} else if call.AnyGiven("identity", "salvage") {
 		return cli.Misuse("--identity and --salvage need --archive")
+	} else if f.owner != "" {
+		return cli.Misuse("--archive-cluster-id needs --archive")
 	}
 	return f.conn.with(ctx, func(_ context.Context, c *client.Client) error { // without the overall timeout
-		return explainArchive(f.destination, run(c, from, progress))
+		err := run(c, from, progress)
+		if errors.Is(err, archive.ErrOtherCluster) {
+			err = fmt.Errorf("%w, or name its cluster with --archive-cluster-id", err)
+		}
+		return explainArchive(f.destination, err)
 	})
 }
 
@@ -126,6 +135,7 @@ func (u *undoCommand) run(ctx context.Context, call *cli.Call) error {
 	return u.past.with(ctx, call, func(c *client.Client, from *archive.Archive, progress *progressLine) error {
 		w := bufio.NewWriter(call.Out)
 		u.opts.Archive = from
+		u.opts.ArchiveClusterID = u.past.owner
 		u.opts.OnChange = func(change undo.Change) error {
 			progress.clear()
 			return u.printChange(w, &change)

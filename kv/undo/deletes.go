@@ -26,6 +26,9 @@ type DeletesOptions struct {
 	Limit int
 	// Archive, if set, is searched instead of the store's Raft log.
 	Archive *archive.Archive
+	// ArchiveClusterID is the ID of the cluster that owns Archive. Set it to read the archive of an unrelated
+	// cluster, as after a restore from a file. An archive without an ID matches any value.
+	ArchiveClusterID string
 }
 
 // LargeDelete is one delete of many keys, or a series of small deletes that [Deletes] has combined.
@@ -105,7 +108,7 @@ func (s *search) inLog(ctx context.Context, c cluster) error {
 }
 
 func (s *search) inArchive(ctx context.Context, c cluster) error {
-	catalog, store, err := openArchive(ctx, s.opts.Archive, c)
+	catalog, store, err := openArchive(ctx, s.opts.Archive, s.opts.ArchiveClusterID, c)
 	if err != nil {
 		return err
 	}

@@ -3,19 +3,26 @@ package undo
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// openArchive opens an archive, unless it belongs to an unrelated cluster. The target that it returns
-// selects the store, and no other group that has had its name.
-func openArchive(ctx context.Context, a *archive.Archive, c cluster) (*archive.Catalog, archive.Target, error) {
+// openArchive opens an archive, unless it belongs to an unrelated cluster that is not the named owner. The
+// target that it returns selects the store, and no other group that has had its name.
+func openArchive(
+	ctx context.Context, a *archive.Archive, owner string, c cluster,
+) (*archive.Catalog, archive.Target, error) {
 	target := archive.Target{Group: c.name()}
 	catalog, err := a.Open(ctx)
 	if err != nil {
 		return nil, target, err
+	}
+	if owner != "" {
+		named := archive.Cluster{Lineage: []string{strings.ToLower(owner)}}
+		return catalog, target, catalog.CheckSource(ctx, nil, named)
 	}
 	var described archive.Cluster
 	if described.Lineage, target.GroupID, err = c.identify(ctx); err != nil {

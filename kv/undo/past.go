@@ -54,7 +54,7 @@ func (p *plan) fromHistory(ctx context.Context) error {
 }
 
 func (p *plan) fromArchive(ctx context.Context) error {
-	catalog, target, err := openArchive(ctx, p.opts.Archive, p.cluster)
+	catalog, target, err := openArchive(ctx, p.opts.Archive, p.opts.ArchiveClusterID, p.cluster)
 	if err != nil {
 		return err
 	}

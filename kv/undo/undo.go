@@ -30,6 +30,9 @@ type Options struct {
 	// log is then tried only if the archive lacks that state. The archive is not used if Revision
 	// is still in the store's history.
 	Archive *archive.Archive
+	// ArchiveClusterID is the ID of the cluster that owns Archive. Set it to read the archive of an unrelated
+	// cluster, as after a restore from a file. An archive without an ID matches any value.
+	ArchiveClusterID string
 	// DryRun reports the changes without making them.
 	DryRun bool
 	// OnlyMissing limits the undo to recreating the keys that no longer exist. By default, the undo
