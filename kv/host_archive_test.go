@@ -1,7 +1,10 @@
 package kv_test
 
 import (
+	"context"
 	"log/slog"
+	"path"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -153,6 +156,9 @@ func TestARestoredClusterArchivesOnlyAfterATakeover(t *testing.T) {
 		require.ErrorIs(t, err, archive.ErrOtherCluster)
 		_, err = undo.Prefix(ctx, kvtest.New(t, 1).Client(), past)
 		require.ErrorIs(t, err, archive.ErrOtherCluster)
+		past.ArchiveClusterID = p.Host(0).Node().Cluster().ID
+		_, err = undo.Prefix(ctx, kvtest.New(t, 1).Client(), past)
+		require.NoError(t, err)
 		_, err = rehearsal.Backup(ctx, p.archive, archive.BackupOptions{TakeOver: true})
 		require.ErrorIs(t, err, archive.ErrOtherCluster)
 		_, err = successor.Backup(ctx, p.archive, archive.BackupOptions{TakeOver: true})
@@ -178,5 +184,73 @@ func TestABackupOfASurvivorNamesTheGroupsThatItLacks(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []string{"far"}, restored.Missing)
 		require.Equal(t, "kept", p.restored("kv", time.Time{}))
+	})
+}
+
+func TestALostPlacedGroupIsRestoredFromItsLastBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, ctx := newPlaced(t, 3), t.Context()
+		p.create("far", 2, "archived")
+		p.create("near", 0, "early")
+		time.Sleep(30 * time.Second)
+		p.Crash(2)
+		time.Sleep(10 * time.Second)
+		revision, err := p.Store(0).Put(ctx, []byte("k"), nil)
+		require.NoError(t, err)
+		at := time.Now()
+		for _, name := range []string{"kv", "near"} {
+			time.Sleep(time.Second)
+			p.put(name, 0, "late")
+		}
+		time.Sleep(30 * time.Second)
+		require.Equal(t, "early", p.restored("near", at))
+		item, err := p.restore(kv.RestoreArchiveOptions{Revision: revision}).Store("near").Get(ctx, []byte("k"))
+		require.NoError(t, err)
+		require.Equal(t, "early", string(item.Value))
+
+		p.Crash(1)
+		_, err = p.Client().Backup(ctx, p.archive, archive.BackupOptions{AllowUnconfirmed: true})
+		require.ErrorContains(t, err, `group "far"`)
+		restored, err := kv.RestoreArchive(ctx, p.archive, kv.RestoreArchiveOptions{Dir: "d", FS: disk.New(1)})
+		require.NoError(t, err)
+		require.True(t, restored.Unconfirmed)
+		require.Empty(t, restored.Missing)
+		require.Equal(t, []string{"far"}, restored.Stale)
+		require.Equal(t, "archived", p.restored("far", time.Time{}))
+	})
+}
+
+// snapshotHook calls a function before it stores the next snapshot.
+type snapshotHook struct {
+	archive.Storage
+	next atomic.Pointer[func()]
+}
+
+func (s *snapshotHook) Put(ctx context.Context, name string, data []byte) error {
+	if path.Ext(name) == ".snapshot" {
+		if f := s.next.Swap(nil); f != nil {
+			(*f)()
+		}
+	}
+	return s.Storage.Put(ctx, name, data)
+}
+
+func TestAGroupCanBeDroppedWhileASnapshotIsArchived(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		storage := &snapshotHook{Storage: archive.Dir(t.TempDir())}
+		p := &placed{t: t, storage: storage, archive: archive.New(storage, archive.Options{})}
+		p.Cluster = kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			opts.Archive = kv.ArchiveOptions{Storage: storage, SnapshotEvery: time.Second}
+		}})
+		p.create("jobs", 0, "old")
+		time.Sleep(17 * time.Second)
+		dropped := make(chan error, 1)
+		storage.next.Store(new(func() { dropped <- p.Host(0).DropGroup(t.Context(), "jobs") }))
+		p.put("kv", 0, "new")
+		p.put("jobs", 0, "new")
+		time.Sleep(11 * time.Second)
+		require.Len(t, dropped, 1)
+		require.NoError(t, <-dropped)
+		require.Equal(t, "new", p.restored("kv", time.Time{}))
 	})
 }

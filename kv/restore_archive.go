@@ -87,6 +87,8 @@ type RestoredNode struct {
 	Groups []RestoredGroup `json:"groups"`
 	// Missing names the archived cluster's groups that had no backup yet, and so were not restored.
 	Missing []string `json:"missing,omitempty"`
+	// Stale names the groups whose backups end before the restored point. They have their last archived state.
+	Stale []string `json:"stale,omitempty"`
 }
 
 // RestoredGroup describes one group of a RestoredNode.
@@ -147,6 +149,9 @@ func RestoreArchive(ctx context.Context, from *archive.Archive, opts RestoreArch
 			return RestoredNode{}, err
 		}
 		result.Groups = append(result.Groups, restored)
+		if g.Stale {
+			result.Stale = append(result.Stale, g.Name)
+		}
 	}
 	opts.Step("restoring")
 	if err := writeNode(ctx, groups, catalog.Lineage, &opts, &result); err != nil {

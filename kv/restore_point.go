@@ -3,7 +3,6 @@ package kv
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -65,7 +64,7 @@ func groupsAtRevision(
 	if err != nil {
 		return nil, err
 	}
-	var others archive.Target
+	others := archive.Target{AllowStale: true} // The entry may be later than a group's last backup.
 	if next.ID.Index != 0 {
 		others.Time = time.Unix(0, max(next.Time-1, store.Base.LogTime))
 	} else if store.LastRevision > int64(revision) { // a gap in the archive follows
@@ -77,10 +76,6 @@ func groupsAtRevision(
 		}
 	}
 	readers, err := series.Read(ctx, others)
-	if errors.Is(err, archive.ErrOutOfRange) && others.Time.After(series.Until) {
-		// The entry was appended during the last backup, so that one has the closest state.
-		readers, err = series.Read(ctx, archive.Target{})
-	}
 	if err != nil {
 		return nil, fmt.Errorf("kv: restoring all groups to the time of revision %d: %w", revision, err)
 	}

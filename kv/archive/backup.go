@@ -219,7 +219,7 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 		return Result{}, fmt.Errorf("archive: the backup took more than %v, and is discarded", maxRun)
 	}
 	l.Cluster, l.Encrypted = cluster.Name, r.opts.Encrypt != nil
-	if failed != nil && !cluster.Unconfirmed { // Other nodes may copy the other groups.
+	if failed != nil || cluster.Unconfirmed { // Other nodes may copy the other groups.
 		r.concurrent, err = r.commitShared(ctx, base, l)
 	} else {
 		r.concurrent, err = r.commit(ctx, l, r.writer.run)

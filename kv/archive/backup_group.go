@@ -66,7 +66,8 @@ func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (resul
 		g.Chains, g.Key = append(g.Chains, c), r.opts.key()
 	}
 	if !known {
-		s.Groups = append(s.Groups, g)
+		g.Placement = state.Placement
+		s.add(g)
 	}
 	result.Index, result.Revision = last(g.Chains).End.Index, last(g.Chains).Revision
 	return result, nil

@@ -38,7 +38,7 @@ type Series struct {
 	Groups []GroupRanges `json:"groups"`
 	// Lineage is that of the timeline's cluster, or nil if it had no ID.
 	Lineage []string `json:"lineage,omitempty"`
-	// Missing names the cluster's groups that have no backup in this series.
+	// Missing names the cluster's groups that have no backup in this timeline.
 	Missing []string `json:"missing,omitempty"`
 
 	archive *Archive
@@ -93,10 +93,11 @@ func (a *Archive) Open(ctx context.Context) (*Catalog, error) {
 func (a *Archive) catalogOf(m *manifest) *Catalog {
 	catalog := &Catalog{Cluster: m.Cluster, Encrypted: m.Encrypted}
 	for _, s := range m.ordered() {
-		out := &Series{Timeline: s.Timeline, Unconfirmed: s.Unconfirmed, Until: timeOf(s.Until), archive: a, stored: s}
+		out := &Series{Timeline: s.Timeline, Unconfirmed: s.Unconfirmed, Until: timeOf(s.Until), archive: a}
+		out.stored = m.withMissing(s)
 		out.Lineage = m.lineage(s.Timeline)
 		catalog.Lineage = out.Lineage
-		for _, g := range s.Missing {
+		for _, g := range out.stored.Missing {
 			out.Missing = append(out.Missing, g.Name)
 		}
 		for _, g := range s.Groups {
@@ -146,6 +147,9 @@ type Target struct {
 	// GroupID selects one of several groups that have had the name Group. By default, that is the one that
 	// existed at Time, or else the latest.
 	GroupID raft.GroupID
+	// AllowStale lets any group whose backups end before Time keep its last state; see Reader.Stale. By
+	// default, only groups that were created at run time do, if another selected group reaches Time.
+	AllowStale bool
 }
 
 func (t Target) String() string {
@@ -162,7 +166,7 @@ func (t Target) String() string {
 // recovery of the cluster can lose entries. If the target is a time, Find avoids any [Series] from
 // a restore or recovery that happened after that time. If only such series cover the time, Find
 // chooses the one with the lowest Timeline. If no series covers the target, the error wraps
-// ErrOutOfRange.
+// ErrOutOfRange. Find ignores a timeline from which an earlier one has taken the archive back.
 func (c *Catalog) Find(target Target) (*Series, error) {
 	var later *Series
 	var reasons []string
@@ -170,6 +174,8 @@ func (c *Catalog) Find(target Target) (*Series, error) {
 		switch _, err := s.stored.locate(target); {
 		case err != nil:
 			reasons = append(reasons, err.Error())
+		case s.stored.Abandoned:
+			reasons = append(reasons, fmt.Sprintf("timeline %d has it, but was abandoned", s.Timeline))
 		case target.Time.IsZero() || !time.UnixMicro(int64(s.Timeline)).After(target.Time):
 			return s, nil
 		case later == nil || s.Timeline < later.Timeline:
@@ -201,13 +207,15 @@ func (s *series) locate(t Target) (found []location, err error) {
 	case t.Revision != 0 && (named == nil || named.Kind != Store):
 		return nil, errors.New("a revision needs the name of a store")
 	}
+	reached := t.Group == "" && !t.Time.After(s.latest())
 	for _, g := range s.Groups {
 		if g != named && (t.Group != "" || !g.existsAt(t.Time)) {
 			continue
 		}
 		at := t
-		ended := g.Omitted && !t.Time.After(timeOf(s.Until)) || t.Time.Before(timeOf(g.DroppedAt))
-		if ended && t.Time.After(timeOf(g.until())) {
+		// The loss of one placed group's nodes must not keep the other groups from being restored.
+		mayEnd := s.hasEnded(g, t.Time) || t.AllowStale || reached && g.Placement != nil
+		if mayEnd && t.Time.After(timeOf(g.until())) {
 			at.Time = time.Time{} // it keeps its last state
 		}
 		l, ok := g.locate(at)

@@ -19,6 +19,70 @@ func (g *groupHistory) existsAt(t time.Time) bool {
 	return (g.AbsentAt == 0 || t.After(timeOf(g.AbsentAt))) && (g.DroppedAt == 0 || t.Before(timeOf(g.DroppedAt)))
 }
 
+// latest returns the time of the last backup of any group.
+func (s *series) latest() time.Time {
+	var until int64
+	for _, g := range s.Groups {
+		until = max(until, g.until())
+	}
+	return timeOf(until)
+}
+
+// hasEnded reports whether a group needs no backup up to a time, because it was omitted or about to be dropped.
+func (s *series) hasEnded(g *groupHistory, t time.Time) bool {
+	return g.Omitted && !t.After(timeOf(s.Until)) || t.Before(timeOf(g.DroppedAt))
+}
+
+// writerSkew is how far apart the last backups of different nodes may be without counting as stale.
+const writerSkew = time.Minute
+
+// expected returns the time that a group's backups should reach for a target.
+func (s *series) expected(t Target) time.Time {
+	switch {
+	case !t.Time.IsZero() || t.Revision != 0:
+		return t.Time
+	case s.Unconfirmed:
+		return timeOf(s.Until)
+	}
+	return s.latest().Add(-writerSkew)
+}
+
+// withMissing returns a view of a series that takes the groups it lacks from the others of its timeline.
+// Otherwise a survivor's backup would hide those of the groups on the lost nodes.
+func (m *manifest) withMissing(s *series) *series {
+	view := *s
+	view.Groups = slices.Clone(s.Groups)
+	view.Missing = nil
+	for _, missing := range s.Missing {
+		var newest *groupHistory
+		for _, other := range m.Series {
+			g := other.group(missing.ID)
+			usable := g != nil && other.Timeline == s.Timeline && (s.Unconfirmed || !other.Unconfirmed)
+			if usable && (newest == nil || g.until() > newest.until()) {
+				newest = g
+			}
+		}
+		if newest == nil {
+			view.Missing = append(view.Missing, missing)
+		} else {
+			view.add(newest)
+		}
+	}
+	return &view
+}
+
+// add inserts a new history. Groups of one name stay in the order of their creation, even if the first
+// backup of a dropped one arrives late.
+func (s *series) add(g *groupHistory) {
+	i := slices.IndexFunc(s.Groups, func(x *groupHistory) bool {
+		return x.Name == g.Name && x.Placement != nil && g.Placement != nil && x.ID > g.ID
+	})
+	if i < 0 {
+		i = len(s.Groups)
+	}
+	s.Groups = slices.Insert(s.Groups, i, g)
+}
+
 // absentAt returns the AbsentAt of a new group.
 func (s *series) absentAt(state GroupState, now time.Time) int64 {
 	// The catalog takes a group's ID from the time of its creation.

@@ -68,6 +68,9 @@ func (r *run) commitShared(ctx context.Context, base *manifest, l *loaded) (riva
 // merge applies the changes from base to mine to theirs. It fails if theirs has another owner, or if both
 // have copied the same group.
 func (r *run) merge(base, mine, theirs *manifest) bool {
+	if added := last(mine.Series); added.Unconfirmed && len(mine.Series) > len(base.Series) {
+		return theirs.Encrypted == mine.Encrypted && theirs.addUnconfirmed(added)
+	}
 	before := base.confirmed(r.timeline)
 	from := mine.confirmed(r.timeline)
 	to := theirs.confirmed(r.timeline)
@@ -96,6 +99,19 @@ func (r *run) merge(base, mine, theirs *manifest) bool {
 	return true
 }
 
+// addUnconfirmed adds a survivor's backup, which builds on no other, if its cluster is known to be the owner.
+// Placed groups that still have a quorum are archived while such a backup runs.
+func (m *manifest) addUnconfirmed(s *series) bool {
+	owner := m.owner()
+	if owner == nil || s.Lineage == nil || !slices.Equal(m.lineage(owner.Timeline), s.Lineage) {
+		return false
+	}
+	if !slices.ContainsFunc(m.Series, func(x *series) bool { return x.Unconfirmed && x.Until == s.Until }) {
+		m.Series = append(m.Series, s)
+	}
+	return true
+}
+
 func sameChains(a, b *groupHistory) bool {
 	return a == b || a != nil && b != nil && reflect.DeepEqual(a.Chains, b.Chains)
 }
@@ -104,7 +120,7 @@ func sameChains(a, b *groupHistory) bool {
 func (s *series) replace(g *groupHistory) {
 	old := s.group(g.ID)
 	if old == nil {
-		s.Groups = append(s.Groups, new(*g))
+		s.add(new(*g))
 		return
 	}
 	dropped := max(old.DroppedAt, g.DroppedAt)

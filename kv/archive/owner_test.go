@@ -135,3 +135,32 @@ func TestWritersOfDifferentGroupsKeepEachOthersBackups(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAbandonedTrialIsNeverRestored(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		original := f.cluster
+		f.backup(BackupOptions{})
+		f.cluster = Cluster{Name: "orders", Timeline: 5, Lineage: []string{"b", "a"}}
+		f.write(1)
+		trial := f.backup(BackupOptions{TakeOver: true})
+		f.cluster = original
+		f.write(5)
+		f.store.base = 9
+		f.backup(BackupOptions{TakeOver: true})
+		_, err := f.catalog().Find(Target{Time: trial.Time})
+		require.ErrorIs(t, err, ErrOutOfRange)
+		require.ErrorContains(t, err, "abandoned")
+	})
+}
+
+func TestALateBackupOfADroppedGroupDoesNotDropItsNamesake(t *testing.T) {
+	var s series
+	for _, id := range []raft.GroupID{200, 100} {
+		s.replace(&groupHistory{
+			Group: Group{ID: id, Name: "x"}, Placement: &Placement{}, AbsentAt: int64(id), Chains: []*chain{{}},
+		})
+		s.settle(300)
+	}
+	require.Zero(t, s.group(200).DroppedAt)
+	require.NotZero(t, s.group(100).DroppedAt)
+}

@@ -33,6 +33,9 @@ type Reader struct {
 	LastRevision int64
 	// Placement is nil unless the group was created at run time.
 	Placement *Placement
+	// Stale means that the group's backups end before the target's time or, for the latest state, well before
+	// those of other groups. Later writes are missing.
+	Stale bool
 
 	archive  *Archive
 	chunks   []file
@@ -50,12 +53,14 @@ func (s *Series) Read(ctx context.Context, target Target) ([]*Reader, error) {
 		return nil, fmt.Errorf("%w, %v: %w", ErrOutOfRange, target, err)
 	}
 	var readers []*Reader
+	expected := s.stored.expected(target)
 	for _, l := range found {
 		r, err := s.archive.newReader(ctx, l)
 		if err != nil {
 			return nil, err
 		}
 		r.until = target.Time
+		r.Stale = expected.After(timeOf(l.group.until())) && !s.stored.hasEnded(l.group, expected)
 		readers = append(readers, r)
 	}
 	return readers, nil
