@@ -96,3 +96,19 @@ func TestOfflineCommandsKnowTheClusterFiles(t *testing.T) {
 	text, _ = verifyDir(t, dir)
 	require.Contains(t, text, "CLUSTER is damaged")
 }
+
+func TestARestoreKeepsTheSeedsThatIncludeItsNode(t *testing.T) {
+	t.Parallel()
+	_, backups := nodeWithReusedName(t)
+	for flags, seeds := range map[string]int{
+		"--id n1": 2, "--id n2 --peer b:7412": 2, "--peer c:7412": 0, "--rehearsal": 0,
+	} {
+		source := config.Source{Dir: t.TempDir()}
+		old := `{"id": "n1", "peer": "a:7412", "seeds": ["a:7412", "b:7412"]}`
+		require.NoError(t, os.WriteFile(source.Path(), []byte(old), 0o600))
+		succeed(t, append([]string{"backup", "restore", backups, "--dir", source.Dir}, strings.Fields(flags)...)...)
+		saved, err := source.Load()
+		require.NoError(t, err)
+		require.Len(t, saved.Seeds, seeds, flags)
+	}
+}

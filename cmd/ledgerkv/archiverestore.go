@@ -38,7 +38,8 @@ The archive does not contain the nodes' settings, such as TLS and log retention.
 settings, put the old config.json into --dir first, or name it with --config. The command creates or
 updates the configuration file, unless a restored group runs your own state machine. With --id or
 --peer, the command removes the other nodes from the "peers" list in that file. It also removes this
-node's entry if the peer address changes.
+node's entry if the peer address changes. It keeps "seeds" if the node is one of several seeds, or
+has no "peers" and keeps its ID and address.
 
 The new cluster is the archived one's successor, which its clients follow. It writes to the archive
 only after "backup create --take-over". For a trial, pass --rehearsal. The settings are then saved in
@@ -144,6 +145,10 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 	if len(restored.Missing) > 0 {
 		fmt.Fprintf(call.Err, "warning: the archive has no backup of the groups %q\n", restored.Missing)
 	}
+	if len(restored.Stale) > 0 {
+		fmt.Fprintf(call.Err, "warning: the backups of the groups %q end earlier, so they may lack writes\n",
+			restored.Stale)
+	}
 	report := restoreJSON{RestoredNode: restored, Dir: r.source.Dir, rehearsal: r.rehearsal}
 	if !slices.ContainsFunc(restored.Groups, func(g kv.RestoredGroup) bool { return g.Kind == archive.Machine }) {
 		if c, err = r.saveSettings(catalog, restored.Groups, moved); err != nil {
@@ -247,6 +252,9 @@ func (r *archiveRestore) configure(
 	}
 	c.SetDefaults()
 	saved.SetDefaults()
+	if !r.rehearsal && seedsApply(&c, &saved) {
+		c.Seeds = saved.Seeds
+	}
 	// The archive's own names are accepted as they are.
 	known := &node.Identity{Cluster: node.ClusterID(catalog.Cluster)}
 	for _, g := range c.Groups {
@@ -256,6 +264,15 @@ func (r *archiveRestore) configure(
 		return c, false, fmt.Errorf("the settings can't be used:\n%w", err)
 	}
 	return c, missing || !reflect.DeepEqual(c, saved), nil
+}
+
+// seedsApply reports whether the saved seeds still describe the node's cluster: the node is one of several
+// seeds, or has kept its name and address. Other seeds could lead it to the old cluster after a loss of its disk.
+func seedsApply(c, saved *config.Config) bool {
+	if len(saved.Seeds) > 1 && slices.Contains(saved.Seeds, c.Self().Peer) {
+		return true
+	}
+	return len(c.Peers) == 0 && c.ID == saved.ID && c.Peer == saved.Peer
 }
 
 // keepAddresses keeps the node's own entry in the old list of members, unless the node has moved to
