@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -59,6 +60,28 @@ func lacksVoters(_ *Monitor, c *node.Cluster) string {
 		}
 	}
 	return listed("groups have fewer voters than intended: ", short)
+}
+
+// placedLeader replaces the leader check of a group that is on only some nodes. Otherwise the loss of a minority
+// could take all other nodes out of service.
+var placedLeader = Check{Name: "leader", Level: Warning}
+
+// lacksPartners reports whether a leaderless group is on only some nodes, and is not merely waiting for this
+// node to finish its restart.
+func (m *Monitor) lacksPartners(r *replica, g *Group, c *node.Cluster) bool {
+	if !slices.ContainsFunc(c.Groups, func(x node.ClusterGroup) bool {
+		return x.ID == g.ID && x.Placement != nil && x.Placement.Replicas > 0
+	}) {
+		return false
+	}
+	voters := g.Group.Members().Configuration.Voters()
+	reachable := 1
+	for _, p := range m.node.Load().Peers() {
+		if p.Connected && slices.Contains(voters, p.ID) {
+			reachable++
+		}
+	}
+	return r.caughtUp.Load() || reachable <= len(voters)/2
 }
 
 func lacksCatalog(m *Monitor, c *node.Cluster) string {

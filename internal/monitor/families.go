@@ -61,7 +61,7 @@ var families = []family{
 
 	ofNode("archive_enabled", "1 once this node has started with continuous archiving configured.",
 		func(m *Monitor) float64 { return float64(oneIf(m.Archive.maxAge.Load() > 0)) }),
-	ofNode("archive_active", "1 while this node is the one that takes the cluster's continuous backups.",
+	ofNode("archive_active", "1 while this node takes the continuous backups of at least one group.",
 		func(m *Monitor) float64 { return float64(oneIf(m.Archive.Active.Load())) }),
 	ofNode("archive_last_backup_time_seconds",
 		"Start time of the newest complete backup that continuous archiving on this node has seen, in "+

@@ -110,6 +110,8 @@ func (m *Monitor) ownFindings() []Finding {
 		}
 		if f.Level == Unready && established() && (r.arriving(g) || leaving(g, cluster)) {
 			f.Check = &inTransit
+		} else if f.Name == placedLeader.Name && established() && m.lacksPartners(r, g, cluster()) {
+			f.Check = &placedLeader
 		}
 		found = append(found, *f)
 	}
