@@ -21,7 +21,7 @@ var ErrGroupExists = model.ErrGroupExists
 
 // Cluster returns the cluster's ID, nodes and groups, with all changes that were completed before the call.
 //
-// Like CreateGroup, DropGroup and ChangeCluster, it needs a majority of the cluster's voters and the admin right
+// Like CreateGroup and DropGroup, it needs a majority of the cluster's voters and the admin right
 // on all groups, and fails with ErrUnsupported at nodes of an older release. [Client.Status] returns each node's
 // own view without a majority.
 func (c *Client) Cluster(ctx context.Context) (ClusterInfo, error) {
@@ -61,7 +61,7 @@ func (c *Client) DropGroup(ctx context.Context, name string) error {
 
 // ChangeCluster changes the members of the whole cluster, and blocks until the groups have made the changes. A new
 // node gets a replica of the groups that are on all nodes. A group with a fixed number of replicas moves from a
-// removed node to another one.
+// removed node to another one. It needs a majority of the cluster's voters, and the members right on all groups.
 //
 // After ErrUncertain, the cluster may have recorded the changes, and then completes them by itself; repeat the call
 // to wait for that. After ErrUnsupported, call [Client.ChangeMembers] for each group.

@@ -58,7 +58,8 @@ func (c *memberCommand) inCluster(
 		case err == nil:
 		case asked.sent.uncertain > 0:
 			return c.failAll(call, groups, asked.sent.explain(err), "")
-		case errors.Is(err, client.ErrUnsupported), errors.Is(err, client.ErrDenied): // A group asks for fewer rights.
+		case len(placed) == 0 && (errors.Is(err, client.ErrUnsupported) || errors.Is(err, client.ErrDenied)):
+			// The user may have the right on each group. A placed group would shrink instead of moving.
 			return c.fanOut(ctx, call, cl, groups, w)
 		default:
 			return c.refuseAll(call, groups, err)
@@ -146,7 +147,14 @@ func (a *clusterChange) send(ctx context.Context, cl *client.Client, changes []c
 // catalogHas reports whether the catalog's list of nodes is known to agree with a goal.
 func catalogHas(ctx context.Context, cl *client.Client, w goal) bool {
 	cluster, err := cl.Cluster(ctx)
-	if err != nil {
+	if errors.Is(err, client.ErrDenied) {
+		brief, cancel := context.WithTimeout(ctx, statusWait(ctx))
+		defer cancel()
+		var nodes []client.NodeStatus
+		nodes, err = cl.Status(brief)
+		cluster = reportedCluster(nodes)
+	}
+	if err != nil || len(cluster.Nodes) == 0 {
 		return false
 	}
 	changes, err := catalogChanges(&cluster, w)

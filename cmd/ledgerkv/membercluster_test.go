@@ -15,6 +15,7 @@ import (
 type slowMove struct {
 	recorded atomic.Bool
 	polls    atomic.Int32
+	denied   rpc.Verb
 }
 
 // Handle refuses changes of single groups, which would remove the only copy.
@@ -27,6 +28,8 @@ func (n *slowMove) Handle(_ context.Context, call *rpc.Call) (rpc.Message, error
 		cluster.Nodes = cluster.Nodes[:1]
 	}
 	switch call.Verb {
+	case n.denied:
+		return nil, &rpc.Error{Code: rpc.CodeDenied, Message: "lacks the right"}
 	case rpc.VerbStatus:
 		return &rpc.NodeStatus{ID: "n1", Cluster: &cluster}, nil
 	case rpc.VerbCluster:
@@ -49,4 +52,12 @@ func TestARemovalWaitsForAMoveThatOutlastsItsRequest(t *testing.T) {
 	s := sessionWith(t, new(slowMove))
 	require.Equal(t, "big: the members are changing\n", s.good("member", "remove", "n2", "--wait=false"))
 	require.Equal(t, "big: the members are changing\nbig: n2 is no member\n", s.good("member", "remove", "n2"))
+}
+
+func TestARemovalWithFewerRightsNeverShrinksAPlacedGroup(t *testing.T) {
+	t.Parallel()
+	s := sessionWith(t, &slowMove{denied: rpc.VerbCluster})
+	require.Contains(t, s.good("member", "remove", "n2"), "n2 is no member")
+	s = sessionWith(t, &slowMove{denied: rpc.VerbChangeCluster})
+	require.Contains(t, s.run("member", "remove", "n2").err, "lacks the right")
 }

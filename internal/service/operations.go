@@ -137,7 +137,7 @@ var operations = [Ops]struct {
 	OpCluster:       {rpc.VerbCluster, access.Admin, onCluster},
 	OpCreateGroup:   {rpc.VerbCreateGroup, access.Admin, write | onCluster | audited | lengthy},
 	OpDropGroup:     {rpc.VerbDropGroup, access.Admin, write | onCluster | audited | lengthy},
-	OpChangeCluster: {rpc.VerbChangeCluster, access.Admin, write | onCluster | audited | lengthy},
+	OpChangeCluster: {rpc.VerbChangeCluster, access.Members, write | onCluster | audited | lengthy},
 }
 
 func (op Op) has(t trait) bool { return operations[op].traits&t != 0 }

@@ -212,7 +212,7 @@ func otherRows(unique uint64) []row {
 		{service.OpCluster, admins, []request{native("", rpc.VerbCluster, &rpc.Empty{})}},
 		{service.OpCreateGroup, admins, []request{native("", rpc.VerbCreateGroup, &rpc.NewGroup{Name: "kv"})}},
 		{service.OpDropGroup, admins, []request{native("", rpc.VerbDropGroup, &rpc.DropGroupArgs{Name: "kv"})}},
-		{service.OpChangeCluster, admins, []request{native("", rpc.VerbChangeCluster, members)}},
+		{service.OpChangeCluster, operators, []request{native("", rpc.VerbChangeCluster, members)}},
 		{service.OpCompact, admins, []request{native("kv", rpc.VerbCompact, &rpc.CompactArgs{Revision: 1 << 40}),
 			viaEtcd("KV/Compact", &pb.CompactionRequest{Revision: 1 << 40})}},
 		{service.OpRaiseRevision, admins, []request{

@@ -288,6 +288,16 @@ func TestRightsEndWithTheirGroup(t *testing.T) {
 		require.ErrorIs(t, errorOf(as("alice", "other").Get(ctx, groupKey)), client.ErrDenied)
 		require.ErrorIs(t, as("alice", "acme").DropGroup(ctx, "acme"), client.ErrDenied)
 
+		change := func(x client.MemberChange) error {
+			return as("alice", "acme").ChangeMembers(ctx, "acme", []client.MemberChange{x}, nil)
+		}
+		for _, x := range []client.MemberChange{
+			{Kind: client.AddLearner, ID: "nx", Address: "nx:1"}, {Kind: client.SetAddress, ID: "n2", Address: "nx:1"},
+		} {
+			require.ErrorIs(t, change(x), client.ErrDenied)
+		}
+		require.NoError(t, change(client.MemberChange{Kind: client.SetPriority, ID: "n2", Priority: 1}))
+
 		conn, err := rpc.Dial(ctx, c.Address(0), rpc.ConnOptions{Token: "alice", Dial: c.Link().Dial})
 		require.NoError(t, err)
 		defer conn.Close()
@@ -365,5 +375,23 @@ func TestACreatedStoreNeverHoldsTheUsers(t *testing.T) {
 		require.NoError(t, errorOf(c.Store(0).ChangeAccess(bounded(t), 0, root)))
 		c.Restart(0)
 		require.NoError(t, errorOf(c.Client().Log("log").Append(bounded(t), groupKey)))
+	})
+}
+
+func TestAPlacedGroupWithoutAQuorumLeavesItsNodeReady(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 3)
+		create(t, c, kv.NewGroup{Name: "pair", Nodes: []string{"n1", "n3"}})
+		require.NoError(t, errorOf(c.Host(0).Store("pair").Put(bounded(t), groupKey, nil)))
+		time.Sleep(2 * time.Second)
+		c.Crash(2)
+		for range 2 {
+			time.Sleep(10 * time.Second)
+			require.NoError(t, c.Host(0).Ready())
+			c.Restart(0)
+		}
+		c.Crash(1)
+		time.Sleep(10 * time.Second)
+		require.Error(t, c.Host(0).Ready())
 	})
 }
