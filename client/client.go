@@ -49,7 +49,7 @@ type Client struct {
 	cluster atomic.Pointer[string]
 	// lineage is a welcome of the cluster to which the client is bound, or nil. binding is held to set it first.
 	lineage atomic.Pointer[rpc.Welcome]
-	binding chan struct{}
+	binding chan struct{} // not a mutex, because waiting for one stops the clock of testing/synctest
 	// storeID is the rpc.Target.ID of Options.Group.
 	storeID atomic.Pointer[atomic.Uint64]
 }

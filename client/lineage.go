@@ -81,17 +81,34 @@ func (c *Client) admit(e *endpoint, conn *rpc.Conn, handshake time.Duration) err
 	return nil
 }
 
-// bind binds the client to its first cluster, unless a configured endpoint is of an unrelated one.
+// bind binds the client to its first cluster, unless a configured endpoint is of an unrelated one, or
+// two related clusters both have a leader.
 func (c *Client) bind(e *endpoint, found *rpc.Welcome, wait time.Duration) error {
 	c.binding <- struct{}{}
 	defer func() { <-c.binding }()
 	if c.lineage.Load() != nil {
 		return nil
 	}
-	conflict := c.findNode(c.known()[:c.configured], e, wait, func(_ context.Context, conn *rpc.Conn) bool {
+	configured := c.known()[:c.configured]
+	isOther := func(id string) bool { return id != "" && id != found.Lineage[0] }
+	var mixed atomic.Bool
+	conflict := c.findNode(configured, e, wait, func(_ context.Context, conn *rpc.Conn) bool {
+		if isOther(clusterOf(conn)) {
+			mixed.Store(true)
+		}
 		other := conn.Welcome().Lineage
 		return len(other) > 0 && !slices.Contains(other, found.Lineage[0]) && !slices.Contains(found.Lineage, other[0])
 	})
+	if conflict == nil && mixed.Load() {
+		ledIn := func(matches func(string) bool) *rpc.Conn {
+			return c.findNode(configured, nil, wait+electionPoll, func(ctx context.Context, conn *rpc.Conn) bool {
+				return matches(clusterOf(conn)) && c.findsLeader(ctx, conn)
+			})
+		}
+		if ledIn(func(id string) bool { return id == found.Lineage[0] }) != nil {
+			conflict = ledIn(isOther)
+		}
+	}
 	if conflict != nil {
 		return fmt.Errorf("%w: %s is of cluster %q, but %s is of cluster %q; list the nodes of one cluster",
 			ErrWrongCluster, e.address, found.Lineage[0], conflict.Address(), clusterOf(conflict))
@@ -102,10 +119,7 @@ func (c *Client) bind(e *endpoint, found *rpc.Welcome, wait time.Duration) error
 
 // moveToSuccessor leaves the client's cluster, unless that still has a leader. The successor may be a mere trial.
 func (c *Client) moveToSuccessor(e *endpoint, own, found *rpc.Welcome) error {
-	serves := func(ctx context.Context, conn *rpc.Conn) bool {
-		return clusterOf(conn) == own.Lineage[0] && c.findsLeader(ctx, conn)
-	}
-	if c.findNode(c.known(), e, max(electionWait, c.opts.DialTimeout), serves) != nil {
+	if c.stillServes(e, own) {
 		return &foreignError{fmt.Sprintf("cluster %q is to replace %q, which still serves",
 			found.Lineage[0], own.Lineage[0])}
 	}
@@ -115,6 +129,33 @@ func (c *Client) moveToSuccessor(e *endpoint, own, found *rpc.Welcome) error {
 		}
 	}
 	return nil
+}
+
+// stillServes reports whether the client's cluster has a leader within electionWait. If the client has used that
+// cluster, it also waits for unreachable nodes, which may be restarting.
+func (c *Client) stillServes(except *endpoint, own *rpc.Welcome) bool {
+	for deadline := time.Now().Add(electionWait); ; {
+		var others atomic.Int64
+		serves := func(ctx context.Context, conn *rpc.Conn) bool {
+			if clusterOf(conn) != own.Lineage[0] {
+				others.Add(1)
+				return false
+			}
+			return c.findsLeader(ctx, conn)
+		}
+		known := c.known()
+		if c.findNode(known, except, max(electionWait, c.opts.DialTimeout), serves) != nil {
+			return true
+		}
+		if own.Node == "" || int(others.Load()) >= len(known)-1 || !time.Now().Before(deadline) {
+			return false
+		}
+		select {
+		case <-time.After(electionPoll):
+		case <-c.ctx.Done():
+			return false
+		}
+	}
 }
 
 // findsLeader waits until a node knows a leader of the client's store, or else of the node's first group.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -150,5 +151,39 @@ func TestAClientRefusesARestoreThatIsNotLaterThanItsOwn(t *testing.T) {
 		n.of("first", "a").cut()
 		synctest.Wait()
 		require.ErrorIs(t, putOnce(t, c), client.ErrWrongCluster)
+	})
+}
+
+func TestANewClientRefusesAClusterAndItsSuccessorIfBothServe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old := newPipeNode(t, "n1", ledBy("n1")).of("a")
+		restored := newPipeNode(t, "n1", ledBy("n1")).of("b", "a")
+		require.ErrorIs(t, putOnce(t, newClient(t, nil, old, restored)), client.ErrWrongCluster)
+		require.ErrorIs(t, putOnce(t, newClient(t, nil, restored, old)), client.ErrWrongCluster)
+	})
+}
+
+func TestABriefRestartDoesNotMoveAClientToATrial(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old := nodeOf(t, "a")
+		trial := nodeOf(t, "b", "a")
+		var down atomic.Bool
+		c := newClient(t, func(o *client.Options) {
+			first := o.Endpoints[0]
+			o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+				if address == first && down.Load() {
+					return nil, net.ErrClosed
+				}
+				return dialPipe(ctx, address)
+			}
+		}, old, trial)
+		require.NoError(t, putOnce(t, c))
+		down.Store(true)
+		old.do(ledBy("n1"))
+		old.cut()
+		synctest.Wait()
+		time.AfterFunc(time.Second, func() { down.Store(false) })
+		require.ErrorIs(t, putOnce(t, c), client.ErrUnavailable)
+		require.Zero(t, trial.count())
 	})
 }
