@@ -30,7 +30,8 @@ reachable and passes its readiness checks. While a group's voters are changing, 
 and a new set of voters. The command then requires this majority in each set that includes NODE.
 
 With --force, the command warns instead of failing if the other ready voters are not a majority. It
-still fails if NODE has the role "voter" in a group that has no other ready voter.
+still fails if NODE has the role "voter" in a group that has no other ready voter. The command
+ignores groups from "group create" that have one replica; they are unavailable while NODE is down.
 
 You need a role with the rule "members *" or "admin *".`,
 		Examples: [][2]string{{"@ drain n2", "prepare n2 for a reboot"}},
@@ -158,6 +159,9 @@ func (d *drainer) drain(ctx context.Context, force bool) error {
 		}
 		var pending []string
 		for _, g := range status.Groups {
+			if isSoleReplica(d.self, g.Name) {
+				continue
+			}
 			if g.Leader == d.Node && !slices.Contains(d.Moved, g.Name) {
 				d.Moved = append(d.Moved, g.Name)
 			}
@@ -178,10 +182,21 @@ func (d *drainer) drain(ctx context.Context, force bool) error {
 	}
 }
 
+// isSoleReplica reports whether a group was created at run time and has one member, so that it can't be handed over.
+func isSoleReplica(n *client.NodeStatus, group string) bool {
+	g := groupOn(n, group)
+	cluster := n.Report.Cluster
+	created := func(x client.GroupInfo) bool { return x.Name == group && !x.Declared }
+	return g != nil && len(g.Members) == 1 && cluster != nil && slices.ContainsFunc(cluster.Groups, created)
+}
+
 // drainRisks returns errors that name the groups that no other node could lead, and those that
 // would have no quorum without self. Only voters that are ready count, so drained ones don't.
 func drainRisks(self *client.NodeStatus, nodes []client.NodeStatus) (noLeader, noQuorum error) {
 	for _, g := range self.Groups {
+		if isSoleReplica(self, g.Name) {
+			continue
+		}
 		var voters, oldVoters []string
 		for _, m := range g.Members {
 			if m.Voter {

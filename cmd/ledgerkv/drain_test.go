@@ -27,3 +27,14 @@ func TestDrainNeedsBothMajoritiesOfAJointConfiguration(t *testing.T) {
 	require.NoError(t, noLeader)
 	require.ErrorContains(t, noQuorum, "without n1 the old voters (n1, n2, old) have no quorum")
 }
+
+func TestDrainIgnoresACreatedGroupWithOneReplica(t *testing.T) {
+	for _, declared := range []bool{false, true} {
+		var n client.NodeStatus
+		n.ID = "n1"
+		n.Groups = []client.GroupStatus{{Name: "tmp", Members: []client.Member{{ID: "n1", Voter: true}}}}
+		n.Report.Cluster = &client.ClusterInfo{Groups: []client.GroupInfo{{Name: "tmp", Declared: declared}}}
+		noLeader, _ := drainRisks(&n, nil)
+		require.Equal(t, declared, noLeader != nil)
+	}
+}
