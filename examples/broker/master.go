@@ -27,7 +27,7 @@ import (
 type master struct {
 	*Broker
 	term node.Term
-	// promotions counts the promotions of a slave in this group. Terms restart after each one.
+	// promotions counts the promotions of a slave in this group. Terms may restart after each one.
 	promotions int64
 	// ack selects which brokers must have a message before it is acknowledged.
 	ack      node.Ack

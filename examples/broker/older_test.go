@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"testing"
 	"time"
 
@@ -77,6 +78,29 @@ func TestAMasterWithASlave(t *testing.T) {
 	require.NoError(t, err)
 	require.ElementsMatch(t, append(want, "20"), pullAll(t, small, c.brokers[1].address, "orders", len(want)+1))
 	require.ErrorContains(t, promote(ctx, c.configs[1], logger()), "is a master already")
+}
+
+func TestAnOldSlaveDoesNotStopAPromotedMasterAtTheOldAddress(t *testing.T) {
+	t.Parallel()
+	port := freePorts(t, 3)
+	c := startCluster(t, fmt.Sprintf("brokerName=a\nhaListenPort=%d", port),
+		fmt.Sprintf("brokerName=a\nbrokerRole=SLAVE\nbrokerId=1\nhaListenPort=%d", port+1),
+		fmt.Sprintf("brokerName=a\nbrokerRole=SLAVE\nbrokerId=2\nhaListenPort=%d", port+2))
+	joined := func() bool { return c.brokers[1].hasJoined() && c.brokers[2].hasJoined() }
+	require.Eventually(t, joined, patience, 5*time.Millisecond)
+	c.stop(0, 2)
+	require.NoError(t, promote(t.Context(), c.configs[1], logger()))
+	c.configs[1].HAPort = port
+	c.start(1, 2)
+	master := c.brokers[1]
+	called := func() bool { return len(master.store.Host().Node().Cluster().Conflicts) > 0 }
+	require.Eventually(t, called, patience, 5*time.Millisecond)
+
+	c.stop(2, 3)
+	require.NoError(t, master.messages.Role().Err)
+	require.NoError(t, os.RemoveAll(c.configs[2].Root))
+	c.start(2, 3)
+	require.Eventually(t, c.brokers[2].hasJoined, patience, 5*time.Millisecond)
 }
 
 // TestSeveralMasters: producers spread their messages over them.

@@ -59,6 +59,14 @@ func promote(ctx context.Context, c config.Config, log *slog.Logger) error {
 		if err := copySlave(ctx, c, made, log); err != nil {
 			return err
 		}
+		// A recovery marks the copy as later than the lost master's cluster. Otherwise that master's other slaves
+		// would take the new one for a master that has come back empty, and stop it.
+		if _, err := kv.Recover(ctx, kv.RecoverOptions{Dir: made}); err != nil {
+			return err
+		}
+		if err := os.WriteFile(filepath.Join(made, promotedFile), nil, 0o600); err != nil {
+			return err
+		}
 	}
 	if err := os.Rename(c.Dir, c.Dir+".slave"); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -115,7 +123,7 @@ func copySlave(ctx context.Context, c config.Config, made string, log *slog.Logg
 		return err
 	}
 	log.Info("the slave's data was copied", "messages", messages, "keys", keys)
-	return os.WriteFile(filepath.Join(made, promotedFile), nil, 0o600)
+	return nil
 }
 
 // groupDir returns the directory in which a node keeps a group.
