@@ -181,6 +181,9 @@ func (c *connection) explain(err error) error {
 	case errors.Is(err, client.ErrNoStream), errors.Is(err, client.ErrStreamDeleted),
 		errors.As(err, new(*client.OffsetError)), errors.Is(err, stream.ErrNoConsumer):
 		return cli.Exit(cli.ExitNotFound, err)
+	case errors.Is(err, client.ErrWrongCluster) && !c.named():
+		return fmt.Errorf("%w\nthese are the default endpoints; select a cluster with --endpoints or $%s",
+			err, endpointsVariable)
 	case errors.Is(err, client.ErrDenied):
 		return c.explainDenied(err)
 	case errors.Is(err, client.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
