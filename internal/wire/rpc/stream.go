@@ -34,19 +34,12 @@ func (s *Stream) Conn() *Conn { return s.conn }
 // Stream sends a request whose answer comes in parts. ctx applies only to sending the request. The
 // stream has no deadline.
 func (c *Conn) Stream(ctx context.Context, group string, verb Verb, args Message) (*Stream, error) {
-	return c.StreamWhileAlive(ctx, 0, group, verb, args)
+	return c.StreamAt(ctx, 0, Target{Name: group}, verb, args)
 }
 
-// StreamWhileAlive is like Stream, for streams that may be idle for a long time. The stream ends if
+// StreamAt is like Stream, for streams that may be idle for a long time. The stream ends if
 // the node sends nothing on the connection for silence, despite being asked for keep-alives. A
 // silence of 0 means no limit.
-func (c *Conn) StreamWhileAlive(
-	ctx context.Context, silence time.Duration, group string, verb Verb, args Message,
-) (*Stream, error) {
-	return c.StreamAt(ctx, silence, Target{Name: group}, verb, args)
-}
-
-// StreamAt is StreamWhileAlive for a Target.
 func (c *Conn) StreamAt(
 	ctx context.Context, silence time.Duration, group Target, verb Verb, args Message,
 ) (*Stream, error) {
