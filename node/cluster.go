@@ -26,6 +26,9 @@ type Cluster struct {
 	// Unavailable says why the catalog can't be changed through this node, or is nil. Existing groups serve
 	// without the catalog.
 	Unavailable error
+	// Failed is a *FailedError if this node's replica of the catalog has stopped, for example after a failed
+	// flush. As for any other replica, restart the node once the cause is fixed.
+	Failed error
 	// Waiting says whom an empty node waits for to found a cluster or to join one, or is nil.
 	Waiting error
 	// Conflicts describes the nodes that have recently disagreed with this one about their cluster.
@@ -86,6 +89,9 @@ func (n *Node) Cluster() Cluster {
 	}
 	if r := n.catalog.replica(); r != nil {
 		c.Catalog = r.configuration.Load().Configuration.Clone()
+		if r.failed() {
+			c.Failed = r.failure.Load()
+		}
 	}
 	if n.hasCatalog() || n.hasOtherMembers() {
 		c.Unavailable = n.catalogProblem()

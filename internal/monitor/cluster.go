@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -46,6 +47,16 @@ func (m *Monitor) clusterFindings(cluster *node.Cluster) (found []Finding) {
 		}
 	}
 	return found
+}
+
+// catalogStopped is no mere warning: until the node restarts, the catalog tolerates one failure less. The groups
+// report a cause that has stopped them too.
+func catalogStopped(m *Monitor, c *node.Cluster) string {
+	stopped := func(g *node.Group) bool { return errors.Is(g.Role().Err, errors.Unwrap(c.Failed)) }
+	if c.Failed == nil || slices.ContainsFunc(m.node.Load().Groups(), stopped) {
+		return ""
+	}
+	return nodeProblem(c.Failed) + "; restart the node once the cause is fixed"
 }
 
 func isSplit(_ *Monitor, c *node.Cluster) string {

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -18,8 +19,9 @@ import (
 // watched is a node and its monitor.
 type watched struct {
 	*Monitor
-	t *testing.T
-	n *node.Node
+	t   *testing.T
+	n   *node.Node
+	dir string
 }
 
 // watch opens a node with the group "log".
@@ -31,7 +33,7 @@ func watch(t *testing.T, network *transport.Network, id node.NodeID, opts node.O
 	opts.Logger = slog.New(slog.DiscardHandler)
 	n, err := node.Open(opts)
 	require.NoError(t, err)
-	w := watched{New(Options{ID: id, Logger: opts.Logger, Groups: []Group{{ID: 1, Name: "log"}}}), t, n}
+	w := watched{New(Options{ID: id, Logger: opts.Logger, Groups: []Group{{ID: 1, Name: "log"}}}), t, n, opts.Dir}
 	t.Cleanup(func() {
 		w.Close()
 		_ = n.Close()
@@ -121,5 +123,14 @@ func TestAnEmptyNodeSaysWhomItWaitsFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := watchThree(t, transport.NewNetwork(), node.Options{Seeds: []string{"memory:n4"}})
 		all[0].answers("/readyz", http.StatusServiceUnavailable, "memory:n4")
+	})
+}
+
+func TestAStoppedReplicaOfTheCatalogNeedsARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n1 := watchThree(t, transport.NewNetwork(), node.Options{})[0]
+		require.NoError(t, os.RemoveAll(filepath.Join(n1.dir, "catalog")))
+		time.Sleep(time.Minute)
+		n1.answers("/livez", http.StatusServiceUnavailable, `"(catalog)" has stopped`)
 	})
 }

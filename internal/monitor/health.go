@@ -50,7 +50,7 @@ var checks = []Check{
 	{Name: "clone", Level: Unhealthy, Etcd: "NODE CLONED", node: isClone},
 	{Name: "directory", Level: Unhealthy, Etcd: "DIRECTORY LOST", node: lostDirectory},
 	{Name: "opened", Level: Unhealthy, Etcd: "STORE STOPPED", group: notOpened},
-	{Name: "stopped", Level: NeedsRestart, Etcd: "STORE STOPPED", group: hasStopped},
+	{Name: "stopped", Level: NeedsRestart, Etcd: "STORE STOPPED", group: hasStopped, cluster: catalogStopped},
 	{Name: "state", Level: Unhealthy, Etcd: "STORE STOPPED", group: withoutState},
 	{Name: "rollback", Level: Unready, Etcd: "REPLICA BEHIND", group: recoversFromLoss},
 	{Name: "leader", Level: Unready, Etcd: "RAFT NO LEADER", group: withoutLeader},

@@ -433,7 +433,11 @@ func (l *host) stopped() bool {
 			return true
 		}
 	}
-	return false
+	err := l.node.Cluster().Failed // The catalog calls no hook.
+	if err != nil && !l.excused && !l.lost && !l.disk.Crashed() {
+		l.world.violate(fmt.Errorf("%s: nothing was wrong with its disk: %w", l.id, err))
+	}
+	return err != nil
 }
 
 // wipe empties a node's disk. The others know the node by its old directory, so it must be kept out
