@@ -113,11 +113,6 @@ func (r *Request) trustsNoUsers(k Known) bool {
 // Allowed returns session.Write.Allowed for the entry of a write that Decide has allowed.
 func (r *Request) Allowed() uint64 { return r.allowed }
 
-// HasRight reports whether the caller of a request that Decide has allowed also has a right on a whole group.
-func (r *Request) HasRight(right access.Right, group string) bool {
-	return r.user == nil || r.user.Has(right, group)
-}
-
 // User returns the name of the caller that Decide has identified. While authentication is not
 // enabled it is the name in the certificate.
 func (r *Request) User() string {

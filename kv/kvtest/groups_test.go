@@ -288,16 +288,6 @@ func TestRightsEndWithTheirGroup(t *testing.T) {
 		require.ErrorIs(t, errorOf(as("alice", "other").Get(ctx, groupKey)), client.ErrDenied)
 		require.ErrorIs(t, as("alice", "acme").DropGroup(ctx, "acme"), client.ErrDenied)
 
-		change := func(x client.MemberChange) error {
-			return as("alice", "acme").ChangeMembers(ctx, "acme", []client.MemberChange{x}, nil)
-		}
-		for _, x := range []client.MemberChange{
-			{Kind: client.AddLearner, ID: "nx", Address: "nx:1"}, {Kind: client.SetAddress, ID: "n2", Address: "nx:1"},
-		} {
-			require.ErrorIs(t, change(x), client.ErrDenied)
-		}
-		require.NoError(t, change(client.MemberChange{Kind: client.SetPriority, ID: "n2", Priority: 1}))
-
 		conn, err := rpc.Dial(ctx, c.Address(0), rpc.ConnOptions{Token: "alice", Dial: c.Link().Dial})
 		require.NoError(t, err)
 		defer conn.Close()

@@ -7,11 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -137,9 +135,6 @@ func (h handler) change(
 ) (rpc.Message, error) {
 	r.Change = fmt.Sprintf("%+v", args.Changes)
 	changes := changesOf(args)
-	if err := h.checkClusterRights(r, changes); err != nil {
-		return nil, err
-	}
 	err := invite(ctx, func(ctx context.Context) error { return kv.Invite(ctx, h.node.Load(), g.Replica, changes) })
 	if err != nil {
 		return nil, err
@@ -153,34 +148,6 @@ func (h handler) change(
 	}
 	_, err = g.Replica.ChangeMembers(ctx, changes, seen)
 	return &rpc.Empty{}, err
-}
-
-// checkClusterRights requires the right on every group for changes of one group that the catalog extends to others.
-func (h handler) checkClusterRights(r *service.Request, changes []kv.MemberChange) error {
-	n := h.node.Load()
-	if n == nil || r.HasRight(access.Members, "") {
-		return nil
-	}
-	cluster := n.Cluster()
-	affects := func(c kv.MemberChange) bool { return affectsCluster(cluster.Nodes, c) }
-	lacks := func(g node.ClusterGroup) bool { return !r.HasRight(access.Members, g.Name) }
-	if cluster.ID != "" && slices.ContainsFunc(changes, affects) && slices.ContainsFunc(cluster.Groups, lacks) {
-		return rights.Denied("the user %s may not add a node or a voter to the cluster, or change an address: "+
-			"that needs the members right on every group", r.User())
-	}
-	return nil
-}
-
-// affectsCluster reports whether a change gives the cluster a new node, voter or address.
-func affectsCluster(nodes []node.ClusterNode, c kv.MemberChange) bool {
-	if c.Kind == raft.RemoveMember || c.Kind == raft.DemoteMember || c.Kind == raft.SetPriority {
-		return false
-	}
-	votes := c.Kind == raft.AddVoter || c.Kind == raft.PromoteMember || c.Promote || c.Replaces != ""
-	return !slices.ContainsFunc(nodes, func(n node.ClusterNode) bool {
-		return (n.ID == c.ID || n.ID.Name() == c.ID) && (c.Address == "" || c.Address == n.Address) &&
-			(n.Voter || !votes)
-	})
 }
 
 func changesOf(args *rpc.ChangeArgs) (changes []kv.MemberChange) {
