@@ -152,6 +152,7 @@ func (rt *retention) trimHead() {
 	keep, rt.delayed = rt.keepRetained(keep)
 	keep = rt.keepHeld(keep)
 	keep = rt.keepForPeers(keep)
+	rt.delayed = rt.delayed || rt.running // The trim under way may remove nothing, and then starts no other.
 	if rt.running || rt.r.failed() || keep <= rt.ledger.Base().ID.Index+1 {
 		return
 	}
