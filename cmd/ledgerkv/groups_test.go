@@ -108,7 +108,8 @@ func TestGroupsAreCreatedMovedAndDropped(t *testing.T) {
 	s.refused(cli.ExitMisuse, "found 0", "group", "create", "none", "--replicas", "0")
 	s.refused(cli.ExitMisuse, "letters", "group", "create", "../up")
 	s.refused(cli.ExitFailed, "--force", "group", "drop", "log")
-	s.refused(cli.ExitFailed, "no other voter could lead group orders", "drain", "n3")
+	s.good("drain", "n3") // A group with one replica has no other leader to wait for.
+	s.good("undrain", "n3")
 	require.NotContains(t, s.good("transfer", "--to", "n1"), "orders")
 	require.Contains(t, s.good("format", "raise"), "orders")
 	s.good("priority", "n1=2", "n3=1")
