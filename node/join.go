@@ -186,8 +186,8 @@ func (n *Node) Joining() error {
 	if status == nil || errors.Is(*status, ErrJoinRefused) && n.votesEverywhere() { // an operator has added it
 		return nil
 	}
-	asks := n.opts.Rejoin || len(n.opts.Seeds) > 0
-	if !n.joined.Load() && (n.admitted.Load() || !asks) { // It is, or expects to be, an initial member.
+	// A program may wait for an initial member before it opens the next node. See Cluster.Waiting instead.
+	if !n.joined.Load() && (n.admitted.Load() || !n.opts.Rejoin) { // It is, or expects to be, an initial member.
 		return nil
 	}
 	return *status
