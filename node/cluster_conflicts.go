@@ -161,9 +161,26 @@ func (n *Node) votesSomewhere() bool { return !n.joined.Load() || n.isVoter(n.ID
 
 // stopIfReset stops a sole voter that was reset to a copy from before its cluster grew.
 func (n *Node) stopIfReset(h transport.Hello, theirs identity.Greeting) {
-	if n.runs.isForgotten(h.PeerMark) {
+	if n.runs.isForgotten(h.PeerMark) || theirs.ID == n.clusterFile().ID && n.hasNoRecordOf(h) {
 		n.stopIfAlone(theirs.ID, fmt.Sprintf("it was reset to a copy from before %s joined", h.Node))
 	}
+}
+
+// hasNoRecordOf reports whether a node of this cluster has never been a member, as far as this one knows. A member
+// that was removed without learning of it has left a trace.
+func (n *Node) hasNoRecordOf(h transport.Hello) bool {
+	s := n.catalog.state()
+	if n.hasCatalog() && len(s.Nodes) == 0 || s.Node(h.Node) != nil || n.runs.remembers(h.Directory) {
+		return false
+	}
+	for _, r := range n.replicas() {
+		for _, e := range r.ledger.Configurations() {
+			if _, member := e.Configuration.Member(h.Node); member {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // stopIfAlone stops a node that is the only voter of its groups.

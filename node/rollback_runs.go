@@ -95,6 +95,13 @@ func (l *runLog) remembersPeers() bool {
 	return len(l.file.peers) > 0
 }
 
+// remembers reports whether the peer with a directory has ever announced a mark. Any goroutine.
+func (l *runLog) remembers(directory UUID) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.file.peerMark(directory).run != 0
+}
+
 // isForgotten reports whether a peer's mark shows that this directory was reset. Any goroutine.
 func (l *runLog) isForgotten(mark transport.Mark) bool {
 	remembered := decodeRunMark(mark)
