@@ -113,10 +113,7 @@ func (s *State) apply(c *Command, now uint64) error {
 	case c.Create != nil:
 		return s.create(c.Create, now)
 	case c.Drop != nil:
-		if g := s.Group(*c.Drop); g != nil {
-			g.Dropped = true
-			g.Goals = nil
-		}
+		s.drop(s.Group(*c.Drop))
 	case c.Register != nil:
 		s.register(c.Register)
 	case c.Report != nil:
@@ -161,6 +158,20 @@ func (s *State) create(c *Create, now uint64) error {
 	g.ID = s.LastID
 	s.insert(g)
 	return nil
+}
+
+func (s *State) drop(g *Group) {
+	if g == nil || g.Dropped {
+		return
+	}
+	// A replica that is older than its node's catalog runs before it is claimed, and has to confirm its end, too.
+	for _, n := range s.Nodes {
+		if g.Active && g.Placement == nil && n.Stays() && s.Places(g, n.ID) && g.Claim(n.ID) == 0 {
+			g.Claims = append(g.Claims, Claim{Node: n.ID, Number: 1})
+		}
+	}
+	g.Dropped = true
+	g.Goals = nil
 }
 
 func (s *State) insert(g Group) *Group {

@@ -36,6 +36,11 @@ func (s *State) report(r *Report) {
 	}
 	s.learnNodes(g.Members, r.Members)
 	unasked := s.unasked(g, r)
+	for _, id := range unasked {
+		if !g.Imported && roleIn(r.Members, id) < roleIn(g.Members, id) {
+			s.Node(id).Enrolled = true // so that its own request to join does not undo the change
+		}
+	}
 	resized := !g.Imported && !g.Everywhere() && len(unasked) > 0
 	g.Goals = s.openGoals(g, r.Members, r.Version)
 	// Otherwise two leaders that each omit the other's group would report in turn forever.

@@ -52,7 +52,7 @@ type Node struct {
 	Address   string
 	Priority  uint16
 	Role      Role
-	// Enrolled is set if the node was added to the cluster as a whole, not group by group.
+	// Enrolled is set if the node was added to the cluster as a whole, or an operator has limited its role.
 	Enrolled bool
 	// Unlisted is set until a first member has claimed the groups that it had before the catalog began.
 	Unlisted bool
