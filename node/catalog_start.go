@@ -229,7 +229,7 @@ func (c *catalogLoop) propose(f *catalog.Founding) {
 	}
 	c.withFiles(func() error {
 		if len(c.start.agreed) > 0 || c.wanted.Load() || len(n.clusterFile().Groups) > 0 {
-			return n.adoptCatalog(lineage, f)
+			return n.adoptCatalog(lineage, n.withOtherMembers(f))
 		}
 		return n.bindInTimeline(lineage)
 	})
@@ -238,6 +238,26 @@ func (c *catalogLoop) propose(f *catalog.Founding) {
 			c.send(id, clusterMessage{})
 		}
 	}
+}
+
+// withOtherMembers adds the members of the other groups to a founding record, as learners. A group that has never
+// changed does not name their directories, so no report could add them. Two proposers may differ in the learners,
+// which count for no quorum.
+func (n *Node) withOtherMembers(f *catalog.Founding) *catalog.Founding {
+	all := slices.Clone(f.Members.Members)
+	for _, r := range n.dataReplicas() {
+		c := r.configuration.Load().Configuration
+		mayRun := r.runsAsMember() || r.isMember() && isMajority(c, f.Members.IsVoter)
+		for _, m := range c.Members {
+			directory, met := n.knownNodes.directory(m.ID)
+			listed := slices.ContainsFunc(all, func(x raft.Member) bool { return x.ID == m.ID })
+			if mayRun && met && !listed && len(all) < catalog.MaxNodes {
+				all = append(all, raft.Member{ID: m.ID, Address: n.addressOf(m), Directory: directory})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b raft.Member) int { return cmp.Compare(a.ID, b.ID) })
+	return &catalog.Founding{Members: raft.Configuration{Members: all}}
 }
 
 func (n *Node) bindInTimeline(l identity.Lineage) error {
