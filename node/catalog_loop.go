@@ -175,6 +175,7 @@ func (c *catalogLoop) turn() (more bool) {
 	c.next = 0
 	c.commands = nil
 	c.startCatalog()
+	c.startWithoutCatalog()
 	c.deleteRetired()
 	if r := c.replica(); r != nil && !r.failed() && r.isMember() {
 		c.follow(r)

@@ -118,7 +118,7 @@ func (r *replica) settledMembers() (*raft.ConfigurationEntry, bool) {
 // report returns what the leader has to tell the catalog, or nil. Any goroutine.
 func (r *replica) report(s *catalog.State) *catalog.Report {
 	g, commit := s.Group(r.definition()), Index(r.progress.commit.load())
-	if g == nil || !g.Active || g.Dropped || commit < g.At {
+	if g == nil || !g.Active || g.Dropped || commit < max(1, g.At) {
 		return nil
 	}
 	log := r.ledger.Configurations()

@@ -87,11 +87,32 @@ func (n *Node) needsClaims() bool {
 	n.identityMu.Lock()
 	defer n.identityMu.Unlock()
 	if !n.hasCatalog() {
-		return !n.actsAsOlderRelease() && !n.joined.Load() && len(n.identity.Groups) > 0 && n.peersAreOutdated()
+		return !n.actsAsOlderRelease() && len(n.identity.Groups) > 0 &&
+			(!n.joined.Load() && n.peersAreOutdated() || n.mayHaveMissedCatalog())
 	}
 	// A node that was invited while it opened its groups is no member of the catalog yet.
 	r := n.catalog.replica()
 	return !n.joined.Load() || !n.home.startedEmpty || n.Rollbacks() > 0 || r != nil && r.progress.synced.Load() > 0
+}
+
+// mayHaveMissedCatalog reports whether the other members may have a catalog. Once a directory has run with others,
+// it may have crashed before it stored the catalog, or be a copy from before then. identityMu is held.
+func (n *Node) mayHaveMissedCatalog() bool {
+	if n.joined.Load() {
+		return n.home.restarted && (n.isBound() || n.runs.remembersPeers())
+	}
+	return len(n.opts.Peers) > 1 && (n.home.restarted && (n.identity.Admitted || n.isBound()) ||
+		n.isBound() && slices.ContainsFunc(n.dataReplicas(), (*replica).runsAsMember))
+}
+
+// hasOtherFirstMembers reports whether a message comes from a candidate that has begun the group with other
+// members than this replica. Their majorities need not overlap. Owner.
+func (r *replica) hasOtherFirstMembers(m *raft.Message) bool {
+	if m.Type != raft.MsgPreVote && m.Type != raft.MsgVote || m.Last.Index > 0 || r.ledger.Last().Index > 0 {
+		return false
+	}
+	first := r.configuration.Load().Configuration
+	return len(first.Members) > 0 && !first.IsVoter(m.From)
 }
 
 // peersAreOutdated reports whether Options.Peers must not start a group: others have joined the only initial
@@ -192,6 +213,7 @@ func (c *catalogLoop) copyGroups(s *catalog.State, waking []*replica) error {
 		for _, r := range waking {
 			f.Edit(r.definition(), func(g *identity.Group) { g.Claim = 0 })
 		}
+		n.retireUnlisted(f, s)
 		f.CopyGroups(s, func(d catalog.Definition) bool { return slices.Contains(n.identity.Groups, HeldGroup(d)) })
 	})
 	if err == nil {
@@ -224,7 +246,12 @@ func (c *catalogLoop) boot(r *replica, g *catalog.Group) {
 		len(r.configuration.Load().Configuration.Members) > 0 {
 		return
 	}
-	if _, member := g.Members.Member(c.node.ID()); !member || !c.reached(r.life.bootAt) {
+	c.setFirstMembers(r, g.Members)
+}
+
+// setFirstMembers starts to write the first members of a replica that has none.
+func (c *catalogLoop) setFirstMembers(r *replica, first Configuration) {
+	if _, member := first.Member(c.node.ID()); !member || !c.reached(r.life.bootAt) {
 		return
 	}
 	r.life.bootAt = c.after(c.node.opts.ElectionTimeout)
@@ -232,18 +259,18 @@ func (c *catalogLoop) boot(r *replica, g *catalog.Group) {
 	// The catalog may not know that the group has grown, so a sole voter that has lost its votes waits for
 	// another member to name the voters.
 	loss := r.status.loss.Load()
-	if loss != nil && loss.votesLost && len(g.Members.Voters()) == 1 || r.life.booting.Load() {
+	if loss != nil && loss.votesLost && len(first.Voters()) == 1 || r.life.booting.Load() {
 		return
 	}
 	r.life.booting.Store(true)
 	r.writes.push(writeBatch{job: func() error {
 		defer r.life.booting.Store(false)
-		if err := r.ledger.SetFirstMembers(g.Members); err != nil {
+		if err := r.ledger.SetFirstMembers(first); err != nil {
 			r.log.Warn("the group's first members can't be recorded; trying again", "err", err)
 			return nil
 		}
 		r.tellCore(func(core *raft.Core) {
-			core.SetFirstMembers(g.Members)
+			core.SetFirstMembers(first)
 			r.driver.format.starting = r.opts.NewestFormat && r.ledger.Last().Index == 0 || r.driver.format.starting
 		})
 		return nil

@@ -110,6 +110,29 @@ func (c *catalogLoop) retireClosed(s *catalog.State) error {
 	})
 }
 
+// retireUnlisted retires what a crash may have left of a dropped group that was being created here. identityMu
+// is held.
+func (n *Node) retireUnlisted(f *identity.File, s *catalog.State) {
+	retire := func(d catalog.Definition) {
+		if !slices.ContainsFunc(n.identity.Groups, func(g HeldGroup) bool { return g.ID == d.ID }) {
+			f.Edit(d, func(x *identity.Group) {
+				x.Claim = 0
+				x.Retired = max(1, n.unixSeconds())
+			})
+		}
+	}
+	for _, g := range f.Groups {
+		if g.Claim != 0 && s.IsDropped(g.Definition) {
+			retire(g.Definition)
+		}
+	}
+	for _, g := range s.Groups {
+		if g.Dropped && g.Active && g.Placement == nil && f.Group(g.ID).ID == 0 {
+			retire(g.Definition)
+		}
+	}
+}
+
 func (n *Node) unixSeconds() uint64 { return uint64(max(0, n.opts.Clock.Wall()/int64(time.Second))) }
 
 // deleteRetired deletes the files of one replica whose delay is over.
@@ -138,7 +161,7 @@ func (c *catalogLoop) deleteRetired() {
 
 // deleteReplica deletes the files of a replica if it is retired. groupsMu is held.
 func (n *Node) deleteReplica(g identity.Group) error {
-	if g.Retired == 0 {
+	if g.Retired == 0 || n.replica(g.ID) != nil {
 		return nil
 	}
 	dir := n.groupDir(g.ID)

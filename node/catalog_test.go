@@ -272,3 +272,27 @@ func TestAnUpgradedClusterGainsItsIDAndCatalog(t *testing.T) {
 		require.Len(t, c.leader("log").Members().Configuration.Voters(), 3, "a group that came with the upgrade")
 	})
 }
+
+func TestAGroupCanBeAddedWhileAMemberRunsAnOlderRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, storeGroup())
+		start := func(id node.NodeID) {
+			opts := c.options(id)
+			if id == "n3" {
+				opts.Format = 6
+			}
+			c.startWith(opts)
+		}
+		for _, p := range c.peers {
+			start(p.ID)
+		}
+		c.propose("kv", "first")
+		c.groups = append(c.groups, logGroup())
+		for _, p := range c.peers {
+			c.stop(p.ID)
+			start(p.ID)
+		}
+		c.propose("log", "second")
+		c.caughtUp("log")
+	})
+}

@@ -29,7 +29,9 @@ type clusterState struct {
 	// expected is Options.ClusterID. startedEmpty: the directory had no cluster when this process began.
 	expected     identity.ID
 	startedEmpty bool
-	conflicts    conflicts
+	// restarted: the directory had groups when this process began.
+	restarted bool
+	conflicts conflicts
 }
 
 func (n *Node) actsAsOlderRelease() bool { return n.opts.Format < catalogFormat }
@@ -73,6 +75,7 @@ func (n *Node) loadCluster() error {
 			"mount the right disk, or restore a backup", ErrOtherCluster, n.opts.Dir, n.home.expected)
 	}
 	n.home.file.Store(f)
+	n.home.restarted = len(n.identity.Groups) > 0
 	n.home.startedEmpty = f.ID.IsZero()
 	retired := func(g HeldGroup) bool { return f.Group(g.ID).Retired != 0 }
 	if f.Timeline <= n.identity.Timeline && !slices.ContainsFunc(n.identity.Groups, retired) {

@@ -69,9 +69,10 @@ func (n *Node) tryAdmit() {
 	}
 	founders := n.opts.members()
 	binds := !n.actsAsOlderRelease() && !n.isBound()
+	wasAdmitted := n.isBound() && n.Rollbacks() > 0 // It is a copy from before then, and a founder may be gone.
 	for i, m := range founders.Members {
 		known := n.knownNodes.get(m.ID)
-		if m.ID != n.ID() && !n.recognisedBy[m.ID] {
+		if m.ID != n.ID() && !n.recognisedBy[m.ID] && !wasAdmitted {
 			return
 		}
 		founders.Members[i].Directory = known.directory

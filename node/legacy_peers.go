@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -74,4 +75,31 @@ func (n *Node) checkStranger(h transport.Hello) error {
 			n.ID(), h.Node)
 	}
 	return fmt.Errorf("node %s is a cluster of its own, which does not know %s; %s", n.ID(), h.Node, joinAdvice)
+}
+
+// startWithoutCatalog wakes the dormant replicas once an older member shows that the cluster has no catalog. Their
+// groups begin with Options.Peers, as they do on that member.
+func (c *catalogLoop) startWithoutCatalog() {
+	n := c.node
+	if n.hasCatalog() || len(n.clusterFile().Groups) == 0 || n.olderMember() == raft.None || n.Rollbacks() > 0 {
+		return
+	}
+	n.identityMu.Lock()
+	outdated := !n.joined.Load() && n.peersAreOutdated()
+	n.identityMu.Unlock()
+	for _, r := range n.dataReplicas() {
+		switch {
+		case outdated || !r.life.dormant.Load() || r.failed():
+		case !n.joined.Load() && len(r.configuration.Load().Configuration.Members) == 0:
+			c.setFirstMembers(r, n.opts.members())
+		default:
+			c.withFiles(func() error {
+				err := n.updateCluster(func(f *identity.File) {
+					f.Edit(r.definition(), func(g *identity.Group) { g.Claim = 0 })
+				})
+				r.life.dormant.Store(err != nil)
+				return err
+			})
+		}
+	}
 }

@@ -189,6 +189,9 @@ func (d *driver) takeMessage(in *inbound) {
 	if d.r.life.dormant.Load() || !d.trust.isTrusted(&in.message) || d.r.node.abstains(&in.message) {
 		return
 	}
+	if d.r.hasOtherFirstMembers(&in.message) {
+		return
+	}
 	if err := d.loss.checkLeaderCommit(&in.message); err != nil {
 		d.r.fail(err)
 		return

@@ -20,6 +20,21 @@ func TestFixedSeeds(t *testing.T) {
 	}
 }
 
+func TestRareSchedules(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a removed founder creates a group without the catalog":   2705,
+		"a dropped group has a running replica without a claim":   2873,
+		"a demoted node is reset to before it finished joining":   2947,
+		"a founder is reset before its peers have saved a mark":   3278,
+		"a crash interrupts the creation of a soon dropped group": 6838,
+		"a copy of a joiner lacks the catalog and a group":        5589,
+		"a copy of a founder lacks the catalog and a group":       8076,
+		"a copy is older than its admission":                      5944,
+	} {
+		require.NoError(t, Run(Draw(seed), RunOptions{}).Violation, name)
+	}
+}
+
 func TestTheSameSeedGivesTheSameRun(t *testing.T) {
 	for seed := uint64(13); seed <= 15; seed++ {
 		require.Equal(t, Run(Draw(seed), RunOptions{}), Run(Draw(seed), RunOptions{}), "seed %d", seed)
