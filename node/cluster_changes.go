@@ -49,9 +49,6 @@ func (n *Node) CreateGroup(ctx context.Context, g NewGroup) (ClusterGroup, error
 		err = n.awaitCatalog(ctx, func(s *catalog.State) error {
 			x := s.Named(g.Name)
 			if x == nil || !x.Active || x.Dropped {
-				if s.Unlisted() != raft.None {
-					return fmt.Errorf("it is recorded, and starts once %s runs or is removed", s.Unlisted())
-				}
 				return errors.New("it is recorded, and starts once a majority of its nodes has opened it")
 			}
 			for _, listed := range n.clusterGroups(s) {

@@ -28,6 +28,7 @@ func (s *State) settle() {
 			g.Claims = slices.DeleteFunc(g.Claims, func(c Claim) bool { return lost[c.Node] })
 		case !g.Active:
 			g.Members = s.firstMembers(g, load)
+			listed := listed || s.needsNoLists(g)
 			g.Active = listed && !g.MayRunElsewhere() && g.majorityClaimed(g.Members.Voters())
 			g.Initial = g.Active
 		case !g.Everywhere() && !g.Imported:
@@ -37,6 +38,15 @@ func (s *State) settle() {
 		}
 	}
 	s.prune()
+}
+
+// needsNoLists reports whether no unlisted node can have begun a group with other voters. That is so if the
+// catalog has chosen its ID, or if its voters are the founders, with whom groups began before the catalog.
+func (s *State) needsNoLists(g *Group) bool {
+	return g.Request != 0 || s.anyRunning(func(x *Group) bool {
+		return x.Initial && x.Members.Members[0].Directory == [16]byte{} && len(g.Members.Learners()) == 0 &&
+			slices.Equal(x.Members.Voters(), g.Members.Voters())
+	})
 }
 
 // firstMembers returns the members with which a group would start now.

@@ -285,3 +285,23 @@ func TestLeadersThatOmitEachOthersGroupStopReporting(t *testing.T) {
 		require.Nil(t, f.NewReport(g, []raft.ConfigurationEntry{{Configuration: g.Members}}, g.At))
 	}
 }
+
+func TestAFounderThatDiesBeforeListingHoldsUpNoGroup(t *testing.T) {
+	f := founded(t, "n1 n2 n3")
+	f.Node("n3").Unlisted = true
+	d := Definition{ID: 2, Name: "later"}
+	f.claim(d, 7, "n1", "n2")
+	require.False(t, f.Group(d).Active, "nothing shows yet who the founders are")
+
+	f.must(Command{Create: &Create{Definition: Definition{Name: "created"}, Request: 1}})
+	f.claim(f.Named("created").Definition, 7, "n1", "n2")
+	require.True(t, f.Named("created").Active)
+
+	peers := members("n1 n2 n3")
+	for i := range peers.Members {
+		peers.Members[i].Directory = [16]byte{}
+	}
+	first := Definition{ID: 1, Name: "first"}
+	f.must(Command{Register: &Register{Definition: first, Claim: Claim{"n1", 1}, Started: true, Members: peers}})
+	require.True(t, f.Group(d).Active)
+}
