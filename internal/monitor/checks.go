@@ -212,6 +212,8 @@ func (m *Monitor) whyNoLeader(g *node.Group) string {
 		return "the node can't participate until it is recognised"
 	case !member && n.Joining() != nil:
 		return "this node is still joining"
+	case starting != nil && len(g.MismatchedPeers()) > 0:
+		return mismatchText(slices.Min(g.MismatchedPeers()))
 	case starting != nil && n.Lineage() != nil:
 		return nodeProblem(starting)
 	case len(config.Members) == 0:
@@ -226,8 +228,7 @@ func (m *Monitor) whyNoLeader(g *node.Group) string {
 		switch voter, _ := config.Member(p.ID); {
 		case !voter.Voter && !voter.WasVoter:
 		case slices.Contains(mismatched, p.ID):
-			missing = append(missing, fmt.Sprintf("%s has opened another group under this id, "+
-				"by name, kind or segment size: the nodes' configurations differ", p.ID))
+			missing = append(missing, mismatchText(p.ID))
 		case p.Connected && p.Heard:
 			reached[p.ID] = true
 		default:
@@ -292,4 +293,9 @@ func behind(g *node.Group) string {
 		return ""
 	}
 	return fmt.Sprintf(": %d entries are left to be applied", committed-applied)
+}
+
+func mismatchText(peer node.NodeID) string {
+	return fmt.Sprintf("%s has opened another group under this id, "+
+		"by name, kind or segment size: the nodes' configurations differ", peer)
 }

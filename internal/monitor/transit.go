@@ -34,6 +34,9 @@ func (r *replica) arriving(g *Group) bool {
 	if g.Group == nil {
 		return r.late
 	}
+	if len(g.Group.MismatchedPeers()) > 0 { // Waiting does not correct the settings.
+		return false
+	}
 	self, _ := g.Group.Self()
 	if self.Voter && g.Group.Recovering() != nil { // The group counts on what this replica has lost.
 		return false
