@@ -5,8 +5,8 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20261229055257-8b2bae8f330d
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261229055324-0218f07dae84
+	github.com/ledgerkv/ledgerkv v0.0.0-20261229060547-5e2ffb531f49
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261229060624-b80b043c9084
 	github.com/minio/minio-go/v7 v7.4.1
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
