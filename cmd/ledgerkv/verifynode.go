@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // nodeFileJSON is a node file that was verified.
@@ -114,7 +115,29 @@ func (j *nodeFileJSON) checkCluster(files fs.FS, id *node.Identity) {
 		j.fault(fmt.Errorf("%s is not the catalog of this directory", dir))
 	case f.Catalog == nil && own && in.State.Term > 0:
 		j.fault(fmt.Errorf("%s is missing or outdated: it does not record the catalog in %s", name, dir))
+	case own:
+		j.addPeersOf(in, id.MemberID())
 	}
+}
+
+// addPeersOf adds the peers whose directories the catalog's log records. A node that was connected before it
+// became a member is not in the node file.
+func (j *nodeFileJSON) addPeersOf(in *ledger.Inspection, self raft.NodeID) {
+	members := slices.Clone(in.Base.Configuration.Members)
+	_, _, _ = in.Walk(func(r ledger.Record) error { // Damage is reported for the ledger.
+		if r.Kind != raft.KindConfig {
+			return nil
+		}
+		c, err := raft.DecodeConfiguration(r.Body)
+		members = append(members, c.Members...)
+		return err
+	})
+	for _, m := range members {
+		if m.ID != self && !slices.Contains(j.Peers, string(m.ID)) {
+			j.Peers = append(j.Peers, string(m.ID))
+		}
+	}
+	slices.Sort(j.Peers)
 }
 
 // check compares a group on disk with its entry in the node file.
