@@ -56,7 +56,8 @@ step_library() {
 
 # Both forms omit code with one goroutine (the core, the simulator, parsers), the benchmark, and the
 # tests whose programs are built without the detector (chaos, TestEveryOrder). The short form tests only
-# the library, without the tests that repeat one scenario for each point of failure.
+# the library, without the tests that repeat one scenario for each point of failure, or that spend
+# minutes of virtual time on refused connections.
 step_race() {
 	say "the short tests under the race detector"
 	need_c_compiler || return 0
@@ -64,7 +65,7 @@ step_race() {
 	local omitted='raft|kv/model|statemachine/image|internal/harness/(sim|lint|fuzz|chaos)|bench|cmd/ledgerkv/internal'
 	if [ -z "$long" ]; then
 		omitted+='|cmd|examples|kv/etcd|internal/harness|statemachine/smtest'
-		skip+='|PowerCut|FlipEveryByte|NoFailedIO'
+		skip+='|PowerCut|FlipEveryByte|NoFailedIO|Rejoin|Successor|Recover|Founding|Trial'
 		shuffle=1
 	fi
 	packages=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' work |
