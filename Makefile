@@ -21,7 +21,7 @@ $(STEPS):
 dist:
 	packaging/release $(RELEASE)
 
-# pins makes kv/etcd and cmd/ledgerkv require the current commit of the library, and commits that.
+# pins makes the nested modules require the current commit of the library, and commits that.
 pins:
 	.ci/pins
 

@@ -2,6 +2,9 @@
 
 library=github.com/ledgerkv/ledgerkv
 
+# nested_modules prints the directories of the workspace's modules, except the library. Call it in the root.
+nested_modules() { sed -n '/^use (/,/^)/s|^[[:space:]]*\./||p' go.work; }
+
 # serve_checkout DIR creates a repository in DIR whose branch main is the checkout's HEAD, and makes
 # the go command of this shell fetch LedgerKV from there. Call it again after a commit.
 serve_checkout() {

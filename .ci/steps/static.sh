@@ -19,7 +19,7 @@ step_fmt() {
 }
 
 step_vet() {
-	say "go vet, in the three modules of the workspace"
+	say "go vet, in the modules of the workspace"
 	go vet -tags "$all_tags" work
 }
 
@@ -31,8 +31,8 @@ run_staticcheck() {
 }
 
 step_staticcheck() {
-	say "staticcheck, in the three modules of the workspace"
-	run_staticcheck ./... ./kv/etcd/... ./cmd/ledgerkv/...
+	say "staticcheck, in the modules of the workspace"
+	run_staticcheck ./... $(nested_modules | sed 's|.*|./&/...|')
 }
 
 step_tidy() {
@@ -41,8 +41,10 @@ step_tidy() {
 	need_history || return 0
 	.ci/pins check
 	serve_checkout "$tmp/origin"
-	go mod tidy -C kv/etcd -diff
-	go mod tidy -C cmd/ledgerkv -diff
+	local dir
+	for dir in $(nested_modules); do
+		go mod tidy -C "$dir" -diff
+	done
 }
 
 # changed_packages prints the packages below the working directory that differ from the last release.
