@@ -25,7 +25,7 @@ build_programs() {
 }
 
 step_test() {
-	say "the tests of the three modules"
+	say "the tests of the workspace"
 	if [ -n "$long" ]; then
 		build_programs
 		go_test work
@@ -64,7 +64,7 @@ step_race() {
 	local packages shuffle=on skip='^TestEveryOrder$'
 	local omitted='raft|kv/model|statemachine/image|internal/harness/(sim|lint|fuzz|chaos)|bench|cmd/ledgerkv/internal'
 	if [ -z "$long" ]; then
-		omitted+='|cmd|examples|kv/etcd|internal/harness|statemachine/smtest'
+		omitted+='|cmd|examples|kv/etcd|kv/archive/remote|internal/harness|statemachine/smtest'
 		skip+='|PowerCut|FlipEveryByte|NoFailedIO|Rejoin|Successor|Recover|Founding|Trial'
 		shuffle=1
 	fi
@@ -123,7 +123,7 @@ step_drill() {
 	local rclone
 	rclone=$(.ci/tool rclone)
 	RCLONE=$rclone go_test -tags "$all_tags" -run 'TestDrill|TestRealS3' -v \
-		./cmd/ledgerkv ./cmd/ledgerkv/internal/destination
+		./cmd/ledgerkv ./kv/archive/remote
 }
 
 step_deploy() {

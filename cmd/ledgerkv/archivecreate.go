@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
-	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/destination"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/archive/remote"
 )
 
 const backupCreateHelp = "" +
@@ -95,14 +95,13 @@ func backupCreateVerb() cli.Verb {
 func createBackup(
 	ctx context.Context, call *cli.Call, conn *connection, recipients []string, opts archive.BackupOptions,
 ) (archive.Result, error) {
-	encrypt, err := destination.Encrypt(recipients)
+	encrypt, keyID, err := remote.Encrypt(recipients...)
 	if err != nil {
 		return archive.Result{}, cli.Misuse("--recipient: %v", err)
 	}
 	progress := newProgressLine(call.Err, "copying")
 	defer progress.clear()
-	a, err := openArchive(call.Args[0],
-		archive.Options{Encrypt: encrypt, KeyID: destination.KeyID(recipients)}, progress)
+	a, err := openArchive(call.Args[0], archive.Options{Encrypt: encrypt, KeyID: keyID}, progress)
 	if err != nil {
 		return archive.Result{}, err
 	}

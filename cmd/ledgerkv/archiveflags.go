@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
-	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/destination"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/archive/remote"
 )
 
 // archiveFlags are the flags of a command that reads an archive's data.
@@ -38,7 +38,7 @@ func (f *archiveFlags) defineSalvage(flags *flag.FlagSet) {
 
 // open returns the archive at a destination. progress may be nil.
 func (f *archiveFlags) open(at string, progress *progressLine) (*archive.Archive, error) {
-	decrypt, err := destination.Decrypt(f.identity)
+	decrypt, err := remote.Decrypt(f.identity)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (f *archiveFlags) open(at string, progress *progressLine) (*archive.Archive
 }
 
 func openArchive(at string, opts archive.Options, progress *progressLine) (*archive.Archive, error) {
-	storage, err := destination.Open(at)
+	storage, err := remote.Open(at)
 	if err != nil {
 		return nil, cli.Misuse("%v", err)
 	}

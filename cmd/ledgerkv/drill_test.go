@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/s3test"
+	"github.com/ledgerkv/ledgerkv/internal/harness/s3test"
 	"github.com/ledgerkv/ledgerkv/internal/paging"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/coord"

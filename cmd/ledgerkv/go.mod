@@ -6,6 +6,7 @@ require (
 	filippo.io/age v1.3.2
 	github.com/go-logr/logr v1.4.4
 	github.com/ledgerkv/ledgerkv v0.0.0-20261229060547-5e2ffb531f49
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-00010101000000-000000000000
 	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261229060624-b80b043c9084
 	github.com/minio/minio-go/v7 v7.4.1
 	github.com/spf13/cobra v1.10.2

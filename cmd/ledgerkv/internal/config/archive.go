@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/destination"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive/remote"
 )
 
 // Options validates the settings, and returns them for a host. It does no I/O.
@@ -29,14 +29,13 @@ func (a Archive) Options() (kv.ArchiveOptions, error) {
 	case a.To == "" && a.Interval == 0 && a.SnapshotEvery == 0 && a.Keep == 0 && len(a.Recipients) == 0:
 	case a.To == "":
 		err = errors.New("expected a directory or a URL for the other settings of archive (--archive), found none")
-	case !destination.IsURL(a.To) && !filepath.IsAbs(a.To):
+	case !remote.IsURL(a.To) && !filepath.IsAbs(a.To):
 		err = fmt.Errorf("expected an absolute path or a URL, found %q", a.To)
 	default:
-		opts.Storage, err = destination.Open(a.To)
+		opts.Storage, err = remote.Open(a.To)
 	}
 	check("to", err)
-	opts.Encrypt, err = destination.Encrypt(a.Recipients)
-	opts.KeyID = destination.KeyID(a.Recipients)
+	opts.Encrypt, opts.KeyID, err = remote.Encrypt(a.Recipients...)
 	check("recipients", err)
 	if opts.Interval != 0 && opts.Interval < minArchiveInterval {
 		check("interval", fmt.Errorf("expected at least %v, found %v", minArchiveInterval, opts.Interval))
@@ -83,7 +82,7 @@ func (f *archiveFlags) apply(a *Archive) (err error) {
 	if f.recipients != "" {
 		a.Recipients = strings.Split(strings.ReplaceAll(f.recipients, " ", ""), ",")
 	}
-	if a.To = cmp.Or(f.To, a.To); f.To != "" && !destination.IsURL(f.To) {
+	if a.To = cmp.Or(f.To, a.To); f.To != "" && !remote.IsURL(f.To) {
 		a.To, err = filepath.Abs(f.To)
 	}
 	return err

@@ -1,4 +1,4 @@
-package destination
+package remote
 
 import (
 	"bytes"
@@ -6,22 +6,35 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
 	"filippo.io/age"
+
+	"github.com/ledgerkv/ledgerkv/internal/textfile"
 )
 
 // maxRecipients limits the keys to which each file is encrypted.
 const maxRecipients = 16
 
-// Encrypt returns a function for archive.Options.Encrypt that encrypts to age public keys. Any one
-// of their private keys decrypts the result. It returns nil if there are no recipients.
-func Encrypt(recipients []string) (func([]byte) ([]byte, error), error) {
+// Encrypt returns the Encrypt and KeyID options of an archive for up to 16 age public keys. Any one
+// of their private keys decrypts the archive. Without recipients, it returns nil and "": no encryption.
+func Encrypt(recipients ...string) (encrypt func(plain []byte) ([]byte, error), keyID string, err error) {
 	if len(recipients) == 0 {
-		return nil, nil
+		return nil, "", nil
 	}
+	var cleaned []string
+	for _, recipient := range recipients { // each may be the content of a file
+		cleaned = append(cleaned, string(textfile.Normalize([]byte(recipient))))
+	}
+	encrypt, err = encryptTo(cleaned)
+	if err != nil {
+		return nil, "", err
+	}
+	return encrypt, keyIDOf(cleaned), nil
+}
+
+func encryptTo(recipients []string) (func([]byte) ([]byte, error), error) {
 	if len(recipients) > maxRecipients {
 		return nil, fmt.Errorf("expected at most %d recipients, found %d", maxRecipients, len(recipients))
 	}
@@ -30,7 +43,7 @@ func Encrypt(recipients []string) (func([]byte) ([]byte, error), error) {
 		if isPrivateKey(recipient) {
 			return nil, fmt.Errorf("recipient %d is a private key, expected the public key: age-keygen -y prints it", i+1)
 		}
-		parsed, err := age.ParseRecipients(strings.NewReader(strings.TrimSpace(recipient)))
+		parsed, err := age.ParseRecipients(strings.NewReader(recipient))
 		if err != nil || len(parsed) != 1 {
 			return nil, fmt.Errorf("recipient %d is not an age public key: expected age1..., as age-keygen prints it", i+1)
 		}
@@ -52,12 +65,8 @@ func Encrypt(recipients []string) (func([]byte) ([]byte, error), error) {
 	return encrypt, nil
 }
 
-// KeyID returns archive.Options.KeyID for age public keys, whatever their order. It returns "" if there
-// are none.
-func KeyID(recipients []string) string {
-	if len(recipients) == 0 {
-		return ""
-	}
+// keyIDOf identifies a set of public keys, whatever their order.
+func keyIDOf(recipients []string) string {
 	keys := strings.Fields(strings.Join(recipients, " "))
 	slices.Sort(keys)
 	sum := sha256.Sum256([]byte(strings.Join(slices.Compact(keys), " ")))
@@ -73,12 +82,11 @@ func Decrypt(identityFile string) (func([]byte) ([]byte, error), error) {
 	if isPrivateKey(identityFile) {
 		return nil, errors.New("expected the name of an identity file, found a private key")
 	}
-	f, err := os.Open(identityFile)
+	text, err := textfile.Read(identityFile)
 	if err != nil {
 		return nil, fmt.Errorf("the identity file: %w", err)
 	}
-	defer f.Close()
-	keys, err := age.ParseIdentities(f)
+	keys, err := age.ParseIdentities(bytes.NewReader(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s is not an identity file: expected private keys, one per line, "+
 			"as age-keygen writes them", identityFile)

@@ -1,15 +1,20 @@
-package destination
+package remote
 
 import (
 	"context"
 	"crypto/md5"
+	"crypto/sha1"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -28,6 +33,12 @@ import (
 // exactly that many requests.
 func scripted(t *testing.T, handlers ...http.HandlerFunc) archive.Storage {
 	isolate(t)
+	return scriptedWith(t, "", handlers...)
+}
+
+// scriptedWith adds parameters to the URL. Every connection of the storage, including those for
+// credentials, goes to the scripted server, whatever its address.
+func scriptedWith(t *testing.T, parameters string, handlers ...http.HandlerFunc) archive.Storage {
 	var requests atomic.Int64
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Last-Modified", "Thu, 01 Jan 2026 00:00:00 GMT")
@@ -37,8 +48,14 @@ func scripted(t *testing.T, handlers ...http.HandlerFunc) archive.Storage {
 		server.Close()
 		assert.EqualValues(t, len(handlers), requests.Load(), "requests")
 	})
-	storage, err := Open("s3://backups/orders?endpoint=" + server.URL)
+	endpoint := strings.Replace(server.URL, "127.0.0.1", "localhost", 1)
+	storage, err := Open("s3://backups/orders?endpoint=" + endpoint + parameters)
 	require.NoError(t, err)
+	transport := storage.(*s3).transport
+	transport.Proxy = nil
+	transport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, server.Listener.Addr().String())
+	}
 	return storage
 }
 
@@ -161,4 +178,60 @@ func TestCredentialsAreRequiredAndMayComeFromAFile(t *testing.T) {
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE",
 		writeFile(t, "[default]\naws_access_key_id=from-file\naws_secret_access_key="+testSecret+"\n"))
 	require.NoError(t, storage.Put(t.Context(), "a", nil))
+}
+
+func signedWith(t *testing.T, part string) http.HandlerFunc {
+	return func(_ http.ResponseWriter, r *http.Request) { assert.Contains(t, r.Header.Get("Authorization"), part) }
+}
+
+func TestTheBucketMayBeOutsideTheRegionOfTheEnvironment(t *testing.T) {
+	isolate(t)
+	t.Setenv("AWS_REGION", "us-west-2")
+	for code, status := range map[string]int{"PermanentRedirect": 301, "AuthorizationHeaderMalformed": 400} {
+		redirect := func(w http.ResponseWriter, r *http.Request) {
+			signedWith(t, "/us-west-2/")(w, r)
+			w.Header().Set("X-Amz-Bucket-Region", "eu-north-1")
+			refuse(status, code)(w, r)
+		}
+		storage := scriptedWith(t, "", redirect, signedWith(t, "/eu-north-1/"), signedWith(t, "/eu-north-1/"))
+		require.NoError(t, storage.Put(t.Context(), "a", []byte("x")))
+		require.NoError(t, storage.Put(t.Context(), "b", []byte("x")))
+	}
+}
+
+func TestAddressingCanBeSelected(t *testing.T) {
+	isolate(t)
+	for addressing, want := range map[string]string{
+		"virtual": `^backups\.localhost:\d+/orders/a$`, "path": `^localhost:\d+/backups/orders/a$`,
+	} {
+		storage := scriptedWith(t, "&addressing="+addressing, func(_ http.ResponseWriter, r *http.Request) {
+			assert.Regexp(t, want, r.Host+r.URL.Path)
+		})
+		require.NoError(t, storage.Put(t.Context(), "a", nil))
+	}
+}
+
+func TestAnExpiredLoginIsReportedAsSuch(t *testing.T) {
+	storage := scripted(t)
+	t.Setenv("AWS_ACCESS_KEY_ID", "")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
+	t.Setenv("AWS_CONFIG_FILE", writeFile(t, "[default]\nsso_session=work\nsso_account_id=1\nsso_role_name=backup\n"))
+	cache := filepath.Join(os.Getenv("HOME"), ".aws", "sso", "cache")
+	require.NoError(t, os.MkdirAll(cache, 0o700))
+	token := filepath.Join(cache, fmt.Sprintf("%x.json", sha1.Sum([]byte("work"))))
+	require.NoError(t, os.WriteFile(token, []byte(`{"expiresAt": "2001-01-01T00:00:00Z"}`), 0o600))
+	require.ErrorContains(t, storage.Put(t.Context(), "a", nil), "expired, refresh it with `aws sso login`")
+}
+
+func TestAWSFilesMayBeSavedOnWindows(t *testing.T) {
+	for variable, section := range map[string]string{
+		"AWS_SHARED_CREDENTIALS_FILE": "[work]", "AWS_CONFIG_FILE": "[profile work]",
+	} {
+		storage := scripted(t, signedWith(t, "Credential=from-file/"))
+		t.Setenv("AWS_ACCESS_KEY_ID", "")
+		t.Setenv("AWS_SECRET_ACCESS_KEY", "")
+		t.Setenv("AWS_PROFILE", "work")
+		t.Setenv(variable, writeFile(t, savedOnWindows(section+"\naws_access_key_id=from-file\naws_secret_access_key=x\n")))
+		require.NoError(t, storage.Put(t.Context(), "a", nil))
+	}
 }

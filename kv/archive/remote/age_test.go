@@ -1,10 +1,11 @@
-package destination
+package remote
 
 import (
 	"bytes"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"filippo.io/age"
@@ -23,16 +24,24 @@ func writeFile(t *testing.T, content string) string {
 	return name
 }
 
+// savedOnWindows returns ASCII text in UTF-16, with CR LF and trailing blanks.
+func savedOnWindows(text string) string {
+	return "\xff\xfe" + strings.Join(strings.Split(strings.ReplaceAll(text, "\n", " \r\n"), ""), "\x00") + "\x00"
+}
+
 func TestEveryRecipientDecrypts(t *testing.T) {
 	first, second, other := newIdentity(t), newIdentity(t), newIdentity(t)
-	encrypt, err := Encrypt([]string{first.Recipient().String(), second.Recipient().String()})
+	encrypt, _, err := Encrypt(first.Recipient().String(), savedOnWindows(second.Recipient().String()+"\n"))
 	require.NoError(t, err)
 	plain := bytes.Repeat([]byte("balance=700000 "), 10_000)
 	stored, err := encrypt(plain)
 	require.NoError(t, err)
 	require.NotContains(t, string(stored), "balance")
 
-	for _, file := range []string{first.String(), "# a comment\r\n" + other.String() + "\r\n" + second.String() + "\r\n"} {
+	for _, file := range []string{
+		first.String(), savedOnWindows(first.String() + "\n"),
+		"# a comment\r\n" + other.String() + "\r\n" + second.String() + "\r\n",
+	} {
 		decrypt, err := Decrypt(writeFile(t, file))
 		require.NoError(t, err)
 		got, err := decrypt(stored)
@@ -59,7 +68,7 @@ func TestWrongKeysAreRefusedAndNotQuoted(t *testing.T) {
 		"expected at most 16 recipients":       slices.Repeat([]string{public}, 17),
 		"incompatible recipients":              {public, hybrid.Recipient().String()},
 	} {
-		_, err := Encrypt(recipients)
+		_, _, err := Encrypt(recipients...)
 		require.ErrorContains(t, err, want)
 		require.NotContains(t, err.Error(), private[20:40])
 	}

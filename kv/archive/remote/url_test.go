@@ -1,6 +1,8 @@
-package destination
+package remote
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,13 +13,22 @@ import (
 
 const testSecret = "hunter2hunter2"
 
-// isolate replaces the user's AWS settings, so that no test uses them.
+// isolate replaces the user's AWS settings, so that no test uses them. A URL without an endpoint leads
+// to a local server that fails the test.
 func isolate(t *testing.T) {
 	for _, variable := range os.Environ() {
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
 			t.Setenv(name, "")
 		}
 	}
+	trap := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("a request went to the default endpoint: %s", r.URL)
+	}))
+	t.Cleanup(trap.Close)
+	t.Setenv("AWS_ENDPOINT_URL", trap.URL)
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	t.Setenv("USERPROFILE", home)
 	t.Setenv("AWS_CONFIG_FILE", filepath.Join(t.TempDir(), "config"))
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", filepath.Join(t.TempDir(), "credentials"))
 	t.Setenv("AWS_ACCESS_KEY_ID", "tester")
@@ -26,6 +37,7 @@ func isolate(t *testing.T) {
 
 func TestS3URLs(t *testing.T) {
 	isolate(t)
+	t.Setenv("AWS_ENDPOINT_URL", "") // this test only parses
 	const local = "endpoint=http://127.0.0.1:9000"
 	for url, want := range map[string]s3Location{
 		"s3://backups": {bucket: "backups", host: "s3.amazonaws.com"},
@@ -65,6 +77,8 @@ func TestWrongDestinationsAreRefusedAndNotQuoted(t *testing.T) {
 		"s3://id:" + testSecret + "/x@backups":                           "expected no credentials",
 		"s3://backups?secret=" + testSecret:                              "unknown parameter",
 		"s3://backups?credentials=" + testSecret:                         "expected credentials=role",
+		"s3://backups?addressing=dns":                                    "expected addressing=virtual or",
+		"s3://backups?addressing=virtual":                                "found an IP address",
 		"s3://backups?region=a&region=b":                                 "exactly one value",
 		"s3://backups?endpoint=":                                         "exactly one value",
 		"s3://backups?endpoint=127.0.0.1:9000":                           "expected an endpoint of the form",

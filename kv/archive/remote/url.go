@@ -1,14 +1,16 @@
-package destination
+package remote
 
 import (
 	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/url"
 	"os"
 	"strings"
 
+	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -19,9 +21,17 @@ const maxPrefixBytes = 512
 
 // Open returns the storage at a destination, which is a directory or a URL of the form
 //
-//	s3://BUCKET/PREFIX?endpoint=URL&region=NAME&credentials=role
+//	s3://BUCKET/PREFIX?endpoint=URL&region=NAME&addressing=virtual&credentials=role
 //
 // of which only the bucket is required. Open does no I/O.
+//
+//   - endpoint defaults to $AWS_ENDPOINT_URL_S3, then $AWS_ENDPOINT_URL, then Amazon S3.
+//   - region defaults to $AWS_REGION, then $AWS_DEFAULT_REGION. If the server answers that the bucket is
+//     in another region, that one is used.
+//   - addressing is virtual (BUCKET.HOST) or path (HOST/BUCKET). The default is virtual for Amazon,
+//     Google and Alibaba, and path for other servers.
+//   - credentials=role selects the IAM role of the instance or pod. By default, the keys come from
+//     $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY, or else from the profile $AWS_PROFILE in ~/.aws.
 func Open(destination string) (archive.Storage, error) {
 	if !IsURL(destination) {
 		if destination == "" {
@@ -50,7 +60,10 @@ type s3Location struct {
 	host, region string
 	plainHTTP    bool
 	role         bool
+	addressing   minio.BucketLookupType
 }
+
+var addressings = map[string]minio.BucketLookupType{"virtual": minio.BucketLookupDNS, "path": minio.BucketLookupPath}
 
 // parseS3 parses an s3:// URL. Its errors don't quote the URL, which may contain a secret by mistake.
 func parseS3(destination string) (s3Location, error) {
@@ -87,14 +100,17 @@ func (at *s3Location) setParameters(rawQuery string) error {
 	}
 	for name, values := range query {
 		switch {
-		case name != "endpoint" && name != "region" && name != "credentials":
-			return errors.New("found an unknown parameter, expected only endpoint, region and credentials")
+		case name != "endpoint" && name != "region" && name != "addressing" && name != "credentials":
+			return errors.New("found an unknown parameter, expected only endpoint, region, addressing and credentials")
 		case len(values) != 1 || values[0] == "":
 			return fmt.Errorf("expected exactly one value for the parameter %s", name)
+		case name == "addressing" && addressings[values[0]] == minio.BucketLookupAuto:
+			return errors.New("expected addressing=virtual or addressing=path")
 		case name == "credentials" && values[0] != "role":
 			return errors.New("expected credentials=role; keys belong in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 		}
 	}
+	at.addressing = addressings[query.Get("addressing")]
 	at.role = query.Has("credentials")
 	at.region = cmp.Or(query.Get("region"), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
 	endpoint := cmp.Or(query.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
@@ -107,6 +123,9 @@ func (at *s3Location) setParameters(rawQuery string) error {
 		strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
 		return errors.New("expected an endpoint of the form https://HOST:PORT or http://HOST:PORT, " +
 			"in the parameter endpoint or in $AWS_ENDPOINT_URL")
+	}
+	if at.addressing == minio.BucketLookupDNS && net.ParseIP(u.Hostname()) != nil {
+		return errors.New("addressing=virtual needs an endpoint with a host name, found an IP address")
 	}
 	at.host, at.plainHTTP = u.Host, u.Scheme == "http"
 	at.region = cmp.Or(at.region, s3utils.GetRegionFromURL(*u), "us-east-1")

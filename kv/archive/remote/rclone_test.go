@@ -1,6 +1,6 @@
 //go:build drill
 
-package destination
+package remote
 
 import (
 	"io/fs"
@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/s3test"
+	"github.com/ledgerkv/ledgerkv/internal/harness/s3test"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/archive/archivetest"
 )

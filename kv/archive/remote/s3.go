@@ -1,4 +1,4 @@
-package destination
+package remote
 
 import (
 	"bytes"
@@ -12,8 +12,10 @@ import (
 	"io"
 	"io/fs"
 	"net"
+	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -42,7 +44,9 @@ var errStalled = fmt.Errorf("the server did not complete the request within %v",
 // s3 is an archive.Storage below a prefix of a bucket.
 type s3 struct {
 	s3Location
-	core *minio.Core
+	transport *http.Transport
+	// core is replaced when the server names the bucket's region.
+	core atomic.Pointer[minio.Core]
 }
 
 func newS3(at s3Location) (archive.Storage, error) {
@@ -51,14 +55,37 @@ func newS3(at s3Location) (archive.Storage, error) {
 		return nil, err
 	}
 	transport.ResponseHeaderTimeout = headerTimeout
-	core, err := minio.NewCore(at.host, &minio.Options{
-		Creds: newCredentials(at.role), Secure: !at.plainHTTP, Region: at.region,
-		Transport: transport, MaxRetries: requestAttempts,
+	s := &s3{s3Location: at, transport: transport}
+	if err := s.useRegion(at.region); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// useRegion sets the region of later requests.
+func (s *s3) useRegion(region string) error {
+	core, err := minio.NewCore(s.host, &minio.Options{
+		Creds: newCredentials(s.role), Secure: !s.plainHTTP, Region: region, BucketLookup: s.addressing,
+		Transport: s.transport, MaxRetries: requestAttempts,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("the S3 endpoint: %w", err)
+		return fmt.Errorf("the S3 endpoint: %w", err)
 	}
-	return &s3{at, core}, nil
+	s.core.Store(core)
+	return nil
+}
+
+// redirectedTo returns the bucket's region if err says that a request was for another one, or else "".
+// The client follows such an answer only if it has no region, but $AWS_REGION is usually that of the
+// machine, and backups are often kept elsewhere.
+func redirectedTo(err error) string {
+	response, _ := errors.AsType[minio.ErrorResponse](err)
+	switch response.Code {
+	case "PermanentRedirect", "IllegalLocationConstraintException", minio.AuthorizationHeaderMalformed,
+		minio.InvalidRegion:
+		return response.Region
+	}
+	return ""
 }
 
 // Put implements archive.Storage. The server verifies the checksums before it stores the object.
@@ -69,7 +96,7 @@ func (s *s3) Put(ctx context.Context, name string, data []byte) error {
 	// This option turns off the chunked signature, which some servers lack. The payload is still signed.
 	opts := minio.PutObjectOptions{DisableContentSha256: true}
 	return s.call(ctx, func(ctx context.Context, _ func()) error {
-		_, err := s.core.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(data), int64(len(data)),
+		_, err := s.core.Load().PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(data), int64(len(data)),
 			base64.StdEncoding.EncodeToString(md5Sum[:]), hex.EncodeToString(sha256Sum[:]), opts)
 		return err
 	})
@@ -78,7 +105,7 @@ func (s *s3) Put(ctx context.Context, name string, data []byte) error {
 // Get implements archive.Storage.
 func (s *s3) Get(ctx context.Context, name string) (data []byte, err error) {
 	err = s.call(ctx, func(ctx context.Context, _ func()) error {
-		body, info, _, err := s.core.GetObject(ctx, s.bucket, s.prefix+name, minio.GetObjectOptions{})
+		body, info, _, err := s.core.Load().GetObject(ctx, s.bucket, s.prefix+name, minio.GetObjectOptions{})
 		if err != nil {
 			return err
 		}
@@ -98,7 +125,7 @@ func (s *s3) List(ctx context.Context, dir string) (names []string, err error) {
 	opts := minio.ListObjectsOptions{Prefix: s.prefix + dir + "/", Recursive: true, FetchOwner: new(false)}
 	err = s.call(ctx, func(ctx context.Context, progress func()) error {
 		names = nil
-		for object := range s.core.Client.ListObjectsIter(ctx, s.bucket, opts) {
+		for object := range s.core.Load().Client.ListObjectsIter(ctx, s.bucket, opts) {
 			if object.Err != nil {
 				return markBroken(object.Err)
 			}
@@ -119,7 +146,7 @@ func (s *s3) List(ctx context.Context, dir string) (names []string, err error) {
 // Delete implements archive.Storage.
 func (s *s3) Delete(ctx context.Context, name string) error {
 	err := s.call(ctx, func(ctx context.Context, _ func()) error {
-		return s.core.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{})
+		return s.core.Load().RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{})
 	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -140,8 +167,8 @@ func markBroken(err error) error {
 	return err
 }
 
-// call runs one operation, and repeats it after a brokenResponse. The operation is canceled if it
-// doesn't finish or call progress within stallTimeout.
+// call runs one operation, and repeats it after a brokenResponse or in the bucket's real region. The
+// operation is canceled if it doesn't finish or call progress within stallTimeout.
 func (s *s3) call(ctx context.Context, operation func(ctx context.Context, progress func()) error) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -149,6 +176,12 @@ func (s *s3) call(ctx context.Context, operation func(ctx context.Context, progr
 	defer timer.Stop()
 	for range bodyAttempts {
 		err = operation(ctx, func() { timer.Reset(stallTimeout) })
+		if region := redirectedTo(err); region != "" {
+			if err := s.useRegion(region); err != nil {
+				return err
+			}
+			continue
+		}
 		if _, broken := errors.AsType[brokenResponse](err); !broken {
 			break
 		}
@@ -163,6 +196,8 @@ func (s *s3) call(ctx context.Context, operation func(ctx context.Context, progr
 		err = ctx.Err()
 	case response.Code == minio.NoSuchKey:
 		err = fs.ErrNotExist
+	case response.Code == "ExpiredToken":
+		err = fmt.Errorf("the AWS login has expired; log in again, or renew AWS_SESSION_TOKEN: %w", err)
 	case refused:
 		err = fmt.Errorf("%s (status %d): %w", response.Code, response.StatusCode, err)
 	}

@@ -1,0 +1,117 @@
+package remote
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"gopkg.in/ini.v1"
+
+	"github.com/ledgerkv/ledgerkv/internal/textfile"
+)
+
+var errNoCredentials = errors.New("found no S3 credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
+	"or check the profile $AWS_PROFILE in ~/.aws/credentials, " +
+	"or add credentials=role to the URL to use the role of this instance or pod")
+
+// newCredentials returns credentials that are read when they are first needed. The instance metadata
+// service is contacted only if role is set.
+func newCredentials(role bool) *credentials.Credentials {
+	if role {
+		return credentials.NewIAM("")
+	}
+	return credentials.New(&userCredentials{})
+}
+
+// userCredentials provides the keys in the environment, or else those of the AWS profile. It never
+// falls back to anonymous requests. The embedded provider handles logins: SSO and credential_process.
+// Only their keys are cached, so a changed file takes effect at the next request.
+type userCredentials struct{ credentials.FileAWSCredentials }
+
+// RetrieveWithCredContext implements credentials.Provider.
+func (c *userCredentials) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
+	keys, err := new(credentials.EnvAWS).RetrieveWithCredContext(cc)
+	if keys.AccessKeyID == "" && keys.SecretAccessKey == "" {
+		keys, err = c.fromProfile(cc, cmp.Or(os.Getenv("AWS_PROFILE"), "default"))
+	}
+	if err == nil && !complete(keys) {
+		return credentials.Value{}, errNoCredentials
+	}
+	return keys, err
+}
+
+func complete(keys credentials.Value) bool {
+	return keys.AccessKeyID != "" && keys.SecretAccessKey != ""
+}
+
+// fromProfile reads fixed keys itself, because the embedded provider understands only UTF-8.
+func (c *userCredentials) fromProfile(cc *credentials.CredContext, profile string) (credentials.Value, error) {
+	keysFile := awsFile("AWS_SHARED_CREDENTIALS_FILE", "credentials")
+	configFile := awsFile("AWS_CONFIG_FILE", "config")
+	type place struct{ file, section string }
+	places := []place{{keysFile, profile}, {configFile, "profile " + profile}}
+	if profile == "default" {
+		places = append(places, place{configFile, profile})
+	}
+	found := false
+	for _, place := range places {
+		settings, err := readSection(place.file, place.section)
+		if err != nil {
+			return credentials.Value{}, err
+		}
+		keys := credentials.Value{
+			AccessKeyID: settings["aws_access_key_id"], SecretAccessKey: settings["aws_secret_access_key"],
+			SessionToken: settings["aws_session_token"], SignerType: credentials.SignatureV4,
+		}
+		if complete(keys) {
+			return keys, nil
+		}
+		found = found || len(settings) > 0
+		if len(settings) > 0 && place.file == configFile {
+			break // [profile default] replaces [default]
+		}
+	}
+	if !found {
+		return credentials.Value{}, errNoCredentials
+	}
+	for _, file := range []string{keysFile, configFile} {
+		if _, err := ini.LooseLoad(file); err != nil { // the provider's error would quote a line
+			return credentials.Value{}, fmt.Errorf("the AWS profile %q has no keys; to log in with it, "+
+				"save %s as UTF-8", profile, file)
+		}
+	}
+	keys, err := c.FileAWSCredentials.RetrieveWithCredContext(cc)
+	if err != nil {
+		return credentials.Value{}, fmt.Errorf("logging in with the AWS profile %q: %w", profile, err)
+	}
+	return keys, nil
+}
+
+// awsFile returns the path in an environment variable, or else that of a file in ~/.aws, or else "".
+func awsFile(variable, name string) string {
+	home, err := os.UserHomeDir()
+	if err != nil {
+		return os.Getenv(variable)
+	}
+	return cmp.Or(os.Getenv(variable), filepath.Join(home, ".aws", name))
+}
+
+// readSection returns the settings in a section of an AWS file. A missing file has none.
+func readSection(file, section string) (map[string]string, error) {
+	text, err := textfile.Read(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading the AWS profile: %w", err)
+	}
+	parsed, err := ini.Load(text)
+	if err != nil { // it quotes the line, which may hold a key
+		return nil, fmt.Errorf("%s has a line that is neither [PROFILE] nor NAME = VALUE; %w", file, errNoCredentials)
+	}
+	return parsed.Section(section).KeysHash(), nil
+}
