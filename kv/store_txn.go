@@ -27,7 +27,8 @@ import (
 //
 // Nested transactions need format 3, as do comparisons of a key's lease or of a range of keys.
 // [model.Count] and [model.Add] need format 5. Streams need format 6. model.StreamSeen,
-// model.NextRevision, Op.KeepValue and Op.KeepLease need format 7.
+// model.NextRevision, Op.KeepValue and Op.KeepLease need format 7. model.TrimStream and
+// Retention.RemoveConsumed need format 8.
 //
 // A transaction that appends many messages to streams may have to wait, because the store limits
 // how many such transactions run at once. The store also indexes messages after they are appended.
@@ -107,6 +108,13 @@ func (s *Store) executeTxn(ctx context.Context, c *call, txn Txn) (TxnResult, er
 		if err != nil {
 			return TxnResult{}, err
 		}
+	}
+	if kvmachine.Trims(&txn) {
+		located, err := s.locateTrims(ctx, c, txn)
+		if err != nil {
+			return TxnResult{}, err
+		}
+		txn = *located
 	}
 	result, err := s.proposeTxn(ctx, c, &txn)
 	if txn.Reservation.ID != 0 && errors.Is(err, ErrUnsupported) { // The raise of the format was not committed.

@@ -92,6 +92,14 @@ func (s *Store) awaitStream(ctx context.Context, seen StreamInfo, timeout time.D
 	return err
 }
 
+// locateTrims prepares the trims of a transaction. They may name any offset that their streams have reached.
+func (s *Store) locateTrims(ctx context.Context, c *call, txn Txn) (*Txn, error) {
+	if err := s.waitForReadLevelTimed(ctx, c, Linearizable); err != nil {
+		return nil, err
+	}
+	return streamread.LocateTrims(s.replica, streamread.Log(ctx, s.group), txn)
+}
+
 // Streams returns a page of the store's streams, sorted by name.
 func (s *Store) Streams(ctx context.Context, opts StreamListOptions) (_ StreamList, err error) {
 	var c call

@@ -20,7 +20,7 @@ import (
 
 // catalogFormat is the entry format that every release with a catalog supports. With a lower
 // Options.Format, a node acts as a release without one.
-const catalogFormat = 7
+const catalogFormat = 8
 
 // clusterState is what a node knows about its cluster. Any goroutine may read it.
 type clusterState struct {

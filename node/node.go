@@ -26,7 +26,7 @@ import (
 // HighestFormat is the highest entry format that this release supports. An entry format is a
 // version number that determines which kinds of entries a Raft log can contain. Each group's log
 // records which format is active (docs/format.md, "Format entries").
-const HighestFormat = 7
+const HighestFormat = 8
 
 // ProtocolVersion is the lowest version of the node-to-node protocol that this release supports.
 // Nodes can only connect if they have a version in common.

@@ -16,6 +16,7 @@ import (
 //     further, to its leader's base: it can't store the entry that would raise its floor.
 //   - A state may therefore refer to entries that are gone: on such a follower, or when it was
 //     restored from a snapshot. Local reads then wait until it is new enough (replay.done).
+//   - A leader whose floor holds back too much has the machine's data moved (retention_move.go).
 //   - On a full disk, entries that release others may use a part of the log's reserve.
 
 // retainFormat is the first entry format in which a state machine may retain entries.

@@ -60,6 +60,7 @@ type retention struct {
 	// retry: the last attempt found no space for the new base.
 	retry bool
 	ages  *ageTracker
+	moves moves
 }
 
 // due returns when the rules are to be applied next. A leader decides what is removed, and a
@@ -67,9 +68,9 @@ type retention struct {
 // but a trim that the leader could not propose after the last one must not wait for the next.
 func (rt *retention) due() raft.Monotonic {
 	if rt.driver.leads() && !rt.r.status.quiet.Load() || rt.retry || rt.delayed || rt.mayTrimToLeaderBase() {
-		return rt.r.node.ticksAfter(rt.checkedAt, retentionTicks)
+		return min(rt.r.node.ticksAfter(rt.checkedAt, retentionTicks), rt.moves.due())
 	}
-	return raft.Forever
+	return rt.moves.due()
 }
 
 // truncate forgets the entries from an index on, which the log has lost.
@@ -196,6 +197,7 @@ func (rt *retention) proposeTrim(disk diskUse) {
 		rt.forced = max(rt.forced, rt.limitByDisk(disk))
 	}
 	keep := rt.limit(disk)
+	rt.moves.check(keep)
 	keep = rt.keepForPeers(keep)
 	keep = min(keep, raft.Index(rt.progress.commit.load()))
 	keep = min(keep, raft.Index(rt.progress.floor.load()))

@@ -94,7 +94,8 @@ func (o *owner) checkIdleLogs() {
 // its durable mark is current, and its state machine needs nothing.
 func (d *driver) mayIdle() bool {
 	return d.r.failed() || d.r.status.quiet.Load() && d.writer.markCurrent && len(d.writer.unsynced) == 0 &&
-		!d.retention.retry && !d.retention.delayed && !d.r.voterAcks.any.Load() && d.maintenance.due() == raft.Forever
+		!d.retention.retry && !d.retention.delayed && d.retention.moves.due() == raft.Forever &&
+		!d.r.voterAcks.any.Load() && d.maintenance.due() == raft.Forever
 }
 
 // activate adds a replica to those with timers. Owner.

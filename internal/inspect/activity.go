@@ -93,7 +93,7 @@ func AppendOp(all []Access, op *model.Op) []Access {
 	case model.OpRange, model.OpDeleteRange:
 		from, _ := op.Range.Bounds()
 		return append(all, NewAccess(from, rpc.KeyRange, op.Kind == model.OpDeleteRange))
-	case model.OpAppend, model.OpSetRetention, model.OpDeleteStream:
+	case model.OpAppend, model.OpSetRetention, model.OpDeleteStream, model.OpTrimStream:
 		return append(all, NewAccess([]byte(op.Stream), rpc.OneStream, true))
 	case model.OpTxn:
 		return AppendTxn(all, op.Txn)

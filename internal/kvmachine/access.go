@@ -73,7 +73,7 @@ func (m *Machine) loadAccess(version uint64, records []access.Change, uses []sta
 		return fmt.Errorf("kv: the access records of the engine are inconsistent: %w", err)
 	}
 	m.access.Store(state)
-	return m.quotas.load(state.Quotas(), uses)
+	return m.quotas.load(state.Quotas(), uses, m.streams)
 }
 
 // AppendAccess appends the log entry that changes the access state to dst. seen is the version that

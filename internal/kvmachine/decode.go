@@ -30,6 +30,8 @@ type command struct {
 	access []access.Change
 	// index is set for an index entry.
 	index indexCommand
+	// moved has the parts of a move entry.
+	moved []movePart
 	// member and settings are those of an entry that records a member's settings.
 	member   string
 	settings MemberSettings
@@ -90,6 +92,11 @@ func (c *command) decode(body []byte, format uint32) (err error) {
 			return unsupported("command", "expected a kind that entry format %d knows, found %d", max(format, 1), c.kind)
 		}
 		c.member, c.settings = r.settingsCommand()
+	case commandCopy, commandMove:
+		if format < FormatMoves {
+			return unsupported("command", "expected a kind that entry format %d knows, found %d", max(format, 1), c.kind)
+		}
+		c.moved = r.moveCommand()
 	default:
 		return unsupported("command", "expected a kind that this format knows, found %d", c.kind)
 	}
@@ -107,7 +114,8 @@ func (c *command) decode(body []byte, format uint32) (err error) {
 
 func (c *command) validate() error {
 	switch c.kind {
-	case commandGrant, commandRenew, commandRevoke, commandClock, commandAccess, commandIndex, commandSettings:
+	case commandGrant, commandRenew, commandRevoke, commandClock, commandAccess, commandIndex, commandSettings,
+		commandCopy, commandMove:
 		return nil
 	case commandCompact:
 		return ValidateCompact(c.revision)
@@ -275,7 +283,7 @@ func (r *cursor) op(op *model.Op, depth int) {
 	case model.OpTxn:
 		op.Txn = &model.Txn{}
 		r.txn(op.Txn, depth+1)
-	case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream:
+	case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream, model.OpTrimStream:
 		r.streamOp(op)
 	case model.OpNextRevision:
 		if h := r.take("next revision", keyHeaderSize); h != nil {

@@ -6,6 +6,11 @@ import "github.com/ledgerkv/ledgerkv/kv/model"
 // that don't support them, and all replicas must refuse the same entries.
 func (c *command) refuseNewer(format uint32) error {
 	switch {
+	case format >= FormatMoves:
+		return nil
+	case c.kind == commandTxn && TxnFormat(&c.txn) == FormatMoves:
+		return unsupported("transaction",
+			"expected no trim of a stream, and no removal of consumed messages, below entry format %d", FormatMoves)
 	case format >= FormatRaise:
 		return nil
 	case c.kind == commandTxn && TxnFormat(&c.txn) == FormatRaise:
@@ -57,9 +62,9 @@ func TxnFormat(t *model.Txn) uint32 {
 	for i := range t.Compares {
 		switch c := &t.Compares[i]; {
 		case c.Target == model.TargetSeen:
-			return FormatRaise
+			format = FormatRaise
 		case c.Target.OnStreams():
-			format = FormatStreams
+			format = max(format, FormatStreams)
 		case c.Target == model.TargetCount:
 			format = max(format, FormatCounts)
 		case c.Interval || c.Target == model.TargetLease:
@@ -70,9 +75,11 @@ func TxnFormat(t *model.Txn) uint32 {
 		for i := range ops {
 			switch kind := ops[i].Kind; {
 			case keeps(&ops[i]):
-				return FormatKeep
+				format = max(format, FormatKeep)
 			case kind == model.OpNextRevision:
-				return FormatRevisions
+				format = max(format, FormatRevisions)
+			case kind == model.OpTrimStream || ops[i].Retention.RemoveConsumed:
+				return FormatMoves
 			case kind.OnStreams():
 				format = max(format, FormatStreams)
 			case kind == model.OpAdd:

@@ -25,6 +25,8 @@ const (
 	commandIndex       = 20
 	commandRaise       = 21
 	commandSettings    = 22
+	commandCopy        = 25
+	commandMove        = 26
 
 	putHeaderSize         = 16     // kind, flags, key length 2, value length 4, lease 8
 	keyHeaderSize         = 8      // kind, 0, key length 2, 0 (4); delete and get
@@ -151,7 +153,7 @@ func opSize(op *model.Op) int {
 		return addHeaderSize + len(op.Key)
 	case model.OpTxn:
 		return txnSize(op.Txn)
-	case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream:
+	case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream, model.OpTrimStream:
 		return streamOpHeaderSize + len(op.Stream) + argumentSize(op)
 	}
 	from, to := op.Range.Bounds()
@@ -182,7 +184,7 @@ func appendOp(dst []byte, op *model.Op) []byte {
 		return appendTxn(dst, uint8(op.Kind), op.Txn)
 	case model.OpNextRevision:
 		return append(dst, uint8(op.Kind), 0, 0, 0, 0, 0, 0, 0)
-	case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream:
+	case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream, model.OpTrimStream:
 		return appendStreamOp(dst, op)
 	}
 	return appendInterval(dst, op)

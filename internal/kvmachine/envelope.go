@@ -40,6 +40,8 @@ const (
 	FormatSettings = 7
 	// FormatRevisions lets a transaction take several revisions.
 	FormatRevisions = 7
+	// FormatMoves adds moving and trimming streams and removing consumed messages. Quotas charge streamCost.
+	FormatMoves = 8
 )
 
 // appendEnvelope starts an entry whose command, appended by the caller, has commandSize bytes.

@@ -24,7 +24,8 @@ import (
 //
 //	put, compact, raise   Data: nil
 //	grant, revoke, clock  Data: nil
-//	index, settings       Data: nil
+//	index, copy, move     Data: nil
+//	settings              Data: nil
 //	access                Data: AccessVersion
 //	renewal               Data: MissingLeases, nil if all exist
 //	delete                Data: nil if there was nothing, else Deleted, or DeletedPart if more keys are left

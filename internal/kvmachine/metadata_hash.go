@@ -75,7 +75,7 @@ func (m *Machine) metadata(ctx context.Context) (*metadata, error) {
 	if !budget.From(ctx).Charge(len(m.leases.byID)+len(m.streams.byName), 0) {
 		return nil, nil
 	}
-	state := &metadata{clock: m.leases.clock, access: m.Access(), uses: m.QuotaUse(), streams: m.streams.copy()}
+	state := &metadata{clock: m.leases.clock, access: m.Access(), uses: m.quotaUse(0), streams: m.streams.copy()}
 	state.reservations, state.raises = slices.Clone(m.reservations.list), m.raises.Load()
 	state.settings = RecordedSettings(m)
 	state.leases = make([]leaseCopy, 0, len(m.leases.byID))

@@ -23,19 +23,29 @@ type quotaTable struct {
 type quotaUse struct {
 	access.Use
 	changed bool // since the attribute was written
+	// streams is the number of streams among the keys. It is counted when the machine is loaded.
+	streams uint64
 }
+
+// streamCost is what a quota charges for the memory of a stream, besides its name and messages. The stored
+// usage leaves it out, and so is the same in every entry format.
+const streamCost = 1 << 10
 
 // useAttribute is the usage of a prefix.
 const useAttribute = 'u' // prefix → bytes (8), keys (8)
 
 // QuotaUse returns the usage of the prefixes that have a quota, in the applied state. Safe from any
 // goroutine.
-func (m *Machine) QuotaUse() []access.Use {
+func (m *Machine) QuotaUse() []access.Use { return m.quotaUse(streamCost) }
+
+// quotaUse is QuotaUse with a cost for each stream.
+func (m *Machine) quotaUse(perStream uint64) []access.Use {
 	m.quotas.mu.RLock()
 	defer m.quotas.mu.RUnlock()
 	list := make([]access.Use, len(m.quotas.uses))
 	for i := range list {
 		list[i] = m.quotas.uses[i].Use
+		list[i].Bytes += perStream * m.quotas.uses[i].streams
 		list[i].Prefix = bytes.Clone(list[i].Prefix)
 	}
 	return list
@@ -73,6 +83,7 @@ func (t *quotaTable) updateQuotas(batch statemachine.Batch, streams *streamTable
 			for name, v := range streams.byName { // The order does not affect the sums.
 				if covers(q.Prefix, name) {
 					use.Keys++
+					use.streams++
 					use.Bytes += uint64(len(name)) + v.info().Bytes
 				}
 			}
@@ -135,6 +146,7 @@ func (t *quotaTable) accountStream(name string, keys, bytes int64) {
 		if u := &t.uses[i]; covers(u.Prefix, name) {
 			t.mu.Lock()
 			u.Keys, u.Bytes, u.changed = u.Keys+uint64(keys), u.Bytes+uint64(bytes), true
+			u.streams += uint64(keys)
 			t.mu.Unlock()
 		}
 	}
@@ -157,7 +169,7 @@ func (t *quotaTable) save(batch statemachine.Batch) error {
 }
 
 // load reads the table from the attributes of an engine.
-func (t *quotaTable) load(quotas []access.Quota, uses []statemachine.Attribute) error {
+func (t *quotaTable) load(quotas []access.Quota, uses []statemachine.Attribute, streams *streamTable) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.uses = nil
@@ -174,6 +186,11 @@ func (t *quotaTable) load(quotas []access.Quota, uses []statemachine.Attribute) 
 		}
 		if !found {
 			return fmt.Errorf("kv: the engine has no usage record for the prefix %q, which has a quota", q.Prefix)
+		}
+		for name := range streams.byName {
+			if covers(q.Prefix, name) {
+				use.streams++
+			}
 		}
 		t.uses = append(t.uses, use)
 	}
@@ -209,12 +226,16 @@ func (s *applier) refuseQuota(ops ...model.Op) (refusal, err error) {
 		return nil, nil
 	}
 	created := s.streams.created(ops)
+	perStream := 0
+	if s.format >= FormatMoves {
+		perStream = streamCost
+	}
 	for i := range s.quotas.uses {
 		u := &s.quotas.uses[i]
 		bytesMore, keysMore := 0, 0
 		for _, name := range created {
 			if covers(u.Prefix, name) {
-				keysMore, bytesMore = keysMore+1, bytesMore+len(name)
+				keysMore, bytesMore = keysMore+1, bytesMore+len(name)+perStream
 			}
 		}
 		for j := range ops {
@@ -238,8 +259,9 @@ func (s *applier) refuseQuota(ops ...model.Op) (refusal, err error) {
 		if u.MaxKeys > 0 && keysMore > 0 && u.Keys+uint64(keysMore) > u.MaxKeys {
 			return overQuota(u, "keys", u.Keys+uint64(keysMore), u.MaxKeys), nil
 		}
-		if u.MaxBytes > 0 && bytesMore > 0 && u.Bytes+uint64(bytesMore) > u.MaxBytes {
-			return overQuota(u, "bytes", u.Bytes+uint64(bytesMore), u.MaxBytes), nil
+		total := u.Bytes + uint64(perStream)*u.streams + uint64(bytesMore)
+		if u.MaxBytes > 0 && bytesMore > 0 && total > u.MaxBytes {
+			return overQuota(u, "bytes", total, u.MaxBytes), nil
 		}
 	}
 	return nil, nil

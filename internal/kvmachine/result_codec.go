@@ -111,7 +111,7 @@ func appendTxnResult(dst []byte, t *model.TxnResult) []byte {
 		switch r.Kind {
 		case model.OpAppend:
 			dst = binary.LittleEndian.AppendUint64(dst, r.Offset)
-		case model.OpDelete, model.OpDeleteRange, model.OpDeleteStream:
+		case model.OpDelete, model.OpDeleteRange, model.OpDeleteStream, model.OpTrimStream:
 			dst = binary.LittleEndian.AppendUint64(dst, r.Deleted)
 		case model.OpAdd:
 			dst = binary.LittleEndian.AppendUint64(dst, uint64(r.Sum))
@@ -287,7 +287,7 @@ func (r *cursor) opResult(result *model.OpResult, revision model.Revision, depth
 	case model.OpPut, model.OpSetRetention, model.OpSetDefaultRetention, model.OpNextRevision:
 	case model.OpAppend:
 		result.Offset = r.number()
-	case model.OpDelete, model.OpDeleteRange, model.OpDeleteStream:
+	case model.OpDelete, model.OpDeleteRange, model.OpDeleteStream, model.OpTrimStream:
 		result.Deleted = r.number()
 	case model.OpAdd:
 		result.Sum = int64(r.number())

@@ -114,6 +114,9 @@ func (s *applier) execute() (data any, err error) {
 		return nil, s.put(&c.op)
 	case commandIndex:
 		return s.index(&c.index)
+	case commandCopy, commandMove:
+		s.move(c.moved)
+		return nil, nil
 	case commandAccess:
 		return s.changeAccess(c)
 	case commandGrant, commandRenew, commandRevoke, commandClock:

@@ -94,7 +94,7 @@ func (s *applier) writes(ops []model.Op) (err error) {
 			s.advanced = false
 		case model.OpDelete, model.OpDeleteRange:
 			_, _, err = s.delete(op, math.MaxUint64)
-		case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream:
+		case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream, model.OpTrimStream:
 			err = s.streamOp(op, &model.OpResult{})
 		}
 	}
@@ -118,7 +118,7 @@ func (s *applier) executeOp(op *model.Op, result *model.OpResult, rangeBytes *in
 	case model.OpDelete, model.OpDeleteRange:
 		result.Deleted, _, err = s.delete(op, math.MaxUint64)
 		return err
-	case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream:
+	case model.OpAppend, model.OpSetRetention, model.OpSetDefaultRetention, model.OpDeleteStream, model.OpTrimStream:
 		return s.streamOp(op, result)
 	case model.OpGet:
 		item, found, err := s.batch.Get(op.Key)

@@ -11,7 +11,7 @@ import (
 
 // The attributes of streams, besides the journal's pages (docs/format/streams.md, "Streams").
 const (
-	streamAttribute = 's' // name → generation (8), retention (16), tree, segments
+	streamAttribute = 's' // name → optional extension, generation (8), retention (16), tree, segments
 	tableAttribute  = 't' // → highest generation (8), clock (8), first pending row (8), default retention (16)
 
 	tableSize = 24 + retentionSize
@@ -50,6 +50,7 @@ func (t *streamTable) record() []byte {
 
 // appendRecord encodes each segment relative to the previous one.
 func (v *stream) appendRecord(dst []byte) []byte {
+	dst = v.appendExtension(dst)
 	dst = appendRetention(binary.LittleEndian.AppendUint64(dst, v.generation), v.retention)
 	dst = streamindex.AppendTree(dst, v.index.Tree)
 	var last segment
@@ -60,23 +61,50 @@ func (v *stream) appendRecord(dst []byte) []byte {
 		} {
 			dst = binary.AppendUvarint(dst, n)
 		}
+		if v.moving() {
+			dst = binary.AppendUvarint(dst, uint64(s.copied))
+		}
 		last = s
 	}
 	return dst
 }
 
+// appendExtension encodes the state of trims and moves, if there is any. It begins with 0 in place of a generation.
+func (v *stream) appendExtension(dst []byte) []byte {
+	if v.moves == 0 && v.trimmed.offset == 0 && !v.moving() {
+		return dst
+	}
+	for _, n := range [...]uint64{0, v.moves, v.trimmed.offset, v.trimmed.before} {
+		dst = binary.LittleEndian.AppendUint64(dst, n)
+	}
+	return streamindex.AppendTree(dst, v.copies)
+}
+
 // parseStream returns the stream of a record, which it keeps, or nil if the record is malformed.
 func parseStream(name string, record []byte) *stream {
 	r := cursor{rest: record}
-	v := &stream{name: name, record: record, generation: r.number(), retention: r.retention()}
+	v := &stream{name: name, record: record, generation: r.number()}
+	if v.generation == 0 {
+		v.moves = r.number()
+		v.trimmed = trimPoint{r.number(), r.number()}
+		if r.err == nil {
+			v.copies, r.rest, r.err = streamindex.DecodeTree(r.rest)
+		}
+		v.generation = r.number()
+	}
+	v.retention = r.retention()
 	tree, rest, err := streamindex.DecodeTree(r.rest)
 	if r.err != nil || err != nil || v.generation == 0 {
 		return nil
 	}
 	v.index.Tree, v.appended = tree, sizeBefore(tree.End)
+	fields := 5
+	if v.moving() {
+		fields++
+	}
 	for s := (segment{}); len(rest) > 0; v.segments = append(v.segments, s) {
-		var d [5]uint64
-		for i := range d {
+		var d [6]uint64
+		for i := range fields {
 			n := 0
 			if d[i], n = binary.Uvarint(rest); n <= 0 {
 				return nil
@@ -84,7 +112,8 @@ func parseStream(name string, record []byte) *stream {
 			rest = rest[n:]
 		}
 		oldest := s.newest + d[3]
-		s = segment{s.offset + d[0], s.before + d[1], s.entry + statemachine.Index(d[2]), oldest, oldest + d[4]}
+		s = segment{s.offset + d[0], s.before + d[1], s.entry + statemachine.Index(d[2]), oldest, oldest + d[4],
+			statemachine.Index(d[5])}
 		if s.offset >= tree.End.Offset || s.before >= v.appended {
 			return nil
 		}

@@ -16,6 +16,9 @@ const (
 	messageHeaderSize  = 4  // key length 2, number of headers 2; then the headers, the key and the body
 	headerLengthsSize  = 4  // name length 2, value length 2; then the name and the value
 
+	// removesConsumed is a flag in the nanoseconds of a retention.
+	removesConsumed = 1 << 63
+
 	// messageOverhead is how much model.Message.Size exceeds the length of the encoded message.
 	messageOverhead = model.ItemOverheadBytes - messageHeaderSize
 )
@@ -31,6 +34,8 @@ func argumentSize(op *model.Op) int {
 		return size
 	case model.OpDeleteStream:
 		return 0
+	case model.OpTrimStream:
+		return 8 + locationSize
 	}
 	return retentionSize
 }
@@ -50,16 +55,27 @@ func appendStreamOp(dst []byte, op *model.Op) []byte {
 		return append(append(dst, op.Key...), op.Value...)
 	case model.OpDeleteStream:
 		return dst
+	case model.OpTrimStream:
+		var location [locationSize]byte
+		copy(location[:], op.Value)
+		return append(binary.LittleEndian.AppendUint64(dst, op.Offset), location[:]...)
 	}
 	return appendRetention(dst, op.Retention)
 }
 
 func appendRetention(dst []byte, r model.Retention) []byte {
-	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, uint64(r.KeepFor)), r.KeepBytes)
+	age := uint64(r.KeepFor)
+	if r.RemoveConsumed {
+		age |= removesConsumed
+	}
+	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, age), r.KeepBytes)
 }
 
 func (r *cursor) retention() model.Retention {
-	return model.Retention{KeepFor: time.Duration(r.number()), KeepBytes: r.number()}
+	age := r.number()
+	return model.Retention{
+		KeepFor: time.Duration(age &^ removesConsumed), KeepBytes: r.number(), RemoveConsumed: age&removesConsumed != 0,
+	}
 }
 
 // streamOp reads an operation on streams. For an append it sets op.Delta to the distance from the
@@ -82,6 +98,9 @@ func (r *cursor) streamOp(op *model.Op) {
 		op.Delta, r.appends = int64(distance), true
 	case model.OpSetRetention, model.OpSetDefaultRetention:
 		op.Retention = argument.retention()
+	case model.OpTrimStream:
+		op.Offset = argument.number()
+		op.Value = argument.take("location", locationSize)
 	}
 	if len(argument.rest) != 0 {
 		argument.fail("operation", "expected its end, found %d bytes more", len(argument.rest))

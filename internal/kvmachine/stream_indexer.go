@@ -20,6 +20,8 @@ type StreamTuning struct {
 	// Appends are refused while MaxPending rows are pending, or if they would make more than MaxStreams
 	// streams. These two must be the same on all replicas.
 	MaxPending, MaxStreams int
+	// MoveMessages is the most messages that one step of a move copies. Each may take a read from the disk.
+	MoveMessages int
 }
 
 // maxPending is part of the format.
@@ -27,6 +29,7 @@ const maxPending = 1 << 17
 
 var defaultTuning = StreamTuning{
 	IndexRows: 2048, IndexDelay: time.Second, IndexBytes: 1 << 20, MaxPending: maxPending, MaxStreams: model.MaxStreams,
+	MoveMessages: 4096,
 }
 
 // TuneStreams replaces the thresholds that are not zero in tuning. Call it before the machine is used.
@@ -37,6 +40,7 @@ func TuneStreams(m *Machine, tuning StreamTuning) {
 	t.IndexRows = min(cmp.Or(tuning.IndexRows, t.IndexRows), t.MaxPending)
 	t.IndexDelay = cmp.Or(tuning.IndexDelay, t.IndexDelay)
 	t.IndexBytes = cmp.Or(tuning.IndexBytes, t.IndexBytes)
+	t.MoveMessages = cmp.Or(tuning.MoveMessages, t.MoveMessages)
 }
 
 const (
@@ -49,9 +53,9 @@ const (
 	expiryTick, idleTick = time.Minute, 10 * time.Minute
 )
 
-// Indexer makes the index entries of a store. It implements node.Maintainer.
+// Indexer makes the index entries of a store, and moves its streams. It implements node.Maintainer.
 //
-// Each entry has a reading of the stream clock, by which messages age. In each term the clock
+// Each index entry has a reading of the stream clock, by which messages age. In each term the clock
 // continues from the reading in the state and follows the leader's monotonic clock. Two readings thus
 // never differ by more than the time between them, whatever any node's time of day is.
 type Indexer struct {
@@ -60,6 +64,8 @@ type Indexer struct {
 	seen indexTrigger
 	// schedule is used only by the owner loop.
 	schedule indexSchedule
+	// mover is used only by NextMove.
+	mover streamMover
 }
 
 // indexTrigger is the part of the state that determines when the next index entry is due.

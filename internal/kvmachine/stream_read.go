@@ -77,6 +77,12 @@ type StreamView struct {
 	Index    streamindex.Stream
 	Revision model.Revision
 	Applied  model.Index
+	// Moves counts how often the messages were moved in the log.
+	Moves uint64
+
+	copies streamindex.Tree
+	// entry is the first one that the indexed messages need, or 0.
+	entry model.Index
 }
 
 func (c *committedStreams) init() {
@@ -92,6 +98,9 @@ func (t *streamTable) publish(revision statemachine.Revision, applied statemachi
 		before := v.committed.info
 		v.changed, v.committed.info, v.committed.index = false, v.info(), v.index
 		v.committed.index.Pending = slices.Clip(v.index.Pending)
+		v.committed.copies = v.copies
+		v.committed.moves = v.moves
+		v.committed.entry = statemachine.Index(v.entry)
 		if v.deleted { // A later generation comes later in the list.
 			v.committed.info = model.StreamInfo{}
 			c.byName.Delete(namedStream{name: v.name})
@@ -161,6 +170,9 @@ func (c *committedStreams) find(name string) StreamView {
 	view := StreamView{Info: model.StreamInfo{Name: name}, Revision: c.revision, Applied: c.applied}
 	if found, ok := c.byName.Get(namedStream{name: name}); ok {
 		view.Info, view.Index = found.stream.committed.info, found.stream.committed.index
+		view.Moves = found.stream.committed.moves
+		view.copies = found.stream.committed.copies
+		view.entry = found.stream.committed.entry
 	}
 	return view
 }

@@ -31,6 +31,8 @@ type segment struct {
 	// oldest and newest are the readings of the stream clock at which the first and the last message
 	// were indexed. That is after they were appended, so no message looks older than it is.
 	oldest, newest uint64
+	// copied is what entry becomes when the move in progress ends, or 0 if the first message is not copied.
+	copied statemachine.Index
 }
 
 // addSegments adds rows, which begin at the end of the stream's tree, to its segments. It divides
@@ -44,7 +46,7 @@ func (v *stream) addSegments(rows []streamindex.Row, clock uint64) {
 	full := size / maxSegments
 	for i := range rows {
 		if i == 0 || before-v.segments[len(v.segments)-1].before >= full {
-			v.segments = append(v.segments, segment{offset, before, rows[i].Entry, clock, clock})
+			v.segments = append(v.segments, segment{offset, before, rows[i].Entry, clock, clock, 0})
 		}
 		offset, before = offset+1, before+uint64(rows[i].Length)+messageOverhead
 	}
@@ -69,7 +71,7 @@ func (v *stream) expires(segment int) uint64 {
 
 // removable reports whether the stream's retention allows removing a segment and all before it.
 func (v *stream) removable(segment int, clock uint64) bool {
-	if at := v.expires(segment); at != 0 && at <= clock {
+	if at := v.expires(segment); at != 0 && at <= clock || v.end(segment) <= v.trimmed.before {
 		return true
 	}
 	return v.retention.KeepBytes > 0 && v.appended-v.end(segment) >= v.retention.KeepBytes
@@ -83,7 +85,7 @@ func (s *applier) retain(v *stream) {
 	for n < len(v.segments) && v.removable(n, t.clock) {
 		n++
 	}
-	v.segments = slices.Delete(v.segments, 0, n)
+	v.removeSegments(n)
 	most := maxSegments
 	if v.retention.KeepFor == 0 && v.retention.KeepBytes == 0 {
 		most = maxUnlimitedSegments
@@ -94,11 +96,32 @@ func (s *applier) retain(v *stream) {
 	if cap(v.segments) > 2*len(v.segments)+1 {
 		v.segments = slices.Clone(v.segments)
 	}
+	s.countRemoved(v, first, before)
+	t.rank(v)
+	t.touch(v, true)
+}
+
+// removeSegments removes the first n segments, and what a trim has removed of the next one.
+func (v *stream) removeSegments(n int) {
+	v.segments = slices.Delete(v.segments, 0, n)
+	if len(v.segments) > 0 && v.segments[0].offset < v.trimmed.offset {
+		v.segments[0].offset = v.trimmed.offset
+		v.segments[0].before = v.trimmed.before
+	}
+	if v.trimmed.offset <= v.index.End.Offset {
+		v.trimmed = trimPoint{}
+	}
+	if first, _ := v.start(); v.moving() && first >= v.copies.End.Offset {
+		v.dropCopies()
+	}
+}
+
+// countRemoved updates the totals and quotas after the start of a stream has advanced from first and before.
+func (s *applier) countRemoved(v *stream, first, before uint64) {
+	t := s.streams
 	firstNow, beforeNow := v.start()
 	t.messages, t.bytes = t.messages-(firstNow-first), t.bytes-(beforeNow-before)
 	s.quotas.accountStream(v.name, 0, -int64(beforeNow-before))
-	t.rank(v)
-	t.touch(v, true)
 }
 
 // mergeSegments joins the two neighbors that together have the smallest share of the stream's bytes
@@ -139,30 +162,33 @@ func (s *applier) expireStreams(all bool) {
 	}
 }
 
-// Releases implements statemachine.Releaser. It accepts transactions that only delete streams or set
+// Releases implements statemachine.Releaser. It accepts transactions that only delete or trim streams or set
 // their retention, and the index entry that the leader proposes when the others are not getting through.
 func (m *Machine) Releases(body []byte) bool {
 	const reserve = 4 << 10
 	var c command
-	if len(body) > reserve || c.decode(body, FormatStreams) != nil {
+	if len(body) > reserve || c.decode(body, FormatMoves) != nil {
 		return false
 	}
-	other := func(op model.Op) bool { return op.Kind != model.OpDeleteStream && op.Kind != model.OpSetRetention }
+	other := func(op model.Op) bool {
+		return op.Kind != model.OpDeleteStream && op.Kind != model.OpSetRetention && op.Kind != model.OpTrimStream
+	}
 	return c.index.releases || len(c.txn.Success) > 0 &&
 		!slices.ContainsFunc(c.txn.Success, other) && !slices.ContainsFunc(c.txn.Failure, other)
 }
 
-// WouldRelease implements statemachine.Releaser. A transaction has to delete a stream that holds
+// WouldRelease implements statemachine.Releaser. A transaction has to delete or trim a stream that holds
 // messages, or lower one of its limits.
 func (m *Machine) WouldRelease(body []byte) bool {
 	var c command
-	if c.decode(body, FormatStreams) != nil {
+	if c.decode(body, FormatMoves) != nil {
 		return false
 	}
 	shortens := func(op model.Op) bool {
 		view, err := Stream(m, op.Stream)
 		was, now := view.Info.Retention, op.Retention
 		return err == nil && view.Info.First < view.Info.Next && (op.Kind == model.OpDeleteStream ||
+			op.Offset > view.Info.First && op.Offset <= view.Info.Next ||
 			isLower(now.KeepFor, was.KeepFor) || isLower(now.KeepBytes, was.KeepBytes))
 	}
 	return c.index.releases ||

@@ -29,9 +29,12 @@ type logged struct {
 	t       testing.TB
 	entries []statemachine.Entry
 	bytes   []byte
+	format  uint32
 }
 
-func newLogged(t testing.TB) *logged { return &logged{Machine: NewMachine(btree.New()), t: t} }
+func newLogged(t testing.TB) *logged {
+	return &logged{Machine: NewMachine(btree.New()), t: t, format: FormatStreams}
+}
 
 func (l *logged) Peek([]byte, raft.Position) bool { return false }
 
@@ -44,7 +47,7 @@ func (l *logged) do(body []byte) any {
 	l.t.Helper()
 	index := l.Applied() + 1
 	l.entries = append(l.entries, statemachine.Entry{
-		Index: index, Time: int64(index), Format: FormatStreams, Body: body, Position: raft.Position(len(l.bytes))})
+		Index: index, Time: int64(index), Format: l.format, Body: body, Position: raft.Position(len(l.bytes))})
 	l.bytes = append(l.bytes, body...)
 	results := make([]statemachine.Result, 1)
 	require.NoError(l.t, l.Apply(l.entries[index-1:], index, results))
@@ -266,17 +269,31 @@ func TestQuotasCountStreams(t *testing.T) {
 	use := func() [2]uint64 { u := l.QuotaUse()[0]; return [2]uint64{u.Keys, u.Bytes} }
 	l.ops(appendTo("a/1", "123456"), appendTo("b", ""))
 	l.do(AppendAccess(nil, 0, access.SetQuota(access.Quota{Prefix: []byte("a/"), MaxKeys: 2, MaxBytes: 216})))
-	require.Equal(t, [2]uint64{1, 73}, use())
+	require.Equal(t, [2]uint64{1, 73 + streamCost}, use())
 	l.refused(entryOf(appendTo("a/2", ""), model.SetRetention("a/3", model.Retention{})), model.ErrQuota)
 	l.refused(entryOf(appendTo("a/2", "123456"), appendTo("a/2", "1234567")), model.ErrQuota)
 	l.ops(appendTo("a/2", "123456"), appendTo("a/2", "123456"))
-	require.Equal(t, [2]uint64{2, 216}, use())
+	require.Equal(t, [2]uint64{2, 216 + 2*streamCost}, use())
 	l.ops(model.SetRetention("a/2", model.Retention{KeepBytes: 1}), model.DeleteStream("a/1"))
 	l.index(1)
-	require.Equal(t, [2]uint64{1, 73}, use())
+	require.Equal(t, [2]uint64{1, 73 + streamCost}, use())
 
 	l.refused(entryOf(appendTo("c", ""), appendTo("d", ""), appendTo("e", "")), model.ErrQuota)
 	l.ops(appendTo("c", ""), appendTo("d", ""), appendTo("d", ""), appendTo("b", ""))
+}
+
+func TestAQuotaChargesForEmptyStreams(t *testing.T) {
+	t.Parallel()
+	l := newLogged(t)
+	create := func(name string) model.Op { return model.SetRetention(name, model.Retention{}) }
+	l.ops(create("a/1"))
+	l.do(AppendAccess(nil, 0, access.SetQuota(access.Quota{Prefix: []byte("a/"), MaxBytes: 3 * streamCost})))
+	l.format = FormatMoves
+	l.ops(create("a/2"))
+	l.refused(entryOf(create("a/3")), model.ErrQuota)
+	require.Equal(t, l.QuotaUse(), restored(t, l.Machine).QuotaUse())
+	l.ops(model.DeleteStream("a/1"))
+	l.ops(create("a/3"))
 }
 
 func TestStreamsAreListedInPages(t *testing.T) {
@@ -347,7 +364,7 @@ func TestAReaderThatSawTheKeysSeesTheMessages(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		engine := pausedEngine{smtest.NewModel(), make(chan struct{})}
-		l := &logged{Machine: NewMachine(engine), t: t}
+		l := &logged{Machine: NewMachine(engine), t: t, format: FormatStreams}
 		go l.ops(model.Put([]byte("k"), nil), appendTo("s", ""))
 		synctest.Wait()
 		_, err := l.Get([]byte("k"), model.Latest)

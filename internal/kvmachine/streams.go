@@ -48,6 +48,11 @@ type stream struct {
 	index      streamindex.Stream
 	// segments divide the retained messages that are not pending, oldest first.
 	segments []segment
+	// trimmed is set while a trim has removed pending messages, which have no segments yet.
+	trimmed trimPoint
+	// copies indexes the messages that a move in progress has copied, and moves counts the finished ones.
+	copies streamindex.Tree
+	moves  uint64
 	// appended is the total size of all messages, including the removed ones.
 	appended uint64
 	// entry and expiry are the stream's ranks in byEntry and byExpiry, 0 if it is not there.
@@ -60,8 +65,11 @@ type stream struct {
 	// committed is the state as of the last commit; zero if the stream did not exist then. Guarded by
 	// committedStreams.mu.
 	committed struct {
-		info  model.StreamInfo
-		index streamindex.Stream
+		info   model.StreamInfo
+		index  streamindex.Stream
+		copies streamindex.Tree
+		moves  uint64
+		entry  statemachine.Index
 	}
 }
 
@@ -76,6 +84,9 @@ func newStreamTable() *streamTable {
 
 // start returns the first retained offset, and the total size of the messages before it.
 func (v *stream) start() (offset, before uint64) {
+	if v.trimmed.offset != 0 {
+		return v.trimmed.offset, v.trimmed.before
+	}
 	if len(v.segments) > 0 {
 		return v.segments[0].offset, v.segments[0].before
 	}
@@ -155,9 +166,17 @@ func (t *streamTable) created(ops []model.Op) (names []string) {
 	return slices.Compact(names)
 }
 
-// refuseStreams returns the refusal of a branch that would create too many streams, or nil.
+// refuseStreams returns the refusal of a branch that would create too many streams or has a wrong trim, or nil.
 func (s *applier) refuseStreams(ops []model.Op) error {
 	t := s.streams
+	for i := range ops {
+		if ops[i].Kind != model.OpTrimStream {
+			continue
+		}
+		if refusal := t.refuseTrim(&ops[i]); refusal != nil {
+			return refusal
+		}
+	}
 	if len(t.byName)+len(ops) <= t.tuning.MaxStreams {
 		return nil
 	}
@@ -172,6 +191,10 @@ func (s *applier) refuseStreams(ops []model.Op) error {
 func (s *applier) streamOp(op *model.Op, result *model.OpResult) (err error) {
 	t := s.streams
 	v := t.byName[op.Stream]
+	if op.Kind == model.OpTrimStream {
+		result.Deleted = s.trimStream(v, op)
+		return nil
+	}
 	if v == nil && op.Kind == model.OpDeleteStream {
 		return nil
 	}

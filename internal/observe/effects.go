@@ -91,6 +91,8 @@ func (e *Effects) AddOp(op *model.Op, result *model.OpResult) {
 		c = Change{Op: "set_retention", Stream: Escape([]byte(op.Stream))}
 	case model.OpDeleteStream:
 		c = Change{Op: "delete_stream", Stream: Escape([]byte(op.Stream))}
+	case model.OpTrimStream:
+		c = Change{Op: "trim_stream", Stream: Escape([]byte(op.Stream))}
 	case model.OpSetDefaultRetention:
 		c = Change{Op: "set_default_retention"}
 	case model.OpTxn:

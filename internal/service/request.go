@@ -169,7 +169,7 @@ func (t *StoreTxn) AppendNeeds(needs []rights.Need) []rights.Need {
 				message := model.Message{Key: op.Key, Headers: op.Headers, Body: op.Value}
 				need.Bytes = len(op.Stream) + message.Size() - model.ItemOverheadBytes
 				needs = append(needs, need)
-			case model.OpSetRetention, model.OpDeleteStream:
+			case model.OpSetRetention, model.OpDeleteStream, model.OpTrimStream:
 				needs = append(needs, rights.OnStream(access.Write, op.Stream))
 			default: // OpSetDefaultRetention affects all users, and OpNextRevision could exceed a quota.
 				needs = append(needs, rights.Need{Right: access.Admin})

@@ -86,6 +86,18 @@ func DecodeTree(b []byte) (t Tree, rest []byte, err error) {
 	return t, d.b, nil
 }
 
+// DecodeBlock returns a block's own rows, and the mark before them. It fails with ErrDamaged.
+func DecodeBlock(b []byte) (start Mark, rows []Row, err error) {
+	older, rest, err := DecodeTree(b)
+	d := decoder{b: rest, err: err}
+	var r Row
+	for len(d.b) > 0 {
+		d.row(&r)
+		rows = append(rows, r)
+	}
+	return older.End, rows, d.err
+}
+
 // decoder consumes b. After an error, its methods return zeros.
 type decoder struct {
 	b   []byte

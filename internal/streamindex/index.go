@@ -27,7 +27,8 @@ func (e Extent) matches(b []byte) bool { return fs.Checksum(0, b) == e.Checksum 
 type Row struct {
 	// Extent is the encoded message. Its length is the message's size for retention.
 	Extent
-	// Entry is the log entry that holds the message.
+	// Entry is the log entry that holds the message. For a moved message it may be lower, so that it
+	// never decreases in a stream.
 	Entry    raft.Index
 	Revision uint64
 	// Time is the entry's time in nanoseconds since the Unix epoch. It never decreases in a stream.

@@ -15,7 +15,7 @@ const (
 
 var scratch = sync.Pool{New: func() any { return new([scratchBytes]byte) }}
 
-// Messages returns the verified bytes of the messages of rows, which are in the order of the log. The
+// Messages returns the verified bytes of the messages of consecutive rows of a stream. The
 // caller owns them, and they are not adjacent to any other bytes of the log. Messages that are near
 // each other take one read. The errors are those of Stream.Walk.
 func Messages(log Log, rows []Row) ([][]byte, error) {

@@ -59,32 +59,45 @@ func (b *Buffer) Page(
 func (b *Buffer) page(
 	r kvmachine.Replica, log streamindex.Log, hold *budget.Hold, name string, opts model.StreamReadOptions,
 ) (model.StreamPage, error) {
+	return withView(r, name, opts.Seen, func(view kvmachine.StreamView) (model.StreamPage, error) {
+		return b.read(&view, log, hold, name, opts)
+	})
+}
+
+// withView calls read with the current view of a stream, and again if retention, a deletion or a move
+// has overtaken it.
+func withView[T any](
+	r kvmachine.Replica, name string, seen model.Revision, read func(kvmachine.StreamView) (T, error),
+) (T, error) {
+	var none T
 	var missing error
-	var missed model.StreamInfo
+	var missed kvmachine.StreamView
 	for {
 		if err := r.Serving(); err != nil {
-			return model.StreamPage{}, err
+			return none, err
 		}
 		view, err := kvmachine.Read(r, func(m *kvmachine.Machine) (kvmachine.StreamView, error) {
 			view, err := kvmachine.Stream(m, name)
-			if err == nil && kvmachine.Gaps(m).Has(opts.Seen) { // after the view, so that they are no older
-				err = revisions.Lost("seen", fmt.Sprintf("revision %d, at which stream %q was read,", opts.Seen, name))
+			if err == nil && kvmachine.Gaps(m).Has(seen) { // after the view, so that they are no older
+				err = revisions.Lost("seen", fmt.Sprintf("revision %d, at which stream %q was read,", seen, name))
 			}
 			return view, err
 		})
 		if err != nil {
-			return model.StreamPage{}, err
+			return none, err
 		}
-		if missing != nil && view.Info.Generation == missed.Generation && view.Info.First == missed.First {
+		if missing != nil && view.Info.Generation == missed.Info.Generation && view.Info.First == missed.Info.First &&
+			view.Moves == missed.Moves {
 			// A snapshot has replaced the log, and is about to replace the machine. The cause is not
 			// wrapped, because it would read as a compaction.
-			return model.StreamPage{}, fmt.Errorf("%w: stream %q: %v", node.ErrStateLost, name, missing)
+			return none, fmt.Errorf("%w: stream %q: %v", node.ErrStateLost, name, missing)
 		}
-		page, err := b.read(&view, log, hold, name, opts)
+		result, err := read(view)
 		if _, trimmed := errors.AsType[*ledger.CompactedError](err); !trimmed && !errors.Is(err, ledger.ErrMismatch) {
-			return page, err
+			return result, err
 		}
-		missing, missed = err, view.Info // Retention or a deletion may have overtaken the read.
+		missing = err
+		missed = view
 	}
 }
 

@@ -75,6 +75,9 @@ type Retention struct {
 	// KeepBytes is how many bytes of the newest messages are kept, as counted by Message.Size; 0
 	// means no limit.
 	KeepBytes uint64
+	// RemoveConsumed also removes a message once all consumers of the stream (package kv/stream) have
+	// handled it. It has no effect on a stream without consumers.
+	RemoveConsumed bool
 }
 
 // StreamInfo describes a stream.
@@ -132,8 +135,15 @@ func SetDefaultRetention(r Retention) Op { return Op{Kind: OpSetDefaultRetention
 // append creates the stream again, starting at offset 0 and with a higher [StreamInfo.Generation].
 func DeleteStream(stream string) Op { return Op{Kind: OpDeleteStream, Stream: stream} }
 
+// TrimStream returns an operation that removes a stream's messages before offset. OpResult.Deleted has
+// their number, which is 0 if they were removed already. If the stream had not reached offset before the
+// transaction, that fails with an *InvalidError.
+func TrimStream(stream string, offset uint64) Op {
+	return Op{Kind: OpTrimStream, Stream: stream, Offset: offset}
+}
+
 // OnStreams reports whether operations of this kind change streams instead of keys.
-func (k OpKind) OnStreams() bool { return k >= OpAppend && k <= OpDeleteStream }
+func (k OpKind) OnStreams() bool { return k >= OpAppend && k <= OpDeleteStream || k == OpTrimStream }
 
 // OnStreams reports whether the target is a property of a stream instead of a key.
 func (t Target) OnStreams() bool { return t >= TargetNextOffset && t <= TargetSeen }

@@ -45,6 +45,12 @@ func (s *Stream) SetRetention(ctx context.Context, r Retention) error {
 	return err
 }
 
+// Trim removes the messages before offset; see [TrimStream]. The other messages keep their offsets.
+func (s *Stream) Trim(ctx context.Context, offset uint64) error {
+	_, err := s.db.Txn(ctx, Do(TrimStream(s.name, offset)))
+	return err
+}
+
 // Delete removes the stream with its messages and its retention settings. Deleting a missing stream
 // is not an error.
 func (s *Stream) Delete(ctx context.Context) error {

@@ -33,6 +33,8 @@ const (
 	OpDeleteStream OpKind = 19
 	// OpNextRevision starts a new revision for the writes after it; see NextRevision.
 	OpNextRevision OpKind = 23
+	// OpTrimStream removes the oldest messages of a stream.
+	OpTrimStream OpKind = 24
 )
 
 // String returns the kind's name.
@@ -60,6 +62,8 @@ func (k OpKind) String() string {
 		return "set default retention"
 	case OpDeleteStream:
 		return "delete stream"
+	case OpTrimStream:
+		return "trim stream"
 	case OpNextRevision:
 		return "next revision"
 	}
@@ -87,8 +91,10 @@ type Op struct {
 	Txn *Txn
 	// Delta is the number that OpAdd adds.
 	Delta int64
-	// Stream is the stream of OpAppend, OpSetRetention and OpDeleteStream.
+	// Stream is the stream of OpAppend, OpSetRetention, OpTrimStream and OpDeleteStream.
 	Stream string
+	// Offset is the first offset that OpTrimStream keeps.
+	Offset uint64
 	// Headers are the message headers of OpAppend.
 	Headers []Header
 	// Retention is the retention that OpSetRetention or OpSetDefaultRetention sets.
@@ -146,7 +152,7 @@ func (o Op) validate(depth int) error {
 	switch o.Kind {
 	case OpPut, OpDelete, OpGet, OpAdd:
 		return ValidateKey(o.Key)
-	case OpAppend, OpSetRetention, OpSetDefaultRetention, OpDeleteStream:
+	case OpAppend, OpSetRetention, OpSetDefaultRetention, OpDeleteStream, OpTrimStream:
 		return o.validateOnStreams()
 	case OpNextRevision:
 		if depth > 1 {
@@ -328,7 +334,7 @@ type OpResult struct {
 	Found bool
 	Item  Item
 	// Deleted is the number of keys that OpDelete or OpDeleteRange removed. For OpDeleteStream, it
-	// is 1 if the stream existed, and otherwise 0.
+	// is 1 if the stream existed, and otherwise 0. For OpTrimStream, it is the number of messages.
 	Deleted uint64
 	// Range is the result of OpRange. It is nil for other operations.
 	Range *RangeResult

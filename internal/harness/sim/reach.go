@@ -125,6 +125,8 @@ const (
 	installedWithRetainedLog
 	membersReplacedWithMessages
 	streamsDrained
+	streamMoved
+	streamTrimmed
 	situations
 )
 
@@ -243,6 +245,8 @@ var situationNames = [situations]string{
 	"runs with a snapshot installed with retained log",
 	"runs with messages and every original member replaced",
 	"runs with a trim after all messages were removed",
+	"runs with a moved stream",
+	"runs with a trimmed stream",
 }
 
 // Reached counts the situations that runs have been in, and the faults that were injected.

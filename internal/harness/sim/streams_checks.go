@@ -24,7 +24,7 @@ import (
 //   - no replica's log begins after a retained message, whether it serves, restarts or catches up;
 //   - a learner is promoted only when it has the messages that were there when it was added,
 //     unless the operator forces it;
-//   - logs are trimmed once all messages have expired or were deleted.
+//   - logs are trimmed once all messages have expired or were deleted, and past sparse messages.
 
 // appliesFirst hands the model an entry that no replica had applied before.
 func (w *World) appliesFirst(e *statemachine.Entry, known *appliedEntry) {
@@ -263,6 +263,7 @@ func (w *World) drainStreams() error {
 	}); err != nil {
 		return err
 	}
+	w.coverage.once(streamsDrained)
 	return w.awaitTrim(hosts, w.streams.lastAppend)
 }
 
@@ -271,7 +272,7 @@ func (w *World) drainStreams() error {
 func (w *World) awaitTrim(hosts []*host, entry raft.Index) error {
 	members, began := w.members(kvAt), w.Now()
 	write := []*ownRequest{{world: w, group: kvAt, size: drainWrite}}
-	err := w.run(fmt.Sprintf("a trim past the last message, in entry %d", entry), convergeWithin, func() bool {
+	return w.run(fmt.Sprintf("a trim past the message in entry %d", entry), convergeWithin, func() bool {
 		if w.served(write, hosts) {
 			write[0] = &ownRequest{world: w, group: kvAt, size: drainWrite, again: w.Now() + (w.Now()-began)/64}
 		}
@@ -279,6 +280,4 @@ func (w *World) awaitTrim(hosts []*host, entry raft.Index) error {
 			return !l.up() || l.groups[kvAt].Ledger().BaseID().Index < entry
 		})
 	})
-	w.coverage.once(streamsDrained)
-	return err
 }

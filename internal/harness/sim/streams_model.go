@@ -25,6 +25,7 @@ import (
 type streamModel struct {
 	world   *World
 	machine *kvmachine.Machine
+	log     modelLog
 	// writes are the clients' transactions, by the checksum of their entries.
 	writes  map[uint64]*streamWrite
 	streams []*modelStream
@@ -69,6 +70,7 @@ type streamState struct {
 	messages []modelMessage
 	// reconfigured: the retention was set after the first append.
 	reconfigured bool
+	moves        uint64
 }
 
 // modelMessage is a message with its entry, and with the time at which its client began to send it.
@@ -76,6 +78,8 @@ type modelMessage struct {
 	model.Message
 	entry raft.Index
 	began time.Duration
+	// needs is the first entry that holds this message or a later one. A move raises it.
+	needs raft.Index
 }
 
 const (
@@ -115,7 +119,7 @@ func (x *modelStream) at(index raft.Index) *streamState {
 func (s *streamModel) oldestRetained() (oldest raft.Index) {
 	for _, x := range s.streams {
 		if x.now.First < x.now.Next {
-			if entry := x.now.messages[x.now.First].entry; oldest == 0 || entry < oldest {
+			if entry := x.now.messages[x.now.First].needs; oldest == 0 || entry < oldest {
 				oldest = entry
 			}
 		}
@@ -127,6 +131,7 @@ func (s *streamModel) oldestRetained() (oldest raft.Index) {
 // result that every replica has to return.
 func (s *streamModel) apply(e statemachine.Entry, checksum uint64) (uint64, error) {
 	e.Unheard = false
+	s.log.add(e)
 	pending, results := s.pendingRows(), make([]statemachine.Result, 1)
 	if err := s.machine.Apply([]statemachine.Entry{e}, e.Index, results); err != nil {
 		return 0, err
@@ -144,6 +149,9 @@ func (s *streamModel) apply(e statemachine.Entry, checksum uint64) (uint64, erro
 	}
 	for _, x := range s.streams {
 		s.generation = max(s.generation, x.now.Generation)
+	}
+	if oldest, floor := s.oldestRetained(), s.machine.FirstRetained(); oldest != 0 && (floor == 0 || floor > oldest) {
+		return 0, fmt.Errorf("the machine retains the log from entry %d, and entry %d has a message", floor, oldest)
 	}
 	if s.pendingRows() < pending {
 		s.world.coverage.once(streamIndexed)
@@ -175,10 +183,11 @@ func (s *streamModel) judge(write *streamWrite, e *statemachine.Entry, got *stat
 	}
 	var taken []takenOp
 	want = s.choose(&write.txn, &taken)
-	if e.Format >= kvmachine.FormatStreams && !write.refused {
+	supported := e.Format >= kvmachine.FormatMoves || e.Format >= kvmachine.FormatStreams && !kvmachine.Trims(&write.txn)
+	if supported && !write.refused {
 		write.refused = slices.ContainsFunc(taken, func(t takenOp) bool { return t.op.Lease == missingLease })
 	}
-	if e.Format < kvmachine.FormatStreams || write.refused {
+	if !supported || write.refused {
 		if !refused {
 			return fmt.Errorf("expected a refusal, found %+v", got.Data)
 		}
@@ -252,6 +261,11 @@ func (s *streamModel) execute(write *streamWrite, taken []takenOp, e *statemachi
 			}
 			x.now, t.result.Deleted = streamState{StreamInfo: model.StreamInfo{Name: x.name}}, 1
 			x.deleted = s.world.Now()
+		case model.OpTrimStream:
+			t.result.Deleted = s.trim(t.op)
+			if t.result.Deleted == 0 {
+				continue
+			}
 		case model.OpAppend:
 			t.result.Offset = s.append(t.op, e, write.began)
 		}
@@ -283,7 +297,7 @@ func (s *streamModel) append(op *model.Op, e *statemachine.Entry, began time.Dur
 	m := model.Message{Stream: op.Stream, Offset: now.Next, Revision: s.revision + 1, Time: time.Unix(0, e.Time),
 		Key: op.Key, Headers: op.Headers, Body: op.Value}
 	s.lastAppend = raft.Index(e.Index)
-	now.messages = append(now.messages, modelMessage{m, s.lastAppend, began})
+	now.messages = append(now.messages, modelMessage{m, s.lastAppend, began, s.lastAppend})
 	now.Next, now.Bytes = now.Next+1, now.Bytes+uint64(m.Size())
 	return m.Offset
 }
@@ -333,6 +347,9 @@ func (s *streamModel) observe(x *modelStream, index raft.Index) error {
 	if got != x.past[len(x.past)-1].StreamInfo {
 		now.index = index
 		x.past = append(x.past, *now)
+	}
+	if view.Moves != now.moves {
+		return s.observeMove(now, &view)
 	}
 	return nil
 }

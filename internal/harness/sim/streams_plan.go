@@ -24,6 +24,8 @@ type StreamPlan struct {
 	Turnover bool
 	// Drain: at the end all messages expire or are deleted, and the logs have to be trimmed.
 	Drain bool
+	// Sparse: the messages are a small part of the log, so that they are moved. The clients also trim.
+	Sparse bool
 }
 
 // longestWithStreams bounds Plan.Length with streams, whose checks take time of their own.
@@ -69,6 +71,12 @@ func (p *Plan) addStreams(r *rand.Rand) {
 	}
 	if p.Streams.Turnover {
 		p.drawTurnover(r)
+	}
+	own := rand.New(rand.NewPCG(p.Seed, 0x30fe)) // leaves the later draws as they are
+	p.Streams.Sparse = own.IntN(2) == 0
+	p.Streams.Tuning.MoveMessages = 4 << own.IntN(5)
+	if p.Streams.Sparse && own.IntN(2) == 0 {
+		p.Streams.Retention = false
 	}
 }
 

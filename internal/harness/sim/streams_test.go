@@ -13,6 +13,7 @@ import (
 var streamSituations = []situation{
 	streamIndexed, appendRepeated, appendRefused, appendPushedBack, streamRecreated, removedBySize, removedByAge,
 	trimmedBelowMessages, installedWithRetainedLog, membersReplacedWithMessages, streamsDrained,
+	streamMoved, streamTrimmed,
 }
 
 // The test runs seeds until each situation has occurred, so it survives a change of what the seeds
@@ -22,7 +23,7 @@ func TestStreamPlansReachTheirSituations(t *testing.T) {
 	const mostSeeds = 150
 	missing := slices.Clone(streamSituations)
 	if !tier.Long || testing.Short() {
-		missing = []situation{streamIndexed, installedWithRetainedLog, membersReplacedWithMessages}
+		missing = []situation{streamIndexed, installedWithRetainedLog, membersReplacedWithMessages, streamMoved}
 	}
 	for seed := uint64(1); seed <= mostSeeds && len(missing) > 0; seed++ {
 		p := DrawWithStreams(seed)

@@ -31,6 +31,8 @@ func (c *client) streamTxn() model.Txn {
 		return c.setRetention()
 	case plan.Deletes && n >= 96:
 		return c.deleteStream()
+	case plan.Sparse && n >= 94 && n < 96:
+		return c.trimStream()
 	}
 	return c.appendTxn(0)
 }
@@ -68,6 +70,9 @@ func (c *client) stream() *modelStream {
 func (c *client) writeStreams(txn model.Txn, session bool) operation {
 	c.serial++ // A comparison that always holds makes the entry unique.
 	txn.Compares = append(txn.Compares, model.Version(fmt.Appendf(nil, "c%d-%d", c.number, c.serial)).Equals(0))
+	if c.world.Plan.Streams.Sparse {
+		txn.Compares = append(txn.Compares, model.Version(make([]byte, sparsePadding)).Equals(0))
+	}
 	write := &streamWrite{txn: txn, session: session}
 	op := operation{body: kvmachine.AppendTxn(nil, txn)}
 	if write.session {
@@ -139,6 +144,9 @@ func (c *client) appendBranch(depth int) (ops []model.Op) {
 	}
 	for range 1 + r.IntN(3)*r.IntN(2) {
 		m := model.Message{Key: key, Body: c.value()}
+		if c.world.Plan.Streams.Sparse {
+			m.Body = m.Body[:min(len(m.Body), sparseBody)]
+		}
 		if r.IntN(16) == 0 {
 			m.Body = nil
 		}

@@ -88,6 +88,7 @@ func possible(v reflect.Value) {
 	if v.CanConvert(reflect.TypeFor[op]()) {
 		if o := v.Addr().Convert(reflect.TypeFor[*op]()).Interface().(*op); o.Kind%2 == 0 {
 			o.Kind, o.Stream, o.Headers, o.Retention = model.OpRange, "", nil, model.Retention{}
+			o.Offset = 0
 		} else {
 			o.Kind, o.Range = model.OpAppend, model.RangeOptions{}
 		}

@@ -104,12 +104,14 @@ func (o *streamOp) fields(c *codec) {
 	c.string(&o.Stream)
 	listAs(c, &o.Headers, headerMessage)
 	retention(c, &o.Retention)
+	number(c, &o.Offset)
 }
 
 // retention sends KeepFor in nanoseconds: rounded to 0, it would mean no limit.
 func retention(c *codec, r *model.Retention) {
 	c.int64((*int64)(&r.KeepFor))
 	number(c, &r.KeepBytes)
+	c.bool(&r.RemoveConsumed)
 }
 
 func headerMessage(h *model.Header) Message { return (*header)(h) }

@@ -1,0 +1,149 @@
+package node
+
+import (
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// mover is a Maintainer that can raise its machine's floor, by copying the retained data to the end of
+// the log (docs/adr/0010-streams.md).
+type mover interface {
+	// Allowance returns how many bytes of log the machine may hold back. It must not block.
+	Allowance() uint64
+	// NextMove returns the next entry to propose, so that the floor rises to below. Without an entry,
+	// it returns when to ask again. previous is the outcome of the last entry, or zero if that failed.
+	// It reads the log, and so runs on the snapshots loop.
+	NextMove(below Index, previous Proposed) (entry []byte, wait time.Duration, err error)
+}
+
+const (
+	// moveFormat is the entry format that the entries of a mover need.
+	moveFormat = 8
+	// moveWarningPause is the least time between two reports of a failed move.
+	moveWarningPause = time.Minute
+)
+
+// moves proposes the entries of a leader's mover, one at a time. Owner.
+type moves struct {
+	d *driver
+	// heldBack: at the last check, the floor prevented a trim. needed: it held back more than its allowance.
+	heldBack, needed bool
+	// checkedAt is the time of that check, and applied the machine's index then.
+	checkedAt raft.Monotonic
+	applied   uint64
+	// preparing: the snapshots loop has not returned the next entry yet.
+	preparing bool
+	// proposed is the last entry, until its outcome is handed to the mover.
+	proposed *Pending
+	// notBefore is when the next entry may be prepared, and quietUntil when the next failure is logged.
+	notBefore, quietUntil raft.Monotonic
+}
+
+// due returns when to check again. A group that has become quiet needs that too.
+func (m *moves) due() raft.Monotonic {
+	n := m.d.r.node
+	switch {
+	case !m.heldBack || !m.d.leads() || m.d.r.failed():
+		return raft.Forever
+	case m.needed:
+		return max(n.ticksAfter(m.checkedAt, 1), m.notBefore)
+	case m.d.r.progress.commit.load() > m.applied:
+		return n.ticksAfter(m.checkedAt, retentionTicks)
+	}
+	return raft.Forever
+}
+
+// check continues to move if the floor is too far below limit, up to which the leader could otherwise trim.
+func (m *moves) check(limit raft.Index) {
+	r := m.d.r
+	m.checkedAt = r.node.opts.Clock.Monotonic()
+	m.applied = r.progress.applied.load() // first: the floor is published before it
+	floor := raft.Index(r.progress.floor.load())
+	m.heldBack = floor < limit && r.opts.Factory != nil
+	m.needed = false
+	source := r.mover()
+	if !m.heldBack || source == nil || r.node.opts.Format < moveFormat {
+		return
+	}
+	end := r.snapshots.newest().end
+	end -= min(end, m.d.retention.keepBytes())
+	end -= min(end, source.Allowance())
+	below := min(limit, r.ledger.IndexAt(raft.Position(end)))
+	m.needed = floor < below
+	if m.needed && !m.preparing && m.checkedAt >= m.notBefore && r.roles.load().Ready {
+		m.step(source, below)
+	}
+}
+
+func (r *replica) mover() mover {
+	for i := range r.maintainers {
+		if maintainer := r.maintainers[i].Load(); maintainer != nil {
+			if m, ok := (*maintainer).(mover); ok {
+				return m
+			}
+		}
+	}
+	return nil
+}
+
+// step asks for the next entry, once the outcome of the last one is known.
+func (m *moves) step(source mover, below raft.Index) {
+	r := m.d.r
+	var previous Proposed
+	if m.proposed != nil {
+		outcome, known, err := m.proposed.Poll()
+		if !known {
+			return
+		}
+		m.proposed = nil
+		if err != nil {
+			m.fail(err)
+			return
+		}
+		previous = outcome
+	}
+	if r.committedFormat() < moveFormat {
+		m.proposed = r.submitFormat(moveFormat, nil)
+		return
+	}
+	m.preparing = true
+	r.node.snapshots.runOnLoop(func() {
+		if r.failed() || r.closing.requested.Load() || r.node.snapshots.closing {
+			return
+		}
+		entry, wait, err := source.NextMove(below, previous)
+		checksum := ledger.BodyChecksum(entry)
+		r.runOnOwner(func(*driver) {
+			m.preparing = false
+			m.notBefore = r.node.opts.Clock.Monotonic().Add(wait)
+			if err != nil {
+				m.fail(err)
+			} else if entry != nil {
+				m.propose(entry, checksum)
+			}
+		})
+	})
+}
+
+// propose queues an entry after the callers' proposals.
+func (m *moves) propose(entry []byte, checksum uint64) {
+	r := m.d.r
+	p := r.node.newPending(raft.KindData, entry, checksum)
+	if pushed, _ := r.proposals.pushIf(p, m.d.leads); !pushed {
+		p.recycle()
+		return
+	}
+	m.proposed = p
+	r.owner.work.add(r)
+}
+
+func (m *moves) fail(err error) {
+	now := m.d.r.node.opts.Clock.Monotonic()
+	m.notBefore = max(m.notBefore, now.Add(failurePause))
+	if now >= m.quietUntil {
+		m.quietUntil = now.Add(moveWarningPause)
+		m.d.r.log.Warn("old messages keep the log from being trimmed, and can't be moved now", "err", err)
+	}
+}
