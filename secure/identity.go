@@ -10,6 +10,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/textfile"
 )
 
 // Options name the PEM files of an [Identity], and select which connections the identity's
@@ -160,7 +162,7 @@ func (o *Options) read() (*material, error) {
 	if o.CA == "" {
 		return m, nil
 	}
-	text, err := os.ReadFile(o.CA)
+	text, err := textfile.Read(o.CA)
 	if err != nil {
 		return nil, fmt.Errorf("secure: reading the authorities: %w", err)
 	}
@@ -183,11 +185,23 @@ func (o *Options) read() (*material, error) {
 }
 
 func (m *material) readChain(o *Options) error {
-	chain, err := tls.LoadX509KeyPair(o.Cert, o.Key)
+	chain, err := readKeyPair(o.Cert, o.Key)
 	if err != nil {
 		return fmt.Errorf("secure: reading the certificate %s with the key %s: %w", o.Cert, o.Key, err)
 	}
 	return m.setChain(chain, o.Cert)
+}
+
+func readKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, err := textfile.Read(certFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := textfile.Read(keyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
 }
 
 // setChain sets this identity's certificates. source names them in errors.

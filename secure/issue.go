@@ -13,6 +13,8 @@ import (
 	"math/big"
 	"net"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/textfile"
 )
 
 // Authority is a minimal certificate authority for a cluster. Use it if you have no CA of your own.
@@ -46,7 +48,7 @@ func NewAuthority(cluster string, validFor time.Duration) (*Authority, Pair, err
 
 // OpenAuthority loads an authority that NewAuthority created.
 func OpenAuthority(p Pair) (*Authority, error) {
-	pair, err := tls.X509KeyPair(p.Cert, p.Key)
+	pair, err := tls.X509KeyPair(textfile.Normalize(p.Cert), textfile.Normalize(p.Key))
 	if err != nil {
 		return nil, fmt.Errorf("secure: reading the authority: %w", err)
 	}

@@ -14,6 +14,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/textfile"
 )
 
 const (
@@ -79,7 +81,8 @@ func readLists(path string) ([]*x509.RevocationList, error) {
 
 // parseLists parses one list in DER, or any number of them in PEM.
 func parseLists(data []byte) (lists []*x509.RevocationList, err error) {
-	begun := bytes.Count(data, []byte("-----BEGIN "))
+	text := textfile.Normalize(data)
+	begun := bytes.Count(text, []byte("-----BEGIN "))
 	if begun == 0 {
 		list, err := x509.ParseRevocationList(data)
 		if err != nil {
@@ -87,7 +90,7 @@ func parseLists(data []byte) (lists []*x509.RevocationList, err error) {
 		}
 		return append(lists, list), nil
 	}
-	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != crlBlock {
 			return nil, fmt.Errorf("expected PEM blocks of the type %q, found %q", crlBlock, block.Type)
 		}

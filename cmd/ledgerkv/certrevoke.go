@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/textfile"
 )
 
 func certRevokeVerb() cli.Verb {
@@ -78,6 +79,9 @@ func (c *certificates) revoke(serialList string, call *cli.Call) error {
 	if err := c.writeFile(path, list, 0o644); err != nil {
 		return err
 	}
+	if len(serials) == 0 && len(previous) > 0 {
+		fmt.Fprintln(call.Err, "warning: nothing was revoked, because neither FILE nor --serial was given")
+	}
 	_, err = fmt.Fprintf(call.Out, "%swrote %s; copy it to the file that tls.crl names on every node\n", &report, path)
 	return err
 }
@@ -103,7 +107,7 @@ func (c *certificates) readIssued(file string) (*x509.Certificate, error) {
 
 // readCertificate returns the first certificate of a PEM file.
 func readCertificate(file string) (*x509.Certificate, error) {
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/textfile"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -150,6 +151,7 @@ func (c *connection) userToken() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("the token: %w", err)
 	}
+	text = textfile.Normalize(text)
 	if token := strings.TrimSpace(string(text)); token != "" && !strings.ContainsAny(token, " \t\r\n") {
 		return token, nil
 	}
