@@ -279,13 +279,13 @@ func TestARestoreKeepsTheAddressesOfTheNamedMember(t *testing.T) {
 	}
 }
 
-// TestAFileMayBeNamedLikeAnArchiveCommand runs the released "backup FILE".
+// TestAFileMayBeNamedLikeAnArchiveCommand needs a path, because the bare name is the command.
 func TestAFileMayBeNamedLikeAnArchiveCommand(t *testing.T) {
 	t.Parallel()
 	s, dir := oneNode(t), t.TempDir()
 	s.good("put", "k", "v")
 	for _, name := range []string{"list", "restore"} {
-		cmd := exec.Command(os.Args[0], "backup", name, "--endpoints", s.endpoints, "--timeout", patience.String())
+		cmd := exec.Command(os.Args[0], "backup", "./"+name, "--endpoints", s.endpoints, "--timeout", patience.String())
 		cmd.Dir = dir
 		require.Zero(t, startCommand(t, cmd).end(t))
 		s.good("restore", "--overwrite", filepath.Join(dir, name))

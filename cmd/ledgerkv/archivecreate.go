@@ -40,7 +40,7 @@ a majority. If authentication is enabled, the store that holds the users must st
 
 ARCHIVE is a directory or an S3 URL. In the URL, everything after BUCKET is optional:
 
-  s3://BUCKET/PREFIX?endpoint=https://HOST:PORT&region=NAME&credentials=role
+  s3://BUCKET/PREFIX?endpoint=https://HOST:PORT&region=NAME&addressing=virtual&credentials=role
 
 The endpoint defaults to $AWS_ENDPOINT_URL_S3, then $AWS_ENDPOINT_URL, then Amazon S3. The region
 defaults to $AWS_REGION, then $AWS_DEFAULT_REGION. Credentials come from $AWS_ACCESS_KEY_ID and

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/archive/remote"
 )
@@ -117,19 +118,13 @@ func (v *timeValue) String() string {
 	return v.Format(time.RFC3339Nano)
 }
 
-// Set accepts RFC 3339, whose time zone is required, and a duration followed by "ago".
+// Set refuses times up to 1970, which come from unset variables. The zero time would mean the latest state.
 func (v *timeValue) Set(text string) (err error) {
-	if ago, relative := strings.CutSuffix(text, "ago"); relative {
-		if d, err := time.ParseDuration(strings.TrimSpace(ago)); err == nil && d >= 0 {
-			v.Time = time.Now().Add(-d).Round(0)
-			return nil
-		}
+	v.Time, err = units.Time(text, time.Now())
+	if err == nil && v.Unix() <= 0 {
+		return units.ErrTime
 	}
-	if v.Time, err = time.Parse(time.RFC3339, strings.Replace(text, " ", "T", 1)); err != nil || v.Unix() <= 0 {
-		return errors.New("expected a time with its zone, such as 2026-03-01T09:30:00Z or 2026-03-01T10:30:00+01:00, " +
-			`or a duration followed by "ago"`)
-	}
-	return nil
+	return err
 }
 
 // listValue is a flag that may be repeated, and whose values may be separated by commas.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 )
 
@@ -59,7 +60,7 @@ upgrades the store to a newer format; see "ledgerkv format".`,
 			conn.define(flags, "kv")
 			out.define(flags)
 			return func(ctx context.Context, call *cli.Call) error {
-				ttl, err := time.ParseDuration(call.Args[0])
+				ttl, err := units.Duration(call.Args[0])
 				if err != nil {
 					return cli.Misuse("expected a time such as 30s, found %q", call.Args[0])
 				}

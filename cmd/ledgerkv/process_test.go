@@ -47,6 +47,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	os.Setenv(endpointsVariable, nobody.Addr().String())
+	os.Setenv("AWS_ENDPOINT_URL_S3", "http://"+nobody.Addr().String())
 	os.Setenv("OTEL_SDK_DISABLED", "true") // nor must a node find a collector
 	os.Exit(m.Run())
 }

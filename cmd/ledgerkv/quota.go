@@ -15,6 +15,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -52,13 +53,12 @@ var byteUnits = []struct {
 	name  string
 	bytes float64
 }{
-	{"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"TB", 1e12}, {"GB", 1e9},
-	{"MB", 1e6}, {"KB", 1e3}, {"B", 1},
+	{"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10},
 }
 
 // String formats the size with the largest unit that does not exceed it.
 func (b *byteSize) String() string {
-	for _, u := range byteUnits[:4] {
+	for _, u := range byteUnits {
 		if float64(*b) >= u.bytes {
 			return strings.TrimSuffix(strconv.FormatFloat(float64(*b)/u.bytes, 'f', 1, 64), ".0") + " " + u.name
 		}
@@ -68,23 +68,9 @@ func (b *byteSize) String() string {
 
 // Set parses a size.
 func (b *byteSize) Set(s string) error {
-	number, unit := s, 1.0
-	for _, u := range byteUnits {
-		if n := len(s) - len(u.name); n > 0 && strings.EqualFold(s[n:], u.name) {
-			number, unit = strings.TrimSpace(s[:n]), u.bytes
-			break
-		}
-	}
-	if n, err := strconv.ParseUint(number, 10, 64); err == nil && unit == 1 {
-		*b = byteSize(n)
-		return nil
-	}
-	n, err := strconv.ParseFloat(number, 64)
-	if err != nil || n < 0 || n*unit >= math.MaxInt64 || math.IsNaN(n) {
-		return fmt.Errorf("expected a number of bytes such as 500MB or 10GiB")
-	}
-	*b = byteSize(n * unit)
-	return nil
+	n, err := units.Size(s)
+	*b = byteSize(n)
+	return err
 }
 
 // quotaCommand holds the flags shared by the quota commands. Each store has its own quotas.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 )
 
@@ -67,13 +68,8 @@ func (s *sinceFlag) String() string {
 
 // Set parses a time or an age.
 func (s *sinceFlag) Set(value string) (err error) {
-	var age lifetime
-	if age.Set(value) == nil {
-		s.at = time.Now().Add(-time.Duration(age))
-	} else if s.at, err = time.Parse(time.RFC3339, value); err != nil {
-		return errors.New("expected an age such as 10m or 2d, or a time such as 2026-01-31T12:00:00Z")
-	}
-	return nil
+	s.at, err = units.Time(value, time.Now())
+	return err
 }
 
 // streamTail is the command "stream tail".

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -86,12 +86,7 @@ func (l *lifetime) String() string {
 
 // Set implements flag.Value.
 func (l *lifetime) Set(s string) error {
-	d, err := time.ParseDuration(s)
-	if days, isDays := strings.CutSuffix(s, "d"); isDays {
-		var n uint64
-		n, err = strconv.ParseUint(days, 10, 16)
-		d = time.Duration(n) * 24 * time.Hour
-	}
+	d, err := units.Duration(s)
 	if err != nil || d < time.Second {
 		return fmt.Errorf("expected a time such as 90d or 12h")
 	}

@@ -97,7 +97,7 @@ func TestWhatMakesNoSense(t *testing.T) {
 		"put k -5":           "unknown flag -5; put -- before an argument that begins with a dash",
 		"put k v --size":     "the flag --size needs a value: how big",
 		"put k v --size=x":   `the flag --size can't be "x": expected a whole number, 0 or more (how big)`,
-		"put k v --wait 5":   `the flag --wait can't be "5": expected a time such as 300ms, 5s or 1m30s (how long)`,
+		"put k v --wait 5":   `the flag --wait can't be "5": expected a time such as 300ms, 1m30s or 7d (how long)`,
 		"put k v --loud=5":   `the flag --loud can't be "5": expected true or false (with noise)`,
 		"put k v --size -1":  `the flag --size can't be "-1"`,
 		"help frobnicate":    `unknown verb "frobnicate"`,
@@ -222,20 +222,22 @@ func TestAVerbThatDoesNotEnd(t *testing.T) {
 	}
 }
 
-func TestASecondWordWithoutItsArgumentIsAnArgument(t *testing.T) {
+func TestASecondWordWithoutItsArgumentIsRefused(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
-		"save list":                `save ["list"] loud=false`,
-		"save list --loud -size 1": `save ["list"] loud=true`,
-		"save list --":             `save ["list"] loud=false`,
-		"save --loud list":         `save ["list"] loud=true`,
-		"save list x":              `save list ["x"] loud=false`,
-		"save list --loud x":       `save list ["x"] loud=true`,
-		"save list -- --loud":      `save list ["--loud"] loud=false`,
+		"save -- list":        `save ["list"] loud=false`,
+		"save ./list":         `save ["./list"] loud=false`,
+		"save list x":         `save list ["x"] loud=false`,
+		"save list --loud x":  `save list ["x"] loud=true`,
+		"save list -- --loud": `save list ["--loud"] loud=false`,
 	} {
 		require.Contains(t, run(strings.Fields(line)...).ran, want, line)
 	}
-	require.Contains(t, run("save", "list").err, `"list" is taken as the FILE of "save", because "save list" needs DIR`)
+	for _, line := range []string{"save list", "save list --loud", "save list --", "save --loud list"} {
+		got := run(strings.Fields(line)...)
+		require.Equal(t, cli.ExitMisuse, got.status, line)
+		require.Empty(t, got.ran, line)
+	}
 	require.Contains(t, run("save", "list", "--help").out, "Does save list at length.")
 	require.Equal(t, cli.ExitMisuse, run("save", "list", "--size").status)
 }

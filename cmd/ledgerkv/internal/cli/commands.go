@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -48,12 +49,14 @@ func (p *Program) command(v *Verb, s *Streams) *cobra.Command {
 	cmd := &cobra.Command{Use: v.Name[strings.Index(v.Name, " ")+1:], Short: v.Short}
 	flags.VisitAll(func(f *flag.Flag) {
 		added := pflag.PFlagFromGoFlag(f)
-		added.Value = setting{added.Value, func(value string) error { return flags.Set(f.Name, value) }}
+		added.Value = setting{added.Value, flags, f.Name}
 		_, added.Usage = flag.UnquoteUsage(f)
 		cmd.Flags().AddFlag(added)
 	})
 	cmd.SetHelpFunc(func(*cobra.Command, []string) { p.verbHelp(v, flags, s.Out) })
-	cmd.Args = func(_ *cobra.Command, args []string) error { return v.checkArgs(flags, args, cmd.ArgsLenAtDash()) }
+	cmd.Args = func(_ *cobra.Command, args []string) error {
+		return cmp.Or(p.checkMisplaced(v, args, cmd.ArgsLenAtDash()), v.checkArgs(flags, args, cmd.ArgsLenAtDash()))
+	}
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		call := &Call{Streams: *s, Args: args, flags: cmd.Flags()}
 		if p.Check != nil {

@@ -1,21 +1,12 @@
 package cli
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
-
-// setting adapts a flag of package flag to pflag. Setting it marks it as set in both flag sets.
-type setting struct {
-	pflag.Value
-	set func(string) error
-}
-
-func (s setting) Set(value string) error { return s.set(value) }
 
 // normalise rewrites -flag as --flag, so that it works as in package flag; pflag would read it as
 // several one-letter flags. It drops the args after a request for help. Values, and args after
@@ -38,35 +29,6 @@ func normalise(flags *pflag.FlagSet, args []string) []string {
 	return args
 }
 
-// onlyFlags reports whether args consist of these flags and their values, and perhaps a final "--".
-func onlyFlags(flags *pflag.FlagSet, args []string) bool {
-	for i := 0; i < len(args); i++ {
-		if args[i] == "--" {
-			return i == len(args)-1
-		}
-		name, _, joined := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
-		f := flags.Lookup(name)
-		if f == nil || !strings.HasPrefix(args[i], "-") {
-			return false
-		}
-		if f.NoOptDefVal == "" && !joined {
-			if i++; i == len(args) {
-				return false // its value is missing
-			}
-		}
-	}
-	return true
-}
-
-// expected describes the values of each type of flag, as package flag doesn't. int stands for
-// int64, too.
-var expected = map[string]string{
-	"duration": "expected a time such as 300ms, 5s or 1m30s",
-	"bool":     "expected true or false",
-	"int":      "expected a whole number",
-	"uint":     "expected a whole number, 0 or more",
-}
-
 // explain rewrites a flag error from pflag to say what was expected.
 func explain(cmd *cobra.Command, err error) error {
 	switch e := err.(type) {
@@ -78,8 +40,7 @@ func explain(cmd *cobra.Command, err error) error {
 		return Misuse("the flag %s needs a value: %s", dashed(e.GetFlag().Name), e.GetFlag().Usage)
 	case *pflag.InvalidValueError:
 		f := e.GetFlag()
-		reason := cmp.Or(expected[strings.TrimSuffix(f.Value.Type(), "64")], e.Unwrap().Error())
-		return Misuse("the flag %s can't be %q: %s (%s)", dashed(f.Name), e.GetValue(), reason, f.Usage)
+		return Misuse("the flag %s can't be %q: %s (%s)", dashed(f.Name), e.GetValue(), e.Unwrap(), f.Usage)
 	}
 	return err
 }

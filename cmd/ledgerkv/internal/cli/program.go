@@ -93,7 +93,7 @@ func (p *Program) Run(ctx context.Context, args []string, s Streams) int {
 	case last >= 0 && args[0] == "help":
 		line, err = p.line(root, append(slices.Clone(args[1:]), "--help"))
 	default:
-		line, err = p.line(root, p.demote(root, args, s.Err))
+		line, err = p.line(root, args)
 	}
 	if err == nil {
 		root.SetArgs(line)
@@ -102,27 +102,16 @@ func (p *Program) Run(ctx context.Context, args []string, s Streams) int {
 	return p.report(err, cmd.CommandPath(), args, s)
 }
 
-// demote turns the second word of a verb into an argument of the first, if only that makes the
-// command line valid. So "backup list DIR" runs that verb, and "backup list" writes the file "list".
-func (p *Program) demote(root *cobra.Command, args []string, notes io.Writer) []string {
-	if len(args) < 2 {
-		return args
+// checkMisplaced refuses a first argument that is the second word of another verb, unless it follows
+// "--". Otherwise "backup --timeout 1s verify $UNSET" would write a file named verify, and succeed.
+func (p *Program) checkMisplaced(v *Verb, args []string, afterDash int) error {
+	if len(args) == 0 || afterDash == 0 {
+		return nil
 	}
-	first, second := p.verb(args[0]), p.verb(args[0]+" "+args[1])
-	if first == nil || second == nil || first.Max == 0 || second.Min == 0 {
-		return args
+	if other := p.verb(v.Name + " " + args[0]); other != nil {
+		return Misuse("put the flags after %q, or put -- before %q if it is an argument", other.Name, args[0])
 	}
-	cmd, _, _ := root.Find(args[:1])
-	if !onlyFlags(cmd.Flags(), args[2:]) {
-		return args
-	}
-	fmt.Fprintf(notes, "%q is taken as the %s of %q, because %q needs %s\n",
-		args[1], strings.Trim(first.Args, "[]"), first.Name, second.Name, second.Args)
-	flags := args[2:]
-	if len(flags) > 0 && flags[len(flags)-1] == "--" {
-		flags = flags[:len(flags)-1]
-	}
-	return slices.Concat(args[:1], flags, []string{"--", args[1]})
+	return nil
 }
 
 // verb returns the verb with a name, or nil.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 	"github.com/ledgerkv/ledgerkv/internal/listen"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
@@ -57,7 +58,7 @@ type Config struct {
 	// [size limit of a value](limits.md#data-and-requests). The size that you set, plus 8 KiB, must
 	// also fit in one [entry of the store](limits.md#data-and-requests), whose size limit depends on
 	// `segment_size`. Default: 1.5 MiB.
-	EtcdMaxRequestBytes int64 `json:"etcd_max_request_bytes,omitempty"`
+	EtcdMaxRequestBytes int64 `json:"etcd_max_request_bytes,omitempty" unit:"bytes"`
 	// The initial members, including this node unless it joins through `seeds`. Leave the list as it
 	// is when members are added or removed. Default: this node alone.
 	Peers []Peer `json:"peers,omitempty"`
@@ -206,12 +207,12 @@ type Group struct {
 	Kind string `json:"kind"`
 	// The size of each segment (log file) in bytes: a power of two from 64 KiB to 1 TiB. It must be
 	// the same on every node and cannot be changed. Default: 16 MiB for a store, 64 MiB for a log.
-	SegmentSize uint64 `json:"segment_size,omitempty"`
+	SegmentSize uint64 `json:"segment_size,omitempty" unit:"bytes"`
 	// The least amount of log that [automatic trimming](#retention) keeps, unless `trim_any_age_from`
 	// applies. In a store, only the log before the latest snapshot counts toward this amount.
 	// Default: 64 MiB for a store, or less
 	// [after a large delete](disk-space.md#after-a-large-delete); off for a log.
-	KeepBytes uint64 `json:"keep_bytes,omitempty"`
+	KeepBytes uint64 `json:"keep_bytes,omitempty" unit:"bytes"`
 	// Logs only. The age after which entries [can be trimmed](#retention), such as `"24h"`. Default:
 	// off.
 	KeepFor Duration `json:"keep_for,omitempty"`
@@ -228,12 +229,12 @@ type Group struct {
 	// Stores only. The store takes a snapshot once its log has grown by this many bytes since the
 	// last snapshot. If the last snapshot is larger than this value, the log must grow by that
 	// snapshot's size. Default: 256 MiB.
-	SnapshotBytes uint64 `json:"snapshot_every_bytes,omitempty"`
+	SnapshotBytes uint64 `json:"snapshot_every_bytes,omitempty" unit:"bytes"`
 	// Stores only. Also takes a snapshot when this many entries have been applied since the last
 	// snapshot. Default: off.
 	SnapshotCount uint64 `json:"snapshot_every_entries,omitempty"`
 	// Deprecated name of `snapshot_every_bytes`.
-	ImageBytes uint64 `json:"image_every_bytes,omitempty"`
+	ImageBytes uint64 `json:"image_every_bytes,omitempty" unit:"bytes"`
 	// Deprecated name of `snapshot_every_entries`.
 	ImageCount uint64 `json:"image_every_entries,omitempty"`
 	// Stores only. The [age limit](#retention) of the history. A revision's age counts from when the
@@ -241,7 +242,7 @@ type Group struct {
 	KeepHistory Duration `json:"keep_history,omitempty"`
 	// Stores only. The [size limit](#retention) of the history. The store uses this value or half the
 	// size of its latest snapshot, whichever is larger. Default: 128 MiB.
-	HistoryBytes uint64 `json:"keep_history_bytes,omitempty"`
+	HistoryBytes uint64 `json:"keep_history_bytes,omitempty" unit:"bytes"`
 }
 
 // Timings are the node's timers.
@@ -265,18 +266,18 @@ type Timings struct {
 type Limits struct {
 	// Memory for Pebble's caches, at least 1 MiB. Pebble's memtables use additional memory. Default:
 	// 80 MiB.
-	CacheBytes int64 `json:"cache_bytes,omitempty"`
+	CacheBytes int64 `json:"cache_bytes,omitempty" unit:"bytes"`
 	// The [memory budget](memory.md#memory-budget) for requests and responses, at least 64 MiB.
 	// Default: 192 MiB.
-	MemoryBudget int64 `json:"memory_budget,omitempty"`
+	MemoryBudget int64 `json:"memory_budget,omitempty" unit:"bytes"`
 	// The limit on the total rate at which the node sends snapshots to its peers, at least 64 KiB per
 	// second. Default: 64 MiB per second.
-	SnapshotBytesPerSecond int64 `json:"snapshot_bytes_per_second,omitempty"`
+	SnapshotBytesPerSecond int64 `json:"snapshot_bytes_per_second,omitempty" unit:"bytes"`
 	// Deprecated name of `snapshot_bytes_per_second`.
-	ImageBytesPerSecond int64 `json:"image_bytes_per_second,omitempty"`
+	ImageBytesPerSecond int64 `json:"image_bytes_per_second,omitempty" unit:"bytes"`
 	// The limit on the average rate at which the node rereads its files to detect damage. 0 disables
 	// this check. Default: 1 MiB per second.
-	ScrubBytesPerSecond *int64 `json:"scrub_bytes_per_second,omitempty"`
+	ScrubBytesPerSecond *int64 `json:"scrub_bytes_per_second,omitempty" unit:"bytes"`
 }
 
 // Scrub returns ScrubBytesPerSecond as node.Options expects it: 0 for the default, negative for off.
@@ -298,10 +299,10 @@ func (d Duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d)
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (d *Duration) UnmarshalText(written []byte) error {
-	v, err := time.ParseDuration(string(written))
+	v, err := units.Duration(string(written))
 	switch {
 	case err != nil:
-		return fmt.Errorf("expected a time such as 300ms, 5s or 1m30s, found %q", written)
+		return fmt.Errorf("%w, found %q", err, written)
 	case v < 0:
 		return fmt.Errorf("expected no negative time, found %q", written)
 	}

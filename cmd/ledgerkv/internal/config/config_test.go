@@ -108,7 +108,7 @@ func TestLoadIsStrict(t *testing.T) {
 		`{"groups": [{"id": "x"}]}`:              "groups[0].id: expected a whole number, 0 or more, found text",
 		`{"groups": [{"id": -1}]}`:               "expected a whole number, 0 or more, found the number -1",
 		`{"groups": {"id": 1}}`:                  "expected a list, found an object",
-		`{"timings": {"tick": "10"}}`:            `timings.tick: expected a time such as 300ms, 5s or 1m30s, found "10"`,
+		`{"timings": {"tick": "10"}}`:            `timings.tick: expected a time such as 300ms, 1m30s or 7d, found "10"`,
 		`{"timings": {"tick": "-10ms"}}`:         "no negative time",
 		`{"id": "a"} {"id": "b"}`:                "expected nothing after the closing brace",
 		"{\"id\": \"a\",\n}":                     "line 2: expected JSON",

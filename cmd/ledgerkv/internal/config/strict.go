@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 )
 
@@ -78,7 +79,11 @@ func decodeMember(j *text.JSON, v reflect.Value, key, place string) error {
 	for i := range v.NumField() {
 		name, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("json"), ",")
 		if name == key {
-			return decode(j, v.Field(i), strings.TrimPrefix(place+"."+key, "."))
+			place = strings.TrimPrefix(place+"."+key, ".")
+			if v.Type().Field(i).Tag.Get("unit") == "bytes" {
+				return decodeSize(j, v.Field(i), place)
+			}
+			return decode(j, v.Field(i), place)
 		}
 		names = append(names, name)
 	}
@@ -91,6 +96,29 @@ func decodeMember(j *text.JSON, v reflect.Value, key, place string) error {
 		return j.Fault("unknown key %q%s; did you mean %q?", key, in, near)
 	}
 	return j.Fault("unknown key %q%s; expected one of %s", key, in, strings.Join(names, ", "))
+}
+
+// decodeSize fills v, an integer or a pointer to one, from a number or from text such as "512MiB".
+func decodeSize(j *text.JSON, v reflect.Value, place string) error {
+	kind, err := j.Kind()
+	if err != nil {
+		return err
+	}
+	if kind != text.String {
+		return decode(j, v, place)
+	}
+	written, err := j.Text()
+	if err != nil {
+		return err
+	}
+	size, err := units.Size(string(written))
+	if err != nil {
+		return j.Fault("%s: %w, found %q", place, err, written)
+	}
+	if v.Kind() == reflect.Pointer {
+		v.Set(reflect.New(v.Type().Elem()))
+	}
+	return setWord(j, reflect.Indirect(v), strconv.FormatUint(size, 10), place)
 }
 
 // unmarshaler returns v as a TextUnmarshaler, or nil if it isn't one.

@@ -1,0 +1,104 @@
+package main
+
+import (
+	"context"
+	"flag"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+)
+
+// parseFlag returns the value of a flag after parsing, without running the flag's command.
+func parseFlag(t *testing.T, f *flag.Flag, text string) string {
+	define := func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+		flags.Var(f.Value, f.Name, f.Usage)
+		return func(context.Context, *cli.Call) error { return nil }
+	}
+	p := cli.Program{Name: "test", Verbs: []cli.Verb{{Name: "parse", Define: define}}}
+	var errs strings.Builder
+	status := p.Run(t.Context(), []string{"parse", "--" + f.Name, text}, cli.Streams{Out: io.Discard, Err: &errs})
+	require.Zero(t, status, errs.String())
+	return f.Value.String()
+}
+
+func TestEveryFlagHasTheSameUnits(t *testing.T) {
+	t.Parallel()
+	isSize := regexp.MustCompile(`bytes|budget|size`)
+	for _, v := range program().Verbs {
+		flags := flag.NewFlagSet(v.Name, flag.ContinueOnError)
+		v.Define(flags)
+		flags.VisitAll(func(f *flag.Flag) {
+			same := func(a, b string) { require.Equal(t, parseFlag(t, f, a), parseFlag(t, f, b), v.Name+" --"+f.Name) }
+			var value any = f.Value
+			if getter, ok := value.(flag.Getter); ok {
+				value = getter.Get()
+			}
+			switch value.(type) {
+			case time.Duration, *lifetime:
+				same("36h", "1d12h")
+			case *timeValue, *sinceFlag:
+				same("2026-03-01T09:30:00+09:00", "2026-03-01 09:30 +0900")
+			case *byteSize:
+				same("1536", "1.5Ki")
+			case int, int64, uint, uint64:
+				same("10", "010")
+				same("1_000", "0x3e8")
+				if isSize.MatchString(f.Name) {
+					same("1536", "1.5Ki")
+				}
+			}
+		})
+	}
+}
+
+func TestSettingsHaveTheUnitsOfFlags(t *testing.T) {
+	t.Parallel()
+	source := config.Source{Dir: t.TempDir()}
+	load := func(text string) (config.Config, error) {
+		require.NoError(t, os.WriteFile(source.Path(), []byte(text), 0o600))
+		return source.Load()
+	}
+	c, err := load(`{"keep_dropped": "2d", "limits": {"memory_budget": "512MiB", "scrub_bytes_per_second": "1 MB"}}`)
+	require.NoError(t, err)
+	require.EqualValues(t, 48*time.Hour, c.KeepDropped)
+	require.EqualValues(t, 512<<20, c.Limits.MemoryBudget)
+	require.EqualValues(t, 1_000_000, *c.Limits.ScrubBytesPerSecond)
+	_, err = load(`{"groups": [{"keep_bytes": "7d"}]}`)
+	require.ErrorContains(t, err, "groups[0].keep_bytes: expected a number of bytes")
+}
+
+func TestTokensAndCertificatesMayBeSavedOnWindows(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	in := func(name string) string { return filepath.Join(dir, name) }
+	good := func(args ...string) {
+		got := run(args...)
+		require.Zero(t, got.status, got.err)
+	}
+	good("cert", "ca", "--dir", dir)
+	good("cert", "node", "n1", "127.0.0.1", "--dir", dir)
+	good("cert", "client", "alice", "--dir", dir)
+	good("cert", "revoke", in("alice.crt"), "--dir", dir)
+	require.NoError(t, os.WriteFile(in("token"), []byte("secret\n"), 0o600))
+	for _, name := range []string{"ca.crt", "ca.key", "ca.crl", "n1.crt", "n1.key", "token"} {
+		text, err := os.ReadFile(in(name))
+		require.NoError(t, err)
+		characters := strings.Split(strings.ReplaceAll(string(text), "\n", " \r\n"), "")
+		require.NoError(t, os.WriteFile(in(name), []byte("\xff\xfe"+strings.Join(characters, "\x00")+"\x00"), 0o600))
+	}
+	good("server", "--check", "--dir", in("data"), "--tls-ca", in("ca.crt"), "--tls-crl", in("ca.crl"),
+		"--tls-cert", in("n1.crt"), "--tls-key", in("n1.key"))
+	good("cert", "revoke", in("n1.crt"), "--dir", dir)
+	token, err := (&connection{tokenFile: in("token")}).userToken()
+	require.NoError(t, err)
+	require.Equal(t, "secret", token)
+}
