@@ -24,7 +24,9 @@ func tool(t *testing.T, name string, args ...string) ([]byte, error) {
 	t.Helper()
 	path, err := exec.Command("../../.ci/tool", name).Output()
 	require.NoError(t, err, name)
-	output, err := exec.Command(strings.TrimSpace(string(path)), args...).Output()
+	cmd := exec.Command(strings.TrimSpace(string(path)), args...)
+	cmd.Env = append(os.Environ(), "KUBECACHEDIR="+t.TempDir())
+	output, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = fmt.Errorf("%w: %s%s", err, output, exit.Stderr)
 	}
@@ -35,19 +37,27 @@ const chartDir = "../../deploy/helm"
 
 // object has the fields of Kubernetes objects that the tests read.
 type object struct {
-	Kind string
+	Kind     string
+	Metadata struct {
+		Name        string
+		Annotations map[string]string
+	}
 	Data map[string]string
 	Spec struct {
 		Replicas int
 		Template struct {
 			Metadata struct{ Annotations map[string]string }
-			Spec     struct{ Containers []container }
+			Spec     struct {
+				Containers []container
+				Account    string `yaml:"serviceAccountName"`
+			}
 		}
 	}
 }
 
 type container struct {
 	Args      []string
+	Env       []struct{ Name, Value string }
 	Readiness probe `yaml:"readinessProbe"`
 	Liveness  probe `yaml:"livenessProbe"`
 	Mounts    []struct {
@@ -75,10 +85,15 @@ func newRelease(t *testing.T) *release {
 
 // upgrade lints and renders the chart, and starts the pods that are not running.
 func (r *release) upgrade(values string) {
-	values = "--set=image.tag=test," + values
-	_, err := tool(r.t, "helm", "lint", "--strict", chartDir, values)
+	r.apply(values)
+	r.reconcile()
+}
+
+// apply changes the objects, but no pod.
+func (r *release) apply(values string) {
+	_, err := tool(r.t, "helm", "lint", "--strict", chartDir, "--set=image.tag=test,"+values)
 	require.NoError(r.t, err)
-	rendered, err := tool(r.t, "helm", "template", "ledgerkv", chartDir, "--namespace=shop", values)
+	rendered, err := r.render(values)
 	require.NoError(r.t, err)
 	r.objects = map[string]object{}
 	for documents := yaml.NewDecoder(bytes.NewReader(rendered)); ; {
@@ -89,7 +104,6 @@ func (r *release) upgrade(values string) {
 		r.objects[o.Kind] = o
 	}
 	require.ErrorIs(r.t, err, io.EOF)
-	r.reconcile()
 }
 
 // address returns where a pod's port is. The ports are numbered client, peer, admin and etcd.
@@ -98,7 +112,7 @@ func (r *release) address(pod, port int) string {
 }
 
 func (r *release) volume(path string, pod int) string {
-	if path == "/tls" || path == "/backup" { // all pods share these
+	if path == "/tls" || path == "/backup" || path == "/identity" { // all pods share these
 		return filepath.Join(r.dir, path)
 	}
 	return filepath.Join(r.dir, fmt.Sprint(pod), path)
@@ -128,6 +142,16 @@ func (r *release) reconcile() {
 }
 
 func (r *release) start(pod int, c container) *proc {
+	local := r.mount(pod, c)
+	var args []string
+	for _, a := range c.Args {
+		args = append(args, local.Replace(a))
+	}
+	return start(r.t, args...)
+}
+
+// mount prepares a pod's volumes, and returns what translates its paths and addresses.
+func (r *release) mount(pod int, c container) *strings.Replacer {
 	name := fmt.Sprintf("ledgerkv-%d", pod)
 	places := []string{"$(POD)", name}
 	for _, m := range c.Mounts {
@@ -145,11 +169,7 @@ func (r *release) start(pod int, c container) *proc {
 		path := filepath.Join(r.volume("/etc/ledgerkv", pod), file)
 		require.NoError(r.t, os.WriteFile(path, []byte(local.Replace(text)), 0o600))
 	}
-	var args []string
-	for _, a := range c.Args {
-		args = append(args, local.Replace(a))
-	}
-	return start(r.t, args...)
+	return local
 }
 
 // kill ends pods as a power cut would.
@@ -247,7 +267,7 @@ func TestChartWithAllFeatures(t *testing.T) {
 		require.Zero(t, made.status, made.err)
 	}
 	r.upgrade("replicas=5,tls.secretName=certs,etcd.enabled=true,serviceMonitor.enabled=true,backup.claimName=backups," +
-		"backup.interval=200ms,config.limits.cache_bytes=16777216,separateMachines=false")
+		"backup.interval=200ms,config.limits.cache_bytes=16Mi,separateMachines=false")
 	require.Contains(t, r.objects, "ServiceMonitor")
 	s := session{t: t, endpoints: r.address(4, 0), flags: []string{"--tls-ca", filepath.Join(certs, "ca.crt"),
 		"--tls-cert", filepath.Join(certs, "root.crt"), "--tls-key", filepath.Join(certs, "root.key")}}
@@ -261,13 +281,15 @@ func TestChartWithAllFeatures(t *testing.T) {
 func TestChartRefusesWrongValues(t *testing.T) {
 	t.Parallel()
 	for values, reason := range map[string]string{
-		"image.tag=":          "set image.tag",
-		"replicas=4":          "must be odd",
-		"replicas=1":          "cannot be less than initialReplicas",
-		"clusterID=mine":      "clusterID",
-		"replica=5":           "replica",
-		"backup.to=/backups":  "must be a URL",
-		"config.cluster=mine": "config.cluster is set by the chart",
+		"image.tag=":              "set image.tag",
+		"replicas=4":              "must be odd",
+		"replicas=1":              "cannot be less than initialReplicas",
+		"clusterID=mine":          "clusterID",
+		"recovery.action=recover": "set clusterID",
+		"recovery.time=1h":        "no action",
+		"replica=5":               "replica",
+		"backup.to=/backups":      "must be a URL",
+		"config.cluster=mine":     "config.cluster is set by the chart",
 	} {
 		_, err := tool(t, "helm", "template", "ledgerkv", chartDir, "--set=image.tag=test", "--set="+values)
 		require.ErrorContains(t, err, reason, values)

@@ -10,6 +10,8 @@ image:
 replicas: 3
 # How many nodes started the cluster. Never change it after the installation.
 initialReplicas: 3
+# When you lower replicas, the pods that you have removed with "ledgerkv member remove".
+removedMembers: []
 # After the installation, set this to the ID that "ledgerkv status" shows. Pods that have all lost their
 # volumes then wait for a restore, instead of starting an empty cluster. Setting it restarts no pod.
 clusterID: ""
@@ -39,6 +41,19 @@ backup:
   interval: 5s
   keep: 168h
   recipients: []           # age public keys
+  identitySecretName: ""   # a Secret with the private keys as key.txt, for restores
+
+# While an action is set, no node runs.
+recovery:
+  action: ""               # stop, and then restore or recover
+  pod: 0                   # the number of the pod whose volume is restored or recovered
+  time: ""                 # the time to restore; empty: the latest state
+  args: []                 # further flags of the command, such as [--accept-damage]
+
+serviceAccount:
+  create: false
+  name: ""                 # empty: the StatefulSet's name if create is set, or else the default account
+  annotations: {}          # such as eks.amazonaws.com/role-arn
 
 serviceMonitor:
   enabled: false
@@ -48,7 +63,7 @@ serviceMonitor:
 # Only the nodes themselves can reach the peer port.
 networkPolicy: true
 
-# Other keys of config.json, such as {limits: {cache_bytes: 268435456}}.
+# Other keys of config.json, such as {limits: {cache_bytes: 256MiB}}.
 config:
   admin_access: {profiles: "off"}
 

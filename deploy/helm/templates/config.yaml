@@ -9,7 +9,8 @@
 {{- if gt $initial $replicas -}}
 {{- fail (printf "replicas is %d, and cannot be less than initialReplicas (%d); in a new installation, lower both" $replicas $initial) -}}
 {{- end -}}
-{{- with lookup "v1" "ConfigMap" .Release.Namespace $name -}}
+{{- $previous := lookup "v1" "ConfigMap" .Release.Namespace $name -}}
+{{- with $previous -}}
 {{- $installed := dig "metadata" "annotations" "initial-replicas" (toString $initial) . -}}
 {{- if ne $installed (toString $initial) }}{{ fail (printf "initialReplicas was %s at the installation, and cannot change" $installed) }}{{ end -}}
 {{- end -}}
@@ -26,14 +27,16 @@ metadata:
   labels: {{- include "ledgerkv.labels" . | nindent 4 }}
   annotations:
     initial-replicas: {{ $initial | quote }}
+    members: {{ include "ledgerkv.members" (list . $previous) | quote }}
+    recovery: {{ include "ledgerkv.recovery" (list . $previous) | quote }}
 data:
 {{- range $i, $member := $members }}
 {{- $c := include "ledgerkv.settings" $ | fromJson }}
 {{- $c = merge $c (dict "id" $member.id "rejoin" (gt $replicas 1)) }}
 {{- $_ := set $c "peers" (slice $members 0 $initial) }}
 {{- with $.Values.clusterID }}{{ $_ := set $c "cluster_id" . }}{{ end }}
-{{- /* With seeds, initial members that have all lost their volumes start no second cluster. */}}
-{{- if gt $replicas $initial }}
+{{- /* With seeds, initial members that have all lost their volumes start no second cluster, and join a restored one. */}}
+{{- if or (gt $replicas $initial) (and $.Values.clusterID (gt $replicas 1)) }}
 {{- $seeds := list }}
 {{- range $members }}{{ $seeds = append $seeds .peer }}{{ end }}
 {{- $_ := set $c "seeds" $seeds }}

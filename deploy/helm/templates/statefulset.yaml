@@ -7,7 +7,7 @@ metadata:
   labels: {{- include "ledgerkv.labels" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}-nodes
-  replicas: {{ .Values.replicas }}
+  replicas: {{ empty (.Values.recovery).action | ternary .Values.replicas 0 }}
   podManagementPolicy: Parallel    # after a power cut, no node becomes ready without others
   updateStrategy: {type: {{ .Values.updateStrategy }}}
   selector:
@@ -20,18 +20,7 @@ spec:
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       terminationGracePeriodSeconds: 60
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ toJson .Values.tolerations }}
+      {{- include "ledgerkv.pod" . | nindent 6 }}
       topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}
       {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "ledgerkv.selector" . | fromYaml)) }}
       affinity:
@@ -43,18 +32,14 @@ spec:
           {{- end }}
       containers:
         - name: ledgerkv
-          image: "{{ .Values.image.repository }}:{{ required "set image.tag to the version that you built" .Values.image.tag }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "ledgerkv.container" . | nindent 10 }}
           args: [server, --dir=/data/node, --config=/etc/ledgerkv/$(POD).json]
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: LEDGERKV_ENDPOINTS   # for commands in kubectl exec
-              value: {{ $name }}.{{ .Release.Namespace }}.svc:7411
+            - name: LEDGERKV_ENDPOINTS   # for commands in kubectl exec, even if no pod is ready
+              value: $(POD).{{ include "ledgerkv.domain" . }}:7411
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
-          {{- with .Values.backup.secretName }}
-          envFrom: [{secretRef: {name: {{ . | quote }}}}]
-          {{- end }}
           ports:
             - {name: client, containerPort: 7411}
             - {name: peer, containerPort: 7412}
@@ -71,34 +56,10 @@ spec:
             httpGet: {path: /readyz, port: admin, scheme: {{ $scheme }}}
             periodSeconds: 2
             timeoutSeconds: 2
-          resources: {{ toJson .Values.resources }}
-          securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-          volumeMounts:
-            - {name: data, mountPath: /data}
-            - {name: tmp, mountPath: /tmp}
-            - {name: config, mountPath: /etc/ledgerkv, readOnly: true}
-            {{- if .Values.tls.secretName }}
-            - {name: tls, mountPath: /tls, readOnly: true}
-            {{- end }}
-            {{- if .Values.backup.claimName }}
-            - {name: backup, mountPath: /backup}
-            {{- end }}
       volumes:
-        - {name: tmp, emptyDir: {}}
-        - {name: config, configMap: {name: {{ $name }}}}
-        {{- with .Values.tls.secretName }}
-        - {name: tls, secret: {secretName: {{ . | quote }}, defaultMode: 288}}   # 0440
-        {{- end }}
-        {{- with .Values.backup.claimName }}
-        - {name: backup, persistentVolumeClaim: {claimName: {{ . | quote }}}}
-        {{- end }}
+        {{- include "ledgerkv.volumes" . | nindent 8 }}
   volumeClaimTemplates:
     - metadata:
         name: data
       spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ . | quote }}
-        {{- end }}
-        resources:
-          requests: {storage: {{ .Values.storage.size | quote }}}
+        {{- include "ledgerkv.claim" . | nindent 8 }}
