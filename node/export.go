@@ -24,6 +24,10 @@ type Export struct {
 // ended or ctx is done. Export also works on a replica that has stopped with a [FailedError].
 func (g *Group) Export(ctx context.Context) (*Export, error) {
 	e := &Export{g: g, hold: g.HoldLog(g.r.ledger.BaseID().Index)}
+	if g.RetainedFrom() != 0 { // A move can release all of the log at once.
+		base := g.r.ledger.Base()
+		e.hold.move(base.ID.Index, maxHeldBytes+uint64(g.r.ledger.End()-base.Position))
+	}
 	for {
 		trimming := false
 		err := g.ask(ctx, func(d *driver) error {

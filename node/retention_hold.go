@@ -37,8 +37,9 @@ func (g *Group) HoldLog(after Index) *LogHold {
 // Move changes where the hold begins: from now on, the hold keeps the entries that follow the given
 // index. It also recomputes the hold's size limit (see [LogHold]) from the current free disk space.
 // It may block on the disk.
-func (h *LogHold) Move(after Index) {
-	limit := uint64(maxHeldBytes)
+func (h *LogHold) Move(after Index) { h.move(after, maxHeldBytes) }
+
+func (h *LogHold) move(after Index, limit uint64) {
 	if space, err := h.r.ledger.DiskSpace(); err == nil && space.Total > 0 {
 		limit = min(limit, space.Free/2)
 	}
