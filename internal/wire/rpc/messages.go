@@ -103,8 +103,21 @@ func (i *streamInfo) fields(c *codec) {
 func (o *streamOp) fields(c *codec) {
 	c.string(&o.Stream)
 	listAs(c, &o.Headers, headerMessage)
-	retention(c, &o.Retention)
+	r := markRemoveConsumed(o.Retention)
+	retention(c, &r)
+	if c.out == nil {
+		o.Retention = markRemoveConsumed(r)
+	}
 	number(c, &o.Offset)
+}
+
+// markRemoveConsumed makes the age limit negative, or positive again. A server that would ignore
+// RemoveConsumed then refuses the operation.
+func markRemoveConsumed(r model.Retention) model.Retention {
+	if r.RemoveConsumed {
+		r.KeepFor = ^r.KeepFor
+	}
+	return r
 }
 
 // retention sends KeepFor in nanoseconds: rounded to 0, it would mean no limit.
