@@ -92,6 +92,20 @@ func TestAnUpgradeFreesTheLogOfAnIdleStore(t *testing.T) {
 	})
 }
 
+func TestAMoveCatchesUpWithIndexEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := openArchivedHost(t, withShortLog(disk.New(1))).Store("kv")
+		synctest.Wait()
+		kvmachine.TuneStreams(kvmachine.Of(store.Group()), kvmachine.StreamTuning{IndexRows: 1})
+		for range 600 {
+			_, err := store.Txn(t.Context(), kv.If().Then(kv.Append("s", nil)).Else(kv.Put(b("key"), messageBody(-1))))
+			require.NoError(t, err)
+			time.Sleep(3 * time.Millisecond)
+		}
+		require.NotZero(t, timesMoved(t, store, "s"))
+	})
+}
+
 func TestBackupsRestoreAcrossMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &archived{t: t, host: openArchivedHost(t, withShortLog(disk.New(1)))}

@@ -13,8 +13,8 @@ type mover interface {
 	// Allowance returns how many bytes of log the machine may hold back. It must not block.
 	Allowance() uint64
 	// NextMove returns the next entry to propose, so that the floor rises to below. Without an entry,
-	// it returns when to ask again. previous is the outcome of the last entry, or zero if that failed.
-	// It reads the log, and so runs on the snapshots loop.
+	// it returns when to ask again. previous is the outcome of the last entry, or zero at the start
+	// and after a failure. It reads the log, and so runs on the snapshots loop.
 	NextMove(below Index, previous Proposed) (entry []byte, wait time.Duration, err error)
 }
 
@@ -62,6 +62,9 @@ func (m *moves) check(limit raft.Index) {
 	m.applied = r.progress.applied.load() // first: the floor is published before it
 	floor := raft.Index(r.progress.floor.load())
 	m.heldBack = floor < limit && r.opts.Factory != nil
+	if !m.needed { // The last move is over.
+		m.proposed = nil
+	}
 	m.needed = false
 	source := r.mover()
 	if !m.heldBack || source == nil || r.node.opts.Format < moveFormat {

@@ -3,6 +3,7 @@ package kvmachine
 import (
 	"cmp"
 	"encoding/binary"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/streamindex"
@@ -66,6 +67,8 @@ type Indexer struct {
 	schedule indexSchedule
 	// mover is used only by NextMove.
 	mover streamMover
+	// yield asks for a pause of the index entries, so that a move can catch up with them.
+	yield atomic.Bool
 }
 
 // indexTrigger is the part of the state that determines when the next index entry is due.
@@ -92,7 +95,11 @@ func (x *Indexer) Maintain(clock node.Clock, leads bool) (entry []byte, wait tim
 		return nil, 0
 	}
 	now := func() time.Duration { return time.Duration(clock.Monotonic()) }
-	return x.schedule.entry(Of(x.group).streams, now, x.group.Role().Term, x.group.MaxBody())
+	t := Of(x.group).streams
+	if x.schedule.yields(x.yield.Swap(false), t, now()) {
+		return nil, indexRetry
+	}
+	return x.schedule.entry(t, now, x.group.Role().Term, x.group.MaxBody())
 }
 
 func (t *streamTable) trigger() indexTrigger {
@@ -134,6 +141,22 @@ type indexSchedule struct {
 	// reports that the last offer was one.
 	releases  int
 	releasing bool
+	// yieldUntil is the end of the last pause for a move.
+	yieldUntil time.Duration
+}
+
+// yields reports whether index entries pause for a move. A pause ends before appends have to wait, and
+// takes at most half of the time.
+func (s *indexSchedule) yields(asked bool, t *streamTable, now time.Duration) bool {
+	if asked && now >= s.yieldUntil+t.tuning.IndexDelay {
+		s.yieldUntil = now + t.tuning.IndexDelay
+	}
+	if now >= s.yieldUntil {
+		return false
+	}
+	t.committed.mu.RLock()
+	defer t.committed.mu.RUnlock()
+	return len(t.committed.rows) < t.tuning.MaxPending/2
 }
 
 // entry returns an entry that is due, and after how long to call again; 0 if none is needed.

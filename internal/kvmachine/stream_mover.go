@@ -37,11 +37,14 @@ func (x *Indexer) NextMove(below node.Index, previous node.Proposed) (entry []by
 		entry, err = x.mover.index(m, log, previous.Index, previous.Position+raft.RecordHeaderSize)
 		return entry, 0, err
 	}
-	if len(x.mover.queue) == 0 {
+	if len(x.mover.queue) == 0 || previous.Index == 0 {
 		err = x.plan(m, below)
 	}
 	if err == nil {
 		entry, err = x.mover.copy(m, log, below, x.group.MaxBody())
+	}
+	if x.mover.outrun {
+		x.yield.Store(true)
 	}
 	if entry == nil {
 		wait = planPause + time.Duration(StreamTotals(m).Streams)*planPausePerStream
@@ -57,8 +60,10 @@ func (x *Indexer) plan(m *Machine, below node.Index) error {
 		return err
 	}
 	log := x.group.Ledger()
-	if space, err := log.DiskSpace(); err == nil && space.Total > 0 && size > max(space.Free, log.SegmentSize()) {
-		return fmt.Errorf("moving %d streams needs %d bytes, and the disk has %d free", len(names), size, space.Free)
+	space, err := log.DiskSpace()
+	segment := log.SegmentSize()
+	if err == nil && space.Total > 0 && size > segment && size+segment > space.Free {
+		return fmt.Errorf("moving %d streams needs %d bytes, and the disk has %d free", len(names), size+segment, space.Free)
 	}
 	x.mover.queue = names
 	return nil
@@ -91,6 +96,10 @@ type streamMover struct {
 	queue []string
 	// staged describes the last copy entry, until its move entry is made.
 	staged []stagedCopies
+	// ending is the first stream of the last step, if that was to end its move. outrun reports that the step
+	// before failed to do so, because more messages were indexed meanwhile.
+	ending string
+	outrun bool
 }
 
 // stagedCopies are the messages of one stream in a copy entry.
@@ -99,6 +108,8 @@ type stagedCopies struct {
 	// rows locate the originals, which follow the end of tree.
 	tree streamindex.Tree
 	rows []streamindex.Row
+	// last reports that they reach the end of the indexed messages.
+	last bool
 }
 
 // moveRoom is what the two entries of a step have left. The first message is always taken.
@@ -120,7 +131,8 @@ func (r *moveRoom) exceeded() bool { return min(r.messages, r.copyBytes, r.index
 
 // copy returns a copy entry with the next messages of the queued streams, or nil if all are moved.
 func (o *streamMover) copy(m *Machine, log streamindex.Log, below node.Index, maxBody int) ([]byte, error) {
-	o.staged = nil
+	ending := o.ending
+	*o = streamMover{queue: o.queue}
 	size := min(maxBody, maxMoveBytes) - moveHeaderSize
 	room := moveRoom{messages: m.streams.tuning.MoveMessages, copyBytes: size, indexBytes: size}
 	var messages [][]byte
@@ -151,6 +163,10 @@ func (o *streamMover) copy(m *Machine, log streamindex.Log, below node.Index, ma
 		return nil, nil
 	}
 	o.staged = staged
+	o.outrun = staged[0].part.name == ending && len(staged[0].tree.Links) > 0
+	if staged[0].last {
+		o.ending = staged[0].part.name
+	}
 	return moveEntry(commandCopy, bytes.Join(messages, nil)), nil
 }
 
@@ -176,6 +192,7 @@ func nextCopies(view *StreamView, log streamindex.Log, room *moveRoom) (stagedCo
 	if err != nil {
 		return c, nil, err
 	}
+	c.last = c.tree.End.Offset+uint64(len(c.rows)) == indexed.End.Offset
 	messages, err := streamindex.Messages(log, c.rows)
 	return c, messages, err
 }
