@@ -92,6 +92,9 @@ type RestoreOptions struct {
 // warning and restores the keys without leases. Older releases wrote backups without a checksum and
 // without leases. Keys restored from such a backup never expire.
 //
+// A backup has no streams, so Restore does not change the store's consumers (package kv/stream). It
+// restores only those that are missing although the store still has their streams.
+//
 // Restore validates the whole backup before it writes anything. If r is not seekable, it is
 // buffered in a temporary file. The keys are written in many transactions, so an error can leave
 // some of them restored.

@@ -8,6 +8,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/backup"
+	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 )
 
@@ -129,7 +130,7 @@ An empty KEY is an error, which guards against an unset shell variable. To delet
 		Examples: [][2]string{
 			{"@ del topics/orders", "delete a key"},
 			{"@ del --prefix topics/", "delete all keys that start with topics/"},
-			{"@ del --all", "delete every key, including consumers' offsets, but no streams"},
+			{"@ del --all", "delete every key, but keep streams and their consumers"},
 		},
 		Exits: map[int]string{cli.ExitNotFound: "the key does not exist (never returned with --prefix or --all)"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
@@ -138,7 +139,7 @@ An empty KEY is an error, which guards against an unset shell variable. To delet
 			conn.define(flags, "kv")
 			out.define(flags)
 			prefix := flags.Bool("prefix", false, "delete every key that starts with KEY")
-			all := flags.Bool("all", false, "delete every key; omit KEY")
+			all := flags.Bool("all", false, "delete every key outside @consumers/; omit KEY")
 			return func(ctx context.Context, call *cli.Call) error {
 				var key []byte
 				switch {
@@ -154,8 +155,13 @@ An empty KEY is an error, which guards against an unset shell variable. To delet
 				}
 				return conn.with(ctx, func(ctx context.Context, c *client.Client) error {
 					remove := c.Delete
-					if *prefix || *all {
+					switch {
+					case *prefix:
 						remove = c.DeletePrefix
+					case *all:
+						remove = func(ctx context.Context, _ []byte) (client.DeleteResult, error) {
+							return consumerkeys.DeleteOthers(ctx, c)
+						}
 					}
 					r, err := remove(ctx, key)
 					if err == nil {

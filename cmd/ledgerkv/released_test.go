@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -137,13 +138,14 @@ func (c releasedCluster) checkBackup() {
 	if _, err := os.Stat(filepath.Join(c.dir, "root.token")); err == nil {
 		s.flags = c.as("root").flags
 	}
-	var want, got struct {
-		Items []struct {
-			Key, Value string
-			Base64     string `json:"value_base64"`
-		}
+	type item struct {
+		Key, Value string
+		Base64     string `json:"value_base64"`
 	}
+	var want, got struct{ Items []item }
 	require.NoError(c.t, json.Unmarshal([]byte(c.read("range.json")), &want))
 	require.NoError(c.t, json.Unmarshal([]byte(s.good("range", "--from", "", "-o", "json")), &got))
+	// The new cluster lacks the streams, so their consumers must start anew.
+	want.Items = slices.DeleteFunc(want.Items, func(i item) bool { return strings.HasPrefix(i.Key, "@consumers/") })
 	require.Equal(c.t, want, got)
 }

@@ -17,7 +17,8 @@ import (
 const restoreHelp = `Loads keys, values and leases from FILE or standard input into a store. It accepts the output of
 "backup", of "range -o json", and of "etcdctl snapshot save" run against LedgerKV. The output of
 "range" must include the values, and must not be decoded by --msgpack or cut short by --limit.
-Streams are not restored.
+Streams are not restored. A consumer is restored only if the store has its stream but lacks the
+consumer, or if the input is a range of only @consumers/.
 
 The input's syntax and any checksum are checked before anything is written, so piped input is
 buffered in $TMPDIR. The --timeout flag applies to each batch of writes.
@@ -50,7 +51,7 @@ recreated. If a user has one password in the store and another in the backup, bo
 restore. To skip users, roles, tokens and quotas, pass --keys-only.`
 
 const streamsNotRestored = "the original store had streams, which the backup does not include; " +
-	`"stream consumers" lists the consumers that were restored without them`
+	"the consumers of missing streams start anew"
 
 func restoreVerb() cli.Verb {
 	return cli.Verb{

@@ -19,6 +19,7 @@ import (
 const undoHelp = `In a running store, restores the keys that start with PREFIX to their state at --revision or --time.
 The command recreates deleted keys, reverts changed keys, and deletes keys that were created since
 then. The "deletes" command lists large deletes, each with the revision to pass to --revision.
+Streams are not reverted. Existing consumers are reverted only if PREFIX begins with @consumers/.
 
 The command looks for the past state first in the store's history, then in the backup archive given
 by --archive, and then in the retained part of the store's Raft log. With authentication, reading

@@ -137,7 +137,7 @@ func (r *restore) putWaiters(ctx context.Context, w *waiters) error {
 func (r *restore) keepResumed(ctx context.Context, item *readItem) error {
 	restored := *item
 	restored.version = 1
-	if _, counts := restored.queue(); counts || !r.keeper.Has(item.lease) {
+	if _, counts := restored.queue(); counts || !r.keeper.Has(item.lease) || r.omitsConsumerKey(item) {
 		return nil
 	}
 	again := model.If(model.Value(item.key).Equals(item.value)).

@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/leasekeeper"
 	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
@@ -109,12 +110,8 @@ func Restore(ctx context.Context, store Store, in io.Reader, opts Options) (Rest
 	}
 	defer s.close()
 	if !opts.Overwrite {
-		there, err := store.Range(ctx, model.RangeOptions{Limit: 1, KeysOnly: true})
-		if err != nil {
+		if err := checkEmpty(ctx, store); err != nil {
 			return Restored{}, err
-		}
-		if len(there.Items) > 0 {
-			return Restored{}, ErrNotEmpty
 		}
 	}
 	r := restore{store: store, opts: opts, keeper: leasekeeper.New(store)}
@@ -144,7 +141,11 @@ type restore struct {
 	first uint64
 	// access are the users, roles, tokens and quotas as they will be.
 	access *access.State
-	result Restored
+	// lost are the consumers to restore. It is nil for an export of only consumers, which is restored whole.
+	lost consumerkeys.Lost
+	// omitted is the number of items that are not restored.
+	omitted uint64
+	result  Restored
 }
 
 // from checks the backup and then restores it.
@@ -152,6 +153,9 @@ func (r *restore) from(ctx context.Context, s *source) error {
 	all, err := s.check(ctx, &r.opts)
 	if err == nil {
 		all.access, err = r.checkAccess(ctx, all.access)
+	}
+	if err == nil {
+		err = r.findLostConsumers(ctx, &all)
 	}
 	if err == nil {
 		err = r.raise(ctx, &all)
@@ -235,18 +239,21 @@ func (r *restore) putOthers(ctx context.Context, s *source, all *survey) error {
 	var held waiters
 	var again parsedExtras
 	_, err := s.read(func(item readItem) error {
-		if item.number == r.first || held.take(&item) {
+		if item.number == r.first || consumerkeys.IsRecord(item.key) || held.take(&item) {
 			return nil
 		}
 		return r.add(ctx, &item)
 	}, &again)
+	for i := 0; i < len(all.consumers) && err == nil; i++ {
+		err = r.add(ctx, &all.consumers[i])
+	}
 	if err == nil {
 		err = r.putWaiters(ctx, &held)
 	}
 	if err == nil {
 		err = r.flush(ctx)
 	}
-	if err == nil && (r.result.Keys != all.items || again.checksums != all.checksums) {
+	if err == nil && (r.result.Keys+r.omitted != all.items || again.checksums != all.checksums) {
 		err = fmt.Errorf("%s has changed meanwhile: it had %d keys when it was checked", s.name, all.items)
 	}
 	return err
@@ -280,6 +287,10 @@ func (r *restore) putLargest(ctx context.Context, item *readItem) error {
 
 // add queues an item, and first writes the queued ones if there are enough of them.
 func (r *restore) add(ctx context.Context, item *readItem) error {
+	if r.omitsConsumerKey(item) {
+		r.omitted++
+		return nil
+	}
 	op, size := model.Put(item.key, item.value), item.size()
 	if item.lease != 0 && r.keeper.Has(item.lease) {
 		op.Lease = item.lease

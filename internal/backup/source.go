@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -95,10 +96,13 @@ func (s *source) read(visit func(readItem) error, extras *parsedExtras) (*text.R
 // survey is what is known of a backup that was read to its end.
 type survey struct {
 	items uint64
-	// largest is the largest item that is not a waiter.
+	// largest is the largest item that is not a waiter or a key of a consumer.
 	largest readItem
 	// leased is the number of keys with a lease.
 	leased uint64
+	// consumers are the consumers' records, and consumerKeys is the number of all their keys.
+	consumers    []readItem
+	consumerKeys uint64
 	parsedExtras
 }
 
@@ -126,7 +130,12 @@ func (s *source) check(ctx context.Context, opts *Options) (survey, error) {
 			all.leased++
 			_, waiter = item.queue()
 		}
-		if !waiter && item.size() > all.largest.size() {
+		if consumerkeys.IsRecord(item.key) {
+			all.consumers = append(all.consumers, item)
+		}
+		if consumerkeys.Has(item.key) {
+			all.consumerKeys++
+		} else if !waiter && item.size() > all.largest.size() {
 			all.largest = item
 		}
 		return ctx.Err()

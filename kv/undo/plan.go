@@ -11,6 +11,7 @@ import (
 	"os"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/paging"
 	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
@@ -76,6 +77,10 @@ func isDenied(err error) bool { return errors.Is(err, client.ErrDenied) }
 
 // comparePrefix encodes the differences under one prefix.
 func (p *plan) comparePrefix(ctx context.Context, store paging.Store, prefix []byte, changes *gob.Encoder) error {
+	lost, err := p.lostConsumers(ctx, store, prefix)
+	if err != nil {
+		return err
+	}
 	past, current := newCursor(store, prefix, p.result.Revision), newCursor(p.cluster, prefix, model.Latest)
 	for {
 		change, err := nextPair(ctx, past, current)
@@ -85,6 +90,10 @@ func (p *plan) comparePrefix(ctx context.Context, store paging.Store, prefix []b
 		if change.Key == nil {
 			p.result.Before = current.last
 			return nil
+		}
+		needed := change.Past != nil && consumerkeys.Has(change.Key) && lost.Needs(change.Key, change.Past.Lease)
+		if consumerkeys.Has(change.Key) && !consumerkeys.Has(prefix) && !needed {
+			continue
 		}
 		if change.Action, err = p.decide(ctx, change.Past, change.Current); err != nil {
 			return err
@@ -101,6 +110,26 @@ func (p *plan) comparePrefix(ctx context.Context, store paging.Store, prefix []b
 			return fmt.Errorf("undo: saving the differences: %w", err)
 		}
 	}
+}
+
+// lostConsumers returns the consumers to bring back, if prefix selects all consumers among other keys.
+func (p *plan) lostConsumers(ctx context.Context, store paging.Store, prefix []byte) (consumerkeys.Lost, error) {
+	lost := consumerkeys.Lost{}
+	all := model.RangeOptions{Prefix: []byte(consumerkeys.Prefix), Revision: p.result.Revision}
+	if consumerkeys.Has(prefix) || !bytes.HasPrefix(all.Prefix, prefix) {
+		return lost, nil
+	}
+	for page, err := range paging.Read(ctx, store, all, 0) {
+		if err != nil {
+			return nil, err
+		}
+		for _, item := range page.Items {
+			if err := lost.Consider(ctx, p.cluster, item); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return lost, nil
 }
 
 // nextPair returns the lowest key of two cursors with its items. Its Key is nil at the end.

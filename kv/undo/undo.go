@@ -137,6 +137,10 @@ type Result struct {
 // The check for such a conflict is atomic with the write, unless the item is too large for any
 // transaction. Prefix checks such an item with a separate read just before writing it.
 //
+// Streams are not reverted, so their consumers (package kv/stream) are not either. A consumer that was
+// deleted comes back if its stream still exists. To revert consumers, use a prefix that begins with
+// "@consumers/".
+//
 // Prefix marks the indexes of a table (package kv/table) for rebuilding, unless the whole table
 // returns to its past state. The table's catalog is merged with its past value rather than replaced
 // or deleted. If the prefix selects all rows of a table, its migration records are restored too.

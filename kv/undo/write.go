@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -33,7 +34,7 @@ type writer struct {
 // apply first makes the changes that need no more space, so that a quota which held the past state
 // is not exceeded on the way to it.
 func (w *writer) apply(ctx context.Context, p *plan) error {
-	var migrations []*Change
+	var migrations, consumers []*Change
 	w.conflicted = map[string]bool{}
 	for _, growing := range []bool{false, true} {
 		err := p.each(func(c *Change) error {
@@ -46,10 +47,18 @@ func (w *writer) apply(ctx context.Context, p *plan) error {
 			case migration:
 				migrations = append(migrations, c)
 				return nil
+			case consumerkeys.IsRecord(c.Key):
+				consumers = append(consumers, c)
+				return nil
 			}
 			return w.add(ctx, c)
 		})
 		if err != nil {
+			return err
+		}
+	}
+	for _, c := range consumers {
+		if err := w.add(ctx, c); err != nil {
 			return err
 		}
 	}
