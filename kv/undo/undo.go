@@ -134,8 +134,9 @@ type Result struct {
 // no additional space in the store are written first.
 //
 // If another client writes a key after Prefix has read it, that key is left alone (SkipConflict).
-// The check for such a conflict is atomic with the write, unless the item is too large for any
-// transaction. Prefix checks such an item with a separate read just before writing it.
+// The check for such a conflict is atomic with the write. If a value nearly fills a log entry, which
+// by default takes more than model.MaxValueBytes, the check does not fit. Prefix then makes the other
+// changes, and fails with model.ErrTooLarge.
 //
 // Streams are not reverted, so their consumers (package kv/stream) are not either. A consumer that was
 // deleted comes back if its stream still exists. To revert consumers, use a prefix that begins with

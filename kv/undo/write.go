@@ -29,6 +29,8 @@ type writer struct {
 	bytes int
 	// conflicted has the tables in which a key was skipped because another client has written it.
 	conflicted map[string]bool
+	// tooLarge is the error of the first item that could not be written with a guard.
+	tooLarge error
 }
 
 // apply first makes the changes that need no more space, so that a quota which held the past state
@@ -68,7 +70,7 @@ func (w *writer) apply(ctx context.Context, p *plan) error {
 	if err := w.revertMigrations(ctx, migrations); err != nil {
 		return err
 	}
-	return w.tables.Unmark(ctx, w.opts.Prefix)
+	return errors.Join(w.tooLarge, w.tables.Unmark(ctx, w.opts.Prefix))
 }
 
 // revertMigrations changes the records of migrations. It runs last, and skips tables whose rows have not
@@ -142,7 +144,12 @@ func (w *writer) write(ctx context.Context, changes []*Change) error {
 		}
 		return w.write(ctx, changes[half:])
 	case divisible:
-		if err := w.settle(ctx, changes[0], err); err != nil {
+		err := w.settle(ctx, changes[0], err)
+		if errors.Is(err, model.ErrTooLarge) {
+			w.omitTooLarge(changes[0], err)
+			return nil
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -180,21 +187,19 @@ func (w *writer) settle(ctx context.Context, c *Change, refusal error) error {
 			return err
 		}
 	}
+	if c.Past != nil && errors.Is(refusal, model.ErrTooLarge) {
+		done, err := w.putLarge(ctx, c)
+		if done || err != nil {
+			return err
+		}
+	}
 	var now *model.Item
 	if item, err := w.db.Get(ctx, c.Key); err == nil {
 		now = &item
 	} else if !errors.Is(err, model.ErrNotFound) {
 		return err
 	}
-	untouched := now == nil && c.Current == nil ||
-		now != nil && c.Current != nil && now.ModRevision == c.Current.ModRevision
-	switch {
-	case same(now, c.Past): // An attempt with an unknown outcome has made the change.
-	case untouched && c.Past != nil && errors.Is(refusal, model.ErrTooLarge):
-		// No guard fits beside the largest key and value.
-		op, _ := c.op()
-		return w.tables.Put(ctx, op)
-	default:
+	if !same(now, c.Past) { // Otherwise an attempt with an unknown outcome has made the change.
 		c.Action = SkipConflict
 		table, _ := tablecatalog.Classify(c.Key)
 		w.conflicted[table] = true
