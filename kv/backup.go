@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 
@@ -67,9 +68,12 @@ type RestoreOptions struct {
 	Name string
 	// SkipChecksum accepts a backup that does not match its checksum, such as one that was edited.
 	SkipChecksum bool
-	// MinRevision makes Restore raise the store's revision to at least this value. If MinRevision is
-	// set and the revision can't be raised, Restore fails instead of logging a warning.
+	// MinRevision makes Restore raise the store's revision to at least this value, or fail. Set it if
+	// the clock is behind the backup's revision.
 	MinRevision Revision
+	// AllowLowerRevision makes Restore log a warning, instead of failing, if revisions and fencing
+	// tokens could go back. Restart all clients that remember one.
+	AllowLowerRevision bool
 }
 
 // Restore loads a backup from [Store.Backup] or "ledgerkv backup" into a store. It fails with
@@ -78,8 +82,8 @@ type RestoreOptions struct {
 // Before it writes keys, Restore calls [Store.RaiseRevision], which discards the store's history
 // and ends running watches with ErrCompacted. If the system clock is correct, the restored keys get
 // higher revisions than any key had in the store that was backed up. RaiseRevision can be refused
-// if a member is unreachable or runs a release that is too old. In that case Restore logs a warning
-// and continues, unless opts.MinRevision is set.
+// if a member is unreachable or runs a release that is too old. Restore then fails, unless the store
+// has already reached the backup's revision. It also fails if the clock is behind that revision.
 //
 // Restore skips RaiseRevision if all of these conditions hold:
 //
@@ -101,7 +105,7 @@ type RestoreOptions struct {
 func Restore(ctx context.Context, store *Store, r io.Reader, opts RestoreOptions) error {
 	settings := backup.Options{
 		Name: cmp.Or(opts.Name, "the backup"), Overwrite: opts.Overwrite, SkipChecksum: opts.SkipChecksum,
-		MinRevision: opts.MinRevision,
+		MinRevision: opts.MinRevision, AllowLowerRevision: opts.AllowLowerRevision,
 		Refused: func(err error) bool {
 			return errors.Is(err, ErrUnsupported) || errors.As(err, new(*node.FormatRefusedError))
 		},
@@ -110,6 +114,9 @@ func Restore(ctx context.Context, store *Store, r io.Reader, opts RestoreOptions
 		settings.Access = store
 	}
 	done, err := backup.Restore(ctx, store, r, settings)
+	if errors.Is(err, backup.ErrLowerRevision) {
+		return fmt.Errorf("%w; AllowLowerRevision restores anyway", err)
+	}
 	if err != nil {
 		return err
 	}

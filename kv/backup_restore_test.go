@@ -86,7 +86,7 @@ func TestOldFilesRestoreAndOnlyAnExportKeepsTheHistory(t *testing.T) {
 	}
 }
 
-func TestRestoreWarnsIfTheClockIsBehindTheBackup(t *testing.T) {
+func TestRestoreFailsIfTheClockIsBehindTheBackup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, from := t.Context(), kvtest.New(t, 1).Store(0)
@@ -94,7 +94,11 @@ func TestRestoreWarnsIfTheClockIsBehindTheBackup(t *testing.T) {
 		require.NoError(t, err)
 		for minimum, warnings := range map[kv.Revision]int{0: 1, ahead + 1000: 0} {
 			to := kvtest.New(t, 1).Store(0)
-			done, err := backup.Restore(ctx, to, fileOf(t, from), backup.Options{MinRevision: minimum})
+			for range 2 {
+				require.ErrorIs(t, kv.Restore(ctx, to, fileOf(t, from), kv.RestoreOptions{}), backup.ErrLowerRevision)
+			}
+			opts := backup.Options{MinRevision: minimum, AllowLowerRevision: minimum == 0}
+			done, err := backup.Restore(ctx, to, fileOf(t, from), opts)
 			require.NoError(t, err)
 			require.Len(t, done.Warnings(), warnings)
 		}
@@ -184,6 +188,10 @@ func TestRestoreWarnsOfWhatTheClusterRefuses(t *testing.T) {
 		require.ErrorContains(t, err, "nothing was restored: raising the revision: too old")
 
 		opts.MinRevision = 0
+		_, err = backup.Restore(ctx, to, fileOf(t, from), opts)
+		require.ErrorIs(t, err, backup.ErrLowerRevision)
+
+		opts.AllowLowerRevision = true
 		done, err := backup.Restore(ctx, to, fileOf(t, from), opts)
 		require.NoError(t, err)
 		require.Len(t, done.Warnings(), 2)

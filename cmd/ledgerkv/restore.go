@@ -26,9 +26,8 @@ buffered in $TMPDIR. The --timeout flag applies to each batch of writes.
 The command first raises the store's revision, so that revisions and the fencing tokens of locks do
 not go backwards. This step ends the store's watches, discards its history, and needs admin rights.
 If the store's entry format (see "ledgerkv format") is below 7, the step also activates format 7.
-For that, every member must be reachable and must support format 7. If you lack the rights or format
-7 can't be activated, the command skips the step with a warning. With --min-revision, it fails
-rather than skip the step.
+For that, every member must be reachable and must support format 7. The command fails if the
+store's revision would stay below the backup's.
 
 When you restore the output of "range" with --overwrite and without --min-revision, the command does
 not always raise the revision. It silently skips that step if the store has already reached the
@@ -73,6 +72,8 @@ func restoreVerb() cli.Verb {
 				`accept a file written by "backup" even if it does not match its checksum`)
 			minRevision := flags.Uint64("min-revision", 0,
 				"raise the store to at least this `revision`, and fail if the revision can't be raised")
+			allowLower := flags.Bool("allow-lower-revision", false,
+				"restore even if revisions and fencing tokens could go back")
 			return func(ctx context.Context, call *cli.Call) error {
 				c, _, cancel, err := conn.open(ctx)
 				if err != nil {
@@ -91,7 +92,7 @@ func restoreVerb() cli.Verb {
 				}
 				opts := backup.Options{
 					Name: name, Timeout: conn.timeout, Overwrite: *overwrite, SkipChecksum: *skipChecksum,
-					MinRevision: client.Revision(*minRevision), Refused: refusedByCluster,
+					MinRevision: client.Revision(*minRevision), AllowLowerRevision: *allowLower, Refused: refusedByCluster,
 				}
 				if !*keysOnly {
 					opts.Access = accessOf{c}
@@ -101,23 +102,28 @@ func restoreVerb() cli.Verb {
 					opts.Progress = func(keys uint64) { fmt.Fprintf(progress, "%d keys\r", keys) }
 				}
 				done, err := backup.Restore(ctx, c, restoreInput(ctx, call), opts)
-				if errors.Is(err, backup.ErrNotEmpty) {
-					err = errors.New("the store is not empty; " +
-						"use --overwrite to restore anyway, for example after an interruption")
-				}
-				if errors.Is(err, backup.ErrChecksum) {
-					return fmt.Errorf("%w; use another backup, or accept this one with --skip-checksum", err)
-				}
-				if errors.Is(err, client.ErrDenied) && !*keysOnly {
-					return fmt.Errorf("%w; --keys-only restores without users, roles, tokens and quotas", err)
-				}
 				if err != nil {
-					return conn.explain(err)
+					return conn.explain(explainRestore(err, *keysOnly))
 				}
 				return reportRestored(call, &done)
 			}
 		},
 	}
+}
+
+// explainRestore names the flag that overcomes an error.
+func explainRestore(err error, keysOnly bool) error {
+	switch {
+	case errors.Is(err, backup.ErrNotEmpty):
+		return errors.New("the store is not empty; use --overwrite to restore anyway, for example after an interruption")
+	case errors.Is(err, backup.ErrChecksum):
+		return fmt.Errorf("%w; use another backup, or accept this one with --skip-checksum", err)
+	case errors.Is(err, backup.ErrLowerRevision):
+		return fmt.Errorf("%w; --allow-lower-revision restores anyway", err)
+	case errors.Is(err, client.ErrDenied) && !keysOnly:
+		return fmt.Errorf("%w; --keys-only restores without users, roles, tokens and quotas", err)
+	}
+	return err
 }
 
 // refusedByCluster is backup.Options.Refused for a client.

@@ -36,9 +36,10 @@ type Options struct {
 	SkipChecksum bool
 	// MinRevision is the lowest revision that the store may have when the first key is written.
 	MinRevision model.Revision
+	// AllowLowerRevision turns ErrLowerRevision into a warning.
+	AllowLowerRevision bool
 	// Refused reports whether an error means that the caller may not do something, or that the
-	// cluster does not support it. The restore then continues without a raised revision or without
-	// leases. Required.
+	// cluster does not support it. Required.
 	Refused func(error) bool
 	// Access is where the users, roles, tokens and quotas of the backup are restored. If it is nil,
 	// they are skipped.
@@ -49,6 +50,9 @@ type Options struct {
 
 // ErrNotEmpty means that the store has keys, and Overwrite is not set.
 var ErrNotEmpty = errors.New("kv: the store is not empty, and Overwrite is not set")
+
+// ErrLowerRevision means that the store's revision can't be raised above that of the original store.
+var ErrLowerRevision = errors.New("revisions and fencing tokens could go back")
 
 // errUncertain matches the error of any write whose outcome is unknown, from any package.
 var errUncertain = fault.New(fault.Uncertain, "backup: the outcome of the write is unknown")
@@ -206,22 +210,45 @@ func (r *restore) raise(ctx context.Context, all *survey) error {
 			return err
 		}
 	}
+	strict := !all.isExport() && !r.opts.AllowLowerRevision && r.opts.MinRevision == 0
 	var raised model.Revision
 	next := model.Revision(all.revision) + 1
+	minimum := max(next, r.opts.MinRevision)
+	if strict {
+		minimum = 0 // Only the clock shows how far the original store can have advanced since the backup.
+	}
 	err := r.step(ctx, func(ctx context.Context) error {
 		return retryUntilCertain(ctx, func() (err error) {
-			raised, err = r.store.RaiseRevision(ctx, max(next, r.opts.MinRevision))
+			raised, err = r.store.RaiseRevision(ctx, minimum)
 			return err
 		})
 	})
-	r.result.ClockBehind = err == nil && r.opts.MinRevision == 0 && (raised <= next || raised < firstClockRevision)
+	r.result.ClockBehind = err == nil && r.opts.MinRevision == 0 && (raised <= minimum || raised < firstClockRevision)
 	if err != nil && r.opts.Refused(err) && r.opts.MinRevision == 0 {
 		r.result.RaiseRefused, err = err, nil
 	}
 	if err != nil {
 		return fmt.Errorf("raising the revision: %w", fault.Reason(err))
 	}
+	switch {
+	case strict && r.result.RaiseRefused != nil:
+		return r.checkReached(ctx, model.Revision(all.revision))
+	case strict && raised < next:
+		return fmt.Errorf("%w: the cluster's clock is behind the backup's revision %d; "+
+			"set the clock, or give a minimum revision above all that clients have seen", ErrLowerRevision, all.revision)
+	}
 	return nil
+}
+
+// checkReached accepts a store whose revision can't be raised only if it has reached the backup's, as the
+// original store has.
+func (r *restore) checkReached(ctx context.Context, revision model.Revision) error {
+	there, err := r.store.Range(ctx, model.RangeOptions{Limit: 1, KeysOnly: true})
+	if err != nil && !r.opts.Refused(err) || there.Revision >= revision {
+		return err
+	}
+	return fmt.Errorf("%w: raising the revision needs admin rights, and all members running and upgraded: %w",
+		ErrLowerRevision, fault.Reason(r.result.RaiseRefused))
 }
 
 // step calls do within Options.Timeout.
