@@ -51,7 +51,8 @@ func (c *Client) grant(ctx context.Context, id LeaseID, ttl time.Duration, repea
 	if err := errors.Join(model.ValidateLease(id), model.ValidateTTL(ttl)); err != nil {
 		return err
 	}
-	r := newRequest(c.opts.Group, rpc.VerbGrant, &rpc.GrantArgs{Lease: uint64(id), TTL: ttl}, &rpc.Empty{})
+	args := &rpc.GrantArgs{Lease: uint64(id), TTL: ttl, HasOwner: session.HasOwner(ctx), Owner: session.OwnerOf(ctx).User}
+	r := newRequest(c.opts.Group, rpc.VerbGrant, args, &rpc.Empty{})
 	r.Repeatable = repeatable
 	return c.do(ctx, r)
 }
@@ -135,7 +136,7 @@ func (c *Client) leases(ctx context.Context, id LeaseID, level ReadLevel) ([]Lea
 	err := c.do(ctx, c.newRead(level, rpc.VerbLeases, args, &result))
 	list := make([]LeaseStatus, len(result.Leases))
 	for i, l := range result.Leases {
-		list[i] = LeaseStatus{ID: LeaseID(l.ID), TTL: l.TTL, Left: l.Left}
+		list[i] = LeaseStatus{ID: LeaseID(l.ID), TTL: l.TTL, Left: l.Left, Owner: l.Owner}
 		for _, k := range l.Keys {
 			list[i].Keys = append(list[i].Keys, k.Key)
 		}

@@ -91,10 +91,10 @@ type RestoreOptions struct {
 //   - The store has already reached the revision of that output.
 //   - opts.Overwrite is set, and opts.MinRevision is not.
 //
-// Leases are restored with the IDs and TTLs that are in the backup. Each TTL counts from the end of
-// the restore. If the store's entry format can't be raised to support leases, Restore logs a
-// warning and restores the keys without leases. Older releases wrote backups without a checksum and
-// without leases. Keys restored from such a backup never expire.
+// Leases are restored with their IDs, TTLs and owners. Each TTL counts from the end of the restore. A
+// session whose lease is created again can't write any more, so no write is applied twice. If the
+// backup has no leases, or the store can't support them, keys are restored without leases, and those
+// of locks and elections are omitted.
 //
 // A backup has no streams, so Restore does not change the store's consumers (package kv/stream). It
 // restores only those that are missing although the store still has their streams.

@@ -22,8 +22,8 @@ func backupVerb() cli.Verb {
 		Name: "backup", Args: "[FILE]", Max: 1,
 		Short: "back up a store to a file",
 		Long: `Writes all keys and values of a running store, as of one revision, to FILE or standard output. The
-backup is JSON with a checksum; load it with "restore". The backup includes the keys' leases, unless
-the command warns that it can't list them. If you have admin rights and do not pass --local, the
+backup is JSON with a checksum; load it with "restore". The backup includes the keys' leases, which
+needs the right "lease". If you have admin rights and do not pass --local, the
 backup also includes the store's users, roles, quotas and token hashes. Streams are not included.
 For an incremental backup, or a backup of the whole cluster, use "backup create".
 
@@ -41,6 +41,8 @@ the revision being backed up (see the settings keep_history and keep_history_byt
 			var read readFlags
 			conn.define(flags, "kv")
 			read.define(flags, &conn)
+			allowMissing := flags.Bool("allow-missing-leases", false,
+				"succeed even if the leases can't be listed; restored keys then never expire")
 			return func(ctx context.Context, call *cli.Call) error {
 				level, err := read.level(call)
 				if err != nil {
@@ -67,7 +69,7 @@ the revision being backed up (see the settings keep_history and keep_history_byt
 					return conn.explain(err)
 				}
 				extras := backup.Extras{
-					Access: state, Leases: leasesForBackup(c, level, call.Err),
+					Access: state, Leases: leasesForBackup(c, level, *allowMissing, call.Err),
 					StreamsOmitted: len(list.Streams) > 0, WithoutMajority: read.local,
 				}
 				if extras.StreamsOmitted {
@@ -84,9 +86,9 @@ the revision being backed up (see the settings keep_history and keep_history_byt
 const streamsNote = `the store has streams, which this file does not include; "backup create" backs them up`
 
 // leasesForBackup returns backup.Extras.Leases. If the leases can't be listed for a reason that
-// does not concern the keys, it prints a note.
+// does not concern the keys, allowMissing turns the error into a note.
 func leasesForBackup(
-	c *client.Client, level client.ReadLevel, notes io.Writer,
+	c *client.Client, level client.ReadLevel, allowMissing bool, notes io.Writer,
 ) func(context.Context, model.Revision) ([]model.LeaseStatus, bool, error) {
 	return func(ctx context.Context, revision model.Revision) ([]model.LeaseStatus, bool, error) {
 		at := client.Linearizable
@@ -96,6 +98,9 @@ func leasesForBackup(
 		list, err := c.LeasesAt(ctx, at)
 		needsLeader := level.OfReplica() && errors.Is(err, client.ErrUnavailable) // an older release
 		if needsLeader || errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrTooLarge) {
+			if !allowMissing {
+				return nil, false, fmt.Errorf("%w; with --allow-missing-leases, restored keys will not expire", err)
+			}
 			fmt.Fprintf(notes, "the backup has no leases, so restored keys will not expire: %v\n", err)
 			return nil, false, nil
 		}

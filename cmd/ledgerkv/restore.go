@@ -33,9 +33,10 @@ When you restore the output of "range" with --overwrite and without --min-revisi
 not always raise the revision. It silently skips that step if the store has already reached the
 revision recorded in the file, or if you lack the right to read all keys.
 
-Leases are created with the TTLs in the file; a lease that already exists is renewed instead, if you
+Leases are created with their TTLs and owners; a lease that already exists is renewed instead, if you
 have the right to renew it. Keys are restored without their leases if you lack the right "lease", if
 the cluster does not support leases, or if the file has no TTLs ("range" prints none).
+The keys of locks and elections are then omitted.
 
 The store must have no keys unless you pass --overwrite. With that flag, the command overwrites the
 keys that the backup contains, and keeps the store's other keys. Use --overwrite to repeat a restore

@@ -4,14 +4,19 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/leasekeeper"
 	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
+	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/internal/text"
+	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -21,23 +26,31 @@ type leaseTTLs = map[model.LeaseID]time.Duration
 // writeLeases writes the member "leases" and the comma after it. used has the leases of the keys
 // that were written. A lease that has ended since its keys were read gets the minimum TTL.
 func writeLeases(w *bufio.Writer, used leaseTTLs, live []model.LeaseStatus) {
+	owners := map[model.LeaseID]string{}
 	for _, l := range live {
 		if _, ok := used[l.ID]; ok {
 			used[l.ID] = l.TTL
+			owners[l.ID] = l.Owner
 		}
 	}
 	before := "\"leases\": [\n"
 	for _, id := range slices.Sorted(maps.Keys(used)) {
-		fmt.Fprintf(w, "%s{\"id\":\"%d\",\"ttl_ms\":%d}\n", before, id, max(used[id], model.MinLeaseTTL).Milliseconds())
+		fmt.Fprintf(w, "%s{\"id\":\"%d\",\"ttl_ms\":%d", before, id, max(used[id], model.MinLeaseTTL).Milliseconds())
+		if owners[id] != "" {
+			quoted, _ := json.Marshal(owners[id]) // A string can't fail.
+			fmt.Fprintf(w, `,"owner":%s`, quoted)
+		}
+		fmt.Fprintln(w, "}")
 		before = ","
 	}
 	fmt.Fprint(w, "], ")
 }
 
 // readLeases reads what writeLeases wrote.
-func readLeases(j *text.JSON) (leaseTTLs, error) {
-	all := leaseTTLs{}
-	return all, j.Elements(func() error {
+func (e *parsedExtras) readLeases(j *text.JSON) error {
+	e.leases = leaseTTLs{}
+	e.owners = map[model.LeaseID]string{}
+	return j.Elements(func() error {
 		f := fields{texts: map[string]string{}, lists: map[string][]string{}}
 		if err := f.read(j); err != nil {
 			return err
@@ -47,7 +60,12 @@ func readLeases(j *text.JSON) (leaseTTLs, error) {
 		if err := cmp.Or(f.err, model.ValidateLease(id), model.ValidateTTL(ttl)); err != nil {
 			return j.Fault("leases: %w", err)
 		}
-		all[id] = ttl
+		owner := f.texts["owner"]
+		if len(owner) > access.MaxNameBytes {
+			return j.Fault("leases: owner: expected at most %d bytes, found %d", access.MaxNameBytes, len(owner))
+		}
+		e.leases[id] = ttl
+		e.owners[id] = owner
 		return nil
 	})
 }
@@ -148,6 +166,45 @@ func (r *restore) keepResumed(ctx context.Context, item *readItem) error {
 			return err
 		})
 	})
+}
+
+// omitsLock reports whether an item belongs to a lock or an election, and would never expire.
+func (r *restore) omitsLock(item *readItem) bool {
+	if item.lease == 0 || r.keeper.Has(item.lease) {
+		return false
+	}
+	_, waiter := item.queue()
+	return waiter || lockqueue.IsMarker(item.key)
+}
+
+// reviver grants the leases of a backup.
+type reviver struct {
+	leasekeeper.Store
+	owners map[model.LeaseID]string
+}
+
+// lastSequence is above the sequence of any write of a session.
+const lastSequence = 1 << 62
+
+// GrantID creates a lease for its original owner. The lease may have been a session, whose results are
+// not in the backup. So GrantID acknowledges all of its writes, and the store refuses their retries. A
+// lease that the store still has keeps its results.
+func (v reviver) GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error {
+	owned := session.WithOwner(ctx, session.Owner{User: v.owners[id]})
+	err := retryUntilCertain(ctx, func() error { return v.Store.GrantID(owned, id, ttl) })
+	grantedEarlier := errors.Is(err, errUncertain) && errors.Is(err, model.ErrLeaseExists)
+	if err != nil && !grantedEarlier {
+		return err
+	}
+	last := session.With(ctx, session.Write{ID: uint64(id), Sequence: lastSequence, Acknowledged: lastSequence})
+	err = retryUntilCertain(ctx, func() error {
+		_, err := v.KeepAliveAll(last, id)
+		return err
+	})
+	if errors.Is(err, model.ErrSessionEnded) {
+		return model.NoLease(id) // The keeper grants it again.
+	}
+	return err
 }
 
 // withLeases grants leases, and renews them while put runs. Afterwards each has its full TTL.

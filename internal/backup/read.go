@@ -50,6 +50,7 @@ type parsedExtras struct {
 	access     []access.Change
 	// leases is nil if the file has no TTLs.
 	leases                          leaseTTLs
+	owners                          map[model.LeaseID]string
 	streamsOmitted, withoutMajority bool
 	revision                        uint64
 	// count and more are empty if the file has no such member. Only the output of range has more.
@@ -128,7 +129,7 @@ func (e *parsedExtras) take(j *text.JSON, name string) (err error) {
 		}
 		e.access, err = readAccess(j)
 	case "leases":
-		e.leases, err = readLeases(j)
+		err = e.readLeases(j)
 	case "streams_omitted":
 		word, err = takeWord(j, name, text.Bool)
 		e.streamsOmitted = word == "true"

@@ -79,7 +79,7 @@ type Restored struct {
 // Warnings returns what the operator has to know about a restore that succeeded, other than
 // StreamsOmitted.
 func (r *Restored) Warnings() (all []string) {
-	const permanent = "were restored without their leases and never expire; delete those of locks and elections"
+	const permanent = "were restored without their leases and never expire, except that locks and elections were omitted"
 	if r.WithoutMajority {
 		all = append(all, "the backup was taken from one node without a majority, so it may lack acknowledged writes")
 	}
@@ -118,7 +118,7 @@ func Restore(ctx context.Context, store Store, in io.Reader, opts Options) (Rest
 			return Restored{}, err
 		}
 	}
-	r := restore{store: store, opts: opts, keeper: leasekeeper.New(store)}
+	r := restore{store: store, opts: opts}
 	r.tables = tablecatalog.NewGuard(store, opts.Timeout, opts.Refused)
 	s.onChecked = r.tables.Survey
 	err = r.from(ctx, s)
@@ -171,6 +171,7 @@ func (r *restore) from(ctx context.Context, s *source) error {
 	if all.leases == nil {
 		r.result.UnknownTTLs = all.leased
 	}
+	r.keeper = leasekeeper.New(reviver{r.store, all.owners})
 	tooLarge := false
 	err = r.withLeases(ctx, all.leases, func(ctx context.Context) error {
 		if err := r.putLargest(ctx, &all.largest); err != nil {
@@ -314,7 +315,7 @@ func (r *restore) putLargest(ctx context.Context, item *readItem) error {
 
 // add queues an item, and first writes the queued ones if there are enough of them.
 func (r *restore) add(ctx context.Context, item *readItem) error {
-	if r.omitsConsumerKey(item) {
+	if r.omitsConsumerKey(item) || r.omitsLock(item) {
 		r.omitted++
 		return nil
 	}

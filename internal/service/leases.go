@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -100,6 +101,18 @@ func (r *Request) decideLeases(m *kvmachine.Machine) (certain bool, err error) {
 		use(n.Lease, false)
 	}
 	return certain, err
+}
+
+// Grant is the client port's call of OpGrant. An administrator may name the lease's owner, as a restore does.
+func (r *Request) Grant(ctx context.Context, g Group, a *rpc.GrantArgs) error {
+	if len(a.Owner) > access.MaxNameBytes {
+		return rpc.BadRequest("owner", "expected at most %d bytes, found %d", access.MaxNameBytes, len(a.Owner))
+	}
+	if a.HasOwner && (r.user == nil || r.user.Has(access.Admin, r.Group)) {
+		ctx = session.WithOwner(ctx, session.Owner{User: a.Owner})
+	}
+	r.Granted = model.LeaseID(a.Lease)
+	return g.Store.GrantID(ctx, r.Granted, a.TTL)
 }
 
 // InspectLease is the call of OpInspectLease. It returns the lease's keys only if asked to.

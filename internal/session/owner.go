@@ -22,3 +22,6 @@ func OwnerOf(ctx context.Context) Owner {
 	o, _ := ctx.Value(ownerKey{}).(Owner)
 	return o
 }
+
+// HasOwner reports whether ctx comes from WithOwner.
+func HasOwner(ctx context.Context) bool { return ctx.Value(ownerKey{}) != nil }

@@ -166,7 +166,8 @@ func write[T any](ctx context.Context, s *Session, do func(context.Context) (T, 
 		return result, err
 	}
 	defer s.writes.End(w)
-	return once.Resolve(ctx, w, do)
+	result, err = once.Resolve(ctx, w, do)
+	return result, s.endIfRefused(ctx, err)
 }
 
 // begin numbers a write. It waits while too many are in progress.

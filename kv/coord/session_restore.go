@@ -3,6 +3,7 @@ package coord
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/internal/once"
@@ -50,7 +51,7 @@ func (s *Session) commit(ctx context.Context, txn model.Txn) (model.TxnResult, e
 	}
 	r, err := s.Store.Txn(ctx, txn)
 	s.relyOn(r.Revision)
-	return r, err
+	return r, s.endIfRefused(ctx, err)
 }
 
 // checkRestored checks now, instead of at the next renewal, whether the store has lost a write of
@@ -70,6 +71,38 @@ func (s *Session) checkRestored(ctx context.Context) error {
 		s.stop()
 	}
 	return fmt.Errorf("%w: %w", model.ErrSessionEnded, s.ended)
+}
+
+func refusesSequence(err error) bool {
+	invalid, ok := errors.AsType[*model.InvalidError](err)
+	return ok && invalid.Field == "session" && !errors.Is(err, model.ErrSessionEnded)
+}
+
+// refusesAllWrites reports whether the store refuses even a renewal with a new sequence.
+func (s *Session) refusesAllWrites(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, s.ttl/3)
+	defer cancel()
+	w, err := s.begin(ctx)
+	if err != nil {
+		return false
+	}
+	defer s.writes.End(w)
+	return refusesSequence(s.Store.KeepAlive(session.With(ctx, w), s.id))
+}
+
+// endIfRefused returns the error of a write, and ends the session if it can't write any more. That happens
+// after a restore from a file, which has the session's lease but not its results.
+func (s *Session) endIfRefused(ctx context.Context, err error) error {
+	if !refusesSequence(err) || !s.refusesAllWrites(ctx) {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ended == nil {
+		s.ended = restoredError{}
+		s.stop()
+	}
+	return fmt.Errorf("%w: %w: %w", model.ErrSessionEnded, s.ended, err)
 }
 
 // restoredError ends a session that has lost writes in a restore.

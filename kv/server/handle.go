@@ -230,8 +230,7 @@ func (h handler) call(
 	case *rpc.HashArgs:
 		return hash(ctx, g.Store, a)
 	case *rpc.GrantArgs:
-		r.Granted = kv.LeaseID(a.Lease)
-		return &rpc.Empty{}, g.Store.GrantID(ctx, r.Granted, a.TTL)
+		return &rpc.Empty{}, r.Grant(ctx, g, a)
 	case *rpc.RenewArgs:
 		return renew(session.WithPlaces(ctx, inspect.DecodePlaces(a.Places)), g.Store, r.Leases)
 	case *rpc.RevokeArgs:

@@ -32,7 +32,7 @@ func leases(ctx context.Context, r *service.Request, g service.Group) (_ rpc.Mes
 	}
 	result := &rpc.LeasesResult{Leases: make([]rpc.Lease, len(list))}
 	for i, l := range list {
-		out := rpc.Lease{ID: uint64(l.ID), TTL: l.TTL, Left: l.Left}
+		out := rpc.Lease{ID: uint64(l.ID), TTL: l.TTL, Left: l.Left, Owner: l.Owner}
 		for _, key := range l.Keys {
 			out.Keys = append(out.Keys, rpc.LeaseKey{Key: key})
 		}

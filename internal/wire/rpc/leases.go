@@ -10,6 +10,10 @@ import (
 type GrantArgs struct {
 	Lease uint64
 	TTL   time.Duration
+	// HasOwner asks to grant the lease to Owner, or to nobody if that is empty, instead of the caller.
+	// It is ignored unless the caller is an administrator.
+	HasOwner bool
+	Owner    string
 }
 
 // LeaseID is a lease in a list.
@@ -49,6 +53,7 @@ type Lease struct {
 	ID        uint64
 	TTL, Left time.Duration
 	Keys      []LeaseKey
+	Owner     string
 }
 
 // LeaseKey is a key bound to a lease.
@@ -57,6 +62,8 @@ type LeaseKey struct{ Key []byte }
 func (g *GrantArgs) fields(c *codec) {
 	number(c, &g.Lease)
 	c.duration(&g.TTL)
+	c.bool(&g.HasOwner)
+	c.string(&g.Owner)
 }
 
 func (l *LeaseID) fields(c *codec)      { number(c, &l.ID) }
@@ -88,6 +95,7 @@ func (l *Lease) fields(c *codec) {
 	c.duration(&l.TTL)
 	c.duration(&l.Left)
 	list(c, &l.Keys)
+	c.string(&l.Owner)
 }
 
 func (l *LeaseKey) fields(c *codec) { c.bytes(&l.Key) }

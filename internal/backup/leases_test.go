@@ -1,0 +1,77 @@
+package backup_test
+
+import (
+	"bytes"
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/backup"
+	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+func TestASessionDoesNotWriteTwiceAcrossARestore(t *testing.T) {
+	t.Parallel()
+	for _, remote := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx := t.Context()
+			c := kvtest.New(t, 1)
+			var db backup.Store = c.Store(0)
+			if remote {
+				db = c.Client()
+			}
+			s, err := coord.NewSession(ctx, db, coord.SessionOptions{})
+			require.NoError(t, err)
+			defer s.Close(ctx)
+			write := func() error {
+				first := session.With(ctx, session.Write{ID: uint64(s.ID()), Sequence: 1, Acknowledged: 1})
+				_, err := db.PutWith(first, []byte("a"), nil, kv.PutOptions{Lease: s.ID()})
+				return err
+			}
+			require.NoError(t, write())
+			file := fileOf(t, c.Store(0))
+			_, err = backup.Restore(ctx, db, strings.NewReader(file), backup.Options{Overwrite: true})
+			require.NoError(t, err)
+			require.NoError(t, write(), "the store still has the result")
+
+			require.NoError(t, db.Revoke(ctx, s.ID()))
+			_, err = backup.Restore(ctx, db, strings.NewReader(file), backup.Options{})
+			require.NoError(t, err)
+			require.Error(t, write())
+			_, err = s.Put(ctx, []byte("a"), nil)
+			require.ErrorIs(t, err, model.ErrSessionEnded)
+			require.ErrorIs(t, s.Err(), model.ErrRestored)
+			item, err := db.Get(ctx, []byte("a"))
+			require.NoError(t, err)
+			require.EqualValues(t, 1, item.Version)
+		})
+	}
+}
+
+func TestALockIsNotRestoredWithoutItsLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		from := kvtest.New(t, 1).Store(0)
+		require.NoError(t, from.GrantID(ctx, 10, time.Hour))
+		for _, key := range []string{"data", "etcd-lock/a", "lock/000000000000000a-1"} {
+			_, err := from.PutWith(ctx, []byte(key), nil, kv.PutOptions{Lease: 10})
+			require.NoError(t, err)
+		}
+		var file bytes.Buffer
+		none := func(context.Context, kv.Revision) ([]kv.LeaseStatus, bool, error) { return nil, false, nil }
+		_, err := backup.Write(ctx, from, kv.Local, backup.Extras{Leases: none}, &file)
+		require.NoError(t, err)
+		done, err := backup.Restore(ctx, kvtest.New(t, 1).Store(0), &file, backup.Options{})
+		require.NoError(t, err)
+		require.EqualValues(t, 1, done.Keys)
+	})
+}
