@@ -215,3 +215,29 @@ func TestUsersInBackups(t *testing.T) {
 		require.Contains(t, r.err, "warning: the revision was not raised")
 	}
 }
+
+func TestBackupsNeedLeasesAndKeepTheirOwners(t *testing.T) {
+	t.Parallel()
+	s := closed(t)
+	s.good("role", "set", "tenant", "read,write kv:a/*", "lease kv")
+	s.good("role", "set", "reader", "read kv")
+	s.good("user", "add", "alice=tenant")
+	s.good("user", "add", "bob=reader")
+	require.Zero(t, s.runIn("then append events raises-the-format\n", "txn").status)
+	alice := s.as("alice")
+	alice.good("put", "a/k", "v", "--ttl", "1h")
+	bob := s.as("bob")
+	refused := bob.run("backup")
+	require.Equal(t, cli.ExitFailed, refused.status)
+	require.Contains(t, refused.err, "--allow-missing-leases")
+	require.Zero(t, bob.run("backup", "--allow-missing-leases").status)
+
+	other := oneNode(t)
+	r := other.runIn(s.run("backup").out, "restore")
+	require.Zero(t, r.status, r.err)
+	other.flags = s.flags
+	require.Equal(t, s.good("token", "list"), other.good("token", "list"), "the token of the restore is gone")
+	require.Contains(t, other.good("backup"), `"owner":"alice"`)
+	other.flags = alice.flags
+	require.Contains(t, other.good("lease", "list"), "1h")
+}

@@ -42,13 +42,11 @@ The store must have no keys unless you pass --overwrite. With that flag, the com
 keys that the backup contains, and keeps the store's other keys. Use --overwrite to repeat a restore
 that failed or was interrupted.
 
-Users, roles, tokens and quotas are restored last, and are added to the existing ones. If a user,
-role, token or quota already exists and differs from the backup, the restore needs --overwrite.
-Restoring users, roles, tokens or quotas requires admin rights. Users, roles and tokens can be
-restored only into the store that holds the cluster's users. Restoring users enables authentication
-if it is enabled in the backup. Users and tokens that were removed after the backup was taken are
-recreated. If a user has one password in the store and another in the backup, both work after the
-restore. To skip users, roles, tokens and quotas, pass --keys-only.`
+Users, roles, tokens and quotas are added to the existing ones, which needs admin rights. Replacing
+one that differs, or a user's password, needs --overwrite. Users, roles and tokens can be restored
+only into the store that holds the cluster's users. If authentication is enabled in the backup, it
+is enabled before any key is written, so repeat an interrupted restore as an administrator of the
+backup. To skip users, roles, tokens and quotas, pass --keys-only.`
 
 const streamsNotRestored = "the original store had streams, which the backup does not include; " +
 	"the consumers of missing streams start anew"
@@ -81,7 +79,8 @@ func restoreVerb() cli.Verb {
 					return err
 				}
 				defer cancel()
-				defer c.Close()
+				to := &restoreTarget{c, conn}
+				defer func() { _ = to.Close() }() // useToken replaces the client.
 				name := "standard input"
 				if len(call.Args) > 0 && call.Args[0] != "-" {
 					f, err := os.Open(call.Args[0])
@@ -96,13 +95,14 @@ func restoreVerb() cli.Verb {
 					MinRevision: client.Revision(*minRevision), AllowLowerRevision: *allowLower, Refused: refusedByCluster,
 				}
 				if !*keysOnly {
-					opts.Access = accessOf{c}
+					opts.Access = to
+					opts.UseToken = to.useToken
 				}
 				if isTerminal(call.Err) {
 					progress := unescaped(call.Err)
 					opts.Progress = func(keys uint64) { fmt.Fprintf(progress, "%d keys\r", keys) }
 				}
-				done, err := backup.Restore(ctx, c, restoreInput(ctx, call), opts)
+				done, err := backup.Restore(ctx, to, restoreInput(ctx, call), opts)
 				if err != nil {
 					return conn.explain(explainRestore(err, *keysOnly))
 				}
@@ -151,12 +151,29 @@ func reportRestored(call *cli.Call, done *backup.Restored) error {
 	return err
 }
 
-// accessOf lets package backup access the users and roles of a client's store.
-type accessOf struct{ *client.Client }
+// restoreTarget is the store that package backup restores into.
+type restoreTarget struct {
+	*client.Client
+	conn connection
+}
+
+// useToken replaces the client with one that sends a token.
+func (t *restoreTarget) useToken(token string) error {
+	t.conn.token = token
+	t.conn.tokenFile = ""
+	c, _, cancel, err := t.conn.open(context.Background())
+	if err != nil {
+		return fmt.Errorf("the backup has users, so the restore has to send a token: %w", err)
+	}
+	cancel()
+	previous := t.Client
+	t.Client = c
+	return previous.Close()
+}
 
 // Access returns the store's access state.
-func (a accessOf) Access(ctx context.Context) (*access.State, error) {
-	state, _, err := a.Client.Access(ctx)
+func (t *restoreTarget) Access(ctx context.Context) (*access.State, error) {
+	state, _, err := t.Client.Access(ctx)
 	return state, err
 }
 

@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
@@ -28,9 +30,16 @@ func (r *restore) checkAccess(ctx context.Context, changes []access.Change) ([]a
 		return nil, fmt.Errorf("users, roles, tokens and quotas: %w", err)
 	}
 	changes = keepProtected(state, changes)
-	if r.access, _, err = state.Apply(changes); err != nil {
+	merged, _, err := state.Apply(changes)
+	if err != nil {
 		return nil, err
 	}
+	removals := replacedPasswords(merged, changes)
+	if r.access, _, err = merged.Apply(removals); err != nil {
+		return nil, err
+	}
+	changes = append(changes, removals...)
+	r.enablesAuth = r.access.AuthEnabled() && !state.AuthEnabled()
 	records := map[string][]byte{}
 	for _, c := range r.access.Records() {
 		records[c.Kind.String()+c.Name] = c.Record
@@ -45,6 +54,94 @@ func (r *restore) checkAccess(ctx context.Context, changes []access.Change) ([]a
 		}
 	}
 	return changes, nil
+}
+
+// replacedPasswords returns the removals of the other passwords of each user who has one among changes.
+func replacedPasswords(merged *access.State, changes []access.Change) (removals []access.Change) {
+	restored := map[access.TokenHash]bool{}
+	hasPassword := map[string]bool{}
+	for _, c := range changes {
+		if c.Kind != access.KindToken {
+			continue
+		}
+		if t, _ := merged.Token(access.TokenHash([]byte(c.Name))); t.IsPassword() {
+			restored[t.Hash] = true
+			hasPassword[t.User] = true
+		}
+	}
+	for _, t := range merged.Tokens() {
+		if t.IsPassword() && hasPassword[t.User] && !restored[t.Hash] {
+			removals = append(removals, access.RemoveToken(t.Hash))
+		}
+	}
+	return removals
+}
+
+const (
+	// tokenLifetime is how long the token of a restore is valid if the restore can't remove it.
+	tokenLifetime = 24 * time.Hour
+	// signOutTimeout limits the removal of that token.
+	signOutTimeout = 10 * time.Second
+)
+
+// withAccess restores the records, and calls putKeys once authentication is as it will be. Whatever else
+// can wait comes last, because a quota or a changed role could refuse the keys.
+func (r *restore) withAccess(ctx context.Context, changes []access.Change, putKeys func() error) error {
+	var early, late []access.Change
+	for _, c := range changes {
+		if r.enablesAuth && c.Kind != access.KindQuota && c.Kind != access.KindUserQuota {
+			early = append(early, c)
+		} else {
+			late = append(late, c)
+		}
+	}
+	token, err := r.signIn()
+	if err != nil {
+		return err
+	}
+	if token != nil {
+		early = slices.Insert(early, 0, access.SetToken(*token))
+		if r.access, _, err = r.access.Apply(early[:1]); err != nil {
+			return err
+		}
+	}
+	if err := r.putAccess(ctx, early); err != nil {
+		return err
+	}
+	err = putKeys()
+	if err == nil {
+		err = r.putAccess(ctx, late)
+	}
+	if token != nil {
+		r.signOut(ctx, token)
+	}
+	return err
+}
+
+// signIn gives a remote caller a token with which it can continue once authentication is enabled. The
+// token's user must have another one, or the token would defeat the node's check that an administrator
+// can log in. Without such a user the result is nil, and the caller needs an administrator's certificate.
+func (r *restore) signIn() (*access.Token, error) {
+	if !r.enablesAuth || r.opts.UseToken == nil {
+		return nil, nil
+	}
+	now := time.Now()
+	for _, t := range r.access.Tokens() {
+		if !t.Expired(now) && r.access.User(t.User).Has(access.Admin, "") {
+			secret := rights.NewToken()
+			token := &access.Token{Hash: access.HashToken(secret), User: t.User, Created: now, Expires: now.Add(tokenLifetime)}
+			return token, r.opts.UseToken(secret)
+		}
+	}
+	return nil, nil
+}
+
+// signOut removes the token of signIn. If that fails, the token expires, and nobody else knows it.
+func (r *restore) signOut(ctx context.Context, token *access.Token) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), signOutTimeout)
+	defer cancel()
+	_, _ = r.opts.Access.ChangeAccess(ctx, 0, access.RemoveToken(token.Hash))
+	r.result.Records--
 }
 
 func isAuthSwitch(c access.Change) bool { return c.Kind == access.KindAuthDisabled }
@@ -81,21 +178,25 @@ func (r *restore) putAccess(ctx context.Context, changes []access.Change) error 
 			if err != nil {
 				return fmt.Errorf("users, roles, tokens and quotas: %w", err)
 			}
-			r.result.Records += len(some)
+			for _, c := range some {
+				if c.Record != nil {
+					r.result.Records++
+				}
+			}
 		}
 	}
 	return nil
 }
 
 func (r *restore) rank(c access.Change) int {
+	if c.Record == nil {
+		return 4 // A removal may end this caller's access.
+	}
 	user := c.Name
 	switch c.Kind {
 	case access.KindRole, access.KindQuota:
 		return 0
 	case access.KindAuthDisabled:
-		if c.Record == nil {
-			return 4
-		}
 		return 1 // with the first user
 	case access.KindToken:
 		token, _ := r.access.Token(access.TokenHash([]byte(c.Name)))

@@ -44,6 +44,9 @@ type Options struct {
 	// Access is where the users, roles, tokens and quotas of the backup are restored. If it is nil,
 	// they are skipped.
 	Access AccessStore
+	// UseToken makes the store and Access send a token from now on. A remote caller needs it, because
+	// the restore may enable authentication before it writes the keys. No request is running meanwhile.
+	UseToken func(token string) error
 	// Progress, if not nil, is called repeatedly with the number of keys restored so far.
 	Progress func(keys uint64)
 }
@@ -105,8 +108,8 @@ func (r *Restored) Warnings() (all []string) {
 	return all
 }
 
-// Restore checks the whole backup, raises the store's revision, and then writes the leases, the keys
-// and the users.
+// Restore checks the whole backup, raises the store's revision, and then writes the users, the leases
+// and the keys.
 func Restore(ctx context.Context, store Store, in io.Reader, opts Options) (Restored, error) {
 	s, err := newSource(in, opts.Name)
 	if err != nil {
@@ -145,6 +148,8 @@ type restore struct {
 	first uint64
 	// access are the users, roles, tokens and quotas as they will be.
 	access *access.State
+	// enablesAuth is set if authentication is enabled in the backup, and not yet in the store.
+	enablesAuth bool
 	// lost are the consumers to restore. It is nil for an export of only consumers, which is restored whole.
 	lost consumerkeys.Lost
 	// omitted is the number of items that are not restored.
@@ -173,7 +178,7 @@ func (r *restore) from(ctx context.Context, s *source) error {
 	}
 	r.keeper = leasekeeper.New(reviver{r.store, all.owners})
 	tooLarge := false
-	err = r.withLeases(ctx, all.leases, func(ctx context.Context) error {
+	putKeys := func(ctx context.Context) error {
 		if err := r.putLargest(ctx, &all.largest); err != nil {
 			tooLarge = errors.Is(err, model.ErrTooLarge)
 			return err
@@ -182,12 +187,17 @@ func (r *restore) from(ctx context.Context, s *source) error {
 			return err
 		}
 		return r.finishTables(ctx, &all)
-	})
-	if tooLarge {
-		return fmt.Errorf("nothing was restored: %s: %w", s.name, all.largest.fault("%w", err))
 	}
-	if err == nil {
-		err = r.putAccess(ctx, all.access) // last, because the first user may end this caller's access
+	err = r.withAccess(ctx, all.access, func() error { return r.withLeases(ctx, all.leases, putKeys) })
+	if tooLarge {
+		err = fmt.Errorf("%s: %w", s.name, all.largest.fault("%w", err))
+	}
+	if err != nil && r.enablesAuth && r.result.Records > 0 {
+		return fmt.Errorf("%d keys were restored, and repeating the restore may need an administrator of the backup: %w",
+			r.result.Keys, fault.Reason(err))
+	}
+	if tooLarge {
+		return fmt.Errorf("nothing was restored: %w", err)
 	}
 	if err != nil {
 		return fmt.Errorf("%d keys were restored, and then: %w", r.result.Keys, fault.Reason(err))

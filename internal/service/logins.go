@@ -64,8 +64,8 @@ func (s *Service) Login(ctx context.Context, r *Request, g Group, name, password
 	return key.LoginToken(name, time.Now().Add(loginLifetime)), nil
 }
 
-// saltsOf returns the salts of a user's passwords. There are several only if a backup was restored
-// over the user. Without any, one of its tokens may be a password that an older version stored.
+// saltsOf returns the salts of a user's passwords. There are several only if an older version restored
+// a backup over the user. Without any, one of its tokens may be a password that an older version stored.
 func saltsOf(user *access.Subject) (salts [][]byte) {
 	for _, t := range user.Tokens {
 		if t.IsPassword() {

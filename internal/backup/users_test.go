@@ -1,0 +1,62 @@
+package backup_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/backup"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+)
+
+func withPassword(t *testing.T, password string) *kv.Store {
+	t.Helper()
+	s := kvtest.New(t, 1).Store(0)
+	_, err := s.ChangeAccess(t.Context(), 0,
+		access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}),
+		access.SetToken(access.Password("root", access.HashToken(password), [16]byte{1})))
+	require.NoError(t, err)
+	return s
+}
+
+func TestUsersAreRestoredBeforeKeysAndQuotasAfterThem(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		from := withPassword(t, "old")
+		_, err := from.Put(ctx, []byte("a"), []byte("private"))
+		require.NoError(t, err)
+		_, err = from.ChangeAccess(ctx, 0, access.SetQuota(access.Quota{Prefix: []byte("a"), MaxBytes: 1}))
+		require.NoError(t, err)
+		to := kvtest.New(t, 1).Store(0)
+		var protected []bool
+		opts := backup.Options{Access: to, Progress: func(uint64) {
+			state, err := to.Access(ctx)
+			require.NoError(t, err)
+			protected = append(protected, state.AuthEnabled())
+		}}
+		done, err := backup.Restore(ctx, to, strings.NewReader(fileOf(t, from)), opts)
+		require.NoError(t, err)
+		require.Equal(t, backup.Restored{Keys: 1, Records: 3}, done)
+		require.Equal(t, []bool{true}, protected)
+	})
+}
+
+func TestARestoredPasswordReplacesTheCurrentOne(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		file := fileOf(t, withPassword(t, "old"))
+		to := withPassword(t, "new")
+		require.ErrorContains(t, kv.Restore(ctx, to, strings.NewReader(file), kv.RestoreOptions{}), "password:root")
+		require.NoError(t, kv.Restore(ctx, to, strings.NewReader(file), kv.RestoreOptions{Overwrite: true}))
+		state, err := to.Access(ctx)
+		require.NoError(t, err)
+		require.Len(t, state.Tokens(), 1)
+		require.Equal(t, access.HashToken("old"), state.Tokens()[0].Hash)
+	})
+}
