@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
@@ -28,6 +29,8 @@ type findings struct {
 	Faults []faultJSON `json:"faults,omitempty"`
 	// Denied lists the files that weren't checked because permission to read them was denied.
 	Denied []string `json:"denied,omitempty"`
+	// Doubts may be damage, or what a crash has left.
+	Doubts []string `json:"doubts,omitempty"`
 	Notes  []string `json:"notes,omitempty"`
 }
 
@@ -48,7 +51,7 @@ func (f *findings) verdict() string {
 	if len(f.Faults) > 0 {
 		return "DAMAGED"
 	}
-	if len(f.Denied) > 0 {
+	if len(f.Denied) > 0 || len(f.Doubts) > 0 {
 		return "not known"
 	}
 	return "good"
@@ -62,7 +65,7 @@ func (f *findings) print(w io.Writer) (err error) {
 			_, err = fmt.Fprintf(w, "  %s offset %d, entry %d: %s\n", f.Path, f.Offset, f.Index, f.Error)
 		}
 	}
-	for _, d := range f.Denied {
+	for _, d := range slices.Concat(f.Denied, f.Doubts) {
 		if err == nil {
 			_, err = fmt.Fprintf(w, "  %s\n", d)
 		}
@@ -169,7 +172,7 @@ func verify(ctx context.Context, o *offline, configFile string, call *cli.Call) 
 		return nil
 	}
 	for _, dir := range nodesOf(places) {
-		n := verifyNode(config.Source{Dir: dir, File: configFile})
+		n := verifyNode(config.Source{Dir: dir, File: configFile}, o.live)
 		all.Nodes = append(all.Nodes, n)
 		if err := report(&n.findings, n.print); err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -49,7 +50,7 @@ func nodesOf(places []ledgerLocation) []string {
 }
 
 // verifyNode reads a node file and compares it with the groups on disk.
-func verifyNode(source config.Source) nodeFileJSON {
+func verifyNode(source config.Source, live bool) nodeFileJSON {
 	dir := source.Dir
 	j := nodeFileJSON{Dir: dir}
 	if _, err := os.Stat(source.Path()); err == nil || source.File != "" { // an embedded node has none
@@ -69,6 +70,8 @@ func verifyNode(source config.Source) nodeFileJSON {
 	files, err := filesOf(dir)
 	if err != nil {
 		j.fault(err)
+	} else if id.Journaled && !live {
+		j.checkJournalTail(id)
 	}
 	j.Node, j.Directory, j.Admitted = string(id.Node), id.Directory.String(), id.Admitted
 	for _, p := range id.Pins {
@@ -91,6 +94,18 @@ func verifyNode(source config.Source) nodeFileJSON {
 		}
 	}
 	return j
+}
+
+// checkJournalTail reports a last record that the node will drop.
+func (j *nodeFileJSON) checkJournalTail(id *node.Identity) {
+	offset, err := journal.BrokenTail(fs.ReadOnly, j.Dir, id.Directory)
+	if err != nil {
+		j.fault(err)
+	} else if offset != 0 {
+		j.Doubts = append(j.Doubts, fmt.Sprintf("%s offset %d: the last record is not intact; "+
+			"unless a crash interrupted its write, it is damaged: let the node rejoin empty",
+			filepath.Join(j.Dir, journal.Name), offset))
+	}
 }
 
 // checkCluster reads the cluster file, and compares it with the catalog on disk.

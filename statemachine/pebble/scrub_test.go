@@ -131,12 +131,9 @@ func TestVerifyFindsDamageOrALostState(t *testing.T) {
 
 	for _, pattern := range []string{"*.sst", "MANIFEST-*", "marker.manifest.*", "marker.format-version.*"} {
 		withContent(t, filepath.Join(dir, pattern), damaged, func(what string) {
-			applied, faults, err := Verify(t.Context(), dir, places)
+			_, faults, err := Verify(t.Context(), dir, places)
 			require.NoError(t, err)
-			if len(faults) == 0 { // a manifest that is cut off looks like one whose last flush was interrupted
-				require.Equal(t, "MANIFEST-*", pattern, what)
-				require.Less(t, applied[0], statemachine.Index(2), what)
-			}
+			require.NotEmpty(t, faults, what)
 		})
 	}
 }
@@ -145,6 +142,7 @@ func TestInterruptedAppendToTheManifestIsNoDamage(t *testing.T) {
 	t.Parallel()
 	s, dir := storeWithTables(t)
 	require.NoError(t, s.Close())
+	require.NoError(t, os.Remove(filepath.Join(dir, closedName))) // as after a crash
 	withContent(t, filepath.Join(dir, "MANIFEST-*"), func(good []byte) [][]byte {
 		return [][]byte{good[:len(good)-1], good[:len(good)-30], append(good[:len(good):len(good)], make([]byte, 100)...)}
 	}, func(what string) {

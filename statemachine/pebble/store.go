@@ -321,5 +321,8 @@ func (s *Store) Close() error {
 	if closeErr := s.db.Close(); err == nil && closeErr != nil && s.health.err() == nil {
 		err = fmt.Errorf("statemachine/pebble: close %s: %w", s.health.dir, closeErr)
 	}
+	if err == nil {
+		s.files.recordClosed()
+	}
 	return err
 }

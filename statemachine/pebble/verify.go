@@ -81,6 +81,7 @@ func openReadOnly(dir string) (*Store, error) {
 		return nil, err
 	}
 	s.files = newStoreFiles(dir, &disk{FS: opts.FS}, options)
+	s.files.expectClosed()
 	return s, nil
 }
 
