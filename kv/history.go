@@ -39,7 +39,7 @@ const (
 //
 // A zero keep means DefaultKeepHistory, and a zero bytes means DefaultHistoryBytes. A negative keep
 // disables automatic compaction. The space of compacted values may not be freed until a snapshot in
-// progress is complete.
+// progress is complete. A range that is being read in pages delays compaction (docs/limits.md).
 //
 // While KeepHistory is running, this node uses keep and bytes as its history limits. The node
 // ignores the limits in Options or AttachOptions, and the limits that other members have set. If
@@ -77,7 +77,10 @@ type maintainer struct {
 	// clock belongs to the node's owner loop.
 	clock kvmachine.LeaseClock
 
-	mu sync.Mutex
+	scans scans
+
+	mu      sync.Mutex
+	deletes deleteWatch
 	// compactAt is when compact is next due, by the node's clock; 0 means at once. It is needed
 	// because Maintain is called more often than that while there are leases.
 	compactAt time.Duration
@@ -220,6 +223,7 @@ func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 	histories := k.overrides
 	if len(histories) == 0 {
 		shared := k.sharedLimits(m)
+		shared.Keep = k.deletes.keep(shared.Keep, kvmachine.StatsOf(m), k.group.Ledger().SegmentSize())
 		k.configured.setLimits(shared.Keep, shared.Bytes)
 		histories = []*retention{k.configured}
 	}
@@ -235,6 +239,7 @@ func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 		}
 		pause, bounded = min(pause, max(h.keep/samplesPerPeriod, 1)), true
 	}
+	forget = min(forget, k.scans.oldest(at, m.Compacted()))
 	grown := at.revision != k.lastRevision
 	k.lastRevision = at.revision
 	if !bounded || at.revision <= m.Compacted() || !leads && !grown {

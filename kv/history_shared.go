@@ -82,6 +82,9 @@ func (k *maintainer) outdatedRecord(etcd string) []byte {
 	own := k.own
 	k.mu.Unlock()
 	own.Etcd = etcd
+	if !k.group.Role().Ready {
+		k.scans.extend(&own)
+	}
 	recorded := kvmachine.RecordedSettings(kvmachine.Of(k.group))
 	self, isMember := k.group.Self()
 	if len(recorded) == 0 && own == (kvmachine.MemberSettings{}) || !isMember ||

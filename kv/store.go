@@ -329,7 +329,11 @@ func (s *Store) Range(ctx context.Context, opts RangeOptions) (_ RangeResult, er
 	if err := s.waitForReadLevelTimed(ctx, &c, opts.Level); err != nil {
 		return RangeResult{}, err
 	}
-	return readRange(ctx, s.replica, opts)
+	page, err := readRange(ctx, s.replica, opts)
+	if err == nil && s.maintainer != nil {
+		s.maintainer.scans.note(&opts, &page)
+	}
+	return page, err
 }
 
 func readRange(ctx context.Context, r kvmachine.Replica, opts RangeOptions) (RangeResult, error) {

@@ -29,8 +29,7 @@ For an incremental backup, or a backup of the whole cluster, use "backup create"
 
 Unless FILE is a pipe, a device or "-", it is written under a temporary name ending in .tmp, and
 renamed once it is complete and flushed. The command reads the keys in pages, and --timeout applies
-to each page, not to the whole backup. The command must read the last page before compaction removes
-the revision being backed up (see the settings keep_history and keep_history_bytes).`,
+to each page, not to the whole backup.`,
 		Examples: [][2]string{
 			{"@ backup store.json", "back up the store"},
 			{"@ backup --local store.json", "back up one replica, which may be out of date; this can fail without a leader"},

@@ -1,0 +1,72 @@
+package kv_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/paging"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/undo"
+)
+
+func TestCompactionWaitsForAScanUntilItEndsOrIsAbandoned(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		c := kvtest.NewWith(t, 2, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			opts.Groups[0].KeepHistory = 3 * time.Second
+		}})
+		c.SetLeader(0)
+		require.NoError(t, c.Store(0).RaiseFormat(ctx, kvmachine.FormatSettings))
+		writeFor := func(seconds int) {
+			for i := range seconds {
+				_, err := c.Store(0).Put(ctx, []byte{byte(i % 2)}, nil)
+				require.NoError(t, err)
+				time.Sleep(time.Second)
+			}
+		}
+		requireCompacted := func(revision kv.Revision) {
+			_, err := c.Store(0).Range(ctx, kv.RangeOptions{Revision: revision})
+			require.ErrorIs(t, err, kv.ErrCompacted)
+		}
+		writeFor(2)
+		pages := kv.RangeOptions{MaxBytes: 1}
+		for name, store := range map[string]paging.Store{"client": c.Client(), "follower": c.Store(1)} {
+			var revision kv.Revision
+			for page, err := range paging.Read(ctx, store, pages, 0) {
+				require.NoError(t, err, name)
+				revision = page.Revision
+				writeFor(15)
+			}
+			requireCompacted(revision)
+		}
+		var abandoned kv.RangeResult
+		for node := range 2 {
+			var err error
+			abandoned, err = c.Store(node).Range(ctx, pages)
+			require.NoError(t, err)
+		}
+		writeFor(95)
+		requireCompacted(abandoned.Revision)
+	})
+}
+
+func TestALargeDeleteCanBeUndoneAfterTheUsualHistory(t *testing.T) {
+	onFilledNode(t, func(g *kv.GroupOptions) { g.KeepHistory = 0 }, func(t *testing.T, c *shrinkCluster) {
+		c.wait()
+		c.deleteKeys(shrinkKeys)
+		time.Sleep(kv.DefaultKeepHistory + time.Minute)
+		result, err := undo.Prefix(c.ctx, c.Store(0), undo.Options{All: true, Revision: shrinkKeys, DryRun: true})
+		require.NoError(t, err)
+		require.EqualValues(t, shrinkKeys, result.Keys[undo.Create])
+
+		require.NoError(t, c.Store(0).Compact(c.ctx, result.Before))
+		c.wait()
+		c.requireReturned(0)
+	})
+}
