@@ -8,7 +8,6 @@ import (
 	"io"
 	iofs "io/fs"
 	"os"
-	"path"
 	"path/filepath"
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
@@ -16,7 +15,7 @@ import (
 
 // Dir returns a Storage that keeps its files in the directory dir. The first Put creates the
 // directory if necessary. On Unix, only the owner can read the files.
-func Dir(dir string) Storage { return directory{fs.OS, filepath.ToSlash(dir)} }
+func Dir(dir string) Storage { return directory{fs.OS, dir} }
 
 type directory struct {
 	fs   fs.FS
@@ -30,7 +29,8 @@ func (d directory) path(ctx context.Context, name string) (string, error) {
 	if !iofs.ValidPath(name) || !filepath.IsLocal(name) {
 		return "", fmt.Errorf("archive: %q is not a valid file name", name)
 	}
-	return path.Join(d.root, name), ctx.Err()
+	// Package path would turn \\host\share into a local directory.
+	return filepath.Join(d.root, name), ctx.Err()
 }
 
 func (d directory) Put(ctx context.Context, name string, data []byte) error {
@@ -38,7 +38,7 @@ func (d directory) Put(ctx context.Context, name string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := d.fs.MkdirAll(path.Dir(file)); err != nil {
+	if err := d.fs.MkdirAll(filepath.Dir(file)); err != nil {
 		return err
 	}
 	temporary := file + "." + rand.Text()[:8] + ".tmp" // another process may write the same name
@@ -56,7 +56,7 @@ func (d directory) Put(ctx context.Context, name string, data []byte) error {
 	if err != nil {
 		return errors.Join(err, d.fs.Remove(temporary))
 	}
-	return d.fs.SyncDir(path.Dir(file))
+	return d.fs.SyncDir(filepath.Dir(file))
 }
 
 func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
