@@ -27,6 +27,7 @@ incremental in these cases:
   - A group has lost the majority of its voters, and you pass --allow-unconfirmed.
   - The only backups to build on were taken without a majority.
   - Log entries were trimmed before they were archived.
+  - Files of the archive are missing or truncated.
 
 An archive belongs to one cluster. After "backup restore" or "recover", run the command once with
 --take-over. Continuous archiving then resumes, and the old cluster's backups are refused.
@@ -127,6 +128,9 @@ func reportBackup(call *cli.Call, out format, result archive.Result) error {
 	}
 	if result.Repaired != "" {
 		fmt.Fprintln(call.Err, "warning: replaced a damaged copy of the manifest: "+result.Repaired)
+	}
+	for _, damage := range result.Damage {
+		fmt.Fprintln(call.Err, "warning: earlier backups have lost files: "+damage)
 	}
 	if out == asJSON {
 		return writeJSON(call.Out, result)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 )
 
@@ -14,6 +15,8 @@ type Archive struct {
 	// partBytes is the size at which a data file is closed, and pageParts the number of parts that an
 	// index file lists.
 	partBytes, pageParts int
+	// seen is the manifest that was last read or written.
+	seen atomic.Pointer[storedManifest]
 }
 
 // Options are the settings of an Archive. All are optional.

@@ -35,7 +35,13 @@ type BackupOptions struct {
 	// the former owner's backups fail from then on, unless it takes the archive back in the same way. TakeOver
 	// also confirms the owner of an archive without a cluster ID whose logs no longer overlap the cluster's.
 	// A cluster that is known to be unrelated is still refused, and a rehearsal can take only an empty archive.
+	// If no copy of the manifest is intact, TakeOver gives up the earlier backups.
 	TakeOver bool
+	// RenewAfter, if positive, copies a group again in full once its latest state needs a file of that age.
+	// After Prune, the archive then needs no file much older than RenewAfter plus the retention period.
+	RenewAfter time.Duration
+	// SkipCheck omits the search for lost files, for a caller that runs [Archive.Check] on its own schedule.
+	SkipCheck bool
 }
 
 // Result describes the backup that a call of [Archive.Backup] made.
@@ -51,6 +57,9 @@ type Result struct {
 	// Repaired is empty unless Backup replaced a damaged copy of the manifest, the file that lists
 	// the archive's contents. In that case, Repaired describes the damage.
 	Repaired string `json:"repaired,omitempty"`
+	// Damage names a missing or damaged file for each group that had one. Those of these groups that are in
+	// Groups can be restored to their latest state again, but perhaps not to earlier times.
+	Damage []string `json:"damage,omitempty"`
 }
 
 // GroupResult describes the backup of one group.
@@ -70,7 +79,7 @@ type GroupResult struct {
 const maxRun = 24 * time.Hour
 
 // Backup backs up all groups of a cluster. By default, it copies only the data that the archive
-// does not have yet. A backup that takes more than 24 hours is discarded.
+// does not have yet, or has lost (see [Archive.Check]). A backup that takes more than 24 hours is discarded.
 //
 // If copying a group fails, Backup still backs up the other groups, and returns those groups'
 // results together with the error. However, the first backup of a new, restored or recovered
@@ -81,7 +90,18 @@ const maxRun = 24 * time.Hour
 // Without a quorum, neither does an unreadable group that was created at run time.
 func (a *Archive) Backup(ctx context.Context, source Source, opts BackupOptions) (Result, error) {
 	b := &backup{Archive: a, BackupOptions: opts, source: source, meter: a.newMeter(0)}
+	var checkErr error
+	if !opts.SkipCheck {
+		b.checked, checkErr = a.check(ctx)
+	}
 	result, due, err := b.update(ctx, nil)
+	// The update has dealt with a lost manifest.
+	if len(result.Groups) > 0 && checkErr != nil && !errors.Is(checkErr, ErrEmpty) && !isDamage(checkErr) {
+		err = errors.Join(err, fmt.Errorf("looking for lost files: %w", checkErr))
+	}
+	for _, finding := range b.checked.findings() {
+		result.Damage = append(result.Damage, finding.Error())
+	}
 	for _, g := range due {
 		if snapshotErr := b.addSnapshot(ctx, g, &result); snapshotErr != nil {
 			err = errors.Join(err, fmt.Errorf("group %q: %w", g.Name, snapshotErr))
@@ -99,6 +119,13 @@ type backup struct {
 	meter  *meter
 	// timeline is the source's at the last update.
 	timeline uint64
+	checked  checker
+}
+
+// dueCopy is a group that needs a new snapshot or, if renew is set, a new chain.
+type dueCopy struct {
+	GroupState
+	renew bool
 }
 
 // withoutNotHeld removes the errors that each update of a call would repeat.
@@ -115,8 +142,8 @@ func withoutNotHeld(err error) (rest error) {
 
 // update brings the logs up to date, and adds a copied snapshot if there is one. It returns the groups
 // for which a new snapshot is due.
-func (b *backup) update(ctx context.Context, copied *copiedSnapshot) (Result, []Group, error) {
-	l, err := b.load(ctx) // before Describe, so that the source is at least as far as the archive
+func (b *backup) update(ctx context.Context, copied *copiedSnapshot) (Result, []dueCopy, error) {
+	l, err := b.loadOrReplace(ctx) // before Describe, so that the source is at least as far as the archive
 	for attempt := 1; err == nil; attempt++ {
 		r := &run{backup: b, writer: b.newWriter(b.meter), copied: copied}
 		switch result, err := r.attempt(ctx, &l); {
@@ -132,9 +159,9 @@ func (b *backup) update(ctx context.Context, copied *copiedSnapshot) (Result, []
 	return Result{}, nil, err
 }
 
-// addSnapshot copies a snapshot for a group's last chain. That can take long, so it happens outside an
-// update, and the logs are kept up to date meanwhile.
-func (b *backup) addSnapshot(ctx context.Context, g Group, result *Result) error {
+// addSnapshot copies a snapshot for a group's last chain, or a new chain. That can take long, so it happens
+// outside an update, and the logs are kept up to date meanwhile.
+func (b *backup) addSnapshot(ctx context.Context, g dueCopy, result *Result) error {
 	b.Full = false
 	update := func(copied *copiedSnapshot) error {
 		next, _, err := b.update(ctx, copied)
@@ -160,12 +187,15 @@ func (b *backup) addSnapshot(ctx context.Context, g Group, result *Result) error
 		defer s.Close()
 	}
 	updated, timeline := time.Now(), b.timeline
-	copied, err := b.newWriter(b.meter).copySnapshot(ctx, g, s, func() {
+	outside := &run{backup: b, writer: b.newWriter(b.meter)}
+	outside.writer.between = func() {
 		if b.Interval > 0 && time.Since(updated) >= b.Interval {
 			updated = time.Now()
 			_ = update(nil) // the final update reports a persistent error
+			b.meter.Group = g.Name
 		}
-	})
+	}
+	copied, err := outside.copyState(ctx, g.GroupState, s, g.renew)
 	if err != nil {
 		return err
 	}
@@ -178,9 +208,19 @@ type run struct {
 	*backup
 	writer *writer
 	copied *copiedSnapshot
-	due    []Group
+	due    []dueCopy
+	// asOf is Cluster.AsOf.
+	asOf time.Time
 	// concurrent are the manifests that other writers stored during the attempt.
 	concurrent []string
+}
+
+// until returns the time up to which the run copies all acknowledged writes.
+func (r *run) until() time.Time {
+	if r.asOf.IsZero() {
+		return r.writer.started
+	}
+	return r.asOf
 }
 
 func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
@@ -200,6 +240,10 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 	if len(cluster.Groups) == 0 {
 		return Result{}, errors.New("archive: the cluster has no groups")
 	}
+	if l.unreadable && l.owner() == nil && cluster.Rehearsal {
+		return Result{}, l.damage
+	}
+	r.asOf = cluster.AsOf
 	if err := r.checkOwner(ctx, l.manifest, cluster); err != nil {
 		return Result{}, err
 	}
@@ -209,6 +253,7 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 	}
 	groups, failed := r.copyGroups(ctx, l.seriesFor(cluster), cluster)
 	if len(groups) == 0 {
+		r.writer.discard(ctx, 0)
 		return Result{}, failed
 	}
 	began := r.writer.started.UnixNano()
@@ -227,7 +272,7 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 	if err != nil {
 		return Result{}, errors.Join(failed, err)
 	}
-	result := Result{Time: r.writer.started, Unconfirmed: cluster.Unconfirmed, Groups: groups}
+	result := Result{Time: r.until(), Unconfirmed: cluster.Unconfirmed, Groups: groups}
 	if l.damage != nil {
 		result.Repaired = l.damage.Error()
 	}

@@ -44,6 +44,11 @@ func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (resul
 	}
 	result = GroupResult{Name: state.Name, Full: !known || r.Full || g.Key != r.opts.key()}
 	if known {
+		if c := last(g.Chains); !r.asOf.IsZero() && state.Commit < c.End.Index { // Another node was further.
+			return GroupResult{Name: state.Name, Index: c.End.Index, Revision: c.Revision}, nil
+		}
+		r.checked.mark(g)
+		result.Full = result.Full || last(g.Chains).Damaged
 		// Even a full backup extends the last chain, so that it leaves no gap.
 		err = r.extendChain(ctx, last(g.Chains), state)
 		if result.Gap = trimmed(err); err != nil && !result.Gap {
@@ -60,10 +65,14 @@ func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (resul
 		if err != nil {
 			return result, err
 		}
-		if known && !result.Gap && g.Kind == Log { // at earlier times, it may have had more entries
-			c.Checkpoints[0].From = max(c.Checkpoints[0].From, last(g.Chains).End.Time)
+		if known && !result.Gap {
+			g.continueWith(c)
+		} else {
+			g.Chains = append(g.Chains, c)
 		}
-		g.Chains, g.Key = append(g.Chains, c), r.opts.key()
+		g.Key = r.opts.key()
+	} else if err := r.refresh(ctx, g, state); err != nil {
+		return result, err
 	}
 	if !known {
 		g.Placement = state.Placement
@@ -80,12 +89,21 @@ func (r *run) extendChain(ctx context.Context, c *chain, state GroupState) error
 	if err := r.copyLog(ctx, c, state, state.Commit, state.Revision); err != nil {
 		return err
 	}
-	c.Until = max(c.Until, r.writer.started.UnixNano())
-	if r.copied != nil && r.copied.group == state.Group {
+	c.Until = max(c.Until, r.until().UnixNano())
+	return nil
+}
+
+// refresh adds what was copied for a group outside the run, or notes that such a copy is due.
+func (r *run) refresh(ctx context.Context, g *groupHistory, state GroupState) error {
+	c := last(g.Chains)
+	copied := r.copied != nil && r.copied.group == state.Group
+	switch {
+	case copied && r.copied.chain != nil:
+		return r.addRenewed(ctx, g, state)
+	case copied:
 		return c.addCheckpoint(r.copied)
-	}
-	if !r.Full && r.snapshotDue(c) {
-		r.due = append(r.due, state.Group)
+	case r.asOf.IsZero() && (r.renewalDue(c) || r.snapshotDue(c)):
+		r.due = append(r.due, dueCopy{state, r.renewalDue(c)})
 	}
 	return nil
 }
@@ -124,15 +142,30 @@ func (r *run) copyChain(ctx context.Context, state GroupState, open snapshotFunc
 	if s.Close != nil {
 		defer s.Close()
 	}
-	copied, err := r.writer.copySnapshot(ctx, state.Group, s, func() {})
+	copied, err := r.copyState(ctx, state, s, true)
 	if err != nil {
 		return nil, err
 	}
-	c := &chain{End: baseOf(s.LogBase).tip, Until: r.writer.started.UnixNano()}
-	if err := r.copyLog(ctx, c, state, max(s.Base.ID.Index, state.Commit), max(s.Revision, state.Revision)); err != nil {
-		return nil, err
+	c := copied.chain
+	c.Until = max(c.Until, r.until().UnixNano())
+	return c, nil
+}
+
+// copyState copies a snapshot, and optionally the log that makes it a chain. A failure leaves no files.
+func (r *run) copyState(ctx context.Context, state GroupState, s *Snapshot, withLog bool) (*copiedSnapshot, error) {
+	before := len(r.writer.stored)
+	copied, err := r.writer.copySnapshot(ctx, state.Group, s)
+	if err == nil && withLog {
+		copied.chain = &chain{End: baseOf(s.LogBase).tip}
+		err = r.copyLog(ctx, copied.chain, state, max(s.Base.ID.Index, state.Commit), max(s.Revision, state.Revision))
+		if err == nil {
+			err = copied.chain.addCheckpoint(copied)
+		}
 	}
-	return c, c.addCheckpoint(copied)
+	if err != nil {
+		r.writer.discard(ctx, before)
+	}
+	return copied, err
 }
 
 // copyLog extends a chain to exactly the entry until, at which a store has the given revision.

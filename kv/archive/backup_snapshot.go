@@ -16,10 +16,14 @@ type copiedSnapshot struct {
 	point    checkpoint
 	end      tip
 	timeline uint64
+	// logTime is the time of the entry after which the snapshot needs the log.
+	logTime int64
+	// chain is set if that log was copied as well.
+	chain *chain
 }
 
-// copySnapshot stores a snapshot's files, and calls between after each file of chunks.
-func (w *writer) copySnapshot(ctx context.Context, g Group, s *Snapshot, between func()) (*copiedSnapshot, error) {
+// copySnapshot stores a snapshot's files.
+func (w *writer) copySnapshot(ctx context.Context, g Group, s *Snapshot) (*copiedSnapshot, error) {
 	if s.LogBase.ID.Index > s.Base.ID.Index {
 		return nil, fmt.Errorf("the snapshot at entry %v needs the log after the later entry %v",
 			s.Base.ID, s.LogBase.ID)
@@ -34,15 +38,13 @@ func (w *writer) copySnapshot(ctx context.Context, g Group, s *Snapshot, between
 		f, err := w.write(ctx, "snapshot", pack)
 		if err == nil {
 			index.Chunks, point.Bytes = append(index.Chunks, f), point.Bytes+f.Size
-			between()
-			w.meter.Group = g.Name
 		}
 		return err
 	})
 	if err == nil {
 		point.File, err = w.writeIndex(ctx, index)
 	}
-	return &copiedSnapshot{group: g, point: point, end: index.Base.tip}, err
+	return &copiedSnapshot{group: g, point: point, end: index.Base.tip, logTime: s.LogBase.LogTime}, err
 }
 
 // packChunks passes the content of each file to store: chunks, each after its length. A snapshot has
@@ -72,6 +74,7 @@ func (c *chain) addCheckpoint(s *copiedSnapshot) error {
 	if c.End.Index < point.Index || c.End.Index == point.Index && c.End != s.end {
 		return fmt.Errorf("%w: the snapshot ends at %+v, and the log at %+v", ErrOtherCluster, s.end, c.End)
 	}
+	point.Oldest = point.Taken
 	point.End = s.end.Position
 	if s.group.Kind == Log {
 		point.End = c.End.Position
@@ -86,6 +89,7 @@ func (c *chain) addCheckpoint(s *copiedSnapshot) error {
 		if point.LogIndex < c.start() {
 			return nil
 		}
+		point.Oldest = min(point.Taken, max(c.oldest(), s.logTime))
 		if s.group.Kind == Log {
 			point.From = max(point.From, c.End.Time) // at earlier times, it had more entries
 		}

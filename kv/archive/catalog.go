@@ -40,6 +40,8 @@ type Series struct {
 	Lineage []string `json:"lineage,omitempty"`
 	// Missing names the cluster's groups that have no backup in this timeline.
 	Missing []string `json:"missing,omitempty"`
+	// Changed is the time of the newest entry of any group.
+	Changed time.Time `json:"-"`
 
 	archive *Archive
 	stored  *series
@@ -95,6 +97,7 @@ func (a *Archive) catalogOf(m *manifest) *Catalog {
 	for _, s := range m.ordered() {
 		out := &Series{Timeline: s.Timeline, Unconfirmed: s.Unconfirmed, Until: timeOf(s.Until), archive: a}
 		out.stored = m.withMissing(s)
+		out.Changed = s.changed()
 		out.Lineage = m.lineage(s.Timeline)
 		catalog.Lineage = out.Lineage
 		for _, g := range out.stored.Missing {

@@ -96,7 +96,14 @@ func (a *Archive) readManifest(ctx context.Context, name string) (*manifest, err
 	if err != nil {
 		return nil, &DamageError{name, err}
 	}
+	a.remember(name, data)
 	return m, nil
+}
+
+func (a *Archive) remember(name string, data []byte) {
+	if name != latestFile {
+		a.seen.Store(&storedManifest{name, data})
+	}
 }
 
 // listManifests returns the names of the manifests in ascending order.
@@ -117,6 +124,8 @@ type loaded struct {
 	highestName string
 	// damage is set if one of the two copies is damaged or missing.
 	damage error
+	// unreadable means that no copy is intact, although the storage works.
+	unreadable bool
 }
 
 // load returns an empty manifest if the archive is new.
@@ -144,6 +153,7 @@ func (a *Archive) loadOnce(ctx context.Context) (l loaded, err error) {
 	}
 	if len(names) == 0 {
 		if latestErr != nil && !errors.Is(latestErr, fs.ErrNotExist) {
+			l.unreadable = true
 			return l, latestErr
 		}
 		return loaded{manifest: &manifest{}}, nil
@@ -156,6 +166,7 @@ func (a *Archive) loadOnce(ctx context.Context) (l loaded, err error) {
 	case isDamage(err) && latest != nil:
 		l.manifest, l.damage = latest, err
 	default:
+		l.unreadable = isDamage(err)
 		return l, errors.Join(err, latestErr)
 	}
 	return l, nil
@@ -226,5 +237,9 @@ func (a *Archive) putManifest(ctx context.Context, name string, m *manifest) err
 	if err != nil {
 		return err
 	}
-	return a.put(ctx, name, data)
+	if err := a.put(ctx, name, data); err != nil {
+		return err
+	}
+	a.remember(name, data)
+	return nil
 }

@@ -98,6 +98,26 @@ func (d directory) List(ctx context.Context, dir string) (names []string, err er
 	return names, err
 }
 
+func (d directory) Sizes(ctx context.Context, dir string) (map[string]int64, error) {
+	names, err := d.List(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	sizes := map[string]int64{}
+	for _, name := range names {
+		file, err := d.path(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if info, err := os.Stat(file); err == nil {
+			sizes[name] = info.Size()
+		} else if !errors.Is(err, iofs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	return sizes, nil
+}
+
 func (d directory) Delete(ctx context.Context, name string) error {
 	file, err := d.path(ctx, name)
 	if err != nil {

@@ -93,6 +93,7 @@ type fakeGroup struct {
 	// base is the last entry that was trimmed. A snapshot needs its last retained entries.
 	base, retained int
 	err            error
+	placement      *Placement
 }
 
 // add appends entries, one a second.
@@ -178,7 +179,8 @@ func (f *fixture) group(name string) *fakeGroup {
 func (f *fixture) Describe(context.Context) (Cluster, error) {
 	c := f.cluster
 	for _, g := range f.groups {
-		c.Groups = append(c.Groups, GroupState{g.Group, raft.Index(len(g.records)), int64(len(g.records)), g.err, nil})
+		end := len(g.records)
+		c.Groups = append(c.Groups, GroupState{g.Group, raft.Index(end), int64(end), g.err, g.placement})
 	}
 	return c, nil
 }

@@ -55,6 +55,10 @@ func checksum(data []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
+func (f file) wrongSize(size int64) error {
+	return &DamageError{f.Name, fmt.Errorf("it has %d bytes instead of %d", size, f.Size)}
+}
+
 // read returns the verified and decrypted content of a file. It returns ErrEncrypted only for an
 // intact one.
 func (a *Archive) read(ctx context.Context, f file) ([]byte, error) {
@@ -63,7 +67,7 @@ func (a *Archive) read(ctx context.Context, f file) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case int64(len(data)) != f.Size:
-		return nil, &DamageError{f.Name, fmt.Errorf("it has %d bytes instead of %d", len(data), f.Size)}
+		return nil, f.wrongSize(int64(len(data)))
 	case checksum(data) != f.SHA256:
 		return nil, &DamageError{f.Name, errChecksum}
 	case !f.Encrypted:
@@ -186,6 +190,10 @@ type writer struct {
 	run   string
 	files int
 	meter *meter
+	// stored are the names of the files that were written.
+	stored []string
+	// between, if set, is called after each snapshot or log file.
+	between func()
 }
 
 func (a *Archive) newWriter(meter *meter) *writer {
@@ -218,8 +226,23 @@ func (w *writer) write(ctx context.Context, kind string, data []byte) (f file, e
 	if err := w.put(ctx, f.Name, data); err != nil {
 		return f, err
 	}
+	w.stored = append(w.stored, f.Name)
 	w.meter.add(f.Size)
+	if w.between != nil && kind != "index" {
+		w.between()
+	}
 	return f, nil
+}
+
+// discard removes all but the first files of the run, so that failed attempts don't fill the storage.
+// No manifest may list them.
+func (w *writer) discard(ctx context.Context, keep int) {
+	for _, name := range w.stored[keep:] {
+		if w.storage.Delete(ctx, name) != nil {
+			break // Prune removes the rest.
+		}
+	}
+	w.stored = w.stored[:keep]
 }
 
 func (w *writer) writeIndex(ctx context.Context, index any) (file, error) {

@@ -34,7 +34,20 @@ func (s *series) hasEnded(g *groupHistory, t time.Time) bool {
 }
 
 // writerSkew is how far apart the last backups of different nodes may be without counting as stale.
-const writerSkew = time.Minute
+// idleSkew is the same while no group changes, when nodes take fewer backups.
+const (
+	writerSkew = time.Minute
+	idleSkew   = 4 * time.Minute
+)
+
+// changed returns the time of the newest entry of any group.
+func (s *series) changed() time.Time {
+	var newest int64
+	for _, g := range s.Groups {
+		newest = max(newest, last(g.Chains).End.Time)
+	}
+	return timeOf(newest)
+}
 
 // expected returns the time that a group's backups should reach for a target.
 func (s *series) expected(t Target) time.Time {
@@ -44,7 +57,8 @@ func (s *series) expected(t Target) time.Time {
 	case s.Unconfirmed:
 		return timeOf(s.Until)
 	}
-	return s.latest().Add(-writerSkew)
+	idle := min(max(s.latest().Sub(s.changed()), 0), idleSkew)
+	return s.latest().Add(-writerSkew - idle)
 }
 
 // withMissing returns a view of a series that takes the groups it lacks from the others of its timeline.

@@ -72,6 +72,15 @@ type chain struct {
 	Revision int64 `json:"revision,omitempty"`
 	// Until is the latest target time for a restore from this chain.
 	Until int64 `json:"until"`
+	// Damaged means that a backup has found one of the chain's files missing or damaged.
+	Damaged bool `json:"damaged,omitempty"`
+}
+
+func (c *chain) clone() *chain {
+	copied := *c
+	copied.Checkpoints = slices.Clone(c.Checkpoints)
+	copied.Log = slices.Clone(c.Log)
+	return &copied
 }
 
 // checkpoint is a point from which a restore can start: a snapshot, or the base of a Log.
@@ -85,6 +94,8 @@ type checkpoint struct {
 	Index    raft.Index    `json:"index"`
 	LogIndex raft.Index    `json:"log_index"`
 	Revision int64         `json:"revision,omitempty"`
+	// Oldest is a time before which no file that the checkpoint needs was written, or 0.
+	Oldest int64 `json:"oldest,omitempty"`
 	// Bytes is the size of the snapshot's chunk files.
 	Bytes int64 `json:"bytes"`
 	// File holds a snapshotIndex.

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"reflect"
@@ -37,7 +38,7 @@ func (m *manifest) confirmed(timeline uint64) *series {
 // commitShared is like commit, for a run that has changed the manifest base into l.
 func (r *run) commitShared(ctx context.Context, base *manifest, l *loaded) (rivals []string, err error) {
 	mine := l.manifest
-	current, err := r.load(ctx)
+	current, err := r.loadOrReplace(ctx)
 	if err == nil && current.highestName == l.highestName {
 		if rivals, err = r.commit(ctx, l, r.writer.run); err != nil || len(rivals) == 0 {
 			return nil, err
@@ -138,9 +139,14 @@ func (m *manifest) absorb(other *manifest) {
 			continue
 		}
 		for _, g := range from.Groups {
-			if old := to.group(g.ID); old == nil || old.until() < g.until() {
+			if old := to.group(g.ID); old == nil || old.endsBefore(g) {
 				to.replace(g)
 			}
 		}
 	}
+}
+
+func (g *groupHistory) endsBefore(other *groupHistory) bool {
+	byIndex := cmp.Compare(last(g.Chains).End.Index, last(other.Chains).End.Index)
+	return cmp.Or(byIndex, cmp.Compare(g.until(), other.until())) < 0
 }

@@ -24,7 +24,8 @@ type Pruned struct {
 // Prune removes old backups. The argument "keep" is the length of the retention period, which ends
 // at the time of the last backup. Prune keeps every file that is needed for a restore to a time in
 // that period. The last backup is therefore never removed, however old it is. Prune also removes
-// the files of interrupted backups that began more than 48 hours ago.
+// the files of interrupted backups that began more than 48 hours ago. A group that was created at run time
+// and is no longer backed up keeps its last backup, and does not delay the pruning of the others.
 //
 // A concurrent restore or Verify fails if it needs a file that Prune has removed.
 func (a *Archive) Prune(ctx context.Context, keep time.Duration) (Pruned, error) {
@@ -55,7 +56,7 @@ func (a *Archive) PruneAs(ctx context.Context, clusterID string, keep time.Durat
 		if attempt == maxAttempts {
 			return Pruned{}, ErrConflict
 		}
-		l, err = a.loadConcurrent(ctx, l.manifest, rivals) // nothing was removed yet
+		l, err = a.loadConcurrent(ctx, l.manifest, rivals)
 	}
 	return Pruned{}, err
 }
@@ -71,51 +72,90 @@ func (a *Archive) prune(
 	w := a.newWriter(nil)
 	old, err := l.clone()
 	if err == nil {
-		err = a.expire(ctx, l.manifest, min(w.started.UnixNano(), last(l.ordered()).Until)-int64(keep))
+		err = a.expire(ctx, l.manifest, min(w.started.UnixNano(), l.owner().restorableUntil())-int64(keep))
 	}
 	if err != nil {
 		return pruned, nil, err
 	}
 	if rewrite || !reflect.DeepEqual(old, l.manifest) {
 		l.Generation = max(l.Generation+1, w.started.UnixNano())
-		if rivals, err = a.commit(ctx, l, w.run); err != nil || len(rivals) > 0 {
+		rivals, err = a.commit(ctx, l, w.run)
+		if err != nil {
+			// The storage may be too full for a manifest. The index files stay, so that a later call can finish.
+			pruned.Files, _ = a.sweep(ctx, old, l.manifest, w.started, false)
+			if pruned.Files > 0 {
+				rivals, err = a.commit(ctx, l, w.run)
+			}
+		}
+		if err != nil || len(rivals) > 0 {
 			return pruned, rivals, err
 		}
 	}
 	pruned.Bytes = a.catalogOf(old).Bytes - a.catalogOf(l.manifest).Bytes
+	files, err := a.sweep(ctx, old, l.manifest, w.started, true)
+	pruned.Files += files
+	return pruned, nil, err
+}
+
+// restorableUntil returns the last time to which the cluster can be restored. Placed groups need not reach it.
+func (s *series) restorableUntil() int64 {
+	var ends []int64
+	for _, g := range s.Groups {
+		if g.Placement == nil && g.DroppedAt == 0 && !g.Omitted {
+			ends = append(ends, g.until())
+		}
+	}
+	if len(ends) == 0 {
+		return s.Until
+	}
+	return max(s.Until, slices.Min(ends))
+}
+
+// sweep removes the files that only the old manifest needs, and those of abandoned runs.
+func (a *Archive) sweep(ctx context.Context, old, m *manifest, now time.Time, indexes bool) (files int, err error) {
 	before, _, err := a.referenced(ctx, old)
 	if err != nil {
-		return pruned, nil, err
+		return 0, err
 	}
-	after, damage, err := a.referenced(ctx, l.manifest)
-	if err != nil || damage != nil { // a damaged index file hides which files are needed
-		return pruned, nil, errors.Join(err, damage)
+	after, damage, err := a.referenced(ctx, m)
+	if err != nil {
+		return 0, err
 	}
 	names, err := a.storage.List(ctx, dataDir)
 	if err != nil {
-		return pruned, nil, fmt.Errorf("archive: listing %s: %w", dataDir, err)
+		return 0, fmt.Errorf("archive: listing %s: %w", dataDir, err)
 	}
 	for _, name := range names {
-		if !after[name] && (before[name] || abandoned(name, w.started)) {
+		if after[name] || !indexes && path.Ext(name) == ".index" {
+			continue
+		}
+		// The files that a damaged index lists look abandoned.
+		if before[name] || !damage.found && abandoned(name, now) {
 			if err := a.storage.Delete(ctx, name); err != nil {
-				return pruned, nil, fmt.Errorf("archive: removing %s: %w", name, err)
+				return files, fmt.Errorf("archive: removing %s: %w", name, err)
 			}
-			pruned.Files++
+			files++
 		}
 	}
-	return pruned, nil, nil
+	return files, damage.unrecorded
 }
 
 var dataName = regexp.MustCompile(`^([0-9a-f]{16})-[0-9a-f]{8}-[0-9]+\.(log|snapshot|index)`)
 
-// abandoned reports whether a data file belongs to a run that can no longer finish.
-func abandoned(name string, now time.Time) bool {
+// runStart returns when the run that wrote a data file began.
+func runStart(name string) (nanoseconds int64, ok bool) {
 	match := dataName.FindStringSubmatch(path.Base(name))
 	if match == nil {
-		return false
+		return 0, false
 	}
 	started, err := strconv.ParseInt(match[1], 16, 64)
-	return err == nil && now.Sub(time.Unix(0, started)) > 2*maxRun
+	return started, err == nil
+}
+
+// abandoned reports whether a data file belongs to a run that can no longer finish.
+func abandoned(name string, now time.Time) bool {
+	started, ok := runStart(name)
+	return ok && now.Sub(time.Unix(0, started)) > 2*maxRun
 }
 
 // expire drops from a manifest what is needed only for times before cutoff.
@@ -169,12 +209,22 @@ func (a *Archive) expireChain(ctx context.Context, c *chain, cutoff int64) error
 	return nil
 }
 
+// indexDamage describes the index files that could not be read.
+type indexDamage struct {
+	found bool
+	// unrecorded is the damage that no backup has dealt with.
+	unrecorded error
+}
+
 // referenced returns the names of the files that a manifest needs, as far as its index files are intact.
-func (a *Archive) referenced(ctx context.Context, m *manifest) (names map[string]bool, damage, err error) {
+func (a *Archive) referenced(ctx context.Context, m *manifest) (names map[string]bool, damage indexDamage, err error) {
 	names = map[string]bool{}
-	add := func(f file, readErr error) {
+	add := func(c *chain, f file, readErr error) {
 		if names[f.Name] = true; isDamage(readErr) {
-			damage = errors.Join(damage, readErr)
+			damage.found = true
+			if !c.Damaged {
+				damage.unrecorded = errors.Join(damage.unrecorded, readErr)
+			}
 		} else if err == nil {
 			err = readErr
 		}
@@ -184,16 +234,16 @@ func (a *Archive) referenced(ctx context.Context, m *manifest) (names map[string
 			for _, c := range g.Chains {
 				for _, point := range c.Checkpoints {
 					var index snapshotIndex
-					if add(point.File, a.readIndex(ctx, point.File, &index)); err != nil {
-						return nil, nil, err
+					if add(c, point.File, a.readIndex(ctx, point.File, &index)); err != nil {
+						return nil, damage, err
 					}
 					for _, f := range index.Chunks {
-						add(f, nil)
+						add(c, f, nil)
 					}
 				}
 				for p, readErr := range a.walk(ctx, c.Log, 0) {
-					if add(p.File, readErr); err != nil {
-						return nil, nil, err
+					if add(c, p.File, readErr); err != nil {
+						return nil, damage, err
 					}
 				}
 			}

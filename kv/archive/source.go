@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -46,6 +47,9 @@ type Cluster struct {
 	Existing []raft.GroupID
 	// Writer names a node that archives continuously, or is empty; see GroupRanges.Writer.
 	Writer string
+	// AsOf is set by a source that can't wait for a quorum, such as a node that shuts down. Each
+	// GroupState.Commit is then committed, but need only cover the entries acknowledged before AsOf.
+	AsOf time.Time
 }
 
 // Placement is the definition of a group that was created at run time; see node.Placement.

@@ -22,3 +22,10 @@ type Storage interface {
 	// Delete removes a file. It returns nil if the file does not exist.
 	Delete(ctx context.Context, name string) error
 }
+
+// Sizer is an optional interface of a Storage. It lets [Archive.Check] find truncated files.
+type Sizer interface {
+	// Sizes is like Storage.List, and returns each file's size in bytes by its name. If it fails with
+	// errors.ErrUnsupported, the archive uses List.
+	Sizes(ctx context.Context, dir string) (map[string]int64, error)
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"sync"
 	"testing"
@@ -32,6 +33,7 @@ func TestStorage(t *testing.T, s archive.Storage, listed int) {
 			if must(t, err); !bytes.Equal(got, data) {
 				t.Errorf("Get returned %d bytes that differ from the %d that were put", len(got), size)
 			}
+			expectSize(t, s, "replaced", "replaced/file", size)
 		}
 		expectList(t, s, "replaced", []string{"replaced/file"})
 		must(t, s.Delete(t.Context(), "replaced/file"))
@@ -72,6 +74,22 @@ func expectList(t *testing.T, s archive.Storage, dir string, want []string) {
 	must(t, err)
 	if slices.Sort(got); !slices.Equal(got, want) {
 		t.Errorf("List(%q) returned %d names, expected %d: %.200s", dir, len(got), len(want), fmt.Sprint(got))
+	}
+}
+
+func expectSize(t *testing.T, s archive.Storage, dir, name string, want int) {
+	t.Helper()
+	sizer, ok := s.(archive.Sizer)
+	if !ok {
+		return
+	}
+	got, err := sizer.Sizes(t.Context(), dir)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return
+	}
+	must(t, err)
+	if !maps.Equal(got, map[string]int64{name: int64(want)}) {
+		t.Errorf("Sizes(%q) returned %v, expected %s with %d bytes", dir, got, name, want)
 	}
 }
 
