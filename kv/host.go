@@ -34,12 +34,13 @@ type Host struct {
 	servers   []FrontendServer
 	failed    chan error
 
-	// opening is held while the groups are opened. It guards factory.
+	// opening is held while the groups are opened. It guards factory and archiver.
 	opening sync.Mutex
 	// publishing is held while a change of the groups is handed to the frontends.
 	publishing sync.Mutex
 	openCalled atomic.Bool
 	factory    *Factory
+	archiver   *archiver // nil unless it was started
 	node       atomic.Pointer[node.Node]
 	// following is set once the host opens the groups that are created at run time.
 	following atomic.Bool

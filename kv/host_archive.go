@@ -21,6 +21,8 @@ import (
 // Other nodes back up the groups that it lacks, and those that they find falling behind. So a group is
 // archived as long as it has a quorum and one of its nodes has these options.
 //
+// The writers look for lost files, and copy the affected groups again. [Host.Close] takes a last backup.
+//
 // A restored or recovered cluster archives only after a takeover; see archive.BackupOptions.TakeOver.
 //
 // The cluster keeps accepting writes if archiving fails. The failure is logged, counted in the
@@ -34,14 +36,15 @@ type ArchiveOptions struct {
 	Encrypt func(plain []byte) ([]byte, error)
 	KeyID   string
 	// Interval is the time from the start of one backup to the start of the next. Default 5 s; at
-	// least 100 ms.
+	// least 100 ms. While no group changes, a backup is taken only every three minutes.
 	Interval time.Duration
 	// SnapshotEvery is how old a group's last archived snapshot may get before a backup takes a new
 	// one. In between, backups copy the group's new log entries. For details, see
 	// [archive.BackupOptions.SnapshotEvery]. Default 24 hours.
 	SnapshotEvery time.Duration
 	// Keep is how long backups are retained; see archive.Archive.Prune. Keep also applies to manual
-	// backups in the same archive. Default: nothing is removed.
+	// backups in the same archive. A group whose latest state needs a file older than half of Keep is copied
+	// again, so the storage may expire files at twice Keep. Default: nothing is removed.
 	Keep time.Duration
 }
 
@@ -55,8 +58,6 @@ const (
 	overdueAfter = time.Minute
 	// maxFirstBackupPause limits the time between attempts at a first backup.
 	maxFirstBackupPause = 10 * time.Minute
-	// pruneInterval is the time between two runs of Prune.
-	pruneInterval = time.Hour
 )
 
 func (o *ArchiveOptions) validate(p *problems) {
@@ -90,10 +91,12 @@ type archiver struct {
 	progress   map[node.GroupID]groupProgress
 	followedAt time.Time
 	// leads is set while this node leads the first group.
-	leads bool
-	// prunedAt is when pruning last began, and pruning is set while it runs.
-	prunedAt time.Time
-	pruning  atomic.Bool
+	leads  bool
+	idle   idleState
+	upkeep upkeep
+	// drained asks for the last backup, with its archive.Cluster.AsOf. done is closed when the job ends.
+	drained chan time.Time
+	done    chan struct{}
 	// tasks are the goroutines of the current role.
 	tasks sync.WaitGroup
 }
@@ -113,6 +116,7 @@ func (h *Host) newArchiver() *archiver {
 		host: h, opts: opts, log: h.log, state: &h.monitor.Archive,
 		archive: archive.New(timedStorage{opts.Storage}, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID}),
 		holds:   map[node.GroupID]*heldLog{}, pending: map[node.GroupID]*pendingSnapshot{},
+		drained: make(chan time.Time, 1), done: make(chan struct{}),
 	}
 }
 
@@ -136,12 +140,21 @@ func (a *archiver) start() {
 	a.state.Enable(2*a.opts.Interval + overdueAfter)
 	a.moveHolds()
 	a.host.Go("archive", func(ctx context.Context) error {
+		defer close(a.done)
 		defer a.state.Active.Store(false)
-		for ctx.Err() == nil {
-			a.runInRole(ctx)
+		for open := a.host.closing.ctx; open.Err() == nil; {
+			a.runInRole(open)
+		}
+		select {
+		case asOf := <-a.drained:
+			a.lastBackup(ctx, asOf)
+		case <-ctx.Done():
 		}
 		return nil
 	})
+	if a.host.closing.ctx.Err() == nil { // Otherwise the job may not have started.
+		a.host.archiver = a
+	}
 }
 
 // runInRole works as the writer or as a standby, until this node gains or loses the leadership of the
@@ -168,12 +181,15 @@ func (a *archiver) runInRole(ctx context.Context) {
 	a.state.Active.Store(leads)
 	a.leads = leads
 	a.followedAt = time.Time{}
+	a.idle = idleState{}
 	for ctx.Err() == nil && a.firstGroup() == g {
 		began, pause := time.Now(), a.opts.Interval
 		var err error
+		a.noteQuiet()
 		if a.isDue() {
 			err = a.step(ctx)
 			if ctx.Err() == nil {
+				a.state.Refused.Store(errors.Is(err, archive.ErrOtherCluster))
 				a.report(&a.state.Problem, "archiving", cmp.Or(err, a.overdue()))
 			}
 		}
@@ -209,13 +225,22 @@ func (a *archiver) step(ctx context.Context) error {
 		a.discardPending()
 		return nil
 	}
-	defer a.announce(ctx, &source.copying)()
-	return a.backup(ctx, source)
+	var err error
+	if !a.isIdle(ctx, source) {
+		stop := a.announce(ctx, &source.copying)
+		err = a.backup(ctx, source)
+		stop()
+	}
+	a.startUpkeep(ctx, source.assigned, err)
+	return err
 }
 
 func (a *archiver) backup(ctx context.Context, source *archiverSource) error {
-	opts := archive.BackupOptions{SnapshotEvery: a.opts.SnapshotEvery, Interval: a.opts.Interval}
-	result, err := a.archive.Backup(ctx, source, opts)
+	suspect := a.upkeep.suspect.Load()
+	result, err := a.archive.Backup(ctx, source, archive.BackupOptions{
+		SnapshotEvery: a.opts.SnapshotEvery, Interval: a.opts.Interval, RenewAfter: a.keep() / 2, SkipCheck: !suspect,
+	})
+	a.idle.backedUp = time.Time{}
 	a.state.Bytes.Add(uint64(result.Bytes))
 	for _, g := range result.Groups {
 		replica := source.replica(g.Name)
@@ -233,18 +258,18 @@ func (a *archiver) backup(ctx context.Context, source *archiverSource) error {
 			a.log.Warn("entries were trimmed before they were archived, so the archive has a gap", "group", g.Name)
 		}
 	}
-	if result.Repaired != "" {
-		a.log.Warn("a damaged manifest of the archive was replaced", "err", result.Repaired)
-	}
-	if len(result.Groups) > 0 && len(result.Groups) == source.groups {
+	a.reportDamage(result)
+	if len(result.Groups) > 0 && len(result.Groups) == len(source.cluster.Groups) {
 		a.state.Last.Store(result.Time.UnixNano())
 	}
 	if failure := withoutPostponed(err); failure != nil || errors.Is(err, errSnapshotPending) {
 		return failure
 	}
 	a.discardPending() // another writer has taken them meanwhile
-	if len(result.Groups) > 0 && a.prunes(source.assigned) {
-		a.pruneIfDue(ctx)
+	if len(result.Groups) > 0 {
+		a.idle.backedUp = result.Time
+		a.idle.cluster = source.cluster
+		a.upkeep.suspect.CompareAndSwap(suspect, false)
 	}
 	return nil
 }
@@ -254,21 +279,6 @@ func (a *archiver) discardPending() {
 		a.tasks.Go(p.discard)
 	}
 	clear(a.pending)
-}
-
-// pruneIfDue starts Prune in the background, because it would delay the backups for too long.
-func (a *archiver) pruneIfDue(ctx context.Context) {
-	keep := a.host.Options().Archive.Keep // Reload may change it.
-	if keep == 0 || time.Since(a.prunedAt) < pruneInterval || a.pruning.Swap(true) {
-		return
-	}
-	a.prunedAt = time.Now()
-	a.tasks.Go(func() {
-		defer a.pruning.Store(false)
-		if _, err := a.archive.PruneAs(ctx, a.host.Node().Cluster().ID, keep); ctx.Err() == nil {
-			a.report(&a.state.PruneProblem, "pruning the archive", err)
-		}
-	})
 }
 
 // follow reads the archive's progress. It also shows whether this node could reach the archive as a writer.
@@ -292,6 +302,7 @@ func (a *archiver) follow(ctx context.Context) error {
 		if foreign || s.Unconfirmed || s.Timeline != uint64(a.host.Node().Timeline()) {
 			continue
 		}
+		a.idle.changed = s.Changed
 		if !s.Until.IsZero() {
 			last = s.Until.UnixNano()
 		}
@@ -308,6 +319,7 @@ func (a *archiver) follow(ctx context.Context) error {
 		}
 	}
 	a.state.Last.Store(last)
+	a.noteQuiet()
 	return nil
 }
 

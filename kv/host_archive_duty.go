@@ -38,9 +38,13 @@ type groupProgress struct {
 	name, writer string
 	// since is when this process learned of the group. until is zero if the group has no backup.
 	since, until time.Time
+	// quiet is when the group was last seen to need no backup.
+	quiet time.Time
 }
 
-func (p groupProgress) lag() time.Duration { return min(time.Since(p.since), time.Since(p.until)) }
+func (p groupProgress) lag() time.Duration {
+	return min(time.Since(p.since), time.Since(p.until), time.Since(p.quiet))
+}
 
 // firstGroup returns the replica of the lowest group in the settings, or nil if it is not open.
 func (a *archiver) firstGroup() *node.Group {
@@ -68,6 +72,7 @@ func (a *archiver) resetProgress() {
 		p := groupProgress{name: g.Name, since: time.Now()}
 		if before, known := old[g.ID]; known {
 			p.since = before.since
+			p.quiet = before.quiet
 		}
 		a.progress[g.ID] = p
 	}
@@ -84,7 +89,11 @@ func (a *archiver) holdsAll() bool {
 // isDue reports whether to take a step now. A standby reads the archive less often than a writer, except
 // while one of its groups waits for a first backup.
 func (a *archiver) isDue() bool {
-	if a.leads || a.state.Active.Load() || time.Since(a.followedAt) >= standbyInterval {
+	pause := standbyInterval
+	if a.idle.allQuiet && a.holdsAll() && a.state.Problem.Load() == nil {
+		pause = idleStandbyInterval
+	}
+	if a.leads || a.state.Active.Load() || time.Since(a.followedAt) >= pause {
 		return true
 	}
 	return slices.ContainsFunc(a.clusterGroups(), func(g node.ClusterGroup) bool {
@@ -141,7 +150,7 @@ func (a *archiver) prunes(assigned []node.GroupID) bool {
 	return a.leads || len(ids) > 0 && slices.Contains(assigned, ids[0])
 }
 
-// overdue names the groups that no node backs up.
+// overdue publishes and names the groups that no node backs up.
 func (a *archiver) overdue() error {
 	var names []string
 	for _, p := range a.progress {
@@ -150,10 +159,11 @@ func (a *archiver) overdue() error {
 			names = append(names, p.name)
 		}
 	}
+	slices.Sort(names)
+	a.state.Behind.Store(&names)
 	if len(names) == 0 {
 		return nil
 	}
-	slices.Sort(names)
 	return fmt.Errorf("the archive is behind for %d of %d groups, including %q; each needs a quorum, "+
 		"and a node that archives to this destination",
 		len(names), len(a.progress), names[:min(len(names), maxOverdueNames)])

@@ -60,8 +60,8 @@ type archiverSource struct {
 	// assigned are the groups that fall to this node, and copying those of them that it can read.
 	assigned []node.GroupID
 	copying  atomic.Pointer[[]node.GroupID]
-	// groups is the number of the cluster's groups.
-	groups int
+	// cluster is the last result of Describe.
+	cluster archive.Cluster
 }
 
 // replica returns the replica of a group that Describe has reported without an error, or nil if the
@@ -85,10 +85,8 @@ func (s *archiverSource) Describe(ctx context.Context) (archive.Cluster, error) 
 		}
 	}
 	s.described = true
-	s.Skip = func(id node.GroupID) bool { return !slices.Contains(s.assigned, id) }
-	c, err := s.Source.Describe(ctx)
-	c.Writer = string(s.Node.ID())
-	s.groups = len(c.Groups)
+	c, err := s.describeAssigned(ctx)
+	s.cluster = c
 	var copying []node.GroupID
 	for _, g := range c.Groups {
 		if g.Err == nil {
@@ -96,6 +94,13 @@ func (s *archiverSource) Describe(ctx context.Context) (archive.Cluster, error) 
 		}
 	}
 	s.copying.Store(&copying)
+	return c, err
+}
+
+func (s *archiverSource) describeAssigned(ctx context.Context) (archive.Cluster, error) {
+	s.Skip = func(id node.GroupID) bool { return !slices.Contains(s.assigned, id) }
+	c, err := s.Source.Describe(ctx)
+	c.Writer = string(s.Node.ID())
 	return c, err
 }
 
@@ -159,6 +164,16 @@ func (s timedStorage) List(ctx context.Context, dir string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, storageTimeout)
 	defer cancel()
 	return s.storage.List(ctx, dir)
+}
+
+func (s timedStorage) Sizes(ctx context.Context, dir string) (map[string]int64, error) {
+	sizer, ok := s.storage.(archive.Sizer)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	ctx, cancel := context.WithTimeout(ctx, storageTimeout)
+	defer cancel()
+	return sizer.Sizes(ctx, dir)
 }
 
 func (s timedStorage) Delete(ctx context.Context, name string) error {

@@ -24,11 +24,11 @@ const (
 
 // Close shuts the host down gracefully. It cancels the running calls of [Store.WhileOpen], and
 // transfers leadership to other nodes ([Host.HandOver]). It then lets client requests and writes in
-// flight finish, stops the background jobs ([Host.Go]), and closes the node. Later reads and writes
-// fail with ErrClosed.
+// flight finish, takes a last backup if it archives continuously, stops the background jobs ([Host.Go]),
+// and closes the node. A failure of that backup is only logged. Later reads and writes fail with ErrClosed.
 //
-// The waits for WhileOpen calls, leadership transfers, requests and writes each have a timeout; see
-// docs/hosting.md. Unless a timeout expires or a group loses its quorum, Close makes no write fail
+// The waits for WhileOpen calls, leadership transfers, requests, writes and the backup each have a timeout;
+// see docs/hosting.md. Unless a timeout expires or a group loses its quorum, Close makes no write fail
 // with ErrUncertain, on this node or any other.
 //
 // Close interrupts a running [Host.Open]. Further calls of Close wait for the first call and return
@@ -39,8 +39,8 @@ func (h *Host) Close() error {
 }
 
 // Stop shuts the host down like [Host.Close], but does not transfer leadership. It may interrupt
-// requests, so writes in flight may fail with ErrUncertain. No acknowledged write is lost. Use Stop
-// when the whole cluster stops, or to cut a running Close short.
+// requests, so writes in flight may fail with ErrUncertain. No acknowledged write is lost. Stop takes
+// no last backup. Use it to cut a running Close short.
 func (h *Host) Stop() error {
 	h.graceful.end()
 	return h.Close()
@@ -61,10 +61,12 @@ func (h *Host) close() error {
 	callersDue := time.Now().Add(callerTimeout)
 	if n != nil && h.graceful.ctx.Err() == nil {
 		h.awaitCallers(h.graceful.ctx, callersDue)
+		confirmed := h.confirmReplicas()
 		h.HandOver(h.graceful.ctx)
 		h.shutDownFrontends()
 		h.closeSessions()
 		h.drain(n)
+		h.awaitLastBackup(confirmed)
 	}
 	h.graceful.end()
 	h.closeSessions() // in case the steps above were skipped

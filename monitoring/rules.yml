@@ -190,6 +190,29 @@ groups:
           summary: "{{ $labels.instance }} knows of no recent backup."
           runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
 
+      - alert: LedgerKVArchiveLostFiles
+        expr: ledgerkv_archive_damaged == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} found files of the archive missing or damaged."
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+
+      - alert: LedgerKVArchiveNotOwned
+        expr: ledgerkv_archive_refused == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive refuses {{ $labels.instance }}. If this cluster replaces its owner, run: ledgerkv backup create --take-over ARCHIVE"
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+
+      - alert: LedgerKVGroupNotArchived
+        expr: ledgerkv_archive_group_behind == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} knows of no recent backup of group {{ $labels.group }}."
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+
       - alert: LedgerKVArchiveHasGap
         expr: increase(ledgerkv_archive_gaps_total[1h]) > 0
         labels: {severity: warning}

@@ -268,6 +268,36 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{instance="bad"}', value: 1}]
 
+  - name: LedgerKVArchiveLostFiles
+    interval: 1m
+    input_series:
+      - {series: 'ledgerkv_archive_damaged{instance="bad"}', values: '0x5 1x15'}
+      - {series: 'ledgerkv_archive_damaged{instance="good"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVArchiveLostFiles", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - name: LedgerKVArchiveNotOwned
+    interval: 1m
+    input_series:
+      - {series: 'ledgerkv_archive_refused{instance="bad"}', values: '0x5 1x15'}
+      - {series: 'ledgerkv_archive_refused{instance="good"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVArchiveNotOwned", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - name: LedgerKVGroupNotArchived
+    interval: 1m
+    input_series:
+      - {series: 'ledgerkv_archive_group_behind{instance="bad"}', values: '0x5 1x15'}
+      - {series: 'ledgerkv_archive_group_behind{instance="good"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVGroupNotArchived", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
   - name: LedgerKVArchiveHasGap
     interval: 1m
     input_series:

@@ -21,7 +21,7 @@ func (s *Source) readCluster(ctx context.Context) (c node.Cluster, current bool)
 	for {
 		changed := s.Node.ClusterChanged()
 		c = s.Node.Cluster()
-		if c.Unavailable != nil {
+		if c.Unavailable != nil || c.ID != "" && !s.AsOf.IsZero() {
 			return c, false
 		}
 		if c.ID != "" {

@@ -48,6 +48,8 @@ type Source struct {
 	Existing []raft.GroupID
 	// Skip, if set, reports whether another node is to copy a group.
 	Skip func(node.GroupID) bool
+	// AsOf, if set, makes Describe report what this node knows to be committed; see archive.Cluster.
+	AsOf time.Time
 
 	exports map[string]*node.Export
 }
@@ -69,7 +71,7 @@ func (s *Source) Describe(ctx context.Context) (archive.Cluster, error) {
 	}
 	c := archive.Cluster{
 		Name: s.Cluster, Timeline: s.Timeline(), Existing: s.Existing,
-		Lineage: s.Node.Lineage(), Rehearsal: s.Node.Rehearsal(),
+		Lineage: s.Node.Lineage(), Rehearsal: s.Node.Rehearsal(), AsOf: s.AsOf,
 	}
 	for _, state := range states {
 		if state.Unconfirmed && s.AllowUnconfirmed {
@@ -102,16 +104,19 @@ func (s *Source) States(ctx context.Context) ([]State, error) {
 		}
 		var g *node.Group
 		if g, _, state.Err = s.open(ctx, state.Name); state.Err == nil {
-			waits.Go(func() { state.Err = state.fill(ctx, g, s.Node.ID()) })
+			waits.Go(func() { state.Err = state.fill(ctx, g, s.Node.ID(), s.AsOf.IsZero()) })
 		}
 	}
 	waits.Wait()
 	return states, ctx.Err()
 }
 
-func (s *State) fill(ctx context.Context, g *node.Group, self node.NodeID) error {
+func (s *State) fill(ctx context.Context, g *node.Group, self node.NodeID, needsQuorum bool) (err error) {
 	s.Kind, s.SegmentSize = kindOf(g), g.Ledger().SegmentSize()
-	index, err := confirm(ctx, g)
+	index := g.Committed()
+	if needsQuorum {
+		index, err = confirm(ctx, g)
+	}
 	switch _, member := g.Members().Configuration.Member(self); {
 	case err == nil:
 		s.Commit = index

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -19,6 +20,45 @@ type Archive struct {
 	Gaps     atomic.Uint64
 	// Problem is why the latest attempt has failed, and PruneProblem the same for pruning.
 	Problem, PruneProblem atomic.Pointer[string]
+	// Refused is true while backups fail because the archive has another owner.
+	Refused atomic.Bool
+	// Behind names the groups whose backups are overdue.
+	Behind atomic.Pointer[[]string]
+	damage atomic.Pointer[archiveDamage]
+}
+
+type archiveDamage struct {
+	text  string
+	found time.Time
+}
+
+// damageWarning is how long lost files are reported after they were found.
+const damageWarning = time.Hour
+
+// NoteDamage reports that the archive has lost files.
+func (a *Archive) NoteDamage(text string) { a.damage.Store(&archiveDamage{text, time.Now()}) }
+
+// recentDamage returns the text of the last call of NoteDamage, or "" if that is long past.
+func (a *Archive) recentDamage() string {
+	if d := a.damage.Load(); d != nil && time.Since(d.found) < damageWarning {
+		return d.text
+	}
+	return ""
+}
+
+func collectArchiveBehind(at *scrape) {
+	var behind []string
+	if names := at.Archive.Behind.Load(); names != nil {
+		behind = *names
+	}
+	for _, name := range behind {
+		at.add(1, name)
+	}
+	for _, s := range at.statuses {
+		if !slices.Contains(behind, s.Group.Name) {
+			at.add(0, s.Group.Name)
+		}
+	}
 }
 
 // Enable turns the check on.
@@ -41,6 +81,10 @@ func archiveFailing(m *Monitor) string {
 		}
 		return fmt.Sprintf("the archive is behind: %s; check that the leader of the first group has the same "+
 			"destination, and that all nodes share it", state)
+	}
+	if text := a.recentDamage(); text != "" {
+		return `the archive has lost files, so earlier times may not be restorable; run "ledgerkv backup verify", ` +
+			"and check what else removes files there: " + text
 	}
 	if problem := a.PruneProblem.Load(); problem != nil {
 		return "old backups can't be removed from the archive: " + *problem

@@ -75,6 +75,11 @@ var families = []family{
 	ofNode("archive_failures_total",
 		"Times that continuous archiving on this node failed to take a backup, or to read or prune the archive.",
 		func(m *Monitor) float64 { return float64(m.Archive.Failures.Load()) }),
+	ofNode("archive_damaged", "1 for an hour after this node has found files of the archive missing or damaged.",
+		func(m *Monitor) float64 { return float64(oneIf(m.Archive.recentDamage() != "")) }),
+	ofNode("archive_refused", "1 while this node's backups fail because the archive belongs to another cluster.",
+		func(m *Monitor) float64 { return float64(oneIf(m.Archive.Refused.Load())) }),
+	metric("archive_group_behind", "group", "1 for each group whose backup is overdue.", collectArchiveBehind),
 	ofNode("archive_gaps_total",
 		"Gaps that continuous archiving on this node left in the archive because log entries were "+
 			"trimmed before they were archived.",

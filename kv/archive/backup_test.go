@@ -37,7 +37,7 @@ func TestTheManifestStaysSmall(t *testing.T) {
 	withFixture(t, func(t *testing.T, f *fixture) {
 		for range 3 * 3 * 3 * 3 * 3 {
 			f.write(1)
-			f.backup(BackupOptions{})
+			f.backup(BackupOptions{SkipCheck: true})
 			require.Less(t, len(f.disk.files[latestFile]), 12<<10)
 		}
 		f.requireLatest(248)

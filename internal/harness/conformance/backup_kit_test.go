@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -25,6 +26,8 @@ import (
 type memoryStorage struct {
 	mu    sync.Mutex
 	files map[string][]byte
+	// reads and writes count the requests.
+	reads, writes atomic.Int64
 	// beforePut, if set, may delay or fail a Put.
 	beforePut func(ctx context.Context, name string) error
 }
@@ -36,6 +39,7 @@ func (s *memoryStorage) onPut(f func(ctx context.Context, name string) error) {
 }
 
 func (s *memoryStorage) Put(ctx context.Context, name string, data []byte) error {
+	s.writes.Add(1)
 	s.mu.Lock()
 	before := s.beforePut
 	s.mu.Unlock()
@@ -51,6 +55,7 @@ func (s *memoryStorage) Put(ctx context.Context, name string, data []byte) error
 }
 
 func (s *memoryStorage) Get(_ context.Context, name string) ([]byte, error) {
+	s.reads.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if data, ok := s.files[name]; ok {
@@ -60,6 +65,7 @@ func (s *memoryStorage) Get(_ context.Context, name string) ([]byte, error) {
 }
 
 func (s *memoryStorage) List(_ context.Context, dir string) ([]string, error) {
+	s.reads.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	outside := func(name string) bool { return !strings.HasPrefix(name, dir+"/") }
@@ -67,6 +73,7 @@ func (s *memoryStorage) List(_ context.Context, dir string) ([]string, error) {
 }
 
 func (s *memoryStorage) Delete(_ context.Context, name string) error {
+	s.writes.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.files, name)

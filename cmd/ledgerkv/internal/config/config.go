@@ -126,10 +126,9 @@ type Archive struct {
 	// changed. Growth of the store's log can trigger a snapshot [sooner](#archived-snapshots).
 	// Default: `"24h"`.
 	SnapshotEvery Duration `json:"snapshot_every,omitempty"`
-	// How far back you want to be able to restore, such as `"168h"`. Once an hour, after a successful
-	// backup, the archive is pruned. Pruning deletes the backups that are not needed to restore to a
-	// time in this period. Pruning also applies to backups that `backup create` wrote to this
-	// archive. Default: no pruning.
+	// How far back you want to be able to restore, such as `"168h"`. Once an hour, or more often for a
+	// short period, older backups are pruned, including those of `backup create`. Data that is still
+	// needed is copied again after half of this period. Default: no pruning.
 	Keep Duration `json:"keep,omitempty"`
 	// Public keys from `age-keygen`, with which to encrypt snapshots and logs. The node needs no
 	// private key. Default: no encryption.

@@ -1,0 +1,79 @@
+package kv
+
+import (
+	"context"
+	"reflect"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// This file spares the archive's storage while no group changes. When one does, all groups are backed up,
+// because a restore to a time needs each of them to reach that time.
+
+const (
+	// idleBackupInterval is the time between backups of an idle cluster. Each writes two files and removes one.
+	idleBackupInterval = 3 * time.Minute
+	// idleStandbyInterval replaces standbyInterval in an idle cluster.
+	idleStandbyInterval = time.Minute
+)
+
+type idleState struct {
+	// backedUp is the time of this node's last backup, or zero if that has failed. cluster is what it copied.
+	backedUp time.Time
+	cluster  archive.Cluster
+	// changed is the time of the archive's newest entry, as of the last call of follow.
+	changed time.Time
+	// allQuiet means that no group needed a backup at the last call of noteQuiet.
+	allQuiet bool
+}
+
+// isQuiet reports whether a group needs no backup, as far as this node can see.
+func (a *archiver) isQuiet(id node.GroupID) bool {
+	until := a.progress[id].until
+	if time.Since(until) >= idleBackupInterval || until.Before(a.idle.changed) {
+		return false
+	}
+	h := a.holds[id]
+	return h == nil || h.group.Role().Leader != "" && h.group.Committed() <= h.archived
+}
+
+// noteQuiet counts the backups of quiet groups as current, so that nobody steps in or raises an alert.
+func (a *archiver) noteQuiet() {
+	now := time.Now()
+	complete := now
+	a.idle.allQuiet = true
+	for id, p := range a.progress {
+		if a.isQuiet(id) {
+			p.quiet = now
+			a.progress[id] = p
+			continue
+		}
+		a.idle.allQuiet = false
+		current := p.until
+		if p.quiet.After(current) {
+			current = p.quiet
+		}
+		if current.Before(complete) {
+			complete = current
+		}
+	}
+	if last := a.state.Last.Load(); last != 0 && len(a.progress) > 0 && complete.After(time.Unix(0, last)) {
+		a.state.Last.Store(complete.UnixNano())
+	}
+}
+
+// isIdle reports whether a quorum confirms that a backup would only repeat this node's last one.
+func (a *archiver) isIdle(ctx context.Context, source *archiverSource) bool {
+	if a.upkeep.suspect.Load() || time.Since(a.idle.backedUp) >= a.withinKeep(idleBackupInterval) {
+		return false
+	}
+	for _, g := range a.idle.cluster.Groups {
+		if g.Err == nil && !a.isQuiet(g.ID) {
+			return false
+		}
+	}
+	c, err := source.describeAssigned(ctx)
+	return err == nil && reflect.DeepEqual(c, a.idle.cluster)
+}
