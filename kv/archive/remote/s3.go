@@ -11,9 +11,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -121,10 +123,16 @@ func (s *s3) Get(ctx context.Context, name string) (data []byte, err error) {
 }
 
 // List implements archive.Storage. The client follows the continuation tokens of a paged listing.
-func (s *s3) List(ctx context.Context, dir string) (names []string, err error) {
+func (s *s3) List(ctx context.Context, dir string) ([]string, error) {
+	sizes, err := s.Sizes(ctx, dir)
+	return slices.Sorted(maps.Keys(sizes)), err
+}
+
+// Sizes implements archive.Sizer.
+func (s *s3) Sizes(ctx context.Context, dir string) (sizes map[string]int64, err error) {
 	opts := minio.ListObjectsOptions{Prefix: s.prefix + dir + "/", Recursive: true, FetchOwner: new(false)}
 	err = s.call(ctx, func(ctx context.Context, progress func()) error {
-		names = nil
+		sizes = map[string]int64{}
 		for object := range s.core.Load().Client.ListObjectsIter(ctx, s.bucket, opts) {
 			if object.Err != nil {
 				return markBroken(object.Err)
@@ -132,7 +140,7 @@ func (s *s3) List(ctx context.Context, dir string) (names []string, err error) {
 			progress()
 			// Some tools create empty objects for directories.
 			if strings.HasPrefix(object.Key, opts.Prefix) && !strings.HasSuffix(object.Key, "/") {
-				names = append(names, object.Key[len(s.prefix):])
+				sizes[object.Key[len(s.prefix):]] = object.Size
 			}
 		}
 		return ctx.Err() // the iterator ends without an error if ctx is done
@@ -140,7 +148,7 @@ func (s *s3) List(ctx context.Context, dir string) (names []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return names, nil
+	return sizes, nil
 }
 
 // Delete implements archive.Storage.
