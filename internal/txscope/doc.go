@@ -1,2 +1,3 @@
-// Package txscope is the part of a transaction that kv/table needs and that kv/txn does not export.
+// Package txscope is the part of a transaction that kv/table and kv/stream need, and that kv/txn does
+// not export.
 package txscope

@@ -10,6 +10,20 @@ import (
 // ErrRestart, passed to Tx.Fail, repeats the transaction at a newer revision.
 var ErrRestart = errors.New("txn: the transaction restarts at a newer revision")
 
+// ErrContended, returned by the function of an Update, ends it with an error that names the keys on
+// which it has conflicted.
+var ErrContended = errors.New("other writers keep changing what the transaction reads")
+
+// Steps lets a sequence of functions share a commit, with the results of committing one after the other.
+type Steps interface {
+	// Begin starts a step.
+	Begin()
+	// End reports whether the step stays in the transaction, and whether another may follow. A step
+	// after the first is undone if it has failed or needs the earlier ones to be committed; repeat it
+	// in the next transaction. If the first step is not kept, the transaction must not commit.
+	End(failed bool) (kept, more bool)
+}
+
 // Scope belongs to one attempt of a transaction. A txn.Tx embeds it.
 type Scope struct{ attempt Attempt }
 
@@ -24,6 +38,8 @@ type Attempt struct {
 	Restarts int
 	// Buffer has the attempt's writes.
 	Buffer interface{ Wrote(key []byte) bool }
+	// Stepper divides an attempt of Update into steps.
+	Stepper interface{ Steps() Steps }
 
 	// While Untracked is set, the commit does not check the gets and the ranges that begin, and they
 	// count toward no limit. They still see the attempt's revision and its writes.
@@ -53,3 +69,16 @@ func Maintenance(ctx context.Context) context.Context {
 
 // IsMaintenance reports whether ctx comes from Maintenance.
 func IsMaintenance(ctx context.Context) bool { return ctx.Value(maintenanceKey{}) != nil }
+
+type fenceKey struct{}
+
+// WithFence returns a context for which coord.Fence calls fence.
+func WithFence(ctx context.Context, fence func() model.Compare) context.Context {
+	return context.WithValue(ctx, fenceKey{}, fence)
+}
+
+// Fence returns the function that was passed to WithFence, or nil.
+func Fence(ctx context.Context) func() model.Compare {
+	fence, _ := ctx.Value(fenceKey{}).(func() model.Compare)
+	return fence
+}

@@ -34,13 +34,37 @@ type Leadership struct {
 
 // Campaign enters the election and blocks until the caller is elected. [Election.Leader] and
 // [Election.Observe] then report the given value in Leader.Value. The wait can fail with the same
-// errors as [Mutex.Lock].
+// errors as [Mutex.Lock]. If the previous leader used [WhileLeader], Campaign waits for its callback
+// as WhileLeader does.
 func (e *Election) Campaign(ctx context.Context, value []byte) (*Leadership, error) {
 	p, err := e.queue.enter(ctx, value)
 	if err != nil {
 		return nil, err
 	}
+	err = whileKeepingUp(ctx, e.queue.session.Store, func(ctx context.Context) error { return e.awaitCallback(ctx, p) })
+	if err != nil {
+		e.queue.abandon(p)
+		return nil, err
+	}
 	return &Leadership{e.queue, p}, nil
+}
+
+// awaitCallback blocks while a callback of WhileLeader may be running. It then deletes the marker, so
+// that later leaders don't wait again. REQUIRES: p is the first place.
+func (e *Election) awaitCallback(ctx context.Context, p place) error {
+	marker, revision, err := e.queue.read(ctx, e.queue.prefix.Marker())
+	ttl, invalid := parseMarker(marker)
+	if err != nil || invalid != nil { // A missing key, or one with other data, is no marker.
+		return err
+	}
+	if err := e.queue.awaitMarker(ctx, revision, ttl); err != nil {
+		return err
+	}
+	r, err := e.queue.session.Txn(ctx, model.If(p.held()).Then(model.Delete(marker.Key)))
+	if err == nil && !r.Succeeded {
+		err = fmt.Errorf("coord: %w: key %q was deleted", model.ErrSessionEnded, p.key)
+	}
+	return err
 }
 
 // Token returns the leader's fencing token.

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/once"
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -94,14 +95,11 @@ func WhileLeaderWith(
 //
 // If ctx does not come from WhileLeader, the comparison is always false.
 func Fence(ctx context.Context) model.Compare {
-	if p, ok := ctx.Value(fenceKey{}).(place); ok {
-		return p.unchanged()
+	if fence := txscope.Fence(ctx); fence != nil {
+		return fence()
 	}
 	return model.Version([]byte("coord.Fence needs a context from WhileLeader")).Less(0)
 }
-
-// fenceKey is the context key of the leader's place.
-type fenceKey struct{}
 
 // closingStore is a Store that announces its shutdown, as *kv.Store does.
 type closingStore interface {

@@ -264,3 +264,18 @@ func TestWhileLeaderNeedsNoTimeToEndWithATestCluster(t *testing.T) {
 		require.Len(t, leading, 1)
 	})
 }
+
+func TestCampaignWaitsForTheCallbackOfADeposedLeader(t *testing.T) {
+	for linger, wait := range map[time.Duration]time.Duration{ttl / 2: ttl / 2, 3 * ttl: ttl + ttl/10} {
+		withStore(t, func(t *testing.T, f *fixture) {
+			startReplica(t, f.store, linger).leadsWithin(t, time.Second)
+			election := coord.NewElection(f.sessionOn(f.store), "boss")
+			require.NoError(t, f.store.Revoke(f.ctx, f.items("boss/")[0].Lease))
+			began := time.Now()
+			_, err := election.Campaign(f.ctx, nil)
+			require.NoError(t, err)
+			require.WithinDuration(t, began.Add(wait), time.Now(), ttl/20)
+			require.Empty(t, f.items("boss/~running"))
+		})
+	}
+}

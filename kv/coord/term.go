@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/once"
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -80,15 +81,14 @@ func (t *term) serve(ctx context.Context) error {
 	}
 	if ctx.Err() == nil {
 		monitor.Go(func() { t.monitor(ctx, until, lose) })
-		t.lead(context.WithValue(ctx, fenceKey{}, t.place), t.place.created)
+		t.lead(txscope.WithFence(ctx, t.place.unchanged), t.place.created)
 	}
 	return context.Cause(ctx)
 }
 
 // awaitPredecessor blocks until the previous leader has returned, or must have been canceled.
 func (t *term) awaitPredecessor(ctx context.Context) error {
-	key := t.markerKey()
-	marker, revision, err := t.read(ctx, key)
+	marker, revision, err := t.queue.read(ctx, t.markerKey())
 	if err != nil || marker.Key == nil || t.lastMarker != nil && bytes.Equal(marker.Value, t.lastMarker) {
 		return err
 	}
@@ -96,11 +96,18 @@ func (t *term) awaitPredecessor(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return t.queue.awaitMarker(ctx, revision, ttl)
+}
+
+// awaitMarker blocks until the marker that exists at a revision is deleted, or the leader that wrote
+// it with this TTL must have been canceled.
+func (q queue) awaitMarker(ctx context.Context, revision model.Revision, ttl time.Duration) error {
+	key := q.prefix.Marker()
 	wait, cancel := context.WithTimeout(ctx, stopTime(ttl))
 	defer cancel()
 	for attempt := 0; wait.Err() == nil; attempt++ {
-		_, _ = t.queue.awaitDelete(wait, key, revision) // The read decides, however the watch ends.
-		if marker, at, err := t.read(wait, key); err == nil {
+		_, _ = q.awaitDelete(wait, key, revision) // The read decides, however the watch ends.
+		if marker, at, err := q.read(wait, key); err == nil {
 			if revision = at; marker.Key == nil {
 				break
 			}
@@ -150,7 +157,7 @@ func (t *term) monitor(ctx context.Context, until time.Duration, lose func(reaso
 			return
 		}
 		round, cancel := context.WithTimeout(ctx, t.ttl/3)
-		item, revision, err := t.read(round, t.place.key)
+		item, revision, err := t.queue.read(round, t.place.key)
 		switch {
 		case err != nil:
 		case item.ModRevision != t.place.created:
@@ -171,8 +178,8 @@ func (t *term) monitor(ctx context.Context, until time.Duration, lose func(reaso
 }
 
 // read reads a key linearizably, and returns the store's revision. A missing key is the zero Item.
-func (t *term) read(ctx context.Context, key []byte) (model.Item, model.Revision, error) {
-	r, err := t.store.Range(ctx, model.RangeOptions{From: key, To: append(bytes.Clone(key), 0)})
+func (q queue) read(ctx context.Context, key []byte) (model.Item, model.Revision, error) {
+	r, err := q.session.Store.Range(ctx, model.RangeOptions{From: key, To: append(bytes.Clone(key), 0)})
 	if err != nil || len(r.Items) == 0 {
 		return model.Item{}, r.Revision, err
 	}
