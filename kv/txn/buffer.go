@@ -98,6 +98,8 @@ type write struct {
 type entry struct {
 	key []byte
 	write
+	// firstStep and lastStep are the first and the last step that wrote the key, or 0.
+	firstStep, lastStep int
 	// read is set once the key was read from the store. stored is the result, with ModRevision 0 for
 	// a missing key. It has no Key, and its Value only if cached is set.
 	read, cached bool
@@ -165,17 +167,6 @@ func (b *buffer) deletes(key []byte) bool {
 func (b *buffer) Wrote(key []byte) bool {
 	e := b.find(key)
 	return e != nil && e.kind != 0 || b.cleared.contain(key)
-}
-
-// clear deletes a range.
-func (b *buffer) clear(r interval) {
-	if r.empty() {
-		return
-	}
-	for _, e := range b.within(r) {
-		e.write = write{}
-	}
-	b.cleared = b.cleared.with(r)
 }
 
 // writesIn returns a snapshot of the entries in r that have a write. r is not empty.

@@ -19,10 +19,18 @@ func (tx *Tx) Get(key []byte) (model.Item, error) {
 	if err := tx.readable(model.ValidateKey(key)); err != nil {
 		return model.Item{}, err
 	}
+	e := tx.buffer.find(key)
+	if tx.fromEarlierStep(e) && e.kind != model.OpDelete {
+		return tx.getEarlier(e)
+	}
+	return tx.get(key, e)
+}
+
+// get reads a valid key. e is its entry, or nil.
+func (tx *Tx) get(key []byte, e *entry) (model.Item, error) {
 	if tx.buffer.deletes(key) {
 		return model.Item{}, model.ErrNotFound
 	}
-	e := tx.buffer.find(key)
 	if e != nil && e.kind == model.OpPut {
 		return e.item(), nil
 	}

@@ -35,6 +35,9 @@ func (tx *Tx) Grant(ttl time.Duration) (model.LeaseID, error) {
 		return 0, tx.err
 	}
 	tx.grants = append(tx.grants, grant{id: id, ttl: ttl, taken: true})
+	if tx.steps != nil {
+		tx.steps.granted++
+	}
 	return id, nil
 }
 

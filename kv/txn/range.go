@@ -192,6 +192,7 @@ func (s *scan) next() (item model.Item, exists bool) {
 	e := &s.written[0]
 	s.written = s.written[1:]
 	s.cover(e.key)
+	stored := item
 	switch {
 	case e.kind == model.OpDelete:
 		return model.Item{}, false
@@ -204,6 +205,9 @@ func (s *scan) next() (item model.Item, exists bool) {
 	}
 	if s.keysOnly {
 		item.Value = nil
+	}
+	if s.tx.fromEarlierStep(e) {
+		item = s.tx.asCommitted(item, stored)
 	}
 	return item, true
 }

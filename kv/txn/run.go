@@ -73,7 +73,7 @@ func run(tx *Tx, fn func(*Tx) error) error {
 			}
 		} else if err != errRetry {
 			tx.finish(revision, err)
-			if conflicted != nil && endedBy(tx.ctx, err) {
+			if conflicted != nil && (endedBy(tx.ctx, err) || err == txscope.ErrContended) {
 				return tx.gaveUp(conflicted, err)
 			}
 			return err
@@ -121,6 +121,7 @@ func (tx *Tx) call(fn func(*Tx) error) error {
 	if tx.readOnly {
 		return fn(tx)
 	}
+	shared.Stepper = (*stepper)(tx)
 	tx.derived = attemptContext{tx.ctx, tx}
 	defer tx.reportNested()
 	return running.call(tx, fn)

@@ -66,6 +66,9 @@ type Tx struct {
 	grants   []grant
 	revokes  []model.LeaseID
 
+	// steps is nil unless the attempt is divided into steps.
+	steps *steps
+
 	derived attemptContext
 	nesting nesting
 	// ticket orders the attempts of all Updates by their start.
@@ -149,14 +152,14 @@ func (tx *Tx) Put(key, value []byte) { tx.PutWith(key, value, model.PutOptions{}
 // PutWith is Put with options. The commit fails with ErrLeaseNotFound if opts.Lease does not exist.
 func (tx *Tx) PutWith(key, value []byte, opts model.PutOptions) {
 	if tx.buffers(model.ValidateKey(key)) {
-		tx.buffer.entry(key).write = write{kind: model.OpPut, value: bytes.Clone(value), lease: opts.Lease}
+		tx.set(tx.buffer.entry(key), write{kind: model.OpPut, value: bytes.Clone(value), lease: opts.Lease})
 	}
 }
 
 // Delete removes key. Deleting a missing key is not an error.
 func (tx *Tx) Delete(key []byte) {
 	if tx.buffers(model.ValidateKey(key)) && !tx.buffer.deletes(key) {
-		tx.buffer.entry(key).write = write{kind: model.OpDelete}
+		tx.set(tx.buffer.entry(key), write{kind: model.OpDelete})
 	}
 }
 
@@ -170,9 +173,14 @@ func (tx *Tx) DeleteRange(from, to []byte) { tx.deleteRange(model.DeleteRange(fr
 func (tx *Tx) DeletePrefix(prefix []byte) { tx.deleteRange(model.DeletePrefix(prefix)) }
 
 func (tx *Tx) deleteRange(op model.Op) {
-	if tx.buffers(op.Validate()) {
-		tx.buffer.clear(intervalOf(op.Range))
+	keys := intervalOf(op.Range)
+	if !tx.buffers(op.Validate()) || keys.empty() {
+		return
 	}
+	for _, e := range tx.buffer.within(keys) {
+		tx.set(e, write{})
+	}
+	tx.buffer.cleared = tx.buffer.cleared.with(keys)
 }
 
 // Add adds delta to the counter at key. A counter is an int64 stored as decimal text. A missing key
@@ -187,13 +195,13 @@ func (tx *Tx) Add(key []byte, delta int64) {
 	deleted, e := tx.buffer.deletes(key), tx.buffer.entry(key)
 	sum := e.delta + delta
 	if overflows := (sum < e.delta) != (delta < 0); e.kind != model.OpPut && !deleted && !overflows {
-		e.write = write{kind: model.OpAdd, delta: sum}
+		tx.set(e, write{kind: model.OpAdd, delta: sum})
 		return
 	}
 	// The value is known, or two deltas don't fit into one operation.
-	item, err := tx.Get(key)
+	item, err := tx.get(key, e)
 	if item, err = tx.sum(key, delta, item, err == nil); err == nil {
-		e.write = write{kind: model.OpPut, value: item.Value, lease: item.Lease}
+		tx.set(e, write{kind: model.OpPut, value: item.Value, lease: item.Lease})
 	}
 }
 

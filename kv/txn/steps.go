@@ -1,0 +1,187 @@
+package txn
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+const (
+	// No step begins once the transaction has written fullBytes, and only the first may exceed maxStepsBytes.
+	fullBytes     = model.MaxEntryBytes * 5 / 8
+	maxStepsBytes = model.MaxEntryBytes * 7 / 8
+)
+
+// steps implements txscope.Steps.
+type steps struct {
+	tx *Tx
+	// number is that of the current step, from 1.
+	number int
+	// bytes estimates the size of the transaction's writes.
+	bytes int
+	// dependent is set if the current step can't share a commit with the earlier ones.
+	dependent bool
+	// replaced are the writes that the current step has replaced, and granted counts its leases.
+	replaced []replacedWrite
+	granted  int
+	before   savepoint
+}
+
+type replacedWrite struct {
+	entry *entry
+	write write
+}
+
+// savepoint is the state of a Tx when a step began.
+type savepoint struct {
+	appends, spans, required, onCommit int
+	checks, visits                     int
+	cleared                            intervals
+	lastRead                           *entry
+}
+
+// stepper gives txscope access to a Tx without adding to its exported methods.
+type stepper Tx
+
+// Steps divides the rest of the attempt into steps.
+func (s *stepper) Steps() txscope.Steps {
+	s.steps = &steps{tx: (*Tx)(s)}
+	return s.steps
+}
+
+// Begin implements txscope.Steps.
+func (s *steps) Begin() {
+	tx := s.tx
+	s.number++
+	s.replaced = s.replaced[:0]
+	s.granted = 0
+	s.before = savepoint{
+		appends: len(tx.appends), spans: len(tx.spans), required: len(tx.required), onCommit: len(tx.onCommit),
+		checks: tx.checks, visits: tx.visits, cleared: tx.buffer.cleared, lastRead: tx.nesting.lastRead.Load(),
+	}
+}
+
+// End implements txscope.Steps.
+func (s *steps) End(failed bool) (kept, more bool) {
+	tx := s.tx
+	for _, op := range tx.appends[s.before.appends:] {
+		m := model.Message{Key: op.Key, Headers: op.Headers, Body: op.Value}
+		s.bytes += len(op.Stream) + int(m.Size())
+	}
+	ops := len(tx.buffer.entries) + len(tx.buffer.cleared) + len(tx.appends)
+	required := tx.required[s.before.required:]
+	failed = failed || tx.err != nil
+	dependent := s.dependent || slices.ContainsFunc(required, s.writtenEarlier)
+	switch {
+	case tx.compacted, errors.Is(tx.err, txscope.ErrRestart), failed && s.number == 1:
+		return false, false
+	case s.number > 1 && (failed || dependent || s.bytes > maxStepsBytes || ops > model.MaxOps):
+		s.undo()
+		return false, false
+	}
+	full := s.bytes > fullBytes || max(ops, tx.checks) > model.MaxOps*3/4
+	// The next step must not see the keys of a revoked lease.
+	return true, !full && len(tx.revokes) == 0 && !slices.ContainsFunc(required, s.guardsOutsideRead)
+}
+
+// undo discards the current step.
+func (s *steps) undo() {
+	tx := s.tx
+	for _, r := range slices.Backward(s.replaced) {
+		r.entry.write = r.write
+	}
+	for e := tx.nesting.lastRead.Swap(s.before.lastRead); e != s.before.lastRead; e = e.previousRead {
+		e.read = false
+		e.cached = false
+	}
+	for i := range s.granted {
+		tx.grants[len(tx.grants)-1-i].taken = false
+	}
+	tx.buffer.cleared = s.before.cleared
+	tx.appends = tx.appends[:s.before.appends]
+	tx.spans = tx.spans[:s.before.spans]
+	tx.required = tx.required[:s.before.required]
+	tx.onCommit = tx.onCommit[:s.before.onCommit]
+	tx.checks = s.before.checks
+	tx.visits = s.before.visits
+	tx.revokes = nil
+	tx.err = nil
+}
+
+// writtenEarlier reports whether an earlier step has written what c compares. The commit would
+// check c before that write.
+func (s *steps) writtenEarlier(c model.Compare) bool {
+	return s.written(c, s.number-1, s.tx.appends[:s.before.appends], s.before.cleared)
+}
+
+// guardsOutsideRead reports whether c protects the step's write of something that it may have read
+// without the Tx, such as a stream. If the next step read it the same way, it would miss the write.
+func (s *steps) guardsOutsideRead(c model.Compare) bool {
+	createsOnly := (c.Target == model.TargetVersion || c.Target == model.TargetCreate) &&
+		c.Operator == model.Equal && c.Number == 0
+	return !createsOnly && s.written(c, s.number, s.tx.appends, s.tx.buffer.cleared)
+}
+
+// written reports whether the steps up to last, with their appends and deleted ranges, affect c.
+func (s *steps) written(c model.Compare, last int, appends []model.Op, cleared intervals) bool {
+	if c.Target.OnStreams() {
+		return slices.ContainsFunc(appends, func(op model.Op) bool { return op.Stream == string(c.Key) })
+	}
+	keys := interval{c.Key, successor(c.Key)}
+	if c.Interval {
+		keys = intervalOf(model.RangeOptions{From: c.Key, To: c.To})
+	}
+	wrote := func(e *entry) bool { return e.firstStep != 0 && e.firstStep <= last }
+	return !keys.empty() && (cleared.overlap(keys) || slices.ContainsFunc(s.tx.buffer.within(keys), wrote))
+}
+
+// set replaces the write of an entry.
+func (tx *Tx) set(e *entry, w write) {
+	if s := tx.steps; s != nil {
+		// Only the commit can tell whether an addition to an unread counter fails.
+		if e.kind == model.OpAdd && w.kind != model.OpAdd && !e.read && e.firstStep < s.number {
+			s.dependent = true
+		}
+		if e.firstStep == 0 {
+			e.firstStep = s.number
+			s.bytes += len(e.key)
+		}
+		e.lastStep = s.number
+		s.bytes += len(w.value) - len(e.value)
+		s.replaced = append(s.replaced, replacedWrite{e, e.write})
+	}
+	e.write = w
+}
+
+// fromEarlierStep reports whether the write of e, which may be nil, is that of an earlier step.
+func (tx *Tx) fromEarlierStep(e *entry) bool {
+	return tx.steps != nil && e != nil && e.kind != 0 && e.lastStep < tx.steps.number
+}
+
+// asCommitted returns an item that an earlier step has written over stored, as the commit will leave
+// it. The lowest revision that the commit can have stands for the actual one.
+func (tx *Tx) asCommitted(item, stored model.Item) model.Item {
+	item.ModRevision = tx.revision + 1
+	item.CreateRevision = cmp.Or(stored.CreateRevision, item.ModRevision)
+	item.Version = stored.Version + 1
+	return item
+}
+
+// getEarlier is Get for a key that an earlier step has put or added to.
+func (tx *Tx) getEarlier(e *entry) (model.Item, error) {
+	if e.read && e.kind == model.OpPut {
+		return tx.asCommitted(e.item(), e.stored), nil
+	}
+	stored, err := tx.load(e.key, e)
+	item := e.item()
+	if err == nil && e.kind == model.OpAdd {
+		item, err = tx.sum(e.key, e.delta, stored, stored.ModRevision != 0)
+	}
+	if err != nil {
+		return model.Item{}, err
+	}
+	return tx.asCommitted(item, stored), nil
+}
