@@ -6,15 +6,25 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/once"
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-// conflictsPerSplit is the number of conflicts after which a batch is halved, so that it reads less.
-const conflictsPerSplit = 4
+const (
+	// conflictsPerSplit is the number of conflicts after which a batch is halved, so that it reads less.
+	conflictsPerSplit = 4
+	// A transaction ends with an error once it has had maxConflicts conflicts and has run for conflictTime.
+	maxConflicts = 8
+	conflictTime = 3 * time.Second
+	// maxBatchTime is how long ConsumeWith adds messages to a transaction. It keeps a slow handler from
+	// delaying the commit of the messages that it has already handled.
+	maxBatchTime = 100 * time.Millisecond
+)
 
 // handlerError is a failure that is due to the user's code or to the message, and not to the store.
 type handlerError struct{ error }
@@ -25,21 +35,7 @@ func (e *handlerError) Unwrap() error { return e.error }
 // handlePage commits the messages of a page, in as few transactions as possible.
 func (in *instance) handlePage(ctx context.Context, p page) error {
 	for rest := p.messages; len(rest) > 0; {
-		batch := rest[:min(len(rest), in.batchSize)]
-		handled, err := in.commit(ctx, p.generation, batch)
-		failure, fromHandler := errors.AsType[*handlerError](err)
-		switch {
-		case err == nil:
-			// Slow growth keeps a handler whose batches are too large from wasting every other one.
-			in.batchSize = min(in.batchSize+in.batchSize/8+1, in.opts.MaxBatch)
-		case err == errMoved || ctx.Err() != nil:
-		case len(batch) > 1:
-			if in.batchSize = len(batch) / 2; fromHandler {
-				continue
-			}
-		case fromHandler && in.opts.OnFailure != nil && in.record.Failures+1 >= in.opts.MaxAttempts:
-			handled, err = in.giveUp(ctx, p.generation, batch, failure.error)
-		}
+		handled, err := in.handleBatch(ctx, p.generation, rest[:min(len(rest), in.batchSize)])
 		if err != nil {
 			return err
 		}
@@ -48,32 +44,62 @@ func (in *instance) handlePage(ctx context.Context, p page) error {
 	return nil
 }
 
-// giveUp passes a batch of one message to Options.OnFailure.
-func (in *instance) giveUp(ctx context.Context, generation uint64, batch []Message, cause error) (int, error) {
-	offset := batch[0].Offset
-	err := in.transact(ctx, func(tx *txn.Tx, r *record) error {
-		r.moveTo(position{generation, offset + 1})
-		r.Skipped++
-		return in.opts.OnFailure(tx, cloneMessages(batch)[0], cause)
-	})
-	if failure, ok := errors.AsType[*handlerError](err); ok && !errors.Is(failure.error, cause) {
-		return 0, &handlerError{fmt.Errorf("%w; OnFailure: %w", cause, failure.error)}
-	} else if err != nil {
-		return 0, err
+// handleBatch moves the consumer past the first messages of a batch, and returns how many. That is 0
+// if they have to be repeated in smaller batches.
+func (in *instance) handleBatch(ctx context.Context, generation uint64, batch []Message) (n int, err error) {
+	alone := batch[0].Offset < in.aloneBelow || in.record.Failures > 0
+	switch {
+	case in.exhausted() && in.record.Crashes > 0:
+		return in.giveUp(ctx, generation, batch, errProcessEnded)
+	case in.exhausted():
+		cause, _, _ := strings.Cut(in.record.Error, "; OnFailure: ")
+		return in.giveUp(ctx, generation, batch, errors.New(cause))
+	case in.suspected():
+		n, err = in.trial(ctx, generation, batch[:1])
+	case alone:
+		n, err = in.commit(ctx, generation, batch[:1])
+	default:
+		n, err = in.commit(ctx, generation, batch)
 	}
-	in.log.Warn("the consumer has given up on a message", "offset", offset, "err", cause)
-	return 1, nil
+	failure, fromHandler := errors.AsType[*handlerError](err)
+	switch {
+	case err == nil && !alone:
+		// Slow growth keeps a handler whose batches are too large from wasting every other one. A batch
+		// that ends early shrinks the next, whose messages are all copied.
+		in.batchSize = min(in.batchSize+in.batchSize/8+1, in.opts.MaxBatch)
+		if n < len(batch) {
+			in.batchSize = min(in.batchSize, max(2*n, in.batchSize/2))
+		}
+	case err == nil, err == errMoved, ctx.Err() != nil:
+	case n > 1:
+		in.batchSize = n / 2
+		if !fromHandler {
+			break
+		}
+		// Any of the messages may be the cause. Bisecting would repeat the others many times.
+		if !errors.Is(err, model.ErrTooLarge) {
+			in.aloneBelow = batch[n-1].Offset + 1
+		}
+		return 0, nil
+	case fromHandler && in.lastAttempt():
+		return in.giveUp(ctx, generation, batch, failure.error)
+	}
+	return n, err
 }
 
-// commit handles the first messages of a batch in one transaction, and returns how many.
+// commit handles the first messages of a batch in one transaction. It returns how many that had, even
+// if it has failed.
 func (in *instance) commit(ctx context.Context, generation uint64, batch []Message) (handled int, err error) {
 	attempts := 0
 	err = in.transact(ctx, func(tx *txn.Tx, r *record) (err error) {
-		if attempts++; attempts%conflictsPerSplit == 0 && len(batch) > 1 {
-			in.batchSize = len(batch) / 2
+		attempts++
+		if attempts%conflictsPerSplit == 0 && handled > 1 {
+			in.batchSize = handled / 2
 			batch = batch[:in.batchSize]
 		}
-		if handled, err = in.handle(tx, cloneMessages(batch)); err == nil && tx.Err() == nil {
+		handled = len(batch) // The handler may panic.
+		handled, err = in.handle(in, tx, cloneMessages(batch))
+		if err == nil && tx.Err() == nil {
 			r.moveTo(position{generation, batch[handled-1].Offset + 1})
 		}
 		return err
@@ -81,15 +107,56 @@ func (in *instance) commit(ctx context.Context, generation uint64, batch []Messa
 	return handled, err
 }
 
+// handleEach is a handler that calls handle for one message after the other. It stops before a
+// message that fails or depends on the commit of the earlier ones, which then begins the next batch.
+func (in *instance) handleEach(tx *txn.Tx, batch []Message, handle func(*txn.Tx, Message) error) (int, error) {
+	began := time.Now()
+	steps := txscope.Of(tx).Stepper.Steps()
+	for i := range batch {
+		steps.Begin()
+		err := in.protect(func() error { return handle(tx, batch[i]) })
+		kept, more := steps.End(err != nil)
+		switch {
+		case tx.Context().Err() != nil:
+			return i + 1, tx.Context().Err()
+		case !kept && i == 0:
+			return 1, err
+		case !kept:
+			return i, nil
+		case !more || time.Since(began) >= maxBatchTime:
+			return i + 1, nil
+		}
+	}
+	return len(batch), nil
+}
+
 // transact is update for a change that calls the user's code. It returns a *handlerError unless the
-// store is at fault, so that an outage never counts against a message.
+// store or other writers are at fault, so that neither ever counts against a message.
 func (in *instance) transact(ctx context.Context, change func(*txn.Tx, *record) error) error {
-	db, called := &observedDB{DB: in.db}, false
+	defer in.running.Store(0)
+	defer in.stalled.Stop()
+	db := &observedDB{DB: in.db}
+	// Giving up costs the place in the queue of reservations, so retries persist for longer.
+	deadline := time.Now().Add(conflictTime + 4*in.pause)
+	calls := 0
+	var began time.Time
 	err := in.update(ctx, db, func(tx *txn.Tx, r *record) error {
-		called, db.failed = true, false
+		began = time.Now()
+		if calls >= maxConflicts && began.After(deadline) {
+			return txscope.ErrContended
+		}
+		calls++
+		db.failed = false
+		in.attempts++
+		in.stalled.Reset(in.patience())
+		in.running.Store(in.attempts)
 		return in.protect(func() error { return change(tx, r) })
 	})
-	if err == nil || err == errMoved || !called || db.failed || ctx.Err() != nil {
+	if err == nil {
+		in.slowest = max(in.slowest, time.Since(began))
+		return nil
+	}
+	if err == errMoved || errors.Is(err, txscope.ErrContended) || calls == 0 || db.failed || ctx.Err() != nil {
 		return err
 	}
 	return &handlerError{err}

@@ -1,22 +1,16 @@
 package stream
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"time"
 
-	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
 // Message is a message of a stream; see model.Message.
 type Message = model.Message
-
-// maxBatchTime is how long ConsumeWith adds messages to a transaction. It keeps a slow handler from
-// delaying the commit of the messages that it has already handled.
-const maxBatchTime = 100 * time.Millisecond
 
 // Consume calls handle for each message of a stream, in order. The "name" argument identifies the
 // consumer, a reader whose offset in the stream is kept in the store. The handler's writes and
@@ -28,6 +22,11 @@ const maxBatchTime = 100 * time.Millisecond
 // commit, handle is called for those messages again. As with txn.Update, handle should therefore
 // have no effects outside tx. handle may keep or modify the slices in msg.
 //
+// A message's reads through tx and its [txn.Tx.Require] conditions see the writes of all earlier
+// messages. The messages of one transaction share its revision: a key that several of them write
+// changes once, and their OnCommit functions run after the last. Until the commit, that revision
+// reads as tx.Revision()+1, a lower bound. For a revision per message, set Options.MaxBatch to 1.
+//
 // A message fails if handle returns an error, panics or makes tx fail (see [txn.Tx.Fail]). The
 // consumer still commits the handler's work for the earlier messages. The consumer records the
 // error in [ConsumerInfo.Error], and retries the failing message. The pause between retries grows
@@ -38,7 +37,8 @@ const maxBatchTime = 100 * time.Millisecond
 // Each call of Consume with the same stream and name is an instance of the same consumer. One
 // instance is active at a time, and the others wait. tx.Context() is canceled when the instance
 // stops being active. Once the next instance has become active, the previous instance can commit
-// nothing, even if its handler is still running.
+// nothing, even if its handler is still running. An instance whose handler keeps failing or hangs
+// yields to one that waits; see Options.TTL.
 //
 // Consume blocks until ctx ends or a permanent error occurs, such as an invalid argument, a closed
 // or failed store, or missing permissions. After any other error, Consume logs the error and
@@ -51,18 +51,7 @@ func Consume(ctx context.Context, db model.DB, stream, name string, handle func(
 func ConsumeWith(
 	ctx context.Context, db model.DB, stream, name string, opts Options, handle func(tx *txn.Tx, msg Message) error,
 ) error {
-	each := func(tx *txn.Tx, batch []Message) (handled int, err error) {
-		began := time.Now()
-		for _, msg := range batch {
-			if err = handle(tx, msg); err != nil || tx.Err() != nil || tx.Context().Err() != nil {
-				return 0, cmp.Or(err, tx.Context().Err())
-			}
-			if handled++; time.Since(began) >= maxBatchTime {
-				break
-			}
-		}
-		return handled, nil
-	}
+	each := func(in *instance, tx *txn.Tx, batch []Message) (int, error) { return in.handleEach(tx, batch, handle) }
 	if handle == nil {
 		each = nil
 	}
@@ -70,20 +59,20 @@ func ConsumeWith(
 }
 
 // ConsumeBatches is like ConsumeWith, but calls the handler with a batch of messages. Each batch is
-// processed in one transaction. A batch is never empty. If the handler fails or the transaction
-// exceeds a limit, the consumer retries with smaller batches, down to a single message.
+// processed in one transaction. A batch is never empty. If the handler fails, the consumer retries
+// the batch's messages one by one. If the transaction exceeds a limit, it halves the batch.
 func ConsumeBatches(
 	ctx context.Context, db model.DB, stream, name string, opts Options, handle func(tx *txn.Tx, batch []Message) error,
 ) error {
-	all := func(tx *txn.Tx, batch []Message) (int, error) { return len(batch), handle(tx, batch) }
+	all := func(_ *instance, tx *txn.Tx, batch []Message) (int, error) { return len(batch), handle(tx, batch) }
 	if handle == nil {
 		all = nil
 	}
 	return consume(ctx, db, consumerID{stream, name}, opts, all)
 }
 
-// handler handles the first messages of a batch, at least one, and returns how many.
-type handler func(tx *txn.Tx, batch []Message) (handled int, err error)
+// handler handles the first messages of a batch, at least one, and returns how many, even if it fails.
+type handler func(in *instance, tx *txn.Tx, batch []Message) (handled int, err error)
 
 // consume campaigns for the consumer, and runs an instance whenever it wins.
 func consume(ctx context.Context, db model.DB, id consumerID, opts Options, handle handler) error {
@@ -97,19 +86,19 @@ func consume(ctx context.Context, db model.DB, id consumerID, opts Options, hand
 		log.Error("the consumer did not start", "err", err) // A go statement discards the result.
 		return err
 	}
-	campaign, stop := context.WithCancel(ctx)
-	defer stop()
-	var permanent error
-	election := coord.LeaderOptions{TTL: opts.TTL, Value: []byte(opts.Instance), Logger: opts.Logger}
-	err = coord.WhileLeaderWith(campaign, db, id.election(), election, func(ctx context.Context, _ coord.Token) {
-		active := &instance{id: id, db: db, opts: opts, log: log, handle: handle, batchSize: opts.MaxBatch}
-		if permanent = active.run(ctx); permanent != nil {
-			log.Error("the consumer has stopped", "err", permanent)
-			stop()
-		}
-	})
-	if permanent != nil {
-		return permanent
+	c := &candidate{id: id, db: db, opts: opts, log: log, handle: handle}
+	if embedded, ok := db.(closingDB); ok {
+		err = embedded.WhileOpen(ctx, c.campaign)
+	} else {
+		err = c.campaign(ctx)
+	}
+	if ctx.Err() == nil && !errors.Is(err, once.ErrClosed) {
+		log.Error("the consumer has stopped", "err", err)
 	}
 	return err
+}
+
+// closingDB is a DB that announces its shutdown, as *kv.Store does.
+type closingDB interface {
+	WhileOpen(ctx context.Context, do func(context.Context) error) error
 }

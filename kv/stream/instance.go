@@ -3,7 +3,6 @@ package stream
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
@@ -28,25 +27,30 @@ var errMoved = errors.New("stream: the consumer's offset has changed")
 // position, checks that it is that of its first message, and writes the next one. The election only
 // keeps instances from competing.
 type instance struct {
-	id     consumerID
-	db     model.DB
-	opts   Options
-	log    *slog.Logger
-	handle handler
+	*turn
 
-	// record is the stored one, as last read or written.
-	record record
+	// record is the stored one, as last read or written at the revision recordAt.
+	record   record
+	recordAt model.Revision
 	// seen is the revision at which the current page was read, or the record if there is no page yet.
 	seen model.Revision
 	// starting is set from the creation of a consumer at the first message until its first read.
 	starting bool
 	// batchSize is halved when a batch fails, and grows while batches commit.
 	batchSize int
+	// Messages below these offsets are handled alone: those of a batch that failed as a whole, and
+	// those that need a trial.
+	aloneBelow, suspectBelow uint64
+	// attempts counts the transactions that have called the user's code, and failures those that have
+	// failed at the current position.
+	attempts uint64
+	failures int
 	// pause is the last pause, or 0 if the consumer has made progress since.
 	pause time.Duration
 }
 
-// run consumes until ctx ends, and then returns nil, or until an error is permanent.
+// run consumes until ctx ends, and then returns nil, or until an error is permanent or the
+// instance yields to a standby.
 func (in *instance) run(ctx context.Context) error {
 	for {
 		err := in.load(ctx)
@@ -63,12 +67,19 @@ func (in *instance) run(ctx context.Context) error {
 		if in.permanent(err) {
 			return err
 		}
-		in.pause = min(max(2*in.pause, firstPause), maxPause)
+		earlier := min(max(in.record.Failures-1, 0), maxDoublings) // Other instances may have failed too.
+		in.pause = min(max(2*in.pause, firstPause<<earlier), maxPause)
 		in.log.Warn("the consumer will retry", "offset", in.record.Offset, "in", in.pause, "err", err)
 		select {
 		case <-time.After(in.pause):
 		case <-ctx.Done():
 			return nil
+		}
+		if _, fromHandler := errors.AsType[*handlerError](err); fromHandler {
+			in.failures++
+			if in.shouldYield(ctx) {
+				return lostTurn(errHandlerFailing)
+			}
 		}
 	}
 }
@@ -95,24 +106,36 @@ func (in *instance) load(ctx context.Context) error {
 			if r.position = (position{info.Generation, info.First}); in.opts.StartAtEnd {
 				r.Offset = info.Next
 			}
-			in.store(tx, r)
 		} else if err != nil {
 			return err
 		}
+		stored := r
+		if err := in.takeOver(tx, &r); err != nil {
+			return err
+		}
+		if missing || r != stored {
+			in.store(tx, r)
+		}
 		tx.OnCommit(func(revision model.Revision) {
 			in.seen = revision
-			in.setRecord(r)
+			in.setRecord(r, revision)
 			in.starting = in.starting || missing && r.Generation != 0 && !in.opts.StartAtEnd
 		})
 		return nil
 	})
 }
 
-func (in *instance) setRecord(r record) {
+func (in *instance) setRecord(r record, revision model.Revision) {
 	if r.position != in.record.position {
 		in.starting, in.pause = false, 0
+		in.failures = 0
+	}
+	if r.Offset < in.record.Offset {
+		in.aloneBelow = 0
+		in.suspectBelow = 0
 	}
 	in.record = r
+	in.recordAt = revision
 }
 
 // store writes the record, on the condition that the instance is still the active one, and that what
@@ -139,7 +162,7 @@ func (in *instance) update(ctx context.Context, db model.DB, change func(*txn.Tx
 		if r != stored {
 			in.store(tx, r)
 		}
-		tx.OnCommit(func(model.Revision) { in.setRecord(r) })
+		tx.OnCommit(func(revision model.Revision) { in.setRecord(r, revision) })
 		return nil
 	})
 	if errors.Is(err, txn.ErrConditionFailed) {
@@ -152,8 +175,7 @@ func (in *instance) update(ctx context.Context, db model.DB, change func(*txn.Tx
 
 // follow handles the messages from the consumer's position on. It always returns an error.
 func (in *instance) follow(ctx context.Context) error {
-	limit := max(in.opts.MaxBatch, defaultBatch)
-	for page, err := range readAhead(ctx, in.db, in.id.stream, in.record.position, in.seen, limit) {
+	for page, err := range in.readAhead(ctx) {
 		if gap, ok := errors.AsType[*GapError](err); ok {
 			return in.passGap(ctx, gap)
 		}
@@ -163,7 +185,7 @@ func (in *instance) follow(ctx context.Context) error {
 			err = errMoved
 		case err != nil:
 		case len(page.messages) == 0:
-			// This detects a reset, clears an obsolete error, and binds the consumer to a new stream.
+			// This clears an obsolete error, and binds the consumer to a new stream.
 			err = in.update(ctx, in.db, func(_ *txn.Tx, r *record) error {
 				r.moveTo(position{page.generation, r.Offset})
 				return nil
@@ -208,9 +230,7 @@ func (in *instance) passGap(ctx context.Context, gap *GapError) error {
 func (in *instance) recordError(ctx context.Context, cause error) {
 	_, fromHandler := errors.AsType[*handlerError](cause)
 	_ = in.update(ctx, in.db, func(_ *txn.Tx, r *record) error { // The caller logs cause in any case.
-		if r.Error = errorText(cause); r.FailingSince.IsZero() {
-			r.FailingSince = time.Now().UTC()
-		}
+		r.fail(cause)
 		if fromHandler {
 			r.Failures++
 		}

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"slices"
-	"strconv"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -17,6 +15,8 @@ import (
 const (
 	defaultBatch    = 1024
 	defaultAttempts = 10
+	defaultTTL      = 5 * time.Second
+	maxTTL          = 24 * time.Hour
 	// maxInstanceBytes limits Options.Instance.
 	maxInstanceBytes = 256
 )
@@ -41,6 +41,10 @@ type Options struct {
 	// MaxAttempts is how many times the handling of a message must fail before OnFailure is called.
 	// Attempts that fail because of the store, for example during an outage, don't count. The default
 	// is 10 attempts, which take about 20 seconds. Setting MaxAttempts requires OnFailure.
+	//
+	// After a crash, the consumer handles the messages of the interrupted batch one by one. Each further
+	// crash counts as an attempt of the message being handled, and it takes at least two to give up.
+	// Conflicts, clean stops and takeovers from a slow handler don't count.
 	MaxAttempts int
 	// OnGap is called if the consumer's next message no longer exists; see [GapError]. If OnGap
 	// returns nil, the transaction tx also moves the consumer past the missing messages. If OnGap is
@@ -49,8 +53,12 @@ type Options struct {
 
 	// TTL controls failover between the consumer's instances, of which only one is active at a
 	// time. An active instance that can't reach the store stays active for up to TTL. If the active
-	// instance crashes, another instance takes over within about twice the TTL. The default is 5 s,
+	// instance crashes, another instance takes over within about the TTL. The default is 5 s,
 	// and the valid range is 1 s to 24 h.
+	//
+	// A waiting instance also takes over from one whose handler has run for three times the TTL, and
+	// for twice as long as in any of its commits. The time doubles with each such takeover at a
+	// message, so a slow handler does finish.
 	TTL time.Duration
 	// Instance is a name for this instance, of at most 256 bytes. ConsumerInfo.Active shows the
 	// name while this instance is the one that handles messages. Default: the host name and the
@@ -60,7 +68,7 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// validate reports every problem except with the TTL, which package coord checks.
+// validate reports every problem.
 func (o Options) validate() error {
 	var problems []error
 	if o.MaxBatch < 0 || o.MaxBatch > model.MaxOps {
@@ -71,6 +79,9 @@ func (o Options) validate() error {
 	} else if o.MaxAttempts > 0 && o.OnFailure == nil {
 		problems = append(problems, invalid("OnFailure", "expected a function, since MaxAttempts is set, found nil"))
 	}
+	if o.TTL != 0 && (o.TTL < model.MinLeaseTTL || o.TTL > maxTTL) {
+		problems = append(problems, invalid("ttl", "expected %v to %v, found %v", model.MinLeaseTTL, maxTTL, o.TTL))
+	}
 	if n := len(o.Instance); n > maxInstanceBytes {
 		problems = append(problems, invalid("Instance", "expected at most %d bytes, found %d", maxInstanceBytes, n))
 	}
@@ -80,6 +91,7 @@ func (o Options) validate() error {
 func (o Options) withDefaults() Options {
 	o.MaxBatch = cmp.Or(o.MaxBatch, defaultBatch)
 	o.MaxAttempts = cmp.Or(o.MaxAttempts, defaultAttempts)
+	o.TTL = cmp.Or(o.TTL, defaultTTL)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	if o.Instance == "" {
 		host, _ := os.Hostname() // The process ID alone will do.
@@ -90,28 +102,4 @@ func (o Options) withDefaults() Options {
 
 func invalid(field, format string, args ...any) error {
 	return &model.InvalidError{Field: field, Problem: fmt.Sprintf(format, args...)}
-}
-
-// Skip is a function for [Options.OnFailure] that skips the failing message. The consumer logs the
-// skipped message, and counts it in ConsumerInfo.Skipped.
-func Skip(*txn.Tx, Message, error) error { return nil }
-
-// DeadLetter returns a function for [Options.OnFailure] that appends the failing message to the
-// named stream, which must not be the stream being consumed. The function adds the headers
-// "dead-letter-stream" (the original stream), "dead-letter-offset" (the original offset, in
-// decimal) and "dead-letter-error" (the error's text). If these headers make the message exceed one
-// of the store's limits, the consumer reports the error and does not move past the message.
-func DeadLetter(stream string) func(tx *txn.Tx, msg Message, cause error) error {
-	return func(tx *txn.Tx, msg Message, cause error) error {
-		if msg.Stream == stream {
-			return fmt.Errorf("stream: the dead letters of %q must go to another stream", stream)
-		}
-		msg.Headers = slices.Concat(msg.Headers, []model.Header{
-			{Name: "dead-letter-stream", Value: msg.Stream},
-			{Name: "dead-letter-offset", Value: strconv.FormatUint(msg.Offset, 10)},
-			{Name: "dead-letter-error", Value: errorText(cause)},
-		})
-		tx.AppendMessage(stream, msg)
-		return nil
-	}
 }

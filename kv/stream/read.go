@@ -15,8 +15,10 @@ const (
 	// pageBytes is half of a log entry, so that a batch still commits if the handler appends as much
 	// as it has read.
 	pageBytes = 2 << 20
-	// idleWait is how long a read waits for a message, and so how soon an idle consumer notices a reset.
-	idleWait = time.Second
+	// The first read waits for firstWait, after which an idle consumer clears an obsolete error. Later
+	// reads wait for idleWait.
+	firstWait = time.Second
+	idleWait  = 24 * time.Hour
 )
 
 // GapError reports that the next message of a consumer no longer exists. It wraps
@@ -53,7 +55,7 @@ func (e *GapError) Unwrap() error {
 	return model.ErrCompacted
 }
 
-// page is consecutive messages of one generation of a stream. It is empty after a wait of idleWait.
+// page is consecutive messages of one generation of a stream. It is empty if none arrived in time.
 type page struct {
 	generation uint64
 	messages   []Message
@@ -61,12 +63,12 @@ type page struct {
 	revision model.Revision
 }
 
-// readAhead yields the pages of a stream from a position on, and reads the next one while the caller
-// handles the last. It ends with an error, or when ctx ends. seen is the revision at which the
-// position was read.
-func readAhead(
-	ctx context.Context, db model.DB, stream string, from position, seen model.Revision, limit int,
-) iter.Seq2[page, error] {
+// readAhead yields the pages from the consumer's position on, and reads the next one while the caller
+// handles the last. It ends with an error, which is errMoved if someone else changes the record, or
+// when ctx ends.
+func (in *instance) readAhead(ctx context.Context) iter.Seq2[page, error] {
+	from := in.record.position
+	seen := in.seen
 	return func(yield func(page, error) bool) {
 		var reader sync.WaitGroup
 		defer reader.Wait()
@@ -76,9 +78,11 @@ func readAhead(
 		var failure error // Written before pages is closed.
 		reader.Go(func() {
 			defer close(pages)
-			for at := from; ; {
+			limit := max(in.opts.MaxBatch, defaultBatch)
+			at := from
+			for wait := firstWait; ; wait = idleWait {
 				var p page
-				if p, failure = readPage(ctx, db, stream, at, seen, limit); failure != nil {
+				if p, failure = readPage(ctx, in.db, in.id.stream, at, seen, limit, wait); failure != nil {
 					return
 				}
 				at, seen = position{p.generation, at.Offset + uint64(len(p.messages))}, max(seen, p.revision)
@@ -89,23 +93,31 @@ func readAhead(
 				}
 			}
 		})
-		for p := range pages {
-			if !yield(p, nil) {
-				return
+		for {
+			select {
+			case p, ok := <-pages:
+				if !ok && failure != nil {
+					yield(page{}, failure)
+				}
+				if !ok || !yield(p, nil) {
+					return
+				}
+			case <-in.changed:
+				if model.Revision(in.changedAt.Load()) > in.recordAt {
+					yield(page{}, errMoved)
+					return
+				}
 			}
-		}
-		if failure != nil {
-			yield(page{}, failure)
 		}
 	}
 }
 
 // readPage reads the messages at a position. It fails with a *GapError if they are gone.
 func readPage(
-	ctx context.Context, db model.DB, stream string, at position, seen model.Revision, limit int,
+	ctx context.Context, db model.DB, stream string, at position, seen model.Revision, limit int, wait time.Duration,
 ) (page, error) {
 	p, err := db.ReadStream(ctx, stream, model.StreamReadOptions{
-		Offset: at.Offset, Generation: at.Generation, Seen: seen, Limit: limit, MaxBytes: pageBytes, Wait: idleWait,
+		Offset: at.Offset, Generation: at.Generation, Seen: seen, Limit: limit, MaxBytes: pageBytes, Wait: wait,
 	})
 	if !errors.Is(err, model.ErrCompacted) && !errors.Is(err, model.ErrStreamDeleted) {
 		return page{p.Info.Generation, p.Messages, p.Revision}, err

@@ -13,10 +13,11 @@ import (
 )
 
 // The keys of a consumer are keyPrefix, the escaped name of the stream, "@", the consumer's name, "/",
-// and then recordName or the keys of the election electionName.
+// and then recordName, markerName or the keys of the election electionName.
 const (
 	keyPrefix    = "@consumers/"
 	recordName   = "offset"
+	markerName   = "~running"
 	electionName = "instances"
 
 	maxNameBytes  = 128
@@ -47,6 +48,7 @@ func streamPrefix(stream string) string { return keyPrefix + escape.Replace(stre
 
 func (id consumerID) prefix() string    { return streamPrefix(id.stream) + id.name + "/" }
 func (id consumerID) recordKey() []byte { return []byte(id.prefix() + recordName) }
+func (id consumerID) markerKey() []byte { return []byte(id.prefix() + markerName) }
 func (id consumerID) election() string  { return id.prefix() + electionName }
 
 // parseKey returns the consumer that a key with keyPrefix belongs to, if any.
@@ -70,10 +72,29 @@ type record struct {
 	Error        string    `json:"error,omitzero"`
 	Failures     int       `json:"failures,omitzero"`
 	FailingSince time.Time `json:"failing_since,omitzero"`
+
+	// Interrupted is set if an instance has crashed at this position, and Trial during a trial of the
+	// message. Crashes counts the trials that ended in a crash.
+	Interrupted bool `json:"interrupted,omitzero"`
+	Trial       bool `json:"trial,omitzero"`
+	Crashes     uint `json:"crashes,omitzero"`
+	// Stalls counts the instances whose handler took too long.
+	Stalls uint `json:"stalls,omitzero"`
+	// Split is set once the first half of the message is a dead letter.
+	Split bool `json:"split,omitzero"`
 }
 
 // moveTo sets the position, and forgets the failures at the previous one.
 func (r *record) moveTo(p position) { *r = record{position: p, Skipped: r.Skipped} }
+
+// fail notes the error with which an attempt has ended.
+func (r *record) fail(cause error) {
+	r.Error = errorText(cause)
+	r.Trial = false
+	if r.FailingSince.IsZero() {
+		r.FailingSince = time.Now().UTC()
+	}
+}
 
 // errorText returns the text of err as a record keeps it.
 func errorText(err error) string {

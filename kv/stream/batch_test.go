@@ -1,0 +1,190 @@
+package stream_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
+	"github.com/ledgerkv/ledgerkv/kv/table"
+)
+
+var (
+	owners = table.New[uint64, string]("owners")
+	_      = table.UniqueIndex(owners, "name", func(name string) string { return name })
+)
+
+// randomStep makes one call on tx, and appends what it reads to "out".
+func randomStep(tx *kv.Tx, random *rand.Rand) error {
+	key := fmt.Append(nil, "k/", random.IntN(4))
+	see := func(item kv.Item) {
+		tx.Append("out", fmt.Appendf(nil, "%s %v %v", item.Value, item.Version > 0, item.CreateRevision > 0))
+	}
+	switch random.IntN(14) {
+	case 0, 1:
+		tx.Put(key, fmt.Append(nil, random.IntN(100)))
+	case 2:
+		tx.Put(key, []byte("no counter"))
+	case 3:
+		tx.Add(key, 1)
+	case 4:
+		tx.Delete(key)
+	case 5:
+		tx.DeleteRange(key, []byte("k/3"))
+	case 6:
+		item, _ := tx.Get(key)
+		see(item)
+	case 7:
+		for item := range tx.Range(kv.RangeOptions{Prefix: []byte("k/")}) {
+			see(item)
+		}
+	case 8:
+		tx.Require(model.Version(key).Equals(0))
+	case 9:
+		item, _ := tx.Get(key)
+		tx.Require(model.ModRevision(key).Equals(item.ModRevision), coord.Fence(tx.Context()))
+	case 10:
+		tx.Require(model.Count(key, []byte("k/9")).Less(3))
+	case 11:
+		owners.Put(tx, random.Uint64N(3), string(key))
+	case 12:
+		_, _ = tx.Grant(time.Hour)
+	case 13:
+		return errors.New("refused")
+	}
+	return nil
+}
+
+func TestBatchingDoesNotChangeResults(t *testing.T) {
+	run := func(maxBatch int) (results []string) {
+		embedded(t, func(f fixture) {
+			f.publish(numbers(0, 1500)...)
+			opts := stream.Options{MaxBatch: maxBatch, MaxAttempts: 1, OnFailure: stream.Skip}
+			stop := f.start(opts, func(tx *kv.Tx, msg stream.Message) error {
+				tx.OnCommit(func(kv.Revision) { results = append(results, string(msg.Body)) })
+				random := rand.New(rand.NewPCG(1, msg.Offset))
+				return errors.Join(randomStep(tx, random), randomStep(tx, random))
+			})
+			f.await(caughtUp)
+			stop()
+			results = append(results, f.bodies("out")...)
+		})
+		return results
+	}
+	require.Equal(t, run(1), run(0))
+}
+
+func TestGuardedAppendsSeeTheEarlierMessages(t *testing.T) {
+	both(t, func(f fixture) {
+		f.publish("open", "close", "close", "open", "open")
+		f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
+			events := f.bodies("out")
+			if isOpen := len(events)%2 == 1; isOpen == (string(msg.Body) == "close") {
+				tx.Require(kv.NextOffset("out").Equals(uint64(len(events))))
+				tx.Append("out", msg.Body)
+			}
+			return nil
+		})
+		f.await(caughtUp)
+		require.Equal(f, []string{"open", "close", "open"}, f.bodies("out"))
+	})
+}
+
+func TestIndependentConditionsAndUpdatesOfOneKeyShareACommit(t *testing.T) {
+	embedded(t, func(f fixture) {
+		f.publish(numbers(0, 100)...)
+		f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
+			tx.Require(model.Version(msg.Body).Equals(0), coord.Fence(tx.Context()))
+			tx.Put(msg.Body, nil)
+			all, _ := tx.Get([]byte("all"))
+			tx.Put([]byte("all"), append(all.Value, '.'))
+			return forward(tx, msg)
+		})
+		f.await(caughtUp)
+		out := f.messages("out")
+		require.Equal(f, out[0].Revision, out[99].Revision)
+	})
+}
+
+func TestBadMessagesRepeatTheirNeighborsAtMostOnce(t *testing.T) {
+	for name, test := range map[string]struct {
+		fail  func(*kv.Tx)
+		calls int
+	}{
+		"error":     {func(tx *kv.Tx) { tx.Fail(errors.New("bad")) }, 1},
+		"panic":     {func(*kv.Tx) { panic("bad") }, 1},
+		"too large": {func(tx *kv.Tx) { tx.Put([]byte("k"), make([]byte, 5<<20)) }, 1},
+		"condition": {func(tx *kv.Tx) { tx.Require(model.Version([]byte("k")).Equals(9)) }, 2},
+		"lease":     {func(tx *kv.Tx) { tx.PutWith([]byte("k"), nil, kv.PutOptions{Lease: 9}) }, 2},
+	} {
+		embedded(t, func(f fixture) {
+			calls := make([]int, 60)
+			f.publish(numbers(0, len(calls))...)
+			stop := f.start(stream.Options{MaxAttempts: 2, OnFailure: stream.Skip}, func(tx *kv.Tx, msg stream.Message) error {
+				if msg.Offset%20 == 5 {
+					test.fail(tx)
+				} else {
+					calls[msg.Offset]++
+				}
+				return nil
+			})
+			require.EqualValues(f, 3, f.await(caughtUp).Skipped, name)
+			stop()
+			require.Equal(f, test.calls, slices.Max(calls), name)
+		})
+	}
+}
+
+func TestEndlessConflictsAreReportedButCostNoAttempt(t *testing.T) {
+	embedded(t, func(f fixture) {
+		var calm atomic.Bool
+		f.publish("a")
+		f.start(stream.Options{MaxAttempts: 1, OnFailure: stream.Skip}, func(tx *kv.Tx, msg stream.Message) error {
+			_, _ = tx.Get([]byte("rate"))
+			if !calm.Load() {
+				_, _ = f.db.Put(context.WithoutCancel(f.ctx), []byte("rate"), nil)
+			}
+			return forward(tx, msg)
+		})
+		require.Contains(f, f.await(failing).Error, `conflicts on key "rate"`)
+		calm.Store(true)
+		require.Zero(f, f.await(caughtUp).Skipped)
+	})
+}
+
+func TestDeadLetterMovesMessagesAtTheLimits(t *testing.T) {
+	both(t, func(f fixture) {
+		body := bytes.Repeat([]byte("0123456"), model.MaxEntryBytes/7)
+		size := 0
+		for step := 2 << 20; step >= 32; step /= 2 {
+			probe := kv.If(model.Version([]byte("k")).Equals(9)).Then(kv.Append("in", body[:min(size+step, len(body))]))
+			if _, err := f.db.Txn(f.ctx, probe); err == nil {
+				size += step
+			}
+		}
+		headers := slices.Repeat([]model.Header{{Name: "h"}}, model.MaxHeaders)
+		for _, msg := range []stream.Message{{Body: body[:size]}, {Headers: headers}} {
+			_, err := f.db.Txn(f.ctx, kv.Do(model.AppendMessage("in", msg)))
+			require.NoError(f, err)
+		}
+		f.start(stream.Options{MaxAttempts: 1, OnFailure: stream.DeadLetter("dead")},
+			func(*kv.Tx, stream.Message) error { return errors.New("bad") })
+		require.EqualValues(f, 2, f.await(caughtUp).Skipped)
+		dead := f.messages("dead")
+		require.Len(f, dead, 3)
+		require.True(f, bytes.Equal(body[:size], slices.Concat(dead[0].Body, dead[1].Body)))
+		require.Contains(f, dead[1].Headers, model.Header{Name: "dead-letter-part", Value: "2/2"})
+		require.Equal(f, headers, dead[2].Headers)
+	})
+}

@@ -1,0 +1,93 @@
+package stream
+
+import (
+	"context"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// resignTimeout is how long an instance tries to give up its place or its lease, which otherwise expires.
+const resignTimeout = 2 * time.Second
+
+// sharedLeases has the leases that are in use.
+var sharedLeases = struct {
+	sync.Mutex
+	byKey map[leaseKey]*sharedLease
+}{byKey: map[leaseKey]*sharedLease{}}
+
+type leaseKey struct {
+	db  any
+	ttl time.Duration
+}
+
+// sharedLease is the session of all instances in the process that have the same DB and TTL, so that
+// the number of renewals does not grow with theirs.
+type sharedLease struct {
+	key leaseKey
+	// users is guarded by sharedLeases.
+	users int
+	// opening is a lock whose waiters can give up. It guards current.
+	opening chan struct{}
+	current *coord.Session
+	// trial is held while a handler has a message that may crash the process.
+	trial chan struct{}
+}
+
+// shareLease returns the lease for a DB and a TTL. The caller must release it.
+func shareLease(db model.DB, ttl time.Duration) *sharedLease {
+	key := leaseKey{db, ttl}
+	if !reflect.ValueOf(db).Comparable() {
+		key.db = &db
+	}
+	sharedLeases.Lock()
+	defer sharedLeases.Unlock()
+	l := sharedLeases.byKey[key]
+	if l == nil {
+		l = &sharedLease{key: key, opening: make(chan struct{}, 1), trial: make(chan struct{}, 1)}
+		sharedLeases.byKey[key] = l
+	}
+	l.users++
+	return l
+}
+
+// session returns the current session, and replaces one that has ended.
+func (l *sharedLease) session(ctx context.Context, db model.DB) (_ *coord.Session, err error) {
+	select {
+	case l.opening <- struct{}{}:
+		defer func() { <-l.opening }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if l.current == nil || l.current.Err() != nil {
+		l.close(ctx)
+		l.current, err = coord.NewSession(ctx, db, coord.SessionOptions{TTL: l.key.ttl})
+	}
+	return l.current, err
+}
+
+// release ends the session if the caller was its last user.
+func (l *sharedLease) release(ctx context.Context) {
+	sharedLeases.Lock()
+	l.users--
+	last := l.users == 0
+	if last {
+		delete(sharedLeases.byKey, l.key)
+	}
+	sharedLeases.Unlock()
+	if last {
+		l.close(ctx)
+	}
+}
+
+func (l *sharedLease) close(ctx context.Context) {
+	if l.current == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resignTimeout)
+	defer cancel()
+	_ = l.current.Close(ctx) // If it fails, the lease expires.
+}
