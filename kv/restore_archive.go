@@ -38,6 +38,11 @@ type RestoreArchiveOptions struct {
 	Revision Revision
 	// Store names the store that Revision refers to. Default: the store with the lowest ID.
 	Store string
+	// Groups names the groups to restore. Default: all. A group that is left out starts empty if the node's
+	// settings have it. Groups must include UsersStore, the store that holds the users (normally "kv"). If
+	// UsersStore is empty, Groups must include all stores that were not created at run time.
+	Groups     []string
+	UsersStore string
 	// MinRevision is a lower bound for the revisions of the new cluster. By default, the starting
 	// revision is derived from the system clock, so that it exceeds the archived cluster's revisions.
 	// RestoreArchive fails if that clock is more than a minute behind the latest time that the
@@ -65,7 +70,7 @@ func (o RestoreArchiveOptions) Validate() error {
 		p.addf("expected a time or a revision to restore, found both")
 	}
 	if o.Store != "" && o.Revision == 0 {
-		p.addf("RestoreArchiveOptions.Store is set without Revision; all groups are restored")
+		p.addf("RestoreArchiveOptions.Store is set without Revision; to choose groups, set Groups")
 	}
 	if o.MinRevision != 0 {
 		p = append(p, revisions.ValidateFloor(o.MinRevision))
@@ -89,6 +94,8 @@ type RestoredNode struct {
 	Missing []string `json:"missing,omitempty"`
 	// Stale names the groups whose backups end before the restored point. They have their last archived state.
 	Stale []string `json:"stale,omitempty"`
+	// Damaged names the damaged files that an older snapshot and the log have made up for.
+	Damaged []string `json:"damaged,omitempty"`
 }
 
 // RestoredGroup describes one group of a RestoredNode.
@@ -110,7 +117,8 @@ type RestoredGroup struct {
 // fails with ErrCompacted. Each lease restarts with its full TTL.
 //
 // RestoreArchive verifies the data before it writes to Dir, and so reads the data at least twice.
-// If a file in the archive is damaged, the error wraps an *archive.DamageError. If opts requests a
+// In place of a damaged snapshot it uses an older one and the log. After other damage, the error wraps an
+// *archive.DamageError, and names the last time that can be restored. If opts requests a
 // time or revision that no backup covers, the error wraps archive.ErrOutOfRange. If Dir already
 // holds a node, the error wraps fs.ErrExist. You can retry a call that failed or was interrupted. A
 // node cannot be started from a partly restored directory.
@@ -130,13 +138,68 @@ func RestoreArchive(ctx context.Context, from *archive.Archive, opts RestoreArch
 	if err != nil {
 		return RestoredNode{}, err
 	}
-	result := RestoredNode{Node: cmp.Or(opts.Node, defaultNode), Cluster: cmp.Or(opts.Cluster, catalog.Cluster)}
-	if result.RevisionFloor, err = floorAbove(catalog, opts.MinRevision); err != nil {
-		return RestoredNode{}, err
-	}
-	series, groups, err := selectGroups(ctx, catalog, &opts)
+	plan, err := planRestore(ctx, catalog, opts)
 	if err != nil {
 		return RestoredNode{}, err
+	}
+	err = plan.write(ctx, func(backup node.RestoreOptions) error {
+		_, err := node.Restore(ctx, backup)
+		return err
+	})
+	if err != nil {
+		return RestoredNode{}, err
+	}
+	return plan.result, nil
+}
+
+// restorePlan is a restore whose data has been verified.
+type restorePlan struct {
+	opts    RestoreArchiveOptions
+	lineage []string
+	groups  []archivedGroup
+	// stores are the groups whose revision is raised.
+	stores []node.GroupID
+	result RestoredNode
+}
+
+func planRestore(ctx context.Context, catalog *archive.Catalog, opts RestoreArchiveOptions) (*restorePlan, error) {
+	floor, err := floorAbove(catalog, opts.MinRevision)
+	if err != nil {
+		return nil, err
+	}
+	p := &restorePlan{opts: opts, lineage: catalog.Lineage, result: RestoredNode{
+		Node: cmp.Or(opts.Node, defaultNode), Cluster: cmp.Or(opts.Cluster, catalog.Cluster), RevisionFloor: floor,
+	}}
+	if len(opts.Groups) > 0 {
+		if err := checkChosenGroups(catalog, &opts); err != nil {
+			return nil, err
+		}
+		catalog = catalog.Only(opts.Groups...)
+	}
+	p.groups, err = verifyGroups(ctx, catalog, &opts, &p.result)
+	if isArchiveDamage(err) {
+		return nil, explainDamage(ctx, catalog, opts, err)
+	}
+	for _, g := range p.groups {
+		if g.Kind == archive.Store {
+			p.stores = append(p.stores, g.ID)
+		}
+	}
+	return p, err
+}
+
+// verifyGroups selects and reads what is to be restored, and describes it in result.
+func verifyGroups(
+	ctx context.Context, catalog *archive.Catalog, opts *RestoreArchiveOptions, result *RestoredNode,
+) ([]archivedGroup, error) {
+	series, groups, err := selectGroups(ctx, catalog, opts)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range opts.Groups {
+		if !slices.ContainsFunc(groups, func(g archivedGroup) bool { return g.Name == name }) {
+			return nil, fmt.Errorf("%w: group %q has no backup of that point", archive.ErrOutOfRange, name)
+		}
 	}
 	result.Unconfirmed = series.Unconfirmed
 	if opts.Time.IsZero() || opts.Time.After(series.Until) {
@@ -146,18 +209,15 @@ func RestoreArchive(ctx context.Context, from *archive.Archive, opts RestoreArch
 	for _, g := range groups {
 		restored, err := g.verify(ctx)
 		if err != nil {
-			return RestoredNode{}, err
+			return nil, &groupError{g.Name, restored.Time, err}
 		}
 		result.Groups = append(result.Groups, restored)
+		result.Damaged = append(result.Damaged, g.Damaged...)
 		if g.Stale {
 			result.Stale = append(result.Stale, g.Name)
 		}
 	}
-	opts.Step("restoring")
-	if err := writeNode(ctx, groups, catalog.Lineage, &opts, &result); err != nil {
-		return RestoredNode{}, err
-	}
-	return result, nil
+	return groups, nil
 }
 
 // floorAbove returns a revision floor that takes the whole archive into account, including what is
@@ -176,19 +236,17 @@ func floorAbove(catalog *archive.Catalog, minimum Revision) (Revision, error) {
 	return revisions.Floor(time.Now(), written, known, minimum)
 }
 
-func writeNode(
-	ctx context.Context, groups []archivedGroup, lineage []string, opts *RestoreArchiveOptions, as *RestoredNode,
-) error {
-	isStore := func(held node.HeldGroup) bool {
-		return slices.ContainsFunc(groups, func(g archivedGroup) bool {
-			return g.ID == held.ID && g.Kind == archive.Store
-		})
-	}
+// write passes the data to load.
+func (p *restorePlan) write(ctx context.Context, load func(node.RestoreOptions) error) error {
+	opts := &p.opts
+	as := &p.result
+	opts.Step("restoring")
+	isStore := func(held node.HeldGroup) bool { return slices.Contains(p.stores, held.ID) }
 	restore := node.RestoreOptions{
-		Dir: opts.Dir, FS: opts.FS, ID: as.Node, Cluster: as.Cluster, Lineage: lineage, Rehearsal: opts.Rehearsal,
+		Dir: opts.Dir, FS: opts.FS, ID: as.Node, Cluster: as.Cluster, Lineage: p.lineage, Rehearsal: opts.Rehearsal,
 		Begin: beginStores(isStore, as.RevisionFloor), TrustClock: opts.MinRevision != 0,
 	}
-	for _, g := range groups {
+	for _, g := range p.groups {
 		next, stop := iter.Pull2(g.records(ctx))
 		defer stop()
 		replica := node.ReplicaData{
@@ -205,8 +263,7 @@ func writeNode(
 		}
 		restore.Replicas = append(restore.Replicas, replica)
 	}
-	_, err := node.Restore(ctx, restore)
-	return err
+	return load(restore)
 }
 
 // archivedGroup is the part of a group's backups that is to be restored.
@@ -226,29 +283,44 @@ func (g archivedGroup) records(ctx context.Context) iter.Seq2[ledger.Record, err
 	}
 }
 
-// verify reads everything that will be restored, and returns where it ends.
+// verify reads everything that will be restored. It returns where that ends, or where the intact log ends.
 func (g archivedGroup) verify(ctx context.Context) (RestoredGroup, error) {
+	for err := g.verifySnapshot(ctx); err != nil; err = g.verifySnapshot(ctx) {
+		if err := g.FallBack(ctx, err); err != nil {
+			return RestoredGroup{}, err
+		}
+	}
+	restored := RestoredGroup{
+		Group: g.Group, Index: g.LogBase.ID.Index, Time: entryTime(g.LogBase.LogTime), Placement: g.Placement,
+	}
+	for record, err := range g.records(ctx) {
+		if err != nil {
+			return restored, err
+		}
+		restored.Index = record.ID.Index
+		restored.Time = entryTime(record.Time)
+	}
+	return restored, nil
+}
+
+func (g archivedGroup) verifySnapshot(ctx context.Context) error {
 	chunks := g.Chunks(ctx)
 	defer chunks.Close()
 	for {
 		if _, err := chunks.Next(); err == io.EOF {
-			break
+			return nil
 		} else if err != nil {
-			return RestoredGroup{}, err
+			return err
 		}
 	}
-	index, appended := g.LogBase.ID.Index, g.LogBase.LogTime
-	for record, err := range g.records(ctx) {
-		if err != nil {
-			return RestoredGroup{}, err
-		}
-		index, appended = record.ID.Index, record.Time
+}
+
+// entryTime converts an entry's time. The base of a new log has none.
+func entryTime(nanoseconds int64) time.Time {
+	if nanoseconds <= 0 {
+		return time.Time{}
 	}
-	restored := RestoredGroup{Group: g.Group, Index: index, Placement: g.Placement}
-	if appended > 0 {
-		restored.Time = time.Unix(0, appended).UTC()
-	}
-	return restored, nil
+	return time.Unix(0, nanoseconds).UTC()
 }
 
 // recordChunks packs records into the chunks of node.ReplicaData.Records.

@@ -99,7 +99,7 @@ func findEntryAfter(ctx context.Context, r *archive.Reader, revision Revision) (
 			err = store.Step(record)
 		}
 		if err != nil {
-			return next, err
+			return next, &groupError{r.Name, entryTime(next.Time), err}
 		}
 		if next.Time = record.Time; store.Revision() > revision {
 			next.ID = record.ID

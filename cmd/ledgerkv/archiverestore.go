@@ -25,7 +25,11 @@ const backupRestoreHelp = "" +
 backup, or as of --time. With --revision, one store is restored to that revision. The command finds
 the last time in the archive at which the store was at that revision, and restores the other groups
 to about that time. The new node forms a cluster by itself. Nodes with empty data directories can
-then join it. The archive's data is verified before it is written to --dir.
+then join it. The archive's data is verified before it is written to --dir. Restore on one machine
+only: a restored node does not start if one of its peers or seeds was restored separately.
+
+A damaged snapshot is replaced by an older one and the log. After other damage, the error names the
+last time that can be restored. Pass that as --time, or restore the intact groups with --only.
 
 Log indexes and stream offsets are preserved. The command computes a revision from this machine's
 clock, and raises each store to at least that revision. The computed revision is normally above
@@ -71,6 +75,11 @@ func backupRestoreVerb() cli.Verb {
 			r.source.Define(flags)
 			flags.StringVar(&r.store, "group", "",
 				"`name` of the store that --revision refers to (default the store with the lowest group ID)")
+			flags.Func("only", "comma-separated `names` of the groups to restore, including the store that holds "+
+				"the users (default all)", func(names string) error {
+				r.only = append(r.only, strings.Split(names, ",")...)
+				return nil
+			})
 			flags.Uint64Var(&r.minRevision, "min-revision", 0,
 				"raise each store to at least this `revision`, and proceed even if this machine's clock is "+
 					"behind the timestamps in the archive")
@@ -88,6 +97,7 @@ type archiveRestore struct {
 	out         format
 	source      config.Source
 	store       string
+	only        []string
 	minRevision uint64
 	rehearsal   bool
 }
@@ -112,7 +122,7 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 		return cli.Misuse("--dir is required: the directory of the new node")
 	}
 	if r.store != "" && !call.AnyGiven("revision") {
-		return cli.Misuse("--group needs --revision; a restore always includes all groups")
+		return cli.Misuse("--group needs --revision; to choose groups, use --only")
 	}
 	if err := r.point.check(call); err != nil {
 		return err
@@ -134,7 +144,7 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 	restored, err := kv.RestoreArchive(ctx, a, kv.RestoreArchiveOptions{
 		Dir: r.source.Dir, Node: kv.NodeID(c.ID), Cluster: c.Cluster, Step: progress.setStep,
 		Time: r.point.time.Time, Revision: kv.Revision(r.point.revision), Store: r.store,
-		MinRevision: kv.Revision(r.minRevision), Rehearsal: r.rehearsal,
+		MinRevision: kv.Revision(r.minRevision), Rehearsal: r.rehearsal, Groups: r.only, UsersStore: c.UsersGroup(),
 	})
 	if progress.clear(); err != nil {
 		return explainArchive(call.Args[0], err)
@@ -148,6 +158,10 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 	if len(restored.Stale) > 0 {
 		fmt.Fprintf(call.Err, "warning: the backups of the groups %q end earlier, so they may lack writes\n",
 			restored.Stale)
+	}
+	if len(restored.Damaged) > 0 {
+		fmt.Fprintf(call.Err, "warning: the files %q are damaged; an older snapshot and the log were used instead\n",
+			restored.Damaged)
 	}
 	report := restoreJSON{RestoredNode: restored, Dir: r.source.Dir, rehearsal: r.rehearsal}
 	if !slices.ContainsFunc(restored.Groups, func(g kv.RestoredGroup) bool { return g.Kind == archive.Machine }) {

@@ -92,8 +92,20 @@ func (s *Store) explain(err error) error {
 	return cmp.Or(context.Cause(s.guarded), err)
 }
 
-// FromArchive loads the snapshot of an archived store. Close the result.
+// FromArchive loads the snapshot of an archived store, or an older one if that is damaged. Close the result.
 func FromArchive(ctx context.Context, r *archive.Reader) (*Store, error) {
+	for {
+		s, err := fromSnapshot(ctx, r)
+		if err == nil {
+			return s, nil
+		}
+		if err := r.FallBack(ctx, err); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func fromSnapshot(ctx context.Context, r *archive.Reader) (*Store, error) {
 	if !r.HasSnapshot {
 		return open(ctx, r.Base, nil, r.Records(ctx))
 	}

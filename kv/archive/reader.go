@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -36,7 +37,14 @@ type Reader struct {
 	// Stale means that the group's backups end before the target's time or, for the latest state, well before
 	// those of other groups. Later writes are missing.
 	Stale bool
+	// Omitted means that the cluster's nodes no longer had the group in their settings.
+	Omitted bool
+	// Damaged names the files that made the reader start from an older snapshot; see [Reader.FallBack].
+	Damaged []string
 
+	// older are the checkpoints before the one in use. end is where the log ends.
+	older    []checkpoint
+	end      raft.Position
 	archive  *Archive
 	chunks   []file
 	log      []part
@@ -56,8 +64,8 @@ func (s *Series) Read(ctx context.Context, target Target) ([]*Reader, error) {
 	expected := s.stored.expected(target)
 	for _, l := range found {
 		r, err := s.archive.newReader(ctx, l)
-		if err != nil {
-			return nil, err
+		if err := r.FallBack(ctx, err); err != nil {
+			return nil, fmt.Errorf("group %q: %w", r.Name, err)
 		}
 		r.until = target.Time
 		r.Stale = expected.After(timeOf(l.group.until())) && !s.stored.hasEnded(l.group, expected)
@@ -67,24 +75,64 @@ func (s *Series) Read(ctx context.Context, target Target) ([]*Reader, error) {
 }
 
 func (a *Archive) newReader(ctx context.Context, l location) (*Reader, error) {
+	newest := last(l.group.Chains)
+	at := slices.IndexFunc(l.chain.Checkpoints, func(c checkpoint) bool { return c.File.Name == l.point.File.Name })
+	r := &Reader{
+		Group: l.group.Group, Placement: l.group.Placement, Omitted: l.group.Omitted,
+		Last: newest.End.ledger(), LastRevision: newest.Revision,
+		archive: a, log: l.chain.Log, end: l.chain.End.Position, older: l.chain.Checkpoints[:at],
+	}
+	return r, r.startAt(ctx, l.point)
+}
+
+func (r *Reader) startAt(ctx context.Context, point checkpoint) error {
 	var index snapshotIndex
-	if err := a.readIndex(ctx, l.point.File, &index); err != nil {
-		return nil, err
+	if err := r.archive.readIndex(ctx, point.File, &index); err != nil {
+		return err
 	}
 	base, err1 := index.Base.raft()
 	logBase, err2 := index.LogBase.raft()
 	if err := errors.Join(err1, err2); err != nil {
-		return nil, &DamageError{l.point.File.Name, err}
+		return &DamageError{point.File.Name, err}
 	}
-	newest := last(l.group.Chains)
-	r := &Reader{
-		Group: l.group.Group, Base: base, LogBase: logBase, Revision: l.point.Revision,
-		HasSnapshot: len(index.Chunks) > 0, Placement: l.group.Placement,
-		Last: newest.End.ledger(), LastRevision: newest.Revision,
-		archive: a, chunks: index.Chunks, log: l.chain.Log,
+	r.Base = base
+	r.LogBase = logBase
+	r.Revision = point.Revision
+	r.HasSnapshot = len(index.Chunks) > 0
+	r.chunks = index.Chunks
+	r.logBytes = int64(r.end - logBase.Position)
+	return nil
+}
+
+// FallBack handles an error of [Reader.Chunks]. If that is a *DamageError and the log reaches back to an older
+// snapshot, FallBack moves the reader to that snapshot and returns nil. Read again from the start to reach the
+// same target. Otherwise FallBack returns the error.
+func (r *Reader) FallBack(ctx context.Context, cause error) error {
+	for {
+		damage, ok := errors.AsType[*DamageError](cause)
+		if !ok || len(r.older) == 0 {
+			return cause
+		}
+		r.Damaged = append(r.Damaged, damage.File)
+		cause = r.startAt(ctx, last(r.older))
+		r.older = r.older[:len(r.older)-1]
 	}
-	r.logBytes = int64(l.chain.End.Position - logBase.Position)
-	return r, nil
+}
+
+// Only returns a view of the catalog that has only the named groups.
+func (c *Catalog) Only(groups ...string) *Catalog {
+	other := func(name string) bool { return !slices.Contains(groups, name) }
+	view := *c
+	view.Series = nil
+	for _, whole := range c.Series {
+		s := *whole
+		s.stored = new(*s.stored)
+		s.stored.Groups = slices.DeleteFunc(slices.Clone(s.stored.Groups), func(g *groupHistory) bool { return other(g.Name) })
+		s.Groups = slices.DeleteFunc(slices.Clone(s.Groups), func(g GroupRanges) bool { return other(g.Name) })
+		s.Missing = slices.DeleteFunc(slices.Clone(s.Missing), other)
+		view.Series = append(view.Series, &s)
+	}
+	return &view
 }
 
 func (r *Reader) newMeter(total int64) *meter {
@@ -155,6 +203,9 @@ func (r *Reader) Records(ctx context.Context) iter.Seq2[ledger.Record, error] {
 				return
 			}
 			records, err := c.records(r.SegmentSize)
+			if isDamage(err) && end.Index >= r.Base.ID.Index && r.beyond(end.Time+1) {
+				return // The target is the time of the last intact entry.
+			}
 			for i := 0; err == nil && i < len(records); i++ {
 				record := &records[i]
 				if record.ID.Index <= end.Index {
