@@ -38,6 +38,8 @@ type lifecycle struct {
 	lossRecorded atomic.Bool
 	// booting: the first members are being written.
 	booting atomic.Bool
+	// loading: the log is being filled from a backup, and the owner leaves it alone.
+	loading atomic.Bool
 
 	// Catalog loop only from here on.
 	forgetting bool

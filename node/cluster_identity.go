@@ -48,6 +48,9 @@ func (n *Node) loadCluster() error {
 	if n.actsAsOlderRelease() {
 		return nil
 	}
+	if err := n.discardLoaded(); err != nil {
+		return err
+	}
 	f, err := identity.Load(n.opts.FS, n.opts.Dir, n.directory)
 	if err != nil {
 		return fmt.Errorf("node: %w", err)
@@ -232,6 +235,10 @@ func (n *Node) admitCluster(h transport.Hello, dialed bool) (proven bool, err er
 func (n *Node) checkCluster(h transport.Hello, theirs identity.Greeting) error {
 	mine := n.clusterFile().ID
 	switch {
+	case n.join.loading.Load():
+		return fmt.Errorf("node %s is restoring its cluster from a backup", n.ID())
+	case n.opts.Restore != nil && mine.IsZero() && !theirs.Founders.IsZero():
+		return fmt.Errorf("node %s is set to restore an empty cluster from a backup, and %s is not", n.ID(), h.Node)
 	case !mine.IsZero() && mine == theirs.ID:
 		return nil
 	case !mine.IsZero() && !theirs.ID.IsZero():

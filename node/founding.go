@@ -32,6 +32,8 @@ type emptySeed struct {
 	Directory UUID   `json:"directory"`
 	// Found is the ID that the seeds' last answers to this node yield, or empty.
 	Found string `json:"found,omitempty"`
+	// Restores is the cluster that the node would restore from a backup: an ID, "any", or empty for none.
+	Restores string `json:"restores,omitempty"`
 }
 
 // foundsWithSeeds reports whether the settings make the seeds the founders. It must see them before setDefaults.
@@ -51,7 +53,7 @@ func (n *Node) foundingVeto() error {
 	if n.isBound() { // Another founder has finished first.
 		return nil
 	}
-	if !n.home.expected.IsZero() {
+	if !n.home.expected.IsZero() && n.opts.Restore == nil {
 		return fmt.Errorf("%s expects cluster %s, and founds no new one", n.opts.ID, n.home.expected)
 	}
 	if calls, _ := n.conflicts(); len(calls) > 0 {
@@ -121,6 +123,8 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 	}
 	err := n.foundingVeto()
 	switch {
+	case running && j.loaded != nil:
+		err = n.stopRestore(errors.New("a seed belongs to a cluster now"))
 	// A member that has not been asked yet may know a directory that the leader does not.
 	case lost || j.recorded || outsider && !n.admitted.Load() && slices.Equal(asked, j.addresses()):
 		if err := j.becomeJoiner(lost); err != nil {
@@ -130,7 +134,7 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 	case running && n.admitted.Load() && n.joined.Load():
 		return slices.Equal(asked, j.addresses())
 	case n.joined.Load() && err == nil && waiting == nil:
-		err = j.foundWithSeeds(asked, answers)
+		err = j.foundWithSeeds(ctx, asked, answers)
 	default:
 		j.meetFounders(answers)
 		n.join.found.Store(nil)
@@ -162,13 +166,16 @@ func (j *joiner) meetFounders(answers []joinAnswer) {
 
 // foundWithSeeds founds a cluster if all seeds have found each other, and this node has the lowest name.
 // Otherwise it returns what is missing.
-func (j *joiner) foundWithSeeds(asked []string, answers []joinAnswer) error {
+func (j *joiner) foundWithSeeds(ctx context.Context, asked []string, answers []joinAnswer) error {
 	n := j.node
 	n.join.found.Store(nil)
 	var founders raft.Configuration
 	for i, a := range answers {
 		if a.Seed == nil {
 			return fmt.Errorf("the node at %s is empty, but is not set up to found a cluster with its seeds", asked[i])
+		}
+		if a.Seed.Restores != n.restoresFrom() {
+			return fmt.Errorf("the node at %s differs in whether it restores an empty cluster, or in its ClusterID", asked[i])
 		}
 		founders.Members = append(founders.Members,
 			raft.Member{ID: a.Seed.Name, Directory: a.Seed.Directory, Address: asked[i], Voter: true})
@@ -177,7 +184,8 @@ func (j *joiner) foundWithSeeds(asked []string, answers []joinAnswer) error {
 	if m, _ := founders.Member(n.ID()); m.Directory != n.directory {
 		return errors.New("the seeds are empty; they found a cluster if each has the same list, with its own address")
 	}
-	if len(asked) == 1 && asked[0] != n.address() {
+	listed := n.opts.Restore != nil && asked[0] == cmp.Or(n.opts.Peers[0].Address, n.opts.Listen)
+	if len(asked) == 1 && asked[0] != n.address() && !listed {
 		return fmt.Errorf("the only seed %s may be a load balancer, as this node's address is %s; "+
 			"to found a cluster of one, list the node in Peers with the seed's address", asked[0], n.address())
 	}
@@ -196,6 +204,11 @@ func (j *joiner) foundWithSeeds(asked []string, answers []joinAnswer) error {
 	if !n.admitted.Load() {
 		return j.becomeJoiner(false)
 	}
+	if n.opts.Restore != nil {
+		if restores, err := j.foundFromBackup(ctx, founders); restores {
+			return err
+		}
+	}
 	return n.adoptCatalog(identity.Lineage{ID: id}, &catalog.Founding{Members: founders, Empty: true})
 }
 
@@ -209,7 +222,7 @@ func (n *Node) answerProbe(h transport.Hello) joinAnswer {
 	n.identityMu.Unlock()
 	a := joinAnswer{Members: map[NodeID]string{}, Self: UUID(h.Directory) == n.directory}
 	if empty && n.join.foundsWithSeeds && !n.hasRejoined() {
-		a.Seed = &emptySeed{Name: n.ID(), Directory: n.directory}
+		a.Seed = &emptySeed{Name: n.ID(), Directory: n.directory, Restores: n.restoresFrom()}
 		if id := n.join.found.Load(); id != nil {
 			a.Seed.Found = id.String()
 		}
@@ -247,7 +260,7 @@ func (n *Node) answerProbe(h transport.Hello) joinAnswer {
 	case known:
 		refuse(refusedForNow, "%s knows %s by another directory, and has no entries yet", n.ID(), h.Node)
 	case pinned && pin == UUID(h.Directory) && n.isInitialMember(h.Node):
-	case leads && !initial, named && founding != nil && founding.Empty:
+	case leads && !initial, named && (founding != nil && founding.Empty || n.timeline.current() != 0):
 		refuse(refusedOutsider, "%s is in a cluster that began without %s among its Peers", n.ID(), h.Node)
 	case !named && (running || unopened || n.isBound() || n.hasRejoined()):
 		refuse(refusedForNow, "%s has data and is not the leader", n.ID())

@@ -89,6 +89,8 @@ type joinState struct {
 	// foundsWithSeeds is Options.foundsWithSeeds, and found is emptySeed.Found or nil.
 	foundsWithSeeds bool
 	found           atomic.Pointer[identity.ID]
+	// loading is set while a backup is written to the open replicas; see Options.Restore.
+	loading atomic.Bool
 }
 
 // joiner is a node's progress in joining. Only the goroutine that runs the rounds uses it.
@@ -110,6 +112,10 @@ type joiner struct {
 	reconnected bool
 	// unchanged counts the rounds since the status last changed.
 	unchanged int
+	// loaded is the backup in the logs, or nil. After restoreErr, the next attempt waits until restoreAt.
+	loaded     *loadedBackup
+	restoreErr error
+	restoreAt  raft.Monotonic
 
 	// recorded: the node file says that this node, which was undecided, joins. restarting: the owners
 	// were asked to replace the cores, and oldCores counts those that they have yet to replace.
@@ -159,11 +165,7 @@ func (n *Node) StartJoin() {
 		return
 	}
 	n.join.joiner = nil
-	ctx, cancel := context.WithCancel(context.Background())
-	n.stopped.Go(func() {
-		<-n.stop
-		cancel()
-	})
+	ctx := n.untilClosed()
 	n.stopped.Go(func() {
 		for ctx.Err() == nil && !j.round(ctx) {
 			pause := n.opts.HeartbeatInterval
@@ -176,6 +178,16 @@ func (n *Node) StartJoin() {
 			}
 		}
 	})
+}
+
+// untilClosed returns a context that ends when the node is closed.
+func (n *Node) untilClosed() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	n.stopped.Go(func() {
+		<-n.stop
+		cancel()
+	})
+	return ctx
 }
 
 // Joining returns an error while a node with Options.Seeds or Options.Rejoin has yet to join its
@@ -224,6 +236,9 @@ func (j *joiner) round(ctx context.Context) (ended bool) {
 	n.identityMu.Unlock()
 	enrolls := j.enrolls || n.hasCatalog() && n.usesCatalog()
 	switch {
+	case n.join.loading.Load() && n.timeline.superseded.Load() != nil:
+		j.report(false, (*n.timeline.superseded.Load()).Error())
+		return true
 	case n.isUndecided() || !n.joined.Load():
 		return j.decide(ctx)
 	case empty && !j.probe(ctx):

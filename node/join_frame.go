@@ -48,6 +48,8 @@ type joinAnswer struct {
 	// then says why that has to wait.
 	Cluster []string `json:"cluster,omitempty"`
 	Catalog bool     `json:"catalog,omitempty"`
+	// Restored is set if that cluster comes from a restore or recovery that is no rehearsal.
+	Restored *restoredState `json:"restored,omitempty"`
 
 	// The remaining fields answer a probe. Self: the caller has reached itself. SameAddress: the member with
 	// the caller's name had the caller's address. OldAddress is where that member was called.

@@ -36,6 +36,7 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 		a = n.answerJoin(h, mayJoin || n.opts.AllowJoin, &q)
 	}
 	a.Cluster = n.Lineage()
+	a.Restored = n.restoredState()
 	return mustJSON(a)
 }
 
@@ -130,6 +131,7 @@ func (n *Node) checkJoin(h transport.Hello, mayJoin, enrolls bool, q *joinQuery)
 		return refusedAlive, err
 	}
 	switch {
+	case n.opts.Restore != nil && !enrolls && n.isVoter(h.Node): // A restore has made it a voter.
 	case !mayJoin && !n.isRejoining(h) && !(q.Accepted && hasRejoinID(h)) && !(enrolls && n.hasMember(h.Node)):
 		return refusedSettings, fmt.Errorf("%s does not let nodes join by themselves: set AllowJoin (--allow-join) on every "+
 			"member, give %s a certificate that permits joining, or add it with ChangeMembers (ledgerkv member add)",

@@ -141,7 +141,15 @@ func Open(opts Options) (*Node, error) {
 		return nil, err
 	}
 	foundsWithSeeds := opts.foundsWithSeeds()
+	if !opts.RestoresAsFounder() {
+		opts.Restore = nil
+	}
 	opts.setDefaults()
+	if opts.Restore != nil { // Peers would found the cluster in their handshakes.
+		opts.Seeds = opts.founderAddresses()
+		opts.Join = true
+		foundsWithSeeds = true
+	}
 	if opts.Seed == 0 {
 		opts.Seed = rand.Uint64()
 	}
@@ -167,6 +175,9 @@ func Open(opts Options) (*Node, error) {
 	}
 	if opts.FS == fs.OS {
 		fs.WarnIfNoDirSync(opts.Logger, opts.Dir)
+	}
+	if err := n.watchRivals(); err != nil {
+		return nil, errors.Join(err, n.Close())
 	}
 	return n, nil
 }

@@ -173,8 +173,14 @@ func (r *replica) openCore(ages *ageTracker) error {
 	core.EnterTimeline(r.node.timeline.current())
 	r.driver = newDriver(r, core, ages)
 	core.DiskStalled(r.snapshots.lostState.Load() != nil || r.node.declines.Load()) // then others should lead
-	r.status.directoryNamed.Store(r.node.directoryWasNamed(&at))
-	entry := core.Configuration()
+	r.adoptLog(&at)
+	return nil
+}
+
+// adoptLog publishes the durable state from which a new core continues. OpenGroup, owner.
+func (r *replica) adoptLog(at *raft.Restart) {
+	r.status.directoryNamed.Store(r.node.directoryWasNamed(at))
+	entry := r.driver.core.Configuration()
 	r.configuration.Store(&entry)
 	r.driver.trust.checkDirectories()
 	r.progress.commit.raise(uint64(at.Commit))
@@ -183,7 +189,6 @@ func (r *replica) openCore(ages *ageTracker) error {
 		r.driver.retention.noteTrim(t.At, t.KeepFrom)
 	}
 	r.runOnOwner(func(d *driver) { d.retention.takeTrims(raft.Index(d.progress.commit.load())) })
-	return nil
 }
 
 // close makes the replica durable as far as it can, and closes its files. Every loop has ended.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -108,6 +109,12 @@ type Options struct {
 	// A node that comes back at its old address rejoins even without this option. Rejoin can stay set,
 	// because a member that still has its directory keeps its ID.
 	Rejoin bool
+	// Restore, if set, founds the cluster from a backup; kv.ArchiveOptions.RestoreIfEmpty sets it. All Peers and
+	// Seeds need it, and [Node.StartJoin]. Once they have all answered and are empty, the one with the lowest name
+	// calls Restore. That passes the backup to load, or returns nil if there is none, and then the cluster starts
+	// empty unless ClusterID is set. load uses Replicas, Lineage, Begin and TrustClock. After an error the call is
+	// repeated, or the node stops if load has begun to write. See also [Options.RestoresAsFounder].
+	Restore func(ctx context.Context, load func(RestoreOptions) error) error
 	// AllowJoin lets new nodes add themselves to the cluster (see Seeds). Any node that can reach
 	// this node's peer port may then join. If TLS is set, the joining node still needs a node
 	// certificate. Set AllowJoin on every member. Without AllowJoin, a new member can join through

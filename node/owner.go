@@ -127,6 +127,11 @@ func (d *driver) turn() (more bool) {
 		d.runControl() // a caller may be waiting for an answer
 		return false
 	}
+	if d.r.life.loading.Load() {
+		d.nextTimerAt = raft.Forever
+		d.runControl()
+		return false
+	}
 	now := d.r.node.opts.Clock.Monotonic()
 	d.proposer.timer.now = now
 	d.runTimers(now)

@@ -91,6 +91,9 @@ func (d *offlineDir) ledgerOptions(dir string, g HeldGroup) ledger.Options {
 // soleConfiguration returns the first configuration of a timeline. As in a new cluster, the address and the
 // directory are filled in by the first membership change.
 func (d *offlineDir) soleConfiguration() raft.Configuration {
+	if d.id.Joined { // It would forget members without a directory.
+		return raft.Configuration{Members: []raft.Member{{ID: d.id.Node, Directory: d.id.Directory, Voter: true}}}
+	}
 	return raft.Configuration{Members: []raft.Member{{ID: d.id.Node, Voter: true}}}
 }
 
@@ -104,7 +107,7 @@ func (d *offlineDir) build(ctx context.Context, dir string, data *ReplicaData, e
 	if err != nil {
 		return ledger.Tip{}, err
 	}
-	b := logBuilder{l}
+	b := logBuilder{Ledger: l}
 	err = b.startAt(data.Base, engine)
 	if err == nil {
 		err = b.copyRecords(ctx, data)
@@ -117,15 +120,19 @@ func (d *offlineDir) build(ctx context.Context, dir string, data *ReplicaData, e
 
 // writeSnapshot stores a replica's snapshot under this directory's identity.
 func (d *offlineDir) writeSnapshot(ctx context.Context, dir string, l *ledger.Ledger, data *ReplicaData) error {
-	base, err := l.BaseAt(data.SnapshotAt.Index)
-	if err != nil || base.ID != data.SnapshotAt {
-		return errors.Join(fmt.Errorf("the snapshot ends with entry %v, which is not in the log from %v to %v",
-			data.SnapshotAt, l.BaseID(), l.Last()), err)
-	}
 	id := snapshot.Identity{Cluster: d.id.Cluster, Group: data.Group.ID, Incarnation: incarnation}
 	store, err := snapshot.Open(d.fs, path.Join(dir, "images"), id)
 	if err != nil {
 		return err
+	}
+	return storeSnapshot(ctx, store, l, data)
+}
+
+func storeSnapshot(ctx context.Context, store *snapshot.Store, l *ledger.Ledger, data *ReplicaData) error {
+	base, err := l.BaseAt(data.SnapshotAt.Index)
+	if err != nil || base.ID != data.SnapshotAt {
+		return errors.Join(fmt.Errorf("the snapshot ends with entry %v, which is not in the log from %v to %v",
+			data.SnapshotAt, l.BaseID(), l.Last()), err)
 	}
 	w, err := store.Create(base)
 	if err != nil {
@@ -157,7 +164,11 @@ func eachChunk(ctx context.Context, source statemachine.ChunkSource, use func([]
 }
 
 // logBuilder does the work of a ledger's owner, syncer and provisioner on one goroutine.
-type logBuilder struct{ *ledger.Ledger }
+type logBuilder struct {
+	*ledger.Ledger
+	// hasProvisioner: the ledger belongs to an open replica.
+	hasProvisioner bool
+}
 
 // startAt moves the start of a new ledger. A log that begins at its first entry keeps the ledger's
 // own base, whose checksum is the one with which every other replica of this cluster begins.
@@ -213,7 +224,7 @@ func (b logBuilder) finish(hard *raft.HardState) error {
 	if err == nil {
 		err = b.Idle()
 	}
-	for more := true; more && err == nil; {
+	for more := !b.hasProvisioner; more && err == nil; {
 		more, err = b.Provision()
 	}
 	return err
@@ -267,10 +278,12 @@ type timelineCut struct {
 	first FirstCommand
 	// engineEpoch, if not 0, is a new place for the state machine, which is then rebuilt.
 	engineEpoch uint64
+	// members are the first voters. Default: this node.
+	members raft.Configuration
 }
 
-// begin durably appends the first entries of a timeline to a group's log. This node is their only
-// voter, so it commits them, and all entries before them, as soon as it starts.
+// begin durably appends the first entries of a timeline to a group's log. If this node is their only
+// voter, it commits them, and all entries before them, as soon as it starts.
 func (d *offlineDir) begin(g HeldGroup, s timelineStart, at timelineCut) (err error) {
 	l, err := ledger.Open(d.ledgerOptions(groupDirIn(d.dir, g.ID), g))
 	if err != nil {
@@ -285,6 +298,10 @@ func (d *offlineDir) begin(g HeldGroup, s timelineStart, at timelineCut) (err er
 	if err := l.Truncate(at.after + 1); err != nil {
 		return err
 	}
+	return d.appendFirst(logBuilder{Ledger: l}, s, at)
+}
+
+func (d *offlineDir) appendFirst(l logBuilder, s timelineStart, at timelineCut) error {
 	entries := []raft.Entry{{Kind: raft.KindConfig, Body: raft.AppendConfiguration(nil, d.soleConfiguration())}}
 	if at.first.Format > l.Format() {
 		entries = append(entries,
@@ -293,13 +310,16 @@ func (d *offlineDir) begin(g HeldGroup, s timelineStart, at timelineCut) (err er
 	if at.first.Body != nil {
 		entries = append(entries, raft.Entry{Kind: raft.KindData, Body: at.first.Body})
 	}
+	if len(at.members.Members) > 0 { // They come last, so that only a node with all entries can be elected.
+		entries = append(entries[1:], raft.Entry{Kind: raft.KindConfig, Body: raft.AppendConfiguration(nil, at.members)})
+	}
 	for _, e := range entries {
 		e.ID = EntryID{Index: l.Last().Index + 1, Term: s.term}
 		if _, err := l.Append(e, ledger.BodyChecksum(e.Body), s.now.UnixNano()); err != nil {
 			return err
 		}
 	}
-	return logBuilder{l}.finish(&raft.HardState{Term: s.term, Vote: d.id.Node})
+	return l.finish(&raft.HardState{Term: s.term, Vote: d.id.Node})
 }
 
 // publish writes the node file of the timeline's first member. That is the commit point: until then

@@ -37,6 +37,8 @@ type installedMachine struct {
 	replayed bool
 	// fetchTo, if not 0, is the end of a stored snapshot that the new log has to reach first.
 	fetchTo raft.Index
+	// afterRestore is set if the log and the state come from a backup. It is the owner's next step.
+	afterRestore func(*driver)
 }
 
 // machineSet opens, fills and closes a replica's state machines: the current one and, during an
@@ -252,6 +254,10 @@ func (r *replica) commitInstallation(reset *ledger.Reset, next *installedMachine
 func (s *applyState) switchMachine() {
 	next := s.snapshots.installed.Swap(nil)
 	if next == nil {
+		return
+	}
+	if next.afterRestore != nil {
+		s.takeBackup(next)
 		return
 	}
 	if next.sameLog {

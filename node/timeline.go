@@ -37,6 +37,8 @@ type timelineState struct {
 	undecided atomic.Bool
 	// superseded is why the node has stopped, or nil.
 	superseded atomic.Pointer[error]
+	// formerPeers are the addresses in the settings of the node that began the timeline. Open fixes them.
+	formerPeers []string
 }
 
 func (t *timelineState) current() Term { return Term(t.term.Load()) }
@@ -63,7 +65,7 @@ func supersededError(dir string, by Term) error {
 // checkUsable refuses a directory that must not serve.
 func (id *Identity) checkUsable(dir string) error {
 	switch {
-	case id.restoring:
+	case id.restoring && !id.Joined: // otherwise see discardLoaded
 		return fmt.Errorf("node: the restore into %s was interrupted; run it again", dir)
 	case id.recoveringFrom != 0:
 		return fmt.Errorf("node: the recovery of %s was interrupted; run it again (ledgerkv recover)", dir)
@@ -78,7 +80,16 @@ func (id *Identity) checkUsable(dir string) error {
 func (n *Node) loadTimeline(id *Identity) {
 	n.timeline.term.Store(uint64(id.Timeline))
 	n.timeline.undecided.Store(id.Joined && id.Timeline == 0 && !n.isBound())
+	if n.opts.Restore != nil && n.joined.Load() && !n.isBound() { // The peers are only seeds, and are not dialed.
+		n.opts.Peers = slices.DeleteFunc(n.opts.Peers, func(other Peer) bool { return other.ID != n.opts.ID })
+	}
 	if id.Timeline != 0 && !id.Joined {
+		n.timeline.formerPeers = slices.Clone(n.opts.Seeds)
+		for _, p := range n.opts.Peers {
+			if p.ID != n.opts.ID {
+				n.timeline.formerPeers = append(n.timeline.formerPeers, p.Address)
+			}
+		}
 		n.opts.Peers = slices.DeleteFunc(n.opts.Peers, func(p Peer) bool { return p.ID != n.opts.ID })
 	}
 }
@@ -242,6 +253,9 @@ func (n *Node) checkJoinTimeline(h transport.Hello) (joinRefusal, error) {
 // members.
 func (r *replica) timelineConfigurations() []raft.ConfigurationEntry {
 	all := r.ledger.Configurations()
+	if r.life.loading.Load() { // The timeline has not begun yet.
+		return make([]raft.ConfigurationEntry, 1)
+	}
 	for i := range all {
 		if all[i].ID.Term < r.node.timeline.current() {
 			all[i].Configuration = raft.Configuration{}

@@ -82,6 +82,9 @@ func (o *owner) runDueReplicas() {
 // or as the disk fills up. Every replica also saves the ages of its entries.
 func (o *owner) checkIdleLogs() {
 	for _, r := range o.node.ownedBy(o) {
+		if r.life.loading.Load() {
+			continue
+		}
 		r.driver.retention.ages.update()
 		opts := r.driver.retention.opts
 		if d := r.driver; !d.active && d.leading && (opts.KeepFor > 0 || opts.watchesDisk()) && !r.failed() {

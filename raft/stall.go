@@ -74,6 +74,9 @@ func (d *disk) persisted(seq uint64, now Monotonic) {
 // commitStalled reports whether entries have been pending for too long without any being committed.
 // Heartbeats may still get through. A sole voter is exempt, as it has no successor.
 func (c *Core) commitStalled() bool {
+	if first := c.activeConfiguration().ID; first.Term == c.timeline && first.Index > c.commit {
+		return false // The other voters of a restored group are still fetching all its data.
+	}
 	return c.commit < c.log.last && c.now >= c.graceUntil && c.now.Sub(c.leadership.commitMovedAt) >= c.leadership.commitTimeout && !c.onlyVoter()
 }
 

@@ -20,6 +20,14 @@ func TestFixedSeeds(t *testing.T) {
 	}
 }
 
+func TestAClusterThatLosesAllDisksRestoresItself(t *testing.T) {
+	for seed := *firstSeed; seed < *firstSeed+*seedCount; seed++ {
+		p := Plan{Seed: seed, Founding: []Founding{BySeeds, ByPeers, Alone}[seed%3], FaultRate: 1}
+		p.Steps = []Step{Create, LoseAll, WipeFounder, Declare, LoseAll}
+		require.NoError(t, Run(p, RunOptions{}).Violation, "seed %d", seed)
+	}
+}
+
 func TestRareSchedules(t *testing.T) {
 	for name, seed := range map[string]uint64{
 		"a removed founder creates a group without the catalog":   2705,

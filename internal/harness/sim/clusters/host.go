@@ -151,6 +151,10 @@ func (h *host) tick() {
 	}
 	h.node.Tick()
 	h.node.JoinRound()
+	if h.restoreLackedSpace() {
+		h.stop(false) // as the error says
+		return
+	}
 	h.id = h.node.ID()
 	if w.oneIn(3) {
 		h.checkError(h.openDeclared())

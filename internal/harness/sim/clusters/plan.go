@@ -51,6 +51,7 @@ const (
 	InviteForeign Step = "node of another cluster invited"
 	LendAddress   Step = "address used by another cluster"
 	Upgrade       Step = "cluster upgraded"
+	LoseAll       Step = "all disks lost"
 	Settle        Step = "cluster converged"
 )
 

@@ -65,7 +65,7 @@ var steps = map[Step]func(*world) bool{
 	Declare: (*world).declare, Move: (*world).move, Drop: (*world).drop, Wipe: (*world).wipeAny,
 	WipeFounder: (*world).wipeFounder, Copy: (*world).copyDisks, RollBack: (*world).rollBack,
 	InviteForeign: (*world).inviteForeign, LendAddress: (*world).lendAddress, Upgrade: (*world).upgrade,
-	Settle: (*world).settle,
+	Settle: (*world).settle, LoseAll: (*world).loseAllDisks,
 }
 
 var catalogSteps = []Step{AddLearner, Promote, Demote, Remove, Create, Move, Drop}

@@ -1,0 +1,240 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// With Options.Restore, the seed that would found an empty cluster fills its open replicas from a backup instead
+// (restore_replica.go). It then checks the seeds again, and makes them the voters of a new timeline
+// (docs/adr/0012). All of it runs on the joiner's goroutine.
+
+// loadedBackup is a backup that is in the logs, and has no members yet.
+type loadedBackup struct {
+	dir    *offlineDir
+	start  timelineStart
+	parent *identity.File
+	groups []loadedGroup
+}
+
+type loadedGroup struct {
+	ReplicaData
+	cut timelineCut
+	// replica is nil for a group that was created at run time. It is opened after the restore.
+	replica *replica
+}
+
+// RestoresAsFounder reports whether Options.Restore can take effect. It can't on a node that only joins, or whose
+// settings name no address at which other nodes could reach it. Call [Restore] before you open the latter.
+func (o Options) RestoresAsFounder() bool {
+	joins := o.Join || o.Replace != raft.None
+	o.setDefaults()
+	return !joins && len(o.founderAddresses()) > 0
+}
+
+// founderAddresses returns the seeds and the peers' addresses. REQUIRES: setDefaults.
+func (o *Options) founderAddresses() []string {
+	all := slices.Clone(o.Seeds)
+	for _, p := range o.Peers {
+		address := cmp.Or(p.Address, o.Listen)
+		if !o.Join && address != "" && !strings.HasSuffix(address, ":0") {
+			all = append(all, address)
+		}
+	}
+	return all
+}
+
+// restoresFrom returns emptySeed.Restores.
+func (n *Node) restoresFrom() string {
+	if n.opts.Restore == nil {
+		return ""
+	}
+	return cmp.Or(n.home.expected.String(), "any")
+}
+
+// foundFromBackup takes the next step of a restore. It returns false if a new cluster is to be founded instead.
+func (j *joiner) foundFromBackup(ctx context.Context, founders raft.Configuration) (restores bool, err error) {
+	n := j.node
+	if j.loaded != nil {
+		return true, n.stopRestore(n.beginRestored(ctx, j.loaded, founders))
+	}
+	if n.opts.Clock.Monotonic() < j.restoreAt && j.restoreErr != nil {
+		return true, j.restoreErr
+	}
+	began := n.opts.Clock.Monotonic()
+	err = n.opts.Restore(ctx, func(backup RestoreOptions) (err error) {
+		j.report(false, "restoring the cluster from its backup")
+		j.loaded, err = n.loadBackup(ctx, &backup)
+		return err
+	})
+	switch {
+	case n.join.loading.Load():
+		return true, n.stopRestore(err)
+	case err == nil && n.home.expected.IsZero():
+		return false, nil
+	case err == nil:
+		err = fmt.Errorf("there is no backup of the expected cluster %s", n.home.expected)
+	}
+	now := n.opts.Clock.Monotonic()
+	j.restoreAt = now.Add(max(now.Sub(began), restoreTimeouts*n.opts.ElectionTimeout))
+	j.restoreErr = fmt.Errorf("the cluster can't be restored: %w", err)
+	n.opts.Logger.Error("all nodes are empty, and the cluster can't be restored; trying again", "err", err)
+	return true, j.restoreErr
+}
+
+// restoreTimeouts is the least number of ElectionTimeouts between two attempts to read a backup.
+const restoreTimeouts = 20
+
+// stopRestore stops the node if a restore has failed after it changed the logs.
+func (n *Node) stopRestore(cause error) error {
+	if cause != nil {
+		n.stopReplicas(fmt.Errorf("node: the restore has failed; restart the node: %w", cause))
+	}
+	return cause
+}
+
+// loadBackup writes a backup to the logs. Unless it has set joinState.loading, it has changed nothing.
+func (n *Node) loadBackup(ctx context.Context, backup *RestoreOptions) (*loadedBackup, error) {
+	backup.Dir = n.opts.Dir
+	if err := backup.Validate(); err != nil {
+		return nil, err
+	}
+	b := &loadedBackup{parent: backup.parent(), start: newTimelineStart(n.opts.Clock, backup.TrustClock, backup.Begin)}
+	if !b.parent.Successor(identity.ID{}, false).Matches(n.home.expected) {
+		return nil, fmt.Errorf("%w: expected a backup of %s, found one of %q", ErrOtherCluster, n.home.expected, b.parent.ID)
+	}
+	var err error
+	if b.groups, err = n.matchGroups(backup.Replicas); err != nil {
+		return nil, err
+	}
+	if b.dir, err = n.markLoading(); err != nil {
+		return nil, err
+	}
+	for i := range b.groups {
+		g := &b.groups[i]
+		tip, err := g.load(ctx, b.dir)
+		if err != nil {
+			return nil, fmt.Errorf("group %q: %w", g.Group.Name, err)
+		}
+		g.cut.after = tip.ID.Index
+		if g.cut.first, err = b.start.follow(g.Group, tip.ID.Term, tip.Time); err != nil {
+			return nil, err
+		}
+	}
+	return b, nil
+}
+
+// matchGroups pairs a backup's groups with the open replicas. A group that the backup lacks begins empty.
+func (n *Node) matchGroups(backup []ReplicaData) (groups []loadedGroup, err error) {
+	for _, data := range backup {
+		if _, err := n.holdsGroup(data.Group); err != nil {
+			return nil, fmt.Errorf("the backup has %v, which conflicts with the settings", data.Group)
+		}
+		r := n.replica(data.Group.ID)
+		if r == nil && data.Placement == nil {
+			return nil, fmt.Errorf("the backup has %v; add it to the settings", data.Group)
+		}
+		groups = append(groups, loadedGroup{ReplicaData: data, replica: r})
+	}
+	for _, r := range n.dataReplicas() {
+		if !slices.ContainsFunc(groups, func(g loadedGroup) bool { return g.replica == r }) {
+			groups = append(groups, loadedGroup{ReplicaData: ReplicaData{Group: r.opts.heldGroup()}, replica: r})
+		}
+	}
+	slices.SortFunc(groups, func(a, b loadedGroup) int { return cmp.Compare(a.Group.ID, b.Group.ID) })
+	return groups, nil
+}
+
+// markLoading keeps other nodes away, and makes the next start discard the logs.
+func (n *Node) markLoading() (*offlineDir, error) {
+	n.identityMu.Lock()
+	defer n.identityMu.Unlock()
+	if !n.isEmpty() {
+		return nil, errors.New("a cluster has added this node meanwhile")
+	}
+	n.join.loading.Store(true)
+	err := n.editIdentity(func(id *Identity) { id.restoring = true })
+	return &offlineDir{fs: n.opts.FS, dir: n.opts.Dir, id: n.identity}, err
+}
+
+// discardLoaded empties a directory in which a founder's restore was interrupted.
+func (n *Node) discardLoaded() error {
+	if !n.identity.restoring {
+		return nil
+	}
+	d := offlineDir{fs: n.opts.FS, dir: n.opts.Dir}
+	if err := errors.Join(d.fs.RemoveAll(path.Join(d.dir, identity.FileName)), d.removeGroups()); err != nil {
+		return fmt.Errorf("node: discarding an interrupted restore: %w", err)
+	}
+	return n.editIdentity(func(id *Identity) {
+		id.restoring = false
+		id.Groups = nil
+	})
+}
+
+// beginRestored makes the founders the voters of the loaded groups, and starts those.
+func (n *Node) beginRestored(ctx context.Context, b *loadedBackup, founders raft.Configuration) error {
+	for i, g := range b.groups {
+		g.cut.members = restoredVoters(founders, g.Placement, i)
+		if err := g.begin(b.dir, b.start); err != nil {
+			return fmt.Errorf("group %q: %w", g.Group.Name, err)
+		}
+	}
+	if err := n.publishLoaded(b); err != nil {
+		return err
+	}
+	// The machines come after the commit point, because discardLoaded can't reach them.
+	for _, g := range b.groups {
+		if err := g.resume(ctx); err != nil {
+			return fmt.Errorf("group %q: %w", g.Group.Name, err)
+		}
+	}
+	n.join.loading.Store(false)
+	n.catalog.announce()
+	n.opts.Logger.Warn("all nodes were empty, so the cluster was restored from its backup", "lineage", n.Lineage())
+	return nil
+}
+
+// restoredVoters returns the voters of the i-th group. They include the first founder, which has the data.
+func restoredVoters(founders raft.Configuration, p *Placement, i int) raft.Configuration {
+	voters := slices.Clone(founders.Members)
+	for p != nil && p.Replicas > 0 && len(voters) > p.Replicas {
+		at := 1 + i%(len(voters)-1)
+		voters = slices.Delete(voters, at, at+1)
+	}
+	return raft.Configuration{Members: voters}
+}
+
+// publishLoaded writes the cluster file and then the node file, which is the commit point.
+func (n *Node) publishLoaded(b *loadedBackup) error {
+	n.identityMu.Lock()
+	defer n.identityMu.Unlock()
+	next := *n.identity
+	next.restoring = false
+	next.Timeline = b.start.term
+	for _, g := range b.groups {
+		if g.replica == nil {
+			next = *next.withGroup(g.Group)
+			next.needsCatalog = true
+		}
+	}
+	f, err := (&offlineDir{n.opts.FS, n.opts.Dir, &next}).beginCluster(b.parent, next.Timeline, false)
+	if err == nil {
+		err = n.editIdentity(func(id *Identity) { *id = next })
+	}
+	if err != nil {
+		return err
+	}
+	n.timeline.term.Store(uint64(next.Timeline))
+	n.timeline.undecided.Store(false)
+	n.home.file.Store(f)
+	return nil
+}
