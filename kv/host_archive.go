@@ -46,6 +46,16 @@ type ArchiveOptions struct {
 	// backups in the same archive. A group whose latest state needs a file older than half of Keep is copied
 	// again, so the storage may expire files at twice Keep. Default: nothing is removed.
 	Keep time.Duration
+	// RestoreIfEmpty restores the archive's latest state when all Peers and Seeds have answered and are empty. A
+	// node that alone has lost its disk rejoins instead. If nothing was ever archived, a new cluster starts,
+	// unless ClusterID is set. While the archive can't be read, no cluster starts, and Host.WaitJoined and the
+	// log say why. Open does not wait for the restore, except on a node without a peer port.
+	//
+	// The new cluster takes the archive over four minutes and two Intervals after the old one's last backup. It
+	// never does so if the old one has made a backup since the restore.
+	RestoreIfEmpty bool
+	// Decrypt reverses Encrypt, for RestoreIfEmpty.
+	Decrypt func(stored []byte) ([]byte, error)
 }
 
 const (
@@ -239,6 +249,7 @@ func (a *archiver) backup(ctx context.Context, source *archiverSource) error {
 	suspect := a.upkeep.suspect.Load()
 	result, err := a.archive.Backup(ctx, source, archive.BackupOptions{
 		SnapshotEvery: a.opts.SnapshotEvery, Interval: a.opts.Interval, RenewAfter: a.keep() / 2, SkipCheck: !suspect,
+		TakeOver: a.state.Last.Load() == 0 && a.host.inheritsArchive(ctx),
 	})
 	a.idle.backedUp = time.Time{}
 	a.state.Bytes.Add(uint64(result.Bytes))

@@ -74,6 +74,9 @@ func (h *Host) open() error {
 
 func (h *Host) openNode() (n *node.Node, err error) {
 	opts := h.opts.Node
+	if err := h.prepareRestore(&opts); err != nil {
+		return nil, err
+	}
 	engines := EngineOptions{Dir: filepath.Join(opts.Dir, "engines"), CacheBytes: h.opts.CacheBytes, Logger: h.log}
 	engines.disk, _ = opts.FS.(pebbleDisk)
 	if h.factory, err = NewFactory(h.opts.Engine, engines); err != nil {

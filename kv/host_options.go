@@ -104,6 +104,7 @@ func (o HostOptions) Validate() error {
 	o.validateGroups(&p)
 	o.validateFrontends(&p)
 	o.Archive.validate(&p)
+	o.Archive.validateRestore(&p)
 	return errors.Join(p...)
 }
 

@@ -21,7 +21,7 @@ func hostOptions(dir string, c *config.Config, log *slog.Logger) (kv.HostOptions
 	if err != nil {
 		return kv.HostOptions{}, err
 	}
-	foundsWithSeeds := len(c.Seeds) > 0 && len(c.Peers) == 0 && !c.Join
+	foundsWithSeeds := len(c.Seeds) > 0 && !c.Join && (len(c.Peers) == 0 || c.Archive.RestoreIfEmpty && c.Joins())
 	opts := kv.HostOptions{Engine: c.Engine, CacheBytes: c.Limits.CacheBytes, Node: node.Options{
 		Dir: dir, ID: node.NodeID(c.ID), Cluster: c.Cluster, Listen: c.Peer, Client: c.Self().Client,
 		TLS: identity, Logger: log, ClusterID: c.ClusterID, KeepDropped: time.Duration(c.KeepDropped),
@@ -32,7 +32,7 @@ func hostOptions(dir string, c *config.Config, log *slog.Logger) (kv.HostOptions
 		ImageBytesPerSecond: c.Limits.SnapshotRate(), ScrubBytesPerSecond: c.Limits.Scrub(),
 	}}
 	opts.Observe = c.Observe()
-	if opts.Archive, err = c.Archive.Options(); err != nil {
+	if opts.Archive, err = c.Archive.Load(dir); err != nil {
 		return kv.HostOptions{}, err
 	}
 	for _, g := range c.Groups {

@@ -55,6 +55,7 @@ func (r *reloader) reload(ctx context.Context) error {
 	// The running identity reloads its own files, and a fault in them must not block this reload.
 	current, plain := r.host.Options(), next
 	plain.TLS = nil
+	plain.Archive.RestoreIfEmpty = false // nor must one in the archive's key file
 	opts, err := hostOptions(current.Node.Dir, &plain, r.log)
 	if err != nil {
 		return err

@@ -121,7 +121,9 @@ func (c *Cluster) hastenElections() {
 		if slices.ContainsFunc(first.Node().Groups(), func(g *node.Group) bool { return g.Role().Term > 0 }) {
 			return nil
 		}
-		c.member(0).clock.skip(step)
+		if !first.Options().Archive.RestoreIfEmpty { // Such a cluster first needs a steady leader of its catalog.
+			c.member(0).clock.skip(step)
+		}
 		return errNoLeader
 	})
 }

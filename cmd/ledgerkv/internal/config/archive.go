@@ -17,6 +17,7 @@ import (
 func (a Archive) Options() (kv.ArchiveOptions, error) {
 	opts := kv.ArchiveOptions{
 		Interval: time.Duration(a.Interval), SnapshotEvery: time.Duration(a.SnapshotEvery), Keep: time.Duration(a.Keep),
+		RestoreIfEmpty: a.RestoreIfEmpty,
 	}
 	var faults []error
 	check := func(key string, err error) {
@@ -26,7 +27,8 @@ func (a Archive) Options() (kv.ArchiveOptions, error) {
 	}
 	var err error
 	switch {
-	case a.To == "" && a.Interval == 0 && a.SnapshotEvery == 0 && a.Keep == 0 && len(a.Recipients) == 0:
+	case a.To == "" && a.Interval == 0 && a.SnapshotEvery == 0 && a.Keep == 0 && len(a.Recipients) == 0 &&
+		!a.RestoreIfEmpty && a.IdentityFile == "":
 	case a.To == "":
 		err = errors.New("expected a directory or a URL for the other settings of archive (--archive), found none")
 	case !remote.IsURL(a.To) && !filepath.IsAbs(a.To):
@@ -37,6 +39,12 @@ func (a Archive) Options() (kv.ArchiveOptions, error) {
 	check("to", err)
 	opts.Encrypt, opts.KeyID, err = remote.Encrypt(a.Recipients...)
 	check("recipients", err)
+	if a.RestoreIfEmpty && len(a.Recipients) > 0 && a.IdentityFile == "" {
+		check("identity_file", errors.New("restore_if_empty needs the private key of an encrypted archive, found none"))
+	}
+	if strings.Contains(strings.ToUpper(a.IdentityFile), "AGE-SECRET-KEY-") {
+		check("identity_file", errors.New("expected the name of a file, found a private key"))
+	}
 	if opts.Interval != 0 && opts.Interval < minArchiveInterval {
 		check("interval", fmt.Errorf("expected at least %v, found %v", minArchiveInterval, opts.Interval))
 	}
@@ -47,6 +55,31 @@ func (a Archive) Options() (kv.ArchiveOptions, error) {
 		check("keep", fmt.Errorf("expected no negative time, found %v", opts.Keep))
 	}
 	return opts, errors.Join(faults...)
+}
+
+// Load is Options with the private key. It refuses a key that could not restore what the node archives.
+func (a Archive) Load(dir string) (kv.ArchiveOptions, error) {
+	opts, err := a.Options()
+	if err != nil || !a.RestoreIfEmpty || a.IdentityFile == "" {
+		return opts, err
+	}
+	if !filepath.IsAbs(a.IdentityFile) {
+		a.IdentityFile = filepath.Join(dir, a.IdentityFile)
+	}
+	if opts.Decrypt, err = remote.Decrypt(a.IdentityFile); err != nil {
+		return opts, fmt.Errorf("archive.identity_file: %w", err)
+	}
+	if opts.Encrypt == nil {
+		return opts, nil
+	}
+	sample, err := opts.Encrypt(nil)
+	if err != nil {
+		return opts, err
+	}
+	if _, err := opts.Decrypt(sample); err != nil {
+		return opts, fmt.Errorf("archive.identity_file: %s has no key for archive.recipients", a.IdentityFile)
+	}
+	return opts, nil
 }
 
 // minArchiveInterval is the limit of kv.ArchiveOptions.Interval.

@@ -133,6 +133,12 @@ type Archive struct {
 	// Public keys from `age-keygen`, with which to encrypt snapshots and logs. The node needs no
 	// private key. Default: no encryption.
 	Recipients []string `json:"recipients,omitempty"`
+	// [Restore the latest backup](backup.md#restore-automatically) when all peers and seeds start empty.
+	// Default: `false`.
+	RestoreIfEmpty bool `json:"restore_if_empty,omitempty"`
+	// The file with the private key, which `restore_if_empty` needs for an encrypted archive. A relative
+	// path starts at the data directory. Default: none.
+	IdentityFile string `json:"identity_file,omitempty"`
 }
 
 // TLS holds the settings of secure.Options.

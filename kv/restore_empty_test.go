@@ -1,0 +1,251 @@
+package kv_test
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/fsm"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// selfRestoring is a cluster with RestoreIfEmpty and a state machine of its own.
+type selfRestoring struct {
+	*kvtest.Cluster
+	t        *testing.T
+	expected string
+	// decrypted counts the files that were read. keyLost makes that fail.
+	decrypted atomic.Int64
+	keyLost   atomic.Bool
+}
+
+func newSelfRestoring(t *testing.T, nodes int, storage archive.Storage, rejoin bool) *selfRestoring {
+	c := &selfRestoring{t: t}
+	c.Cluster = kvtest.NewWith(t, nodes, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+		opts.Node.ClusterID = c.expected
+		opts.Node.Rejoin = rejoin
+		opts.Node.ElectionTimeout = 1500 * time.Millisecond // Slow timers make the minutes of waiting cheap.
+		opts.Node.HeartbeatInterval = 500 * time.Millisecond
+		opts.Node.TickInterval = 250 * time.Millisecond
+		opts.Groups = append(opts.Groups, transcriptGroup(3))
+		opts.Groups[2].SegmentSize = 1 << 20
+		opts.Archive = kv.ArchiveOptions{Storage: storage, RestoreIfEmpty: true, Decrypt: c.decrypt}
+		opts.Archive.Encrypt = func(plain []byte) ([]byte, error) { return bytes.Clone(plain), nil }
+	}})
+	return c
+}
+
+func (c *selfRestoring) decrypt(stored []byte) ([]byte, error) {
+	c.decrypted.Add(1)
+	if c.keyLost.Load() {
+		return nil, errors.New("wrong key")
+	}
+	return stored, nil
+}
+
+func (c *selfRestoring) within(d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(c.t.Context(), d)
+	c.t.Cleanup(cancel)
+	return ctx
+}
+
+// write writes a word to the store and the machine, and waits for a backup.
+func (c *selfRestoring) write(word string) {
+	ctx := c.within(time.Minute)
+	_, err := c.Store(0).Txn(ctx, kv.If().Then(kv.Append("words", []byte(word))))
+	require.NoError(c.t, err)
+	own, err := fsm.Attach[*transcript](c.Host(0).Group("own"))
+	require.NoError(c.t, err)
+	_, err = own.Propose(ctx, []byte(word))
+	require.NoError(c.t, err)
+	time.Sleep(11 * time.Second)
+}
+
+func (c *selfRestoring) requireWords(want string) {
+	ctx := c.within(time.Minute)
+	for i := range c.Size() {
+		own, err := fsm.Attach[*transcript](c.Host(i).Group("own"))
+		require.NoError(c.t, err)
+		require.NoError(c.t, c.Host(i).WaitJoined(ctx))
+		var inMachine, inStore string
+		require.NoError(c.t, own.Read(ctx, func(m *transcript) error { inMachine = m.String(); return nil }))
+		page, err := c.Store(i).ReadStream(ctx, "words", kv.StreamReadOptions{})
+		require.NoError(c.t, err)
+		for _, m := range page.Messages {
+			inStore += string(m.Body) + "."
+		}
+		require.Equal(c.t, []string{want, want}, []string{inMachine, inStore}, "node %d", i)
+		require.Len(c.t, c.Store(i).Group().Members().Configuration.Voters(), c.Size())
+	}
+}
+
+func (c *selfRestoring) loseAllDisks() {
+	for i := range c.Size() {
+		c.Wipe(i)
+	}
+	for i := range c.Size() {
+		c.Restart(i)
+		time.Sleep(time.Second)
+	}
+}
+
+func TestAnEmptyClusterRestoresItselfTwice(t *testing.T) {
+	t.Parallel()
+	for _, nodes := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newSelfRestoring(t, nodes, archive.Dir(t.TempDir()), false)
+			c.expected = c.Host(0).Node().Lineage()[0]
+			_, err := c.Host(0).CreateGroup(t.Context(), model.NewGroup{Name: "jobs"})
+			require.NoError(t, err)
+			revision := putRevision(t, c.Host(0).Store("jobs"), "job")
+			c.write("a")
+			c.write("b")
+			c.loseAllDisks()
+			c.requireWords("a.b.")
+			time.Sleep(250 * time.Second)
+			c.write("c")
+			c.loseAllDisks()
+			c.requireWords("a.b.c.")
+			time.Sleep(5 * time.Second)
+			c.Restart(0)
+			c.requireWords("a.b.c.")
+			item, err := c.Host(nodes-1).Store("jobs").Get(c.within(time.Minute), []byte("job"))
+			require.NoError(t, err)
+			require.Equal(t, revision, item.ModRevision)
+			require.Len(t, c.Host(0).Node().Lineage(), 3)
+		})
+	}
+}
+
+func TestOnlyAWhollyEmptyClusterWithAReadableArchiveRestores(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newSelfRestoring(t, 3, archive.Dir(t.TempDir()), true)
+		c.write("a")
+		c.Wipe(0)
+		c.Crash(1)
+		c.Crash(2)
+		c.Restart(0)
+		time.Sleep(5 * time.Second)
+		c.Restart(1)
+		c.Restart(2)
+		c.requireWords("a.")
+		require.Zero(t, c.decrypted.Load())
+
+		c.keyLost.Store(true)
+		c.loseAllDisks()
+		require.ErrorContains(t, c.Host(0).WaitJoined(c.within(10*time.Second)), "wrong key")
+		require.Empty(t, c.Host(0).Node().Lineage())
+		c.keyLost.Store(false)
+		c.requireWords("a.")
+	})
+}
+
+func TestACopyOfALiveClusterNeverTakesItsArchive(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		storage := archive.Dir(t.TempDir())
+		live := newSelfRestoring(t, 1, storage, false)
+		live.write("a")
+		newSelfRestoring(t, 1, storage, false).requireWords("a.")
+		time.Sleep(260 * time.Second)
+		live.Crash(0)
+		time.Sleep(260 * time.Second)
+		catalog, err := archive.New(storage, archive.Options{}).Open(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, live.Host(0).Node().Lineage(), catalog.Lineage)
+	})
+}
+
+func TestANodeWithoutPeersRestoresInOpen(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := newArchived(t)
+		a.twoBackups()
+		opts := inMemory(disk.New(2))
+		opts.Archive = kv.ArchiveOptions{Storage: archive.Dir(a.dir), RestoreIfEmpty: true}
+		a.requireRound(openArchivedHost(t, opts), 3)
+
+		require.NoError(t, os.RemoveAll(filepath.Join(a.dir, "manifests")))
+		require.NoError(t, os.Remove(filepath.Join(a.dir, "latest")))
+		opts.Node.FS = disk.New(3)
+		_, err := kv.OpenHost(t.Context(), opts)
+		require.ErrorContains(t, err, "no manifest")
+	})
+}
+
+func TestOfNodesThatWereRestoredSeparatelyOneServes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		backups := archive.New(archive.Dir(t.TempDir()), archive.Options{})
+		var lost bool
+		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			if lost {
+				as := kv.RestoreArchiveOptions{Dir: opts.Node.Dir, FS: opts.Node.FS, Node: opts.Node.ID}
+				_, err := kv.RestoreArchive(t.Context(), backups, as)
+				require.NoError(t, err)
+			}
+		}})
+		_, err := c.Host(0).Backup(t.Context(), backups, archive.BackupOptions{})
+		require.NoError(t, err)
+		lost = true
+		for i := range 3 {
+			c.Wipe(i)
+			c.Isolate(i)
+			c.Restart(i)
+		}
+		c.Heal()
+		time.Sleep(10 * time.Second)
+		var serving []string
+		for i := range 3 {
+			if _, err := c.Store(i).Put(t.Context(), []byte("k"), nil); err == nil {
+				serving = append(serving, fmt.Sprint(i))
+			} else {
+				require.ErrorIs(t, err, node.ErrOtherCluster)
+			}
+		}
+		require.Len(t, serving, 1)
+	})
+}
+
+func TestAnExistingClusterTurnsRestoringOnAndKeepsItsLeaderDuringASlowRestore(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var archiving kv.ArchiveOptions
+		c := &selfRestoring{t: t}
+		c.Cluster = kvtest.NewWith(t, 3, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			opts.Archive = archiving
+			opts.Node.ImageBytesPerSecond = 64 << 10
+		}})
+		for i := range 24 {
+			value := make([]byte, 64<<10)
+			rand.Read(value)
+			_, err := c.Store(0).Put(t.Context(), fmt.Append(nil, i), value)
+			require.NoError(t, err)
+		}
+		archiving = kv.ArchiveOptions{Storage: archive.Dir(t.TempDir()), RestoreIfEmpty: true}
+		for i := range 3 {
+			c.Restart(i)
+			time.Sleep(4 * time.Second)
+		}
+		c.loseAllDisks()
+		_, err := c.Store(0).Get(c.within(2*time.Minute), []byte("23"))
+		require.NoError(t, err)
+		require.Equal(t, c.Host(0).Node().Timeline()+1, c.Store(0).Group().Role().Term)
+	})
+}
