@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -28,13 +29,20 @@ var (
 
 // summarizeConsumers implements monitor.SummarizeConsumers.
 func summarizeConsumers(m *kvmachine.Machine) (monitor.ConsumerSummary, error) {
-	keys, err := m.Range(context.Background(),
-		RangeOptions{Prefix: []byte(consumerPrefix), Limit: maxConsumerKeys, MaxBytes: maxConsumerBytes})
-	if err != nil {
-		return monitor.ConsumerSummary{}, err
-	}
-	summary := monitor.ConsumerSummary{Truncated: keys.More}
-	for _, item := range keys.Items {
+	var summary monitor.ConsumerSummary
+	var parked consumerkeys.Counts
+	var keys, size int
+	for item, err := range consumerkeys.Scan(context.Background(), m, consumerPrefix) {
+		if err != nil {
+			return monitor.ConsumerSummary{}, err
+		}
+		keys++
+		size += len(item.Key) + len(item.Value) + model.ItemOverheadBytes
+		if keys > maxConsumerKeys || size > maxConsumerBytes {
+			summary.Truncated = true
+			break
+		}
+		parked.Add(item)
 		match := consumerRecordKey.FindSubmatch(item.Key)
 		if match == nil {
 			continue
@@ -47,7 +55,7 @@ func summarizeConsumers(m *kvmachine.Machine) (monitor.ConsumerSummary, error) {
 		if err != nil {
 			return monitor.ConsumerSummary{}, err
 		}
-		lag, failing := consumerState(item.Value, stream.Info)
+		lag, failing := consumerState(item.Value, &parked, stream.Info)
 		summary.Count++
 		summary.MaxLag = max(summary.MaxLag, lag)
 		if failing {
@@ -59,7 +67,7 @@ func summarizeConsumers(m *kvmachine.Machine) (monitor.ConsumerSummary, error) {
 
 // consumerState returns the Lag that stream.Consumers reports for a record, and whether it reports
 // an Error.
-func consumerState(record []byte, info model.StreamInfo) (lag uint64, failing bool) {
+func consumerState(record []byte, parked *consumerkeys.Counts, info model.StreamInfo) (lag uint64, failing bool) {
 	var r struct {
 		Generation uint64
 		Offset     *uint64
@@ -69,5 +77,5 @@ func consumerState(record []byte, info model.StreamInfo) (lag uint64, failing bo
 	if deleted := r.Generation != 0 && r.Generation != info.Generation; invalid || deleted {
 		return info.Next, true
 	}
-	return info.Next - min(*r.Offset, info.Next), r.Error != "" || *r.Offset < info.First
+	return parked.Lag(info.Next - min(*r.Offset, info.Next)), r.Error != "" || *r.Offset < info.First
 }

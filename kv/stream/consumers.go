@@ -8,8 +8,9 @@ import (
 	"iter"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
-	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -22,16 +23,19 @@ var (
 	// recreate the consumer after the deletion. The instance of a crashed process counts as running
 	// until its Options.TTL has passed.
 	ErrConsumerRunning = errors.New("the consumer is running; stop its instances first")
+
+	errOfWorkers = fault.Permanent("stream: the consumer belongs to Work; use another name, or delete the consumer")
 )
 
 // ConsumerInfo describes a consumer.
 type ConsumerInfo struct {
 	Stream, Name string
-	// Offset is the offset of the next message to handle.
+	// Offset is the offset of the next message to handle. The consumer does not need the stream's
+	// earlier messages: workers keep copies of those that they have not finished.
 	Offset uint64
 	// Lag is the number of messages from Offset to the end of the stream. If Offset refers to a
 	// stream that has since been deleted and created again, Lag counts all messages appended to the
-	// new stream.
+	// new stream. For workers, Lag counts the unfinished messages, except for Delayed and Dead.
 	Lag uint64
 	// Skipped counts the messages that were skipped through Options.OnFailure or Options.OnGap.
 	// Messages lost through the deletion of the stream are not counted.
@@ -49,6 +53,13 @@ type ConsumerInfo struct {
 	// FailingSince is the time of the first error at Offset, by the clock of the instance that
 	// recorded the error. It is zero until an instance records an error.
 	FailingSince time.Time
+
+	// Workers reports that the consumer belongs to [Typed.Work]. All its instances handle messages, and
+	// Active is the one that distributes them. A failing message shows in Retrying, and not in Error.
+	Workers bool
+	// Delayed, Retrying and Dead count the messages that workers have set aside: until their time, for
+	// another attempt, and as dead letters.
+	Delayed, Retrying, Dead uint64
 }
 
 // Consumers yields the consumers of a stream, or of all streams if stream is "". The consumers are
@@ -65,7 +76,7 @@ func Consumers(ctx context.Context, db model.DB, stream string) iter.Seq2[Consum
 		}
 		var info model.StreamInfo // It is newer than the keys, which are read at one revision.
 		var running instances
-		for item, err := range coord.All(ctx, db, model.RangeOptions{Prefix: []byte(prefix)}) {
+		for item, err := range consumerkeys.Scan(ctx, db, prefix) {
 			if err != nil {
 				yield(ConsumerInfo{}, err)
 				return
@@ -91,11 +102,12 @@ func Consumers(ctx context.Context, db model.DB, stream string) iter.Seq2[Consum
 	}
 }
 
-// instances are the candidates in the election of one consumer.
+// instances are the candidates in the election of one consumer, and what its workers have parked.
 type instances struct {
-	of    consumerID
-	count int
-	first model.Item
+	of     consumerID
+	count  int
+	first  model.Item
+	parked consumerkeys.Counts
 }
 
 // add records a key of a consumer, and forgets any other consumer.
@@ -103,6 +115,7 @@ func (s *instances) add(id consumerID, item model.Item) {
 	if s.of != id {
 		*s = instances{of: id}
 	}
+	s.parked.Add(item)
 	if lockqueue.Named(id.election()).Has(&item) {
 		if s.count++; s.count == 1 || item.CreateRevision < s.first.CreateRevision {
 			s.first = item
@@ -115,8 +128,10 @@ func describe(item model.Item, running instances, info model.StreamInfo) Consume
 	r, err := decodeRecord(item)
 	c := ConsumerInfo{
 		Stream: running.of.stream, Name: running.of.name, Instances: running.count, Active: string(running.first.Value),
-		Offset: r.Offset, Lag: info.Next - min(r.Offset, info.Next), Skipped: r.Skipped,
+		Offset: r.Offset, Lag: running.parked.Lag(info.Next - min(r.Offset, info.Next)), Skipped: r.Skipped,
 		Error: r.Error, Failures: r.Failures, FailingSince: r.FailingSince,
+		Workers: consumerkeys.OfWorkers(item.Value),
+		Delayed: running.parked.Delayed, Retrying: running.parked.Retrying, Dead: running.parked.Dead,
 	}
 	if err != nil {
 		c.Error = errorText(err)
@@ -128,13 +143,39 @@ func describe(item model.Item, running instances, info model.StreamInfo) Consume
 	return c
 }
 
-// ResetConsumer makes a consumer continue at offset, and clears the consumer's error. It creates
-// the consumer if necessary. The offset must lie between the stream's current StreamInfo.First and
-// StreamInfo.Next, inclusive. If the stream does not exist, the offset must be 0. Moving the
-// consumer back makes it handle messages again, and moving it forward skips messages.
+// MoveConsumer makes a consumer continue at offset, and clears the consumer's error. It fails with
+// ErrNoConsumer if the consumer does not exist. The offset must lie between the stream's current
+// StreamInfo.First and StreamInfo.Next, inclusive. If the stream does not exist, the offset must be 0.
+// Moving the consumer back makes it handle messages again, and moving it forward skips messages.
 //
-// A running consumer normally notices the reset within about five seconds. The first batch that it
-// commits after the reset starts at offset.
+// The first batch that a running consumer commits after the move starts at offset. The running handlers
+// of workers are canceled, and can no longer commit. Workers keep the messages that they have set aside:
+// delayed, retrying and dead ones, and those that wait for their key. DeleteConsumer drops those too.
+func MoveConsumer(ctx context.Context, db model.DB, stream, name string, offset uint64) error {
+	id := consumerID{stream, name}
+	if err := id.mustExist(ctx, db); err != nil {
+		return err
+	}
+	return ResetConsumer(ctx, db, stream, name, offset)
+}
+
+func (id consumerID) mustExist(ctx context.Context, db model.DB) error {
+	if err := id.validate(); err != nil {
+		return err
+	}
+	_, err := db.Get(ctx, id.recordKey())
+	if errors.Is(err, model.ErrNotFound) {
+		return id.wrap(ErrNoConsumer)
+	}
+	return err
+}
+
+func (id consumerID) wrap(err error) error {
+	return fmt.Errorf("stream %q, consumer %q: %w", id.stream, id.name, err)
+}
+
+// ResetConsumer is like [MoveConsumer], but creates the consumer if it does not exist. Use it to choose
+// where a new consumer starts.
 func ResetConsumer(ctx context.Context, db model.DB, stream, name string, offset uint64) error {
 	id := consumerID{stream, name}
 	if err := id.validate(); err != nil {
@@ -150,8 +191,14 @@ func ResetConsumer(ctx context.Context, db model.DB, stream, name string, offset
 		return invalid("offset", "expected at most %d, the next offset of stream %q, found %d",
 			info.Next, stream, offset)
 	}
+	if done, err := id.workers(db).Reset(ctx, info.Generation, offset); done || err != nil {
+		return err
+	}
 	return txn.Update(ctx, db, func(tx *txn.Tx) error {
-		r, _ := id.get(tx) // A missing or invalid record is replaced. Other errors fail tx.
+		r, err := id.get(tx) // A missing or invalid record is replaced. Other errors fail tx.
+		if err == errOfWorkers {
+			return errors.New("stream: the consumer is being deleted, or taken over by Work; nothing was changed")
+		}
 		r.moveTo(position{info.Generation, offset})
 		id.put(tx, r)
 		return nil
@@ -161,28 +208,45 @@ func ResetConsumer(ctx context.Context, db model.DB, stream, name string, offset
 // DeleteConsumer removes a consumer from the store. It fails with ErrNoConsumer if the consumer
 // does not exist, and with [ErrConsumerRunning] if the consumer is running in any process. Deleting
 // a stream does not delete its consumers.
+//
+// The messages that workers have set aside are deleted in several steps. If that is interrupted, the
+// consumer can't run until DeleteConsumer is called again.
 func DeleteConsumer(ctx context.Context, db model.DB, stream, name string) error {
 	id := consumerID{stream, name}
 	if err := id.validate(); err != nil {
 		return err
 	}
-	return txn.Update(ctx, db, func(tx *txn.Tx) error {
+	var began model.Revision
+	err := txn.Update(ctx, db, func(tx *txn.Tx) error {
 		var running instances
-		found := false
-		for item, err := range tx.Range(model.RangeOptions{Prefix: []byte(id.prefix())}) {
+		for item, err := range tx.Range(model.RangeOptions{Prefix: []byte(id.election())}) {
 			if err != nil {
 				return err
 			}
 			running.add(id, item)
-			found = true
+		}
+		keys := 0
+		for range tx.Range(model.RangeOptions{Prefix: []byte(id.prefix()), KeysOnly: true, Limit: manyKeys}) {
+			keys++ // An error fails tx.
 		}
 		switch {
-		case !found:
-			return fmt.Errorf("stream %q, consumer %q: %w", stream, name, ErrNoConsumer)
+		case keys == 0:
+			return id.wrap(ErrNoConsumer)
 		case running.count > 0:
-			return fmt.Errorf("stream %q, consumer %q: %w", stream, name, ErrConsumerRunning)
+			return id.wrap(ErrConsumerRunning)
+		case keys < manyKeys:
+			tx.DeletePrefix([]byte(id.prefix()))
+		default:
+			id.workers(db).BeginDelete(tx)
+			tx.OnCommit(func(revision model.Revision) { began = revision })
 		}
-		tx.DeletePrefix([]byte(id.prefix()))
 		return nil
 	})
+	if err != nil || began == 0 {
+		return err
+	}
+	return id.workers(db).FinishDelete(ctx, began)
 }
+
+// manyKeys is the number of keys from which a consumer is deleted in steps.
+const manyKeys = 1024

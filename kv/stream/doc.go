@@ -16,6 +16,9 @@
 // consumer never skips a message, unless [Options.OnFailure] or [Options.OnGap] allows it.
 // [Consumers] reports each consumer's lag (the number of unhandled messages) and current error.
 //
+// For handlers that call other systems, use [Typed.Work]. It handles messages in parallel on all
+// instances, with retries, delays and dead letters; see docs/workers.md.
+//
 // To append or read messages without a consumer, use DB.Stream of package kv. To append in a
 // transaction, use Tx.Append. docs/streams.md is the guide.
 package stream

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -123,6 +124,9 @@ func (id consumerID) get(tx *txn.Tx) (record, error) {
 	item, err := tx.Get(id.recordKey())
 	if err != nil {
 		return record{}, err
+	}
+	if consumerkeys.OfWorkers(item.Value) {
+		return record{}, errOfWorkers
 	}
 	return decodeRecord(item)
 }

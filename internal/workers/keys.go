@@ -1,0 +1,204 @@
+package workers
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// Keys is the prefix of a consumer's keys.
+type Keys string
+
+// These follow the prefix. All keys whose number grows with the messages are under workDir.
+const (
+	recordName = "offset"
+	countDir   = "count/"
+	workDir    = "work/"
+	stateName  = workDir + "state"
+	bodyDir    = workDir + "body/"
+	claimsDir  = workDir + "claims/"
+	deadDir    = workDir + "dead/"
+	dueDir     = workDir + "due/"
+	laneDir    = workDir + "lane/"
+
+	// The scheduler watches liveDir.
+	liveDir    = workDir + "live/"
+	ackDir     = liveDir + "ack/"
+	memberDir  = liveDir + "member/"
+	reportDir  = liveDir + "report/"
+	reserveDir = liveDir + "reserve/"
+	wakeName   = liveDir + "wake"
+)
+
+func (k Keys) key(name string) []byte { return []byte(string(k) + name) }
+
+func (k Keys) numbered(dir string, n uint64) []byte { return fmt.Appendf(k.key(dir), "%016x", n) }
+
+func (k Keys) part(id uint64, n int) []byte { return fmt.Appendf(k.numbered(bodyDir, id), "/%x", n) }
+
+func (k Keys) due(at int64, id uint64) []byte {
+	return fmt.Appendf(k.numbered(dueDir, uint64(at)), "/%016x", id)
+}
+
+func (k Keys) queued(lane string, n uint64) []byte { return k.numbered(laneDir+lane+"/", n) }
+
+// laneOf returns the name of a message key's lane, or "" if there is no key.
+func laneOf(key []byte) string {
+	if len(key) == 0 {
+		return ""
+	}
+	sum := sha256.Sum256(key)
+	return hex.EncodeToString(sum[:16])
+}
+
+// record is the consumer record of package stream, as the scheduler writes it.
+type record struct {
+	Generation   uint64    `json:"generation"`
+	Offset       *uint64   `json:"offset"`
+	Skipped      uint64    `json:"skipped,omitzero"`
+	Error        string    `json:"error,omitzero"`
+	FailingSince time.Time `json:"failing_since,omitzero"`
+	Work         *progress `json:"work"`
+}
+
+// progress is the part of a record that only workers have.
+type progress struct {
+	// Ahead counts the messages above the offset that are finished or parked.
+	Ahead    uint64 `json:"ahead"`
+	Reset    bool   `json:"reset,omitzero"`
+	Deleting bool   `json:"deleting,omitzero"`
+}
+
+const format = 1
+
+// state is what the next scheduler needs besides the claims.
+type state struct {
+	Format int
+	// Next is the first offset that has not entered the window.
+	Generation, Next uint64
+	// Open has the window's offsets as pairs: the distance from the end of the last run, and a length.
+	Open []uint64
+	// LastID and LastClaim are the last numbers given to a parked message and to a claim.
+	LastID, LastClaim uint64
+	// Lanes counts the stored lanes.
+	Lanes int
+}
+
+// status names the counter that includes a parked message.
+type status string
+
+const (
+	delayed  status = "delayed"
+	waiting  status = "waiting"
+	retrying status = "retrying"
+	dead     status = "dead"
+)
+
+// ticket describes a message. That of a parked message is in dueDir, in deadDir or in a lane's queue.
+type ticket struct {
+	// ID is 0 until the message is parked. From then on, Size is that of its encoded copy.
+	ID     uint64
+	Offset uint64
+	Size   int
+	Status status
+	// Due is in Unix microseconds. For a dead letter, it is the time of the last failure.
+	Due  int64
+	Lane string `msgpack:",omitempty"`
+	// Outside is set until a delayed or resent message has taken its place in its lane.
+	Outside bool `msgpack:",omitempty"`
+	// Attempts counts the failures. Crashes counts the last ones, if they ended with their executor.
+	Attempts int    `msgpack:",omitempty"`
+	Crashes  int    `msgpack:",omitempty"`
+	FailedOn uint64 `msgpack:",omitempty"`
+	Error    string `msgpack:",omitempty"`
+}
+
+// claim permits one executor to make one attempt. ID, Size and Due locate a parked message.
+type claim struct {
+	Number, Offset, ID uint64
+	Size               int
+	Due                int64
+	Attempt            int
+	// Alone means that the executor has no other claim, so that a crash is due to this one.
+	Alone bool
+}
+
+// claimList has all unsettled claims of an executor, by ascending number.
+type claimList struct {
+	Generation uint64
+	Claims     []claim
+}
+
+// result is how a claim has ended.
+type result uint8
+
+const (
+	succeeded  result = iota + 1
+	failed            // by the fault of the handler or the message
+	excused           // failed by the fault of the store
+	returned          // not started
+	unreadable        // not started, because the stream no longer has the message
+	crashed           // the executor has vanished
+)
+
+type outcome struct {
+	Claim  uint64
+	Result result
+	Error  string
+}
+
+// report is what an executor tells the scheduler.
+type report struct {
+	// Limit is how many claims the executor wants to have.
+	Concurrency, Limit int
+	// Left means that no claim without an outcome was started, or ever will be.
+	Left     bool
+	Outcomes []outcome
+}
+
+// body is the copy of a parked message.
+type body struct {
+	Revision model.Revision
+	Time     int64
+	Key      []byte
+	Headers  []model.Header
+	Body     []byte
+}
+
+// encode writes structs as maps, and encodeCompact as arrays.
+func encode(value any) []byte        { return marshal(value, false) }
+func encodeCompact(value any) []byte { return marshal(value, true) }
+
+func marshal(value any, arrays bool) []byte {
+	var buffer bytes.Buffer
+	encoder := msgpack.GetEncoder()
+	defer msgpack.PutEncoder(encoder)
+	encoder.Reset(&buffer)
+	encoder.UseCompactInts(true)
+	encoder.UseArrayEncodedStructs(arrays)
+	if err := encoder.Encode(value); err != nil {
+		panic(err) // All types of this file can be encoded.
+	}
+	return buffer.Bytes()
+}
+
+func decode(key, value []byte, pointer any) error {
+	if err := msgpack.Unmarshal(value, pointer); err != nil {
+		return fmt.Errorf("stream: key %q is missing or damaged; restore it, or delete the consumer: %w", key, err)
+	}
+	return nil
+}
+
+const maxErrorBytes = 1 << 10
+
+func errorText(err error) string {
+	text := fmt.Sprint(err)
+	return strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "?")
+}

@@ -1,0 +1,150 @@
+package workers
+
+import (
+	"bytes"
+	"context"
+	"math"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+const (
+	never = math.MaxInt64
+	// duePage is how many tickets a round reads from dueDir.
+	duePage = 256
+)
+
+// copyMessage moves a job's message from the window into keys.
+func (s *scheduler) copyMessage(j *job) {
+	m := j.message
+	data := encodeCompact(&body{m.Revision, m.Time.UnixNano(), m.Key, m.Headers, m.Body})
+	s.leaveWindow(j)
+	s.state.LastID++
+	j.ID = s.state.LastID
+	j.Size = len(data)
+	for n := range parts(j.Size) {
+		op := model.Put(s.Keys.part(j.ID, n), data[n*partBytes:min((n+1)*partBytes, j.Size)])
+		s.round.bodies = append(s.round.bodies, op)
+		s.round.bytes += opBytes(op)
+	}
+}
+
+// park parks a job that has no earlier message of its key in the window. A job that is ready or
+// claimed stays so.
+func (s *scheduler) park(j *job) {
+	s.copyMessage(j)
+	s.keepLoaded(j)
+	j.Due = s.clock.now()
+	if j.owner != nil {
+		j.owner.changed = true
+	}
+	if l := s.lanes[j.Lane]; l != nil {
+		s.enqueue(l, pop(&l.window))
+		return
+	}
+	s.round.setStatus(&j.ticket, waiting)
+	s.putDue(j)
+}
+
+// parkEarly parks the delayed messages, even those that are due, so that they keep their order.
+func (s *scheduler) parkEarly() {
+	for len(s.early) > 0 && s.canPark() {
+		j := pop(&s.early)
+		s.copyMessage(j)
+		if j.Error != "" {
+			s.putDead(j)
+			continue
+		}
+		s.round.setStatus(&j.ticket, delayed)
+		s.putDue(j)
+	}
+}
+
+func (s *scheduler) putDue(j *job) {
+	key := s.Keys.due(j.Due, j.ID)
+	s.round.write(model.Put(key, encode(&j.ticket)))
+	if s.loaded[j.ID] != nil {
+		return
+	}
+	s.nextDue = min(s.nextDue, j.Due)
+	if bytes.Compare(key, s.dueFrom) < 0 {
+		s.dueFrom = key
+	}
+}
+
+func (s *scheduler) putDead(j *job) {
+	j.Due = s.clock.now()
+	s.round.setStatus(&j.ticket, dead)
+	s.round.write(model.Put(s.Keys.numbered(deadDir, j.ID), encode(&j.ticket)))
+	s.Log.Warn("a message is becoming a dead letter", "offset", j.Offset, "attempts", j.Attempts, "err", j.Error)
+}
+
+// loadDue loads parked messages whose time has come. REQUIRES: the round has changed no ticket.
+func (s *scheduler) loadDue(ctx context.Context) error {
+	now := s.clock.now()
+	if s.nextDue > now || s.loadedFull() {
+		return nil
+	}
+	read, err := s.DB.Range(ctx, model.RangeOptions{
+		From: s.dueFrom, To: model.PrefixEnd(s.Keys.key(dueDir)), Limit: duePage, Level: model.AtLeastRevision(s.seen),
+	})
+	if err != nil {
+		return err
+	}
+	s.seen = max(s.seen, read.Revision)
+	if !read.More {
+		s.nextDue = never
+	}
+	var jobs []*job
+	size := s.loadedSize
+	for _, item := range read.Items {
+		j := &job{}
+		if err := decode(item.Key, item.Value, &j.ticket); err != nil {
+			return err
+		}
+		if j.Due > now || size >= windowBytes {
+			s.nextDue = j.Due
+			break
+		}
+		s.dueFrom = append(item.Key, 0)
+		if s.loaded[j.ID] == nil {
+			jobs = append(jobs, j)
+			size += j.Size
+		}
+	}
+	return s.addParked(ctx, jobs)
+}
+
+// addParked takes in jobs whose tickets are in dueDir.
+func (s *scheduler) addParked(ctx context.Context, jobs []*job) error {
+	if err := s.loadLanes(ctx, jobs); err != nil {
+		return err
+	}
+	for _, j := range jobs {
+		s.keepLoaded(j)
+		switch l := s.lanes[j.Lane]; {
+		case l == nil:
+			s.makeReady(j)
+		case j.Outside:
+			l.arriving++
+			s.arriving = append(s.arriving, j)
+		default:
+			l.first = j
+			s.makeReady(j)
+		}
+	}
+	return nil
+}
+
+func (s *scheduler) keepLoaded(j *job) {
+	s.loaded[j.ID] = j
+	s.loadedSize += j.Size
+}
+
+func (s *scheduler) unload(j *job) {
+	delete(s.loaded, j.ID)
+	s.loadedSize -= j.Size
+	if l := s.lanes[j.Lane]; l != nil && l.first == j {
+		l.first = nil
+	}
+}

@@ -1,0 +1,53 @@
+package workers
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// Parked messages could fill a quota so far that no claim can be written to work them off. So they are
+// written only together with a reserve, which whoever meets the quota deletes.
+const (
+	reserveKeys     = 16
+	reserveKeyBytes = 1 << 10
+	// quotaPause is how long nothing is parked after a quota has refused a round.
+	quotaPause = 5 * time.Second
+)
+
+// freeReserve deletes the reserve if err is due to a quota.
+func (c Consumer) freeReserve(ctx context.Context, err error) {
+	if errors.Is(err, model.ErrQuota) {
+		_, _ = c.DB.DeletePrefix(ctx, c.Keys.key(reserveDir)) // The next refusal repeats it.
+	}
+}
+
+// keepReserve adds the reserve to a round that parks messages, and lets the next round park more.
+func (s *scheduler) keepReserve() {
+	if len(s.round.bodies) == 0 {
+		return
+	}
+	s.maxParts = min(2*s.maxParts, roundOps)
+	if s.reserved {
+		return
+	}
+	s.reserved = true
+	for n := range uint64(reserveKeys) {
+		s.round.write(model.Put(s.Keys.numbered(reserveDir, n), make([]byte, reserveKeyBytes)))
+	}
+}
+
+// pauseParking handles a refusal by a quota. Meanwhile the messages that need no copy go on.
+func (t *term) pauseParking(ctx context.Context, err error) {
+	t.overQuota = err
+	t.quotaUntil = time.Now().Add(quotaPause)
+	t.maxParts = 1
+	t.freeReserve(ctx, err)
+	t.recordError(ctx, err)
+}
+
+func (s *scheduler) canPark() bool {
+	return s.overQuota == nil && len(s.round.bodies) < s.maxParts && !s.roundFull()
+}

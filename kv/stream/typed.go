@@ -1,0 +1,137 @@
+package stream
+
+import (
+	"fmt"
+	"reflect"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/rowcodec"
+	"github.com/ledgerkv/ledgerkv/internal/workers"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/table"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// Typed declares a stream whose messages are values of type T. It is not bound to a store, and is safe
+// for concurrent use.
+type Typed[T any] struct {
+	name string
+	// At most one codec is set. Without one, T is []byte.
+	builtin *rowcodec.Codec
+	custom  table.Codec
+}
+
+// New declares a stream whose values are encoded like the rows of a table, as MessagePack. If T is
+// []byte, a value is the message's body as it is. Append and Work report an invalid name.
+func New[T any](name string) *Typed[T] { return NewWith[T](name, nil) }
+
+// NewWith is New with a codec, such as table.JSON{}. A nil codec means the default.
+func NewWith[T any](name string, codec table.Codec) *Typed[T] {
+	s := &Typed[T]{name: name}
+	t := reflect.TypeFor[T]()
+	switch codec.(type) {
+	case nil:
+		if t != reflect.TypeFor[[]byte]() {
+			s.builtin = rowcodec.Msgpack(t)
+		}
+	case table.JSON, *table.JSON:
+		s.builtin = rowcodec.JSON(t)
+	default:
+		s.custom = codec
+	}
+	return s
+}
+
+// Append appends a value when tx commits. A value that could not be decoded again makes tx fail.
+func (s *Typed[T]) Append(tx *txn.Tx, value T, opts ...AppendOption) {
+	body, err := s.encode(value)
+	if err != nil {
+		tx.Fail(fmt.Errorf("stream %q: encoding a %T: %w", s.name, value, err))
+	}
+	msg := Message{Body: body}
+	for _, o := range opts {
+		tx.Fail(o.err)
+		if o.key != "" {
+			msg.Key = []byte(o.key)
+		}
+		if o.header != nil {
+			msg.Headers = append(msg.Headers, *o.header)
+		}
+	}
+	tx.AppendMessage(s.name, msg)
+}
+
+func (s *Typed[T]) encode(value T) ([]byte, error) {
+	switch {
+	case s.builtin != nil:
+		if err := s.builtin.StoresNothing(); err != nil {
+			return nil, err
+		}
+		return s.builtin.Marshal(&value)
+	case s.custom != nil:
+		body, err := s.custom.Marshal(value)
+		if err != nil {
+			return nil, err
+		}
+		return body, s.custom.Unmarshal(body, new(T))
+	}
+	return any(value).([]byte), nil
+}
+
+// Decode returns the value of a message that came from Consume, DeadLetters or a read of the stream.
+func (s *Typed[T]) Decode(msg Message) (value T, err error) {
+	switch {
+	case s.builtin != nil:
+		_, err = s.builtin.Unmarshal(msg.Body, &value)
+	case s.custom != nil:
+		err = s.custom.Unmarshal(msg.Body, &value)
+	default:
+		value = any(msg.Body).(T)
+	}
+	if err != nil {
+		err = fmt.Errorf("stream %q: decoding offset %d as %T: %w", s.name, msg.Offset, value, err)
+	}
+	return value, err
+}
+
+// AppendOption is an option of [Typed.Append]. The zero value has no effect.
+type AppendOption struct {
+	key    string
+	header *model.Header
+	err    error
+}
+
+// Key sets the message's key. Workers handle the messages of one key in order, one at a time. Messages
+// without a key, or with an empty one, have no order.
+func Key(key string) AppendOption { return AppendOption{key: key} }
+
+// Header adds a header to the message.
+func Header(name, value string) AppendOption {
+	return AppendOption{header: &model.Header{Name: name, Value: value}}
+}
+
+// After keeps workers from handling the message until delay has passed since its Message.Time. Other
+// readers, including Consume, see the message at once.
+//
+// A delayed message does not hold up later messages of its key, and never overtakes earlier ones that
+// have no delay. Workers copy it out of the stream when they reach it, so the delay may be longer than
+// the stream's retention.
+//
+// The time is checked by the instance that ConsumerInfo.Active names. Once that has seen a message
+// arrive, it also waits for the clock of the store's leader. Until then it relies on its own clock.
+func After(delay time.Duration) AppendOption {
+	if delay <= 0 {
+		return AppendOption{}
+	}
+	return Header(workers.AfterHeader, delay.String())
+}
+
+// At is like After, but delays the message until t, which must be in the years 0 to 9999. Of several
+// delays, the one that ends last counts.
+func At(t time.Time) AppendOption {
+	text, err := t.UTC().MarshalText()
+	if err != nil {
+		return AppendOption{err: invalid("At", "expected a year from 0 to 9999, found %d", t.Year())}
+	}
+	return Header(workers.AtHeader, string(text))
+}

@@ -1,0 +1,187 @@
+package stream
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/once"
+	"github.com/ledgerkv/ledgerkv/internal/workers"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+const maxConcurrency = 4096
+
+// WorkOptions configure one call of [Typed.Work]. Zero values mean the defaults. If the instances of a
+// consumer differ in MaxAttempts, Backoff, StartAtEnd or SkipGaps, those of ConsumerInfo.Active count.
+type WorkOptions struct {
+	// Concurrency is how many handlers this instance runs at a time. The default is 16, and the maximum
+	// is 4,096.
+	Concurrency int
+	// Timeout is how long after its start a handler's context ends. The default is one minute. A
+	// handler that is still running 5 s later is abandoned: it can no longer commit, and the message is
+	// retried without waiting for it.
+	Timeout time.Duration
+	// MaxAttempts is the number of attempts after which a message becomes a dead letter. The default
+	// is 10. Use math.MaxInt to retry forever. A message gets a further attempt if the last one failed
+	// because of the store, or in a crash that another message may have caused.
+	MaxAttempts int
+	// Backoff returns the pause after a failed attempt, the first of which is 1. It must not block. By
+	// default the pause doubles from 1 s to 5 min, plus up to a quarter at random.
+	Backoff func(attempt int) time.Duration
+	// StartAtEnd makes a new consumer start after the stream's last message.
+	StartAtEnd bool
+	// SkipGaps makes the workers move past messages that were removed unhandled; see [GapError]. By
+	// default they report the gap, and read no further until the consumer is moved. Messages that are
+	// already delayed or retrying run in either case.
+	SkipGaps bool
+	// TTL is how long after a crash of this instance its messages go to others. The default is 5 s,
+	// and the valid range is 1 s to 24 h.
+	TTL time.Duration
+	// Instance and Logger are as in Options.
+	Instance string
+	Logger   *slog.Logger
+}
+
+func (o WorkOptions) validate() error {
+	problems := []error{Options{Instance: o.Instance, MaxAttempts: o.MaxAttempts, OnFailure: Skip}.validate()}
+	if o.Concurrency < 0 || o.Concurrency > maxConcurrency {
+		problems = append(problems, invalid("Concurrency", "expected 0 to %d, found %d", maxConcurrency, o.Concurrency))
+	}
+	if o.Timeout < 0 {
+		problems = append(problems, invalid("Timeout", "expected 0 or more, found %v", o.Timeout))
+	}
+	if o.TTL != 0 && (o.TTL < model.MinLeaseTTL || o.TTL > 24*time.Hour) {
+		problems = append(problems, invalid("TTL", "expected %v to 24h, found %v", model.MinLeaseTTL, o.TTL))
+	}
+	return errors.Join(problems...)
+}
+
+func defaultBackoff(attempt int) time.Duration {
+	pause := min(time.Second<<min(attempt-1, 16), 5*time.Minute)
+	return pause + rand.N(pause/4)
+}
+
+// Job is one attempt to handle a message. The handler may keep or modify its slices.
+type Job[T any] struct {
+	Value T
+	// Message has the key and the headers. Its Stream, Revision and Offset are the same in every
+	// attempt, and together make an idempotency key.
+	Message Message
+	// Attempt is 1 for the first attempt. A crash also counts for the messages that the instance was
+	// about to start.
+	Attempt int
+
+	attempt *workers.Attempt
+}
+
+// Commit is like txn.Update, but its transaction also acknowledges the message. Of all attempts at a
+// message, at most one commits. Commit fails once the attempt has timed out or returned, or the message
+// has gone to another instance.
+//
+// Call Commit last, and return its error. Once it has succeeded, the message is finished whatever the
+// handler returns, and the next message of its key can start.
+func (j Job[T]) Commit(ctx context.Context, fn func(tx *txn.Tx) error) error {
+	if j.attempt == nil {
+		return invalid("job", "expected one that Work has passed to a handler")
+	}
+	return j.attempt.Commit(ctx, fn)
+}
+
+// Work calls handle for each message of the stream, at least once. All calls of Work with the same
+// consumer name, in any process, are instances that share the messages. The consumer is created if
+// necessary, and is named as for [Consume].
+//
+// Messages with the same [Key] run in order: the next one starts when the store has recorded the last
+// one as handled or dead. An attempt fails if the message can't be decoded, if handle returns an error,
+// panics or times out, or if its instance crashes. The message is then retried, and holds up only its
+// own key. After repeated crashes a message runs alone on an instance, to find out whether it causes
+// them. See [DeadLetters] for the messages that fail every attempt.
+//
+// When ctx ends or an embedded store begins to close, Work starts no further handler, waits for the
+// running ones, and returns. A handler's context has the values of ctx, but ends only on a timeout or
+// when the instance loses its messages. Work also returns after a permanent error, as Consume does.
+//
+// Close of an embedded store waits only two seconds, so let Work return first.
+//
+// Work takes over a consumer of Consume at its offset, once the instances that started before it have
+// stopped. From then on, Consume refuses that consumer.
+func (s *Typed[T]) Work(
+	ctx context.Context, db model.DB, name string, opts WorkOptions, handle func(ctx context.Context, job Job[T]) error,
+) error {
+	id := consumerID{s.name, name}
+	config := opts.config(db, id)
+	err := errors.Join(id.validate(), opts.validate())
+	if handle == nil {
+		err = errors.Join(err, invalid("handle", "expected a function, found nil"))
+	}
+	if s.builtin != nil {
+		err = errors.Join(err, s.builtin.StoresNothing())
+	}
+	if err != nil {
+		config.Log.Error("the workers did not start", "err", err) // A go statement discards the result.
+		return err
+	}
+	config.Handle = func(ctx context.Context, a *workers.Attempt) error {
+		value, err := s.Decode(*a.Message)
+		if err != nil {
+			return err
+		}
+		return handle(ctx, Job[T]{Value: value, Message: *a.Message, Attempt: a.Number, attempt: a})
+	}
+	run := func(ctx context.Context) error {
+		lease := shareLease(db, cmp.Or(opts.TTL, 5*time.Second))
+		defer lease.release(ctx)
+		config.Session = lease.session
+		return workers.Run(ctx, config)
+	}
+	if embedded, ok := db.(interface {
+		WhileOpen(context.Context, func(context.Context) error) error
+	}); ok {
+		err = embedded.WhileOpen(ctx, run)
+	} else {
+		err = run(ctx)
+	}
+	if ctx.Err() == nil && !errors.Is(err, once.ErrClosed) {
+		config.Log.Error("the workers have stopped", "err", err)
+	}
+	return err
+}
+
+func (o WorkOptions) config(db model.DB, id consumerID) *workers.Config {
+	shared := Options{Instance: o.Instance, Logger: o.Logger, MaxAttempts: o.MaxAttempts}.withDefaults()
+	if o.Backoff == nil {
+		o.Backoff = defaultBackoff
+	}
+	return &workers.Config{
+		Consumer:    id.workers(db),
+		Election:    id.election(),
+		Instance:    shared.Instance,
+		Log:         shared.Logger.With("stream", id.stream, "consumer", id.name),
+		Concurrency: cmp.Or(o.Concurrency, 16),
+		MaxAttempts: shared.MaxAttempts,
+		Timeout:     cmp.Or(o.Timeout, time.Minute),
+		Backoff:     o.Backoff,
+		StartAtEnd:  o.StartAtEnd,
+		SkipGaps:    o.SkipGaps,
+		Gap: func(generation, offset uint64, info model.StreamInfo) error {
+			if gap := findGap(position{generation, offset}, info); gap != nil {
+				return gap
+			}
+			return nil
+		},
+		Update: func(ctx context.Context, fn func(*txn.Tx) error) (bool, error) {
+			observed := &observedDB{DB: db}
+			err := txn.Update(ctx, observed, fn)
+			return observed.failed, err
+		},
+	}
+}
+
+func (id consumerID) workers(db model.DB) workers.Consumer {
+	return workers.Consumer{DB: db, Stream: id.stream, Keys: workers.Keys(id.prefix())}
+}
