@@ -158,6 +158,7 @@ func TestEveryOrderIsBilledOnceWhenProcessesAreKilledAndPaused(t *testing.T) {
 	for _, name := range []string{"orders", "invoices"} {
 		done := await(t, db, name, "the consumer catches up", func(c stream.ConsumerInfo) bool { return c.Lag == 0 })
 		require.Zero(t, done.Skipped)
+		require.Zero(t, done.Dead)
 		t.Logf("%d %s in %d rounds of faults", done.Offset, name, rounds)
 	}
 	requireBilledOnce(t, db, placed)

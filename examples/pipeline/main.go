@@ -1,5 +1,5 @@
 // Command pipeline bills orders and notifies customers, exactly once. Every replica embeds the store
-// and runs both consumers, and one instance of each is active. README.md shows how to run it.
+// and runs both consumers: one replica bills, and all notify. README.md shows how to run it.
 package main
 
 import (
@@ -45,7 +45,7 @@ func main() {
 		Instance: *name, TTL: time.Second, MaxAttempts: 3, OnFailure: stream.DeadLetter("rejected"),
 	}
 	go stream.ConsumeWith(ctx, store, "orders", "billing", consumer, bill)
-	go stream.ConsumeBatches(ctx, store, "invoices", "notifications", consumer, notify)
+	go invoices.Work(ctx, store, "notifications", stream.WorkOptions{Instance: *name, TTL: time.Second}, notify)
 
 	for orders := time.Tick(*every); ; {
 		select {

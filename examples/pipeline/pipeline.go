@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
+	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
 // Order is a message of the stream "orders".
@@ -21,6 +22,8 @@ type Invoice struct {
 	Order
 	Number uint64
 }
+
+var invoices = stream.NewWith[Invoice]("invoices", table.JSON{})
 
 // place stores an order and publishes it, or does neither. Repeating it has no effect.
 func place(ctx context.Context, db kv.DB, order Order) error {
@@ -43,22 +46,19 @@ func bill(tx *kv.Tx, msg stream.Message) error {
 	if err := json.Unmarshal(msg.Body, &order); err != nil {
 		return err
 	}
-	body, err := json.Marshal(Invoice{Order: order, Number: msg.Offset + 1})
 	tx.Put([]byte("order/"+order.ID), []byte("billed"))
 	tx.Add([]byte("owed/"+order.Customer), order.Cents)
-	tx.Append("invoices", body)
-	return err
+	invoices.Append(tx, Invoice{Order: order, Number: msg.Offset + 1}, stream.Key(order.Customer))
+	return nil
 }
 
-// notify puts a line for each invoice into the inbox of its customer, which is a stream too.
-func notify(tx *kv.Tx, batch []stream.Message) error {
-	for _, msg := range batch {
-		var invoice Invoice
-		if err := json.Unmarshal(msg.Body, &invoice); err != nil {
-			return err
-		}
+// notify puts a line into the inbox of an invoice's customer, which is a stream too. Workers call it for
+// many customers at a time, so it could also wait for a mail server.
+func notify(ctx context.Context, job stream.Job[Invoice]) error {
+	invoice := job.Value
+	return job.Commit(ctx, func(tx *kv.Tx) error {
 		tx.Append("inbox/"+invoice.Customer,
 			fmt.Appendf(nil, "invoice %d: %d cents for order %s", invoice.Number, invoice.Cents, invoice.ID))
-	}
-	return nil
+		return nil
+	})
 }
