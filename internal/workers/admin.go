@@ -90,9 +90,7 @@ func (c Consumer) Resend(ctx context.Context, ids []uint64) error {
 // Discard deletes dead letters.
 func (c Consumer) Discard(ctx context.Context, ids []uint64) error {
 	return c.removeDead(ctx, ids, func(tx *txn.Tx, t ticket) {
-		for n := range parts(t.Size) {
-			tx.Delete(c.Keys.part(t.ID, n))
-		}
+		tx.DeletePrefix(c.Keys.numbered(bodyDir, t.ID))
 	})
 }
 

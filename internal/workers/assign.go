@@ -8,6 +8,9 @@ import (
 // crashesUntilAlone is the number of crashes in a row after which a message runs alone.
 const crashesUntilAlone = 2
 
+// claimBytes is about the size of an encoded claim.
+const claimBytes = 32
+
 // member is the scheduler's view of an executor.
 type member struct {
 	id     uint64
@@ -134,7 +137,9 @@ func (s *scheduler) assignFinal(j *job, reserved *member) bool {
 // choose returns the least busy member with room, or nil. It avoids the one on which the job has failed.
 func (s *scheduler) choose(j *job, reserved *member) *member {
 	var best, failedOn *member
+	claims := 0
 	for _, m := range s.members {
+		claims += len(m.jobs)
 		switch {
 		case !m.accepting(), m.isolated(), m == reserved, len(m.jobs) >= m.report.Limit:
 		case m.id == j.FailedOn:
@@ -142,6 +147,9 @@ func (s *scheduler) choose(j *job, reserved *member) *member {
 		case m.lessBusy(best):
 			best = m
 		}
+	}
+	if claims >= max(32, s.maxBytes/2/claimBytes) { // All lists have to fit into one round.
+		return nil
 	}
 	return cmp.Or(best, failedOn)
 }

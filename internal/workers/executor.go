@@ -21,7 +21,7 @@ const (
 	// maxQueueTime is how long claims wait without any handler returning, before they are handed back.
 	maxQueueTime = time.Second
 	// reportErrorBytes limits the error texts in one report.
-	reportErrorBytes = 32 << 10
+	reportErrorBytes = 4 << 10
 	// fetchTimeout is how long an executor that can't read its messages keeps them from the others.
 	fetchTimeout = time.Minute
 	// leaveTimeout limits each step of a clean stop that waits for the store.

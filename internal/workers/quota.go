@@ -12,7 +12,7 @@ import (
 // written only together with a reserve, which whoever meets the quota deletes.
 const (
 	reserveKeys     = 16
-	reserveKeyBytes = 1 << 10
+	reserveKeyBytes = 256
 	// quotaPause is how long nothing is parked after a quota has refused a round.
 	quotaPause = 5 * time.Second
 )

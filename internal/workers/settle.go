@@ -65,6 +65,9 @@ func (s *scheduler) observeKey(event model.Event) error {
 func (s *scheduler) settle() {
 	s.members = slices.DeleteFunc(s.members, func(m *member) bool {
 		m.jobs = slices.DeleteFunc(m.jobs, func(j *job) bool { return s.settleClaim(m, j) })
+		if m.changed {
+			s.round.bytes += claimBytes * len(m.jobs)
+		}
 		if m.alive || len(m.jobs) > 0 {
 			return false
 		}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -19,6 +20,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
@@ -445,8 +447,29 @@ func TestWorkTakesOverFromConsume(t *testing.T) {
 	})
 }
 
+func TestWorkFitsTheSmallestEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		small := func(_ int, o *kv.HostOptions) { o.Groups[0].SegmentSize = 64 << 10 }
+		f := fixture{t, t.Context(), kvtest.NewWith(t, 1, kvtest.Options{Configure: small}).Store(0)}
+		f.enqueue(0, 1, stream.Header("large", strings.Repeat("x", 16_000)))
+		for range 20 {
+			f.enqueue(1, 201)
+		}
+		for range 3 {
+			f.work(stream.WorkOptions{MaxAttempts: 1}, func(_ context.Context, job intJob) error {
+				if job.Value%50 == 0 {
+					return errors.New(strings.Repeat("e", 5000))
+				}
+				return nil
+			})
+		}
+		f.await(caughtUp)
+		require.Len(f, f.deadJobs(), 81)
+	})
+}
+
 func TestWorkGetsThroughAFullQuota(t *testing.T) {
-	for _, quota := range []access.Quota{{MaxKeys: 60}, {MaxKeys: 61}, {MaxBytes: 26_000}} {
+	for _, quota := range []access.Quota{{MaxKeys: 60}, {MaxKeys: 61}, {MaxBytes: 11_000}} {
 		embedded(t, func(f fixture) {
 			quota.Prefix = []byte("@consumers/")
 			_, err := f.db.(*kv.Store).ChangeAccess(f.ctx, 0, access.SetQuota(quota))
