@@ -55,8 +55,8 @@ func (o WorkOptions) validate() error {
 	if o.Timeout < 0 {
 		problems = append(problems, invalid("Timeout", "expected 0 or more, found %v", o.Timeout))
 	}
-	if o.TTL != 0 && (o.TTL < model.MinLeaseTTL || o.TTL > 24*time.Hour) {
-		problems = append(problems, invalid("TTL", "expected %v to 24h, found %v", model.MinLeaseTTL, o.TTL))
+	if o.TTL != 0 && (o.TTL < model.MinLeaseTTL || o.TTL > maxTTL) {
+		problems = append(problems, invalid("TTL", "expected %v to %v, found %v", model.MinLeaseTTL, maxTTL, o.TTL))
 	}
 	return errors.Join(problems...)
 }
@@ -134,14 +134,12 @@ func (s *Typed[T]) Work(
 		return handle(ctx, Job[T]{Value: value, Message: *a.Message, Attempt: a.Number, attempt: a})
 	}
 	run := func(ctx context.Context) error {
-		lease := shareLease(db, cmp.Or(opts.TTL, 5*time.Second))
+		lease := shareLease(db, cmp.Or(opts.TTL, defaultTTL))
 		defer lease.release(ctx)
 		config.Session = lease.session
 		return workers.Run(ctx, config)
 	}
-	if embedded, ok := db.(interface {
-		WhileOpen(context.Context, func(context.Context) error) error
-	}); ok {
+	if embedded, ok := db.(closingDB); ok {
 		err = embedded.WhileOpen(ctx, run)
 	} else {
 		err = run(ctx)
