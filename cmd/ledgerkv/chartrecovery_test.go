@@ -170,6 +170,38 @@ func TestChartRestoresToATime(t *testing.T) {
 	require.Equal(t, "shipped", s.good("get", "order"))
 }
 
+func TestChartRestoresWhenAllVolumesAreLost(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct{ initial, earlier string }{
+		"from the start": {"3", "replicas=3"},
+		"then grown":     {"1", "replicas=1"},
+		"after growing":  {"1", "backup.restoreIfEmpty=false"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRelease(t)
+			values, _ := r.encryptedBackups()
+			values += ",backup.restoreIfEmpty=true,initialReplicas=" + test.initial
+			r.upgrade(values + "," + test.earlier)
+			r.upgrade(values)
+			awaitVoters(r.exec(0), 3)
+			r.kill(0, 1, 2)
+			r.reconcile()
+			s := r.exec(0)
+			r.upgrade(values + ",clusterID=" + s.awaitCatalog(3))
+			r.awaitArchived(s.good("put", "order", "paid"))
+			r.kill(0, 1, 2)
+			r.deleteClaims(0, 1, 2)
+			r.reconcile()
+			awaitVoters(s, 3)
+			require.Equal(t, "paid", s.good("get", "order"))
+			s.good("put", "order", "shipped")
+			r.loseVolume(0)
+			require.Equal(t, "shipped", s.good("get", "order"))
+		})
+	}
+}
+
 func TestChartRecoversFromOnePod(t *testing.T) {
 	t.Parallel()
 	for _, values := range []string{"initialReplicas=3", "initialReplicas=1"} {

@@ -42,6 +42,7 @@ backup:
   keep: 168h
   recipients: []           # age public keys
   identitySecretName: ""   # a Secret with the private keys as key.txt, for restores
+  restoreIfEmpty: false    # restore the latest backup when all pods start empty; gives them the private keys
 
 # While an action is set, no node runs.
 recovery:

@@ -31,7 +31,14 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- if or .to .claimName -}}
 {{- $archive := dict "to" (.to | default "/backup") "interval" .interval "recipients" .recipients -}}
 {{- with .keep }}{{ $_ := set $archive "keep" . }}{{ end -}}
+{{- if .restoreIfEmpty -}}
+{{- if and .recipients (not .identitySecretName) }}{{ fail "backup.restoreIfEmpty needs backup.identitySecretName to decrypt the archive" }}{{ end -}}
+{{- $_ := set $archive "restore_if_empty" true -}}
+{{- if .identitySecretName }}{{ $_ := set $archive "identity_file" "/identity/key.txt" }}{{ end -}}
+{{- end -}}
 {{- $_ := set $c "archive" $archive -}}
+{{- else if .restoreIfEmpty -}}
+{{- fail "backup.restoreIfEmpty needs backup.to or backup.claimName" -}}
 {{- end -}}
 {{- end -}}
 {{- range list "id" "cluster" "cluster_id" "groups" "peers" "seeds" "join" "rejoin" "client" "peer" "admin" "etcd" -}}

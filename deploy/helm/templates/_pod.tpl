@@ -9,7 +9,9 @@ What the nodes' pods and the recovery Job share. Some values are read as (.Value
 
 {{/* The Secret with the archive's private keys, which only a pod that may restore gets. */}}
 {{- define "ledgerkv.identity" -}}
-{{- if eq ((.Values.recovery).action | default "") "restore" }}{{ .Values.backup.identitySecretName | default "" }}{{ end -}}
+{{- if or .Values.backup.restoreIfEmpty (eq ((.Values.recovery).action | default "") "restore") -}}
+{{- .Values.backup.identitySecretName | default "" -}}
+{{- end -}}
 {{- end }}
 
 {{- define "ledgerkv.pod" -}}

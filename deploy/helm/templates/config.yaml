@@ -43,7 +43,8 @@ data:
 {{- end }}
 {{- if ge $i $initial }}
 {{- $_ := set $c "peers" (list $member) }}
-{{- $_ := set $c "join" true }}
+{{- /* An automatic restore needs every seed to take part, which a node that only joins does not. */}}
+{{- $_ := set $c "join" (not (dig "archive" "restore_if_empty" false $c)) }}
 {{- end }}
 {{- if $.Values.tls.secretName }}
 {{- $file := print "/tls/" ($.Values.tls.sharedCertificate | ternary "tls" $member.id) }}
