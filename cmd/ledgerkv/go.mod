@@ -5,10 +5,9 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20261229060547-5e2ffb531f49
-	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-00010101000000-000000000000
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261229060624-b80b043c9084
-	github.com/minio/minio-go/v7 v7.4.1
+	github.com/ledgerkv/ledgerkv v0.0.0-20261229205035-38beb4a16f2a
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20261229205248-60d1fffde03b
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261229205243-186979fb65c1
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
@@ -57,6 +56,7 @@ require (
 	github.com/kr/text v0.2.0 // indirect
 	github.com/minio/crc64nvme v1.1.1 // indirect
 	github.com/minio/md5-simd v1.1.2 // indirect
+	github.com/minio/minio-go/v7 v7.4.1 // indirect
 	github.com/minio/minlz v1.0.1-0.20250507153514-87eb42fe8882 // indirect
 	github.com/munnerz/goautoneg v0.0.0-20191010083416-a7dc8b61c822 // indirect
 	github.com/philhofer/fwd v1.2.0 // indirect
