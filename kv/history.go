@@ -223,7 +223,10 @@ func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 	histories := k.overrides
 	if len(histories) == 0 {
 		shared := k.sharedLimits(m)
-		shared.Keep = k.deletes.keep(shared.Keep, kvmachine.StatsOf(m), k.group.Ledger().SegmentSize())
+		deleted := k.deletes.observe(kvmachine.StatsOf(m), k.group.Ledger().SegmentSize())
+		if deleted && hasDefaultAge(k.own, shared) {
+			shared.Keep = undoHistory
+		}
 		k.configured.setLimits(shared.Keep, shared.Bytes)
 		histories = []*retention{k.configured}
 	}

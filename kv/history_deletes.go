@@ -1,14 +1,13 @@
 package kv
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 )
 
 const (
-	// undoHistory is the age limit of the history after a large delete.
+	// undoHistory is the default age limit of the history after a large delete.
 	undoHistory = 24 * time.Hour
 	// A delete is large if it removes half of the keys, and at least largeDeleteKeys, from a store of
 	// largeDeleteSegments segments. A node trims no log early for less.
@@ -25,9 +24,8 @@ type deleteWatch struct {
 	revision Revision
 }
 
-// keep returns the age limit to use instead of the configured one. A limit below the default shows that
-// space matters more, and is not changed.
-func (w *deleteWatch) keep(configured time.Duration, now kvmachine.Stats, segmentBytes uint64) time.Duration {
+// observe reports whether the history still has a large delete.
+func (w *deleteWatch) observe(now kvmachine.Stats, segmentBytes uint64) bool {
 	w.peak = max(w.peak, now.Keys)
 	if now.KeysKnown && now.Keys <= w.peak/2 && w.peak-now.Keys >= largeDeleteKeys {
 		w.peak = now.Keys
@@ -35,8 +33,10 @@ func (w *deleteWatch) keep(configured time.Duration, now kvmachine.Stats, segmen
 			w.revision = now.Revision
 		}
 	}
-	if w.revision <= now.Compacted || cmp.Or(configured, DefaultKeepHistory) < DefaultKeepHistory {
-		return configured
-	}
-	return max(configured, undoHistory)
+	return w.revision > now.Compacted
+}
+
+// hasDefaultAge reports whether no member has set an age limit, other than for a scan; see scans.extend.
+func hasDefaultAge(own, shared kvmachine.MemberSettings) bool {
+	return own.Keep == 0 && (shared.Keep == 0 || shared.Keep == scanHistory && shared.Bytes >= scanHistoryBytes)
 }

@@ -70,3 +70,14 @@ func TestALargeDeleteCanBeUndoneAfterTheUsualHistory(t *testing.T) {
 		c.requireReturned(0)
 	})
 }
+
+func TestALargeDeleteDoesNotExtendAnExplicitHistory(t *testing.T) {
+	explicit := func(g *kv.GroupOptions) { g.KeepHistory = kv.DefaultKeepHistory }
+	onFilledNode(t, explicit, func(t *testing.T, c *shrinkCluster) {
+		c.wait()
+		c.deleteKeys(shrinkKeys)
+		time.Sleep(kv.DefaultKeepHistory + time.Minute)
+		_, err := c.Store(0).Range(c.ctx, kv.RangeOptions{Revision: shrinkKeys, CountOnly: true})
+		require.ErrorIs(t, err, kv.ErrCompacted)
+	})
+}
