@@ -35,6 +35,10 @@ type checker struct {
 	damaged map[string]bool
 }
 
+func (a *Archive) newChecker() checker {
+	return checker{Archive: a, pending: map[string][]neededFile{}, groups: map[string]error{}, damaged: map[string]bool{}}
+}
+
 type neededFile struct {
 	file
 	group string
@@ -50,10 +54,8 @@ func (a *Archive) check(ctx context.Context) (checker, error) {
 		if l.owner() == nil {
 			return checker{}, ErrEmpty
 		}
-		c := checker{
-			Archive: a, manifestDamage: l.damage,
-			pending: map[string][]neededFile{}, groups: map[string]error{}, damaged: map[string]bool{},
-		}
+		c := a.newChecker()
+		c.manifestDamage = l.damage
 		if err := c.checkSeries(ctx, cmp.Or(l.confirmed(l.owner().Timeline), new(series))); err != nil {
 			return checker{}, err
 		}

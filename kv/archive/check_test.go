@@ -190,3 +190,25 @@ func TestALostPlacedGroupDoesNotStallPruning(t *testing.T) {
 		f.requireCurrent()
 	})
 }
+
+func TestABackupNoticesThatBothManifestsWereDeleted(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		deleteManifests := func() {
+			maps.DeleteFunc(f.disk.files, func(name string, _ []byte) bool { return !strings.HasPrefix(name, dataDir) })
+		}
+		first := f.backup(BackupOptions{})
+		time.Sleep(25 * time.Hour)
+		f.write(3)
+		deleteManifests()
+		result := f.backup(BackupOptions{SkipCheck: true})
+		require.NotEmpty(t, result.Repaired)
+		require.False(t, result.Groups[0].Full)
+		f.restore(Target{Time: first.Time})
+		f.requireCurrent()
+
+		deleteManifests()
+		f.restart()
+		require.Contains(t, f.backup(BackupOptions{}).Repaired, "earlier backups are lost")
+		f.requireCurrent()
+	})
+}

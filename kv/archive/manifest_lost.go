@@ -1,8 +1,10 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"time"
 )
 
 // storedManifest is a file in manifestDir.
@@ -29,6 +31,9 @@ func (b *backup) loadOrReplace(ctx context.Context) (loaded, error) {
 	switch {
 	case err == nil && l.highestName == "" && seen != nil:
 		l.damage = &DamageError{seen.name, missing{}}
+		l.manifest, err = b.recallIfIntact(ctx, seen)
+	case err == nil && l.highestName == "":
+		l.damage, err = b.findOrphans(ctx)
 	case err == nil || !l.unreadable:
 	case b.TakeOver:
 		l.damage = err
@@ -39,4 +44,34 @@ func (b *backup) loadOrReplace(ctx context.Context) (loaded, error) {
 			err, takeOverAdvice)
 	}
 	return l, err
+}
+
+// recallIfIntact returns a deleted manifest if its owner's files are all there. Otherwise it returns an
+// empty one, since the archive may have been emptied on purpose.
+func (a *Archive) recallIfIntact(ctx context.Context, seen *storedManifest) (*manifest, error) {
+	m, err := decodeManifest(seen.data)
+	if err != nil || m.owner() == nil {
+		return new(manifest), err
+	}
+	c := a.newChecker()
+	err = c.checkSeries(ctx, cmp.Or(m.confirmed(m.owner().Timeline), m.owner()))
+	if err != nil || c.files == 0 || len(c.damaged) > 0 {
+		return new(manifest), err
+	}
+	return m, nil
+}
+
+// findOrphans describes a file in an archive without a manifest that is too old for a running first backup.
+func (a *Archive) findOrphans(ctx context.Context) (damage, err error) {
+	names, err := a.storage.List(ctx, dataDir)
+	if err != nil {
+		return nil, fmt.Errorf("archive: listing %s: %w", dataDir, err)
+	}
+	for _, name := range names {
+		if started, ok := runStart(name); ok && time.Since(timeOf(started)) > maxRun {
+			return &DamageError{latestFile, fmt.Errorf("%w although %s exists, so any earlier backups are lost",
+				missing{}, name)}, nil
+		}
+	}
+	return nil, nil
 }
