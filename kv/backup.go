@@ -91,7 +91,7 @@ type RestoreOptions struct {
 //   - opts.Overwrite is set, and opts.MinRevision is not.
 //
 // Leases are restored with their IDs, TTLs and owners. Each TTL counts from the end of the restore. A
-// session whose lease is created again can't write any more, so no write is applied twice. If the
+// session whose lease was missing or empty can't write any more, so no write is applied twice. If the
 // backup has no leases, or the store can't support them, keys are restored without leases, and those
 // of locks and elections are omitted.
 //

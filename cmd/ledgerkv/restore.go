@@ -6,7 +6,9 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net"
 	"os"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
@@ -46,7 +48,8 @@ Users, roles, tokens and quotas are added to the existing ones, which needs admi
 one that differs, or a user's password, needs --overwrite. Users, roles and tokens can be restored
 only into the store that holds the cluster's users. If authentication is enabled in the backup, it
 is enabled before any key is written, so repeat an interrupted restore as an administrator of the
-backup. To skip users, roles, tokens and quotas, pass --keys-only.`
+backup. That needs TLS or loopback addresses; otherwise it is enabled last.
+To skip users, roles, tokens and quotas, pass --keys-only.`
 
 const streamsNotRestored = "the original store had streams, which the backup does not include; " +
 	"the consumers of missing streams start anew"
@@ -158,10 +161,18 @@ type restoreTarget struct {
 }
 
 // useToken replaces the client with one that sends a token.
-func (t *restoreTarget) useToken(token string) error {
+func (t *restoreTarget) useToken(ctx context.Context, token string) error {
+	if t.conn.identity == nil {
+		limited, cancel := context.WithTimeout(ctx, t.conn.timeout)
+		defer cancel()
+		nodes, err := t.Status(limited) // Any of them may become the leader.
+		if err != nil || slices.ContainsFunc(nodes, needsTLS) {
+			return backup.ErrNoTLS
+		}
+	}
 	t.conn.token = token
 	t.conn.tokenFile = ""
-	c, _, cancel, err := t.conn.open(context.Background())
+	c, _, cancel, err := t.conn.open(ctx)
 	if err != nil {
 		return fmt.Errorf("the backup has users, so the restore has to send a token: %w", err)
 	}
@@ -169,6 +180,12 @@ func (t *restoreTarget) useToken(token string) error {
 	previous := t.Client
 	t.Client = c
 	return previous.Close()
+}
+
+// needsTLS reports whether a node may be on another machine.
+func needsTLS(n client.NodeStatus) bool {
+	host, _, _ := net.SplitHostPort(n.Endpoint)
+	return host != "localhost" && !net.ParseIP(host).IsLoopback()
 }
 
 // Access returns the store's access state.

@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -87,17 +88,18 @@ const (
 // withAccess restores the records, and calls putKeys once authentication is as it will be. Whatever else
 // can wait comes last, because a quota or a changed role could refuse the keys.
 func (r *restore) withAccess(ctx context.Context, changes []access.Change, putKeys func() error) error {
+	token, err := r.signIn(ctx)
+	r.result.UsersLast = errors.Is(err, ErrNoTLS)
+	if err != nil && !r.result.UsersLast {
+		return err
+	}
 	var early, late []access.Change
 	for _, c := range changes {
-		if r.enablesAuth && c.Kind != access.KindQuota && c.Kind != access.KindUserQuota {
+		if r.enablesAuth && !r.result.UsersLast && c.Kind != access.KindQuota && c.Kind != access.KindUserQuota {
 			early = append(early, c)
 		} else {
 			late = append(late, c)
 		}
-	}
-	token, err := r.signIn()
-	if err != nil {
-		return err
 	}
 	if token != nil {
 		early = slices.Insert(early, 0, access.SetToken(*token))
@@ -121,7 +123,7 @@ func (r *restore) withAccess(ctx context.Context, changes []access.Change, putKe
 // signIn gives a remote caller a token with which it can continue once authentication is enabled. The
 // token's user must have another one, or the token would defeat the node's check that an administrator
 // can log in. Without such a user the result is nil, and the caller needs an administrator's certificate.
-func (r *restore) signIn() (*access.Token, error) {
+func (r *restore) signIn(ctx context.Context) (*access.Token, error) {
 	if !r.enablesAuth || r.opts.UseToken == nil {
 		return nil, nil
 	}
@@ -130,7 +132,10 @@ func (r *restore) signIn() (*access.Token, error) {
 		if !t.Expired(now) && r.access.User(t.User).Has(access.Admin, "") {
 			secret := rights.NewToken()
 			token := &access.Token{Hash: access.HashToken(secret), User: t.User, Created: now, Expires: now.Add(tokenLifetime)}
-			return token, r.opts.UseToken(secret)
+			if err := r.opts.UseToken(ctx, secret); err != nil {
+				return nil, err
+			}
+			return token, nil
 		}
 	}
 	return nil, nil

@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/leasekeeper"
 	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/internal/text"
@@ -179,8 +178,9 @@ func (r *restore) omitsLock(item *readItem) bool {
 
 // reviver grants the leases of a backup.
 type reviver struct {
-	leasekeeper.Store
-	owners map[model.LeaseID]string
+	Store
+	owners  map[model.LeaseID]string
+	refused func(error) bool
 }
 
 // lastSequence is above the sequence of any write of a session.
@@ -188,16 +188,35 @@ const lastSequence = 1 << 62
 
 // GrantID creates a lease for its original owner. The lease may have been a session, whose results are
 // not in the backup. So GrantID acknowledges all of its writes, and the store refuses their retries. A
-// lease that the store still has keeps its results.
+// lease that the store still has, with keys, keeps its results.
 func (v reviver) GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error {
 	owned := session.WithOwner(ctx, session.Owner{User: v.owners[id]})
 	err := retryUntilCertain(ctx, func() error { return v.Store.GrantID(owned, id, ttl) })
-	grantedEarlier := errors.Is(err, errUncertain) && errors.Is(err, model.ErrLeaseExists)
-	if err != nil && !grantedEarlier {
+	switch {
+	case errors.Is(err, model.ErrLeaseExists):
+		return cmp.Or(v.endWritesIfEmpty(ctx, id), model.ErrLeaseExists)
+	case err != nil:
 		return err
 	}
+	return v.endWrites(ctx, id)
+}
+
+// endWritesIfEmpty completes the grant of an interrupted attempt or restore. Such a lease has no keys yet.
+func (v reviver) endWritesIfEmpty(ctx context.Context, id model.LeaseID) error {
+	lease, err := v.LeaseStatus(ctx, id)
+	if err == nil && len(lease.Keys) == 0 {
+		err = v.endWrites(ctx, id)
+	}
+	if err == nil || errors.Is(err, model.ErrLeaseNotFound) || errors.Is(err, model.ErrTooLarge) || v.refused(err) {
+		return nil // The keeper deals with a lease that has ended or is another user's.
+	}
+	return err
+}
+
+// endWrites acknowledges all writes of a session.
+func (v reviver) endWrites(ctx context.Context, id model.LeaseID) error {
 	last := session.With(ctx, session.Write{ID: uint64(id), Sequence: lastSequence, Acknowledged: lastSequence})
-	err = retryUntilCertain(ctx, func() error {
+	err := retryUntilCertain(ctx, func() error {
 		_, err := v.KeepAliveAll(last, id)
 		return err
 	})

@@ -75,3 +75,26 @@ func TestALockIsNotRestoredWithoutItsLease(t *testing.T) {
 		require.EqualValues(t, 1, done.Keys)
 	})
 }
+
+func TestARepeatedRestoreEndsTheSessionThatAnInterruptedOneRevived(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		write := func(s *kv.Store) error {
+			first := session.With(ctx, session.Write{ID: 10, Sequence: 1, Acknowledged: 1})
+			_, err := s.PutWith(first, []byte("a"), nil, kv.PutOptions{Lease: 10})
+			return err
+		}
+		from := kvtest.New(t, 1).Store(0)
+		require.NoError(t, from.GrantID(ctx, 10, time.Hour))
+		require.NoError(t, write(from))
+		to := kvtest.New(t, 1).Store(0)
+		require.NoError(t, to.GrantID(ctx, 10, time.Hour))
+		for range 2 {
+			require.NoError(t, kv.Restore(ctx, to, strings.NewReader(fileOf(t, from)), kv.RestoreOptions{}))
+			require.ErrorContains(t, write(to), "expected a sequence")
+			_, err := to.Delete(ctx, []byte("a"))
+			require.NoError(t, err)
+		}
+	})
+}

@@ -20,6 +20,8 @@ import (
 type Store interface {
 	model.DB
 	leasekeeper.Store
+	// LeaseStatus returns a lease with its keys.
+	LeaseStatus(ctx context.Context, id model.LeaseID) (model.LeaseStatus, error)
 	// RaiseRevision raises the revision to the clock's floor, and at least to atLeast.
 	RaiseRevision(ctx context.Context, atLeast model.Revision) (model.Revision, error)
 }
@@ -46,7 +48,8 @@ type Options struct {
 	Access AccessStore
 	// UseToken makes the store and Access send a token from now on. A remote caller needs it, because
 	// the restore may enable authentication before it writes the keys. No request is running meanwhile.
-	UseToken func(token string) error
+	// If it can't send one, it returns ErrNoTLS, and the users are restored last.
+	UseToken func(ctx context.Context, token string) error
 	// Progress, if not nil, is called repeatedly with the number of keys restored so far.
 	Progress func(keys uint64)
 }
@@ -56,6 +59,9 @@ var ErrNotEmpty = errors.New("kv: the store is not empty, and Overwrite is not s
 
 // ErrLowerRevision means that the store's revision can't be raised above that of the original store.
 var ErrLowerRevision = errors.New("revisions and fencing tokens could go back")
+
+// ErrNoTLS means that a token would have to cross the network in plaintext.
+var ErrNoTLS = errors.New("a token needs TLS")
 
 // errUncertain matches the error of any write whose outcome is unknown, from any package.
 var errUncertain = fault.New(fault.Uncertain, "backup: the outcome of the write is unknown")
@@ -73,6 +79,8 @@ type Restored struct {
 	// ClockBehind means that the cluster's clock is not set, or is not ahead of the backup's revision.
 	// The revision was then raised above the backup's, but perhaps not above the lost cluster's.
 	ClockBehind bool
+	// UsersLast means that the keys were written before authentication was enabled; see Options.UseToken.
+	UsersLast bool
 	// UnknownTTLs is the number of keys that had a lease whose TTL is not in the file.
 	UnknownTTLs uint64
 	// MixedTables have restored rows from before a migration, and other rows from after it.
@@ -94,6 +102,9 @@ func (r *Restored) Warnings() (all []string) {
 		all = append(all, "the cluster's clock is not set or is behind the backup's revision, so revisions and "+
 			"fencing tokens may have gone back; repeat the restore with a minimum revision above all that "+
 			"clients have seen, or restart those clients")
+	}
+	if r.UsersLast {
+		all = append(all, "without TLS the users had to be restored last, so any client could access the keys until then")
 	}
 	if r.LeasesRefused != nil {
 		all = append(all, fmt.Sprintf("keys %s: %v", permanent, fault.Reason(r.LeasesRefused)))
@@ -176,7 +187,7 @@ func (r *restore) from(ctx context.Context, s *source) error {
 	if all.leases == nil {
 		r.result.UnknownTTLs = all.leased
 	}
-	r.keeper = leasekeeper.New(reviver{r.store, all.owners})
+	r.keeper = leasekeeper.New(reviver{r.store, all.owners, r.opts.Refused})
 	tooLarge := false
 	putKeys := func(ctx context.Context) error {
 		if err := r.putLargest(ctx, &all.largest); err != nil {

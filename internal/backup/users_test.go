@@ -1,6 +1,7 @@
 package backup_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -58,5 +59,23 @@ func TestARestoredPasswordReplacesTheCurrentOne(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, state.Tokens(), 1)
 		require.Equal(t, access.HashToken("old"), state.Tokens()[0].Hash)
+	})
+}
+
+func TestACallerWithoutTLSRestoresUsersLast(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		from := withPassword(t, "old")
+		_, err := from.Put(ctx, []byte("a"), nil)
+		require.NoError(t, err)
+		to := kvtest.New(t, 1)
+		opts := backup.Options{Access: to.Store(0), UseToken: func(context.Context, string) error { return backup.ErrNoTLS }}
+		done, err := backup.Restore(ctx, to.Client(), strings.NewReader(fileOf(t, from)), opts)
+		require.NoError(t, err)
+		require.Equal(t, backup.Restored{Keys: 1, Records: 2, UsersLast: true}, done)
+		require.Len(t, done.Warnings(), 1)
+		_, err = to.Client().Get(ctx, []byte("a"))
+		require.ErrorContains(t, err, "has users")
 	})
 }
