@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
@@ -27,7 +28,7 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 	args := rpc.ReadStreamArgs{Stream: name, StreamReadOptions: opts, AnyReplica: c.opts.ReadFrom == Any}
 	for began, left := time.Now(), opts.Wait; ; {
 		if left > 0 {
-			args.Wait = max(min(left, longest), time.Millisecond) // the unit on the wire
+			args.Wait = max(min(left, untilRenewal(longest)), time.Millisecond) // the unit on the wire
 		}
 		var page rpc.StreamPage
 		if err := c.do(ctx, c.newRead(args.Level, rpc.VerbReadStream, &args, &page)); err != nil {
@@ -41,6 +42,16 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 		args.Generation, args.Level = page.Info.Generation, AtLeastIndex(page.Applied)
 		args.Seen = max(args.Seen, page.Revision)
 	}
+}
+
+// renewalPhase keeps different processes from renewing their waits at the same moment.
+var renewalPhase = rand.N(rpc.MaxStreamWait)
+
+// untilRenewal returns how long a request should wait, at most period. The waiting reads of a process
+// end together, so that their renewals share system calls.
+func untilRenewal(period time.Duration) time.Duration {
+	elapsed := (time.Duration(time.Now().UnixNano()) + renewalPhase) % max(period, 1)
+	return period - elapsed.Truncate(time.Millisecond)
 }
 
 // Streams returns a page of the store's streams, sorted by name. Rights on keys also apply to

@@ -72,7 +72,7 @@ func (s *Store) ReadStreamInto(
 		if len(page.Messages) > 0 || left <= 0 {
 			return page, nil
 		}
-		if err := s.awaitStream(ctx, page.Info, min(left, progressInterval)); err != nil {
+		if err := s.awaitStream(ctx, page.Info, left); err != nil {
 			return StreamPage{}, err
 		}
 		opts.Generation = page.Info.Generation
@@ -81,15 +81,25 @@ func (s *Store) ReadStreamInto(
 
 // awaitStream blocks until a stream differs from seen, or for the timeout.
 func (s *Store) awaitStream(ctx context.Context, seen StreamInfo, timeout time.Duration) error {
-	wait, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	_, err := kvmachine.Read(s.replica, func(m *kvmachine.Machine) (struct{}, error) {
-		return struct{}{}, kvmachine.AwaitStream(wait, m, seen)
-	})
-	if wait.Err() != nil { // A replica that has stopped wakes no reader.
-		return cmp.Or(ctx.Err(), s.waitForReadLevel(ctx, AtLeastIndex(1)))
+	deadline := time.Now().Add(timeout)
+	for left := timeout; left > 0; left = time.Until(deadline) {
+		// A replica that has stopped wakes no reader. All readers check for that at the same moment,
+		// so that an idle process wakes up once for them.
+		check := progressInterval - time.Duration(time.Now().UnixNano())%progressInterval
+		wait, cancel := context.WithTimeout(ctx, min(left, check))
+		_, err := kvmachine.Read(s.replica, func(m *kvmachine.Machine) (struct{}, error) {
+			return struct{}{}, kvmachine.AwaitStream(wait, m, seen)
+		})
+		woken := wait.Err() == nil
+		cancel()
+		if woken {
+			return err
+		}
+		if err := cmp.Or(ctx.Err(), s.waitForReadLevel(ctx, AtLeastIndex(1))); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // locateTrims prepares the trims of a transaction. They may name any offset that their streams have reached.

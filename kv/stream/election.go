@@ -144,6 +144,13 @@ func (t *turn) watch(ctx context.Context) error {
 			return errPlaceLost
 		}
 		t.noteChange(now.Results[0].Item.ModRevision)
+		// An embedded watch has timers with a period of one second. If those of all consumers fire
+		// together, an idle process wakes up once for them. The pause also paces retries.
+		select {
+		case <-time.After(time.Second - time.Duration(time.Now().Nanosecond())):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 		opts := model.WatchOptions{Prefix: prefix, Revision: now.Revision + 1, FailIfBehind: true}
 		// An error ends the watch, and the next read decides.
 		for batch := range t.db.Watch(ctx, opts) {
@@ -154,11 +161,6 @@ func (t *turn) watch(ctx context.Context) error {
 					t.noteChange(e.Item.ModRevision)
 				}
 			}
-		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-			return ctx.Err()
 		}
 	}
 }
