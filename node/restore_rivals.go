@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -26,15 +27,20 @@ func (n *Node) mayHaveRival() bool {
 }
 
 // findRival returns a rival's cluster and describes it, or returns a zero ID. A node that is already serving
-// yields only to a rival that has grown or has a lower ID, so that one of them continues.
+// yields only to a rival that has grown or is older, so that one of them continues and a trial stops no live node.
 func (n *Node) findRival(ctx context.Context, serving bool) (rival identity.ID, why string) {
 	mine := n.Lineage()
 	for i, a := range n.askAll(ctx, n.timeline.formerPeers, joinQuery{Probe: true}) {
-		if a.Restored == nil || len(a.Cluster) == 0 || slices.Contains(mine, a.Cluster[0]) {
+		if a.Restored == nil || len(a.Cluster) == 0 || a.Cluster[0] == mine[0] {
 			continue
 		}
+		// An ancestor's remaining members are what this node replaces, but one that serves alone was not lost.
+		if slices.Contains(mine, a.Cluster[0]) && (a.Restored.Grown || !a.Restored.Serving) {
+			continue
+		}
+		older := cmp.Or(cmp.Compare(a.Restored.Timeline, n.Timeline()), cmp.Compare(a.Cluster[0], mine[0])) < 0
 		id, _ := identity.Parse(a.Cluster[0])
-		yields := !serving || a.Restored.Grown || a.Restored.Serving && a.Cluster[0] < mine[0]
+		yields := !serving || a.Restored.Grown || a.Restored.Serving && older
 		if yields && !slices.Contains(n.clusterFile().Ignored, id) {
 			return id, fmt.Sprintf("its peer at %s was restored or recovered separately, as cluster %s; %s",
 				n.timeline.formerPeers[i], id, rivalAdvice)
@@ -45,15 +51,16 @@ func (n *Node) findRival(ctx context.Context, serving bool) (rival identity.ID, 
 
 // restoredState is what a node of a restored or recovered cluster tells a possible rival.
 type restoredState struct {
-	Serving bool `json:"serving,omitempty"`
-	Grown   bool `json:"grown,omitempty"`
+	Serving  bool `json:"serving,omitempty"`
+	Grown    bool `json:"grown,omitempty"`
+	Timeline Term `json:"timeline"`
 }
 
 func (n *Node) restoredState() *restoredState {
 	if n.timeline.current() == 0 || n.Rehearsal() {
 		return nil
 	}
-	return &restoredState{Serving: len(n.dataReplicas()) > 0, Grown: n.hasOtherMembers()}
+	return &restoredState{Serving: len(n.dataReplicas()) > 0, Grown: n.hasOtherMembers(), Timeline: n.Timeline()}
 }
 
 // watchRivals returns an error if there is a rival. Otherwise it keeps looking for one that was unreachable.
