@@ -52,7 +52,8 @@ type ArchiveOptions struct {
 	// log say why. Open does not wait for the restore, except on a node without a peer port.
 	//
 	// The new cluster takes the archive over four minutes and two Intervals after the old one's last backup. It
-	// never does so if the old one has made a backup since the restore.
+	// never does so if the old one has made a backup since the restore. Until either happens, backups go to a
+	// subdirectory of "interim", where the next automatic restore finds them.
 	RestoreIfEmpty bool
 	// Decrypt reverses Encrypt, for RestoreIfEmpty.
 	Decrypt func(stored []byte) ([]byte, error)
@@ -93,6 +94,9 @@ type archiver struct {
 	archive *archive.Archive
 	log     *slog.Logger
 	state   *monitor.Archive
+	// interim replaces archive while the standing is waitsForOwner.
+	interim  *archive.Archive
+	standing standing
 	// holds keep unarchived log entries from being trimmed, by group.
 	holds map[node.GroupID]*heldLog
 	// pending are the snapshots that an earlier run has requested, by group.
@@ -197,10 +201,11 @@ func (a *archiver) runInRole(ctx context.Context) {
 		var err error
 		a.noteQuiet()
 		if a.isDue() {
+			standingErr := a.updateStanding(ctx, false)
 			err = a.step(ctx)
 			if ctx.Err() == nil {
 				a.state.Refused.Store(errors.Is(err, archive.ErrOtherCluster))
-				a.report(&a.state.Problem, "archiving", cmp.Or(err, a.overdue()))
+				a.report(&a.state.Problem, "archiving", cmp.Or(standingErr, err, a.overdue()))
 			}
 		}
 		if err != nil && a.state.Last.Load() == 0 {
@@ -241,15 +246,17 @@ func (a *archiver) step(ctx context.Context) error {
 		err = a.backup(ctx, source)
 		stop()
 	}
-	a.startUpkeep(ctx, source.assigned, err)
+	if a.standing != waitsForOwner {
+		a.startUpkeep(ctx, source.assigned, err)
+	}
 	return err
 }
 
 func (a *archiver) backup(ctx context.Context, source *archiverSource) error {
 	suspect := a.upkeep.suspect.Load()
-	result, err := a.archive.Backup(ctx, source, archive.BackupOptions{
+	result, err := a.destination().Backup(ctx, source, archive.BackupOptions{
 		SnapshotEvery: a.opts.SnapshotEvery, Interval: a.opts.Interval, RenewAfter: a.keep() / 2, SkipCheck: !suspect,
-		TakeOver: a.state.Last.Load() == 0 && a.host.inheritsArchive(ctx),
+		TakeOver: a.standing == inherits,
 	})
 	a.idle.backedUp = time.Time{}
 	a.state.Bytes.Add(uint64(result.Bytes))
@@ -295,7 +302,7 @@ func (a *archiver) discardPending() {
 // follow reads the archive's progress. It also shows whether this node could reach the archive as a writer.
 func (a *archiver) follow(ctx context.Context) error {
 	a.followedAt = time.Now()
-	catalog, err := a.archive.Open(ctx)
+	catalog, err := a.destination().Open(ctx)
 	if errors.Is(err, archive.ErrEmpty) {
 		catalog, err = &archive.Catalog{}, nil
 	}

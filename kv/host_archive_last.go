@@ -66,7 +66,9 @@ func (a *archiver) reportLastBackup(err error) {
 }
 
 func (a *archiver) lastBackup(ctx context.Context, asOf time.Time) {
+	defer a.tasks.Wait()
 	a.moveHolds()
+	_ = a.updateStanding(ctx, true) // The backup reports an archive that it can't use.
 	committed := map[node.GroupID]node.Index{}
 	for id, h := range a.holds {
 		committed[id] = h.group.Committed()
@@ -115,7 +117,7 @@ func (a *archiver) backUpCommitted(ctx context.Context, asOf time.Time) error {
 	source.Skip = func(id node.GroupID) bool { return a.holds[id] == nil || a.holds[id].group.Committed() == 0 }
 	files := a.upkeep.files.Load()
 	small := files > 0 && files < smallArchive // The check of a large archive could use up the time.
-	result, err := a.archive.Backup(ctx, source, archive.BackupOptions{SkipCheck: !small})
+	result, err := a.destination().Backup(ctx, source, archive.BackupOptions{SkipCheck: !small})
 	a.reportDamage(result)
 	return withoutPostponed(err)
 }

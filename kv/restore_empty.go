@@ -3,22 +3,18 @@ package kv
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // This file implements ArchiveOptions.RestoreIfEmpty (docs/adr/0012).
-
-// ownerSilence, plus two intervals, is how long an archive's owner must not have written to count as lost.
-const ownerSilence = idleBackupInterval + time.Minute
 
 func (o *ArchiveOptions) validateRestore(p *problems) {
 	if o.RestoreIfEmpty && o.Storage == nil {
@@ -81,9 +77,12 @@ func (h *Host) restoreLatest(ctx context.Context, load func(node.RestoreOptions)
 // openOwnArchive returns the catalog of this cluster's archive, or nil if nothing was ever archived.
 func (h *Host) openOwnArchive(ctx context.Context) (*archive.Catalog, error) {
 	storage := timedStorage{h.opts.Archive.Storage}
-	name := cmp.Or(h.opts.Node.Cluster, "ledgerkv")
+	name := h.clusterName()
 	expected := strings.ToLower(h.opts.Node.ClusterID)
 	catalog, err := archive.New(storage, archive.Options{Decrypt: h.opts.Archive.Decrypt}).Open(ctx)
+	if err == nil {
+		catalog, _, err = h.latestCatalog(ctx, catalog, math.MaxUint64)
+	}
 	switch {
 	case errors.Is(err, archive.ErrEmpty) && expected != "":
 		return nil, fmt.Errorf("kv: expected a backup of cluster %s: %w", expected, err)
@@ -103,46 +102,4 @@ func (h *Host) openOwnArchive(ctx context.Context) (*archive.Catalog, error) {
 	return catalog, nil
 }
 
-// inheritsArchive reports whether this cluster may take its archive over unasked. The owner must be its ancestor,
-// and silent. An owner that has written since the restore was alive then, so this cluster is only a copy.
-func (h *Host) inheritsArchive(ctx context.Context) bool {
-	n := h.Node()
-	if !h.opts.Archive.RestoreIfEmpty || n.Timeline() == 0 || n.Rehearsal() {
-		return false
-	}
-	catalog, _ := h.openOwnArchive(ctx) // The backup reports the error.
-	if catalog == nil {
-		return false
-	}
-	owner := catalog.Series[len(catalog.Series)-1]
-	var id string
-	if len(catalog.Lineage) > 0 {
-		id = catalog.Lineage[0]
-	}
-	if owner.Timeline >= uint64(n.Timeline()) || id != "" && !slices.Contains(n.Lineage(), id) {
-		return false
-	}
-	wrote, err := lastActivity(ctx, timedStorage{h.opts.Archive.Storage}, id, owner)
-	silence := ownerSilence + 2*cmp.Or(h.opts.Archive.Interval, defaultArchiveInterval)
-	return err == nil && !wrote.After(time.UnixMicro(int64(n.Timeline()))) && time.Since(wrote) > silence
-}
-
-// lastActivity returns when a cluster has last finished a backup, or announced a long one.
-func lastActivity(ctx context.Context, storage archive.Storage, id string, s *archive.Series) (time.Time, error) {
-	times := []time.Time{s.Until}
-	for _, g := range s.Groups {
-		times = append(times, g.Ranges[len(g.Ranges)-1].Until)
-	}
-	names, err := storage.List(ctx, fmt.Sprintf("%s/%s-%d", busyDir, id, s.Timeline))
-	for _, name := range names {
-		data, err := storage.Get(ctx, name)
-		if err != nil {
-			return time.Time{}, err
-		}
-		var f busyFile
-		if json.Unmarshal(data, &f) == nil {
-			times = append(times, f.Time)
-		}
-	}
-	return slices.MaxFunc(times, time.Time.Compare), err
-}
+func (h *Host) clusterName() string { return cmp.Or(h.opts.Node.Cluster, "ledgerkv") }

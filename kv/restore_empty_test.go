@@ -108,7 +108,8 @@ func TestAnEmptyClusterRestoresItselfTwice(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
-			c := newSelfRestoring(t, nodes, archive.Dir(t.TempDir()), false)
+			storage := archive.Dir(t.TempDir())
+			c := newSelfRestoring(t, nodes, storage, false)
 			c.expected = c.Host(0).Node().Lineage()[0]
 			_, err := c.Host(0).CreateGroup(t.Context(), model.NewGroup{Name: "jobs"})
 			require.NoError(t, err)
@@ -119,6 +120,7 @@ func TestAnEmptyClusterRestoresItselfTwice(t *testing.T) {
 			c.requireWords("a.b.")
 			time.Sleep(250 * time.Second)
 			c.write("c")
+			requireNoInterim(t, storage)
 			c.loseAllDisks()
 			c.requireWords("a.b.c.")
 			time.Sleep(5 * time.Second)
@@ -130,6 +132,57 @@ func TestAnEmptyClusterRestoresItselfTwice(t *testing.T) {
 			require.Len(t, c.Host(0).Node().Lineage(), 3)
 		})
 	}
+}
+
+func requireNoInterim(t *testing.T, storage archive.Storage) {
+	names, err := storage.List(t.Context(), "interim")
+	require.NoError(t, err)
+	require.Empty(t, names)
+}
+
+func TestWritesRightAfterAnAutomaticRestoreSurviveTheNextLoss(t *testing.T) {
+	t.Parallel()
+	for _, nodes := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newSelfRestoring(t, nodes, archive.Dir(t.TempDir()), false)
+			c.write("a")
+			c.loseAllDisks()
+			c.requireWords("a.")
+			c.write("b")
+			c.expected = c.Host(0).Node().Lineage()[0]
+			c.loseAllDisks()
+			c.requireWords("a.b.")
+			revision := putRevision(t, c.Store(0), "last")
+			for i := range nodes {
+				c.Stop(i)
+			}
+			c.loseAllDisks()
+			c.requireWords("a.b.")
+			item, err := c.Store(0).Get(t.Context(), []byte("last"))
+			require.NoError(t, err)
+			require.Equal(t, revision, item.ModRevision)
+		})
+	}
+}
+
+func TestTheWritesOfACopyAreNotRestored(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		storage := archive.Dir(t.TempDir())
+		live := newSelfRestoring(t, 1, storage, false)
+		var want string
+		for range 2 { // The second time, the live cluster is itself waiting to take over.
+			live.write("a")
+			trial := newSelfRestoring(t, 1, storage, false)
+			trial.requireWords(want + "a.")
+			trial.write("junk")
+			trial.Crash(0)
+			live.write("b")
+			live.loseAllDisks()
+			want += "a.b."
+			live.requireWords(want)
+		}
+	})
 }
 
 func TestOnlyAWhollyEmptyClusterWithAReadableArchiveRestores(t *testing.T) {
@@ -162,13 +215,16 @@ func TestACopyOfALiveClusterNeverTakesItsArchive(t *testing.T) {
 		storage := archive.Dir(t.TempDir())
 		live := newSelfRestoring(t, 1, storage, false)
 		live.write("a")
-		newSelfRestoring(t, 1, storage, false).requireWords("a.")
+		trial := newSelfRestoring(t, 1, storage, false)
+		trial.requireWords("a.")
+		trial.write("junk")
 		time.Sleep(260 * time.Second)
 		live.Crash(0)
 		time.Sleep(260 * time.Second)
 		catalog, err := archive.New(storage, archive.Options{}).Open(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, live.Host(0).Node().Lineage(), catalog.Lineage)
+		requireNoInterim(t, storage)
 	})
 }
 
@@ -208,6 +264,7 @@ func TestOfNodesThatWereRestoredSeparatelyOneServes(t *testing.T) {
 			c.Wipe(i)
 			c.Isolate(i)
 			c.Restart(i)
+			time.Sleep(time.Millisecond)
 		}
 		c.Heal()
 		time.Sleep(10 * time.Second)
@@ -219,7 +276,7 @@ func TestOfNodesThatWereRestoredSeparatelyOneServes(t *testing.T) {
 				require.ErrorIs(t, err, node.ErrOtherCluster)
 			}
 		}
-		require.Len(t, serving, 1)
+		require.Equal(t, []string{"0"}, serving, "the oldest continues")
 	})
 }
 
@@ -247,5 +304,79 @@ func TestAnExistingClusterTurnsRestoringOnAndKeepsItsLeaderDuringASlowRestore(t 
 		_, err := c.Store(0).Get(c.within(2*time.Minute), []byte("23"))
 		require.NoError(t, err)
 		require.Equal(t, c.Host(0).Node().Timeline()+1, c.Store(0).Group().Role().Term)
+	})
+}
+
+func TestALossDuringTheFirstBackupsAfterARestoreKeepsAllGroups(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newSelfRestoring(t, 3, archive.Dir(t.TempDir()), false)
+		_, err := c.Host(0).CreateGroup(t.Context(), model.NewGroup{Name: "jobs"})
+		require.NoError(t, err)
+		putRevision(t, c.Host(0).Store("jobs"), "job")
+		c.write("a")
+		for _, uptime := range []time.Duration{100 * time.Millisecond, 10 * time.Second} {
+			c.loseAllDisks()
+			putRevision(t, c.Store(0), "k")
+			time.Sleep(uptime)
+		}
+		require.NotNil(t, c.Host(0).Store("jobs"))
+		_, err = c.Host(0).Store("jobs").Get(c.within(time.Minute), []byte("job"))
+		require.NoError(t, err)
+	})
+}
+
+// restoredByHand returns three wiped nodes. The first "restored" of them restore the archive at their next start.
+func restoredByHand(t *testing.T, restored int) (*kvtest.Cluster, *archive.Archive) {
+	storage := archive.Dir(t.TempDir())
+	backups := archive.New(storage, archive.Options{})
+	var lost bool
+	c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
+		opts.Archive = kv.ArchiveOptions{Storage: storage, RestoreIfEmpty: true}
+		opts.Node.AllowJoin = true
+		if lost && i < restored {
+			as := kv.RestoreArchiveOptions{Dir: opts.Node.Dir, FS: opts.Node.FS, Node: opts.Node.ID}
+			_, err := kv.RestoreArchive(t.Context(), backups, as)
+			require.NoError(t, err)
+		}
+	}})
+	putRevision(t, c.Store(0), "k")
+	time.Sleep(6 * time.Second)
+	lost = true
+	for i := range 3 {
+		c.Wipe(i)
+	}
+	return c, backups
+}
+
+func TestNodesThatWouldRestoreJoinOneThatWasRestoredByHand(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := restoredByHand(t, 1)
+		for i := range 3 {
+			c.Restart(2 - i)
+		}
+		time.Sleep(10 * time.Second)
+		require.Len(t, c.Store(2).Group().Members().Configuration.Voters(), 3)
+		require.Equal(t, c.Host(0).Node().Lineage(), c.Host(2).Node().Lineage())
+	})
+}
+
+func TestANodeThatWasRestoredFromALivePeersBackupYieldsToIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, backups := restoredByHand(t, 2)
+		c.Restart(0)
+		putRevision(t, c.Store(0), "k")
+		_, err := c.Host(0).Backup(t.Context(), backups, archive.BackupOptions{TakeOver: true})
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		c.Isolate(1)
+		c.Restart(1)
+		c.Heal()
+		time.Sleep(10 * time.Second)
+		putRevision(t, c.Store(0), "k")
+		_, err = c.Store(1).Put(t.Context(), []byte("k"), nil)
+		require.ErrorIs(t, err, node.ErrOtherCluster)
 	})
 }
