@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
@@ -215,7 +216,10 @@ func (a *archiver) removeInterim(ctx context.Context, clusterIDs []string) {
 	storage := timedStorage{a.opts.Storage}
 	names, err := storage.List(ctx, interimDir)
 	for _, name := range names {
-		if _, id, _ := parseInterim(name); err == nil && slices.Contains(clusterIDs, id) {
+		_, id, timeline := parseInterim(name)
+		// A full lineage has lost its oldest IDs.
+		forgotten := len(clusterIDs) > identity.MaxAncestors && timeline > 0 && timeline < uint64(a.host.Node().Timeline())
+		if err == nil && (forgotten || slices.Contains(clusterIDs, id)) {
 			err = storage.Delete(ctx, name)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -80,7 +81,9 @@ func (h *Host) openOwnArchive(ctx context.Context) (*archive.Catalog, error) {
 	name := h.clusterName()
 	expected := strings.ToLower(h.opts.Node.ClusterID)
 	catalog, err := archive.New(storage, archive.Options{Decrypt: h.opts.Archive.Decrypt}).Open(ctx)
+	var owner string
 	if err == nil {
+		owner = cmp.Or(catalog.Lineage...)
 		catalog, _, err = h.latestCatalog(ctx, catalog, math.MaxUint64)
 	}
 	switch {
@@ -99,7 +102,19 @@ func (h *Host) openOwnArchive(ctx context.Context) (*archive.Catalog, error) {
 	case expected != "" && !slices.Contains(catalog.Lineage, expected):
 		return nil, fmt.Errorf("%w: expected %s, found %q", archive.ErrOtherCluster, expected, catalog.Lineage)
 	}
+	catalog.Lineage = ancestorsWith(catalog.Lineage, owner, expected)
 	return catalog, nil
+}
+
+// ancestorsWith shortens a lineage to what a successor can remember, without dropping the needed IDs.
+func ancestorsWith(lineage []string, needed ...string) []string {
+	lineage = slices.Clone(lineage)
+	for i := len(lineage) - 1; i > 0 && len(lineage) > identity.MaxAncestors; i-- {
+		if !slices.Contains(needed, lineage[i]) {
+			lineage = slices.Delete(lineage, i, i+1)
+		}
+	}
+	return lineage
 }
 
 func (h *Host) clusterName() string { return cmp.Or(h.opts.Node.Cluster, "ledgerkv") }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -378,5 +379,34 @@ func TestANodeThatWasRestoredFromALivePeersBackupYieldsToIt(t *testing.T) {
 		putRevision(t, c.Store(0), "k")
 		_, err = c.Store(1).Put(t.Context(), []byte("k"), nil)
 		require.ErrorIs(t, err, node.ErrOtherCluster)
+	})
+}
+
+func TestAProgramRestoresMoreOftenThanItsLineageIsLong(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		storage := archive.Dir(t.TempDir())
+		const last = identity.MaxAncestors + 3
+		var firstID string
+		for run := range last + 1 {
+			time.Sleep(time.Second)
+			if run == last {
+				time.Sleep(time.Hour)
+			}
+			opts := inMemory(disk.New(uint64(run)))
+			opts.Node.ClusterID = firstID
+			opts.Archive = kv.ArchiveOptions{Storage: storage, RestoreIfEmpty: true}
+			h := openArchivedHost(t, opts)
+			putRevision(t, h.Store("kv"), "runs")
+			item, err := h.Store("kv").Get(t.Context(), []byte("runs"))
+			require.NoError(t, err)
+			require.EqualValues(t, run+1, item.Version)
+			if run == 0 || run == last {
+				time.Sleep(11 * time.Second)
+				firstID = h.Node().Lineage()[0]
+			}
+			require.NoError(t, h.Close())
+		}
+		requireNoInterim(t, storage)
 	})
 }
