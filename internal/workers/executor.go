@@ -16,7 +16,7 @@ import (
 
 const (
 	// An executor asks for the work of prefetchTime in advance, up to maxPrefetch claims.
-	prefetchTime = 100 * time.Millisecond
+	prefetchTime = 200 * time.Millisecond
 	maxPrefetch  = 1024
 	// maxQueueTime is how long claims wait without any handler returning, before they are handed back.
 	maxQueueTime = time.Second
@@ -87,11 +87,10 @@ func (e *executor) run(ctx context.Context) error {
 	deliveries := make(chan delivery)
 	finished := make(chan *Attempt, e.Concurrency)
 	sent := make(chan error, 1)
-	joined := e.seen
-	tasks.Go(func() { cancel(e.receive(ctx, joined, deliveries)) })
+	tasks.Go(func() { cancel(e.receive(ctx, deliveries)) })
 	stalled := time.NewTimer(maxQueueTime)
 	defer stalled.Stop()
-	var giveUp <-chan time.Time
+	var overdue <-chan time.Time
 	for sending := false; ctx.Err() == nil; {
 		select {
 		case d := <-deliveries:
@@ -113,7 +112,7 @@ func (e *executor) run(ctx context.Context) error {
 		case <-stalled.C:
 			e.handBack()
 		case <-stop:
-		case <-giveUp:
+		case <-overdue:
 			return nil
 		case <-ctx.Done():
 		}
@@ -136,8 +135,8 @@ func (e *executor) run(ctx context.Context) error {
 		}
 		if e.stopping && e.running == 0 && !sending && len(e.claims) == 0 {
 			return nil
-		} else if e.stopping && e.running == 0 && giveUp == nil {
-			giveUp = time.After(leaveTimeout)
+		} else if e.stopping && e.running == 0 && overdue == nil {
+			overdue = time.After(leaveTimeout)
 		}
 	}
 	return context.Cause(ctx)
@@ -239,18 +238,16 @@ func (e *executor) persist(ctx context.Context, call func() error) error {
 }
 
 // receive delivers each list of claims with the messages of the new ones, until the list is deleted.
-func (e *executor) receive(ctx context.Context, joined model.Revision, to chan<- delivery) error {
-	opts := model.WatchOptions{Prefix: e.Keys.numbered(claimsDir, e.id), Revision: joined + 1, FailIfBehind: true}
+func (e *executor) receive(ctx context.Context, to chan<- delivery) error {
+	opts := model.WatchOptions{Prefix: e.Keys.numbered(claimsDir, e.id), Initial: true, FailIfBehind: true}
 	last := uint64(0)
 	for batch, err := range e.DB.Watch(ctx, opts) {
 		if err != nil {
 			return err
 		}
-		if slices.ContainsFunc(batch.Events, func(event model.Event) bool { return event.Deleted }) {
+		// Only the initial batch can be empty.
+		if len(batch.Events) == 0 || slices.ContainsFunc(batch.Events, func(e model.Event) bool { return e.Deleted }) {
 			return errExpelled
-		}
-		if len(batch.Events) == 0 {
-			continue
 		}
 		item := batch.Events[len(batch.Events)-1].Item
 		var list claimList

@@ -17,7 +17,7 @@ const (
 	// getsPerRead keeps a read of parts within model.MaxTxnReadBytes.
 	getsPerRead = 400
 	// maxStride is the distance up to which two messages are fetched by one read.
-	maxStride = 32
+	maxStride = 1024
 )
 
 func parts(size int) int { return (size + partBytes - 1) / partBytes }

@@ -14,7 +14,16 @@ import (
 var errDeleting = fault.Permanent("stream: the consumer is partly deleted; delete it again")
 
 // load restores the scheduler from the store, and returns where to go on reading.
-func (s *scheduler) load(ctx context.Context) (start model.StreamReadOptions, err error) {
+func (s *scheduler) load(ctx context.Context, live <-chan model.WatchBatch) (start model.StreamReadOptions, err error) {
+	select {
+	case initial := <-live:
+		err = s.observe(initial)
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if err != nil {
+		return start, err
+	}
 	reset, err := s.loadState(ctx)
 	if err != nil {
 		return start, err
@@ -34,17 +43,13 @@ func (s *scheduler) load(ctx context.Context) (start model.StreamReadOptions, er
 	for i, offset := range offsets {
 		jobs[i] = newJob(offset, messages[offset])
 	}
-	for _, dir := range []string{liveDir, claimsDir} {
-		opts := model.RangeOptions{Prefix: s.Keys.key(dir), Revision: s.seen, Level: model.AtLeastRevision(s.seen)}
-		for item, err := range coord.All(ctx, s.DB, opts) {
-			if err == nil && dir == liveDir {
-				err = s.observeKey(model.Event{Item: item})
-			} else if err == nil {
-				err = s.loadClaims(ctx, item, offsets, jobs)
-			}
-			if err != nil {
-				return start, err
-			}
+	claims := model.RangeOptions{Prefix: s.Keys.key(claimsDir), Level: model.AtLeastRevision(s.seen)}
+	for item, err := range coord.All(ctx, s.DB, claims) {
+		if err == nil {
+			err = s.loadClaims(ctx, item, offsets, jobs)
+		}
+		if err != nil {
+			return start, err
 		}
 	}
 	if err := s.addJobs(ctx, jobs); err != nil {
@@ -108,6 +113,9 @@ func (s *scheduler) loadClaims(ctx context.Context, item model.Item, offsets []u
 	var list claimList
 	if err := decode(item.Key, item.Value, &list); err != nil {
 		return err
+	}
+	if len(list.Claims) == 0 { // The executor may be newer than what the watch has delivered.
+		return nil
 	}
 	var keys [][]byte
 	for _, c := range list.Claims {

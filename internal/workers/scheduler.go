@@ -134,14 +134,14 @@ func (s *scheduler) run(ctx context.Context) error {
 	defer feeds.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	start, err := s.load(ctx)
+	changes := make(chan model.WatchBatch, 64)
+	live := model.WatchOptions{Prefix: s.Keys.key(liveDir), Initial: true}
+	feeds.Go(func() { cancel(s.watch(ctx, live, changes)) })
+	start, err := s.load(ctx, changes)
 	if err != nil {
-		return err
+		return cmp.Or(context.Cause(ctx), err)
 	}
 	pages := make(chan page, 1)
-	changes := make(chan model.WatchBatch, 64)
-	live := model.WatchOptions{Prefix: s.Keys.key(liveDir), Revision: start.Seen + 1}
-	feeds.Go(func() { cancel(s.watch(ctx, live, changes)) })
 	feeds.Go(func() { cancel(s.follow(ctx, start, pages)) })
 	for err == nil {
 		before := s.revision
@@ -234,9 +234,8 @@ func (s *scheduler) loadedFull() bool {
 	return len(s.loaded) >= windowJobs || s.loadedSize >= windowBytes
 }
 
-// watch passes on the batches of a watch until it fails.
+// watch passes on the batches of a watch until it fails. The executor notices a replica that is behind.
 func (c Consumer) watch(ctx context.Context, opts model.WatchOptions, to chan<- model.WatchBatch) error {
-	opts.FailIfBehind = true
 	for batch, err := range c.DB.Watch(ctx, opts) {
 		if err != nil {
 			return err
