@@ -47,16 +47,18 @@ type WorkOptions struct {
 	Logger   *slog.Logger
 }
 
+// shared returns the options that have the same limits and defaults as for Consume.
+func (o WorkOptions) shared() Options {
+	return Options{MaxAttempts: o.MaxAttempts, OnFailure: Skip, TTL: o.TTL, Instance: o.Instance, Logger: o.Logger}
+}
+
 func (o WorkOptions) validate() error {
-	problems := []error{Options{Instance: o.Instance, MaxAttempts: o.MaxAttempts, OnFailure: Skip}.validate()}
+	problems := []error{o.shared().validate()}
 	if o.Concurrency < 0 || o.Concurrency > maxConcurrency {
 		problems = append(problems, invalid("Concurrency", "expected 0 to %d, found %d", maxConcurrency, o.Concurrency))
 	}
 	if o.Timeout < 0 {
 		problems = append(problems, invalid("Timeout", "expected 0 or more, found %v", o.Timeout))
-	}
-	if o.TTL != 0 && (o.TTL < model.MinLeaseTTL || o.TTL > maxTTL) {
-		problems = append(problems, invalid("TTL", "expected %v to %v, found %v", model.MinLeaseTTL, maxTTL, o.TTL))
 	}
 	return errors.Join(problems...)
 }
@@ -151,7 +153,7 @@ func (s *Typed[T]) Work(
 }
 
 func (o WorkOptions) config(db model.DB, id consumerID) *workers.Config {
-	shared := Options{Instance: o.Instance, Logger: o.Logger, MaxAttempts: o.MaxAttempts}.withDefaults()
+	shared := o.shared().withDefaults()
 	if o.Backoff == nil {
 		o.Backoff = defaultBackoff
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -487,6 +488,32 @@ func TestWorkGetsThroughAFullQuota(t *testing.T) {
 	}
 }
 
+func TestWorkNeedsOnlyTheRightsOfAConsumer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := kvtest.New(t, 1)
+		f := fixture{t, t.Context(), cluster.Store(0)}
+		role := access.Role{Name: "worker", Rules: []access.Rule{
+			{Rights: access.Read, From: []byte("in"), To: []byte("in\x00")},
+			{Rights: access.Read | access.Write, From: []byte("@consumers/in@c/"), To: []byte("@consumers/in@c0")},
+			{Rights: access.Lease},
+		}}
+		_, err := cluster.Store(0).ChangeAccess(f.ctx, 0, access.SetRole(role),
+			access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}),
+			access.SetUser(access.User{Name: "ann", Roles: []string{role.Name}}),
+			access.SetToken(access.Token{User: "ann", Hash: access.HashToken("secret")}))
+		require.NoError(t, err)
+		ann := fixture{t, f.ctx, cluster.ClientWith(client.Options{Token: "secret"})}
+		f.enqueue(0, 2, stream.Key("a"), stream.After(time.Second))
+		ann.work(stream.WorkOptions{MaxAttempts: 2}, func(ctx context.Context, job intJob) error {
+			return job.Commit(ctx, func(*kv.Tx) error { return []error{errBroken, nil}[job.Value] })
+		})
+		f.await(func(c stream.ConsumerInfo) bool { return c.Dead == 1 })
+		require.NoError(t, stream.Discard(f.ctx, ann.db, "in", "c", ann.deadJobs()[0].ID))
+		f.awaitDrained()
+		require.ErrorIs(t, ints.Work(f.ctx, ann.db, "other", stream.WorkOptions{Logger: quiet}, commitJob), client.ErrDenied)
+	})
+}
+
 // workCountingDB counts reads and transactions.
 type workCountingDB struct {
 	kv.DB
@@ -526,7 +553,7 @@ func TestWorkRefusesInvalidArguments(t *testing.T) {
 	embedded(t, func(f fixture) {
 		opts := stream.WorkOptions{Concurrency: math.MaxInt, Timeout: -1, MaxAttempts: -1, TTL: 1, Logger: quiet}
 		err := ints.Work(f.ctx, f.db, "a/b", opts, nil)
-		for _, field := range []string{"consumer", "Concurrency", "Timeout", "MaxAttempts", "TTL", "handle"} {
+		for _, field := range []string{"consumer", "Concurrency", "Timeout", "MaxAttempts", "ttl", "handle"} {
 			require.ErrorContains(f, err, field)
 		}
 		require.ErrorContains(f, kv.Update(f.ctx, f.db, func(tx *kv.Tx) error {
