@@ -169,13 +169,14 @@ func ExampleConsumers() {
 	// Output: billing: offset 1, lag 2, error ""
 }
 
-func ExampleResetConsumer() {
+func ExampleMoveConsumer() {
 	ctx, db, done := exampleStore("250", "120")
 	defer done()
+	check(stream.ResetConsumer(ctx, db, "orders", "billing", 0)) // creates the consumer
 
 	offset, err := db.Stream("orders").OffsetAt(ctx, time.Now().Add(-time.Hour))
 	if err == nil {
-		err = stream.ResetConsumer(ctx, db, "orders", "billing", offset) // handle the last hour again
+		err = stream.MoveConsumer(ctx, db, "orders", "billing", offset) // handle the last hour again
 	}
 	fmt.Println(offset, err)
 	// Output: 0 <nil>
