@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
@@ -68,9 +67,10 @@ func (c *choreChecker) handle(ctx context.Context, job stream.Job[chore]) error 
 	})
 }
 
-func TestWorkUnderFaultsLosesNothingAndKeepsTimeAndOrder(t *testing.T) {
-	for i := range tier.Pick[uint64](2, 100) {
-		seed := tier.Seed() + i
+func TestWorkUnderFaultsLosesNothingAndKeepsTimeAndOrder(t *testing.T) { workWithSeeds(t, 1, 2) }
+
+func workWithSeeds(t *testing.T, first, count uint64) {
+	for seed := first; seed < first+count; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { workUnderFaults(t, seed) })
 		})

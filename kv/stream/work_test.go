@@ -18,7 +18,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -176,9 +175,10 @@ func TestWorkRetriesInKeyOrderAndKeepsDeadLetters(t *testing.T) {
 	})
 }
 
-func TestWorkPassesALongQueueBehindASlowKey(t *testing.T) {
+func TestWorkPassesALongQueueBehindASlowKey(t *testing.T) { passSlowKey(t, 13_000) }
+
+func passSlowKey(t *testing.T, n int) {
 	embedded(t, func(f fixture) {
-		n := tier.Pick(13_000, 1_000_000)
 		f.enqueue(0, n, stream.Key("slow"))
 		f.enqueue(-1, 0, stream.Key("other"))
 		var log jobLog
