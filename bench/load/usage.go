@@ -44,6 +44,13 @@ func readMeter(cluster Cluster, device string) meter {
 	return m
 }
 
+// Meter starts to measure, and returns a function that reports the resources used since. device is
+// as in Phase.
+func Meter(cluster Cluster, device string) (used func() Usage) {
+	before := readMeter(cluster, device)
+	return func() Usage { return readMeter(cluster, device).since(before) }
+}
+
 func names(pids []int) []string {
 	out := make([]string, len(pids))
 	for i, p := range pids {

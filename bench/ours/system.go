@@ -47,7 +47,7 @@ func (s *System) Info() load.Info {
 			load.ThreeProcessesRemote, load.ThreeProcessesRemoteTLS, load.OneNode, load.OneNodeRemote,
 		},
 		Kinds: slices.Concat(benchclient.Kinds, rowKinds, streamKinds, coordinating,
-			[]load.Kind{load.Backup, load.Count, load.DeletePrefix}),
+			[]load.Kind{load.Backup, load.Count, load.DeletePrefix, load.Work, load.Wait}),
 		Groups: true, Operable: true,
 	}
 }

@@ -66,7 +66,7 @@ func figure(m *load.Measure, f Figure) (float64, bool) {
 	seconds, ops := m.Window.Seconds(), float64(m.Ended)
 	switch f {
 	case Rate:
-		return m.Rate(), seconds > 0 && m.Latency != nil
+		return m.Rate(), seconds > 0 && (m.Latency != nil || m.Ended > 0)
 	case ByteRate:
 		return over(float64(m.Bytes), seconds)
 	case P50, P99:

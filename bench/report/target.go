@@ -14,6 +14,8 @@ type Target struct {
 	Figure  Figure  `json:"figure"`
 	// BestOf, if not empty, replaces Against.System with the one of these that has the best median.
 	BestOf []string `json:"best_of,omitempty"`
+	// Constant, if not 0, replaces the figure of Against.
+	Constant float64 `json:"constant,omitempty"`
 	// One of AtLeast and AtMost is the bound, and the other is 0.
 	AtLeast float64 `json:"at_least,omitempty"`
 	AtMost  float64 `json:"at_most,omitempty"`
@@ -60,6 +62,23 @@ func (r *Report) against(t Target, shape load.Shape) (best *Result) {
 	return best
 }
 
+// compare returns the ratios of a result, and the text of what it is compared with.
+func (r *Report) compare(t Target, of *Result) (ratio Spread, other string) {
+	if c := t.Constant; c != 0 {
+		s := of.Spread(t.Figure)
+		return Spread{Median: s.Median / c, Min: s.Min / c, Max: s.Max / c, Runs: s.Runs}, t.Figure.text(c)
+	}
+	against := r.against(t, of.Shape)
+	if against == nil {
+		return Spread{}, ""
+	}
+	other = t.Figure.text(against.Spread(t.Figure).Median)
+	if len(t.BestOf) > 1 {
+		other += " (" + against.System + ")"
+	}
+	return SpreadOf(ratios(of, against, t.Figure)), other
+}
+
 // targetHeading names the cells of targetLines, except the last.
 const targetHeading = "target\tshape\tresult\tagainst\tratio\trounds\tgoal\t"
 
@@ -67,15 +86,11 @@ const targetHeading = "target\tshape\tresult\tagainst\tratio\trounds\tgoal\t"
 func (r *Report) targetLines() (lines []string) {
 	for _, t := range r.Targets {
 		for _, shape := range load.Shapes {
-			of, against := r.Find(t.Of.System, t.Of.Workload, shape, t.Of.Point), r.against(t, shape)
-			if of == nil || against == nil {
+			of := r.Find(t.Of.System, t.Of.Workload, shape, t.Of.Point)
+			if of == nil {
 				continue
 			}
-			other := t.Figure.text(against.Spread(t.Figure).Median)
-			if len(t.BestOf) > 1 {
-				other += " (" + against.System + ")"
-			}
-			if s := SpreadOf(ratios(of, against, t.Figure)); s.Runs > 0 {
+			if s, other := r.compare(t, of); s.Runs > 0 {
 				lines = append(lines, fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s to %s\t%s", t.Title, shape,
 					t.Figure.text(of.Spread(t.Figure).Median), other,
 					times(s.Median), times(s.Min), times(s.Max), t.verdict(s)))

@@ -41,6 +41,8 @@ type cell struct {
 	// Repeats is how often an episode is repeated on one cluster.
 	Repeats int    `json:"repeats"`
 	Seed    uint64 `json:"seed"`
+	// Rounds is Settings.Runs.
+	Rounds int `json:"rounds,omitempty"`
 	// BulkFill fills even a small store with transactions, which is faster.
 	BulkFill bool `json:"bulk_fill,omitempty"`
 	// Dir is an existing directory for the cell's exclusive use.

@@ -16,7 +16,7 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 	for _, w := range s.chosen() {
 		for i, shape := range s.shapesOf(&w) {
 			points := s.scaledPoints(&w, i)
-			if len(points) == 0 {
+			if len(points) == 0 || w.allRounds && round > 0 {
 				continue
 			}
 			for j := range systems {
@@ -34,7 +34,7 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 					}
 				}
 				out = append(out, &cell{System: info.Name, Workload: w.Name, Shape: shape, Points: points,
-					Round: round, Window: s.Window, WarmUp: s.WarmUp,
+					Round: round, Rounds: s.Runs, Window: s.Window, WarmUp: s.WarmUp,
 					Scale: s.Scale, Profiles: s.Profiles, Repeats: s.Repeats, Seed: s.Seed + uint64(round)<<32})
 			}
 		}
@@ -42,11 +42,14 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 	if s.Headline {
 		return headlineCells(out)
 	}
-	if s.Streams || s.Backups {
+	if s.onlyTargets() {
 		return targeted(out, s.targets(systems))
 	}
 	return out
 }
+
+// onlyTargets reports whether the run measures only what a set of targets compares.
+func (s *Settings) onlyTargets() bool { return s.Streams || s.Backups || s.Queues }
 
 // targets are those of the first system.
 func (s *Settings) targets(systems []load.System) []report.Target {
@@ -56,8 +59,11 @@ func (s *Settings) targets(systems []load.System) []report.Target {
 	return s.targetsOf(systems[0].Info().Name)
 }
 
-// targetsOf returns the targets of streams or of backups if the settings choose one, and otherwise all.
+// targetsOf returns the targets that the settings choose, and otherwise all but those of queues.
 func (s *Settings) targetsOf(system string) (targets []report.Target) {
+	if s.Queues {
+		return queueTargets(system, s.Scale)
+	}
 	if !s.Backups {
 		targets = streamTargets(system, s.Scale)
 	}
@@ -94,7 +100,7 @@ func (s *Settings) chosen() []workload {
 			return !slices.Contains(s.Workloads, w.Name)
 		case s.Headline:
 			return !slices.ContainsFunc(headline.Rows, func(r report.HeadlineRow) bool { return r.Workload == w.Name })
-		case s.Streams || s.Backups:
+		case s.onlyTargets():
 			return !slices.ContainsFunc(s.targetsOf(""), func(t report.Target) bool {
 				return t.Of.Workload == w.Name || t.Against.Workload == w.Name
 			})
@@ -124,7 +130,7 @@ func (s *Settings) shapesOf(w *workload) []load.Shape {
 		})
 	} else if s.Quick && w.Name == "put" { // so that a quick run covers the remote client in one workload
 		shapes = []load.Shape{load.ThreeNodes, load.ThreeNodesRemote}
-	} else if s.Quick || s.Streams || s.Backups || s.Headline {
+	} else if s.Quick || s.onlyTargets() || s.Headline {
 		shapes = shapes[:1]
 	}
 	return shapes
@@ -176,6 +182,8 @@ func estimate(cells []*cell) time.Duration {
 			switch {
 			case w.Axis == report.ByLabel:
 				sum += time.Duration(max(c.Repeats, 1)) * episode
+			case slices.Contains(w.kinds, load.Work):
+				sum += 2*c.Window + time.Duration(p.Size/fillRate)*time.Second
 			case w.Axis == report.BySize:
 				sum += start + time.Duration(float64(p.Size)/fillRate*float64(1+max(c.Repeats, 1)))*time.Second
 			case w.measure != nil:

@@ -39,6 +39,8 @@ type Settings struct {
 	Streams bool
 	// Backups does the same for the targets of backups, by default on Pebble.
 	Backups bool
+	// Queues does the same for the targets of workers.
+	Queues bool
 	// Headline chooses the short comparison with other stores, and also writes Out.md and Out.svg.
 	Headline bool
 	// Baseline is the path of the benchmark program of another commit, whose engines are measured too.
@@ -138,6 +140,7 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 	flags.BoolVar(&s.Full, "full", false, "include long workloads, such as a store of ten million keys")
 	flags.BoolVar(&s.Streams, "streams", false, "measure only what the targets of streams compare")
 	flags.BoolVar(&s.Backups, "backups", false, "measure only what the targets of backups compare")
+	flags.BoolVar(&s.Queues, "queues", false, "measure only what the targets of work queues compare")
 	flags.BoolVar(&s.Headline, "headline", false, "run the headline comparison, and also write .md and .svg reports")
 	flags.StringVar(&s.Baseline, "baseline", "", "also measure the engines in another commit's benchmark `program`")
 	flags.BoolVar(&s.Audit, "audit", false, "also count each system's flushes with strace, in extra runs at the end")
@@ -162,7 +165,7 @@ func (s *Settings) finish(flags map[string]bool, systems []load.System) error {
 		setUnless(flags["window"], &s.Window, 15*time.Second) // three backups of continuous archiving
 		setUnless(flags["systems"], &s.Systems, []string{"ledgerkv-pebble"})
 	}
-	if s.Headline {
+	if s.Headline || s.Queues {
 		setUnless(flags["window"], &s.Window, 3*time.Second)
 		setUnless(flags["warm-up"], &s.WarmUp, 500*time.Millisecond)
 	}
@@ -174,6 +177,8 @@ func (s *Settings) finish(flags map[string]bool, systems []load.System) error {
 	}
 	fault(s.Quick && s.Full, "-quick and -full exclude each other")
 	fault(s.Streams && s.Backups, "-streams and -backups exclude each other")
+	fault(s.Queues && (s.Quick || s.Streams || s.Backups || s.Headline),
+		"-queues excludes -quick, -streams, -backups and -headline")
 	fault(s.Headline && (s.Quick || s.Streams || s.Backups || len(s.Shapes)+len(s.Workers)+len(s.Rates) > 0),
 		"-headline excludes -quick, -streams, -backups, -shapes, -workers and -rates")
 	if s.Baseline != "" {

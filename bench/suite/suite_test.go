@@ -411,3 +411,21 @@ func requireTargetsPlanned(t *testing.T, s Settings) {
 	}
 	require.Equal(t, wanted, planned)
 }
+
+func TestQueuesMeasureWhatTheirTargetsCompare(t *testing.T) {
+	t.Parallel()
+	s := Settings{Queues: true, Baseline: "old", Scale: 1}
+	planned := func(round int) (cells []string) {
+		for _, c := range s.plan(s.measured(systems()), round) {
+			cells = append(cells, c.Workload+" "+c.System)
+		}
+		return cells
+	}
+	each := []string{
+		"work-50ms ledgerkv", "work-empty ledgerkv", "work-empty ledgerkv-pebble", "idle-consumers ledgerkv",
+		"stream-append ledgerkv", "stream-append baseline-ledgerkv",
+		"stream-sequential ledgerkv", "stream-sequential baseline-ledgerkv",
+	}
+	require.ElementsMatch(t, append(each, "work-delayed ledgerkv-pebble"), planned(0))
+	require.ElementsMatch(t, each, planned(1))
+}

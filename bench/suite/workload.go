@@ -48,6 +48,8 @@ type workload struct {
 	fresh bool
 	// long is true if the workload is measured only when it is named, or in a full run.
 	long bool
+	// allRounds is true if the first round measures for all, because the preparation takes long.
+	allRounds bool
 }
 
 var (
@@ -123,6 +125,7 @@ func workloads() []workload {
 	all = append(all, tables()...)
 	all = append(all, logs()...)
 	all = append(all, streams()...)
+	all = append(all, queues()...)
 	all = append(all, coordination()...)
 	all = append(all, mirrorLoad())
 	all = append(all, stores()...)

@@ -55,9 +55,11 @@ func (s System) Info() load.Info {
 			"clients ping each second and give up after two without an answer (two minutes by default), " +
 				"so that they leave a server that hangs",
 			"publishing waits for each acknowledgement, as an update of a bucket does",
+			"work queue: three file replicas and a durable pull consumer; each node pulls 1,024 messages ahead, " +
+				"and has as many confirmed acknowledgements (DoubleAck) in flight",
 		},
 		Shapes:   shapes,
-		Kinds:    []load.Kind{load.Put, load.GetLocal, load.Append, load.LogGet},
+		Kinds:    []load.Kind{load.Put, load.GetLocal, load.Append, load.LogGet, load.Work},
 		Groups:   true,
 		Operable: true,
 	}
@@ -95,7 +97,7 @@ func (s System) Start(ctx context.Context, setup load.Setup) (load.Cluster, erro
 	}
 	switch setup.Shape {
 	case load.ThreeNodes, load.ThreeProcesses, load.OneNode:
-		return &embedded{c}, nil
+		return &embedded{Cluster: c}, nil
 	}
 	r, err := newRemote(ctx, c, specs)
 	if err != nil {
@@ -110,7 +112,10 @@ func (s System) OpenNode(ctx context.Context, spec string) (load.Node, error) {
 }
 
 // embedded calls the server that leads, through a pipe in this process.
-type embedded struct{ *trio.Cluster[*server] }
+type embedded struct {
+	*trio.Cluster[*server]
+	queue workQueue
+}
 
 func (e *embedded) Do(ctx context.Context, op *load.Op) (load.Done, error) {
 	s, err := e.Lead(op.Group)

@@ -1,0 +1,34 @@
+package load
+
+import (
+	"context"
+	"time"
+)
+
+// These kinds are not operations of Do. They say which interface a system's clusters implement.
+const (
+	// Work stands for Queue.
+	Work Kind = "work"
+	// Wait stands for WaitingQueue.
+	Wait Kind = "wait"
+)
+
+// Queue is a Cluster in the shape ThreeNodes with a work queue, which removes acknowledged messages.
+type Queue interface {
+	// Enqueue adds n messages durably. It is not called concurrently.
+	Enqueue(ctx context.Context, n int, body []byte) error
+	// Work runs up to concurrency calls of handle on a node, one for each message, until ctx ends.
+	Work(ctx context.Context, node, concurrency int, handle func()) error
+	// Backlog counts the messages whose acknowledgement the cluster has not confirmed.
+	Backlog(ctx context.Context) (uint64, error)
+}
+
+// WaitingQueue is a Queue with delayed messages and idle consumers.
+type WaitingQueue interface {
+	Queue
+	// EnqueueDelayed is like Enqueue. Its messages leave the backlog when workers have set them aside.
+	EnqueueDelayed(ctx context.Context, n int, body []byte, delay time.Duration) error
+	// Idle runs a consumer of its own stream until ctx ends. It calls ready, at least once, when the
+	// consumer has received the only message.
+	Idle(ctx context.Context, number int, ready func()) error
+}

@@ -1,0 +1,22 @@
+package report
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/bench/load"
+)
+
+func TestATargetCanCompareWithAConstant(t *testing.T) {
+	for ended, verdict := range map[uint64]string{1800: "\tmet", 1700: "\tMISSED"} {
+		target := Target{Of: Subject{System: "s", Workload: "w"}, Figure: Rate, Constant: 1920, AtLeast: 0.9}
+		r := &Report{Targets: []Target{target}}
+		r.Add("s", "w", load.ThreeNodes, Point{}, load.Measure{Window: time.Second, Ended: ended})
+		lines := r.targetLines()
+		require.Len(t, lines, 1)
+		require.Contains(t, lines[0], "1,920")
+		require.Contains(t, lines[0], verdict)
+	}
+}

@@ -1,0 +1,79 @@
+package suite
+
+import (
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/bench/load"
+	"github.com/ledgerkv/ledgerkv/bench/report"
+)
+
+const (
+	queueNodes    = 3
+	queueWorkers  = 32 // on each node
+	queueMessages = 300_000
+	slowHandler   = 50 * time.Millisecond
+	fewDelayed    = 100_000
+	manyDelayed   = 1_000_000
+	idleConsumers = 1000
+)
+
+// queues are the workloads of workers.
+func queues() []workload {
+	const about = "Workers on each of three nodes drain a queue of 128-byte messages. An operation is a message " +
+		"whose acknowledgement the cluster has confirmed. "
+	return []workload{
+		{Workload: describe("work-50ms", "Workers, 50 ms handlers", about+"A handler sleeps for 50 ms.",
+			report.ByWorkers, report.Rate),
+			kinds: []load.Kind{load.Work}, shapes: embedded, points: workers(queueWorkers),
+			fresh: true, long: true, measure: onQueue((*queueRun).slowHandlers)},
+		{Workload: describe("work-empty", "Workers, empty handlers", about+"A handler returns at once.",
+			report.ByWorkers, report.Rate),
+			kinds: []load.Kind{load.Work}, shapes: embedded, points: workers(queueWorkers),
+			fresh: true, long: true, measure: onQueue((*queueRun).emptyHandlers)},
+		{Workload: describe("work-delayed", "Workers, with delayed messages",
+			about+"A handler returns at once, and this many other messages are due in a day.",
+			report.BySize, report.Rate),
+			kinds: []load.Kind{load.Work, load.Wait}, shapes: embedded, points: sizes(fewDelayed, manyDelayed),
+			fresh: true, long: true, allRounds: true, measure: onQueue((*queueRun).withDelayed)},
+		{Workload: describe("idle-consumers", "Idle consumers",
+			"This many consumers, half with Work and half with Consume, each wait on a stream of their own. "+
+				"The CPU time includes that of the three nodes.", report.BySize, report.CPUShare),
+			kinds: []load.Kind{load.Work, load.Wait}, shapes: embedded, points: sizes(idleConsumers),
+			fresh: true, long: true, measure: onQueue((*queueRun).idle)},
+	}
+}
+
+// idealRate is the number of slow handlers that can end in a second, with so many on each node.
+func idealRate(concurrency int) float64 {
+	return float64(queueNodes*concurrency) / slowHandler.Seconds()
+}
+
+// queueTargets are the ratios that workers should reach on a system.
+func queueTargets(system string, scale float64) []report.Target {
+	at := func(system, workload string, callers int) report.Subject {
+		return report.Subject{System: system, Workload: workload, Point: report.Point{Workers: callers}}
+	}
+	with := func(system, workload string, n uint64) report.Subject {
+		return report.Subject{System: system, Workload: workload, Point: report.Point{Size: scaled(n, scale)}}
+	}
+	empty := func(system string) report.Subject { return at(system, "work-empty", queueWorkers) }
+	unchanged := func(what, workload string, callers int) report.Target {
+		return report.Target{Title: what + " against the baseline's", Figure: report.ByteRate, AtLeast: 0.95,
+			Of: at(system, workload, callers), Against: at(baselineOf(system), workload, callers)}
+	}
+	delayed := with(onDisk, "work-delayed", manyDelayed)
+	return []report.Target{
+		{Title: "50 ms handlers against the ideal", Figure: report.Rate, AtLeast: 0.9,
+			Of: at(system, "work-50ms", queueWorkers), Constant: idealRate(queueWorkers)},
+		{Title: "empty handlers against JetStream's", Figure: report.Rate, AtLeast: 2,
+			Of: empty(system), Against: empty("nats")},
+		{Title: "with delayed messages against none, on Pebble", Figure: report.Rate, AtLeast: 0.8,
+			Of: delayed, Against: empty(onDisk)},
+		{Title: "memory with ten times the delayed messages", Figure: report.Resident, AtMost: 3,
+			Of: delayed, Against: with(onDisk, "work-delayed", fewDelayed)},
+		{Title: "idle consumers against a core", Figure: report.CPUShare, AtMost: 0.05,
+			Of: with(system, "idle-consumers", idleConsumers), Constant: 1},
+		unchanged("stream append", "stream-append", 256),
+		unchanged("stream read", "stream-sequential", 1),
+	}
+}
