@@ -17,5 +17,5 @@ func TestEntriesReturnWhenTheClockGoesBack(t *testing.T) {
 	require.NotNil(t, ahead.deadlines.nextCheck())
 	back := ahead.at(due.Add(-time.Nanosecond))
 	require.Equal(t, 1, back.Len())
-	require.Equal(t, []Change[string, int]{{Key: "a", New: &r.entry}}, back.changesSince(ahead))
+	require.Equal(t, []Change[string, int]{{Key: "a", New: &r.entry}}, back.ChangesSince(ahead))
 }

@@ -104,11 +104,11 @@ func (f *follower[K, V]) follow() error {
 func (f *follower[K, V]) beginLoad() error {
 	f.refuted = new(atomic.Bool)
 	f.mirror.lastLoad.Store(f.refuted)
-	revision, err := f.mirror.storeRevision(f.mirror.life)
+	opts := f.mirror.opts
+	revision, err := f.mirror.storeRevision(f.mirror.life, opts.loadLevel(f.mirror.Revision()))
 	if err != nil {
 		return err
 	}
-	opts := f.mirror.opts
 	from, to := model.RangeOptions{Prefix: opts.Prefix, From: opts.From, To: opts.To}.Bounds()
 	f.tree, f.applied, f.changed = newTree[K, V](), revision, true
 	f.deadlines = deadlines{}
@@ -141,14 +141,15 @@ func (f *follower[K, V]) finishLoad(changes *feed) error {
 	}
 	readAt := f.load.readAt
 	f.load, f.recent = nil, changeLog{}
-	f.mirror.health.loaded(readAt, f.publish)
+	f.mirror.health.loaded(readAt, f.mirror.opts.Local, f.publish)
 	return nil
 }
 
-// readPage adds the next page to the tree. The read is linearizable, so the page is never older
-// than a change that has been applied.
+// readPage adds the next page to the tree. The page is never older than an earlier page, or than
+// a change that has been applied.
 func (f *follower[K, V]) readPage() error {
 	l, began := f.load, now()
+	l.next.Level = f.mirror.opts.loadLevel(max(f.applied, l.revision))
 	page, err := f.mirror.db.Range(f.mirror.life, l.next)
 	if err != nil {
 		return fmt.Errorf("loading the keys: %w", err)

@@ -30,6 +30,21 @@ type Options struct {
 	// measure its lag, the mirror reads a few of its keys up to three times in each period of
 	// this length. Default 5 s; at least 100 ms.
 	StaleAfter time.Duration
+	// Local loads the range from what a replica has applied, however old that is, so that the mirror
+	// can start without a quorum. The mirror is then stale until a quorum has confirmed it. Sync still
+	// needs a quorum.
+	Local bool
+}
+
+// loadLevel returns the level of a load's read, which must see at least the given revision.
+func (o Options) loadLevel(known model.Revision) model.ReadLevel {
+	switch {
+	case !o.Local:
+		return model.Linearizable
+	case known == 0:
+		return model.Local
+	}
+	return model.AtLeastRevision(known)
 }
 
 func (o Options) validate() error {
@@ -107,7 +122,7 @@ func NewTyped[K, V any](ctx context.Context, db model.DB, opts Options, codec Co
 	m.audit.Store(new(audit))
 	m.health.confirmed = now()
 	m.life, m.stop = context.WithCancelCause(revisions.WithClusterReports(ctx, m.noteCluster))
-	m.current.Store(&Snapshot[K, V]{replaced: make(chan struct{})})
+	m.current.Store(&Snapshot[K, V]{encodeKey: codec.EncodeKey, replaced: make(chan struct{})})
 	err := opts.validate()
 	if codec.EncodeKey == nil || codec.Decode == nil {
 		err = errors.Join(err, &model.InvalidError{Field: "codec", Problem: "expected EncodeKey and Decode, found nil"})
@@ -152,6 +167,11 @@ func (m *Mirror[K, V]) stopped() error {
 // Revision returns the revision of the newest snapshot, or 0 before the first load has finished.
 // The result never decreases. Revision does not block.
 func (m *Mirror[K, V]) Revision() model.Revision { return m.current.Load().revision }
+
+// Peek returns the newest snapshot without blocking or failing. Before the first load has finished,
+// the snapshot is empty and has revision 0. After the mirror has stopped, it is the last one. Use
+// Snapshot if "not loaded yet" must not be mistaken for "not found".
+func (m *Mirror[K, V]) Peek() *Snapshot[K, V] { return m.current.Load() }
 
 // Get returns the value of a key in the newest snapshot; see Mirror.Snapshot and Snapshot.Get.
 func (m *Mirror[K, V]) Get(ctx context.Context, key K) (V, error) {
@@ -210,7 +230,7 @@ func (m *Mirror[K, V]) Sync(ctx context.Context) (*Snapshot[K, V], error) {
 	if s.tree != nil && (s.isRefuted() || m.audit.Load().full || m.health.age() > m.opts.StaleAfter/2) {
 		return m.confirm(ctx, 0)
 	}
-	revision, err := m.storeRevision(ctx)
+	revision, err := m.storeRevision(ctx, model.Linearizable)
 	if err != nil {
 		return nil, err
 	}
@@ -221,13 +241,13 @@ func (m *Mirror[K, V]) Sync(ctx context.Context) (*Snapshot[K, V], error) {
 	return s, err
 }
 
-// storeRevision reads the store's newest revision, linearizably.
-func (m *Mirror[K, V]) storeRevision(ctx context.Context) (model.Revision, error) {
-	nothing, err := m.readNewest(ctx, model.RangeOptions{From: []byte{1}, To: []byte{0}})
+// storeRevision reads the store's revision at a level.
+func (m *Mirror[K, V]) storeRevision(ctx context.Context, level model.ReadLevel) (model.Revision, error) {
+	nothing, err := m.readNewest(ctx, model.RangeOptions{From: []byte{1}, To: []byte{0}, Level: level})
 	return nothing.Revision, err
 }
 
-// readNewest reads a range linearizably, and checks that the store's revision has not gone back.
+// readNewest reads a range, and checks that the store's revision has not gone back.
 func (m *Mirror[K, V]) readNewest(ctx context.Context, read model.RangeOptions) (model.RangeResult, error) {
 	known := m.Revision()
 	page, err := m.db.Range(revisions.WithClusterReports(ctx, m.noteCluster), read)

@@ -60,7 +60,12 @@ type Snapshot[K, V any] struct {
 func (s *Snapshot[K, V]) Revision() model.Revision { return s.revision }
 
 // Len returns the number of entries, including those that could not be decoded.
-func (s *Snapshot[K, V]) Len() int { return s.tree.Len() - s.deadlines.passed }
+func (s *Snapshot[K, V]) Len() int {
+	if s.tree == nil {
+		return 0
+	}
+	return s.tree.Len() - s.deadlines.passed
+}
 
 // Get returns the value of a key. It fails with model.ErrNotFound if the key does not exist or is
 // outside the mirrored range. If the key can't be encoded or its value could not be decoded, Get
@@ -120,6 +125,9 @@ func (s *Snapshot[K, V]) From(key K) iter.Seq2[Entry[K, V], error] {
 
 func (s *Snapshot[K, V]) ascend(from string) iter.Seq2[Entry[K, V], error] {
 	return func(yield func(Entry[K, V], error) bool) {
+		if s.tree == nil {
+			return
+		}
 		s.tree.AscendGreaterOrEqual(row[K, V]{key: from}, func(r row[K, V]) bool {
 			return s.deadlines.hasPassed(r.deadline) || yield(r.entry, r.entry.Err)
 		})

@@ -31,7 +31,9 @@ func (m *Mirror[K, V]) Stale() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	state := "the keys are not loaded yet"
-	if s.tree != nil {
+	if h.local {
+		state = "loaded from a replica, and not confirmed by a quorum yet"
+	} else if s.tree != nil {
 		age := now() - h.confirmed
 		if age <= m.opts.StaleAfter {
 			return nil
@@ -77,6 +79,8 @@ type health struct {
 	mu sync.Mutex
 	// confirmed is the latest time for which the mirror is known to include all of the store's changes.
 	confirmed time.Duration
+	// local is set from a load with Options.Local until the next confirmation.
+	local bool
 	// interrupted is why the follower had to start over, until it has recovered. unconfirmed is the
 	// error of the last periodic check.
 	interrupted, unconfirmed error
@@ -86,6 +90,7 @@ func (h *health) confirm(at time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.confirmed = max(h.confirmed, at)
+	h.local = false
 }
 
 // age returns the time since the last confirmation.
@@ -95,12 +100,16 @@ func (h *health) age() time.Duration {
 	return now() - h.confirmed
 }
 
-// loaded publishes a loaded snapshot and confirms it, so that Stale sees both or neither.
-func (h *health) loaded(at time.Duration, publish func()) {
+// loaded publishes a loaded snapshot and records its state, so that Stale sees both or neither.
+func (h *health) loaded(at time.Duration, local bool, publish func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	publish()
-	h.confirmed, h.interrupted = max(h.confirmed, at), nil
+	h.interrupted = nil
+	h.local = local
+	if !local {
+		h.confirmed = max(h.confirmed, at)
+	}
 }
 
 func (h *health) setUnconfirmed(err error) {

@@ -40,7 +40,7 @@ func (m *Mirror[K, V]) Updates(ctx context.Context) iter.Seq2[Update[K, V], erro
 				yield(Update[K, V]{}, err)
 				return
 			}
-			update, first := Update[K, V]{s, s.changesSince(seen)}, seen.tree == nil
+			update, first := Update[K, V]{s, s.ChangesSince(seen)}, seen.tree == nil
 			seen = s
 			if (first || len(update.Changes) > 0) && !yield(update, nil) {
 				return
@@ -54,8 +54,10 @@ func (m *Mirror[K, V]) Updates(ctx context.Context) iter.Seq2[Update[K, V], erro
 	}
 }
 
-// changesSince returns the differences from an earlier snapshot of the same mirror.
-func (s *Snapshot[K, V]) changesSince(old *Snapshot[K, V]) []Change[K, V] {
+// ChangesSince returns the differences from an earlier snapshot of the same mirror, in key order.
+// Use it to bring derived data, such as a sum, up to a snapshot that Wait has returned. It compares
+// all entries if old is from before a load, or more than about 4,000 changes behind.
+func (s *Snapshot[K, V]) ChangesSince(old *Snapshot[K, V]) []Change[K, V] {
 	keys, complete := s.recent.since(old.revision)
 	if otherLoad := s.refuted != old.refuted; otherLoad || !complete {
 		keys = append(s.keysNotIn(old), old.keysNotIn(s)...)
