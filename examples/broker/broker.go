@@ -21,6 +21,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/subgroups"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/mirror"
 	"github.com/ledgerkv/ledgerkv/ledger/topics"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -31,7 +32,7 @@ import (
 type Broker struct {
 	// config is the file's configuration. Use current for the keys that can change at run time.
 	config    config.Config
-	overrides overrides
+	overrides *mirror.Mirror[string, overrides]
 	log       *slog.Logger
 	// started is when the broker was opened.
 	started time.Time
@@ -129,8 +130,9 @@ func openWithPage(c config.Config, page string, log *slog.Logger) (_ *Broker, er
 	if err != nil {
 		return nil, err
 	}
-	b.subgroups = subgroups.NewCatalog(b.store)
-	b.settings, b.groups, b.memory = newSettings(b.store, b.master.Load), newGroups(b.notifies), remoting.NewMemory(log)
+	b.openMirrors(ctx)
+	b.groups = newGroups(b.notifies)
+	b.memory = remoting.NewMemory(log)
 	b.index = &catalog.Index{Index: index, Floor: b.settings.floor}
 	if err := b.openPorts(); err != nil {
 		return nil, err
@@ -138,9 +140,6 @@ func openWithPage(c config.Config, page string, log *slog.Logger) (_ *Broker, er
 	b.setAddress(host)
 	close(b.opened)
 	b.loops.Go(func() { b.registerWhenJoined(ctx) })
-	b.loops.Go(func() { b.settings.follow(ctx, b.registrar.Update) })
-	b.loops.Go(func() { b.followOverrides(ctx) })
-	b.loops.Go(func() { b.subgroups.Follow(ctx, b.registrar.Update) })
 	b.loops.Go(func() { b.registrar.Run(ctx) })
 	b.loops.Go(func() { b.stats.Run(ctx) })
 	b.loops.Go(func() { b.followRole(ctx) })

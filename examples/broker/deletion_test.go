@@ -93,6 +93,7 @@ func TestATopicThatIsCreatedAgainStartsEmpty(t *testing.T) {
 	require.Equal(t, []string{"offsets/billing/kept/0"}, o.keysUnder(offsetKeys))
 	require.Empty(t, append(o.keysUnder(startKeys), o.keysUnder(lockKeys)...))
 	m.settings.mu.Lock()
+	m.settings.count()
 	used := m.settings.used
 	m.settings.mu.Unlock()
 	require.Equal(t, topicCounts{topics: 1, queues: 1}, used)
@@ -175,14 +176,6 @@ func TestAReplacedMasterChangesNoTopic(t *testing.T) {
 		o.refused(remoting.SystemError, errReplaced.Error(), code, "", "topic", "orders", "perm", 0)
 	}
 	require.Equal(t, permRead|permWrite, o.broker.settings.list()["orders"].Perm)
-}
-
-func TestALateWatchEventDoesNotRestoreATopic(t *testing.T) {
-	t.Parallel()
-	s := newSettings(nil, nil)
-	s.take("orders", []byte(`{"topicName":"orders","deleted":true}`), 2)
-	s.take("orders", []byte(`{"topicName":"orders","readQueueNums":1}`), 1)
-	require.Empty(t, s.list())
 }
 
 func TestOnlyDeletionsThatHideNothingArePruned(t *testing.T) {

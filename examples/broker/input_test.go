@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/arrivals"
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/catalog"
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/examples/broker/namesrv"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
@@ -190,10 +191,11 @@ func TestAStoreWithBadDataRecovers(t *testing.T) {
 
 func TestTopicLimits(t *testing.T) {
 	t.Parallel()
-	s := newSettings(nil, nil)
+	s := startOne(t).broker.settings
 	topic := func(name string, queues int) namesrv.Topic { return namesrv.Topic{Name: name, Read: queues, Write: 1} }
-	s.take("old", []byte(`{"topicName":"old","readQueueNums":8,"writeQueueNums":8}`), 1)
-	s.take("old", []byte(`{"topicName":"old","readQueueNums":4,"writeQueueNums":2}`), 2)
+	require.NoError(t, s.create(t.Context(), topic("old", 8)))
+	require.NoError(t, s.configure(t.Context(), catalog.Config{Topic: topic("old", 4)}))
+	s.count()
 	require.Equal(t, topicCounts{topics: 1, queues: 4}, s.used)
 
 	s.used.topics = maxAutoTopics - 1

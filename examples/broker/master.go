@@ -130,10 +130,10 @@ func (m *master) takeOver(ctx context.Context) error {
 	if err := m.progress.claim(ctx); err != nil {
 		return err
 	}
-	if _, err := m.settings.load(ctx, kv.Linearizable); err != nil {
+	if _, err := m.settings.all.Sync(ctx); err != nil {
 		return err
 	}
-	if _, _, err := m.loadOverrides(ctx, kv.Linearizable); err != nil {
+	if _, err := m.syncOverrides(ctx); err != nil {
 		return err
 	}
 	if err := m.loadGroups(ctx); err != nil {

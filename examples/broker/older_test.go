@@ -66,6 +66,10 @@ func TestAMasterWithASlave(t *testing.T) {
 	}
 	c.stop(0, 1)
 	require.ElementsMatch(t, want, pullAll(t, small, slave.address, "orders", len(want)))
+	c.stop(1, 2)
+	c.start(1, 2) // it loads its topics without a master
+	slave = c.brokers[1]
+	require.Eventually(t, func() bool { return slave.settings.entry("orders").exists }, patience, 5*time.Millisecond)
 	_, err := small.Ask(ctx, slave.address, (&remoting.Command{Code: remoting.SendMessage}).Set("topic", "orders"))
 	require.ErrorContains(t, err, "not the master")
 

@@ -12,7 +12,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/examples/broker/namesrv"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -181,7 +180,7 @@ func (m *master) routePending(
 		settings, known := m.settings.topic(msg.Topic)
 		if !current && (!known || m.settings.outlived(msg.Topic, msg.Stored)) {
 			// An earlier master may have created the topic a moment ago.
-			if _, err := m.settings.load(ctx, kv.Linearizable); err != nil {
+			if _, err := m.settings.all.Sync(ctx); err != nil {
 				return nil, nil, err
 			}
 			current = true

@@ -3,15 +3,10 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/config"
-	"github.com/ledgerkv/ledgerkv/examples/broker/internal/sleep"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -24,17 +19,26 @@ const maxUpdateBytes = 64 << 10
 // overrides are the keys that were changed at run time. They apply to all brokers of the group, and
 // take precedence over their files.
 type overrides struct {
-	// applied is the configuration with the overrides, or nil if the store has none.
-	applied atomic.Pointer[config.Config]
-
-	mu       sync.Mutex
+	keys map[string]string
+	// applied is the file's configuration with those keys.
+	applied  *config.Config
 	revision kv.Revision
+}
+
+func (b *Broker) decodeOverrides(_ string, item kv.Item) (overrides, error) {
+	var keys map[string]string
+	if err := json.Unmarshal(item.Value, &keys); err != nil {
+		return overrides{}, err
+	}
+	b.log.Info("updateBrokerConfig overrides the file; an empty value removes an override", "keys", keys)
+	applied := b.config.With(keys)
+	return overrides{keys, &applied, item.ModRevision}, nil
 }
 
 // current returns the configuration with the changes made at run time. Do not modify it.
 func (b *Broker) current() *config.Config {
-	if c := b.overrides.applied.Load(); c != nil {
-		return c
+	if o, err := b.overrides.Peek().Get(""); err == nil {
+		return o.applied
 	}
 	return &b.config
 }
@@ -84,79 +88,38 @@ func (b *Broker) updateConfig(r request) *remoting.Command {
 func (b *Broker) storeOverrides(ctx context.Context, changes map[string]string) error {
 	key := []byte(configKey)
 	for {
-		all, revision, err := b.loadOverrides(ctx, kv.Linearizable)
+		old, err := b.syncOverrides(ctx)
 		if err != nil {
 			return err
 		}
+		all := map[string]string{}
+		maps.Copy(all, old.keys)
 		maps.Copy(all, changes)
 		maps.DeleteFunc(all, func(_, value string) bool { return value == "" })
 		value, err := json.Marshal(all)
 		if err != nil {
 			return err
 		}
-		result, err := b.store.Txn(ctx, kv.If(kv.ModRevision(key).Equals(revision)).Then(kv.Put(key, value)))
+		result, err := b.store.Txn(ctx, kv.If(kv.ModRevision(key).Equals(old.revision)).Then(kv.Put(key, value)))
 		if err != nil {
 			return err
 		}
 		if result.Succeeded {
-			b.applyOverrides(all, result.Revision)
-			return nil
+			_, err := b.overrides.Wait(ctx, result.Revision)
+			return err
 		}
 	}
 }
 
-// loadOverrides reads and applies the overrides. It returns them with the revision of their key.
-func (b *Broker) loadOverrides(ctx context.Context, level kv.ReadLevel) (map[string]string, kv.Revision, error) {
-	all := map[string]string{}
-	found, err := b.store.GetWith(ctx, []byte(configKey), kv.GetOptions{Level: level})
-	if isNotFound(err) {
-		return all, 0, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(found.Item.Value, &all)
-	}
+// syncOverrides waits until the newest overrides apply, and returns them.
+func (b *Broker) syncOverrides(ctx context.Context) (overrides, error) {
+	snapshot, err := b.overrides.Sync(ctx)
 	if err != nil {
-		return nil, 0, fmt.Errorf("reading the configuration in the store: %w", err)
+		return overrides{}, err
 	}
-	b.applyOverrides(all, found.Item.ModRevision)
-	return all, found.Item.ModRevision, nil
-}
-
-func (b *Broker) applyOverrides(all map[string]string, revision kv.Revision) {
-	o := &b.overrides
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if revision <= o.revision {
-		return
+	o, err := snapshot.Get("")
+	if isNotFound(err) {
+		return overrides{}, nil
 	}
-	c := b.config.With(all)
-	o.revision = revision
-	o.applied.Store(&c)
-	b.log.Info("updateBrokerConfig overrides the file; an empty value removes an override", "keys", all)
-	b.registrar.Update()
-}
-
-// followOverrides applies the changes made at any broker, until ctx is done.
-func (b *Broker) followOverrides(ctx context.Context) {
-	key := []byte(configKey)
-	for ; ctx.Err() == nil; sleep.For(ctx, time.Second) {
-		at, err := b.store.Range(ctx, kv.RangeOptions{Prefix: key, CountOnly: true, Level: kv.Local})
-		if err != nil {
-			continue
-		}
-		if _, _, err := b.loadOverrides(ctx, kv.Local); err != nil {
-			continue
-		}
-		for _, err := range b.store.Watch(ctx, kv.WatchOptions{Prefix: key, Revision: at.Revision + 1}) {
-			if err == nil {
-				_, _, err = b.loadOverrides(ctx, kv.Local)
-			}
-			if errors.Is(err, kv.ErrClosed) {
-				return
-			}
-			if err != nil {
-				break
-			}
-		}
-	}
+	return o, err
 }

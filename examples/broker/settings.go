@@ -3,16 +3,15 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/catalog"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/names"
-	"github.com/ledgerkv/ledgerkv/examples/broker/internal/sleep"
 	"github.com/ledgerkv/ledgerkv/examples/broker/namesrv"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/mirror"
 	"github.com/ledgerkv/ledgerkv/ledger/topics"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -89,28 +88,41 @@ type topicEntry struct {
 	exists bool
 }
 
-// settings caches the topics' settings from this broker's replica of the store.
+func decodeTopic(_ string, item kv.Item) (topicEntry, error) {
+	e := topicEntry{revision: item.ModRevision}
+	e.exists = json.Unmarshal(item.Value, &e.Record) == nil && !e.Deleted
+	return e, nil
+}
+
+// settings reads and changes the topics' settings.
 type settings struct {
 	store *kv.Store
+	all   *mirror.Mirror[string, topicEntry]
 	// master returns this broker's mastership, or nil. Only a master changes topics.
 	master func() *master
 	// reusing is a lock that is held while a deleted topic is created again, which takes several
 	// requests.
 	reusing chan struct{}
 
-	mu  sync.Mutex
-	all map[string]*topicEntry
-	// used counts the topics in all, plus those that are being stored.
-	used topicCounts
+	mu sync.Mutex
+	// used counts the topics in counted, plus those that are being stored.
+	used    topicCounts
+	counted *mirror.Snapshot[string, topicEntry]
 	// storing counts the requests that are storing the same settings, as many first sends do.
 	storing map[namesrv.Topic]int
 }
 
-func newSettings(store *kv.Store, master func() *master) *settings {
-	return &settings{
-		store: store, master: master, reusing: make(chan struct{}, 1),
-		all: map[string]*topicEntry{}, storing: map[namesrv.Topic]int{},
+func newSettings(store *kv.Store, all *mirror.Mirror[string, topicEntry], master func() *master) *settings {
+	s := &settings{
+		store: store, all: all, master: master, reusing: make(chan struct{}, 1),
+		counted: all.Peek(), storing: map[namesrv.Topic]int{},
 	}
+	for e := range s.counted.All() {
+		if e.Value.exists {
+			s.used.add(e.Value.Topic, 1)
+		}
+	}
+	return s
 }
 
 // topic returns a topic's settings. A group's retry and dead-letter topics can be read before they
@@ -127,21 +139,15 @@ func (s *settings) topic(name string) (namesrv.Topic, bool) {
 
 // stored returns the settings that the store has for a topic.
 func (s *settings) stored(name string) (namesrv.Topic, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.all[name]; e != nil && e.exists {
+	if e := s.entry(name); e.exists {
 		return e.Topic, true
 	}
 	return namesrv.Topic{}, false
 }
 
 func (s *settings) entry(name string) topicEntry {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.all[name]; e != nil {
-		return *e
-	}
-	return topicEntry{}
+	e, _ := s.all.Peek().Get(name) // it fails only for a missing key
+	return e
 }
 
 // floor returns the first offset of a queue that does not belong to a deleted topic.
@@ -155,23 +161,20 @@ func (s *settings) outlived(topic string, accepted time.Time) bool {
 }
 
 func (s *settings) list() map[string]namesrv.Topic {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	all := make(map[string]namesrv.Topic, len(s.all))
-	for name, e := range s.all {
-		if e.exists {
-			all[name] = e.Topic
+	snapshot := s.all.Peek()
+	all := make(map[string]namesrv.Topic, snapshot.Len())
+	for e := range snapshot.All() {
+		if e.Value.exists {
+			all[e.Key] = e.Value.Topic
 		}
 	}
 	return all
 }
 
 func (s *settings) deletedBefore(t time.Time) (found []topicEntry) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, e := range s.all {
-		if e.Deleted && e.Since < t.UnixNano() {
-			found = append(found, *e)
+	for e := range s.all.Peek().All() {
+		if e.Value.Deleted && e.Value.Since < t.UnixNano() {
+			found = append(found, e.Value)
 		}
 	}
 	return found
@@ -236,17 +239,11 @@ func (s *settings) change(ctx context.Context, name string, update func(topicEnt
 		if err != nil {
 			return err
 		}
-		if result.Succeeded {
-			s.take(name, value, result.Revision)
-			return nil
-		}
-		switch found := result.Results[0]; {
-		case found.Item.ModRevision == old.revision:
+		if !result.Succeeded && result.Results[0].Item.ModRevision == old.revision {
 			return errReplaced
-		case found.Found:
-			s.take(name, found.Item.Value, found.Item.ModRevision)
-		default:
-			s.take(name, nil, old.revision)
+		}
+		if _, err := s.all.Wait(ctx, result.Revision); err != nil || result.Succeeded {
+			return err
 		}
 	}
 }
@@ -273,9 +270,10 @@ func (s *settings) reserve(t namesrv.Topic, topicLimit int) error {
 		s.storing[t]++
 		return nil
 	}
+	s.count()
 	after := s.used
 	after.add(t, 1)
-	if old := s.all[t.Name]; old != nil && old.exists {
+	if old, _ := s.counted.Get(t.Name); old.exists {
 		after.add(old.Topic, -1)
 	}
 	exceeded := func(what string, limit int) error {
@@ -304,64 +302,16 @@ func (s *settings) release(t namesrv.Topic) {
 	}
 }
 
-// take records the value of a topic's key at a revision; nil means that the key is deleted. It
-// ignores an older revision, because the watch lags behind this broker's own writes.
-func (s *settings) take(name string, value []byte, revision kv.Revision) {
-	e := &topicEntry{revision: revision}
-	e.exists = json.Unmarshal(value, &e.Record) == nil && !e.Deleted
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	old := s.all[name]
-	if old != nil && old.revision > revision {
-		return
-	}
-	if old != nil && old.exists {
-		s.used.add(old.Topic, -1)
-	}
-	if e.exists {
-		s.used.add(e.Topic, 1)
-	}
-	if s.all[name] = e; value == nil {
-		delete(s.all, name)
-	}
-}
-
-// load reads all settings and returns the revision at which they were read.
-func (s *settings) load(ctx context.Context, level kv.ReadLevel) (kv.Revision, error) {
-	found, err := s.store.Range(ctx, kv.RangeOptions{Prefix: []byte(topicKeys), Level: level})
-	if err != nil {
-		return 0, err
-	}
-	for _, item := range found.Items {
-		s.take(string(item.Key[len(topicKeys):]), item.Value, item.ModRevision)
-	}
-	return found.Revision, nil
-}
-
-// follow applies the changes made at any broker, until ctx is done.
-func (s *settings) follow(ctx context.Context, changed func()) {
-	for ctx.Err() == nil {
-		at, err := s.load(ctx, kv.Local) // the watch delivers anything newer
-		if err != nil {
-			sleep.For(ctx, time.Second)
-			continue
+// count brings used up to date with the mirror. The caller holds mu.
+func (s *settings) count() {
+	now := s.all.Peek()
+	for _, c := range now.ChangesSince(s.counted) {
+		if c.Old != nil && c.Old.Value.exists {
+			s.used.add(c.Old.Value.Topic, -1)
 		}
-		changed()
-		for batch, err := range s.store.Watch(ctx, kv.WatchOptions{Prefix: []byte(topicKeys), Revision: at + 1}) {
-			if errors.Is(err, kv.ErrClosed) {
-				return
-			}
-			if err != nil {
-				break
-			}
-			for _, e := range batch.Events {
-				name, value := string(e.Item.Key[len(topicKeys):]), e.Item.Value
-				if e.Deleted {
-					value = nil
-				}
-				s.take(name, value, e.Item.ModRevision)
-			}
-			changed()
+		if c.New != nil && c.New.Value.exists {
+			s.used.add(c.New.Value.Topic, 1)
 		}
 	}
+	s.counted = now
 }

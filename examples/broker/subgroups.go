@@ -225,7 +225,7 @@ func (m *master) deleteGroup(r request) *remoting.Command {
 
 // loadGroups prepares a new master's view of groups and of the resets of their offsets.
 func (m *master) loadGroups(ctx context.Context) error {
-	if _, err := m.subgroups.Load(ctx, kv.Linearizable); err != nil {
+	if err := m.subgroups.Sync(ctx); err != nil {
 		return err
 	}
 	if err := m.adoptGroups(ctx); err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/mirror"
 )
 
 // The keys of the store. docs/format.md describes their values.
@@ -98,7 +99,18 @@ func headerKey(id int64) []byte { return fmt.Appendf(nil, "%s%016x", headerKeys,
 
 func partKey(id int64, part int) []byte { return fmt.Appendf(nil, "%s%016x/%x", partKeys, id, part) }
 
-func idOf(key []byte) (int64, error) { return strconv.ParseInt(string(key[len(headerKeys):]), 16, 64) }
+// headerCodec mirrors the headers by their IDs.
+var headerCodec = mirror.Codec[int64, Header]{
+	EncodeKey: func(id int64) ([]byte, error) { return headerKey(id), nil },
+	Decode: func(item kv.Item) (int64, Header, error) {
+		id, err := strconv.ParseInt(string(item.Key[len(headerKeys):]), 16, 64)
+		if err != nil {
+			return -1, Header{}, err
+		}
+		h, err := decodeHeader(item.Value)
+		return id, h, err
+	},
+}
 
 // appendDeletes appends the operations that remove a message.
 func appendDeletes(ops []kv.Op, id int64, h Header) []kv.Op {

@@ -268,9 +268,9 @@ func TestAProducerThatDoesNotReadDelaysNoOtherGroup(t *testing.T) {
 	}
 }
 
-func TestABurstIsLoadedInPagesAndDeliveredInBatches(t *testing.T) {
+func TestABurstIsLoadedAndDeliveredInBatches(t *testing.T) {
 	store := openStore(t)
-	const n = loadedAtOnce + 1
+	const n = 4*batchMessages + 1
 	addMany(t, store, n, timer, scheduled)
 	_, err := store.Put(t.Context(), headerKey(n), []byte("from a later version"))
 	require.NoError(t, err)

@@ -4,20 +4,18 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/mirror"
 )
 
-const (
-	// loadedAtOnce is how many headers a new master reads at a time.
-	loadedAtOnce = 4096
-	// retryTime is the pause after an error of the store or the log.
-	retryTime = 250 * time.Millisecond
-)
+// retryTime is the pause after an error of the store or the log.
+const retryTime = 250 * time.Millisecond
 
 // Message is a pending message with its record.
 type Message struct {
@@ -63,26 +61,27 @@ type Counts struct {
 type Scheduler struct {
 	opts Options
 	// loaded is closed once the index has been read from the store.
-	loaded     chan struct{}
-	markLoaded func()
+	loaded chan struct{}
+	// headers is set before loaded is closed.
+	headers *mirror.Mirror[int64, Header]
 	// wake is signaled when the earliest due message may have changed.
 	wake     chan struct{}
 	setAside atomic.Int64
 
 	mu    sync.Mutex
 	index *index
+	// indexed is the snapshot of headers that index reflects.
+	indexed *mirror.Snapshot[int64, Header]
 	// checking are the producer groups for which a goroutine is sending checks.
 	checking map[string]bool
 }
 
 // NewScheduler returns a Scheduler that does nothing until Run is called.
 func NewScheduler(opts Options) *Scheduler {
-	s := &Scheduler{
+	return &Scheduler{
 		opts: opts, loaded: make(chan struct{}), wake: make(chan struct{}, 1),
 		index: newIndex(opts.MaxBytes), checking: map[string]bool{},
 	}
-	s.markLoaded = sync.OnceFunc(func() { close(s.loaded) })
-	return s
 }
 
 // Run works until ctx is done.
@@ -90,14 +89,16 @@ func (s *Scheduler) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { s.runDelivery(ctx) })
 	loops.Go(func() { s.runChecks(ctx) })
-	s.retry(ctx, "pending messages cannot be read", func() error { return s.follow(ctx) })
+	if err := s.follow(ctx); err != nil && ctx.Err() == nil {
+		s.opts.Log.Error("pending messages cannot be read", "err", err)
+	}
 	loops.Wait()
 }
 
 // Add stores a message and returns its ID. due is when to deliver a timer, or when to check a
 // transaction first. The error wraps kv.ErrBusy if the topic or producer group would exceed its
 // quota. After other errors the message may have been stored.
-func (s *Scheduler) Add(ctx context.Context, h Header, due time.Time, record []byte) (id int64, err error) {
+func (s *Scheduler) Add(ctx context.Context, h Header, due time.Time, record []byte) (int64, error) {
 	if max(len(h.Topic), len(h.Group), len(h.Transaction)) > MaxName ||
 		len(record) == 0 || len(record) > maxRecordBytes {
 		return 0, fmt.Errorf("%w: a pending message has 1 to %d bytes, and its transaction ID at most %d",
@@ -114,19 +115,25 @@ func (s *Scheduler) Add(ctx context.Context, h Header, due time.Time, record []b
 	}
 	// Clients return the ID as a position in the log. A random one is not reused after a promotion,
 	// and one this large is never the position of another message.
-	id = 1<<62 | rand.Int64N(1<<62)
+	id := 1<<62 | rand.Int64N(1<<62)
 	s.mu.Lock()
-	err = s.index.reserve(id, h)
+	err := s.index.reserve(id, h)
 	s.mu.Unlock()
 	if err != nil {
 		return 0, err
 	}
-	if err := write(ctx, s.opts.Store, id, h, record); err != nil {
+	defer func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.index.unreserve(id) // otherwise the watch ends the reservation
+		s.catchUp()
+		s.index.unreserve(id)
+	}()
+	revision, err := write(ctx, s.opts.Store, id, h, record)
+	if err != nil {
 		return 0, err
 	}
+	// The reservation lasts until the index counts the message, which is stored even if this fails.
+	_, _ = s.headers.Wait(ctx, revision)
 	return id, nil
 }
 
@@ -155,69 +162,49 @@ func (s *Scheduler) Topics(ctx context.Context) (map[string]bool, error) {
 	return topics, nil
 }
 
-// follow builds the index and keeps it current, until it fails.
+// follow builds the index and keeps it current, until ctx is done or the store has stopped.
 func (s *Scheduler) follow(ctx context.Context) error {
-	x, revision, err := s.load(ctx)
-	if err != nil {
-		return err
-	}
-	s.mu.Lock()
-	s.index = x
-	s.mu.Unlock()
-	s.markLoaded()
-	s.signal()
-	for batch, err := range s.opts.Store.Watch(ctx, kv.WatchOptions{Prefix: []byte(headerKeys), Revision: revision + 1}) {
+	options := mirror.Options{Prefix: []byte(headerKeys), StaleAfter: time.Hour}
+	s.headers = mirror.NewTyped(ctx, s.opts.Store, options, headerCodec)
+	defer s.headers.Close()
+	for update, err := range s.headers.Updates(ctx) {
 		if err != nil {
 			return err
 		}
 		s.mu.Lock()
-		earliest := x.due.first(1<<63 - 1)
-		for _, event := range batch.Events {
-			s.apply(x, event)
+		if s.indexed == nil {
+			s.apply(update.Snapshot, update.Changes)
+			close(s.loaded)
 		}
-		if x.due.first(1<<63-1) != earliest {
-			s.signal()
-		}
+		s.catchUp() // Add may have applied some of the changes
 		s.mu.Unlock()
 	}
-	return ctx.Err()
+	return nil
 }
 
-// load reads all headers at one revision.
-func (s *Scheduler) load(ctx context.Context) (*index, kv.Revision, error) {
-	x, page := newIndex(s.opts.MaxBytes), kv.RangeOptions{Limit: loadedAtOnce}
-	page.From, page.To = kv.RangeOptions{Prefix: []byte(headerKeys)}.Bounds()
-	for {
-		found, err := s.opts.Store.Range(ctx, page)
-		if err != nil {
-			return nil, 0, err
-		}
-		for _, item := range found.Items {
-			s.apply(x, kv.Event{Item: item})
-		}
-		if !found.More {
-			return x, found.Revision, nil
-		}
-		page.From, page.Revision = append(found.Items[len(found.Items)-1].Key, 0), found.Revision
-	}
+// catchUp brings the index up to date with the mirror. The caller holds mu.
+func (s *Scheduler) catchUp() {
+	now := s.headers.Peek()
+	s.apply(now, now.ChangesSince(s.indexed))
 }
 
-func (s *Scheduler) apply(x *index, event kv.Event) {
-	id, err := idOf(event.Item.Key)
-	if err == nil && event.Deleted {
-		x.remove(id)
-		return
+// apply advances the index to a snapshot. The caller holds mu.
+func (s *Scheduler) apply(to *mirror.Snapshot[int64, Header], changes []mirror.Change[int64, Header]) {
+	earliest := s.index.due.first(math.MaxInt64)
+	for _, c := range changes {
+		switch {
+		case c.New == nil:
+			s.index.remove(c.Key)
+		case c.New.Err != nil:
+			s.opts.Log.Error("a pending message cannot be read, and stays in the store", "err", c.New.Err)
+		default:
+			s.index.put(c.Key, c.New.Value, c.New.ModRevision)
+		}
 	}
-	var h Header
-	if err == nil {
-		h, err = decodeHeader(event.Item.Value)
+	s.indexed = to
+	if s.index.due.first(math.MaxInt64) != earliest {
+		s.signal()
 	}
-	if err != nil {
-		s.opts.Log.Error("a pending message cannot be read, and stays in the store",
-			"key", string(event.Item.Key), "err", err)
-		return
-	}
-	x.put(id, h, event.Item.ModRevision)
 }
 
 func (s *Scheduler) signal() {

@@ -19,8 +19,8 @@ var (
 	ErrMismatch = errors.New("the half message belongs to another producer group or transaction")
 )
 
-// write stores a new message, with one transaction for each part.
-func write(ctx context.Context, store *kv.Store, id int64, h Header, record []byte) error {
+// write stores a new message, with one transaction for each part. It returns the last revision.
+func write(ctx context.Context, store *kv.Store, id int64, h Header, record []byte) (last kv.Revision, _ error) {
 	key, partial := headerKey(id), h
 	partial.state, partial.due = incomplete, milliseconds(time.Now().Add(incompleteTime))
 	unchanged := kv.Version(key).Equals(0)
@@ -33,14 +33,15 @@ func write(ctx context.Context, store *kv.Store, id int64, h Header, record []by
 		}
 		result, err := store.Txn(ctx, kv.If(unchanged).Then(ops...))
 		if err != nil {
-			return err
+			return 0, err
 		}
 		if !result.Succeeded {
-			return errors.New("the message was not stored in time")
+			return 0, errors.New("the message was not stored in time")
 		}
 		unchanged = kv.Value(key).Equals(partial.encode())
+		last = result.Revision
 	}
-	return nil
+	return last, nil
 }
 
 // read returns a record from the local replica. A replica that has applied the header also has the

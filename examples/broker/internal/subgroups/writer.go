@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/sleep"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -21,6 +22,8 @@ const (
 	MaxAutoGroups = 8000
 	// MaxAtOnce is how many groups fit into one transaction.
 	MaxAtOnce = 4096
+	// retryInterval is the pause after the store has failed.
+	retryInterval = time.Second
 )
 
 var (
@@ -30,8 +33,7 @@ var (
 	ErrFull = fmt.Errorf("a broker has at most %d subscription groups", MaxGroups)
 )
 
-// Writer changes groups for one master. Its Catalog must be following the store. It is safe for
-// concurrent use.
+// Writer changes groups for one master. It is safe for concurrent use.
 type Writer struct {
 	catalog *Catalog
 	fence   kv.Compare
@@ -84,7 +86,7 @@ func (w *Writer) Put(ctx context.Context, groups ...Group) error {
 		if err != nil {
 			return err
 		}
-		seen[g.Name], puts = true, append(puts, kv.Put([]byte(keyPrefix+g.Name), value))
+		seen[g.Name], puts = true, append(puts, kv.Put([]byte(KeyPrefix+g.Name), value))
 	}
 	if added > 0 && w.catalog.size()+added > MaxGroups {
 		return ErrFull
@@ -114,7 +116,7 @@ func (w *Writer) Delete(ctx context.Context, name string) error {
 	}
 	defer w.unlock()
 	w.unwant(name)
-	result, err := w.catalog.store.Txn(ctx, kv.If(w.fence).Then(kv.Delete([]byte(keyPrefix+name))))
+	result, err := w.catalog.store.Txn(ctx, kv.If(w.fence).Then(kv.Delete([]byte(KeyPrefix+name))))
 	switch {
 	case err != nil:
 		return err
@@ -183,7 +185,7 @@ func (w *Writer) Flush(ctx context.Context) error {
 		var puts []kv.Op
 		for _, name := range names {
 			if _, ok := w.catalog.stored(name); !ok && w.catalog.size()+len(puts) < MaxGroups {
-				key := []byte(keyPrefix + name)
+				key := []byte(KeyPrefix + name)
 				missing, puts = append(missing, kv.Version(key).Equals(0)), append(puts, kv.Put(key, []byte("{}")))
 			}
 		}
