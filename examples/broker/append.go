@@ -86,7 +86,7 @@ func (b *Broker) read(dst []byte, p topics.Place) ([]byte, error) {
 	}
 	begin := len(dst)
 	dst = append(dst, record...)
-	message.SetPosition(dst[begin:], int64(p.Position))
+	message.SetPosition(dst[begin:], message.PhysicalOffset(record, int64(p.Position)))
 	message.ClearLayoutFlags(dst[begin:])
 	return dst, nil
 }

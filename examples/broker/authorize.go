@@ -134,7 +134,7 @@ func (c accessCheck) readMessage() error {
 		return remoting.ErrDisconnected
 	}
 	defer c.from.Release(c.Command)
-	m, err := c.broker.messageAt(position)
+	m, _, err := c.broker.findMessage(position)
 	if err = cmp.Or(fields.err, err); err != nil {
 		return uncheckedError{refusal(err)}
 	}

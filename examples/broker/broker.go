@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,8 +78,11 @@ type Broker struct {
 	loops sync.WaitGroup
 }
 
-// commitLog names the log group with the messages; the store is group 1.
+// commitLog names the log group with the messages.
 const commitLog = "commitlog"
+
+// The IDs of the two groups.
+const storeGroup, logGroup = 1, 2
 
 // minRetention is the minimum retention of messages, because a delayed one may wait for two hours.
 const minRetention = 3 * time.Hour
@@ -99,7 +103,7 @@ func openWithPage(c config.Config, page string, log *slog.Logger) (_ *Broker, er
 			err = errors.Join(err, b.Close())
 		}
 	}()
-	if c.Role == config.Slave && isPromoted(c.Dir) {
+	if c.Role == config.Slave && promotedID(c.Dir) != "" {
 		log.Warn("this slave was promoted to master: " +
 			"set brokerRole=ASYNC_MASTER and brokerId=0 in its configuration file")
 		c.Role, b.config.Role = config.Master, config.Master
@@ -217,12 +221,15 @@ func openStore(options kv.Options) (*kv.Store, error) {
 	return store, nil
 }
 
+// clusterName returns the name of the LedgerKV cluster that a broker group forms.
+func clusterName(c config.Config) string { return c.Cluster + "/" + c.Name }
+
 // storeOptions returns the options of the broker's node, including its replication peers.
 func storeOptions(c config.Config, host string, log *slog.Logger) kv.Options {
 	o := kv.Options{
-		Dir: c.Dir, Cluster: c.Cluster + "/" + c.Name, Node: kv.NodeID(c.Self), Logger: log,
+		Dir: c.Dir, Cluster: clusterName(c), Node: kv.NodeID(c.Self), Logger: log,
 		Logs: []node.GroupOptions{{
-			ID: 2, Name: commitLog, KeepFor: max(c.Keep, minRetention),
+			ID: logGroup, Name: commitLog, KeepFor: max(c.Keep, minRetention),
 			TrimHours: c.DeleteHours, TrimAnyHourFrom: c.AnyHourFrom, TrimAnyAgeFrom: c.AnyAgeFrom,
 		}},
 	}
@@ -237,7 +244,7 @@ func storeOptions(c config.Config, host string, log *slog.Logger) kv.Options {
 			}
 		}
 	case config.Master:
-		o.Node = masterID
+		o.Node = cmp.Or(promotedID(c.Dir), masterID)
 		o.Peers = []kv.Peer{{ID: o.Node, Address: o.Listen}}
 		if c.Synchronous { // slaves send nothing in a quiet group, and would be considered down
 			o.NodeOptions.QuietAfter = -1

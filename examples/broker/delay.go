@@ -116,7 +116,7 @@ func (m *master) deliverDue(ctx context.Context, queue topics.Queue, key string)
 			break
 		}
 		offset = p.Offset + 1
-		msg, err := m.messageAt(int64(p.Position))
+		msg, _, err := m.messageAt(int64(p.Position))
 		if err != nil {
 			return err
 		}

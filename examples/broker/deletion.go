@@ -184,7 +184,7 @@ func (m *master) pruneDeleted(ctx context.Context) error {
 		var deletes []kv.Op
 		for _, e := range some {
 			if queues, err := m.index.Queues(e.Name); err != nil || len(queues) > 0 {
-				continue // a promotion gives old messages new times
+				continue // an older broker's promotion gave old messages new times
 			}
 			key := []byte(topicKeys + e.Name)
 			unchanged, deletes = append(unchanged, kv.ModRevision(key).Equals(e.revision)), append(deletes, kv.Delete(key))

@@ -93,7 +93,7 @@ func listDir(dir string) ([]os.DirEntry, error) {
 func checkRole(c config.Config, owner node.NodeID) error {
 	brokerID, isSlave := parseSlaveID(owner)
 	switch {
-	case c.Role == config.Master && isSlave:
+	case c.Role == config.Master && isSlave && promotedID(c.Dir) == "":
 		return fmt.Errorf("%s belongs to a slave, and changing brokerRole does not make it a master. If its master "+
 			"is lost, set brokerRole=SLAVE and brokerId=%d again, and run: broker promote -c FILE", c.Dir, brokerID)
 	case c.Role == config.Slave && owner == masterID:

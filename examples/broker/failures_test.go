@@ -203,10 +203,6 @@ func TestAPromotedSlaveGivesNoOffsetTwice(t *testing.T) {
 	c.stop(1, 2)
 	consumed := o.must(remoting.SendMessage, "lost", "topic", "orders").Int("queueOffset") + 1
 	c.stop(0, 1)
-	kept := c.configs[1].Dir + ".slave"
-	require.NoError(t, os.Mkdir(kept, 0o700))
-	require.ErrorContains(t, promote(t.Context(), c.configs[1], logger()), "left from an earlier promotion")
-	require.NoError(t, os.Remove(kept))
 	require.NoError(t, promote(t.Context(), c.configs[1], logger()))
 	c.start(1, 2)
 	o.broker = c.brokers[c.master()]
@@ -314,11 +310,11 @@ func TestABrokerWithADamagedLogNeitherStartsNorIsPromoted(t *testing.T) {
 	store, err := openStore(storeOptions(c, c.Host, log))
 	require.NoError(t, err)
 	require.NoError(t, store.Close())
-	require.NoError(t, os.RemoveAll(groupDir(c.Dir, 2)))
+	require.NoError(t, os.RemoveAll(c.Dir+"/groups/0000000000000002"))
 
 	var damage *ledger.CorruptionError
 	_, err = OpenBroker(c, log)
 	require.ErrorAs(t, err, &damage)
-	require.ErrorAs(t, promote(t.Context(), c, log), &damage)
-	require.NoDirExists(t, c.Dir+".promoted")
+	require.ErrorIs(t, promote(t.Context(), c, log), node.ErrDamageNotAccepted)
+	require.Empty(t, promotedID(c.Dir))
 }

@@ -27,8 +27,11 @@ import (
 type master struct {
 	*Broker
 	term node.Term
-	// promotions counts the promotions of a slave in this group. Terms may restart after each one.
+	// promotions counts the promotions of a slave in this group.
 	promotions int64
+	// era is written into each record; see message.SetEra. It equals promotions, but stays 0 after a
+	// promotion by an older broker, whose slaves know no eras.
+	era int64
 	// ack selects which brokers must have a message before it is acknowledged.
 	ack      node.Ack
 	slaves   *slaveTracker
@@ -63,14 +66,16 @@ type tail struct {
 	indexed atomic.Int64
 }
 
+// masterName returns the value of masterKey for a term. Later terms sort after earlier ones.
+func masterName(term node.Term) string { return fmt.Sprintf("term %020d", term) }
+
 func newMaster(b *Broker, term node.Term) *master {
-	me := fmt.Sprintf("term %020d", term) // later terms sort after earlier ones
 	ack := node.AckQuorum
 	if b.config.Synchronous {
 		ack = node.AckAll
 	}
 	m := &master{
-		Broker: b, term: term, ack: ack, progress: newProgress(b.store, me),
+		Broker: b, term: term, ack: ack, progress: newProgress(b.store, masterName(term)),
 		slaves: newSlaveTracker(b.messages, b.store.Group(), b.config),
 		locks:  newLocks(b.store), arrivals: arrivals.NewQueue(), tails: map[topics.Queue]*tail{},
 	}
@@ -127,6 +132,9 @@ func (m *master) takeOver(ctx context.Context) error {
 	if err := m.index.WaitIndexed(ctx, first.Index); err != nil {
 		return err
 	}
+	if err := m.countPromotion(ctx); err != nil {
+		return err
+	}
 	if err := m.progress.claim(ctx); err != nil {
 		return err
 	}
@@ -140,9 +148,6 @@ func (m *master) takeOver(ctx context.Context) error {
 		return err
 	}
 	if err := m.offsetQuota.count(ctx); err != nil {
-		return err
-	}
-	if m.promotions, err = savedNumber(ctx, m.store, promotionKey, kv.Linearizable); err != nil && !isNotFound(err) {
 		return err
 	}
 	return m.findTails(ctx)

@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -95,9 +97,16 @@ func TestAnOldSlaveDoesNotStopAPromotedMasterAtTheOldAddress(t *testing.T) {
 	c.stop(0, 2)
 	require.NoError(t, promote(t.Context(), c.configs[1], logger()))
 	c.configs[1].HAPort = port
-	c.start(1, 2)
-	master := c.brokers[1]
-	called := func() bool { return len(master.store.Host().Node().Cluster().Conflicts) > 0 }
+	log, err := os.Create(t.TempDir() + "/log")
+	require.NoError(t, err)
+	defer log.Close()
+	master, err := OpenBroker(c.configs[1], slog.New(slog.NewTextHandler(log, nil)))
+	require.NoError(t, err)
+	c.brokers[1] = master
+	called := func() bool {
+		text, _ := os.ReadFile(log.Name())
+		return strings.Contains(string(text), "refused slave-2")
+	}
 	require.Eventually(t, called, patience, 5*time.Millisecond)
 
 	c.stop(2, 3)

@@ -7,230 +7,115 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime"
+	"slices"
 	"strconv"
-	"syscall"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/config"
-	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 const (
-	// promotedFile marks the directory of a slave that was promoted to master. Its configuration
-	// file may still say brokerRole=SLAVE.
+	// promotedFile marks a directory that an older broker has promoted, by copying a slave's data.
 	promotedFile = "PROMOTED"
-	// promotionKey is the store key that counts the group's promotions.
+	// promotionKey is the store key that counts the group's promotions and other recoveries.
 	promotionKey = "promotions"
 	// promotionOffsets is the range of offsets that a queue has between two promotions. Consumers
 	// may have received more from the lost master than the slave did, and would skip new messages
 	// that reused those offsets.
 	promotionOffsets = 1_000_000_000_000
-	// copiedAtOnce and copiedBytes limit a batch of copied messages by count and by approximate size.
-	copiedAtOnce = 1024
-	copiedBytes  = 4 << 20
 )
 
-// isPromoted reports whether dir belongs to a slave that was promoted to master.
-func isPromoted(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, promotedFile))
-	return err == nil
+// promotedID returns the node's name if dir belongs to a slave that was promoted to master, and
+// otherwise "". The slave's configuration file may still say brokerRole=SLAVE.
+func promotedID(dir string) kv.NodeID {
+	if _, err := os.Stat(filepath.Join(dir, promotedFile)); err == nil {
+		return masterID
+	}
+	identity, err := node.ReadIdentity(nil, dir)
+	if err != nil {
+		return "" // checkDirectory reports a damaged file
+	}
+	if _, wasSlave := parseSlaveID(identity.Node); wasSlave && identity.Timeline != 0 && !identity.Joined {
+		return identity.Node
+	}
+	return ""
 }
 
-// promote turns a slave whose master is lost into a master. A slave alone can't know what its
-// master has acknowledged since, so all of its data is copied into a new log and a new store. The
-// slave must be stopped. Its old directory is kept as DIR.slave.
+// promote turns a stopped slave whose master is lost into a master, in place. Messages keep their
+// positions and times. If it is interrupted, run it again.
 func promote(ctx context.Context, c config.Config, log *slog.Logger) error {
-	if c.Role != config.Slave {
-		return errors.New("only a slave can be promoted: expected a file with brokerRole=SLAVE")
-	}
-	if isPromoted(c.Dir) {
-		return errors.New("this slave is a master already; start it")
-	}
-	_, missing := os.Lstat(c.Dir)
-	if _, err := os.Lstat(c.Dir + ".slave"); err == nil && missing == nil {
-		return fmt.Errorf("%s.slave is left from an earlier promotion; move it away first", c.Dir)
-	}
-	made := c.Dir + ".promoted"
-	if !isPromoted(made) { // otherwise an earlier attempt completed everything but the renames
-		if err := copySlave(ctx, c, made, log); err != nil {
-			return err
-		}
-		// A recovery marks the copy as later than the lost master's cluster. Otherwise that master's other slaves
-		// would take the new one for a master that has come back empty, and stop it.
-		if _, err := kv.Recover(ctx, kv.RecoverOptions{Dir: made}); err != nil {
-			return err
-		}
-		if err := os.WriteFile(filepath.Join(made, promotedFile), nil, 0o600); err != nil {
-			return err
-		}
-	}
-	if err := os.Rename(c.Dir, c.Dir+".slave"); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := checkPromotable(ctx, c); err != nil {
 		return err
 	}
-	if err := os.Rename(made, c.Dir); err != nil {
-		return err
-	}
-	// A power failure must not undo the renames once the new master has accepted messages.
-	return errors.Join(syncDir(c.Dir), syncDir(filepath.Dir(c.Dir)))
-}
-
-// syncDir makes a directory's entries durable, if the system supports that.
-func syncDir(path string) error {
-	dir, err := os.Open(path)
+	report, err := kv.Recover(ctx, kv.RecoverOptions{Dir: c.Dir})
 	if err != nil {
 		return err
 	}
-	defer dir.Close()
-	if err = dir.Sync(); runtime.GOOS == "windows" || errors.Is(err, syscall.EINVAL) {
-		return nil
+	for _, note := range report.Notes {
+		log.Warn(note)
 	}
-	return err
-}
-
-// copySlave creates a master's directory from a slave's.
-func copySlave(ctx context.Context, c config.Config, made string, log *slog.Logger) (err error) {
-	host, err := hostOf(c)
-	if err != nil {
-		return err
+	for _, g := range report.Groups {
+		log.Info("the slave was promoted; what its master wrote later is lost", "group", g.Name, "last", g.Time)
 	}
-	slave, err := openStore(storeOptions(c, host, log)) // fails if the slave is running
-	if err != nil {
-		return err
-	}
-	if err := slave.Close(); err != nil {
-		return err
-	}
-	if err := os.RemoveAll(made); err != nil {
-		return err
-	}
-	old := c.Dir
-	c.Dir, c.Role = made, config.Master
-	master, err := openStore(storeOptions(c, host, log))
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, master.Close()) }()
-	messages, err := copyLog(ctx, old, master.Log(commitLog))
-	if err != nil {
-		return err
-	}
-	keys, err := copyStore(ctx, old, master)
-	if err != nil {
-		return err
-	}
-	log.Info("the slave's data was copied", "messages", messages, "keys", keys)
 	return nil
 }
 
-// groupDir returns the directory in which a node keeps a group.
-func groupDir(dir string, group node.GroupID) string {
-	return filepath.Join(dir, "groups", fmt.Sprintf("%016x", uint64(group)))
-}
-
-// copyLog appends all messages of a slave to a new log. They keep their queue offsets, so consumers
-// continue where they were.
-func copyLog(ctx context.Context, old string, to *node.Group) (copied int, err error) {
-	files, err := node.View(nil, old)
+// checkPromotable returns an error unless the directory has this slave's intact log and store.
+func checkPromotable(ctx context.Context, c config.Config) error {
+	if c.Role != config.Slave {
+		return errors.New("only a slave can be promoted: expected a file with brokerRole=SLAVE")
+	}
+	if promotedID(c.Dir) != "" {
+		return errors.New("this slave is a master already; start it")
+	}
+	identity, err := node.ReadIdentity(nil, c.Dir)
 	if err != nil {
-		return 0, err
-	}
-	from, err := ledger.Inspect(files, groupDir(old, to.ID()))
-	if err != nil {
-		return 0, err
-	}
-	if _, err := to.AwaitLeader(ctx, 0); err != nil {
-		return 0, err
-	}
-	var records [][]byte
-	bytes := 0
-	flush := func() error {
-		if len(records) == 0 {
-			return nil
+		if promotedID(c.Dir+".promoted") != "" {
+			return fmt.Errorf("%w; to finish an older broker's promotion, rename %s.promoted to %[2]s", err, c.Dir)
 		}
-		_, err := to.Append(ctx, node.AppendOptions{}, records...)
-		records, bytes = nil, 0
 		return err
 	}
-	_, faults, err := from.Walk(func(r ledger.Record) error {
-		if r.Kind != raft.KindData {
-			return nil
-		}
-		if _, _, err := message.Decode(r.Body); err == nil {
-			copied++ // the other entries are from takeovers and from DLedger's client
-		}
-		records = append(records, append([]byte(nil), r.Body...))
-		if bytes += len(r.Body); bytes < copiedBytes && len(records) < copiedAtOnce {
-			return nil
-		}
-		return flush()
-	})
-	if err == nil {
-		err = flush()
+	if identity.Node != slaveID(c) || identity.Cluster != node.ClusterID(clusterName(c)) {
+		return fmt.Errorf("%s does not belong to slave %d of %s; check the file", c.Dir, c.ID, clusterName(c))
 	}
-	return copied, errors.Join(append(faults, err)...)
+	plan, err := kv.Recover(ctx, kv.RecoverOptions{Dir: c.Dir, DryRun: true})
+	if err != nil {
+		return err
+	}
+	for _, id := range []node.GroupID{storeGroup, logGroup} { // a recovery leaves out a group without files
+		if !slices.ContainsFunc(plan.Groups, func(g node.RecoveredGroup) bool { return g.ID == id }) {
+			return fmt.Errorf("%w: %s has lost the files of group %d; promote another slave",
+				node.ErrDamageNotAccepted, c.Dir, id)
+		}
+	}
+	return nil
 }
 
-// copyStore puts the keys of a slave into a new store.
-func copyStore(ctx context.Context, old string, to *kv.Store) (copied int, err error) {
-	files, err := node.View(nil, old)
+// countPromotion counts a promotion if this is the first master since a recovery, and loads the
+// count. It must precede progress.claim.
+func (m *master) countPromotion(ctx context.Context) error {
+	count, err := savedNumber(ctx, m.store, promotionKey, kv.Linearizable)
+	if err != nil && !isNotFound(err) {
+		return err
+	}
+	m.promotions = count
+	timeline := m.store.Host().Node().Timeline()
+	if timeline == 0 {
+		return nil
+	}
+	key := []byte(masterKey)
+	_, err = m.store.Txn(ctx, kv.If(kv.Value(key).Greater([]byte(masterName(timeline-1)))).Else(
+		kv.Put(key, []byte(masterName(timeline))),
+		kv.Put([]byte(promotionKey), strconv.AppendInt(nil, count+1, 10)),
+	))
 	if err != nil {
-		return 0, err
+		return err
 	}
-	dir := groupDir(old, to.Group().ID())
-	in, err := ledger.Inspect(files, dir)
-	if err != nil {
-		return 0, err
+	m.promotions, err = savedNumber(ctx, m.store, promotionKey, kv.Linearizable)
+	if err != nil && !isNotFound(err) {
+		return err
 	}
-	inMemory, err := kv.NewFactory(kv.BTree, kv.EngineOptions{})
-	if err != nil {
-		return 0, err
-	}
-	found, err := node.Salvage(ctx, files, dir, in, inMemory)
-	if err != nil {
-		return 0, err
-	}
-	defer found.Machine.Close()
-	all, err := found.Machine.(keyReader).Range(ctx, kv.RangeOptions{})
-	if err != nil {
-		return 0, err
-	}
-	promotions := 0
-	var puts []kv.Op
-	for _, item := range all.Items {
-		switch {
-		case string(item.Key) == promotionKey:
-			promotions, _ = strconv.Atoi(string(item.Value))
-		case string(item.Key) != masterKey && item.Lease == 0:
-			puts = append(puts, kv.Put(item.Key, item.Value))
-		}
-	}
-	puts = append(puts, kv.Put([]byte(promotionKey), strconv.AppendInt(nil, int64(promotions+1), 10)))
-	for copied < len(puts) {
-		some := firstPuts(puts[copied:])
-		if _, err := to.Txn(ctx, kv.Do(some...)); err != nil {
-			return copied, err
-		}
-		copied += len(some)
-	}
-	return copied, nil
-}
-
-// firstPuts returns as many puts as fit one transaction, and at least one.
-func firstPuts(puts []kv.Op) []kv.Op {
-	bytes := 0
-	for i, put := range puts {
-		if bytes += len(put.Key) + len(put.Value); i == copiedAtOnce || i > 0 && bytes > copiedBytes/2 {
-			return puts[:i]
-		}
-	}
-	return puts
-}
-
-// keyReader is the part of a store's state machine that copyStore reads.
-type keyReader interface {
-	Range(context.Context, kv.RangeOptions) (kv.RangeResult, error)
+	m.era = m.promotions
+	return nil
 }

@@ -62,16 +62,12 @@ func (b *Broker) viewMessage(r request) *remoting.Command {
 	if fields.err != nil {
 		return refusal(fields.err)
 	}
-	entry, err := b.entryAt(position)
+	msg, record, err := b.findMessage(position)
 	if err != nil {
 		return refusal(err)
 	}
 	answer := done()
-	answer.Body = append(answer.Body, entry.Body...)
-	msg, _, err := message.Decode(answer.Body)
-	if err != nil {
-		return refusal(err)
-	}
+	answer.Body = slices.Clone(record)
 	if e := b.settings.entry(msg.Topic); e.Deleted || msg.Offset < e.Floors[msg.Queue] {
 		return refusal(fmt.Errorf("the message at %d was deleted with topic %s", position, msg.Topic))
 	}

@@ -62,7 +62,7 @@ func (m *master) sendBack(r request) *remoting.Command {
 	if !r.from.Reserve(r.Command) { // a small request makes the broker read a large message
 		return refusal(remoting.ErrDisconnected)
 	}
-	failed, err := m.messageAt(position)
+	failed, _, err := m.findMessage(position)
 	if err != nil {
 		return refusal(err)
 	}
@@ -123,15 +123,27 @@ func nextAttempt(
 	return dead, dead.Topic, unfit
 }
 
-// messageAt reads the message whose record starts at a position.
-func (b *Broker) messageAt(position int64) (message.Message, error) {
+// findMessage returns the message that a client identifies by a physical offset, and its record.
+func (b *Broker) findMessage(physicalOffset int64) (message.Message, []byte, error) {
+	m, record, err := b.messageAt(message.LogPosition(physicalOffset))
+	if err == nil && m.Position != physicalOffset {
+		return message.Message{}, nil, fmt.Errorf("the message at %d was lost with an earlier master", physicalOffset)
+	}
+	return m, record, err
+}
+
+// messageAt returns the message that starts at a position in the log, and its record.
+func (b *Broker) messageAt(position int64) (message.Message, []byte, error) {
 	entry, err := b.entryAt(position)
 	if err != nil {
-		return message.Message{}, err
+		return message.Message{}, nil, err
 	}
 	m, _, err := message.Decode(entry.Body)
-	m.Position = position
-	return m, err
+	if err != nil {
+		return message.Message{}, nil, err
+	}
+	m.Position = message.PhysicalOffset(entry.Body, position)
+	return m, entry.Body, nil
 }
 
 // entryAt reads the log entry whose body starts at a position.

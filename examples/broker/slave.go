@@ -24,7 +24,7 @@ const addSlave remoting.Code = 30001
 // maxSlaveBytes bounds the name and the address in that request, which are logged.
 const maxSlaveBytes = 512
 
-// masterID is the name of a fixed master in its groups.
+// masterID is the name of a fixed master in its groups. A promoted slave keeps its own name.
 const masterID kv.NodeID = "master"
 
 // slaveID returns the name of a slave in its master's groups. A name belongs to one directory
@@ -114,8 +114,14 @@ func (b *Broker) askMaster(ctx context.Context) error {
 
 // masterDirectory returns the UUID of the master's directory as this broker's log knows it, or "".
 func (b *Broker) masterDirectory() string {
-	if m, ok := b.messages.Members().Configuration.Member(masterID); ok && m.Directory != [16]byte{} {
-		return node.UUID(m.Directory).String()
+	members := b.messages.Members().Configuration
+	if _, ok := members.Member(b.self); !ok {
+		return "" // it may still be copying the entries from before a promotion
+	}
+	for _, m := range members.Members {
+		if m.Voter && m.Directory != [16]byte{} {
+			return node.UUID(m.Directory).String()
+		}
 	}
 	return ""
 }

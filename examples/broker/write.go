@@ -57,6 +57,7 @@ func (m *master) submit(ctx context.Context, batch []*arrivals.Arrival, ack node
 			t.next = max(t.next, m.promotions*promotionOffsets)
 			msg.Offset = t.next
 			message.SetOffset(a.Records[i], t.next)
+			message.SetEra(a.Records[i], m.era)
 			t.next++
 			given = append(given, t)
 		}
@@ -90,8 +91,9 @@ func (m *master) storeBatch(ctx context.Context, batch []*arrivals.Arrival) erro
 	}
 	count := 0
 	for _, a := range batch {
-		for _, msg := range a.Messages {
-			msg.Position = int64(stored.Entry(count).Position) + raft.RecordHeaderSize
+		for i, msg := range a.Messages {
+			position := int64(stored.Entry(count).Position) + raft.RecordHeaderSize
+			msg.Position = message.PhysicalOffset(a.Records[i], position)
 			count++
 		}
 	}

@@ -114,10 +114,29 @@ func SetOffset(record []byte, offset int64) {
 	binary.BigEndian.PutUint64(record[queueOffsetAt:], uint64(offset))
 }
 
-// SetPosition writes a message's position in the log into its record.
+// SetPosition writes a message's physical offset into its record.
 func SetPosition(record []byte, position int64) {
 	binary.BigEndian.PutUint64(record[positionAt:], uint64(position))
 }
+
+// A physical offset has the position in the log in its low 52 bits (4 PiB), and an era in the next 10.
+const (
+	positionBits = 52
+	eraMask      = (1<<10 - 1) << positionBits
+)
+
+// SetEra writes an era, modulo 1,024, into a record that is about to be stored. Clients identify a
+// message only by its physical offset. A log that has lost its end uses positions again, and a new
+// era keeps a lost message from being mistaken for a new one.
+func SetEra(record []byte, era int64) { SetPosition(record, era<<positionBits&eraMask) }
+
+// PhysicalOffset returns the number by which clients identify the record stored at a position.
+func PhysicalOffset(record []byte, position int64) int64 {
+	return int64(binary.BigEndian.Uint64(record[positionAt:]))&eraMask | position
+}
+
+// LogPosition returns the position in the log that a physical offset refers to.
+func LogPosition(physicalOffset int64) int64 { return physicalOffset &^ eraMask }
 
 // Decode reads the first record of b and returns its size. The message shares b's memory.
 func Decode(b []byte) (m Message, size int, err error) {
