@@ -105,11 +105,30 @@ func (b *Broker) statsOf(group string, offsets []groupOffset, topicNames ...stri
 				return s, err
 			}
 			p.LastTime = max(0, p.LastTime)
+			if err := b.omitJumps(q, &p); err != nil {
+				return s, err
+			}
 			s.queues = append(s.queues, queuemap.Entry[queueProgress]{Queue: b.wireQueue(q), Value: p})
 		}
 		s.rate += b.stats.Delivered(topic, group).Minute.Rate
 	}
 	return s, nil
+}
+
+// omitJumps removes the jumps of promotions from End and Pulled, because the tools subtract Committed
+// from them. Committed stays exact, because the tools also copy it to other groups.
+func (b *Broker) omitJumps(q topics.Queue, p *queueProgress) error {
+	if p.Committed/promotionOffsets >= p.End/promotionOffsets {
+		return nil
+	}
+	unpulled, err := b.index.Count(q, p.Pulled)
+	if err != nil {
+		return err
+	}
+	lag, err := b.index.Count(q, p.Committed)
+	p.End = p.Committed + lag
+	p.Pulled = max(p.Committed, p.End-unpulled)
+	return err
 }
 
 // consumeStats reports a group's progress in the topics that the request names, or else in all.
@@ -265,10 +284,10 @@ func (b *Broker) consumeTimeSpan(r request) *remoting.Command {
 	spans := []map[string]any{}
 	for _, e := range s.queues {
 		q, delay := topics.Queue{Topic: topic, ID: e.Queue.ID}, int64(0)
-		first, _, err := b.span(q)
+		first, next, err := b.span(q)
 		waiting, err2 := b.index.From(q, e.Value.Committed, 1, nil)
 		oldest, err3 := b.storeTime(q, first)
-		newest, err4 := b.storeTime(q, e.Value.End-1)
+		newest, err4 := b.storeTime(q, next-1)
 		if err := cmp.Or(err, err2, err3, err4); err != nil {
 			return refusal(err)
 		}

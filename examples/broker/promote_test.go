@@ -111,3 +111,16 @@ func TestTheWrongOrAnIncompleteDirectoryIsNotPromoted(t *testing.T) {
 	require.NoError(t, os.RemoveAll(c.configs[1].Dir+"/groups/0000000000000002"))
 	require.ErrorIs(t, promote(t.Context(), c.configs[1], logger()), node.ErrDamageNotAccepted)
 }
+
+func TestTheLagOmitsTheJumpOfAPromotion(t *testing.T) {
+	t.Parallel()
+	c, o := withSlave(t, "ASYNC_MASTER")
+	o.fillOrders(3)
+	c.stopInStep(0, 1)
+	o.broker = c.promote(1)
+	o.sendKeyed("orders", "after")
+	o.commitOrders("billing", 1)
+	stats := o.must(getConsumeStats, "", "consumerGroup", "billing")
+	require.Contains(t, string(stats.Body), `"brokerOffset":4,"consumerOffset":1,"pullOffset":1`)
+	require.Contains(t, string(o.must(getBrokerConsumeStats, "").Body), `"totalDiff":3,`)
+}
