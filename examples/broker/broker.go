@@ -88,11 +88,13 @@ const storeGroup, logGroup = 1, 2
 const minRetention = 3 * time.Hour
 
 // OpenBroker starts a broker. The port for clients is open when it returns.
-func OpenBroker(c config.Config, log *slog.Logger) (*Broker, error) { return openWithPage(c, "", log) }
+func OpenBroker(c config.Config, log *slog.Logger) (*Broker, error) {
+	return openWithPage(context.Background(), c, "", log)
+}
 
 // openWithPage is like OpenBroker, and also serves a status page at the address page unless it is
-// empty.
-func openWithPage(c config.Config, page string, log *slog.Logger) (_ *Broker, err error) {
+// empty. starting ends the wait of an empty master for its name servers.
+func openWithPage(starting context.Context, c config.Config, page string, log *slog.Logger) (_ *Broker, err error) {
 	b := &Broker{config: c, log: log, started: time.Now(), stats: stats.New(), opened: make(chan struct{})}
 	b.open, b.leave = context.WithCancel(context.Background())
 	ctx, stop := context.WithCancel(context.Background())
@@ -111,7 +113,7 @@ func openWithPage(c config.Config, page string, log *slog.Logger) (_ *Broker, er
 	if err := b.openSecurity(ctx); err != nil {
 		return nil, err
 	}
-	if err := checkDirectory(c, b.registrar.Clients...); err != nil {
+	if err := checkDirectory(starting, c, log, b.registrar.Clients...); err != nil {
 		return nil, err
 	}
 	host, err := hostOf(c)

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"net"
 	"os"
@@ -15,15 +17,22 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/config"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/caller"
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/sleep"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // slaveSearchTime bounds how long a master with an empty directory looks for slaves with data.
 const slaveSearchTime = 5 * time.Second
 
+// registrationTime is how long running slaves get to register at a name server that has come back.
+// They try every second.
+const registrationTime = 2 * time.Second
+
+var errNoNameServer = errors.New("no name server answers")
+
 // checkDirectory returns an error, which says what to do, if starting on the directory would hide
 // messages that exist. It changes nothing.
-func checkDirectory(c config.Config, nameServers ...*caller.Client) error {
+func checkDirectory(ctx context.Context, c config.Config, log *slog.Logger, nameServers ...*caller.Client) error {
 	if err := checkNoCommitLog(c.Dir, "storePathCommitLog"); err != nil {
 		return err
 	}
@@ -38,7 +47,7 @@ func checkDirectory(c config.Config, nameServers ...*caller.Client) error {
 		return err
 	}
 	if c.Role == config.Master {
-		return checkNoSlaveHasData(c, nameServers)
+		return checkEmptyMaster(ctx, c, log, nameServers)
 	}
 	return nil
 }
@@ -103,19 +112,48 @@ func checkRole(c config.Config, owner node.NodeID) error {
 	return nil
 }
 
+// checkEmptyMaster calls checkNoSlaveHasData until a name server answers or ctx is done.
+func checkEmptyMaster(ctx context.Context, c config.Config, log *slog.Logger, nameServers []*caller.Client) error {
+	for waiting := false; ctx.Err() == nil; {
+		err := checkNoSlaveHasData(ctx, c, nameServers)
+		switch {
+		case errors.Is(err, errNoNameServer):
+			if !waiting {
+				log.Warn("this master is empty, and waits for a name server to check that no slave has data", "err", err)
+			}
+			waiting = true
+			sleep.For(ctx, 200*time.Millisecond)
+		case err == nil && waiting:
+			waiting = false
+			sleep.For(ctx, registrationTime)
+		default:
+			return cmp.Or(err, ctx.Err())
+		}
+	}
+	return ctx.Err()
+}
+
 // checkNoSlaveHasData keeps a master that has lost its directory from starting an empty log, in which
 // offsets would be used again. It can find only slaves that are registered at a name server.
-func checkNoSlaveHasData(c config.Config, nameServers []*caller.Client) error {
-	ctx, cancel := context.WithTimeout(context.Background(), slaveSearchTime)
+func checkNoSlaveHasData(ctx context.Context, c config.Config, nameServers []*caller.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, slaveSearchTime)
 	defer cancel()
+	failures := make(chan error, len(nameServers))
 	err := checkAll(ctx, nameServers, func(ctx context.Context, nameServer *caller.Client) error {
-		cluster, _ := nameServer.Cluster(ctx) // a broker has to start while its name servers are down
+		cluster, err := nameServer.Cluster(ctx)
+		if err != nil {
+			failures <- err
+			return nil
+		}
 		addresses := cluster.Brokers[c.Name].Addresses
 		delete(addresses, "0") // the master
 		return checkSlaves(ctx, nameServer.Identity, slices.Collect(maps.Values(addresses)), c.Name)
 	})
 	if err != nil {
 		return fmt.Errorf("%s is empty, but %w. %s", c.Dir, err, emptyMasterAdvice)
+	}
+	if len(nameServers) > 0 && len(failures) == len(nameServers) {
+		return fmt.Errorf("%w: %w", errNoNameServer, <-failures)
 	}
 	return nil
 }

@@ -178,7 +178,7 @@ func runBroker(ctx context.Context, file, page, servers string, promoteFirst boo
 			return err
 		}
 	}
-	b, err := openWithPage(c, page, slog.Default())
+	b, err := openWithPage(ctx, c, page, slog.Default())
 	if err != nil {
 		return err
 	}

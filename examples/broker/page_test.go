@@ -26,7 +26,7 @@ func TestPage(t *testing.T) {
 	c := startCluster(t, fmt.Sprintf("brokerClusterName=c\nbrokerName=a\nhaListenPort=%d\ndefaultTopicQueueNums=1", ports))
 	c.stop(0, 1)
 	page := fmt.Sprintf("127.0.0.1:%d", ports+1)
-	b, err := openWithPage(c.configs[0], page, logger())
+	b, err := openWithPage(t.Context(), c.configs[0], page, logger())
 	require.NoError(t, err)
 	c.brokers[0] = b
 	b.waitMaster(t)

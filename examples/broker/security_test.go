@@ -217,7 +217,7 @@ func TestThePageOfABrokerWithAccountsHasNoProfiles(t *testing.T) {
 	c, _ := startWithAccounts(t)
 	c.stop(0, 1)
 	page := fmt.Sprintf("127.0.0.1:%d", freePorts(t, 1))
-	b, err := openWithPage(c.configs[0], page, logger())
+	b, err := openWithPage(t.Context(), c.configs[0], page, logger())
 	require.NoError(t, err)
 	c.brokers[0] = b
 	for path, served := range map[string]bool{"/metrics": true, "/debug/pprof/heap": false} {

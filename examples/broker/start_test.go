@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/config"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/caller"
+	"github.com/ledgerkv/ledgerkv/examples/broker/namesrv"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -77,7 +79,7 @@ func TestABrokerDoesNotStartEmptyOnRocketMQsStore(t *testing.T) {
 		c, err := config.Parse(strings.ReplaceAll("storePathRootDir=ROOT\n"+text, "ROOT", filepath.ToSlash(root)))
 		require.NoError(t, err)
 		require.NoError(t, os.MkdirAll(filepath.Join(root, dir), 0o700))
-		require.NoError(t, checkDirectory(c), "%s has no messages", dir)
+		require.NoError(t, checkDirectory(t.Context(), c, logger()), "%s has no messages", dir)
 		require.NoError(t, os.WriteFile(filepath.Join(root, dir, "00000000001073741824"), nil, 0o600))
 		_, err = OpenBroker(c, logger())
 		require.ErrorContains(t, err, "holds a commit log of RocketMQ", dir)
@@ -165,10 +167,10 @@ func TestAMasterAndItsSlaveLoseTheirDisks(t *testing.T) {
 
 	swapped := c.configs[1]
 	swapped.Role = config.Master
-	require.ErrorContains(t, checkDirectory(swapped), "brokerId=1 again, and run: broker promote")
+	require.ErrorContains(t, checkDirectory(t.Context(), swapped, logger()), "brokerId=1 again, and run: broker promote")
 	swapped = c.configs[0]
 	swapped.Role = config.Slave
-	require.ErrorContains(t, checkDirectory(swapped), "belongs to a master")
+	require.ErrorContains(t, checkDirectory(t.Context(), swapped, logger()), "belongs to a master")
 
 	require.NoError(t, os.RemoveAll(c.configs[1].Root))
 	c.start(1, 2)
@@ -183,7 +185,7 @@ func TestAMasterAndItsSlaveLoseTheirDisks(t *testing.T) {
 	c.stop(0, 1)
 	require.NoError(t, os.RemoveAll(c.configs[0].Root))
 	require.Eventually(t, func() bool { // the search is limited in time, and a check changes nothing
-		err := checkDirectory(c.configs[0], o.client)
+		err := checkDirectory(t.Context(), c.configs[0], logger(), o.client)
 		return err != nil && strings.Contains(err.Error(), "is empty, but the slave at "+slave.address)
 	}, patience, 5*time.Millisecond)
 
@@ -229,4 +231,27 @@ func TestAnEmptyMasterDoesNotStartIfItsSlaveRejectsIt(t *testing.T) {
 			c.start(0, 1)
 		})
 	}
+}
+
+func TestAnEmptyMasterWaitsForANameServer(t *testing.T) {
+	t.Parallel()
+	port := freePorts(t, 2)
+	c, err := config.Parse(fmt.Sprintf("brokerName=a\nbindAddress=127.0.0.1\nlistenPort=0\nhaListenPort=%d\n"+
+		"namesrvAddr=127.0.0.1:%d\nstorePathRootDir=%s", port, port+1, filepath.ToSlash(t.TempDir())))
+	require.NoError(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	_, err = openWithPage(ctx, c, "", logger())
+	require.ErrorIs(t, err, context.DeadlineExceeded)
+	require.NoDirExists(t, c.Dir)
+
+	names, err := namesrv.Open(c.NameServers[0], logger())
+	require.NoError(t, err)
+	b, err := OpenBroker(c, logger())
+	names.Close()
+	require.NoError(t, err)
+	require.NoError(t, b.Close())
+	b, err = OpenBroker(c, logger())
+	require.NoError(t, err, "a master with a directory needs no name server")
+	require.NoError(t, b.Close())
 }

@@ -115,7 +115,7 @@ func (c *Client) Connect(ctx context.Context, address string) (*remoting.Conn, e
 // Cluster asks the name server for all brokers.
 func (c *Client) Cluster(ctx context.Context) (all namesrv.Cluster, err error) {
 	answer, err := c.Ask(ctx, c.Server, &remoting.Command{Code: remoting.GetBrokerClusterInfo})
-	if err != nil {
+	if err != nil || len(answer.Body) == 0 {
 		return all, err
 	}
 	return all, json.Unmarshal(answer.Body, &all)
