@@ -242,3 +242,15 @@ func TestBrokerSettingsChangeAtRunTime(t *testing.T) {
 	o.must(remoting.PullMessage, "", "topic", "orders")
 	o.must(remoting.SendMessage, "x", "topic", "%RETRY%billing")
 }
+
+func TestAnOverrideIsClearedWithoutAnEmptyValue(t *testing.T) {
+	t.Parallel()
+	o := startOne(t)
+	o.must(updateBrokerConfig, "brokerPermission=4\nmaxMessageSize=2")
+	o.refused(remoting.NoPermission, `"listenPort" cannot`, updateBrokerConfig, "clearOverride=listenPort")
+	o.must(updateBrokerConfig, "clearOverride=brokerPermission")
+	o.must(remoting.SendMessage, "x", "topic", "orders")
+	left, err := o.broker.syncOverrides(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"maxMessageSize": "2"}, left.keys)
+}

@@ -30,7 +30,7 @@ func (b *Broker) decodeOverrides(_ string, item kv.Item) (overrides, error) {
 	if err := json.Unmarshal(item.Value, &keys); err != nil {
 		return overrides{}, err
 	}
-	b.log.Info("updateBrokerConfig overrides the file; an empty value removes an override", "keys", keys)
+	b.log.Info("updateBrokerConfig overrides the file; -k clearOverride -v KEY removes an override", "keys", keys)
 	applied := b.config.With(keys)
 	return overrides{keys, &applied, item.ModRevision}, nil
 }

@@ -31,9 +31,14 @@ func takePermission(f *file, v string) error {
 
 // ParseChanges parses the properties that an operator wants to change in a running broker. It fails
 // if a key cannot change at run time, or if a value is invalid. Values may be empty.
+// clearOverride=KEY means KEY=, which mqadmin refuses to send for brokerPermission.
 func ParseChanges(text string) (map[string]string, error) {
 	changes, scratch := map[string]string{}, file{config: &Config{}}
 	for _, p := range parse(text) {
+		if p.key == "clearOverride" {
+			p.key = p.value
+			p.value = ""
+		}
 		if !slices.Contains(changeable, p.key) {
 			return nil, fmt.Errorf("%.80q cannot change while the broker runs; only these keys can: %s",
 				p.key, strings.Join(changeable, ", "))
