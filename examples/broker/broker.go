@@ -120,16 +120,9 @@ func openWithPage(starting context.Context, c config.Config, page string, log *s
 	if err != nil {
 		return nil, err
 	}
-	options := storeOptions(c, host, log)
-	options.NodeOptions.TLS = b.security.replication
-	b.self, b.replication = options.Node, options.Listen
-	if page != "" {
-		options.Frontends = b.pageFrontends(host, page)
-	}
-	if b.store, err = openStore(options); err != nil {
+	if err := b.openReplicas(host, page); err != nil {
 		return nil, err
 	}
-	b.messages = b.store.Log(commitLog)
 	index, err := topics.Open(topics.Options{
 		Dir: filepath.Join(c.Dir, "index"), Log: b.messages, Parse: parseRecord, Logger: log,
 	})
@@ -154,6 +147,27 @@ func openWithPage(starting context.Context, c config.Config, page string, log *s
 		b.loops.Go(func() { b.joinMaster(ctx) })
 	}
 	return b, nil
+}
+
+// openReplicas opens the store and the log, with the ports for replication and the status page.
+func (b *Broker) openReplicas(host, page string) (err error) {
+	options := storeOptions(b.config, host, b.log)
+	options.NodeOptions.TLS = b.security.replication
+	b.self = options.Node
+	b.replication = options.Listen
+	if b.config.Role != config.Elected { // The file does not show the name that the certificate needs.
+		if err := b.security.replication.CheckSelf(string(b.self.Name()), options.Cluster); err != nil {
+			return fmt.Errorf("tls.replication.certPath: %w", err)
+		}
+	}
+	if page != "" {
+		options.Frontends = b.pageFrontends(host, page)
+	}
+	if b.store, err = openStore(options); err != nil {
+		return err
+	}
+	b.messages = b.store.Log(commitLog)
+	return nil
 }
 
 // openPorts opens the ports for clients. Most clients need no VIP port, so the broker starts even if

@@ -17,7 +17,7 @@ func (b *Broker) registration() (namesrv.Registration, bool) {
 		if moving := m.sharedAddress.Load(); moving != nil {
 			r.Address = *moving
 		}
-	} else if role.Leader.Name() == b.self {
+	} else if role.Leader.Name() == b.self.Name() {
 		return r, false // it is about to be master
 	}
 	for _, group := range b.routedGroups() {

@@ -332,3 +332,34 @@ func TestAccountsAndTLSApplyAtTheNextMaster(t *testing.T) {
 	name, _ := secure.NameOf(conn)
 	require.Equal(t, next.config.Self, name)
 }
+
+func TestAMasterAndItsSlaveReplicateOverTLS(t *testing.T) {
+	t.Parallel()
+	ca, root, err := secure.NewAuthority("DefaultCluster/a", 24*time.Hour)
+	require.NoError(t, err)
+	port := freePorts(t, 2)
+	file := func(port int, node string) string {
+		return fmt.Sprintf("brokerName=a\nhaListenPort=%d", port) + tlsSettings(t, ca, root, node, "tls.replication.")
+	}
+	c := startCluster(t, file(port, "master"), file(port+1, "slave-1")+"\nbrokerRole=SLAVE\nbrokerId=1")
+	client := c.client()
+	mustSend(t, client, "orders", "x")
+	require.Eventually(t, c.brokers[1].hasJoined, patience, 5*time.Millisecond)
+	conn, err := c.brokers[1].security.replication.Dial(t.Context(), c.brokers[0].replication)
+	require.NoError(t, err)
+	name, _ := secure.NameOf(conn)
+	conn.Close()
+	require.Equal(t, "master", name)
+
+	c.stop(1, 2)
+	c.startAsSlave(1, 1) // a new disk needs no new certificate, and neither does a promotion
+	c.stopInStep(0, 1)
+	c.promote(1)
+	renamed, err := config.Parse(file(port, "slave-2"))
+	require.NoError(t, err)
+	c.configs[0].TLS = renamed.TLS
+	_, err = OpenBroker(c.configs[0], logger())
+	require.ErrorContains(t, err, "expected a certificate for the node master")
+	c.startAsSlave(0, 2)
+	require.Equal(t, []string{"x"}, pullAll(t, client, c.brokers[0].address, "orders", 1))
+}

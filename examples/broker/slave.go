@@ -35,12 +35,15 @@ func slaveID(c config.Config) kv.NodeID {
 			return identity.Node
 		}
 	}
+	if c.TLS.Replication.Cert != "" { // Certificates omit this form of suffix, which older masters refuse.
+		return kv.NodeID(fmt.Sprintf("slave-%d~%08x", c.ID, rand.Uint32()))
+	}
 	return kv.NodeID(fmt.Sprintf("slave-%d.%08x", c.ID, rand.Uint32()))
 }
 
 // parseSlaveID returns the brokerId in a slave's name. Released brokers have no suffix.
 func parseSlaveID(id kv.NodeID) (brokerID int64, ok bool) {
-	rest, ok := strings.CutPrefix(string(id), "slave-")
+	rest, ok := strings.CutPrefix(string(id.Name()), "slave-")
 	number, _, _ := strings.Cut(rest, ".")
 	brokerID, err := strconv.ParseInt(number, 10, 64)
 	return brokerID, ok && err == nil
@@ -132,6 +135,9 @@ func (m *master) addSlave(r request) *remoting.Command {
 	id, address := kv.NodeID(r.Get("node")), r.Get("address")
 	if _, ok := parseSlaveID(id); !ok || len(id)+len(address) > maxSlaveBytes {
 		return remoting.Answer(remoting.Illegal, "expected the name and the address of a slave")
+	}
+	if id.Name() == m.self.Name() {
+		return illegal(fmt.Errorf("this master was promoted from %s; give the slave another brokerId", id.Name()))
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, 10*time.Second)
 	defer cancel()

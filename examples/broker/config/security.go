@@ -66,7 +66,7 @@ type TLS struct {
 	Client         TLSFiles
 	TrustAnyServer bool
 
-	// Replication turns on TLS between the brokers of a DLedger group. With PlainReplication, peers
+	// Replication turns on TLS between the brokers of a group. With PlainReplication, peers
 	// without TLS are still accepted.
 	Replication      TLSFiles
 	PlainReplication bool
@@ -115,9 +115,6 @@ func (f *file) completeSecurity() {
 	c.ACL = ACL{Home: s.values["rocketmqHome"], File: s.values["rocketmq.acl.plain.file"]}
 	c.ACL.Enabled = s.is("aclEnable", true)
 	c.TLS = s.tls()
-	if c.TLS.Replication.Cert != "" && !f.elected {
-		s.fault("tls.replication.certPath", "replication uses TLS only with enableDLegerCommitLog=true")
-	}
 	if c.TLS.Mode == TLSEnforcing && !c.TLS.Dial {
 		s.warn("tls.server.mode", "this broker's own connections to name servers and masters need tls.enable=true")
 	}

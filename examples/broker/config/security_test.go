@@ -28,14 +28,13 @@ func TestMistakesInSecuritySettingsAreRefused(t *testing.T) {
 	t.Parallel()
 	const replication = "tls.replication.certPath=c\ntls.replication.keyPath=k\n"
 	for text, want := range map[string]string{
-		"aclEnable=yes":                                         "line 1: aclEnable: expected true or false",
-		"tls.server.mode=on":                                    "expected permissive or disabled or enforcing",
-		"tls.server.certpath=c":                                 "is tls.server.certPath meant?",
-		"tls.server.certPath=c":                                 "tls.server.keyPath is missing",
-		"tls.server.need.client.auth=require":                   "tls.server.trustCertPath is missing",
-		"tls.config.file=missing":                               "line 1: tls.config.file: open missing",
-		replication:                                             "replication with TLS needs",
-		replication + "tls.replication.trustCertPath=a":         "only with enableDLegerCommitLog=true",
+		"aclEnable=yes":                       "line 1: aclEnable: expected true or false",
+		"tls.server.mode=on":                  "expected permissive or disabled or enforcing",
+		"tls.server.certpath=c":               "is tls.server.certPath meant?",
+		"tls.server.certPath=c":               "tls.server.keyPath is missing",
+		"tls.server.need.client.auth=require": "tls.server.trustCertPath is missing",
+		"tls.config.file=missing":             "line 1: tls.config.file: open missing",
+		replication:                           "replication with TLS needs",
 		"tls.server.mode=enforcing\ntls.test.mode.enable=false": "tls.server.certPath is missing",
 	} {
 		_, err := Parse(text)
