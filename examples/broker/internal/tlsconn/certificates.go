@@ -1,12 +1,15 @@
 package tlsconn
 
 import (
+	"bytes"
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/pem"
 	"fmt"
 	"sync"
 	"time"
@@ -52,7 +55,25 @@ func parseIdentity(cert, key, authorities reload.File) (id identity, err error) 
 			return id, fmt.Errorf("expected PEM certificates in %s, found none", authorities.Path)
 		}
 	}
-	return id, nil
+	return id, cmp.Or(checkComplete(cert), checkComplete(authorities))
+}
+
+// checkComplete refuses a file with a truncated PEM block, which the standard library would skip.
+func checkComplete(f reload.File) error {
+	begin := []byte("-----BEGIN ")
+	var begun, whole int
+	for line := range bytes.Lines(f.Content) {
+		if bytes.HasPrefix(line, begin) || bytes.HasPrefix(begin, line) {
+			begun++
+		}
+	}
+	for block, rest := pem.Decode(f.Content); block != nil; block, rest = pem.Decode(rest) {
+		whole++
+	}
+	if whole < begun {
+		return fmt.Errorf("only %d of %d certificates in %s are complete; copy the file again", whole, begun, f.Path)
+	}
+	return nil
 }
 
 // selfSigned returns the certificate of RocketMQ's test mode, which no client can verify.

@@ -119,3 +119,20 @@ func TestAHandshakeIsBoundedInTimeAndSize(t *testing.T) {
 		})
 	}
 }
+
+func TestATruncatedBundleIsRefused(t *testing.T) {
+	t.Parallel()
+	files := issue(t, t.TempDir())
+	for _, path := range []string{files.Trusted, files.Cert} {
+		one, err := os.ReadFile(path)
+		require.NoError(t, err)
+		two := []byte(string(one) + string(one))
+		for _, kept := range []int{3, len(one) / 2, len(one) - 3} {
+			require.NoError(t, os.WriteFile(path, two[:len(one)+kept], 0o600))
+			_, err := Load(config.TLS{Server: files})
+			require.ErrorContains(t, err, "only 1 of 2 certificates in "+path)
+		}
+		require.NoError(t, os.WriteFile(path, two, 0o600))
+		load(t, config.TLS{Server: files})
+	}
+}
