@@ -2,12 +2,14 @@ package main
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/acl"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/names"
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/examples/broker/namesrv"
@@ -47,17 +49,26 @@ func (m *master) noteRequest(r request, msg *message.Message) error {
 	if !strings.Contains(string(msg.Properties), message.ReplyTo) {
 		return nil
 	}
-	client := msg.Properties.Get(message.ReplyTo)
-	if client == "" {
+	address := msg.Properties.Get(message.ReplyTo)
+	if address == "" {
 		return nil
 	}
+	client, _, bound := strings.Cut(address, accountMark)
 	if err := names.Client(client); err != nil {
 		return fmt.Errorf("%s: %w", message.ReplyTo, err)
 	}
 	msg.Properties = msg.Properties.With(clusterProperty, m.config.Cluster)
 	// Replies and retries name the requester too, but come from a consumer.
-	if _, retry := names.GroupOf(msg.Topic); !retry && r.Code != sendReply && r.Code != sendReplyV2 {
-		m.requesters.Add(client, r.from)
+	if _, retry := names.GroupOf(msg.Topic); retry || r.Code == sendReply || r.Code == sendReplyV2 {
+		return nil
+	}
+	m.requesters.Add(client, r.from)
+	if m.security.rules != nil {
+		own := replyAddress(client, acl.AccessKey(r.Command))
+		m.requesters.Add(own, r.from)
+		if !bound { // otherwise the request is forwarded
+			msg.Properties = msg.Properties.With(message.ReplyTo, own)
+		}
 	}
 	return nil
 }
@@ -105,14 +116,9 @@ func (m *master) topicForReply(r request) (namesrv.Topic, *remoting.Command) {
 	return m.topicFor(r.ctx, name, r.Int("defaultTopicQueueNums", "d"))
 }
 
-// pushToRequester returns nil once a client has confirmed a reply. If the client has sent no
-// heartbeat yet, the reply goes to every connection that has sent a request in its name: clients
-// drop a reply that they do not expect.
+// pushToRequester returns nil once a client has confirmed a reply.
 func (m *master) pushToRequester(r request, client string, msg *message.Message) error {
-	conns := m.requesters.Conns(client)
-	if conn := m.groups.producers.Client(client); conn != nil {
-		conns = []*remoting.Conn{conn}
-	}
+	conns := m.replyConns(client)
 	ctx, cancel := context.WithTimeout(r.ctx, pushTimeout)
 	defer cancel()
 	results := make(chan error, len(conns))
@@ -133,6 +139,43 @@ func (m *master) pushToRequester(r request, client string, msg *message.Message)
 		}
 	}
 	return fmt.Errorf("client %s did not get the reply: %w", client, failure)
+}
+
+// accountMark separates the client's ID from its account in a reply address.
+const accountMark = "#account:"
+
+// replyAddress binds a client's ID, which anyone can claim, to an account. Consumers copy the address
+// from the request, so it reaches whichever broker gets the reply. It has a hash of the access key,
+// because on an account's white list the key is all that a client needs.
+func replyAddress(client, accessKey string) string {
+	sum := sha256.Sum256([]byte(accessKey))
+	return fmt.Sprintf("%s%s%x", client, accountMark, sum[:12])
+}
+
+// replyConns returns the connections that get a reply: that of the client's heartbeat, or else all
+// that have sent a request with this address. Clients drop a reply that they do not expect.
+func (b *Broker) replyConns(address string) []*remoting.Conn {
+	client, _, bound := strings.Cut(address, accountMark)
+	producer := b.groups.producers.Client(client)
+	if b.security.rules == nil {
+		if producer != nil {
+			return []*remoting.Conn{producer}
+		}
+		return b.requesters.Conns(client)
+	}
+	// An older broker's request names no account. It gets a reply only if the ID is undisputed.
+	askers := b.requesters.Conns(address)
+	if owner := b.security.ownerOf(producer); owner != nil {
+		own := replyAddress(client, owner.String())
+		undisputed := !bound && len(b.requesters.Conns(own)) == len(askers)
+		if own == address || undisputed || owner.IsAdmin() && len(askers) == 0 {
+			return []*remoting.Conn{producer}
+		}
+	}
+	if bound || producer == nil && len(askers) == 1 {
+		return askers
+	}
+	return nil
 }
 
 // pushOf returns the request that carries a reply. The Java client needs all of these fields.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/acl"
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/ledger/topics"
@@ -114,4 +115,40 @@ func TestRepliesThatCannotBeDelivered(t *testing.T) {
 	o.refused(remoting.Illegal, "maxMessageSize", sendReply, strings.Repeat("x", 1001),
 		"topic", defaultReplyTopic, "properties", to)
 	o.refused(remoting.NoPermission, "reserved", sendReply, "", "topic", delayTopic, "properties", to)
+}
+
+func TestAReplyReachesOnlyTheAccountThatAsked(t *testing.T) {
+	t.Parallel()
+	c, _ := startWithAccounts(t)
+	o := c.as(t, "operator")
+	call := func(r requester, account string, code remoting.Code) {
+		command := &remoting.Command{Code: code, Body: []byte(`{"clientID":"c","producerDataSet":[{"groupName":"p"}]}`)}
+		command.Set("topic", "orders").Set("properties", property(message.ReplyTo, "c"))
+		acl.NewCredentials(account, account+"-secret").Sign(command)
+		r.call(t, command)
+	}
+	other := o.dialRequester(remoting.Success)
+	asker := o.dialRequester(remoting.Success)
+	call(other, "billing", remoting.Heartbeat)
+	call(asker, "operator", remoting.SendMessage)
+	call(other, "billing", remoting.SendMessage)
+	address := o.storedAt("orders", 0).Properties.Get(message.ReplyTo)
+	_, err := o.replyTo(address)
+	require.NoError(t, err)
+	require.NotEmpty(t, asker.replies)
+	_, err = o.replyTo("c")
+	require.ErrorContains(t, err, "did not get the reply", "two accounts use the ID")
+	require.Empty(t, other.replies)
+
+	c, _ = startWithAccounts(t) // a broker that has not seen the request
+	o = c.as(t, "operator")
+	other = o.dialRequester(remoting.Success)
+	asker = o.dialRequester(remoting.Success)
+	call(other, "billing", remoting.Heartbeat)
+	_, err = o.replyTo(address)
+	require.ErrorContains(t, err, "did not get the reply")
+	call(asker, "operator", remoting.Heartbeat)
+	_, err = o.replyTo(address)
+	require.NoError(t, err)
+	require.Empty(t, other.replies)
 }

@@ -65,3 +65,6 @@ func (c *Credentials) signature(request *remoting.Command, omit string) []byte {
 	mac.Write(request.Body)
 	return base64.StdEncoding.AppendEncode(nil, mac.Sum(nil))
 }
+
+// AccessKey returns the account that a request names. Rules.Authenticate verifies it.
+func AccessKey(request *remoting.Command) string { return request.Get(accessKeyField) }

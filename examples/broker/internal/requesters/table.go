@@ -8,8 +8,8 @@ import (
 
 const (
 	// maxClients bounds the client IDs of one connection. A client has one, but an application that
-	// forwards requests sends the IDs of others.
-	maxClients = 16
+	// forwards requests sends the IDs of others. With accounts, each ID is added in two forms.
+	maxClients = 32
 	// maxConns bounds the connections of one client ID.
 	maxConns = 8
 )
