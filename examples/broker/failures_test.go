@@ -318,3 +318,20 @@ func TestABrokerWithADamagedLogNeitherStartsNorIsPromoted(t *testing.T) {
 	require.ErrorIs(t, promote(t.Context(), c, log), node.ErrDamageNotAccepted)
 	require.Empty(t, promotedID(c.Dir))
 }
+
+func TestAQueueIsStillNewIfAFailoverLostItsFirstOffsets(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, fmt.Sprintf("brokerName=a\nhaListenPort=%d", freePorts(t, 1)))
+	o := &one{t, c.brokers[c.master()], c.client()}
+	o.must(remoting.CreateTopic, "", "topic", "orders")
+	// The store has the queue's end, but the log has not committed the three messages.
+	_, err := o.broker.store.Put(t.Context(), []byte(queueKeys+"orders/0"), []byte("3"))
+	require.NoError(t, err)
+	for _, group := range []string{"first", "second"} {
+		c.stop(0, 1)
+		c.start(0, 1)
+		o.broker = c.brokers[c.master()]
+		o.sendKeyed("orders", "x")
+		require.Equal(t, "3", o.must(remoting.QueryConsumerOffset, "", ofOrders(group)...).Get("offset"))
+	}
+}

@@ -150,7 +150,10 @@ func (m *master) takeOver(ctx context.Context) error {
 	if err := m.offsetQuota.count(ctx); err != nil {
 		return err
 	}
-	return m.findTails(ctx)
+	if err := m.findTails(ctx); err != nil {
+		return err
+	}
+	return m.saveOrigins(ctx)
 }
 
 // findTails reads the ends of the queues from the index, and from the store for queues whose last

@@ -120,7 +120,7 @@ func (b *Broker) queryOffset(r request) *remoting.Command {
 			err = cmp.Or(m.expectStart(r.ctx, r.Get("consumerGroup"), key), err)
 		}
 		if isNotFound(err) && r.Get("setZeroIfNotFound") != "false" {
-			offset, err = b.startOfNewQueue(queue)
+			offset, err = b.startOfNewQueue(r.ctx, queue)
 		}
 	} else {
 		offset, err = b.offsetOnSlave(r.ctx, key)
@@ -137,17 +137,46 @@ const recentBytes = 1 << 30
 // startOfNewQueue returns the first offset of a queue that is empty or was started recently, and
 // kv.ErrNotFound for other queues. Consumers learn of a new queue later than its producers do, and
 // must not skip the messages sent in between. Official brokers have the same rule.
-func (b *Broker) startOfNewQueue(queue topics.Queue) (int64, error) {
+func (b *Broker) startOfNewQueue(ctx context.Context, queue topics.Queue) (int64, error) {
 	first, next, err := b.span(queue)
 	if err != nil || first == next {
 		return first, err
 	}
+	origin, err := savedNumber(ctx, b.store, originKey(queue), kv.Linearizable)
+	if err != nil && !isNotFound(err) {
+		return 0, err
+	}
 	p, err := b.index.At(queue, first)
-	began := first%promotionOffsets == 0 || first == b.settings.floor(queue)
+	began := first%promotionOffsets == 0 || first == origin || first == b.settings.floor(queue)
 	if err == nil && (!began || b.messages.Ledger().End()-p.Position > recentBytes) {
 		err = kv.ErrNotFound
 	}
 	return first, err
+}
+
+func originKey(q topics.Queue) string { return fmt.Sprintf("%s%s/%d", originKeys, q.Topic, q.ID) }
+
+// saveOrigins records where the empty queues continue, as part of a takeover. The last master may
+// have used a new queue's first offsets for messages that were never committed. Without the origin,
+// that gap would look like removed messages, and the queue would not count as new.
+func (m *master) saveOrigins(ctx context.Context) error {
+	for q, t := range m.tails {
+		first, next, err := m.index.Range(q)
+		if err != nil {
+			return err
+		}
+		if first < next {
+			continue
+		}
+		saved, err := savedNumber(ctx, m.store, originKey(q), kv.Local)
+		if err != nil && !isNotFound(err) {
+			return err
+		}
+		if saved != t.next {
+			m.progress.set(originKey(q), t.next)
+		}
+	}
+	return m.progress.save(ctx)
 }
 
 // offsetOnSlave reads an offset on a broker that is not the master. If a linearizable read times

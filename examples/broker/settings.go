@@ -21,6 +21,7 @@ import (
 //	topics/TOPIC                    a topic's settings or its deletion, as JSON
 //	config                          the keys that updateBrokerConfig has changed, as JSON
 //	queues/TOPIC/QUEUE              a lower bound for the offset of the queue's next message
+//	origins/TOPIC/QUEUE             where the queue continued when a master last found it empty
 //	offsets/GROUP/TOPIC/QUEUE       a consumer group's committed offset
 //	starts/GROUP/TOPIC/QUEUE        the group has no offset, and its first pull will save one
 //	delays/LEVEL                    the delivery progress of a delay level
@@ -30,6 +31,7 @@ import (
 const (
 	topicKeys  = "topics/"
 	queueKeys  = "queues/"
+	originKeys = "origins/"
 	offsetKeys = "offsets/"
 	startKeys  = "starts/"
 	delayKeys  = "delays/"
