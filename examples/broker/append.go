@@ -27,6 +27,9 @@ func (m *master) appendAsync(from *remoting.Conn, ack node.Ack, messages []*mess
 		return
 	}
 	a := &arrivals.Arrival{From: from, Messages: messages, Ack: ack, Stored: stored}
+	if from != nil {
+		a.Host = from.Host()
+	}
 	for _, msg := range messages {
 		msg.Stored, msg.StoreHost = time.Now(), m.storeHost()
 		record, err := msg.Append(nil)

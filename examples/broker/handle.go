@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/names"
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/share"
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -98,7 +99,7 @@ func (b *Broker) disconnected(conn *remoting.Conn) {
 }
 
 func (b *Broker) handle(ctx context.Context, from *remoting.Conn, command *remoting.Command) *remoting.Command {
-	r := request{command, from, ctx}
+	r := request{command, from, share.WithClient(ctx, from)}
 	if do := brokerHandlers[command.Code]; do != nil {
 		return do(b, r)
 	}

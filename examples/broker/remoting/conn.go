@@ -67,6 +67,10 @@ type Conn struct {
 
 	out *frameWriter
 
+	// host caches the result of Host, which every send needs.
+	host     string
+	findHost sync.Once
+
 	// memory is nil on the side that has dialed.
 	memory *Memory
 	// held is the connection's part of Memory.held.

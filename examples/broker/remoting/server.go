@@ -115,8 +115,8 @@ func (s *Server) remove(c *Conn) {
 
 // Host returns the IP address of the other side.
 func (c *Conn) Host() string {
-	host, _, _ := net.SplitHostPort(c.Remote().String())
-	return host
+	c.findHost.Do(func() { c.host, _, _ = net.SplitHostPort(c.Remote().String()) })
+	return c.host
 }
 
 func (s *Server) serve(c *Conn) {

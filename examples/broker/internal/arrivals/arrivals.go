@@ -16,14 +16,17 @@ const (
 	// shareDivisor limits a connection to a quarter of the capacity that the others leave. On an
 	// idle broker that is two batches, which keeps the writer busy.
 	shareDivisor = 4
+	// hostBytes limits all connections of a host together.
+	hostBytes = arrivedBytes / 4 * 3
 	// BatchBytes is the approximate size limit of a batch for the log.
 	BatchBytes = 4 << 20
 )
 
 // Arrival is a list of messages to be stored in order.
 type Arrival struct {
-	// From is the client's connection, or nil for the broker's own messages.
+	// From is the client's connection, and Host its host. Both are zero for the broker's own messages.
 	From     *remoting.Conn
+	Host     string
 	Messages []*message.Message
 	Records  [][]byte
 	Bytes    int
@@ -44,19 +47,22 @@ type Queue struct {
 	bytes   int
 	// bytesOf has each connection's part of bytes, unless that is 0.
 	bytesOf map[*remoting.Conn]int
-	wanted  int
-	closed  bool
+	// bytesOfHost is the same for each host.
+	bytesOfHost map[string]int
+	wanted      int
+	closed      bool
 }
 
 // NewQueue returns an empty queue.
 func NewQueue() *Queue {
-	q := &Queue{enough: make(chan struct{}, 1), bytesOf: map[*remoting.Conn]int{}}
+	q := &Queue{enough: make(chan struct{}, 1), bytesOf: map[*remoting.Conn]int{}, bytesOfHost: map[string]int{}}
 	q.drained = sync.NewCond(&q.mu)
 	return q
 }
 
 // Add queues an arrival. It blocks while the arrival would take its connection past its share, so
-// that the connection cannot fill the queue. It fails if the queue is full or closed.
+// that the connection cannot fill the queue. It fails if the queue is full or closed, or if the
+// host has its share.
 func (q *Queue) Add(a *Arrival) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -69,8 +75,11 @@ func (q *Queue) Add(a *Arrival) error {
 	if q.bytes > 0 && q.bytes+a.Bytes > arrivedBytes {
 		return node.ErrBusy
 	}
+	if own := q.bytesOfHost[a.Host]; a.Host != "" && own > 0 && own+a.Bytes > hostBytes {
+		return node.ErrBusy
+	}
 	q.waiting = append(q.waiting, a)
-	q.count(a.From, a.Bytes)
+	q.count(a, a.Bytes)
 	if len(q.waiting) == q.wanted {
 		select {
 		case q.enough <- struct{}{}:
@@ -88,10 +97,16 @@ func (q *Queue) exceedsShare(a *Arrival) bool {
 }
 
 // count adds bytes, which may be negative. The caller holds mu.
-func (q *Queue) count(from *remoting.Conn, bytes int) {
+func (q *Queue) count(a *Arrival, bytes int) {
 	q.bytes += bytes
-	if q.bytesOf[from] += bytes; q.bytesOf[from] == 0 {
-		delete(q.bytesOf, from)
+	addTo(q.bytesOf, a.From, bytes)
+	addTo(q.bytesOfHost, a.Host, bytes)
+}
+
+func addTo[K comparable](sums map[K]int, key K, n int) {
+	sums[key] += n
+	if sums[key] == 0 {
+		delete(sums, key)
 	}
 }
 
@@ -127,7 +142,7 @@ func (q *Queue) Take() []*Arrival {
 			break
 		}
 		bytes, count = bytes+a.Bytes, count+len(a.Records)
-		q.count(a.From, -a.Bytes)
+		q.count(a, -a.Bytes)
 	}
 	taken := q.waiting[:n:n]
 	q.waiting = q.waiting[n:]

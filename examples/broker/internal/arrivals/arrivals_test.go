@@ -42,3 +42,15 @@ func TestAConnectionWaitsAtItsShare(t *testing.T) {
 		require.ErrorIs(t, <-ended, node.ErrNotLeader)
 	})
 }
+
+func TestTheConnectionsOfOneHostCannotFillTheQueue(t *testing.T) {
+	q := NewQueue()
+	add := func(host string) error { return q.Add(&Arrival{From: new(remoting.Conn), Host: host, Bytes: 4 << 20}) }
+	for range 6 {
+		require.NoError(t, add("a"))
+	}
+	require.ErrorIs(t, add("a"), node.ErrBusy)
+	require.NoError(t, add("b"))
+	q.Take()
+	require.NoError(t, add("a"))
+}
