@@ -13,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/config"
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
+	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 )
 
 // TestDataOfTheReleasedBrokerOpens starts three brokers on files that a released commit wrote. The
@@ -86,4 +87,31 @@ func checkReleasedOrders(t *testing.T, c *cluster) {
 		}
 	}))
 	require.ElementsMatch(t, orders[20:], consumed)
+}
+
+// The directory is that of a slave that 5f15072 has promoted by copying. The topic orders got
+// "before" from the lost master, and "after" from the promoted one.
+func TestAStoreThatTheReleasedBrokerPromotedOpens(t *testing.T) {
+	t.Parallel()
+	archive, err := zip.OpenReader("testdata/promoted-5f15072.zip")
+	require.NoError(t, err)
+	defer archive.Close()
+	port := freePorts(t, 2)
+	const file = "brokerName=a\nbrokerRole=SLAVE\nbrokerId=%d\nhaListenPort=%d\nfileReservedTime=876000"
+	c := startCluster(t, fmt.Sprintf(file, 1, port), fmt.Sprintf(file, 2, port+1))
+	c.stop(0, 1)
+	require.NoError(t, os.RemoveAll(c.configs[0].Root))
+	require.NoError(t, os.CopyFS(c.configs[0].Root, archive))
+	c.start(0, 1)
+	o := &one{t, c.brokers[c.master()], c.client()}
+	upgraded := o.sendKeyed("orders", "upgraded")
+	require.EqualValues(t, 1, upgraded.Offset/promotionOffsets)
+	require.Equal(t, message.LogPosition(upgraded.Position), upgraded.Position, "an older slave gives it the same ID")
+
+	c.stopInStep(0, 1)
+	o.broker = c.promote(1)
+	require.ElementsMatch(t, []string{"before", "after", "upgraded"}, pullAll(t, o.client, o.broker.address, "orders", 3))
+	const afterID = 0x250 // the end of the ID that 5f15072 returned
+	require.Equal(t, []string{"after"}, recordBodies(t, o.must(remoting.ViewMessageByID, "", "offset", afterID).Body))
+	require.EqualValues(t, 2, o.sendKeyed("orders", "again").Offset/promotionOffsets)
 }
