@@ -102,7 +102,7 @@ func newDriver(r *replica, core *raft.Core, ages *ageTracker) *driver {
 	d.rounds = readRounds{core: core, boot: n.boot, leaseTime: r.opts.Lease, queue: &r.reads, waiting: &r.readWaiting,
 		applied: &p.applied, replay: &r.replay, lease: &r.lease, failure: &r.failure}
 	d.retention = retention{r: r, driver: d, core: core, ledger: l, progress: p, snapshots: &r.snapshots,
-		opts: &r.opts, clock: n.opts.Clock, ages: ages, moves: moves{d: d}}
+		opts: &r.opts, clock: n.opts.Clock, ages: ages, moves: moves{d: d}, sweeps: sweeps{d: d}}
 	d.members = memberChanges{r: r, node: n, driver: d, core: core, ledger: l}
 	d.format = formatState{r: r, driver: d, core: core, ledger: l, proposer: &d.proposer,
 		starting: r.needsStartFormat(), logged: l.Format()}

@@ -124,22 +124,22 @@ func (m *moves) step(source mover, below raft.Index) {
 			if err != nil {
 				m.fail(err)
 			} else if entry != nil {
-				m.propose(entry, checksum)
+				m.proposed = m.d.proposeLast(entry, checksum)
 			}
 		})
 	})
 }
 
-// propose queues an entry after the callers' proposals.
-func (m *moves) propose(entry []byte, checksum uint64) {
-	r := m.d.r
+// proposeLast queues an entry after the callers' proposals. It returns nil if that is not possible.
+func (d *driver) proposeLast(entry []byte, checksum uint64) *Pending {
+	r := d.r
 	p := r.node.newPending(raft.KindData, entry, checksum)
-	if pushed, _ := r.proposals.pushIf(p, m.d.leads); !pushed {
+	if pushed, _ := r.proposals.pushIf(p, d.leads); !pushed {
 		p.recycle()
-		return
+		return nil
 	}
-	m.proposed = p
 	r.owner.work.add(r)
+	return p
 }
 
 func (m *moves) fail(err error) {

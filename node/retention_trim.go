@@ -58,9 +58,10 @@ type retention struct {
 	// running: the syncer has a trim to do, and has not answered yet.
 	running bool
 	// retry: the last attempt found no space for the new base.
-	retry bool
-	ages  *ageTracker
-	moves moves
+	retry  bool
+	ages   *ageTracker
+	moves  moves
+	sweeps sweeps
 }
 
 // due returns when the rules are to be applied next. A leader decides what is removed, and a
@@ -70,7 +71,7 @@ func (rt *retention) due() raft.Monotonic {
 	if rt.driver.leads() && !rt.r.status.quiet.Load() || rt.retry || rt.delayed || rt.mayTrimToLeaderBase() {
 		return min(rt.r.node.ticksAfter(rt.checkedAt, retentionTicks), rt.moves.due())
 	}
-	return rt.moves.due()
+	return min(rt.moves.due(), rt.sweeps.due())
 }
 
 // truncate forgets the entries from an index on, which the log has lost.
@@ -251,6 +252,7 @@ func (rt *retention) segmentAt(at uint64) raft.Index {
 // apply removes the head of the log as far as the retention rules allow.
 func (rt *retention) apply() {
 	rt.proposeTrim(diskUse{})
+	rt.sweeps.check()
 	rt.requestDiskUse()
 	if rt.mayTrimToLeaderBase() {
 		rt.trimToLeaderBase()

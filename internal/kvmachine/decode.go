@@ -32,6 +32,8 @@ type command struct {
 	index indexCommand
 	// moved has the parts of a move entry.
 	moved []movePart
+	// consumed has the trims of an entry that removes consumed messages.
+	consumed []model.Op
 	// member and settings are those of an entry that records a member's settings.
 	member   string
 	settings MemberSettings
@@ -92,11 +94,15 @@ func (c *command) decode(body []byte, format uint32) (err error) {
 			return unsupported("command", "expected a kind that entry format %d knows, found %d", max(format, 1), c.kind)
 		}
 		c.member, c.settings = r.settingsCommand()
-	case commandCopy, commandMove:
+	case commandCopy, commandMove, commandConsumed:
 		if format < FormatMoves {
 			return unsupported("command", "expected a kind that entry format %d knows, found %d", max(format, 1), c.kind)
 		}
-		c.moved = r.moveCommand()
+		if c.kind == commandConsumed {
+			c.consumed = r.consumedCommand()
+		} else {
+			c.moved = r.moveCommand()
+		}
 	default:
 		return unsupported("command", "expected a kind that this format knows, found %d", c.kind)
 	}
@@ -115,7 +121,7 @@ func (c *command) decode(body []byte, format uint32) (err error) {
 func (c *command) validate() error {
 	switch c.kind {
 	case commandGrant, commandRenew, commandRevoke, commandClock, commandAccess, commandIndex, commandSettings,
-		commandCopy, commandMove:
+		commandCopy, commandMove, commandConsumed:
 		return nil
 	case commandCompact:
 		return ValidateCompact(c.revision)

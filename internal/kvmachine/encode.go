@@ -27,6 +27,7 @@ const (
 	commandSettings    = 22
 	commandCopy        = 25
 	commandMove        = 26
+	commandConsumed    = 27
 
 	putHeaderSize         = 16     // kind, flags, key length 2, value length 4, lease 8
 	keyHeaderSize         = 8      // kind, 0, key length 2, 0 (4); delete and get

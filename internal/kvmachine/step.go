@@ -117,6 +117,8 @@ func (s *applier) execute() (data any, err error) {
 	case commandCopy, commandMove:
 		s.move(c.moved)
 		return nil, nil
+	case commandConsumed:
+		return nil, s.removeConsumed(c.consumed)
 	case commandAccess:
 		return s.changeAccess(c)
 	case commandGrant, commandRenew, commandRevoke, commandClock:

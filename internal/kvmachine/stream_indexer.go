@@ -54,7 +54,7 @@ const (
 	expiryTick, idleTick = time.Minute, 10 * time.Minute
 )
 
-// Indexer makes the index entries of a store, and moves its streams. It implements node.Maintainer.
+// Indexer makes the index entries of a store, and moves and sweeps its streams. It implements node.Maintainer.
 //
 // Each index entry has a reading of the stream clock, by which messages age. In each term the clock
 // continues from the reading in the state and follows the leader's monotonic clock. Two readings thus
@@ -67,6 +67,8 @@ type Indexer struct {
 	schedule indexSchedule
 	// mover is used only by NextMove.
 	mover streamMover
+	// sweeper is used only by Sweep and Swept.
+	sweeper streamSweeper
 	// yield asks for a pause of the index entries, so that a move can catch up with them.
 	yield atomic.Bool
 }

@@ -30,7 +30,7 @@ type movePart struct {
 	distance int
 }
 
-// moveEntry returns a copy or move entry.
+// moveEntry returns a copy or move entry, or one that removes consumed messages.
 func moveEntry(kind uint8, content []byte) []byte {
 	entry := appendEnvelope(make([]byte, 0, moveHeaderSize+len(content)), 1+len(content))
 	return append(append(entry, kind), content...)

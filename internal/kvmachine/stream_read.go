@@ -33,6 +33,8 @@ type committedStreams struct {
 	applied  statemachine.Index
 	byName   orderedSet[namedStream]
 	totals   StreamSummary
+	// consumable has the streams that a streamSweeper visits.
+	consumable orderedSet[namedStream]
 	// first and rows are those of the journal. expiry is the lowest rank of byExpiry, and floorExpiry
 	// that of the stream which retains the oldest entry.
 	first                      uint64
@@ -87,7 +89,9 @@ type StreamView struct {
 
 func (c *committedStreams) init() {
 	c.waiters = map[string]*streamWaiters{}
-	c.byName = btree.NewG(32, func(a, b namedStream) bool { return a.name < b.name })
+	less := func(a, b namedStream) bool { return a.name < b.name }
+	c.byName = btree.NewG(32, less)
+	c.consumable = btree.NewG(32, less)
 }
 
 // publish shows readers the state that the engine has just committed.
@@ -106,6 +110,11 @@ func (t *streamTable) publish(revision statemachine.Revision, applied statemachi
 			c.byName.Delete(namedStream{name: v.name})
 		} else if before.Generation == 0 {
 			c.byName.ReplaceOrInsert(namedStream{v.name, v})
+		}
+		if is := consumable(&v.committed.info); is && !consumable(&before) {
+			c.consumable.ReplaceOrInsert(namedStream{v.name, v})
+		} else if !is && consumable(&before) {
+			c.consumable.Delete(namedStream{name: v.name})
 		}
 		if now := &v.committed.info; now.Generation != before.Generation || now.Next != before.Next {
 			c.wake(v.name)

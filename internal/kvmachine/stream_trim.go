@@ -78,6 +78,15 @@ func (t *streamTable) refuseTrim(op *model.Op) error {
 // trimStream executes a trim, and returns the number of removed messages. An earlier operation of the
 // transaction may have deleted the stream.
 func (s *applier) trimStream(v *stream, op *model.Op) (removed uint64) {
+	removed = s.removeBefore(v, op)
+	if removed > 0 {
+		s.write()
+	}
+	return removed
+}
+
+// removeBefore is trimStream without a new revision.
+func (s *applier) removeBefore(v *stream, op *model.Op) (removed uint64) {
 	generation, point, entry := trimLocation(op)
 	if v == nil || v.generation != generation {
 		return 0
@@ -86,7 +95,6 @@ func (s *applier) trimStream(v *stream, op *model.Op) (removed uint64) {
 	if point.offset <= first {
 		return 0
 	}
-	s.write()
 	v.trimmed = point
 	s.countRemoved(v, first, before)
 	s.retain(v)
