@@ -250,6 +250,7 @@ func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 	}
 	if forget > m.Compacted() && leads {
 		entry, k.compactTo = kvmachine.AppendCompact(nil, forget), forget
+		kvmachine.NoteRoutineCompaction(m, forget)
 		k.logShortHistory(strictest, at.time, held)
 	}
 	return entry, pause

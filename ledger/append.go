@@ -194,12 +194,15 @@ func (l *Ledger) Room(largest uint32) uint64 {
 // ReservedRoom is like [Ledger.Room], but lets data entries use half of the ledger's reserve. The
 // reserve is 8 KiB that is kept for Raft's internal entries when the disk is full. Use ReservedRoom
 // only for data entries that free space by allowing the log to be trimmed. Only the owner goroutine
-// (see [Ledger]) may call ReservedRoom.
+// (see [Ledger]) may call ReservedRoom. See also [Ledger.KeepHeadroom].
 func (l *Ledger) ReservedRoom(largest uint32) uint64 {
 	if free := l.Room(largest); l.owner.limit == 0 {
 		return free
 	}
 	l.owner.limit += spareBytes / 2
+	if l.shortage.write.Load() == nil && l.shortage.flush.Load() == nil {
+		l.owner.limit += l.headroom.usable.Load()
+	}
 	return freeDataBytes(l.Tip(), l.owner.limit, largest, l.segmentSize)
 }
 

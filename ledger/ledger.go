@@ -47,6 +47,7 @@ type Ledger struct {
 	space    space
 	files    fileCache
 	shortage shortage
+	headroom headroom
 
 	// latched is the first permanent failure of a write or flush. Once it is set, nothing more is
 	// written.

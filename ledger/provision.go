@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -155,10 +156,15 @@ func (l *Ledger) ensureSpace(end raft.Position) error {
 	return nil
 }
 
-// grow preallocates the next chunk, or more if need lies beyond it. REQUIRES: the space's lock.
+// grow preallocates the next chunk, or more if need lies beyond it. Only a write, which passes a
+// need, may use the headroom. REQUIRES: the space's lock.
 func (l *Ledger) grow(need uint64) error {
-	err := l.prepare(need)
-	l.noteShortage(&l.shortage.space, err)
+	low := l.checkHeadroom()
+	err := low
+	if low == nil || need > 0 {
+		err = l.prepare(need)
+	}
+	l.noteShortage(&l.shortage.space, cmp.Or(err, low))
 	return err
 }
 
@@ -182,8 +188,12 @@ func (l *Ledger) prepare(need uint64) error {
 	return nil
 }
 
-// nextChunkSize returns how much to preallocate at a time, which is less in a small ledger.
+// nextChunkSize returns how much to preallocate at a time, which is less in a small ledger and in the
+// headroom.
 func (l *Ledger) nextChunkSize(end uint64) uint64 {
+	if l.headroom.usable.Load() > 0 {
+		return min(firstChunk, l.opts.ChunkBytes)
+	}
 	l.mu.Lock()
 	start := pageFloor(uint64(l.idx.base.Position))
 	l.mu.Unlock()

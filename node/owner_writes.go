@@ -100,17 +100,26 @@ func (w *logWriter) behind() bool {
 
 // hasSpaceFor reports whether records fit on the device. On a full device only prepared space is
 // left. Some of it is reserved for entries without data: a leader can't begin its term without one,
-// and a trim frees space. Data that releases retained entries may use a part of that reserve.
+// and a trim frees space. Data that releases retained entries may use a part of that reserve, and
+// begins a relief.
 func (w *logWriter) hasSpaceFor(records []ledger.Record, bytes int) bool {
 	largest, data := 0, false
 	for i := range records {
 		largest, data = max(largest, len(records[i].Raw)), data || records[i].Kind == raft.KindData
+		if w.r.space.full.Load() && records[i].Kind == raft.KindData && w.r.releases(records[i].Body) {
+			w.r.beginRelief(records[i].ID.Index)
+		}
 	}
 	if !data || w.ledger.Room(uint32(largest)) >= uint64(bytes) {
 		return true
 	}
 	ordinary := func(r ledger.Record) bool { return r.Kind == raft.KindData && !w.r.releases(r.Body) }
-	return !slices.ContainsFunc(records, ordinary) && w.ledger.ReservedRoom(uint32(largest)) >= uint64(bytes)
+	if !slices.ContainsFunc(records, ordinary) {
+		return w.ledger.ReservedRoom(uint32(largest)) >= uint64(bytes)
+	}
+	// A releasing entry can only follow what the leader accepted before it learned of the shortage.
+	const leftForReleasing = 16 << 10
+	return w.r.space.lacking.Load() && w.ledger.ReservedRoom(uint32(largest)) >= uint64(bytes)+leftForReleasing
 }
 
 // submit hands the syncer one batch with everything that this turn has appended, and the applier

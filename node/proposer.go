@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -131,6 +132,10 @@ func (pr *proposer) propose(batch []*Pending) {
 		}
 		failAll(batch, err)
 		return
+	}
+	releases := func(p *Pending) bool { return p.kind == raft.KindData && pr.r.wouldRelease(p.body) }
+	if pr.r.space.full.Load() && slices.ContainsFunc(batch, releases) {
+		pr.r.beginRelief(pr.ledger.Last().Index + raft.Index(len(pr.entries)))
 	}
 	pr.timer.begin(batch, pr.ledger.Last().Index+raft.Index(len(pr.entries)))
 	if !pr.driver.takeOutput(nil, batch) { // the replica has stopped, and nothing of the batch has left it

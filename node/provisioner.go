@@ -5,6 +5,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // provisioner is the loop that prepares zero-filled space ahead of need, so that no write of the
@@ -60,6 +61,9 @@ type provisionState struct {
 // turn does one piece of work. It reports whether more is left, and whether the disk was full.
 func (p *provisionState) turn() (more, full bool) {
 	r := p.r
+	if _, ok := (&Group{r}).Machine().(statemachine.Releaser); ok {
+		p.ledger.KeepHeadroom()
+	}
 	unfinished, err := p.ledger.Provision()
 	full = errors.Is(err, fs.ErrNoSpace)
 	if r.space.full.Swap(full) && !full {
@@ -79,7 +83,10 @@ func (p *provisionState) turn() (more, full bool) {
 		}
 	}
 	p.ages.write()
-	if r.snapshots.shrunk() {
+	if r.reliefNeedsSnapshot() { // No further entry may come to wake the applier.
+		r.node.applier.work.add(r)
+	}
+	if r.snapshots.shrunk() || r.relieving() {
 		p.ledger.RemoveSpares()
 	}
 	if unfinished {

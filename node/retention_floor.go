@@ -17,7 +17,7 @@ import (
 //   - A state may therefore refer to entries that are gone: on such a follower, or when it was
 //     restored from a snapshot. Local reads then wait until it is new enough (replay.done).
 //   - A leader whose floor holds back too much has the machine's data moved (retention_move.go).
-//   - On a full disk, entries that release others may use a part of the log's reserve.
+//   - On a full disk, entries that release others may use a part of the log's reserve (retention_relief.go).
 
 // retainFormat is the first entry format in which a state machine may retain entries.
 const retainFormat = 6
@@ -63,7 +63,7 @@ func (rt *retention) keepRetained(keep raft.Index) (lowered raft.Index, delayed 
 // goroutine.
 func (r *replica) releases(body []byte) bool {
 	m, ok := (&Group{r}).Machine().(statemachine.Releaser)
-	return ok && r.ledger.Format() >= retainFormat && m.Releases(body)
+	return ok && m.Releases(body)
 }
 
 // wouldRelease is releases for a new proposal, which must also be useful now.
@@ -86,6 +86,8 @@ func (pr *proposer) refuse(batch []*Pending, reason error) {
 			p.complete(Proposed{}, err)
 		} else if !pr.driver.takeOutput(nil, []*Pending{p}) {
 			p.complete(Proposed{}, pr.r.failure.Load())
+		} else {
+			pr.r.beginRelief(pr.ledger.Last().Index)
 		}
 	}
 }

@@ -14,8 +14,9 @@ type mover interface {
 	Allowance() uint64
 	// NextMove returns the next entry to propose, so that the floor rises to below. Without an entry,
 	// it returns when to ask again. previous is the outcome of the last entry, or zero at the start
-	// and after a failure. It reads the log, and so runs on the snapshots loop.
-	NextMove(below Index, previous Proposed) (entry []byte, wait time.Duration, err error)
+	// and after a failure. If disks are full, it moves only what fits into their reserve. It reads the
+	// log, and so runs on the snapshots loop.
+	NextMove(below Index, previous Proposed, full bool) (entry []byte, wait time.Duration, err error)
 }
 
 const (
@@ -35,6 +36,8 @@ type moves struct {
 	applied   uint64
 	// preparing: the snapshots loop has not returned the next entry yet.
 	preparing bool
+	// raising: the mover's last entry was dropped, because the format had to be raised first.
+	raising bool
 	// proposed is the last entry, until its outcome is handed to the mover.
 	proposed *Pending
 	// notBefore is when the next entry may be prepared, and quietUntil when the next failure is logged.
@@ -74,9 +77,13 @@ func (m *moves) check(limit raft.Index) {
 	end -= min(end, m.d.retention.keepBytes())
 	end -= min(end, source.Allowance())
 	below := min(limit, r.ledger.IndexAt(raft.Position(end)))
+	full := r.space.lacking.Load() || r.relieving()
+	if full {
+		below = limit
+	}
 	m.needed = floor < below
 	if m.needed && !m.preparing && m.checkedAt >= m.notBefore && r.roles.load().Ready {
-		m.step(source, below)
+		m.step(source, below, full)
 	}
 }
 
@@ -92,7 +99,7 @@ func (r *replica) mover() mover {
 }
 
 // step asks for the next entry, once the outcome of the last one is known.
-func (m *moves) step(source mover, below raft.Index) {
+func (m *moves) step(source mover, below raft.Index, full bool) {
 	r := m.d.r
 	var previous Proposed
 	if m.proposed != nil {
@@ -107,22 +114,29 @@ func (m *moves) step(source mover, below raft.Index) {
 		}
 		previous = outcome
 	}
-	if r.committedFormat() < moveFormat {
+	raise := r.committedFormat() < moveFormat
+	if raise && !full { // A full disk is a reason only if a move would help.
 		m.proposed = r.submitFormat(moveFormat, nil)
 		return
 	}
+	if m.raising {
+		previous = Proposed{}
+	}
+	m.raising = raise
 	m.preparing = true
 	r.node.snapshots.runOnLoop(func() {
 		if r.failed() || r.closing.requested.Load() || r.node.snapshots.closing {
 			return
 		}
-		entry, wait, err := source.NextMove(below, previous)
+		entry, wait, err := source.NextMove(below, previous, full)
 		checksum := ledger.BodyChecksum(entry)
 		r.runOnOwner(func(*driver) {
 			m.preparing = false
 			m.notBefore = r.node.opts.Clock.Monotonic().Add(wait)
 			if err != nil {
 				m.fail(err)
+			} else if entry != nil && raise {
+				m.proposed = r.submitFormat(moveFormat, nil)
 			} else if entry != nil {
 				m.proposed = m.d.proposeLast(entry, checksum)
 			}

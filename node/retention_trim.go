@@ -145,6 +145,9 @@ func (rt *retention) freeLog() {
 // follows its newest snapshot, and what the machine retains. A leader also keeps what follows the
 // snapshots that it sends: an earlier leader's trim doesn't know of them.
 func (rt *retention) trimHead() {
+	if rt.opts.Factory != nil && rt.target > 0 {
+		rt.r.space.relief.trimNeeds.Store(uint64(rt.target - 1))
+	}
 	keep := rt.target
 	if l := rt.snapshots.lostState.Load(); l != nil && !l.abandoned {
 		keep = min(keep, l.minIndex+1)
@@ -226,6 +229,10 @@ func (rt *retention) limit(disk diskUse) raft.Index {
 // limitBySizeAndAge returns the first entry that KeepBytes and KeepFor keep. The segment before it
 // stays as well.
 func (rt *retention) limitBySizeAndAge(disk diskUse) raft.Index {
+	if rt.opts.defaultKeepBytes && rt.opts.KeepFor == 0 && rt.r.relieving() {
+		newest := rt.snapshots.newest()
+		return min(newest.index, rt.segmentAt(newest.end)) + 1
+	}
 	end := uint64(rt.ledger.End())
 	if rt.opts.Factory != nil {
 		end = rt.snapshots.newest().end

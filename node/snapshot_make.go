@@ -439,7 +439,7 @@ func (m *snapshots) commit(k *snapshotInProgress) error {
 // received snapshot that isn't installed yet can't replace those from which this replica could
 // restart.
 func (m *snapshots) removeOldSnapshots(r *replica, b raft.Base) {
-	if err := r.snapshots.store.Retain(r.opts.KeepImages, max(b.ID.Index, r.snapshots.newest().index)); err != nil {
+	if err := r.snapshots.store.Retain(r.keepSnapshots(), max(b.ID.Index, r.snapshots.newest().index)); err != nil {
 		r.log.Warn("removing old snapshots", "err", err)
 	}
 }
@@ -506,6 +506,7 @@ func (s *applyState) maybeSnapshot() {
 	last, opts := s.snapshots.newest(), s.r.liveOpts.Load()
 	due := applied-uint64(last.index) >= opts.ImageEveryEntries ||
 		s.progress.appliedEnd.load()-last.end >= max(opts.ImageEveryBytes, last.bytes)
+	due = due || s.r.reliefNeedsSnapshot()
 	wanted := s.snapshots.wanted.Load() && applied > 0
 	if !wanted && (!due || applied == uint64(last.index)) {
 		return
@@ -551,6 +552,9 @@ func (m *snapshots) startWriting(machine statemachine.Machine, image statemachin
 	if m.closing {
 		m.endWriting(k)
 		return
+	}
+	if r.relieving() {
+		m.removeOldSnapshots(r, raft.Base{})
 	}
 	var err error
 	if k.writer, err = r.snapshots.store.Create(base); err != nil {

@@ -108,7 +108,8 @@ type Retainer interface {
 
 // Releaser is a [Retainer] that can tell which commands release retained log entries for trimming.
 // A leader with a full disk still accepts such commands, so that space can be freed. Together, the
-// accepted commands can take up to 4 KiB of the log.
+// accepted commands can take 4 KiB of the log, and half of the headroom that the node then keeps (see
+// ledger.Ledger.KeepHeadroom).
 type Releaser interface {
 	// Releases reports whether a command's only purpose is to release retained entries. The command
 	// may do so indirectly, for example by lowering a retention limit. The answer must depend on
@@ -117,7 +118,7 @@ type Releaser interface {
 	// WouldRelease reports whether a command would help to release retained entries if it were
 	// applied to the current state. The node calls it only with commands for which Releases returns
 	// true. If WouldRelease returns false, a leader with a full disk refuses the command. The
-	// refusal keeps the command from using up the 4 KiB allowed for releasing entries. WouldRelease
+	// refusal keeps the command from using up the space allowed for releasing entries. WouldRelease
 	// may be called from any goroutine, even after Close.
 	WouldRelease(body []byte) bool
 }

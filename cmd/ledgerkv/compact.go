@@ -128,7 +128,7 @@ func compact(
 		err = c.Compact(ctx, result.Revision)
 	}
 	if errors.Is(err, client.ErrDiskFull) {
-		err = fmt.Errorf("%w; a compaction has to write before it frees anything, "+
+		err = fmt.Errorf("%w; not even the log's reserve can be written, "+
 			"so free some space by other means first (docs/disk-space.md)", err)
 	}
 	return result, err

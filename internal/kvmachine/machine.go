@@ -40,6 +40,8 @@ type Machine struct {
 	changing chan struct{}
 	// failed is the engine's first error; nothing is applied after it. Guarded by changing.
 	failed error
+	// releasing is not part of the replicated state.
+	releasing releaseHints
 	// written is the number of bytes added to the history. Written by the applier, read by any
 	// goroutine.
 	written atomic.Uint64

@@ -26,7 +26,7 @@ type indexCommand struct {
 	// blocks has a block for each stream with such rows, in the order of their first rows. It extends
 	// to the end of the entry.
 	blocks []byte
-	// releases marks an entry without rows that trims all expired streams. A full disk accepts it.
+	// releases marks an entry that trims all expired streams. A full disk accepts it.
 	releases bool
 }
 

@@ -75,8 +75,8 @@ type Indexer struct {
 
 // indexTrigger is the part of the state that determines when the next index entry is due.
 type indexTrigger struct {
-	first, clock, expiry, floorExpiry uint64
-	retained, pending, full           bool
+	first, clock, expiry    uint64
+	retained, pending, full bool
 }
 
 // NewIndexer returns the Indexer of a key-value group.
@@ -108,7 +108,7 @@ func (t *streamTable) trigger() indexTrigger {
 	c := &t.committed
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return indexTrigger{first: c.first, clock: c.clock, expiry: c.expiry, floorExpiry: c.floorExpiry,
+	return indexTrigger{first: c.first, clock: c.clock, expiry: c.expiry,
 		retained: c.totals.Messages > 0, pending: len(c.rows) > 0, full: len(c.rows) >= t.tuning.IndexRows}
 }
 
@@ -143,6 +143,8 @@ type indexSchedule struct {
 	// reports that the last offer was one.
 	releases  int
 	releasing bool
+	// expiry is that of the trigger at the last offer.
+	expiry uint64
 	// yieldUntil is the end of the last pause for a move.
 	yieldUntil time.Duration
 }
@@ -192,14 +194,19 @@ func (s *indexSchedule) entry(
 	stall := milliseconds(at - s.stalledAt)
 	wait = max(indexRetry, min(stall/4, t.tuning.IndexDelay))
 	// The disks may be full. The log's reserve has space for only a few releasing entries, and some
-	// must remain for the operator, so each one waits twice as long as the last.
-	s.releasing = trigger.floorExpiry != 0 && trigger.floorExpiry <= at && stall>>s.releases >= t.tuning.IndexDelay
+	// must remain for the operator, so each one waits twice as long as the last, until a limit is lowered.
+	if trigger.expiry < s.expiry {
+		s.releases = 0
+	}
+	s.expiry = trigger.expiry
+	s.releasing = trigger.expiry != 0 && trigger.expiry <= at && stall>>s.releases >= t.tuning.IndexDelay
 	if s.releasing {
 		return appendIndex(nil, indexCommand{reading: at, releases: true}), wait
 	}
 	if s.offered.rows == 0 {
 		s.offered = t.committed.indexCommand(min(t.tuning.IndexBytes, maxBody))
 	}
+	s.offered.releases = stall >= t.tuning.IndexDelay && t.committed.pendingHoldsLog()
 	s.offered.reading = reading() // after the rows were chosen, so that none of them is newer
 	return appendIndex(nil, s.offered), wait
 }

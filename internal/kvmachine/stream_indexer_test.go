@@ -93,9 +93,8 @@ func TestMessagesExpireOnAFullDisk(t *testing.T) {
 	}
 	l.ops(appendTo("pending", ""))
 	l.full, l.applied = true, 0
-	last := l.Applied()
 	l.run(30 * time.Minute)
-	require.Equal(t, last, l.FirstRetained())
+	require.Zero(t, l.FirstRetained(), "the pending message has expired too")
 	require.Less(t, l.applied, 12, "most of the reserve is left")
 	l.full = false
 	l.run(2 * time.Second)

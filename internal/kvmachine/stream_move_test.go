@@ -23,7 +23,8 @@ func newMovable(t testing.TB) *logged {
 
 // stage applies the next copy entry of all streams, and returns its move entry, or nil.
 func (l *logged) stage(maxBody int) []byte {
-	names, _, err := streamsBefore(l.Machine, math.MaxUint64)
+	old, err := streamsBefore(l.Machine, math.MaxUint64)
+	names, _ := namesAndSize(old)
 	require.NoError(l.t, err)
 	mover := streamMover{queue: names}
 	copies, err := mover.copy(l.Machine, l, math.MaxUint64, maxBody)

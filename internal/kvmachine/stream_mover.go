@@ -2,7 +2,9 @@ package kvmachine
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/streamindex"
@@ -18,6 +20,8 @@ const (
 	movedStreamBytes = 160
 	// maxMoveBytes limits the entries of a move, unless a single message is larger.
 	maxMoveBytes = 2 << 20
+	// On a full disk, moves may take a quarter of the ledger's headroom, or half of its reserve.
+	minFullMove, maxFullMove = 2 << 10, 16 << 20
 	// A search for streams to move takes time for each stream, so the pause after it does too.
 	planPause, planPausePerStream = 100 * time.Millisecond, 10 * time.Microsecond
 )
@@ -29,16 +33,18 @@ func (x *Indexer) Allowance() uint64 {
 }
 
 // NextMove returns the next entry that moves the streams which need entries before below, or when to ask
-// again. previous is the outcome of the last entry, or zero. It reads the log.
-func (x *Indexer) NextMove(below node.Index, previous node.Proposed) (entry []byte, wait time.Duration, err error) {
+// again. previous is the outcome of the last entry, or zero. full means that disks lack space. It reads the log.
+func (x *Indexer) NextMove(
+	below node.Index, previous node.Proposed, full bool,
+) (entry []byte, wait time.Duration, err error) {
 	m := Of(x.group)
 	log := x.group.Ledger()
 	if len(x.mover.staged) > 0 && previous.Index != 0 {
 		entry, err = x.mover.index(m, log, previous.Index, previous.Position+raft.RecordHeaderSize)
 		return entry, 0, err
 	}
-	if len(x.mover.queue) == 0 || previous.Index == 0 {
-		err = x.plan(m, below)
+	if len(x.mover.queue) == 0 || previous.Index == 0 || full != m.releasing.moves.Load() {
+		err = x.plan(m, below, full)
 	}
 	if err == nil {
 		entry, err = x.mover.copy(m, log, below, x.group.MaxBody())
@@ -54,23 +60,64 @@ func (x *Indexer) NextMove(below node.Index, previous node.Proposed) (entry []by
 
 // plan queues the streams to move. No log may be freed before the last of them is moved, so it fails
 // unless the disk has space for all.
-func (x *Indexer) plan(m *Machine, below node.Index) error {
-	names, size, err := streamsBefore(m, below)
+func (x *Indexer) plan(m *Machine, below node.Index, full bool) error {
+	x.mover.queue = nil
+	m.releasing.moves.Store(full)
+	old, err := streamsBefore(m, below)
 	if err != nil {
 		return err
 	}
 	log := x.group.Ledger()
 	space, err := log.DiskSpace()
 	segment := log.SegmentSize()
-	if err == nil && space.Total > 0 && size > segment && size+segment > space.Free {
+	if full {
+		second := (uint64(log.Base().Position)/segment + 1) * segment
+		old = affordable(old, max(minFullMove, min(space.Free/4, space.Total/64, maxFullMove)),
+			log.IndexAt(raft.Position(second)), below)
+	}
+	names, size := namesAndSize(old)
+	if !full && err == nil && space.Total > 0 && size > segment && size+segment > space.Free {
 		return fmt.Errorf("moving %d streams needs %d bytes, and the disk has %d free", len(names), size+segment, space.Free)
 	}
 	x.mover.queue = names
 	return nil
 }
 
-// streamsBefore returns the streams that need entries before below, and the size of what is left to copy.
-func streamsBefore(m *Machine, below node.Index) (names []string, size uint64, err error) {
+// oldStream is a stream with the first entry that it needs, and the size of what is left to copy.
+type oldStream struct {
+	name  string
+	entry node.Index
+	size  uint64
+}
+
+func namesAndSize(old []oldStream) (names []string, size uint64) {
+	for _, s := range old {
+		names = append(names, s.name)
+		size += s.size
+	}
+	return names, size
+}
+
+// affordable returns the oldest streams that fit into budget, or none if moving them would not raise the
+// floor above goal. Moving all would raise it to floor.
+func affordable(old []oldStream, budget uint64, goal, floor node.Index) []oldStream {
+	slices.SortStableFunc(old, func(a, b oldStream) int { return cmp.Compare(a.entry, b.entry) })
+	for i, s := range old {
+		if s.size > budget {
+			floor = s.entry
+			old = old[:i]
+			break
+		}
+		budget -= s.size
+	}
+	if floor <= goal {
+		return nil
+	}
+	return old
+}
+
+// streamsBefore returns the streams that need entries before below.
+func streamsBefore(m *Machine, below node.Index) (old []oldStream, err error) {
 	const pageStreams = 1 << 10 // The applier waits for each page.
 	from := ""
 	for n := pageStreams; n == pageStreams && err == nil; {
@@ -78,8 +125,8 @@ func streamsBefore(m *Machine, below node.Index) (names []string, size uint64, e
 		err = m.readStreams(func(c *committedStreams) {
 			c.byName.AscendGreaterOrEqual(namedStream{name: from + "\x00"}, func(s namedStream) bool {
 				if v := &s.stream.committed; v.entry != 0 && v.entry < below {
-					names = append(names, s.name)
-					size += movedStreamBytes + min(v.info.Bytes, sizeBefore(v.index.End)-sizeBefore(v.copies.End))
+					size := movedStreamBytes + min(v.info.Bytes, sizeBefore(v.index.End)-sizeBefore(v.copies.End))
+					old = append(old, oldStream{s.name, v.entry, size})
 				}
 				from = s.name
 				n++
@@ -87,7 +134,7 @@ func streamsBefore(m *Machine, below node.Index) (names []string, size uint64, e
 			})
 		})
 	}
-	return names, size, err
+	return old, err
 }
 
 // streamMover makes the entries of moves. The progress of a move is replicated, so another leader continues it.

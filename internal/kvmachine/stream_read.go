@@ -35,11 +35,10 @@ type committedStreams struct {
 	totals   StreamSummary
 	// consumable has the streams that a streamSweeper visits.
 	consumable orderedSet[namedStream]
-	// first and rows are those of the journal. expiry is the lowest rank of byExpiry, and floorExpiry
-	// that of the stream which retains the oldest entry.
-	first                      uint64
-	rows                       []journalRow
-	clock, expiry, floorExpiry uint64
+	// first and rows are those of the journal. expiry is the lowest rank of byExpiry.
+	first         uint64
+	rows          []journalRow
+	clock, expiry uint64
 	// waiters has the callers that wait for a stream, by its name, or for nextIndex or nextCommit.
 	waiters map[string]*streamWaiters
 	// stopped is why the machine publishes nothing more.
@@ -126,10 +125,6 @@ func (t *streamTable) publish(revision statemachine.Revision, applied statemachi
 	c.wake(nextCommit)
 	c.revision, c.applied, c.first, c.rows, c.clock = revision, applied, t.journal.first, t.journal.rows, t.clock
 	c.expiry, _ = t.byExpiry.first()
-	c.floorExpiry = 0
-	if _, oldest := t.byEntry.first(); oldest != nil {
-		c.floorExpiry = oldest.expiry
-	}
 	c.totals = StreamSummary{Streams: uint64(len(t.byName)), Messages: t.messages, Bytes: t.bytes,
 		Pending: uint64(len(c.rows)), FirstRetained: t.firstRetained(), Default: t.retention}
 	c.mu.Unlock()

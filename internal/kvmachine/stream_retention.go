@@ -9,7 +9,6 @@ import (
 	"github.com/google/btree"
 
 	"github.com/ledgerkv/ledgerkv/internal/streamindex"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -160,44 +159,6 @@ func (s *applier) expireStreams(all bool) {
 		}
 		s.retain(v)
 	}
-}
-
-// Releases implements statemachine.Releaser. It accepts transactions that only delete or trim streams or set
-// their retention, and the index entry that the leader proposes when the others are not getting through.
-func (m *Machine) Releases(body []byte) bool {
-	const reserve = 4 << 10
-	var c command
-	if len(body) > reserve || c.decode(body, FormatMoves) != nil {
-		return false
-	}
-	other := func(op model.Op) bool {
-		return op.Kind != model.OpDeleteStream && op.Kind != model.OpSetRetention && op.Kind != model.OpTrimStream
-	}
-	return c.index.releases || len(c.txn.Success) > 0 &&
-		!slices.ContainsFunc(c.txn.Success, other) && !slices.ContainsFunc(c.txn.Failure, other)
-}
-
-// WouldRelease implements statemachine.Releaser. A transaction has to delete or trim a stream that holds
-// messages, or lower one of its limits.
-func (m *Machine) WouldRelease(body []byte) bool {
-	var c command
-	if c.decode(body, FormatMoves) != nil {
-		return false
-	}
-	shortens := func(op model.Op) bool {
-		view, err := Stream(m, op.Stream)
-		was, now := view.Info.Retention, op.Retention
-		return err == nil && view.Info.First < view.Info.Next && (op.Kind == model.OpDeleteStream ||
-			op.Offset > view.Info.First && op.Offset <= view.Info.Next ||
-			isLower(now.KeepFor, was.KeepFor) || isLower(now.KeepBytes, was.KeepBytes))
-	}
-	return c.index.releases ||
-		slices.ContainsFunc(c.txn.Success, shortens) || slices.ContainsFunc(c.txn.Failure, shortens)
-}
-
-// isLower compares two limits, of which 0 means none.
-func isLower[T time.Duration | uint64](limit, than T) bool {
-	return limit != 0 && (than == 0 || limit < than)
 }
 
 // rank updates a stream's places in byEntry and byExpiry.
