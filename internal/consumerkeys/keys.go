@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
+	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -21,6 +22,11 @@ const recordName = "offset"
 
 // consumerPrefix matches the prefix of one consumer's keys, and captures the escaped name of its stream.
 var consumerPrefix = regexp.MustCompile(`^` + Prefix + `([^@]+)@[^/]+/`)
+
+var escapeStream = strings.NewReplacer("%", "%25", "@", "%40")
+
+// OfStream returns the prefix of the keys of all consumers of a stream.
+func OfStream(stream string) string { return Prefix + escapeStream.Replace(stream) + "@" }
 
 // Has reports whether a key or a prefix lies under Prefix.
 func Has(key []byte) bool { return bytes.HasPrefix(key, []byte(Prefix)) }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -18,11 +19,8 @@ import (
 // maxConsumers is part of the format: a stream with more consumers keeps its messages.
 const maxConsumers = 4096
 
-// These describe the keys that package stream writes (docs/format/keys.md).
-var (
-	escapeStream     = strings.NewReplacer("%", "%25", "@", "%40")
-	consumerPosition = regexp.MustCompile(`^\{"generation":(\d+),"offset":(\d+)[,}]`)
-)
+// consumerPosition matches the records that package stream writes (docs/format/keys.md).
+var consumerPosition = regexp.MustCompile(`^\{"generation":(\d+),"offset":(\d+)[,}]`)
 
 // firstItem returns the first item in [from, to). Its key is nil if there is none.
 type firstItem func(from, to []byte) (model.Item, error)
@@ -30,7 +28,7 @@ type firstItem func(from, to []byte) (model.Item, error)
 // consumedOffset returns the lowest offset of a stream's consumers, and how many it has read. The offset
 // is 0 without consumers, and if one has keys but no valid record. It may be starting, or being restored.
 func consumedOffset(first firstItem, info model.StreamInfo) (offset uint64, consumers int, _ error) {
-	prefix := "@consumers/" + escapeStream.Replace(info.Name) + "@"
+	prefix := consumerkeys.OfStream(info.Name)
 	from := []byte(prefix)
 	end := model.PrefixEnd(from)
 	for ; consumers <= maxConsumers; consumers++ {

@@ -82,19 +82,20 @@ var pages = map[string]struct {
 	section string
 	load    func(*visit) (any, error)
 }{
-	"keys":    {"keys", (*visit).keys},
-	"key":     {"keys", (*visit).key},
-	"changes": {"changes", (*visit).changes},
-	"streams": {"streams", (*visit).streams},
-	"stream":  {"streams", (*visit).stream},
-	"message": {"streams", (*visit).message},
-	"logs":    {"logs", (*visit).logs},
-	"log":     {"logs", (*visit).log},
-	"entry":   {"logs", (*visit).entry},
-	"leases":  {"leases", (*visit).leases},
-	"lease":   {"leases", (*visit).lease},
-	"locks":   {"locks", (*visit).locks},
-	"backups": {"backups", (*visit).backups},
+	"keys":      {"keys", (*visit).keys},
+	"key":       {"keys", (*visit).key},
+	"changes":   {"changes", (*visit).changes},
+	"streams":   {"streams", (*visit).streams},
+	"stream":    {"streams", (*visit).stream},
+	"consumers": {"streams", (*visit).consumers},
+	"message":   {"streams", (*visit).message},
+	"logs":      {"logs", (*visit).logs},
+	"log":       {"logs", (*visit).log},
+	"entry":     {"logs", (*visit).entry},
+	"leases":    {"leases", (*visit).leases},
+	"lease":     {"leases", (*visit).lease},
+	"locks":     {"locks", (*visit).locks},
+	"backups":   {"backups", (*visit).backups},
 }
 
 // visit is one request for a page. Its exported fields and methods are for the templates.

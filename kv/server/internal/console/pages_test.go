@@ -194,6 +194,19 @@ func TestStreamsAndLeasesArePaged(t *testing.T) {
 	require.Equal(t, keys, s.all("/console/lease?id=7", "key"))
 }
 
+func TestConsumersAreListedForThoseWhoMayReadThem(t *testing.T) {
+	s := newSite(t)
+	s.apply(model.SetRetention("s", model.Retention{RemoveConsumed: true}), model.Append("s", nil),
+		model.Put([]byte("@consumers/s@sender/offset"), []byte(`{"offset":0,"error":"<b>","work":{}}`)),
+		model.Put([]byte("@consumers/s@sender/count/dead"), []byte("7")))
+	require.Contains(t, s.get(http.StatusOK, "/console/stream?name=s"), "retention until consumed")
+	s.addUsers("s", "@consumers/s@", "t", "@consumers/u@")
+	s.signIn("alice", "alice-token")
+	require.Regexp(t, `<td>sender<.*>1<.*>7<.*&lt;b&gt;`, s.get(http.StatusOK, "/console/consumers?name=s"))
+	s.get(http.StatusForbidden, "/console/consumers?name=t")
+	s.get(http.StatusForbidden, "/console/consumers?name=u")
+}
+
 func TestBackupsAreListed(t *testing.T) {
 	dir := t.TempDir()
 	s := newSite(t, func(o *kv.HostOptions, _ *server.PortOptions) {

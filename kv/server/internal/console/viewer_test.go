@@ -25,7 +25,7 @@ import (
 var dataPages = []string{
 	"keys", "key?key=secret", "key?key=secret&download=1", "changes", "streams", "stream?name=secret",
 	"message?name=secret", "logs", "log?group=log", "entry?group=log&index=1", "leases", "lease?id=1",
-	"locks", "backups",
+	"locks", "backups", "consumers?name=secret",
 }
 
 func readRole(prefixes ...string) access.Change {

@@ -1,0 +1,36 @@
+package console
+
+import (
+	"context"
+
+	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/service"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
+)
+
+// consumerList has the first consumers of a stream.
+type consumerList struct {
+	Stream string
+	Rows   []stream.ConsumerInfo
+	More   bool
+}
+
+func (v *visit) consumers() (any, error) {
+	v.chooseStore()
+	name := v.query.Get("name")
+	keys := []byte(consumerkeys.OfStream(name))
+	needs := service.Spans{{From: keys, To: model.PrefixEnd(keys)}, {From: []byte(name), To: []byte(name + "\x00")}}
+	r := service.Request{Op: service.OpListStreams, Txn: needs, Invalid: model.ValidateStream(name)}
+	return read(v, r, func(ctx context.Context, _ *service.Request, g service.Group) (*consumerList, error) {
+		l := &consumerList{Stream: name}
+		for c, err := range stream.Consumers(ctx, g.Store, name) {
+			l.More = len(l.Rows) == pageRows
+			if err != nil || l.More {
+				return l, err
+			}
+			l.Rows = append(l.Rows, c)
+		}
+		return l, nil
+	})
+}
