@@ -23,7 +23,7 @@ const (
 const consumerPrefix = "@consumers/"
 
 var (
-	consumerRecordKey = regexp.MustCompile(`^` + consumerPrefix + `([^@]+)@[\w.-]{1,128}/offset$`)
+	consumerRecordKey = regexp.MustCompile(`^` + consumerPrefix + `([^@]+)@([\w.-]{1,128})/offset$`)
 	unescapeStream    = strings.NewReplacer("%25", "%", "%40", "@")
 )
 
@@ -56,8 +56,8 @@ func summarizeConsumers(m *kvmachine.Machine) (monitor.ConsumerSummary, error) {
 			return monitor.ConsumerSummary{}, err
 		}
 		lag, failing := consumerState(item.Value, &parked, stream.Info)
-		summary.Count++
-		summary.MaxLag = max(summary.MaxLag, lag)
+		summary.Add(string(match[2]),
+			monitor.ConsumerMessages{Lag: lag, Retrying: parked.Retrying, Delayed: parked.Delayed, Dead: parked.Dead})
 		if failing {
 			summary.Failing++
 		}

@@ -247,6 +247,14 @@ groups:
           summary: "A consumer in {{ $labels.group }} is {{ $value }} messages behind, as {{ $labels.instance }} sees it."
           runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
 
+      - alert: LedgerKVDeadLetters
+        expr: ledgerkv_stream_consumer_messages{state="dead"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.consumer }} in {{ $labels.group }} has dead letters, as {{ $labels.instance }} sees it."
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+
       - alert: LedgerKVConsumersNotMonitored
         expr: ledgerkv_stream_consumers_truncated == 1
         for: 5m

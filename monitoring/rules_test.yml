@@ -340,6 +340,16 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{instance="bad"}', value: 1}]
 
+  - name: LedgerKVDeadLetters
+    interval: 1m
+    input_series:
+      - {series: 'ledgerkv_stream_consumer_messages{instance="bad", group="kv", state="dead"}', values: '1x20'}
+      - {series: 'ledgerkv_stream_consumer_messages{instance="good", group="kv", state="delayed"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVDeadLetters", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
   - name: LedgerKVConsumersNotMonitored
     interval: 1m
     input_series:

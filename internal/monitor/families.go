@@ -160,6 +160,9 @@ var families = []family{
 			"to the end of its stream, including messages that retention has removed. A saved offset is "+
 			"treated as 0 if it is malformed or belongs to a deleted stream.",
 		func(s *ConsumerSummary) uint64 { return s.MaxLag }),
+	metric("stream_consumer_messages", "group consumer state",
+		"Unfinished messages by consumer name, summed over streams. The state is lag, retrying (a part of lag), "+
+			"delayed or dead. Names after the first 100 are summed as (other).", collectConsumerMessages),
 	ofConsumers("stream_consumers_failing",
 		"Consumers that have recorded an error or cannot use their saved offset. An offset is "+
 			"unusable if it is malformed, or if the stream or message that it points to was removed.",

@@ -26,6 +26,8 @@ func TestMetricsReferenceIsCurrent(t *testing.T) {
 			marker     = "<!-- The rest of this page is generated: " + regenerate + " -->\n"
 		)
 		n, _ := newCluster(t, 3).leader("kv")
+		_, putErr := n.host.Store("kv").Put(t.Context(), b("@consumers/s@c/offset"), b(`{"offset":0}`))
+		require.NoError(t, putErr)
 		_, _, scrape := fetch(t, n, "/metrics")
 		// Each match is a name, its help, its type and its first series.
 		metrics := regexp.MustCompile(`(?m)^# HELP (ledgerkv_\w+) (.*)\n# TYPE \w+ (\w+)\n(.*)`).FindAllStringSubmatch(scrape, -1)

@@ -107,6 +107,7 @@ func TestAScrapeReadsALimitedNumberOfKeysAndBytes(t *testing.T) {
 			}))
 		}
 		require.Equal(f, gauges(10_000, 0, 0, 0), scrape(f.T, host))
+		require.Equal(f, 101*4, f.requireMessageGauges("(other)", `lag"} 0`))
 		f.put("@consumers/in@last/offset", "{}")
 		require.Equal(f, gauges(10_000, 0, 0, 1), scrape(f.T, host))
 
@@ -136,4 +137,16 @@ func TestAScrapeNeedsNoQuorumAndOmitsAStoreThatIsNotServing(t *testing.T) {
 		cluster.Stop(leader)
 		require.Empty(t, scrape(t, host))
 	})
+}
+
+// requireMessageGauges checks the ends of a consumer's lines, and returns the number of all consumers' lines.
+func (f fixture) requireMessageGauges(consumer string, ends ...string) int {
+	f.Helper()
+	const family = "ledgerkv_stream_consumer_messages{"
+	page := httptest.NewRecorder()
+	f.db.(*kv.Store).Host().Handler().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
+	for _, end := range ends {
+		require.Contains(f, page.Body.String(), family+`consumer="`+consumer+`",group="kv",state="`+end+"\n")
+	}
+	return strings.Count(page.Body.String(), family)
 }
