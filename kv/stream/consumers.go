@@ -191,7 +191,30 @@ func ResetConsumer(ctx context.Context, db model.DB, stream, name string, offset
 		return invalid("offset", "expected at most %d, the next offset of stream %q, found %d",
 			info.Next, stream, offset)
 	}
-	if done, err := id.workers(db).Reset(ctx, info.Generation, offset); done || err != nil {
+	to := position{info.Generation, offset}
+	if err := id.reset(ctx, db, to); err != nil {
+		return err
+	}
+	return id.checkRetained(ctx, db, to)
+}
+
+// checkRetained fails if retention has removed the message at which a consumer was just put. The
+// consumer then waits at a gap.
+func (id consumerID) checkRetained(ctx context.Context, db model.DB, at position) error {
+	info, err := streamInfo(ctx, db, id.stream)
+	if err != nil || info.First <= at.Offset {
+		return nil // The reset has succeeded, and a gap shows in ConsumerInfo.Error.
+	}
+	item, _ := db.Get(ctx, id.recordKey())
+	if r, err := decodeRecord(item); err != nil || r.position != at {
+		return nil // The consumer has advanced.
+	}
+	return fmt.Errorf("the consumer was moved too late; move it again: %w",
+		&model.OffsetError{Stream: id.stream, Asked: at.Offset, First: info.First})
+}
+
+func (id consumerID) reset(ctx context.Context, db model.DB, to position) error {
+	if done, err := id.workers(db).Reset(ctx, to.Generation, to.Offset); done || err != nil {
 		return err
 	}
 	return txn.Update(ctx, db, func(tx *txn.Tx) error {
@@ -199,7 +222,7 @@ func ResetConsumer(ctx context.Context, db model.DB, stream, name string, offset
 		if err == errOfWorkers {
 			return errors.New("stream: the consumer is being deleted, or taken over by Work; nothing was changed")
 		}
-		r.moveTo(position{info.Generation, offset})
+		r.moveTo(to)
 		id.put(tx, r)
 		return nil
 	})
