@@ -2,9 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"strconv"
+	"slices"
 	"text/tabwriter"
 	"time"
 
@@ -26,6 +27,10 @@ type consumerJSON struct {
 	Error        string    `json:"error,omitempty"`
 	Failures     int       `json:"failures,omitempty"`
 	FailingSince time.Time `json:"failing_since,omitzero"`
+	Workers      bool      `json:"workers"`
+	Retrying     uint64    `json:"retrying"`
+	Delayed      uint64    `json:"delayed"`
+	Dead         uint64    `json:"dead"`
 }
 
 func streamConsumersVerb() cli.Verb {
@@ -34,7 +39,8 @@ func streamConsumersVerb() cli.Verb {
 		Short: "list consumers and their lag",
 		Long: `Prints the consumers of the stream NAME. Without NAME, it prints the consumers of all streams. The
 column OFFSET is the saved offset of the next message that the consumer expects, and LAG is how many
-messages the consumer is behind. ERROR shows any known error that blocks the consumer.`,
+messages the consumer is behind. ERROR shows any known error that blocks the consumer. If there are
+workers, RETRYING, DELAYED and DEAD count the messages that they have set aside.`,
 		Examples: [][2]string{
 			{"@ stream consumers orders", "print the consumers of a stream"},
 			{"@ stream consumers -o json", "print all consumers as JSON"},
@@ -46,7 +52,7 @@ messages the consumer is behind. ERROR shows any known error that blocks the con
 					return err
 				}
 				all = append(all, consumerJSON{x.Stream, x.Name, x.Offset, x.Lag, x.Skipped, x.Instances, x.Active,
-					x.Error, x.Failures, x.FailingSince.UTC()})
+					x.Error, x.Failures, x.FailingSince.UTC(), x.Workers, x.Retrying, x.Delayed, x.Dead})
 			}
 			if out == asJSON {
 				return writeJSON(call.Out, map[string]any{"consumers": all})
@@ -64,10 +70,19 @@ func printConsumers(w io.Writer, all []consumerJSON) error {
 		return text.OnLine([]byte(s))
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "STREAM\tCONSUMER\tOFFSET\tLAG\tSKIPPED\tINSTANCES\tACTIVE\tERROR")
+	workers := slices.ContainsFunc(all, func(c consumerJSON) bool { return c.Workers })
+	fmt.Fprint(t, "STREAM\tCONSUMER\tOFFSET\tLAG\tSKIPPED\tINSTANCES\tACTIVE\t")
+	if workers {
+		fmt.Fprint(t, "RETRYING\tDELAYED\tDEAD\t")
+	}
+	fmt.Fprintln(t, "ERROR")
 	for _, c := range all {
-		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\n",
-			cell(c.Stream), cell(c.Name), c.Offset, c.Lag, c.Skipped, c.Instances, cell(c.Active), cell(c.Error))
+		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%d\t%s\t",
+			cell(c.Stream), cell(c.Name), c.Offset, c.Lag, c.Skipped, c.Instances, cell(c.Active))
+		if workers {
+			fmt.Fprintf(t, "%d\t%d\t%d\t", c.Retrying, c.Delayed, c.Dead)
+		}
+		fmt.Fprintln(t, cell(c.Error))
 	}
 	return t.Flush()
 }
@@ -84,11 +99,16 @@ is created.`,
 		Examples: [][2]string{{"@ stream seek orders billing 42", "skip a message at offset 41 that keeps failing"}},
 		Exits:    map[int]string{cli.ExitNotFound: "OFFSET is before the stream's first retained offset"},
 		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out format) error {
-			offset, err := strconv.ParseUint(call.Args[2], 10, 64)
+			offset, err := parseOffset(call.Args[2])
 			if err != nil {
-				return cli.Misuse("expected an offset of 0 or more, found %q", call.Args[2])
+				return err
 			}
-			switch err = stream.ResetConsumer(ctx, c, call.Args[0], call.Args[1], offset); {
+			err = stream.MoveConsumer(ctx, c, call.Args[0], call.Args[1], offset)
+			if errors.Is(err, stream.ErrNoConsumer) {
+				fmt.Fprintf(call.Err, "%v; creating it\n", err)
+				err = stream.ResetConsumer(ctx, c, call.Args[0], call.Args[1], offset)
+			}
+			switch {
 			case err != nil:
 				return err
 			case out == asJSON:

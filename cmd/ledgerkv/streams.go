@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -12,16 +13,18 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/text"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // retentionJSON is a client.Retention as it is printed. 0 means no limit.
 type retentionJSON struct {
-	KeepSeconds float64 `json:"keep_for_seconds"`
-	KeepBytes   uint64  `json:"keep_bytes"`
+	KeepSeconds    float64 `json:"keep_for_seconds"`
+	KeepBytes      uint64  `json:"keep_bytes"`
+	RemoveConsumed bool    `json:"remove_consumed,omitempty"`
 }
 
 func newRetentionJSON(r client.Retention) retentionJSON {
-	return retentionJSON{r.KeepFor.Seconds(), r.KeepBytes}
+	return retentionJSON{r.KeepFor.Seconds(), r.KeepBytes, r.RemoveConsumed}
 }
 
 // describeSize returns a number of bytes with its unit.
@@ -40,6 +43,9 @@ func describeRetention(r client.Retention) string {
 	}
 	if r.KeepBytes > 0 {
 		limits = append(limits, describeSize(r.KeepBytes))
+	}
+	if r.RemoveConsumed {
+		limits = append(limits, "until consumed")
 	}
 	if len(limits) == 0 {
 		return "unlimited"
@@ -152,6 +158,45 @@ stream's generation, a number that changes when the stream is deleted and create
 	}
 }
 
+func parseOffset(arg string) (uint64, error) {
+	offset, err := strconv.ParseUint(arg, 10, 64)
+	if err != nil {
+		return 0, cli.Misuse("expected an offset of 0 or more, found %q", arg)
+	}
+	return offset, nil
+}
+
+func streamTrimVerb() cli.Verb {
+	return cli.Verb{
+		Name: "stream trim", Args: "NAME OFFSET", Min: 2, Max: 2,
+		Short: "remove the messages before an offset",
+		Long: `Removes the messages of the stream NAME before OFFSET, even those that a consumer has not handled.
+This cannot be undone. OFFSET can be at most the offset that the next appended message will get.`,
+		Examples: [][2]string{{"@ stream trim orders 1000", "keep the messages from offset 1000 on"}},
+		Exits:    map[int]string{cli.ExitNotFound: "the stream does not exist"},
+		Define:   storeCommand(trimStream),
+	}
+}
+
+func trimStream(ctx context.Context, call *cli.Call, c *client.Client, out format) error {
+	offset, err := parseOffset(call.Args[1])
+	if err != nil {
+		return err
+	}
+	r, err := c.Txn(ctx, client.If(model.StreamGeneration(call.Args[0]).NotEquals(0)).
+		Then(model.TrimStream(call.Args[0], offset)))
+	switch {
+	case err != nil:
+		return err
+	case !r.Succeeded:
+		return fmt.Errorf("stream %q: %w", call.Args[0], model.ErrNoStream)
+	case out == asJSON:
+		return writeJSON(call.Out, map[string]any{"removed": r.Results[0].Deleted, "revision": r.Revision})
+	}
+	_, err = fmt.Fprintf(call.Out, "removed %d, revision %d\n", r.Results[0].Deleted, r.Revision)
+	return err
+}
+
 func streamDeleteVerb() cli.Verb {
 	return cli.Verb{
 		Name: "stream delete", Args: "NAME", Min: 1, Max: 1,
@@ -181,6 +226,7 @@ type streamRetention struct {
 	keepFor              lifetime
 	keepBytes            byteSize
 	ofDefault, unlimited bool
+	removeConsumed       bool
 }
 
 func streamRetentionVerb() cli.Verb {
@@ -188,9 +234,9 @@ func streamRetentionVerb() cli.Verb {
 		Name: "stream retention", Args: "[NAME]", Max: 1,
 		Short: "show or set how long a stream keeps messages",
 		Long: `Prints the retention of the stream NAME: the limits on the age and total size of its messages. With
---keep-for, --keep-bytes or --unlimited, the command sets a new retention before printing it. The
-new retention replaces both limits, so a limit that you omit is removed. Setting the retention
-creates the stream if necessary. Messages beyond either limit are removed in batches, oldest first,
+--keep-for, --keep-bytes, --remove-consumed or --unlimited, the command first sets a new retention.
+The new retention replaces all limits, so a limit that you omit is removed. Setting the retention
+creates the stream if necessary. Messages beyond any limit are removed in batches, oldest first,
 so the stream can hold more than the limit. A user who may write only some of the store's keys must
 stay within the store's default retention. For each limit in the default, that user must set an
 equal or lower limit.
@@ -210,6 +256,7 @@ unlimited. Showing the default requires read access to all keys; setting it requ
 			s.out.define(flags)
 			flags.Var(&s.keepFor, "keep-for", "keep messages for this `duration`, such as 12h or 7d")
 			flags.Var(&s.keepBytes, "keep-bytes", "approximate total `size` of the messages to keep, such as 10GiB")
+			flags.BoolVar(&s.removeConsumed, "remove-consumed", false, "remove messages that all consumers have handled")
 			flags.BoolVar(&s.unlimited, "unlimited", false, "keep all messages")
 			flags.BoolVar(&s.ofDefault, "default", false, "show or set the default retention")
 			return s.run
@@ -218,14 +265,16 @@ unlimited. Showing the default requires read access to all keys; setting it requ
 }
 
 func (s *streamRetention) run(ctx context.Context, call *cli.Call) error {
-	name, limited := optionalArgument(call), call.AnyGiven("keep-for", "keep-bytes")
+	name, limited := optionalArgument(call), call.AnyGiven("keep-for", "keep-bytes", "remove-consumed")
 	switch {
 	case s.ofDefault == (name != ""):
 		return cli.Misuse("expected either NAME or --default")
 	case limited && s.unlimited:
 		return cli.Misuse("expected --unlimited or a limit, found both")
 	}
-	r := client.Retention{KeepFor: time.Duration(s.keepFor), KeepBytes: uint64(s.keepBytes)}
+	r := client.Retention{
+		KeepFor: time.Duration(s.keepFor), KeepBytes: uint64(s.keepBytes), RemoveConsumed: s.removeConsumed,
+	}
 	return s.conn.with(ctx, func(ctx context.Context, c *client.Client) (err error) {
 		switch {
 		case !limited && !s.unlimited:

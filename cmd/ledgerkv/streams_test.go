@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,6 +28,8 @@ func TestStreamVerbs(t *testing.T) {
 	s.checkRetention()
 	s.checkConsumers(c)
 	s.checkLongList(c)
+	s.checkTrim()
+	s.checkDeadLetters(c)
 
 	follower := start(t, "stream", "tail", "later", "--endpoints", s.endpoints)
 	s.good("stream", "append", "later", "first")
@@ -44,6 +47,7 @@ func TestStreamVerbs(t *testing.T) {
 		{"append", "", "x"}, {"append", "s", "x", "--header", "no-value"}, {"delete", ""},
 		{"tail", "s", "--from", "1", "--since", "1h"}, {"tail", "s", "--since", "yesterday"},
 		{"retention"}, {"retention", "s", "--default"}, {"retention", "s", "--unlimited", "--keep-for", "1h"},
+		{"trim", "s", "end"}, {"resend", "s", "c"}, {"resend", "s", "c", "x"}, {"discard", "s", "c", "1", "--all"},
 		{"seek", "s", "c", "end"}, {"append", "s", "-", "x", "-"},
 	} {
 		require.Equal(t, cli.ExitMisuse, s.run(append([]string{"stream"}, args...)...).status, args)
@@ -108,6 +112,7 @@ func (s session) checkRetention() {
 
 func (s session) checkConsumers(c *client.Client) {
 	t := s.t
+	require.Contains(t, s.run("stream", "seek", "s", "billing", "2").err, "creating it")
 	require.Equal(t, "offset 3\n", s.good("stream", "seek", "s", "billing", "3"))
 	require.Regexp(t, `\ns +billing +3 +10 +0 +0 +- +-\n`, s.good("stream", "consumers"))
 
@@ -142,4 +147,47 @@ func (s session) checkLongList(c *client.Client) {
 	listed := s.good("stream", "list", "many/")
 	require.Equal(s.t, 1+1001, strings.Count(listed, "\n"))
 	require.Regexp(s.t, `\n"many/1000\\u202e" +0 +1 +1 +\d+ B +48h0m0s\n$`, listed)
+}
+
+func (s session) checkTrim() {
+	t := s.t
+	require.Contains(t, s.good("stream", "trim", "s", "2"), "removed 2, revision ")
+	require.Contains(t, s.good("stream", "trim", "s", "5", "-o", "json"), `"removed": 3`)
+	require.Contains(t, s.run("stream", "trim", "s", "14").err, "expected at most 13")
+	require.Equal(t, cli.ExitNotFound, s.run("stream", "trim", "typo", "1").status)
+	require.Equal(t, "until consumed\n", s.good("stream", "retention", "s", "--remove-consumed"))
+	require.Contains(t, s.good("stream", "info", "s", "-o", "json"), `"remove_consumed": true`)
+}
+
+func (s session) checkDeadLetters(c *client.Client) {
+	t := s.t
+	s.good("stream", "append", "jobs", "a", "b", "c")
+	ctx, stop := context.WithCancel(t.Context())
+	var calls atomic.Int32
+	ended := make(chan error, 1)
+	go func() {
+		ended <- stream.New[[]byte]("jobs").Work(ctx, c, "w", stream.WorkOptions{MaxAttempts: 1},
+			func(context.Context, stream.Job[[]byte]) error {
+				if calls.Add(1) <= 3 {
+					return errors.New("bad\nline")
+				}
+				return nil
+			})
+	}()
+	eventually(t, "all are dead", func() bool {
+		return strings.Contains(s.good("stream", "consumers", "jobs", "-o", "json"), `"dead": 3`)
+	})
+	require.Regexp(t, `DEAD +ERROR\n.* 0 +0 +3 +-\n`, s.good("stream", "consumers", "jobs"))
+	require.Regexp(t, `\d\t2\t1\t\S+\t"bad\\nline"\tc\n`, s.good("stream", "dead", "jobs", "w"))
+	var first deadLetterJSON
+	listed := s.good("stream", "dead", "jobs", "w", "-o", "json")
+	require.NoError(t, json.NewDecoder(strings.NewReader(listed)).Decode(&first))
+	require.Equal(t, "discarded 1\n", s.good("stream", "discard", "jobs", "w", fmt.Sprint(first.ID)))
+	require.Equal(t, cli.ExitNotFound, s.run("stream", "resend", "jobs", "w", fmt.Sprint(first.ID)).status)
+	require.Equal(t, cli.ExitNotFound, s.run("stream", "dead", "jobs", "typo").status)
+	require.Equal(t, "resent 2\n", s.good("stream", "resend", "jobs", "w", "--all"))
+	eventually(t, "they are handled", func() bool { return calls.Load() == 5 })
+	require.Equal(t, "resent 0\n", s.good("stream", "resend", "jobs", "w", "--all"))
+	stop()
+	<-ended
 }
