@@ -75,8 +75,8 @@ type Indexer struct {
 
 // indexTrigger is the part of the state that determines when the next index entry is due.
 type indexTrigger struct {
-	first, clock, expiry    uint64
-	retained, pending, full bool
+	first, clock, expiry, moves uint64
+	retained, pending, full     bool
 }
 
 // NewIndexer returns the Indexer of a key-value group.
@@ -108,7 +108,7 @@ func (t *streamTable) trigger() indexTrigger {
 	c := &t.committed
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return indexTrigger{first: c.first, clock: c.clock, expiry: c.expiry,
+	return indexTrigger{first: c.first, clock: c.clock, expiry: c.expiry, moves: c.moves,
 		retained: c.totals.Messages > 0, pending: len(c.rows) > 0, full: len(c.rows) >= t.tuning.IndexRows}
 }
 
@@ -135,6 +135,8 @@ type indexSchedule struct {
 	// offered is the last command. It is reused until its rows are indexed: the node drops an entry
 	// while another is in flight, and one that took too long to make.
 	offered indexCommand
+	// moves is that of the trigger when offered was made. After a move, its blocks would be refused.
+	moves uint64
 	// While stalled, entries have been offered since the reading stalledAt, and the state's clock is
 	// still at stalledClock.
 	stalled                 bool
@@ -171,8 +173,9 @@ func (s *indexSchedule) entry(
 	if term != s.term {
 		*s = indexSchedule{term: term, base: trigger.clock, since: now()}
 	}
-	if s.offered.first != trigger.first {
+	if s.offered.first != trigger.first || s.moves != trigger.moves {
 		s.offered = indexCommand{}
+		s.moves = trigger.moves
 	}
 	if s.stalled && s.stalledClock != trigger.clock {
 		if s.stalled, s.releases = false, s.releases+1; !s.releasing {

@@ -107,3 +107,26 @@ func TestMessagesExpireOnAFullDisk(t *testing.T) {
 		require.False(t, l.Releases(body))
 	}
 }
+
+func TestAnIndexEntryIsMadeAgainAfterAMove(t *testing.T) {
+	t.Parallel()
+	l := &leader{logged: newLogged(t), term: 1}
+	l.format = FormatMoves
+	l.ops(appendTo("s", "indexed"))
+	l.run(2 * time.Second)
+	l.ops(appendTo("s", "pending"))
+	l.full = true // The entry is made, but not applied.
+	l.run(2 * time.Second)
+
+	mover := streamMover{queue: []string{"s"}}
+	entry, err := mover.copy(l.Machine, l, l.Applied(), 1<<20)
+	require.NoError(t, err)
+	require.Nil(t, l.do(entry))
+	entry, err = mover.index(l.Machine, l, l.Applied(), l.entries[l.Applied()-1].Position)
+	require.NoError(t, err)
+	require.Nil(t, l.do(entry))
+
+	l.full = false
+	l.run(2 * time.Second)
+	require.Zero(t, StreamTotals(l.Machine).Pending)
+}

@@ -39,6 +39,8 @@ type committedStreams struct {
 	first         uint64
 	rows          []journalRow
 	clock, expiry uint64
+	// moves rises whenever a move replaces the tree of a stream.
+	moves uint64
 	// waiters has the callers that wait for a stream, by its name, or for nextIndex or nextCommit.
 	waiters map[string]*streamWaiters
 	// stopped is why the machine publishes nothing more.
@@ -102,6 +104,7 @@ func (t *streamTable) publish(revision statemachine.Revision, applied statemachi
 		v.changed, v.committed.info, v.committed.index = false, v.info(), v.index
 		v.committed.index.Pending = slices.Clip(v.index.Pending)
 		v.committed.copies = v.copies
+		c.moves += v.moves - v.committed.moves
 		v.committed.moves = v.moves
 		v.committed.entry = statemachine.Index(v.entry)
 		if v.deleted { // A later generation comes later in the list.
