@@ -169,6 +169,11 @@ func Open(opts Options) (*Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("node: locking %s: %w", opts.Dir, err)
 	}
+	if opts.FS == fs.OS {
+		if err := opts.TLS.RememberRevocations(opts.Dir); err != nil {
+			return nil, errors.Join(err, lock.Close())
+		}
+	}
 	n, err := open(opts, foundsWithSeeds, lock, flushLog)
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())

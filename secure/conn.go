@@ -329,8 +329,12 @@ func (i *Identity) ClientConfig() *tls.Config {
 }
 
 // verifyNode rejects a certificate that is not valid for server authentication, such as a client's.
-// It does not check the host name.
+// It does not check the host name. X.509 allows any use of a certificate that names none. That is accepted
+// only if this node's own certificate may be of that kind, since nothing else identifies its peers then.
 func (m *material) verifyNode(s tls.ConnectionState) error {
+	if lacksUsages(s.PeerCertificates[0]) && len(m.own) > 0 && !lacksUsages(m.own[0]) {
+		return errors.New("expected a node's certificate with the extended key usage serverAuth, found none")
+	}
 	err := m.verify(s.PeerCertificates, x509.ExtKeyUsageServerAuth)
 	if err == nil && m.given != nil && m.given.VerifyConnection != nil {
 		return m.given.VerifyConnection(s)

@@ -57,7 +57,7 @@ func (i *Identity) Warnings() []string {
 		return nil
 	}
 	warnings := i.ending(warningPeriod)
-	own := i.current().own
+	m := i.current()
 	i.mu.Lock()
 	failure, crlFailure, revoked := i.failure, i.crlFailure, i.revoked
 	i.mu.Unlock()
@@ -72,7 +72,11 @@ func (i *Identity) Warnings() []string {
 		addf("the revocation list %s expired on %s; it still applies, but may lack newer revocations: replace it",
 			i.opts.CRL, revoked.nextUpdate.UTC().Format(time.DateOnly))
 	}
-	if err := revoked.check(own); err != nil {
+	if len(m.own) > 0 && lacksUsages(m.own[0]) {
+		addf("%s has no extended key usage, so a client's certificate without one can pass as a node's: "+
+			"give all nodes certificates with serverAuth and clientAuth at the same time", i.opts.source())
+	}
+	if err := revoked.check(m, m.own); err != nil {
 		addf("%v, so peers refuse this node: replace %s", err, i.opts.source())
 	}
 	return warnings

@@ -28,7 +28,8 @@ type Options struct {
 	// file can hold several. Each list must be signed by an authority in CA or by an intermediate
 	// certificate in Cert. A revoked certificate is refused. If the other side's certificate is
 	// revoked while a Conn is open, the Conn is closed within a few seconds. An expired list still
-	// applies. CRL can't be used with Config. Default: none.
+	// applies. A revocation stays in effect if a later file lacks it, unless its reason is certificateHold.
+	// CRL can't be used with Config. Default: none.
 	CRL string
 	// Config is an alternative to Cert, Key and CA, for certificates that do not come from files.
 	// For a node, Config must have RootCAs. It must also have either Certificates or both
@@ -54,6 +55,12 @@ type Options struct {
 // concurrent use.
 type Identity struct {
 	opts Options
+
+	// updating is held while files are read and written, and guards savedIn and saved: the directory of
+	// revokedFile, and the number of its lines.
+	updating sync.Mutex
+	savedIn  string
+	saved    int
 
 	mu sync.Mutex
 	// Guarded by mu: the loaded certificates, the versions of their files, the time of the last
@@ -244,6 +251,8 @@ func (i *Identity) current() *material {
 // reload reloads the files if they have changed. It runs in its own goroutine, because a disk may hang.
 func (i *Identity) reload(done chan struct{}) {
 	defer close(done)
+	i.updating.Lock()
+	defer i.updating.Unlock()
 	i.mu.Lock()
 	m, versions, revoked, crlVersion := i.now, i.versions, i.revoked, i.crlVersion
 	recheck := i.crlFailure != nil
@@ -261,7 +270,12 @@ func (i *Identity) reload(done chan struct{}) {
 	changed := false
 	if v := versionOf(i.opts.CRL); v != crlVersion || recheck {
 		var next *revocations
-		if next, crlFailure = i.opts.readRevocations(m); crlFailure == nil {
+		next, crlFailure = i.opts.readRevocations(m)
+		if next != nil {
+			crlFailure = next.keep(revoked)
+		}
+		if next != nil && crlFailure == nil {
+			crlFailure = i.save(next)
 			revoked, crlVersion, changed = next, v, true
 		}
 	}

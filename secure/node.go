@@ -96,3 +96,6 @@ func NameOf(conn net.Conn) (name string, node bool) {
 	}
 	return shown.Subject.CommonName, slices.Contains(shown.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 }
+
+// lacksUsages reports whether a certificate has no extended key usage.
+func lacksUsages(c *x509.Certificate) bool { return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 }

@@ -24,12 +24,13 @@ const (
 	crlBlock    = "X509 CRL"
 	// reasonRemoveFromCRL marks an entry of a delta list that lifts a hold (RFC 5280, section 5.3.1).
 	reasonRemoveFromCRL = 8
+	reasonHold          = 6
 )
 
 // revocations is the content of Options.CRL. It is immutable, and nil without that file.
 type revocations struct {
-	// issuers maps a revoked serial number to the authorities that have revoked it.
-	issuers map[string][]*x509.Certificate
+	// final and held are sets of revocationOf. final includes those of earlier lists, while a hold ends with its list.
+	final, held map[string]bool
 	// nextUpdate is the earliest time at which a list is due to be replaced, or zero if none has one.
 	nextUpdate time.Time
 }
@@ -43,7 +44,7 @@ func (o *Options) readRevocations(m *material) (*revocations, error) {
 	if err != nil {
 		return nil, fmt.Errorf("secure: reading the revocation list %s: %w", o.CRL, err)
 	}
-	r := &revocations{issuers: map[string][]*x509.Certificate{}}
+	r := &revocations{final: map[string]bool{}, held: map[string]bool{}}
 	known := slices.Concat(m.authorities, m.own)
 	for _, list := range lists {
 		i := slices.IndexFunc(known, func(a *x509.Certificate) bool { return list.CheckSignatureFrom(a) == nil })
@@ -52,8 +53,12 @@ func (o *Options) readRevocations(m *material) (*revocations, error) {
 				"that may sign such lists", o.CRL, list.Issuer.CommonName, o.CA)
 		}
 		for _, entry := range list.RevokedCertificateEntries {
-			if serial := entry.SerialNumber.Text(16); entry.ReasonCode != reasonRemoveFromCRL {
-				r.issuers[serial] = append(r.issuers[serial], known[i])
+			switch revocation := revocationOf(known[i], entry.SerialNumber); entry.ReasonCode {
+			case reasonRemoveFromCRL:
+			case reasonHold:
+				r.held[revocation] = true
+			default:
+				r.final[revocation] = true
 			}
 		}
 		if due := list.NextUpdate; !due.IsZero() && (r.nextUpdate.IsZero() || due.Before(r.nextUpdate)) {
@@ -106,17 +111,27 @@ func parseLists(data []byte) (lists []*x509.RevocationList, err error) {
 	return lists, nil
 }
 
-// check fails if a certificate of the chain is revoked.
-func (r *revocations) check(chain []*x509.Certificate) error {
+// check fails if a certificate of the chain is revoked, or an authority above it that m knows.
+func (r *revocations) check(m *material, chain []*x509.Certificate) error {
 	if r == nil {
 		return nil
 	}
-	for _, c := range chain {
-		// Authorities may share a name and serial numbers, so the signature identifies the issuer.
-		for _, issuer := range r.issuers[c.SerialNumber.Text(16)] {
-			if c.CheckSignatureFrom(issuer) == nil {
+	known := slices.Concat(m.authorities, m.own)
+	issuers := slices.Concat(known, chain)
+	chain = slices.Clone(chain)
+	for i := 0; i < len(chain); i++ {
+		c := chain[i]
+		for k, issuer := range issuers {
+			if !bytes.Equal(c.RawIssuer, issuer.RawSubject) {
+				continue
+			}
+			revocation := revocationOf(issuer, c.SerialNumber)
+			if (r.final[revocation] || r.held[revocation]) && c.CheckSignatureFrom(issuer) == nil {
 				return fmt.Errorf("the certificate of %q with the serial number %X is revoked",
 					c.Subject.CommonName, c.SerialNumber)
+			}
+			if k < len(known) && !slices.Contains(chain, issuer) && c.CheckSignatureFrom(issuer) == nil {
+				chain = append(chain, issuer)
 			}
 		}
 	}
@@ -147,7 +162,7 @@ func (i *Identity) refuseRevoked(config *tls.Config, c *Conn) {
 func (i *Identity) admit(c *Conn, chain []*x509.Certificate) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if err := i.revoked.check(chain); err != nil || c == nil || len(chain) == 0 {
+	if err := i.revoked.check(i.now, chain); err != nil || c == nil || len(chain) == 0 {
 		return err
 	}
 	if c.raw.closing.Load() {
@@ -187,9 +202,10 @@ func (i *Identity) pollFiles() {
 func (i *Identity) closeRevoked(r *revocations) {
 	i.mu.Lock()
 	watched := maps.Clone(*i.watched)
+	m := i.now
 	i.mu.Unlock()
 	for c, chain := range watched {
-		if r.check(chain) != nil {
+		if r.check(m, chain) != nil {
 			_ = c.raw.Close() // Its owner may have closed it meanwhile.
 		}
 	}

@@ -133,7 +133,7 @@ func TestUnusableRevocationLists(t *testing.T) {
 	require.NoError(t, os.WriteFile(f.path("n1.key"), nil, 0o600))
 	lookNow(n1)
 	require.Error(t, n1.admit(nil, bob.current().own), "it applies, and a damaged key does not block it")
-	require.NoError(t, n1.admit(nil, alice.current().own))
+	require.Error(t, n1.admit(nil, alice.current().own), "an earlier revocation stays")
 	require.Contains(t, strings.Join(n1.Warnings(), "\n"), "it still applies")
 }
 
@@ -232,4 +232,63 @@ func TestAListWhoseAuthorityIsRemovedCausesAWarning(t *testing.T) {
 	f.writeList(f.list())
 	lookNow(n1)
 	require.NoError(t, n1.Failure())
+}
+
+func TestARevokedIntermediateIsRefusedAlthoughItIsTrusted(t *testing.T) {
+	t.Parallel()
+	f := newFiles(t, "prod")
+	trusted, err := os.ReadFile(f.path("ca.crt"))
+	require.NoError(t, err)
+	line := []*Authority{f.authority}
+	for i, name := range []string{"division", "team"} {
+		pair, err := line[i].sign(&x509.Certificate{Subject: pkix.Name{CommonName: name, Organization: []string{"prod"}},
+			IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}, time.Duration(10-i)*day)
+		require.NoError(t, err)
+		next, err := OpenAuthority(pair)
+		require.NoError(t, err)
+		line = append(line, next)
+		trusted = append(trusted, pair.Cert...)
+	}
+	require.NoError(t, os.WriteFile(f.path("ca.crt"), trusted, 0o600))
+	app := (&files{t, f.dir, line[2]}).client("app").current().own
+	f.writeList(f.list())
+	n1 := f.node("n1", f.withList)
+	require.NoError(t, n1.admit(nil, app))
+	list, err := f.authority.Revoke(nil, line[1].cert.SerialNumber)
+	require.NoError(t, err)
+	f.writeList(list)
+	lookNow(n1)
+	require.ErrorContains(t, n1.admit(nil, app), `"division"`)
+	require.NoError(t, n1.admit(nil, f.client("alice").current().own))
+}
+
+func TestAnOlderListUndoesNoRevocation(t *testing.T) {
+	t.Parallel()
+	f := newFiles(t, "prod")
+	alice := f.client("alice")
+	old := f.list()
+	f.writeList(old)
+	n1 := f.node("n1", f.withList)
+	require.NoError(t, n1.RememberRevocations(f.dir))
+	for _, list := range [][]byte{f.list(alice), old} {
+		f.writeList(list)
+		lookNow(n1)
+		require.Error(t, n1.admit(nil, alice.current().own))
+	}
+	restarted := f.load("n1", f.withList)
+	require.NoError(t, restarted.RememberRevocations(f.dir))
+	require.Error(t, restarted.admit(nil, alice.current().own))
+	require.NoError(t, restarted.Failure())
+	require.NoError(t, os.WriteFile(f.path(revokedFile), []byte("rubbish"), 0o600))
+	require.ErrorContains(t, restarted.RememberRevocations(f.dir), "copy it from another node")
+}
+
+func TestACertificateWithoutUsagesIsNoNode(t *testing.T) {
+	t.Parallel()
+	f := newFiles(t, "prod")
+	bare := f.reissue(func(c *x509.Certificate) { c.ExtKeyUsage = nil })
+	shown := tls.ConnectionState{PeerCertificates: bare.current().own}
+	require.ErrorContains(t, f.node("n2").current().verifyNode(shown), "serverAuth")
+	require.NoError(t, bare.current().verifyNode(shown), "a cluster of such nodes keeps working")
+	require.Contains(t, strings.Join(bare.Warnings(), "\n"), "no extended key usage")
 }
