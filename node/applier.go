@@ -197,9 +197,11 @@ func (s *applyState) applyBatch(limit raft.Index) (raft.Index, error) {
 	s.results = s.results[:len(s.entries)]
 	clear(s.results)
 	end := &s.records[len(s.records)-1]
+	before := s.r.auth()
 	if err := s.machine.Apply(s.entries, statemachine.Index(end.ID.Index), s.results); err != nil {
 		return 0, fmt.Errorf("node: applying entries %d to %d: %w", s.records[0].ID.Index, end.ID.Index, err)
 	}
+	s.r.noteAuth(before)
 	s.progress.noteFloor(s.machine, end.ID.Index)
 	s.progress.applied.raise(uint64(end.ID.Index))
 	s.progress.appliedEnd.raise(uint64(end.Position) + uint64(len(end.Raw)))

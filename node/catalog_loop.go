@@ -23,6 +23,8 @@ type catalogLoop struct {
 	wanted atomic.Bool
 	// current: this process has completed a linearizable read. Until then the state may be a replayed one.
 	current atomic.Bool
+	// auth is the catalog's part of Node.authView, or nil.
+	auth atomic.Pointer[catalog.AuthView]
 	// wakeAt is the tick of the next turn, or 0. Loop to ticker.
 	wakeAt atomic.Uint64
 	// changed is closed when the result of Node.Cluster may have changed.
@@ -242,6 +244,7 @@ func (c *catalogLoop) follow(own *replica) {
 	case len(s.Nodes) == 0 && own.roles.load().Ready:
 		c.commands = append(c.commands, catalog.Command{Found: n.clusterFile().Catalog})
 	case s.Node(n.ID()) != nil:
+		c.auth.Store(new(s.AuthView()))
 		c.register(s)
 		c.withFiles(func() error { return c.updateReplicas(s) })
 		for _, r := range n.replicas() {

@@ -43,6 +43,7 @@ func (c *catalogLoop) reconcile(r *replica, s *catalog.State) {
 		c.reportOutsiders(r, s)
 		return
 	}
+	c.reportAuth(r, s)
 	if x.outcome != nil && !c.finishChange(r) {
 		return
 	}

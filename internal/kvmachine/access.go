@@ -23,6 +23,12 @@ type AccessVersion uint64
 // modified. Safe from any goroutine.
 func (m *Machine) Access() *access.State { return m.access.Load() }
 
+// Auth implements catalog.AuthMachine.
+func (m *Machine) Auth() (version uint64, enabled bool) {
+	state := m.Access()
+	return state.Version, state.AuthEnabled()
+}
+
 // changeAccess applies a change of the access state.
 func (s *applier) changeAccess(c *command) (data any, err error) {
 	before := s.access.Load()

@@ -19,6 +19,7 @@ type Command struct {
 	Report   *Report
 	// Listed names a node that has registered all groups that it had before the catalog began.
 	Listed raft.NodeID
+	Auth   *AuthReport
 }
 
 // Founding is the record with which a catalog begins. It is immutable.
@@ -118,6 +119,8 @@ func (s *State) apply(c *Command, now uint64) error {
 		s.register(c.Register)
 	case c.Report != nil:
 		s.report(c.Report)
+	case c.Auth != nil && s.LacksAuth(c.Auth):
+		s.Group(c.Auth.Definition).Auth = c.Auth.Auth
 	case s.Node(c.Listed) != nil:
 		s.Node(c.Listed).Unlisted = false
 	}

@@ -53,6 +53,19 @@ func (x *Command) Code(c *codec.Coder) {
 	codec.Optional(c, &x.Register)
 	codec.Optional(c, &x.Report)
 	codec.String(c, &x.Listed)
+	codec.Optional(c, &x.Auth)
+}
+
+// Code codes the fields.
+func (r *AuthReport) Code(c *codec.Coder) {
+	r.Definition.Code(c)
+	r.Auth.Code(c)
+}
+
+// Code codes the fields.
+func (a *Auth) Code(c *codec.Coder) {
+	codec.Uint(c, &a.Version)
+	codec.Flags(c, &a.Enabled)
 }
 
 // Code codes the fields.
@@ -149,6 +162,7 @@ func (g *Group) Code(c *codec.Coder) {
 	codec.Uint(c, &g.At)
 	codec.Records(c, &g.Goals)
 	codec.Records(c, &g.Claims)
+	g.Auth.Code(c)
 }
 
 // Code codes the fields.

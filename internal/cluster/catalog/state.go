@@ -101,6 +101,7 @@ type Group struct {
 	At      raft.Index
 	Goals   []Goal
 	Claims  []Claim
+	Auth    Auth
 }
 
 // Goal is a membership change that a group has yet to make. Goals of one version are made together.

@@ -1,0 +1,43 @@
+package node
+
+import (
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// This file passes whether authentication is enabled from a store to the catalog, and from there to the ports.
+
+func init() { catalog.AuthViewOf = func(n any) catalog.AuthView { return n.(*Node).authView() } }
+
+func (n *Node) authView() (v catalog.AuthView) {
+	if recorded := n.catalog.auth.Load(); recorded != nil {
+		v = *recorded
+	}
+	v.Joined = n.joined.Load()
+	v.Restored = n.Timeline() != 0
+	v.Pending = !v.Known && (n.hasCatalog() || v.Joined) && !n.actsAsOlderRelease() && n.olderMember() == raft.None
+	return v
+}
+
+// auth returns the state that the replica has applied. Any goroutine.
+func (r *replica) auth() (a catalog.Auth) {
+	if m, ok := (&Group{r}).Machine().(catalog.AuthMachine); ok {
+		a.Version, a.Enabled = m.Auth()
+	}
+	return a
+}
+
+// noteAuth wakes the catalog loop if the state differs from an earlier one. Any goroutine.
+func (r *replica) noteAuth(before catalog.Auth) {
+	if r.auth() != before {
+		r.node.catalog.loop.notify()
+	}
+}
+
+// reportAuth tells the catalog the state of a group that this node leads.
+func (c *catalogLoop) reportAuth(r *replica, s *catalog.State) {
+	report := catalog.AuthReport{Definition: r.definition(), Auth: r.auth()}
+	if s.LacksAuth(&report) {
+		c.commands = append(c.commands, catalog.Command{Auth: new(report)})
+	}
+}
