@@ -373,6 +373,7 @@ func (r *restoreJSON) print(w io.Writer, c *config.Config, file string) error {
 		}
 		text.WriteString("\n")
 	}
+	text.WriteString("\nAny users, tokens and passwords are those of the backup. Repeat later revocations.\n")
 	if r.Start == "" {
 		text.WriteString("\nThe archive has an application's own state machine. " +
 			"Open the directory with that application.\n")

@@ -41,6 +41,7 @@ func (r *restore) checkAccess(ctx context.Context, changes []access.Change) ([]a
 	}
 	changes = append(changes, removals...)
 	r.enablesAuth = r.access.AuthEnabled() && !state.AuthEnabled()
+	r.result.Credentials = addedCredentials(state, r.access)
 	records := map[string][]byte{}
 	for _, c := range r.access.Records() {
 		records[c.Kind.String()+c.Name] = c.Record
@@ -55,6 +56,21 @@ func (r *restore) checkAccess(ctx context.Context, changes []access.Change) ([]a
 		}
 	}
 	return changes, nil
+}
+
+// addedCredentials names the users, tokens and passwords that only after has.
+func addedCredentials(before, after *access.State) (names []string) {
+	for _, u := range after.Users() {
+		if before.User(u.Name) == nil {
+			names = append(names, "user "+u.Name)
+		}
+	}
+	for _, t := range after.Tokens() {
+		if _, found := before.Token(t.Hash); !found && !t.Expired(time.Now()) {
+			names = append(names, "token "+t.ID())
+		}
+	}
+	return names
 }
 
 // replacedPasswords returns the removals of the other passwords of each user who has one among changes.

@@ -81,6 +81,8 @@ type Restored struct {
 	ClockBehind bool
 	// UsersLast means that the keys were written before authentication was enabled; see Options.UseToken.
 	UsersLast bool
+	// Credentials names the users and tokens that the store lacked, and that may have been revoked on purpose.
+	Credentials []string
 	// UnknownTTLs is the number of keys that had a lease whose TTL is not in the file.
 	UnknownTTLs uint64
 	// MixedTables have restored rows from before a migration, and other rows from after it.
@@ -102,6 +104,11 @@ func (r *Restored) Warnings() (all []string) {
 		all = append(all, "the cluster's clock is not set or is behind the backup's revision, so revisions and "+
 			"fencing tokens may have gone back; repeat the restore with a minimum revision above all that "+
 			"clients have seen, or restart those clients")
+	}
+	if n := len(r.Credentials); n > 0 {
+		const maxListed = 20
+		all = append(all, fmt.Sprintf("%d users and tokens of the backup are valid again, including %q; "+
+			"remove those that were revoked or replaced since", n, r.Credentials[:min(n, maxListed)]))
 	}
 	if r.UsersLast {
 		all = append(all, "without TLS the users had to be restored last, so any client could access the keys until then")

@@ -14,6 +14,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
+var rootWithPassword = []string{"user root", "token password:root"}
+
 func withPassword(t *testing.T, password string) *kv.Store {
 	t.Helper()
 	s := kvtest.New(t, 1).Store(0)
@@ -42,7 +44,7 @@ func TestUsersAreRestoredBeforeKeysAndQuotasAfterThem(t *testing.T) {
 		}}
 		done, err := backup.Restore(ctx, to, strings.NewReader(fileOf(t, from)), opts)
 		require.NoError(t, err)
-		require.Equal(t, backup.Restored{Keys: 1, Records: 3}, done)
+		require.Equal(t, backup.Restored{Keys: 1, Records: 3, Credentials: rootWithPassword}, done)
 		require.Equal(t, []bool{true}, protected)
 	})
 }
@@ -73,9 +75,20 @@ func TestACallerWithoutTLSRestoresUsersLast(t *testing.T) {
 		opts := backup.Options{Access: to.Store(0), UseToken: func(context.Context, string) error { return backup.ErrNoTLS }}
 		done, err := backup.Restore(ctx, to.Client(), strings.NewReader(fileOf(t, from)), opts)
 		require.NoError(t, err)
-		require.Equal(t, backup.Restored{Keys: 1, Records: 2, UsersLast: true}, done)
-		require.Len(t, done.Warnings(), 1)
+		require.Equal(t, backup.Restored{Keys: 1, Records: 2, UsersLast: true, Credentials: rootWithPassword}, done)
+		require.Len(t, done.Warnings(), 2)
 		_, err = to.Client().Get(ctx, []byte("a"))
 		require.ErrorContains(t, err, "has users")
+	})
+}
+
+func TestARestoreNamesTheCredentialsThatItBringsBack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		file := fileOf(t, withPassword(t, "old"))
+		to := withPassword(t, "new")
+		done, err := backup.Restore(t.Context(), to, strings.NewReader(file), backup.Options{Access: to, Overwrite: true})
+		require.NoError(t, err)
+		require.Contains(t, strings.Join(done.Warnings(), "\n"), `["token password:root"]`)
 	})
 }
