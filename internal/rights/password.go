@@ -87,7 +87,7 @@ func identifyLogin(state *access.State, login *rpc.Login, now time.Time) (*acces
 	if user := state.User(login.User); user != nil {
 		for i := range user.Tokens {
 			t := &user.Tokens[i]
-			if !t.IsPassword() || t.Expired(now) {
+			if t.Expired(now) { // A password of an older version may not be marked as one yet.
 				continue
 			}
 			if hash := PasswordKey(mask(login.Proof, t.Hash, login.Expires)).Hash(); subtle.ConstantTimeCompare(hash[:], t.Hash[:]) == 1 {

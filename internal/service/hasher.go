@@ -63,15 +63,12 @@ type attempt struct {
 // check returns the key of a correct password. It fails with node.ErrBusy if too many logins are
 // waiting, or with ctx's error.
 //
-// The cache would let an attacker test guesses much faster than hashing does. So only a host that
-// has presented the password before skips the queue. Others consult the cache one at a time, and a
-// miss delays the next one for the duration of a hash, even if the client cancels.
+// The cache would let an attacker test guesses much faster than hashing does. So a host's logins for
+// one user consult it one at a time, and a miss delays the next one for the duration of a hash, even
+// if the client cancels.
 func (h *hasher) check(ctx context.Context, a attempt) (key rights.PasswordKey, correct bool, err error) {
 	host := hostOf(a.address)
-	fromHost, fromAnywhere := h.cacheKey(a, "@"+host), h.cacheKey(a, "")
-	if key, found := h.cached(a, fromHost); found {
-		return key, true, nil
-	}
+	cacheKey := h.cacheKey(a)
 	// The caller is not authenticated yet, and may have padded its request. It must not hold memory
 	// that real users need.
 	if hold := budget.From(ctx); hold != nil {
@@ -91,12 +88,12 @@ func (h *hasher) check(ctx context.Context, a attempt) (key rights.PasswordKey, 
 		h.leave(queue)
 		return key, false, err
 	}
-	if key, correct = h.cached(a, fromAnywhere); !correct {
+	if key, correct = h.cached(a, cacheKey); !correct {
 		if err := queue.pass(ctx, 2); err != nil {
 			time.AfterFunc(cancelPenalty, func() { h.leave(queue) })
 			return key, false, err
 		}
-		key, correct = h.cached(a, fromAnywhere) // another host may have presented it meanwhile
+		key, correct = h.cached(a, cacheKey) // another host may have presented it meanwhile
 	}
 	defer h.leave(queue)
 	for i := 0; !correct && i < len(a.salts); i++ {
@@ -104,7 +101,7 @@ func (h *hasher) check(ctx context.Context, a attempt) (key rights.PasswordKey, 
 		correct = a.correct(key)
 	}
 	if correct {
-		h.remember(key, fromHost, fromAnywhere)
+		h.remember(key, cacheKey)
 	}
 	return key, correct, nil
 }
@@ -126,9 +123,9 @@ func hostOf(address string) string {
 	return "unknown"
 }
 
-func (h *hasher) cacheKey(a attempt, scope string) [sha256.Size]byte {
+func (h *hasher) cacheKey(a attempt) [sha256.Size]byte {
 	mac := hmac.New(sha256.New, []byte(h.secret))
-	fmt.Fprintf(mac, "%q %q %s", scope, a.user, a.password)
+	fmt.Fprintf(mac, "%q %s", a.user, a.password)
 	return [sha256.Size]byte(mac.Sum(nil))
 }
 
@@ -140,18 +137,16 @@ func (h *hasher) cached(a attempt, cacheKey [sha256.Size]byte) (rights.PasswordK
 }
 
 // remember caches a key. A full cache loses arbitrary entries.
-func (h *hasher) remember(key rights.PasswordKey, cacheKeys ...[sha256.Size]byte) {
+func (h *hasher) remember(key rights.PasswordKey, cacheKey [sha256.Size]byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for old := range h.cache {
-		if len(h.cache)+len(cacheKeys) <= maxCachedLogins {
+		if len(h.cache) < maxCachedLogins {
 			break
 		}
 		delete(h.cache, old)
 	}
-	for _, k := range cacheKeys {
-		h.cache[k] = key
-	}
+	h.cache[cacheKey] = key
 }
 
 // gate is a semaphore that admits logins in order of arrival. It exists while logins refer to it.

@@ -100,7 +100,8 @@ func TestAFloodOfWrongPasswordsDelaysOthersLittle(t *testing.T) {
 		require.Equal(t, hashTime, h.timeToLogIn(t, "flooder:2", "ann"), "a flood for one user takes one slot")
 		guess("cached", 100)
 		guess("", 100)
-		require.Zero(t, h.timeToLogIn(t, "flooder:2", "cached"))
+		require.Zero(t, h.timeToLogIn(t, "elsewhere:2", "cached"))
+		require.LessOrEqual(t, h.timeToLogIn(t, "flooder:2", "cached"), 3*hashTime)
 		require.LessOrEqual(t, h.timeToLogIn(t, "elsewhere:1", "root"), 2*hashTime)
 		stop()
 		flood.Wait()
@@ -153,5 +154,17 @@ func TestALargeLoginThatWaitsYieldsItsMemory(t *testing.T) {
 		})
 		user := memory.Conn(func() {}).Hold(1)
 		require.NoError(t, user.Reserve(t.Context(), 1<<20, 0))
+	})
+}
+
+func TestAHostThatHasLoggedInGuessesNoFaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newTimedHasher()
+		h.timeToLogIn(t, "proxy:1", "root")
+		for i := range 10 {
+			go h.try(t.Context(), "proxy:1", "root", fmt.Sprint(i))
+		}
+		synctest.Wait()
+		require.Equal(t, 10*hashTime, h.timeToLogIn(t, "proxy:1", "root"))
 	})
 }

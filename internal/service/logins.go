@@ -54,11 +54,10 @@ func (s *Service) Login(ctx context.Context, r *Request, g Group, name, password
 		return "", rights.Denied("a login failed: %s", problem)
 	}
 	record, _ := recordOf(key)
-	marked, err := markPassword(ctx, g, state, record)
-	if err != nil {
+	if err := markPassword(ctx, g, state, record); err != nil {
 		return "", err
 	}
-	if !marked || g.Replica.Format() < kvmachine.FormatOwners {
+	if g.Replica.Format() < kvmachine.FormatOwners {
 		return key.Token(), nil // the only kind that older nodes accept
 	}
 	return key.LoginToken(name, time.Now().Add(loginLifetime)), nil
@@ -79,13 +78,13 @@ func saltsOf(user *access.Subject) (salts [][]byte) {
 }
 
 // markPassword records that a token which an older version has stored is a password, so that
-// listings hide its hash and login tokens can refer to it. Clients that hold the token can go on
+// listings hide its hash. Clients that hold the token can go on
 // using it. state is the one in which t was found.
 //
 // If another change comes first, it tries again with the new state. It fails if that change has
-// revoked the token, or as awaitRepeat does. If the store takes no writes it returns false, so that
+// revoked the token, or as awaitRepeat does. If the store takes no writes it returns nil, so that
 // the user can still log in; the next login tries again.
-func markPassword(ctx context.Context, g Group, state *access.State, t access.Token) (marked bool, _ error) {
+func markPassword(ctx context.Context, g Group, state *access.State, t access.Token) error {
 	for repeats := 1; !t.IsPassword(); repeats++ {
 		password := access.Password(t.User, t.Hash, t.Salt)
 		password.Expires = t.Expires
@@ -93,19 +92,19 @@ func markPassword(ctx context.Context, g Group, state *access.State, t access.To
 		_, err := g.Store.ChangeAccess(write, state.Version, access.SetToken(password))
 		cancel()
 		if !errors.Is(err, kv.ErrAccessChanged) {
-			return err == nil, nil
+			return nil
 		}
 		if err := awaitRepeat(ctx, repeats); err != nil {
-			return false, err
+			return err
 		}
 		state = kvmachine.AccessOf(g.Replica)
 		now, found := state.Token(t.Hash)
 		if !found || now.User != t.User {
-			return false, rights.Denied("a login failed: the password of the user %s has been revoked", t.User)
+			return rights.Denied("a login failed: the password of the user %s has been revoked", t.User)
 		}
 		t = now
 	}
-	return true, nil
+	return nil
 }
 
 // HashPassword returns the record for a user's new password. It has a random salt unless older nodes

@@ -234,3 +234,15 @@ func TestEmptyStreamsCountAgainstTheQuotaOfWatches(t *testing.T) {
 	closeFirst()
 	require.Eventually(t, func() bool { return open(alice) == nil }, time.Minute, time.Millisecond)
 }
+
+func TestChangingAPasswordKeepsTheTokens(t *testing.T) {
+	t.Parallel()
+	n := openLoginNode(t, 5)
+	n.change(setRoot, access.SetToken(access.Password(root, access.HashToken(releasedToken), [16]byte{})),
+		access.SetToken(access.Token{Hash: access.HashToken("token"), User: root, Created: time.Now()}))
+	_, err := pb.NewAuthClient(n.conn).UserChangePassword(n.with("token"),
+		&pb.AuthUserChangePasswordRequest{Name: root, Password: "new"})
+	require.NoError(t, err)
+	require.NoError(t, n.get("token"))
+	require.ErrorIs(t, n.get(releasedToken), rpctypes.ErrGRPCInvalidAuthToken)
+}

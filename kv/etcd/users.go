@@ -66,20 +66,28 @@ func (a *auth) changeUser(
 	})
 }
 
-// UserChangePassword replaces all tokens of a user with the password, which ends its logins.
+// UserChangePassword replaces a user's password, which ends its logins.
 func (a *auth) UserChangePassword(
 	ctx context.Context, r *pb.AuthUserChangePasswordRequest,
 ) (*pb.AuthUserChangePasswordResponse, error) {
 	setPassword := a.hashOnce(ctx, r.Name, r.Password)
-	err := a.changeUser(ctx, r.Name, func(state *access.State, user access.User) ([]access.Change, error) {
+	err := a.changeUser(ctx, r.Name, func(state *access.State, _ access.User) ([]access.Change, error) {
 		password, err := setPassword()
-		changes := []access.Change{access.RemoveUser(r.Name), access.SetUser(user), password}
-		if quota := state.User(r.Name).Quota; quota.User != "" {
-			changes = append(changes, access.SetUserQuota(quota))
-		}
-		return changes, err
+		return append(removePasswords(state.User(r.Name)), password), err
 	})
 	return &pb.AuthUserChangePasswordResponse{Header: a.header()}, err
+}
+
+// removePasswords returns the removals of a user's passwords. If none is marked as one, any token that never
+// expires may be a password of an older release, which must not stay valid.
+func removePasswords(user *access.Subject) (changes []access.Change) {
+	marked := slices.ContainsFunc(user.Tokens, access.Token.IsPassword)
+	for _, t := range user.Tokens {
+		if t.IsPassword() || !marked && t.Expires.IsZero() {
+			changes = append(changes, access.RemoveToken(t.Hash))
+		}
+	}
+	return changes
 }
 
 // UserDelete removes a user, but neither root nor the last one while authentication is enabled.
