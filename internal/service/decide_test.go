@@ -214,3 +214,13 @@ func TestNobodyIsAllowedByStaleRights(t *testing.T) {
 	_, denied := put.Decide(service.Known{HadNone: true})
 	require.NotNil(t, denied, "a node that has lost its state forwards no write")
 }
+
+func TestAPermissionFromTheLowestKeyCoversTheStore(t *testing.T) {
+	t.Parallel()
+	for from, whole := range map[string]bool{"\x00": true, "\x00\x00": false} {
+		role := access.Role{Name: "all", Rules: []access.Rule{{Rights: access.Write, From: []byte(from)}}}
+		user := access.User{Name: "alice", Roles: []string{"all"}}
+		s := states(t, []access.Change{root, access.SetRole(role), access.SetUser(user)})
+		require.Equal(t, whole, s[1].User("alice").Allows(access.Write, "kv", nil, nil))
+	}
+}

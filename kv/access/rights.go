@@ -88,6 +88,9 @@ func (s *Subject) Has(right Right, group string) bool {
 // "to" is nil, there is no upper bound. Different rules may grant the right on different parts of
 // the range.
 func (s *Subject) Allows(right Right, group string, from, to []byte) bool {
+	if len(from) == 0 {
+		from = []byte{0} // the lowest key, where etcd's permission on all keys begins
+	}
 	for {
 		// Among the rules that allow from, continue from the end of the one that extends furthest.
 		var reached []byte
