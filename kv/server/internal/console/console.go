@@ -48,6 +48,8 @@ type Options struct {
 	Hosts []string
 	// NeedsIdentity refuses anonymous viewers even while there are no users.
 	NeedsIdentity bool
+	// NeedsCertificate refuses viewers without a client certificate, unless Identify is set.
+	NeedsCertificate bool
 	// Identify, if not nil, names the viewer in place of sessions, tokens and certificates.
 	Identify func(*http.Request) (user string, err error)
 	// Locks serves service.OpLocks.

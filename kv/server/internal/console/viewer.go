@@ -47,6 +47,12 @@ func (c *console) authEnabled() bool {
 	return state != nil && state.AuthEnabled()
 }
 
+const noCertificate = "the console needs a client certificate, as the client port does without tls.open_to_clients"
+
+func (c *console) lacksCertificate(r *http.Request) bool {
+	return c.NeedsCertificate && c.Identify == nil && (r.TLS == nil || len(r.TLS.VerifiedChains) == 0)
+}
+
 // signInForm is the Body of the page "signin".
 type signInForm struct{ Next, User, Problem string }
 
@@ -70,6 +76,8 @@ func (v *visit) admit(w http.ResponseWriter, r *http.Request) bool {
 	}
 	who := v.credentials(r)
 	switch {
+	case v.c.lacksCertificate(r):
+		return refuse(http.StatusUnauthorized, noCertificate)
 	case v.c.authEnabled():
 		user, err := v.c.Service.Identify(who)
 		if err != nil {
@@ -120,6 +128,10 @@ func (v *visit) askToSignIn(w http.ResponseWriter, form signInForm) {
 // signIn starts a session for a user's password, or for a token.
 func (v *visit) signIn(w http.ResponseWriter, r *http.Request) {
 	v.caller = service.Caller{Port: monitor.Admin, Address: r.RemoteAddr}
+	if v.c.lacksCertificate(r) {
+		v.problem(w, http.StatusUnauthorized, "Permission denied", noCertificate)
+		return
+	}
 	if _, err := budget.Body(w, r, maxFormBytes, 2, pageTimeout); errcode.Of(err) == rpc.CodeBusy {
 		v.fail(w, err)
 		return

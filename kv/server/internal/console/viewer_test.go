@@ -94,6 +94,10 @@ func TestOtherSitesGetNoData(t *testing.T) {
 func TestTheConsoleIsNoWayAroundClientCertificates(t *testing.T) {
 	s := newSite(t, func(o *kv.HostOptions, _ *server.PortOptions) { o.Node.TLS = nodeIdentity(t) })
 	require.Contains(t, s.get(http.StatusUnauthorized, "https://127.0.0.1/console/keys"), "needs a client certificate")
+	s.addUsers()
+	require.Equal(t, http.StatusUnauthorized, s.signIn("root", "root-token"))
+	s.header.Set("Authorization", "Bearer root-token")
+	require.Contains(t, s.get(http.StatusUnauthorized, "https://127.0.0.1/console/keys"), "needs a client certificate")
 }
 
 func nodeIdentity(t *testing.T) *secure.Identity {
