@@ -52,10 +52,14 @@ func toEtcdError(err error) error {
 
 // streamError is like toEtcdError, for the end of a stream. Clients resume a stream at another
 // member if this one is behind, but report "no leader" to their caller. They get that error if they
-// require a leader, or if the node may be missing revoked rights.
+// require a leader.
 func (s *Server) streamError(ctx context.Context, err error) error {
-	if errors.Is(err, kv.ErrBehind) && s.group.Role().Leader == "" && (requiresLeader(ctx) || s.svc.HadUsers()) {
+	if errors.Is(err, kv.ErrBehind) && s.group.Role().Leader == "" && requiresLeader(ctx) {
 		return rpctypes.ErrGRPCNoLeader
 	}
-	return toEtcdError(err)
+	err = toEtcdError(err)
+	if errors.Is(err, rpctypes.ErrGRPCNoLeader) && !requiresLeader(ctx) {
+		return toEtcdError(kv.ErrBehind)
+	}
+	return err
 }
