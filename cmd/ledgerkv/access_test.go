@@ -246,3 +246,12 @@ func TestWhoIsNotLetIn(t *testing.T) {
 	require.NoError(t, (&certificates{dir: file("ours")}).save("old", old))
 	with("ours", "ours/old").refused(cli.ExitFailed, "the certificate in "+file("ours/old.crt")+" has expired on", "get", "k")
 }
+
+func TestAQuotaEndsWithItsLastLimit(t *testing.T) {
+	t.Parallel()
+	s := closed(t)
+	require.Contains(t, s.good("quota", "set", "a/", "--keys", "1"), "a/")
+	require.NotContains(t, s.good("quota", "set", "a/", "--keys", "0"), "a/")
+	require.Contains(t, s.good("quota", "set", "--user", "root", "--leases", "1"), "root")
+	require.NotContains(t, s.good("quota", "set", "--user", "root", "--leases", "0"), "root")
+}

@@ -236,8 +236,7 @@ func quotaSetVerb() cli.Verb {
 		Name: "quota set", Args: "[PREFIX]", Max: 1,
 		Short: "set a quota for a key prefix or a user",
 		Long: `Sets limits for the keys that start with PREFIX, for the whole store (--all), or for a user
-(--user). Limits that you omit are unchanged, and 0 removes a limit. To remove a quota's only
-remaining limit, use "quota remove".
+(--user). Limits that you omit are unchanged, and 0 removes a limit.
 
 For a prefix or the whole store, you can set --bytes, --keys and --rate. A write is refused if it
 would increase the usage beyond --bytes or --keys. A request that only deletes is exempt. A
@@ -277,17 +276,24 @@ docs/security/quotas.md for how each limit is counted.`,
 						q.MaxBytes = ifGiven(call, "bytes", uint64(limits.bytes), q.MaxBytes)
 						q.MaxKeys = ifGiven(call, "keys", limits.keys, q.MaxKeys)
 						q.Rate = ifGiven(call, "rate", limits.rate, q.Rate)
+						if q.MaxBytes == 0 && q.MaxKeys == 0 && q.Rate == 0 {
+							return []access.Change{access.RemoveQuota(prefix)}, nil
+						}
 						return []access.Change{access.SetQuota(q)}, nil
 					}
 					user, err := userOf(state, cmd.user)
 					if err != nil {
 						return nil, err
 					}
-					return []access.Change{access.SetUserQuota(access.UserQuota{User: user.Name,
+					q := access.UserQuota{User: user.Name,
 						MaxLeases:  ifGiven(call, "leases", limits.leases, user.Quota.MaxLeases),
 						MaxWatches: ifGiven(call, "watches", limits.watches, user.Quota.MaxWatches),
 						WriteRate:  ifGiven(call, "write-rate", uint64(limits.writeRate), user.Quota.WriteRate),
-					})}, nil
+					}
+					if q == (access.UserQuota{User: user.Name}) {
+						return []access.Change{access.RemoveUserQuota(user.Name)}, nil
+					}
+					return []access.Change{access.SetUserQuota(q)}, nil
 				})
 			}
 		},
