@@ -2,6 +2,10 @@ package client
 
 import (
 	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -49,4 +53,40 @@ func (c *Client) ChangeAccess(ctx context.Context, seen uint64, changes ...acces
 	var result rpc.ChangeAccessResult
 	err = c.do(ctx, newRequest(c.opts.Group, rpc.VerbChangeAccess, args, &result))
 	return result.Version, err
+}
+
+// AwaitAuth waits until every member of the cluster requires authentication, or until ctx is done. It returns the
+// names of the members that have not confirmed it, and so may still serve any client. Call [Client.Status]
+// before you enable authentication, and pass its result: the client needs no credentials then.
+func (c *Client) AwaitAuth(ctx context.Context, before []NodeStatus) (unconfirmed []string) {
+	endpoints := map[string]string{} // of the unconfirmed members
+	for _, n := range before {
+		for _, g := range n.Groups {
+			for _, m := range g.Members {
+				endpoints[m.ID] = m.Client
+			}
+		}
+	}
+	for _, n := range before {
+		if _, member := endpoints[n.ID]; member {
+			endpoints[n.ID] = n.Endpoint
+		}
+	}
+	for {
+		nodes, _ := c.Status(ctx) // Each node has its own error.
+		for _, n := range nodes {
+			answer, refused := errors.AsType[*rpc.Error](n.Err)
+			if n.Report.Auth || refused && answer.Code == rpc.CodeDenied {
+				maps.DeleteFunc(endpoints, func(id, endpoint string) bool { return id == n.ID || endpoint == n.Endpoint })
+			}
+		}
+		if len(endpoints) == 0 {
+			return nil
+		}
+		select {
+		case <-time.After(100 * time.Millisecond):
+		case <-ctx.Done():
+			return slices.Sorted(maps.Keys(endpoints))
+		}
+	}
 }

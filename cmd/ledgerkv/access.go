@@ -142,15 +142,25 @@ func (a *accessCommand) change(
 	ctx context.Context, call *cli.Call, done string, want func(*access.State) ([]access.Change, error),
 ) error {
 	return a.with(ctx, func(ctx context.Context, c *client.Client) error {
+		var nodes []client.NodeStatus
+		enables := false
 		err := changeAccess(ctx, c, func(state *access.State) ([]access.Change, error) {
 			changes, err := want(state)
 			if err != nil {
 				return nil, err
 			}
+			next, _, err := state.Apply(changes)
+			enables = err == nil && next.AuthEnabled() && !state.AuthEnabled()
+			if enables {
+				nodes = a.nodesOf(ctx, c)
+			}
 			return changes, a.checkAdmin(state, changes)
 		})
 		if err != nil {
 			return err
+		}
+		if enables {
+			done += awaitAuth(ctx, call, c, nodes)
 		}
 		if a.out == asJSON {
 			return writeJSON(call.Out, map[string]bool{"done": true})

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"strings"
+	"time"
 
+	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -47,4 +50,35 @@ func enableAuth(state *access.State) ([]access.Change, error) {
 		return nil, nil
 	}
 	return []access.Change{access.EnableAuth()}, nil
+}
+
+// confirmTimeout is how long a command that enables authentication waits for all nodes.
+const confirmTimeout = 3 * time.Second
+
+// nodesOf returns the argument for awaitAuth, or nil if no node responds.
+func (a *accessCommand) nodesOf(ctx context.Context, c *client.Client) []client.NodeStatus {
+	ctx, cancel := context.WithTimeout(ctx, min(confirmTimeout, a.conn.timeout/3))
+	defer cancel()
+	nodes, err := c.Status(ctx)
+	if err != nil {
+		return nil
+	}
+	return nodes
+}
+
+// awaitAuth warns of the nodes that may not know that authentication is enabled. It returns the words that
+// restrict the report of success.
+func awaitAuth(ctx context.Context, call *cli.Call, c *client.Client, nodes []client.NodeStatus) (where string) {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	names := "the other nodes"
+	if nodes != nil {
+		names = strings.Join(c.AwaitAuth(ctx, nodes), ", ")
+	}
+	if names == "" {
+		return ""
+	}
+	fmt.Fprintf(call.Err, "warning: no confirmation from %s. Until a node has caught up, any client can read "+
+		"its data; to prevent that, start it with --require-auth\n", names)
+	return ", but perhaps not on " + names
 }

@@ -40,7 +40,7 @@ func hostOptions(dir string, c *config.Config, log *slog.Logger) (kv.HostOptions
 	}
 	ports := server.PortOptions{
 		Client: c.Client, Admin: c.Admin, AdminAccess: c.AdminAccess, Users: c.UsersGroup(),
-		ClientOf: config.ClientOf, Version: version(), MemoryBudget: c.Limits.MemoryBudget,
+		ClientOf: config.ClientOf, Version: version(), MemoryBudget: c.Limits.MemoryBudget, RequireAuth: c.RequireAuth,
 	}
 	for _, m := range c.Members() {
 		id := node.NodeID(m.ID)

@@ -116,6 +116,7 @@ func addUsers(ctx context.Context, c *client.Client, cmd *accessCommand, users [
 	var admin string // an administrator among the first users
 	var token newToken
 	var disabled bool
+	var nodes []client.NodeStatus
 	add := func(state *access.State) ([]access.Change, error) {
 		var changes []access.Change
 		for _, u := range users {
@@ -136,6 +137,7 @@ func addUsers(ctx context.Context, c *client.Client, cmd *accessCommand, users [
 				"so one of the first users must be an administrator: %s user add %s=admin",
 				programName(), shellQuoted(users[0].Name))
 		}
+		nodes = cmd.nodesOf(ctx, c)
 		if admin != cmd.conn.identity.Name() || token.text != "" {
 			token.make(admin)
 			changes = append(changes, access.SetToken(token.Token))
@@ -160,16 +162,25 @@ func addUsers(ctx context.Context, c *client.Client, cmd *accessCommand, users [
 	if disabled {
 		fmt.Fprintln(call.Err, "warning:", disabledNote())
 	}
-	if cmd.out == asJSON {
-		return writeJSON(call.Out, addedJSON{Users: userNames(users), First: admin != "", Token: token.describe()})
+	added := addedJSON{Users: userNames(users), First: admin != "", Token: token.describe()}
+	where := ""
+	if added.First {
+		where = awaitAuth(ctx, call, c, nodes)
+	}
+	return cmd.printAdded(call, added, admin, where, &token)
+}
+
+func (a *accessCommand) printAdded(call *cli.Call, added addedJSON, admin, where string, token *newToken) error {
+	if a.out == asJSON {
+		return writeJSON(call.Out, added)
 	}
 	if admin == "" {
-		_, err = fmt.Fprintf(call.Out, "added %s\n", strings.Join(userNames(users), ", "))
+		_, err := fmt.Fprintf(call.Out, "added %s\n", strings.Join(added.Users, ", "))
 		return err
 	}
-	fmt.Fprintf(call.Err, "added %s. Authentication is now enabled.\n", strings.Join(userNames(users), ", "))
+	fmt.Fprintf(call.Err, "added %s. Authentication is now enabled%s.\n", strings.Join(added.Users, ", "), where)
 	if token.text == "" {
-		fmt.Fprintf(call.Err, "%s is authenticated by the certificate %s\n", admin, cmd.conn.tls.Cert)
+		fmt.Fprintf(call.Err, "%s is authenticated by the certificate %s\n", admin, a.conn.tls.Cert)
 		return nil
 	}
 	return token.print(call)
@@ -308,12 +319,11 @@ func userRecoverVerb() cli.Verb {
 		Short: "regain administrator access from a node's machine",
 		Long: `Gives the user NAME the role admin, creating the user if necessary, and prints a new token for that
 user. Use this command when no administrator can log in. The command fails if authentication is
-disabled.
+disabled, unless the node sets require_auth: then it enables authentication.
 
 Run the command as root or as the system user that runs the node; you need no rights in the cluster.
 The command writes a request into DIR, and the node applies the request and logs a warning. The
-store that holds the users must have a quorum. Run one recovery at a time, because a new request
-replaces one that is still waiting in DIR.`,
+store that holds the users must have a quorum.`,
 		Examples: [][2]string{
 			{"(umask 077; @ user recover root --dir /var/lib/ledgerkv/n1 > root.token)",
 				"run this on the machine of n1"},

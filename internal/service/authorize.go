@@ -16,19 +16,22 @@ import (
 // authorize identifies the caller and checks its rights. It waits for the newest access state where
 // Decide asks for that.
 func (s *Service) authorize(ctx context.Context, r *Request, g Group) error {
-	if s.opts.Users == "" {
-		return nil
-	}
-	r.Log, r.Users = g.Log, r.Group == s.opts.Users
+	r.Log = g.Log
+	r.Users = r.Group == s.opts.Users && r.Group != ""
 	for newest := false; ; newest = true {
 		known, users := s.known()
 		known.Newest = newest
-		// A node that is only a member of another group never catches up with the users' store. It
-		// serves that group only without TLS, where its peer port is unauthenticated anyway.
+		s.recordFirstUsers(known)
+		reach, denied := s.checkEvidence(ctx, r, g, users, &known)
+		known.HadUsers = known.HadUsers || known.inherited && s.opts.Users != ""
+		// A node that is only a member of another group never catches up with the users' store. Without the
+		// catalog's word, it serves that group only without TLS, where its peer port is unauthenticated anyway.
 		if !known.CaughtUp && known.State != nil && !known.HadUsers && !r.Users {
-			known.CaughtUp = !s.opts.TLS && g.Err == nil && s.connected(g) && !s.connected(users)
+			known.CaughtUp = (known.none || !s.opts.TLS) && g.Err == nil && s.connected(g) && !s.connected(users)
 		}
-		reach, denied := r.Decide(known)
+		if !reach && denied == nil {
+			reach, denied = r.Decide(known)
+		}
 		if denied != nil {
 			if problem := s.opts.Monitor.GroupProblem(users.Name); denied.Code == rpc.CodeUnavailable && problem != nil {
 				denied.Message += ": " + problem.String()
@@ -55,7 +58,8 @@ func (s *Service) known() (Known, Group) {
 	k := Known{CaughtUp: s.opts.Monitor.CaughtUp(s.opts.Users)} // read first, so the state is at least as new
 	users := s.opts.Lookup(s.opts.Users)
 	k.State, k.Replica = s.stateOf(users), users.Replica
-	k.HadUsers = s.HadUsers()
+	k.evidence = s.evidenceBeyond(users, k.State)
+	k.HadUsers = s.locked(k) || s.sawUsers.Load() || usersRecord(s.recorded.Load()) == usersExist
 	k.HadNone = !k.HadUsers && usersRecord(s.recorded.Load()) == usersNone
 	k.CutOff = k.State != nil && k.State.AuthEnabled() && (!s.connected(users) || users.Replica.KeepingUp() != nil)
 	return k, users
@@ -116,15 +120,17 @@ func (s *Service) Identify(who rpc.Credentials) (name string, err error) {
 	return user.Name, nil
 }
 
-// Stream returns what checks the later parts of an answer. It is nil if there can be no users.
+// Stream returns what checks the later parts of an answer.
 func (s *Service) Stream(r *Request) *rights.Stream {
-	if s.opts.Users == "" {
-		return nil
-	}
 	r.Log = s.groupOf(r).Log
 	stream := rights.NewStream(r.Who, r.Group, r.Needs(), s.AccessState)
-	if r.Group != s.opts.Users { // Streams of that store end by themselves when its replica is behind.
-		stream.Stale = s.stale
+	stream.Stale = s.stale
+	if r.Group == s.opts.Users { // Streams of that store end by themselves when its replica is behind.
+		stream.Stale = func() bool {
+			users := s.Users()
+			state := s.stateOf(users)
+			return s.locked(Known{State: state, evidence: s.evidenceBeyond(users, state)})
+		}
 	}
 	return stream
 }
@@ -132,7 +138,7 @@ func (s *Service) Stream(r *Request) *rights.Stream {
 // stale reports whether there are users, and the node may miss changes to them.
 func (s *Service) stale() bool {
 	k, _ := s.known()
-	return k.CutOff || k.State == nil && k.HadUsers
+	return k.CutOff || s.locked(k) || k.State == nil && k.HadUsers
 }
 
 const (
@@ -146,10 +152,11 @@ const (
 // to be checked again, because rights have changed or a token may have expired.
 func (s *Service) RightsChanged() func() bool {
 	last, checked := s.AccessState(), time.Now()
+	unknown := new(access.State)
 	return func() bool {
 		now := s.AccessState()
-		if s.opts.Users != "" && s.stale() {
-			now = nil
+		if s.stale() {
+			now = unknown
 		}
 		if now == last && (now == nil || !now.AuthEnabled() || time.Since(checked) < expiryInterval) {
 			return false

@@ -41,6 +41,7 @@ type Known struct {
 	// HadUsers is true if the node last knew that there were users, possibly before it started.
 	// HadNone is true if it last knew that there were none.
 	HadUsers, HadNone bool
+	evidence
 }
 
 // Replica is a *node.Group.

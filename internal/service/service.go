@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,10 +35,18 @@ type Group struct {
 type Options struct {
 	// Lookup returns the group with a name. It must not block.
 	Lookup func(name string) Group
-	// Users names the store that holds the users of all groups. If it is empty, all is allowed.
+	// Users names the store that holds the users of all groups. It is empty if the node has none.
 	Users string
+	// OtherStores may hold the users instead. All callers are refused while one has authentication enabled.
+	OtherStores []string
+	// RequireAuth refuses all callers while authentication is not enabled.
+	RequireAuth bool
+	// Node returns the node, or nil while it is being opened. May be nil.
+	Node func() *node.Node
 	// Dir is the node's directory, for usersFile. May be empty.
 	Dir string
+	// SharesDir is true if another Service writes that file.
+	SharesDir bool
 	// TLS is true if the node's ports use TLS.
 	TLS bool
 	// LeaderWait is how long one attempt of a request waits for a leader.
@@ -63,6 +72,10 @@ type Service struct {
 	// check. The file is updated later, if the disk accepts the write.
 	recorded atomic.Int32
 	sawUsers atomic.Bool
+	// recording is held while the file is updated. hurried is set once a request has tried to record users.
+	recording sync.Mutex
+	hurried   atomic.Bool
+
 	rates    rates
 	watches  openCounts
 	streams  openCounts

@@ -41,24 +41,56 @@ func readUsersFile(dir string) usersRecord {
 // HadNoUsers reports whether the node in a directory has recorded that the cluster has no users.
 func HadNoUsers(dir string) bool { return readUsersFile(dir) == usersNone }
 
-// HadUsers reports whether there were users, according to the node's last knowledge.
+// HadUsers reports whether callers must authenticate, according to the node's last knowledge.
 func (s *Service) HadUsers() bool {
-	return s.sawUsers.Load() || usersRecord(s.recorded.Load()) == usersExist
+	k, _ := s.known()
+	return k.HadUsers
 }
 
-// RecordUsers updates usersFile if it is outdated. Call it regularly, from one goroutine.
-func (s *Service) RecordUsers() error {
-	caughtUp := s.opts.Monitor.CaughtUp(s.opts.Users) // read first, so the state is at least as new
-	state, now := s.AccessState(), usersNone
-	if state != nil && state.AuthEnabled() {
-		now = usersExist
+// recordFirstUsers updates usersFile before a response can show that this node requires authentication, so that it
+// still does after a crash.
+func (s *Service) recordFirstUsers(k Known) {
+	if k.showsUsers() && usersRecord(s.recorded.Load()) != usersExist && !s.hurried.Swap(true) {
+		_ = s.RecordUsers() // The regular call reports a failure.
 	}
-	if s.opts.Dir == "" || state == nil || now == usersNone && !caughtUp || usersRecord(s.recorded.Load()) == now {
+}
+
+func (k Known) showsUsers() bool { return k.exist || k.State != nil && k.State.AuthEnabled() }
+
+// currentRecord returns what usersFile should say.
+func (s *Service) currentRecord(old usersRecord) usersRecord {
+	k, users := s.known()
+	outside := s.opts.Users == "" || k.State != nil && !users.isMember()
+	switch {
+	case k.showsUsers():
+		return usersExist
+	case outside && k.none, !outside && k.State != nil && k.CaughtUp && !k.pending:
+		return usersNone
+	}
+	return old
+}
+
+// RecordUsers updates usersFile if it is outdated. Call it regularly.
+func (s *Service) RecordUsers() error {
+	s.recording.Lock()
+	defer s.recording.Unlock()
+	old := usersRecord(s.recorded.Load())
+	now := s.currentRecord(old)
+	if s.opts.Dir == "" || now == old {
+		return nil
+	}
+	if s.opts.SharesDir {
+		s.recorded.Store(int32(now))
 		return nil
 	}
 	err := fs.WriteFileAtomic(fs.OS, s.opts.Dir, filepath.Join(s.opts.Dir, usersFile), []byte(usersTexts[now]))
-	if err == nil {
-		s.recorded.Store(int32(now))
+	if err != nil {
+		return err
 	}
-	return err
+	s.recorded.Store(int32(now))
+	s.hurried.Store(false)
+	if view := s.authView(); old == usersUnknown && now == usersExist && view.Restored && !view.Joined {
+		s.opts.Logger.Warn("the users, tokens and passwords are those of the backup; repeat any later revocations")
+	}
+	return nil
 }

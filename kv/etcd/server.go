@@ -53,8 +53,7 @@ type Options struct {
 	// authenticate clients and check their rights; see package kv/access.
 	//
 	// If Server is nil, all clients are anonymous. They can access keys only while authentication
-	// is disabled in [Options.Store]. Enabling authentication in another store of the node does not
-	// keep them out.
+	// is disabled in [Options.Store] and in all declared stores of its kv.Host's cluster.
 	Server *server.Server
 	// Members returns the members of the cluster and their addresses. By default only this node is
 	// listed.
@@ -167,16 +166,7 @@ func (s *Server) useService() {
 		s.svc = service.Of(s.opts.Server)
 		return
 	}
-	id, g := node.NodeID(s.opts.Node), s.served
-	var m *monitor.Monitor
-	if host := s.store.Host(); host != nil {
-		m = host.Collector().(*monitor.Monitor)
-	} else {
-		m = monitor.New(monitor.Options{ID: id, Groups: []monitor.Group{{Name: g.Name, Group: s.group}}})
-		s.background.Go(func() { <-s.ctx.Done(); m.Close() })
-	}
-	s.svc = service.New(service.Options{Lookup: func(string) service.Group { return g }, Users: g.Name,
-		LeaderWait: time.Second, Monitor: m, Logger: s.opts.Logger})
+	s.startOwnService()
 }
 
 // Serve accepts connections on l. It blocks until Close is called, and then returns nil. If l fails

@@ -35,6 +35,8 @@ type NodeStatus struct {
 	// Cluster is what this node knows about its cluster, without asking other nodes. It is nil while the
 	// node is being opened.
 	Cluster *ClusterInfo `json:"cluster,omitempty"`
+	// Auth is true if the node serves no data to unauthenticated clients.
+	Auth bool `json:"auth,omitempty"`
 }
 
 // GroupStatus is a replica's state.

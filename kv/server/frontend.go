@@ -50,6 +50,7 @@ type PortOptions struct {
 	ClientOf     func(peer string) string
 	Version      string
 	MemoryBudget int64
+	RequireAuth  bool
 }
 
 // Frontend returns a [kv.Frontend] that opens a client port and, optionally, an admin port. The
@@ -132,7 +133,7 @@ func (p PortOptions) newFrontend(h *kv.Host, n node.Options, groups []kv.HostedG
 		ID: n.ID, Cluster: n.Cluster, Dir: dir, TLS: n.TLS, Logger: n.Logger, host: h,
 		Users: p.Users, Members: slices.Clone(p.Members), Etcd: p.Etcd, AdminAccess: p.AdminAccess,
 		Identify: p.Identify, Metrics: p.Metrics, ClientOf: p.ClientOf, Version: p.Version,
-		MemoryBudget: p.MemoryBudget,
+		MemoryBudget: p.MemoryBudget, RequireAuth: p.RequireAuth,
 	}
 	f := &frontend{host: h, serving: p.Serving}
 	opts.Tables = func(ctx context.Context) []overview.Table {

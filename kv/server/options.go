@@ -75,6 +75,9 @@ type Options struct {
 	// kv/access. The default is the first element of Groups whose Store field is set when New is
 	// called, other than a store from kv.Host.CreateGroup.
 	Users string
+	// RequireAuth makes the node serve no data until authentication is enabled. Add the first
+	// administrator with kv.Store.ChangeAccess or [Recover].
+	RequireAuth bool
 	// Etcd is the address of the node's etcd port. [Server.Report] includes this address. Leave
 	// Etcd empty if the node has no etcd port.
 	Etcd string

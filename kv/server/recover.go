@@ -42,8 +42,9 @@ var ErrNoNode = errors.New("server: no node is running in the directory")
 // but the node may already have started the change.
 //
 // Recover fails with ErrNoNode if no running node uses dir. It fails with another error if
-// authentication is disabled. On Unix, the caller must run as root or as the system user that runs
-// the node. The caller needs no rights in the cluster.
+// authentication is disabled, unless the node has Options.RequireAuth: then it enables authentication.
+// Concurrent calls take turns. On Unix, the caller must run as root or as the system user that
+// runs the node. The caller needs no rights in the cluster.
 func Recover(ctx context.Context, dir, user string, token access.TokenHash) error {
 	if _, _, err := new(access.State).Apply([]access.Change{
 		access.SetUser(access.User{Name: user, Roles: []string{access.AdminRole}}),
@@ -64,16 +65,17 @@ func Recover(ctx context.Context, dir, user string, token access.TokenHash) erro
 	if _, err := readRecovery(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("server: %s exists, but is not a recovery request; move it elsewhere: %w", name, err)
 	}
-	text, err := json.Marshal(recovery{User: user, Token: hex.EncodeToString(token[:])})
+	request := recovery{User: user, Token: hex.EncodeToString(token[:])}
+	text, err := json.Marshal(request)
 	if err != nil {
 		return err
 	}
-	if err := writeRecovery(dir, name, text); err != nil {
+	if err := writeRecovery(ctx, dir, name, text); err != nil {
 		return err
 	}
 	// The node's record of whether there are users lags behind the cluster. It updates the record
 	// before it removes the request.
-	err = awaitRemoval(ctx, name)
+	err = awaitRemoval(ctx, name, request)
 	if service.HadNoUsers(dir) {
 		return errors.New("server: the cluster has no users, so authentication is disabled: there is nothing to recover")
 	}
@@ -81,17 +83,17 @@ func Recover(ctx context.Context, dir, user string, token access.TokenHash) erro
 }
 
 // awaitRemoval blocks until the node has removed the request. If ctx ends first, it withdraws it.
-func awaitRemoval(ctx context.Context, name string) error {
+func awaitRemoval(ctx context.Context, name string, request recovery) error {
 	ticker := time.NewTicker(directoryInterval / 10)
 	defer ticker.Stop()
 	for {
-		if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
+		if request.gone(name) {
 			return nil
 		}
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
-			if err := os.Remove(name); errors.Is(err, fs.ErrNotExist) {
+			if request.gone(name) || errors.Is(os.Remove(name), fs.ErrNotExist) {
 				return nil // the node removed it at the last moment
 			}
 			return context.Cause(ctx)
@@ -99,8 +101,33 @@ func awaitRemoval(ctx context.Context, name string) error {
 	}
 }
 
+// gone reports whether the file no longer holds the request.
+func (r *recovery) gone(name string) bool {
+	now, err := readRecovery(name)
+	return errors.Is(err, fs.ErrNotExist) || err == nil && now != *r
+}
+
+// publishRecovery gives a file the name of the request, once no other request has it.
+func publishRecovery(ctx context.Context, from, name string) error {
+	for {
+		err := os.Link(from, name)
+		if err == nil {
+			_ = os.Remove(from) // The request stands even if its copy does.
+			return nil
+		}
+		if _, missing := os.Lstat(name); missing != nil && !errors.Is(err, os.ErrExist) {
+			return os.Rename(from, name) // The file system has no hard links.
+		}
+		select {
+		case <-time.After(directoryInterval / 10):
+		case <-ctx.Done():
+			return fmt.Errorf("server: another request is still waiting in %s: %w", name, context.Cause(ctx))
+		}
+	}
+}
+
 // writeRecovery writes recoverFile for the node, which may be another user's process.
-func writeRecovery(dir, name string, text []byte) error {
+func writeRecovery(ctx context.Context, dir, name string, text []byte) error {
 	f, err := os.CreateTemp(dir, recoverFile+".*.tmp") // readable only by its owner
 	if err != nil {
 		return err
@@ -110,7 +137,7 @@ func writeRecovery(dir, name string, text []byte) error {
 		err = fs.SameOwner(f.Name(), filepath.Join(dir, "LOCK")) // the node may not own the directory
 	}
 	if err == nil {
-		err = os.Rename(f.Name(), name)
+		err = publishRecovery(ctx, f.Name(), name)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
@@ -179,7 +206,7 @@ func (s *Server) recoverAdmin() error {
 			name, err)
 	}
 	hash, _ := r.hash() // readRecovery has validated it
-	if _, done := state.Token(hash); !done && state.AuthEnabled() {
+	if _, done := state.Token(hash); !done && (state.AuthEnabled() || s.opts.RequireAuth) {
 		user := access.User{Name: r.User}
 		if known := state.User(r.User); known != nil {
 			user = known.User
@@ -187,8 +214,12 @@ func (s *Server) recoverAdmin() error {
 		if !slices.Contains(user.Roles, access.AdminRole) {
 			user.Roles = append(slices.Clone(user.Roles), access.AdminRole)
 		}
-		_, err = users.Store.ChangeAccess(ctx, state.Version, access.SetUser(user),
-			access.SetToken(access.Token{Hash: hash, User: r.User, Created: time.Now()}))
+		changes := []access.Change{access.SetUser(user),
+			access.SetToken(access.Token{Hash: hash, User: r.User, Created: time.Now()})}
+		if state.HasUsers() && !state.AuthEnabled() {
+			changes = append(changes, access.EnableAuth())
+		}
+		_, err = users.Store.ChangeAccess(ctx, state.Version, changes...)
 		var invalid *model.InvalidError
 		if errors.As(err, &invalid) && invalid.Err == nil {
 			return fmt.Errorf("%s requests an invalid administrator, and is left in place: %w", name, err)
@@ -202,8 +233,11 @@ func (s *Server) recoverAdmin() error {
 	if err := s.svc.RecordUsers(); err != nil {
 		return err
 	}
-	if !state.AuthEnabled() && !service.HadNoUsers(s.opts.Dir) {
-		return nil // Recover would report success. The record follows once the node has caught up.
+	if granted := state.AuthEnabled() || s.opts.RequireAuth; granted == service.HadNoUsers(s.opts.Dir) {
+		return nil // Recover would report the opposite. The record follows once the node has caught up.
+	}
+	if r.gone(name) {
+		return nil // It was withdrawn, and another may be waiting.
 	}
 	return os.Remove(name)
 }

@@ -82,3 +82,31 @@ func TestWhoMayWriteToTheDirectoryBecomesAdministrator(t *testing.T) {
 		require.NoFileExists(t, request, "the request is withdrawn")
 	})
 }
+
+func TestConcurrentRecoveriesOpenANodeThatRequiresAuthentication(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.leader("kv")
+		dir := t.TempDir()
+		lock, err := fs.OS.Lock(filepath.Join(dir, "LOCK"))
+		require.NoError(t, err)
+		defer lock.Close()
+		n, _ := c.again(c.nodes[0], func(o *server.Options) {
+			o.Dir = dir
+			o.RequireAuth = true
+		})
+		require.Contains(t, refused(c, n, "kv", rpc.VerbAccess, &rpc.AccessArgs{}).Message, "user recover")
+		users := []string{"alice", "bob", "carol"}
+		done := make(chan error, len(users))
+		for _, user := range users {
+			go func() { done <- server.Recover(t.Context(), dir, user, access.HashToken(user)) }()
+		}
+		for range users {
+			require.NoError(t, <-done)
+		}
+		for _, user := range users {
+			call[rpc.AccessResult](c, c.as(n, user), "kv", rpc.VerbAccess, &rpc.AccessArgs{})
+		}
+	})
+}

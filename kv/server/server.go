@@ -89,7 +89,7 @@ func New(opts Options) (*Server, error) {
 	}
 	s.svc = service.New(service.Options{Lookup: s.lookup, Users: opts.Users, Dir: opts.Dir, TLS: opts.TLS != nil,
 		LeaderWait: opts.LeaderWait, MemoryBudget: opts.MemoryBudget, Monitor: s.monitor, Logger: opts.Logger,
-		Host: opts.host})
+		Host: opts.host, Node: s.node.Load, RequireAuth: opts.RequireAuth})
 	s.serviceHolder = service.Hold(s.svc)
 	port := s.clientPort()
 	port.Cluster, port.Node, port.Handler, port.Log = opts.Cluster, string(opts.ID), handler{s}, opts.Logger
@@ -103,9 +103,7 @@ func New(opts Options) (*Server, error) {
 	s.loops.Go(s.watchDisk)
 	s.loops.Go(s.monitorWatches)
 	s.loops.Go(s.noteAges)
-	if opts.Users != "" {
-		s.loops.Go(s.watchDirectory)
-	}
+	s.loops.Go(s.watchDirectory)
 	return s, nil
 }
 

@@ -29,7 +29,7 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 	self := s.opts.member(s.opts.ID)
 	out := model.NodeStatus{ID: string(self.ID), PID: int64(os.Getpid()), Version: s.opts.Version,
 		Client: self.Client, Peer: self.Peer, Admin: self.Admin, Dir: s.opts.Dir,
-		Groups: []model.GroupStatus{}, Format: node.HighestFormat, Etcd: s.opts.Etcd}
+		Groups: []model.GroupStatus{}, Format: node.HighestFormat, Etcd: s.opts.Etcd, Auth: s.svc.HadUsers()}
 	if n := s.node.Load(); n != nil {
 		out.Format = n.Format()
 		out.Cluster = new(clusterinfo.Of(n))

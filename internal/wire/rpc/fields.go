@@ -341,6 +341,7 @@ func (n *NodeStatus) fields(c *codec) {
 	c.string(&n.Warning)
 	c.string(&n.Etcd)
 	optionalAs(c, &n.Cluster, func(i *model.ClusterInfo) Message { return (*ClusterInfo)(i) })
+	c.bool(&n.Auth)
 }
 
 func (g *groupStatus) fields(c *codec) {

@@ -77,6 +77,9 @@ type Config struct {
 	// Lets new nodes join through `seeds` without a certificate from `cert node --join`. Set it on
 	// every member. Default: `false`.
 	AllowJoin bool `json:"allow_join,omitempty"`
+	// Serves no data until [authentication](security/users.md#require-authentication) is enabled.
+	// Default: `false`.
+	RequireAuth bool `json:"require_auth,omitempty"`
 	// The storage engine of this node's stores: `pebble` (on disk) or `btree` (in memory).
 	// Default: `pebble`.
 	Engine kv.EngineKind `json:"engine"`

@@ -17,7 +17,7 @@ import (
 // Flags are the settings as flags. They override the file.
 type Flags struct {
 	seeds, replace, clusterID                                               string
-	join, rejoin, allowJoin, acceptPlain                                    boolValue
+	join, rejoin, allowJoin, acceptPlain, requireAuth                       boolValue
 	id, cluster, client, peer, admin, peers, clients, engine, groups, level string
 	tick, heartbeat, election, lease, keepDropped                           time.Duration
 	cacheBytes, memoryBudget, snapshotBytesPerSecond, imageBytesPerSecond   int64
@@ -84,6 +84,7 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 			"joins or rejoins their cluster, and if all of them are empty, they found one")
 	flags.StringVar(&f.replace, "replace", "", "`ID` of a lost member that this node replaces; needs --seeds")
 	flags.Var(&f.rejoin, "rejoin", "if the data directory was lost, rejoin the cluster under the same ID")
+	flags.Var(&f.requireAuth, "require-auth", "serve no data until authentication is enabled")
 	flags.Var(&f.allowJoin, "allow-join", "accept new nodes that ask to join with --seeds")
 	flags.StringVar(&f.clients, "clients", "",
 		"client addresses of the `members`, in the syntax of --peers\n(default derived from each "+
@@ -129,7 +130,7 @@ var Names = []string{
 	"etcd-advertise", "etcd-explicit-auth", "etcd-tls12", "tls-crl", "etcd-max-txn-ops",
 	"etcd-max-request-bytes", "seeds", "replace", "rejoin", "allow-join", "snapshot-bytes-per-second",
 	"log-format", "slow-request", "audit-log", "archive", "archive-interval", "archive-snapshot-every",
-	"archive-keep", "archive-recipients", "cluster-id", "keep-dropped",
+	"archive-keep", "archive-recipients", "cluster-id", "keep-dropped", "require-auth",
 }
 
 // Apply overrides a configuration with the flags that were set.
@@ -148,6 +149,7 @@ func (f *Flags) Apply(c *Config) error {
 	f.etcdPort.apply(c)
 	f.join.apply(&c.Join)
 	f.rejoin.apply(&c.Rejoin)
+	f.requireAuth.apply(&c.RequireAuth)
 	f.allowJoin.apply(&c.AllowJoin)
 	c.Replace = cmp.Or(f.replace, c.Replace)
 	if f.engine != "" {
