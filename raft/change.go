@@ -30,13 +30,17 @@ const (
 	// SetDirectory records the UUID of a member's data directory (Member.Directory). A UUID that is
 	// already recorded cannot be changed.
 	SetDirectory ChangeKind = 8
+	// StopMember is valid only in [Core.CheckChange], as the last change. It asks whether the present voters
+	// keep a majority while the member is stopped. Voters that decline leadership don't count, because they
+	// are stalled or about to stop too.
+	StopMember ChangeKind = 9
 )
 
 // String returns the phrase that describes the kind in error messages, such as "add learner".
 func (k ChangeKind) String() string {
 	names := [...]string{
 		"", "add learner", "add voter", "remove", "promote", "demote", "set the address of",
-		"set the priority of", "name the directory of",
+		"set the priority of", "name the directory of", "stop",
 	}
 	if k == 0 || int(k) >= len(names) {
 		return fmt.Sprintf("change(%d)", uint8(k))

@@ -20,6 +20,8 @@ const checkTimeouts = 2
 type changeCheck struct {
 	// next is the configuration that the change would append.
 	next Configuration
+	// stopping is the member of a StopMember check, or None.
+	stopping NodeID
 	// round is the first heartbeat round of the check, commit the commit index when it began.
 	round    uint64
 	commit   Index
@@ -42,6 +44,7 @@ const (
 	voterStuck                       // it lacks committed entries and stores none
 	voterFetching                    // it stores entries, but lacks some that the state machine retains
 	voterFull                        // it has the log, but no space for more data
+	voterStopping                    // it does not count in a StopMember check
 	voterHealthy                     // it can store entries
 )
 
@@ -55,6 +58,13 @@ const (
 // change has Force set. CheckChange's errors are those of ChangeMembers. The core does not retain
 // the changes slice.
 func (c *Core) CheckChange(changes []MemberChange, seen *EntryID) (begun bool, err error) {
+	if n := len(changes); n > 0 && changes[n-1].Kind == StopMember {
+		if err := c.MayReconfigure(); err != nil {
+			return false, err
+		}
+		c.beginCheck(c.activeConfiguration().Configuration, changes[n-1].ID)
+		return true, nil
+	}
 	next, err := c.nextConfiguration(changes, seen)
 	if err != nil {
 		return false, err
@@ -63,8 +73,13 @@ func (c *Core) CheckChange(changes []MemberChange, seen *EntryID) (begun bool, e
 	if forced || slices.Equal(next.Voters(), c.activeConfiguration().Configuration.Voters()) {
 		return false, nil
 	}
+	c.beginCheck(next, None)
+	return true, nil
+}
+
+func (c *Core) beginCheck(next Configuration, stopping NodeID) {
 	k := &changeCheck{
-		next: next, round: c.round + 1, commit: c.commit, match: map[NodeID]Index{},
+		next: next, stopping: stopping, round: c.round + 1, commit: c.commit, match: map[NodeID]Index{},
 		deadline: c.now.Add(checkTimeouts * c.cfg.ElectionTimeout),
 	}
 	for _, p := range c.peers {
@@ -78,7 +93,6 @@ func (c *Core) CheckChange(changes []MemberChange, seen *EntryID) (begun bool, e
 	c.check = k
 	c.recordActivity()
 	c.beginRound()
-	return true, nil
 }
 
 // RequireWholeLog adds conditions to the running check of a membership change (see
@@ -131,6 +145,8 @@ func (c *Core) ChangeChecked() (done bool, err error) {
 	case c.hasMajority(k.next, voterHealthy) && c.promotedTooEarly() == nil:
 	case c.now < max(k.deadline, c.graceUntil):
 		return false, nil
+	case k.stopping != None:
+		err = c.noMajorityError()
 	case c.promotedTooEarly() != nil:
 		err = &ChangeError{Change: MemberChange{Kind: PromoteMember, ID: c.promotedTooEarly().ID},
 			Reason: "it has not fetched the retained log yet; wait until it has caught up, " +
@@ -154,6 +170,9 @@ func (c *Core) hasMajority(config Configuration, least voterHealth) bool {
 
 // healthOf returns a node's health according to the running check.
 func (c *Core) healthOf(id NodeID) voterHealth {
+	if c.isStopping(id) {
+		return voterStopping
+	}
 	if id == c.cfg.ID {
 		if c.disk.noSpace {
 			return voterFull
@@ -176,6 +195,19 @@ func (c *Core) healthOf(id NodeID) voterHealth {
 		return voterFull
 	}
 	return voterHealthy
+}
+
+// isStopping reports whether a voter is left out of a running StopMember check.
+func (c *Core) isStopping(id NodeID) bool {
+	switch {
+	case c.check.stopping == None:
+		return false
+	case id == c.check.stopping:
+		return true
+	case id == c.cfg.ID:
+		return c.disk.reportedStalled
+	}
+	return c.peer(id).declines
 }
 
 // stores reports whether a peer that answers heartbeats also stores entries: it has every committed
@@ -217,6 +249,7 @@ func (c *Core) noMajorityError() error {
 	labels := [...]string{
 		voterSilent: "no answer from ", voterStuck: "no entries are stored by ",
 		voterFetching: "the retained log has not been fetched by ", voterFull: "no disk space on ",
+		voterStopping: "stopping, drained or stalled: ",
 	}
 	var failed [len(labels)][]string
 	var voters, findings []string
@@ -239,6 +272,9 @@ func (c *Core) noMajorityError() error {
 		if len(ids) > 0 {
 			findings = append(findings, labels[health]+strings.Join(ids, ", "))
 		}
+	}
+	if c.check.stopping != None {
+		return fmt.Errorf("%w (%s)", ErrNoMajority, strings.Join(findings, "; "))
 	}
 	return fmt.Errorf("%w (the voters would be %s; %s); repair or remove those nodes first, "+
 		"or override the check with --force (MemberChange.Force); nothing was done",
