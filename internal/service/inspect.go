@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
@@ -19,7 +20,7 @@ var keyKinds = map[rights.Extent]rpc.KeyKind{
 
 // noteActivity records a finished request in the tables of package inspect.
 func (s *Service) noteActivity(r *Request, err error) {
-	if a := &s.opts.Monitor.Activity; a.Sampling() && !r.Op.has(diagnostic) {
+	if a := &s.opts.Monitor.Activity; a.Sampling() && !r.Op.has(diagnostic) && !isRedirect(err) {
 		var accesses []inspect.Access
 		for _, n := range r.Needs() {
 			key, _, extent := n.Extent()
@@ -43,6 +44,9 @@ func (s *Service) noteActivity(r *Request, err error) {
 		}
 	}
 }
+
+// isRedirect reports whether the client will repeat the request at another node, which counts it.
+func isRedirect(err error) bool { return errcode.Of(err) == rpc.CodeNotLeader }
 
 func (r *Request) client() rpc.Client {
 	c := rpc.Client{Port: r.Port.String(), Address: r.Address, User: r.User()}
