@@ -8,7 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -56,6 +58,9 @@ func (s *Store) ChangeMembers(ctx context.Context, changes []MemberChange, seen 
 	if s.ownsHost {
 		return s.host.changeMembers(ctx, changes, seen) // the store is its first group
 	}
+	if err := s.host.checkAddresses(s.group, changes); err != nil {
+		return ConfigurationEntry{}, err
+	}
 	var entry ConfigurationEntry
 	err := s.host.administer(ctx, rpc.VerbChange, s.group.Name(), fmt.Sprintf("%+v", changes), func() (err error) {
 		entry, err = s.group.ChangeMembers(ctx, changes, seen)
@@ -90,6 +95,9 @@ func (h *Host) changeMembers(ctx context.Context, changes []MemberChange, seen *
 			return ConfigurationEntry{}, fmt.Errorf("kv: group %q is not open on this node; nothing was done, "+
 				"change the members on another node: %w", g.Name, cmp.Or(g.Err, node.ErrNotReady))
 		}
+		if err := h.checkAddresses(g.Group, changes); err != nil {
+			return ConfigurationEntry{}, err
+		}
 		groups = append(groups, g.Group)
 	}
 	var entry ConfigurationEntry
@@ -102,6 +110,23 @@ func (h *Host) changeMembers(ctx context.Context, changes []MemberChange, seen *
 		return err
 	})
 	return entry, err
+}
+
+// checkAddresses refuses to move a member of a group to another port of the cluster. h may be nil.
+func (h *Host) checkAddresses(g *node.Group, changes []MemberChange) error {
+	var members []model.Member
+	for _, m := range g.Members().Configuration.Members {
+		member := model.Member{ID: string(m.ID), Peer: m.Address}
+		switch {
+		case h == nil:
+		case m.ID == h.Node().ID():
+			member.Client = h.opts.Node.Client
+		default:
+			member.Client = h.Node().ClientOf(m.ID)
+		}
+		members = append(members, member)
+	}
+	return clusterinfo.CheckAddresses(members, changes)
 }
 
 // changeMembersIfSeen begins with the declared groups, because only the first one's leader can check seen. The

@@ -167,7 +167,8 @@ func TestTopCountsAllNodesAndEmbeddedCalls(t *testing.T) {
 		var load sync.WaitGroup
 		load.Go(func() {
 			time.Sleep(time.Second)
-			for i, store := range []model.DB{c, cluster.Store(1), cluster.Store(2)} {
+			redirected := cluster.ClientWith(client.Options{Endpoints: []string{cluster.Address(1)}})
+			for i, store := range []model.DB{redirected, cluster.Store(1), cluster.Store(2)} {
 				_, err1 := store.Put(ctx, []byte("hot"), nil)
 				_, err2 := store.Txn(ctx, model.Do(model.Put(fmt.Append(nil, "cold", i), nil)))
 				_, err3 := store.Range(ctx, model.RangeOptions{Prefix: []byte("c")})
@@ -210,10 +211,8 @@ func TestADrainedNodeLeadsOnlyAsALastResort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := kvtest.New(t, 3)
 		c := cluster.Client()
-		drain := func(node string, force bool) (*drainer, error) {
-			d := &drainer{c: c, Node: node, call: &cli.Call{Streams: cli.Streams{Err: io.Discard}}}
-			require.NoError(t, d.refreshStatus(inMinute(t)))
-			return d, d.drain(inMinute(t), force)
+		drain := func(node string, force bool) (client.DrainResult, error) {
+			return c.Drain(inMinute(t), node, client.DrainOptions{Force: force})
 		}
 		time.Sleep(5 * time.Second) // The groups are quiet now.
 		d, err := drain("n1", false)
@@ -241,7 +240,7 @@ func TestADrainedNodeLeadsOnlyAsALastResort(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		require.Equal(t, 2, cluster.Leader(), "and hand over when they can")
 
-		require.NoError(t, d.set(inMinute(t), false))
+		require.NoError(t, c.Undrain(inMinute(t), "n1"))
 		require.NoError(t, cluster.Host(0).Ready())
 		cluster.Restart(1)
 		require.NoError(t, cluster.Host(2).Drain(inMinute(t)))

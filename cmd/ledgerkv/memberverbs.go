@@ -200,31 +200,8 @@ the other nodes.`,
 			func(id string) client.MemberChange {
 				return client.MemberChange{Kind: client.SetAddress, ID: id, Address: address}
 			})
-		changes := g.changes
-		g.changes = func(group string, m client.Members) ([]client.MemberChange, error) {
-			if err := checkFree(address, id, m); err != nil {
-				return nil, err
-			}
-			return changes(group, m)
-		}
 		return g, err
 	})
-}
-
-// checkFree refuses a peer address for a node if another port of the cluster is known to use it.
-// The node itself need not be running yet.
-func checkFree(address, id string, m client.Members) error {
-	for _, x := range m.Members {
-		switch address {
-		case x.Client:
-			return fmt.Errorf("%s is the client port of %s: expected the peer port of %s", address, x.ID, id)
-		case x.Peer:
-			if x.ID != id {
-				return fmt.Errorf("%s is the peer port of %s: expected that of %s", address, x.ID, id)
-			}
-		}
-	}
-	return nil
 }
 
 func priorityVerb() cli.Verb {

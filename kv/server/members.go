@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -135,6 +136,9 @@ func (h handler) change(
 ) (rpc.Message, error) {
 	r.Change = fmt.Sprintf("%+v", args.Changes)
 	changes := changesOf(args)
+	if err := clusterinfo.CheckAddresses(h.membersOf(g.Replica.Members().Configuration), changes); err != nil {
+		return nil, err
+	}
 	err := invite(ctx, func(ctx context.Context) error { return kv.Invite(ctx, h.node.Load(), g.Replica, changes) })
 	if err != nil {
 		return nil, err

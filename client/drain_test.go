@@ -1,21 +1,19 @@
-package main
+package client
 
 import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/ledgerkv/ledgerkv/client"
 )
 
 func TestDrainNeedsBothMajoritiesOfAJointConfiguration(t *testing.T) {
-	groups := []client.GroupStatus{{Name: "kv", Members: []client.Member{
+	groups := []GroupStatus{{Name: "kv", Members: []Member{
 		{ID: "n1", Voter: true, WasVoter: true}, {ID: "n2", Voter: true, WasVoter: true},
 		{ID: "old", WasVoter: true}, {ID: "new", Voter: true},
 	}}}
-	var nodes []client.NodeStatus
+	var nodes []NodeStatus
 	for _, id := range []string{"n1", "n2", "new", "old"} {
-		var n client.NodeStatus
+		var n NodeStatus
 		n.ID, n.Groups = id, groups
 		nodes = append(nodes, n)
 	}
@@ -30,10 +28,10 @@ func TestDrainNeedsBothMajoritiesOfAJointConfiguration(t *testing.T) {
 
 func TestDrainIgnoresACreatedGroupWithOneReplica(t *testing.T) {
 	for _, declared := range []bool{false, true} {
-		var n client.NodeStatus
+		var n NodeStatus
 		n.ID = "n1"
-		n.Groups = []client.GroupStatus{{Name: "tmp", Members: []client.Member{{ID: "n1", Voter: true}}}}
-		n.Report.Cluster = &client.ClusterInfo{Groups: []client.GroupInfo{{Name: "tmp", Declared: declared}}}
+		n.Groups = []GroupStatus{{Name: "tmp", Members: []Member{{ID: "n1", Voter: true}}}}
+		n.Report.Cluster = &ClusterInfo{Groups: []GroupInfo{{Name: "tmp", Declared: declared}}}
 		noLeader, _ := drainRisks(&n, nil)
 		require.Equal(t, declared, noLeader != nil)
 	}
