@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -42,7 +43,17 @@ func (c *Client) Access(ctx context.Context) (*access.State, []access.Use, error
 // last read as the argument "seen". For an unconditional change, pass 0. If "seen" is neither 0 nor
 // the current version, ChangeAccess does nothing and returns ErrAccessChanged. The users, roles and
 // tokens of the whole cluster are kept in one store, normally "kv".
+//
+// If the client logs in with a token and has no certificate, a change that leaves no administrator with a valid
+// token or password fails with an *InvalidError.
 func (c *Client) ChangeAccess(ctx context.Context, seen uint64, changes ...access.Change) (version uint64, err error) {
+	if err := c.checkAdminRemains(ctx, seen, changes); err != nil {
+		return 0, err
+	}
+	if login := session.LoginOf(ctx); login != nil {
+		c.useLogin(login)
+		login.End = func() { c.useLogin(nil) }
+	}
 	args := &rpc.ChangeAccessArgs{Seen: seen, Changes: make([]rpc.AccessRecord, len(changes))}
 	for i, change := range changes {
 		args.Changes[i] = rpc.AccessRecord{
@@ -87,6 +98,43 @@ func (c *Client) AwaitAuth(ctx context.Context, before []NodeStatus) (unconfirme
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
 			return slices.Sorted(maps.Keys(endpoints))
+		}
+	}
+}
+
+// checkAdminRemains refuses changes that would lock out all administrators, if tokens may be the only way to log in.
+func (c *Client) checkAdminRemains(ctx context.Context, seen uint64, changes []access.Change) error {
+	if c.opts.Token == "" || c.opts.TLS.Name() != "" {
+		return nil
+	}
+	state, _, err := c.Access(ctx)
+	if errors.Is(err, ErrDenied) || errors.Is(err, ErrUnsupported) {
+		return nil // The node refuses the change too, and audits that.
+	}
+	if err != nil || !state.AuthEnabled() || seen != 0 && seen != state.Version {
+		return err
+	}
+	next, _, err := state.Apply(changes)
+	if err != nil || !next.AuthEnabled() {
+		return nil // The node reports invalid changes.
+	}
+	for _, t := range next.Tokens() {
+		if next.User(t.User).Has(access.Admin, "") && !t.Expired(time.Now()) {
+			return nil
+		}
+	}
+	return &InvalidError{Field: "access", Problem: "no administrator would have a token, so rights could no longer " +
+		"be changed; create one first: ledgerkv token create NAME"}
+}
+
+// useLogin makes further requests use a temporary token, or with nil the client's own credentials.
+func (c *Client) useLogin(login *session.Login) {
+	if c.login.Swap(login) == login {
+		return
+	}
+	for _, e := range c.known() {
+		if conn := e.usable(); conn != nil {
+			conn.Drain()
 		}
 	}
 }

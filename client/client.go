@@ -50,6 +50,8 @@ type Client struct {
 	// lineage is a welcome of the cluster to which the client is bound, or nil. binding is held to set it first.
 	lineage atomic.Pointer[rpc.Welcome]
 	binding chan struct{} // not a mutex, because waiting for one stops the clock of testing/synctest
+	// login replaces Options.Token while a restore or an import needs that.
+	login atomic.Pointer[session.Login]
 	// storeID is the rpc.Target.ID of Options.Group.
 	storeID atomic.Pointer[atomic.Uint64]
 }

@@ -84,10 +84,15 @@ func (e *endpoint) handshake(ctx context.Context) (*rpc.Conn, error) {
 	if met := e.client.cluster.Load(); cluster == "" && met != nil && int(e.number) >= e.client.configured {
 		cluster = *met // the address may lead to another cluster from here, or have been reassigned
 	}
+	login := e.client.login.Load()
+	if login != nil {
+		opts.Token = login.Token
+	}
 	return rpc.Dial(ctx, e.address, rpc.ConnOptions{
 		Cluster:       cluster,
 		Agent:         opts.Agent,
 		Token:         opts.Token,
+		PlainToken:    login != nil,
 		Dial:          opts.Dial,
 		HelloTimeout:  opts.DialTimeout,
 		ChecksLineage: true,
@@ -97,6 +102,7 @@ func (e *endpoint) handshake(ctx context.Context) (*rpc.Conn, error) {
 func (e *endpoint) dial(d *dialing) {
 	defer e.client.loops.Done()
 	began := time.Now()
+	login := e.client.login.Load()
 	d.conn, d.err = e.handshake(e.client.ctx)
 	if d.err == nil {
 		if d.err = e.client.admit(e, d.conn, time.Since(began)); d.err != nil {
@@ -117,6 +123,9 @@ func (e *endpoint) dial(d *dialing) {
 	case !e.client.mayUse(d.conn):
 		defer d.conn.Close()
 		d.err = &foreignError{"its cluster has just been replaced"}
+	case login != e.client.login.Load():
+		defer d.conn.Close()
+		d.err = errors.New("client: the credentials have changed while connecting")
 	default:
 		e.replace(d.conn)
 		e.client.loops.Go(func() { e.client.fetchMembers(d.conn) })

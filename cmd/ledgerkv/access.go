@@ -136,8 +136,7 @@ func changeAccess(
 	}
 }
 
-// change applies the changes that want returns, and prints done. It refuses changes that would lock
-// out all administrators.
+// change applies the changes that want returns, and prints done.
 func (a *accessCommand) change(
 	ctx context.Context, call *cli.Call, done string, want func(*access.State) ([]access.Change, error),
 ) error {
@@ -154,7 +153,7 @@ func (a *accessCommand) change(
 			if enables {
 				nodes = a.nodesOf(ctx, c)
 			}
-			return changes, a.checkAdmin(state, changes)
+			return changes, nil
 		})
 		if err != nil {
 			return err
@@ -168,30 +167,6 @@ func (a *accessCommand) change(
 		_, err = fmt.Fprintln(call.Out, done)
 		return err
 	})
-}
-
-// checkAdmin refuses changes that would leave no administrator with a valid token. It applies only
-// if this command presents no certificate, so that tokens may be the only way to log in.
-func (a *accessCommand) checkAdmin(state *access.State, changes []access.Change) error {
-	next, _, err := state.Apply(changes)
-	if err != nil || !next.AuthEnabled() || !state.AuthEnabled() || a.conn.identity.Name() != "" {
-		return nil // the cluster reports invalid changes itself
-	}
-	admin := ""
-	for _, u := range next.Users() {
-		if !next.User(u.Name).Has(access.Admin, "") {
-			continue
-		}
-		admin = u.Name
-		if slices.ContainsFunc(next.User(admin).Tokens, func(t access.Token) bool { return !t.Expired(time.Now()) }) {
-			return nil
-		}
-	}
-	if admin == "" {
-		return nil
-	}
-	return fmt.Errorf("no administrator would have a token, so rights could no longer be changed; "+
-		"create one first: %s token create %s", programName(), shellQuoted(admin))
 }
 
 // changesNothing reports whether applying changes would leave the state as it is.

@@ -6,9 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"net"
 	"os"
-	"slices"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
@@ -48,7 +46,7 @@ Users, roles, tokens and quotas are added to the existing ones, which needs admi
 one that differs, or a user's password, needs --overwrite. Users, roles and tokens can be restored
 only into the store that holds the cluster's users. If authentication is enabled in the backup, it
 is enabled before any key is written, so repeat an interrupted restore as an administrator of the
-backup. That needs TLS or loopback addresses; otherwise it is enabled last.
+backup. The command continues with a temporary token, which it sends even without TLS.
 To skip users, roles, tokens and quotas, pass --keys-only.`
 
 const streamsNotRestored = "the original store had streams, which the backup does not include; " +
@@ -82,8 +80,8 @@ func restoreVerb() cli.Verb {
 					return err
 				}
 				defer cancel()
-				to := &restoreTarget{c, conn}
-				defer func() { _ = to.Close() }() // useToken replaces the client.
+				to := &restoreTarget{c}
+				defer c.Close()
 				name := "standard input"
 				if len(call.Args) > 0 && call.Args[0] != "-" {
 					f, err := os.Open(call.Args[0])
@@ -99,7 +97,7 @@ func restoreVerb() cli.Verb {
 				}
 				if !*keysOnly {
 					opts.Access = to
-					opts.UseToken = to.useToken
+					opts.Remote = true
 				}
 				if isTerminal(call.Err) {
 					progress := unescaped(call.Err)
@@ -155,38 +153,7 @@ func reportRestored(call *cli.Call, done *backup.Restored) error {
 }
 
 // restoreTarget is the store that package backup restores into.
-type restoreTarget struct {
-	*client.Client
-	conn connection
-}
-
-// useToken replaces the client with one that sends a token.
-func (t *restoreTarget) useToken(ctx context.Context, token string) error {
-	if t.conn.identity == nil {
-		limited, cancel := context.WithTimeout(ctx, t.conn.timeout)
-		defer cancel()
-		nodes, err := t.Status(limited) // Any of them may become the leader.
-		if err != nil || slices.ContainsFunc(nodes, needsTLS) {
-			return backup.ErrNoTLS
-		}
-	}
-	t.conn.token = token
-	t.conn.tokenFile = ""
-	c, _, cancel, err := t.conn.open(ctx)
-	if err != nil {
-		return fmt.Errorf("the backup has users, so the restore has to send a token: %w", err)
-	}
-	cancel()
-	previous := t.Client
-	t.Client = c
-	return previous.Close()
-}
-
-// needsTLS reports whether a node may be on another machine.
-func needsTLS(n client.NodeStatus) bool {
-	host, _, _ := net.SplitHostPort(n.Endpoint)
-	return host != "localhost" && !net.ParseIP(host).IsLoopback()
-}
+type restoreTarget struct{ *client.Client }
 
 // Access returns the store's access state.
 func (t *restoreTarget) Access(ctx context.Context) (*access.State, error) {

@@ -3,12 +3,10 @@ package backup
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
@@ -94,75 +92,50 @@ func replacedPasswords(merged *access.State, changes []access.Change) (removals 
 	return removals
 }
 
-const (
-	// tokenLifetime is how long the token of a restore is valid if the restore can't remove it.
-	tokenLifetime = 24 * time.Hour
-	// signOutTimeout limits the removal of that token.
-	signOutTimeout = 10 * time.Second
-)
-
 // withAccess restores the records, and calls putKeys once authentication is as it will be. Whatever else
 // can wait comes last, because a quota or a changed role could refuse the keys.
 func (r *restore) withAccess(ctx context.Context, changes []access.Change, putKeys func() error) error {
-	token, err := r.signIn(ctx)
-	r.result.UsersLast = errors.Is(err, ErrNoTLS)
-	if err != nil && !r.result.UsersLast {
-		return err
-	}
 	var early, late []access.Change
 	for _, c := range changes {
-		if r.enablesAuth && !r.result.UsersLast && c.Kind != access.KindQuota && c.Kind != access.KindUserQuota {
+		if r.enablesAuth && c.Kind != access.KindQuota && c.Kind != access.KindUserQuota {
 			early = append(early, c)
 		} else {
 			late = append(late, c)
 		}
 	}
-	if token != nil {
-		early = slices.Insert(early, 0, access.SetToken(*token))
-		if r.access, _, err = r.access.Apply(early[:1]); err != nil {
-			return err
-		}
+	enabling := ctx
+	if login := r.newLogin(); login != nil {
+		early = slices.Insert(early, 0, login.Record())
+		r.loginName = early[0].Name
+		enabling = login.Begin(ctx)
+		defer login.End(ctx, r.opts.Access.ChangeAccess)
 	}
-	if err := r.putAccess(ctx, early); err != nil {
+	if err := r.putAccess(enabling, early); err != nil {
 		return err
 	}
-	err = putKeys()
-	if err == nil {
-		err = r.putAccess(ctx, late)
+	if err := putKeys(); err != nil {
+		return err
 	}
-	if token != nil {
-		r.signOut(ctx, token)
-	}
-	return err
+	return r.putAccess(ctx, late)
 }
 
-// signIn gives a remote caller a token with which it can continue once authentication is enabled. The
+// newLogin returns a token with which a remote caller can continue once authentication is enabled. The
 // token's user must have another one, or the token would defeat the node's check that an administrator
 // can log in. Without such a user the result is nil, and the caller needs an administrator's certificate.
-func (r *restore) signIn(ctx context.Context) (*access.Token, error) {
-	if !r.enablesAuth || r.opts.UseToken == nil {
-		return nil, nil
+func (r *restore) newLogin() *Login {
+	if !r.enablesAuth || !r.opts.Remote {
+		return nil
 	}
-	now := time.Now()
 	for _, t := range r.access.Tokens() {
-		if !t.Expired(now) && r.access.User(t.User).Has(access.Admin, "") {
-			secret := rights.NewToken()
-			token := &access.Token{Hash: access.HashToken(secret), User: t.User, Created: now, Expires: now.Add(tokenLifetime)}
-			if err := r.opts.UseToken(ctx, secret); err != nil {
-				return nil, err
-			}
-			return token, nil
+		if !t.Expired(time.Now()) && r.access.User(t.User).Has(access.Admin, "") {
+			return NewLogin(t.User)
 		}
 	}
-	return nil, nil
+	return nil
 }
 
-// signOut removes the token of signIn. If that fails, the token expires, and nobody else knows it.
-func (r *restore) signOut(ctx context.Context, token *access.Token) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), signOutTimeout)
-	defer cancel()
-	_, _ = r.opts.Access.ChangeAccess(ctx, 0, access.RemoveToken(token.Hash))
-	r.result.Records--
+func (r *restore) isLogin(c access.Change) bool {
+	return c.Kind == access.KindToken && c.Name == r.loginName
 }
 
 func isAuthSwitch(c access.Change) bool { return c.Kind == access.KindAuthDisabled }
@@ -200,7 +173,7 @@ func (r *restore) putAccess(ctx context.Context, changes []access.Change) error 
 				return fmt.Errorf("users, roles, tokens and quotas: %w", err)
 			}
 			for _, c := range some {
-				if c.Record != nil {
+				if c.Record != nil && !r.isLogin(c) {
 					r.result.Records++
 				}
 			}
@@ -212,6 +185,9 @@ func (r *restore) putAccess(ctx context.Context, changes []access.Change) error 
 func (r *restore) rank(c access.Change) int {
 	if c.Record == nil {
 		return 4 // A removal may end this caller's access.
+	}
+	if r.isLogin(c) {
+		return 2
 	}
 	user := c.Name
 	switch c.Kind {

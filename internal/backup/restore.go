@@ -46,10 +46,8 @@ type Options struct {
 	// Access is where the users, roles, tokens and quotas of the backup are restored. If it is nil,
 	// they are skipped.
 	Access AccessStore
-	// UseToken makes the store and Access send a token from now on. A remote caller needs it, because
-	// the restore may enable authentication before it writes the keys. No request is running meanwhile.
-	// If it can't send one, it returns ErrNoTLS, and the users are restored last.
-	UseToken func(ctx context.Context, token string) error
+	// Remote is set if the store and Access are a client. It needs a Login if the restore enables authentication.
+	Remote bool
 	// Progress, if not nil, is called repeatedly with the number of keys restored so far.
 	Progress func(keys uint64)
 }
@@ -59,9 +57,6 @@ var ErrNotEmpty = errors.New("kv: the store is not empty, and Overwrite is not s
 
 // ErrLowerRevision means that the store's revision can't be raised above that of the original store.
 var ErrLowerRevision = errors.New("revisions and fencing tokens could go back")
-
-// ErrNoTLS means that a token would have to cross the network in plaintext.
-var ErrNoTLS = errors.New("a token needs TLS")
 
 // errUncertain matches the error of any write whose outcome is unknown, from any package.
 var errUncertain = fault.New(fault.Uncertain, "backup: the outcome of the write is unknown")
@@ -79,8 +74,6 @@ type Restored struct {
 	// ClockBehind means that the cluster's clock is not set, or is not ahead of the backup's revision.
 	// The revision was then raised above the backup's, but perhaps not above the lost cluster's.
 	ClockBehind bool
-	// UsersLast means that the keys were written before authentication was enabled; see Options.UseToken.
-	UsersLast bool
 	// Credentials names the users and tokens that the store lacked, and that may have been revoked on purpose.
 	Credentials []string
 	// UnknownTTLs is the number of keys that had a lease whose TTL is not in the file.
@@ -109,9 +102,6 @@ func (r *Restored) Warnings() (all []string) {
 		const maxListed = 20
 		all = append(all, fmt.Sprintf("%d users and tokens of the backup are valid again, including %q; "+
 			"remove those that were revoked or replaced since", n, r.Credentials[:min(n, maxListed)]))
-	}
-	if r.UsersLast {
-		all = append(all, "without TLS the users had to be restored last, so any client could access the keys until then")
 	}
 	if r.LeasesRefused != nil {
 		all = append(all, fmt.Sprintf("keys %s: %v", permanent, fault.Reason(r.LeasesRefused)))
@@ -168,6 +158,8 @@ type restore struct {
 	access *access.State
 	// enablesAuth is set if authentication is enabled in the backup, and not yet in the store.
 	enablesAuth bool
+	// loginName is the name of the record of the restore's Login, if it has one.
+	loginName string
 	// lost are the consumers to restore. It is nil for an export of only consumers, which is restored whole.
 	lost consumerkeys.Lost
 	// omitted is the number of items that are not restored.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -64,21 +65,34 @@ func TestARestoredPasswordReplacesTheCurrentOne(t *testing.T) {
 	})
 }
 
-func TestACallerWithoutTLSRestoresUsersLast(t *testing.T) {
+// remoteAccess is a client as a backup.AccessStore.
+type remoteAccess struct{ *client.Client }
+
+func (r remoteAccess) Access(ctx context.Context) (*access.State, error) {
+	state, _, err := r.Client.Access(ctx)
+	return state, err
+}
+
+func TestACallerWithoutTLSRestoresUsersFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		from := withPassword(t, "old")
 		_, err := from.Put(ctx, []byte("a"), nil)
 		require.NoError(t, err)
-		to := kvtest.New(t, 1)
-		opts := backup.Options{Access: to.Store(0), UseToken: func(context.Context, string) error { return backup.ErrNoTLS }}
-		done, err := backup.Restore(ctx, to.Client(), strings.NewReader(fileOf(t, from)), opts)
+		to := kvtest.New(t, 3)
+		c := to.Client()
+		var meanwhile error
+		opts := backup.Options{Access: remoteAccess{c}, Remote: true, Progress: func(uint64) {
+			_, meanwhile = to.Client().Get(ctx, []byte("a"))
+		}}
+		done, err := backup.Restore(ctx, c, strings.NewReader(fileOf(t, from)), opts)
 		require.NoError(t, err)
-		require.Equal(t, backup.Restored{Keys: 1, Records: 2, UsersLast: true, Credentials: rootWithPassword}, done)
-		require.Len(t, done.Warnings(), 2)
-		_, err = to.Client().Get(ctx, []byte("a"))
-		require.ErrorContains(t, err, "has users")
+		require.Equal(t, backup.Restored{Keys: 1, Records: 2, Credentials: rootWithPassword}, done)
+		require.ErrorIs(t, meanwhile, client.ErrDenied)
+		state, err := to.Store(0).Access(ctx)
+		require.NoError(t, err)
+		require.Len(t, state.Tokens(), 1, "the temporary token is gone")
 	})
 }
 

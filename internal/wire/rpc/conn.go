@@ -22,8 +22,9 @@ type ConnOptions struct {
 	ChecksLineage bool
 	// Agent names the client's program in the node's log.
 	Agent string
-	// Token authenticates the client. It is not sent to another machine without TLS.
-	Token string
+	// Token authenticates the client. It is not sent to another machine without TLS, unless PlainToken is set.
+	Token      string
+	PlainToken bool
 	// Dial opens the connection, including any TLS. The default is TCP through net.Dialer.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// HelloTimeout bounds connecting and the handshake. Default 5 s.
@@ -126,7 +127,7 @@ func Dial(ctx context.Context, address string, opts ConnOptions) (*Conn, error) 
 }
 
 func (c *Conn) handshake(reader *wire.Reader) error {
-	if err := checkToken(c.conn, c.opts.Token); err != nil {
+	if err := checkToken(c.conn, c.opts.Token); err != nil && !c.opts.PlainToken {
 		return err
 	}
 	h := hello{
