@@ -29,8 +29,8 @@ running etcd can keep serving its clients during the import. The command first c
 temporary files in $TMPDIR, and checks the data against LedgerKV's size limits. Past values of keys
 are not copied. The store must have no keys unless you pass --overwrite.
 
-Users and roles are copied last. With --follow, they are copied when you interrupt the command after
-the initial copy of the keys. If etcd requires authentication, the import tries to enable
+Users and roles are copied before the keys. With --follow, root is copied first, and the others when
+you interrupt the command. If etcd requires authentication, the import tries to enable
 authentication in the store too, unless you pass --skip-users. When the import enables
 authentication, it prints a token for the user root. The import cannot copy users' passwords, except
 the password that you supply for --etcd-user. The command reports if it could not copy a user or
@@ -80,6 +80,8 @@ type etcdImport struct {
 	follow bool
 	tls    secure.Options
 	user   string
+
+	tokenPrinted bool
 }
 
 func (i *etcdImport) run(ctx context.Context, call *cli.Call) error {
@@ -98,8 +100,12 @@ func (i *etcdImport) run(ctx context.Context, call *cli.Call) error {
 			}
 		}
 	}
-	i.opts.Warn = func(err error) { fmt.Fprintln(call.Err, "warning:", err) }
-	i.opts.Users = func(users importer.Users) { printImportedUsers(call, users) }
+	i.opts.Warn = func(err error) {
+		if !errors.Is(err, importer.ErrIncomplete) { // That is the command's error too.
+			fmt.Fprintln(call.Err, "warning:", err)
+		}
+	}
+	i.opts.Users = func(users importer.Users) { i.printUsers(call, users) }
 	if i.tls.Cert != "" && i.conn.identity.Name() == "" {
 		i.opts.Warn(errors.New("you connect to etcd with a client certificate, but to the store without one; " +
 			"if certificates are what protects etcd, set up TLS for the store too"))
@@ -108,6 +114,8 @@ func (i *etcdImport) run(ctx context.Context, call *cli.Call) error {
 	switch {
 	case errors.Is(err, importer.ErrNotEmpty):
 		return fmt.Errorf("%w; --overwrite replaces all its keys with those of etcd", err)
+	case errors.Is(err, importer.ErrIncomplete):
+		return errors.New(err.Error()) // It is a failure, not an ordinary interrupt.
 	case errors.Is(err, context.Canceled):
 		return errors.New("interrupted before the copy was complete; import again with --overwrite")
 	case err != nil: // one of many requests failed; earlier ones may have copied some keys
@@ -117,11 +125,12 @@ func (i *etcdImport) run(ctx context.Context, call *cli.Call) error {
 	return err
 }
 
-func printImportedUsers(call *cli.Call, users importer.Users) {
+func (i *etcdImport) printUsers(call *cli.Call, users importer.Users) {
 	if users.Users+users.Roles > 0 {
 		fmt.Fprintf(call.Out, "users copied: %d, roles copied: %d\n", users.Users, users.Roles)
 	}
-	if users.Token != "" {
+	if users.Token != "" && !i.tokenPrinted {
+		i.tokenPrinted = true
 		fmt.Fprintln(call.Err, "The store now requires authentication, as etcd does. The token of root can't be "+
 			"printed again: keep it in a file that others can't read, for --token-file.")
 		fmt.Fprintln(call.Out, "token of root:", users.Token)
@@ -148,16 +157,8 @@ func (i *etcdImport) copy(ctx context.Context, call *cli.Call, store importer.St
 	i.opts.Reached = func(revision int64) { fmt.Fprintf(call.Out, "carried over up to revision %d\n", revision) }
 	i.opts.Waiting = func(err error) { fmt.Fprintf(call.Err, "waiting for %v\n", err) }
 	revision, err := importer.Follow(ctx, etcd, store, i.opts)
-	if revision == 0 || !errors.Is(err, context.Canceled) {
+	if revision == 0 || !errors.Is(err, context.Canceled) || errors.Is(err, importer.ErrIncomplete) {
 		return 0, err
-	}
-	switch newest, err := etcd.Revision(context.WithoutCancel(ctx)); {
-	case err != nil:
-		return 0, fmt.Errorf("carried over up to revision %d, but can't tell whether that is the last: %w",
-			revision, err)
-	case newest != revision:
-		return 0, fmt.Errorf("carried over up to revision %d, but the etcd is at %d: the store lacks the changes in between",
-			revision, newest)
 	}
 	return revision, nil
 }

@@ -20,7 +20,9 @@ type batch struct {
 func (w *writer) add(ctx context.Context, ops []model.Op) error {
 	bytes := 0
 	for i := range ops {
-		bytes += len(ops[i].Key) + len(ops[i].Value)
+		size := len(ops[i].Key) + len(ops[i].Value)
+		bytes += size
+		w.largest = max(w.largest, size)
 	}
 	if b := &w.batch; b.ops+len(ops) > batchOps || b.bytes+bytes > txnBytes {
 		if err := w.flush(ctx); err != nil {
@@ -34,6 +36,9 @@ func (w *writer) add(ctx context.Context, ops []model.Op) error {
 // flush writes the batch. Combining revisions needs the same right and entry format as raising the
 // revision. Without them, each revision is its own transaction.
 func (w *writer) flush(ctx context.Context) error {
+	if err := w.renewLogin(ctx); err != nil {
+		return err
+	}
 	b := w.batch
 	w.batch = batch{}
 	if w.raised && len(b.revisions) > 1 {

@@ -10,8 +10,9 @@
 // Old revisions and the keys' version numbers are not copied. No other client may write to the
 // store during the import.
 //
-// Users and roles are copied last. If etcd requires authentication, copying the users enables
-// authentication in the store; see [Users]. If a node has several stores, only one of them holds
+// Users and roles are copied before the keys; Follow copies root first, and the others when it ends. If etcd
+// requires authentication, that enables it in the store; see [Users]. Until the import returns, a client
+// then logs in with a temporary token of root, even without TLS. If a node has several stores, only one of them holds
 // the users who can log in; see server.PortOptions.Users. etcd stores only hashes of passwords, so
 // the import can copy only the password that you supply in [DialOptions.Password]. [Options.Warn]
 // reports the users, roles and passwords that are left out.

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -9,6 +10,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -62,7 +64,8 @@ func sizeOf(events []*mvccpb.Event) (bytes int64) {
 //
 // When ctx is done, Follow copies etcd's newest leases, users and roles before it returns. That takes
 // at least one request to etcd for each user and role. Follow skips this step if the initial copy is
-// incomplete.
+// incomplete. If etcd has changes that were not copied, or can't be asked, the error also wraps
+// ErrIncomplete, and goes to Options.Warn too. Don't move clients to the store then.
 //
 // Stop Follow before clients move to the store. Otherwise the clients' leases expire in etcd, and
 // Follow deletes the attached keys from the store.
@@ -80,6 +83,10 @@ func Follow(ctx context.Context, from *Etcd, to Store, opts Options) (revision i
 			func(ctx context.Context) error { return from.watch(ctx, c.revision, f.backlog) },
 			func(ctx context.Context) error { return f.run(ctx, c) })
 	})
+	if f.incomplete != nil {
+		f.warn(f.incomplete)
+		err = fmt.Errorf("%w (%w)", f.incomplete, err)
+	}
 	return f.revision, err
 }
 
@@ -91,15 +98,19 @@ type follower struct {
 
 	// revision is the last one written, reported the last one given to Options.Reached. Owned by run.
 	revision, reported int64
+	// incomplete wraps ErrIncomplete, if finish could not confirm that the store has everything.
+	incomplete error
 }
 
 func (f *follower) run(ctx context.Context, c *content) error {
+	initial := c.accounts
+	c.accounts = initial.onlyRoot()
 	if err := f.copy(ctx, c); err != nil {
 		return err
 	}
 	c.close()
 	f.revision = c.revision
-	f.accounts = func() accounts { return f.finish(context.WithoutCancel(ctx), c.accounts) }
+	f.accounts = func() accounts { return f.finish(context.WithoutCancel(ctx), initial) }
 	f.report()
 	tick := time.NewTimer(time.Second)
 	defer tick.Stop()
@@ -109,7 +120,7 @@ func (f *follower) run(ctx context.Context, c *content) error {
 		case events := <-f.backlog.revisions:
 			err = f.copyRevision(ctx, events)
 		case <-tick.C:
-			err = f.retry(func() error { return f.syncLeases(ctx) })
+			err = f.retry(func() error { return cmp.Or(f.renewLogin(ctx), f.syncLeases(ctx)) })
 			f.report()
 			tick.Reset(time.Second)
 		case <-ctx.Done():
@@ -122,6 +133,7 @@ func (f *follower) run(ctx context.Context, c *content) error {
 }
 
 func (f *follower) report() {
+	f.warnOfSize()
 	if f.opts.Reached != nil && f.revision != f.reported {
 		f.reported = f.revision
 		f.opts.Reached(f.revision)
@@ -159,12 +171,28 @@ func (f *follower) finish(ctx context.Context, initial accounts) accounts {
 	if !temporary(err) { // Don't wait a second time for an unreachable etcd.
 		limited, cancel := context.WithTimeout(ctx, closeTimeout)
 		defer cancel()
-		err = f.syncLeases(limited)
+		err = f.confirm(limited)
 	}
 	if err != nil {
-		f.warn(fmt.Errorf("etcd's newest leases may not have been copied, unless they have keys: %w", err))
+		f.incomplete = fmt.Errorf("carried over up to revision %d, but %w: %w", f.revision, ErrIncomplete, fault.Reason(err))
 	}
 	return newest
+}
+
+// confirm copies the latest leases, and fails unless the store has etcd's latest revision.
+func (f *follower) confirm(ctx context.Context) error {
+	// This read is linearizable, so the member then also knows the latest leases.
+	newest, err := f.from.Revision(ctx)
+	if err == nil {
+		err = f.syncLeases(ctx)
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("can't tell whether that is the last: %w", err)
+	case newest != f.revision:
+		return fmt.Errorf("the etcd is at %d: the store lacks the changes in between", newest)
+	}
+	return nil
 }
 
 // copyRevision writes the events of a revision, and in the same batch some of those queued after it.

@@ -28,3 +28,18 @@ func TestFollowCopiesALeaseThatWasGrantedJustBeforeItEnds(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 	require.NoError(t, target.Store(0).KeepAlive(t.Context(), lease))
 }
+
+func TestFollowReportsThatItEndedBehindEtcd(t *testing.T) {
+	source, dial := openSource(t)
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	opts := new(report).options()
+	opts.Reached = func(int64) {
+		interrupt()
+		_, err := source.Store(0).Put(t.Context(), []byte("late"), nil)
+		assert.NoError(t, err)
+	}
+	_, err := Follow(ctx, dial("root"), openWithPort(t).Client(), opts)
+	require.ErrorIs(t, err, ErrIncomplete)
+	require.ErrorIs(t, err, context.Canceled)
+}

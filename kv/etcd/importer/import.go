@@ -36,10 +36,12 @@ type Options struct {
 	// import into one of the other stores through a *kv.Store. Otherwise the users are copied
 	// without an error, but have no effect on access control.
 	SkipUsers bool
-	// Users is called at the end of the import with a summary of the copied users and roles. If the
+	// Users is called before the first key is written, with a summary of the copied users and roles. If the
 	// import has enabled authentication, the summary has the new token of the user root. That token
 	// is not reported anywhere else. If Users is nil, the import skips users and roles with a
 	// warning, to avoid locking you out.
+	//
+	// Follow makes that call only to report the token. It calls Users at its end with the summary and the same token.
 	Users func(Users)
 	// Progress is called as batches of keys are written. The argument is the fraction of the copy
 	// that is complete, from 0 to 1. Follow calls it only during the initial copy.
@@ -60,6 +62,8 @@ type Options struct {
 var (
 	// ErrNotEmpty means that the store holds keys and Options.Overwrite is not set.
 	ErrNotEmpty = errors.New("the store is not empty")
+	// ErrIncomplete means that Follow was stopped before it had copied everything, or could not confirm that.
+	ErrIncomplete = errors.New("the copy may be incomplete")
 	// ErrSameStore means that the import would copy a store into itself: the source address is an
 	// etcd port of the destination store.
 	ErrSameStore = errors.New("the source is the store itself")

@@ -1,12 +1,14 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -75,30 +77,11 @@ func isRefusal(err error) bool {
 		!errors.Is(err, model.ErrAccessChanged)
 }
 
-// warnOfAccess warns before the first write if the copy will be readable by all clients, or if its
-// leases will have an owner.
-func (w *writer) warnOfAccess(ctx context.Context, c *content) {
-	enabled := false
-	if store, err := accessOf(w.store); err == nil {
-		state, err := store.read(ctx)
-		enabled = errors.Is(err, fault.ErrPermanent) || err == nil && state.AuthEnabled()
-	}
-	switch {
-	case enabled && len(c.leases) > 0:
-		w.warn(errors.New("the store has users, so the imported leases belong to the importing user; " +
-			"clients that may write only some keys can't renew them"))
-	case !enabled && c.accounts.enabled && !w.opts.skipsUsers():
-		w.warn(errors.New("etcd requires authentication, but the store has no users that protect it: until the " +
-			"import has finished, and if it fails, every client that reaches the store can read and change the copy"))
-	}
-}
-
-// copyUsers adds the users and roles to the store, and enables authentication if etcd has. It comes
-// last, because leases would otherwise have an owner, and the caller may be locked out.
+// copyUsers adds the users and roles to the store, and enables authentication if etcd has.
 func (w *writer) copyUsers(ctx context.Context, a accounts) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), usersTimeout)
 	defer cancel()
-	var result Users
+	result := Users{Token: w.rootToken}
 	err := errors.New("as requested")
 	if !w.opts.SkipUsers {
 		err = errors.New("the option Users is not set")
@@ -108,7 +91,8 @@ func (w *writer) copyUsers(ctx context.Context, a accounts) error {
 	} else if !w.opts.skipsUsers() {
 		err = w.addAccounts(ctx, a, &result)
 	}
-	if w.opts.Users != nil && (err == nil || result != Users{}) {
+	w.rootToken = result.Token
+	if w.opts.Users != nil && (err == nil && !a.preliminary || result != Users{}) {
 		w.opts.Users(result)
 	}
 	if err == nil {
@@ -118,14 +102,26 @@ func (w *writer) copyUsers(ctx context.Context, a accounts) error {
 	if errors.Is(err, errUncertain) {
 		outcome = "etcd's users and roles may not have been copied"
 	}
+	invalid, _ := errors.AsType[*model.InvalidError](err)
+	outdated := a.enabled && invalid != nil && invalid.Field == "format" // Such a store has no users of its own.
+	if !w.opts.skipsUsers() && (outdated || !isRefusal(err)) {
+		return fmt.Errorf("%s: %w", outcome, fault.Reason(err))
+	}
 	if a.enabled {
 		outcome += ", so unless the cluster has users of its own, every client can read and change the copy"
 	}
-	if w.opts.skipsUsers() || isRefusal(err) {
-		w.warn(fmt.Errorf("%s: %w", outcome, fault.Reason(err)))
+	w.warn(fmt.Errorf("%s: %w", outcome, fault.Reason(err)))
+	return nil
+}
+
+// renewLogin keeps the import's temporary token valid.
+func (w *writer) renewLogin(ctx context.Context) error {
+	if w.login == nil || time.Since(w.loggedIn) < backup.LoginLifetime/24 {
 		return nil
 	}
-	return fmt.Errorf("all keys were copied, but %s: %w", outcome, fault.Reason(err))
+	w.loggedIn = time.Now()
+	_, err := w.access.step(ctx, 0, []access.Change{w.login.Record()}, false)
+	return err
 }
 
 // addAccounts adds all accounts. If the store refuses them, it adds those that protect it.
@@ -134,6 +130,7 @@ func (w *writer) addAccounts(ctx context.Context, a accounts, result *Users) err
 	if err != nil {
 		return err
 	}
+	a.rootAdded = w.rootAdded
 	err = w.applyPlan(ctx, store, a, result)
 	if a.enabled && isRefusal(err) && w.applyPlan(ctx, store, accounts{enabled: true}, result) == nil &&
 		result.Token != "" {
@@ -155,9 +152,13 @@ func (w *writer) applyPlan(ctx context.Context, store *accessStore, a accounts, 
 	enable := a.enabled && !state.AuthEnabled()
 	if enable {
 		token = rights.NewToken()
-		users = append(users, protect(state, token)...)
+		w.login = cmp.Or(w.login, backup.NewLogin(roles.Root))
+		w.loggedIn = time.Now()
+		w.access = store
+		ctx = w.login.Begin(ctx)
+		users = append(append(users, protect(state, token)...), w.login.Record())
 	}
-	// Authentication starts with the last step, after which this client may be refused.
+	// Authentication starts with the last step.
 	if !state.HasUsers() && len(users) > 0 && (!enable || len(steps(users)) > 1) {
 		users = slices.Insert(users, 0, access.DisableAuth())
 	}
@@ -174,11 +175,15 @@ func (w *writer) applyPlan(ctx context.Context, store *accessStore, a accounts, 
 			last = token
 		}
 		if version, err = store.step(ctx, version, changes, last != ""); err == nil || errors.Is(err, errUncertain) {
-			result.Token = last
+			result.Token = cmp.Or(last, result.Token)
 		}
 		if err != nil {
 			return err
 		}
+	}
+	if a.preliminary {
+		w.rootAdded = len(p.added) > 0
+		return nil
 	}
 	result.Users, result.Roles = len(p.added), len(p.roles)
 	if !a.enabled && !state.AuthEnabled() && len(p.added) > 0 {
@@ -212,9 +217,6 @@ func (s *accessStore) step(ctx context.Context, seen uint64, changes []access.Ch
 	}
 	for first := err; errors.Is(err, errUncertain) && pause(ctx) == nil; {
 		version, err = s.change(ctx, seen, changes...)
-		if enables && errors.Is(err, fault.ErrPermanent) { // The first attempt has locked this client out.
-			return 0, nil
-		}
 		if err != nil && !errors.Is(err, errUncertain) {
 			return 0, first
 		}

@@ -38,7 +38,7 @@ func planAccounts(a accounts, state *access.State, store string, salted bool) *p
 	users := slices.Clone(a.users)
 	isRoot := func(u *authpb.User) bool { return string(u.Name) == roles.Root }
 	// An etcd cluster with authentication always has the user root.
-	if a.enabled && !state.AuthEnabled() && !slices.ContainsFunc(users, isRoot) {
+	if (a.rootAdded || a.enabled && !state.AuthEnabled()) && !slices.ContainsFunc(users, isRoot) {
 		users = append(users, &authpb.User{Name: []byte(roles.Root), Roles: []string{roles.Root}})
 	}
 	var existing, invalid, fewerRoles, noPassword []string
@@ -49,8 +49,9 @@ func planAccounts(a accounts, state *access.State, store string, salted bool) *p
 				user.Roles = append(user.Roles, roles.OtherName(role))
 			}
 		}
+		again := a.rootAdded && isRoot(u)
 		switch {
-		case state.User(user.Name) != nil:
+		case state.User(user.Name) != nil && !again:
 			existing = append(existing, user.Name)
 			continue
 		case !valid(access.DisableAuth(), access.SetUser(access.User{Name: user.Name})):
@@ -61,7 +62,9 @@ func planAccounts(a accounts, state *access.State, store string, salted bool) *p
 		}
 		p.added, p.users = append(p.added, user.Name), append(p.users, access.SetUser(user))
 		if user.Name == a.user && a.password != "" && len(a.password) <= rights.MaxPasswordBytes {
-			p.users = append(p.users, setPassword(a.user, a.password, salted))
+			if !again {
+				p.users = append(p.users, setPassword(a.user, a.password, salted))
+			}
 		} else if !u.Options.GetNoPassword() {
 			noPassword = append(noPassword, user.Name)
 		}

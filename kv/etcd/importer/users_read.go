@@ -25,6 +25,14 @@ type accounts struct {
 	roles  []*authpb.Role
 	// user and password are those with which the import has logged in.
 	user, password string
+	// preliminary is set if these accounts only protect the store until the others follow. rootAdded is set for
+	// those others, if the store's root is a preliminary one.
+	preliminary, rootAdded bool
+}
+
+// onlyRoot returns the accounts that protect a store while etcd's may still change. The plan adds root to them.
+func (a accounts) onlyRoot() accounts {
+	return accounts{enabled: a.enabled, user: a.user, password: a.password, preliminary: true}
 }
 
 // snapshotAccounts reads the buckets auth, authUsers and authRoles.

@@ -10,7 +10,9 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -120,7 +122,7 @@ func TestASnapshotOfAProtectedEtcdProtectsTheStore(t *testing.T) {
 		require.True(t, alice.AllowsKey(access.Read, "kv", []byte("a")))
 		require.False(t, alice.AllowsKey(access.Read, "kv", []byte("z")) || alice.Has(access.Read, "log") ||
 			alice.Has(access.Admin, ""))
-		for _, want := range []string{"until the import has finished", `bytes: "bad\x1b"`, `bytes: " spaced"`,
+		for _, want := range []string{`bytes: "bad\x1b"`, `bytes: " spaced"`,
 			`more than 100: "alice"`, "or a token: \"alice\"\n"} {
 			require.Contains(t, r.warnings, want)
 		}
@@ -239,7 +241,7 @@ func TestARunningEtcdRevealsLessToOtherUsersThanRoot(t *testing.T) {
 	require.Len(t, all.Items, 80)
 }
 
-func TestFollowCopiesTheUsersWhenItEnds(t *testing.T) {
+func TestFollowProtectsTheStoreAndCopiesTheUsersWhenItEnds(t *testing.T) {
 	source, dial := openSource(t)
 	c, r := openWithPort(t), &report{}
 	ctx, interrupt := context.WithCancel(t.Context())
@@ -248,6 +250,9 @@ func TestFollowCopiesTheUsersWhenItEnds(t *testing.T) {
 	opts := r.options()
 	opts.Reached = func(revision int64) {
 		if last == 0 {
+			_, denied := c.Client().Get(ctx, []byte("k"))
+			assert.ErrorIs(t, denied, client.ErrDenied)
+			assert.NotEmpty(t, r.Token)
 			_, err := source.Store(0).ChangeAccess(ctx, 0, access.SetUser(access.User{Name: "late", Roles: []string{"all"}}))
 			for i := 0; i < 50 && err == nil; i++ {
 				last, err = source.Store(0).Put(ctx, []byte("k"), []byte(strings.Repeat("v", i)))
@@ -262,7 +267,10 @@ func TestFollowCopiesTheUsersWhenItEnds(t *testing.T) {
 		}
 	}
 	_, err := Follow(ctx, dial("root"), c.Client(), opts)
-	require.ErrorIs(t, err, context.Canceled)
+	require.Equal(t, context.Canceled, err)
+	require.Equal(t, 3, r.Users.Users)
+	require.NotEmpty(t, r.Token)
+	require.Len(t, stateOf(t, c).Tokens(), 2, "root's token and password")
 	require.True(t, stateOf(t, c).User("late").AllowsKey(access.Write, "kv", []byte("k")))
 	item, err := c.Store(0).Get(t.Context(), []byte("k"))
 	require.NoError(t, err)
@@ -274,4 +282,35 @@ func TestFollowCopiesTheUsersWhenItEnds(t *testing.T) {
 	defer copied.Close()
 	_, err = copied.Revision(t.Context())
 	require.NoError(t, err, "root keeps its password")
+}
+
+func TestAFailedImportLeavesTheStoreProtected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 1)
+		_, err := c.Store(0).ChangeAccess(t.Context(), 0, access.SetQuota(access.Quota{MaxKeys: 1}))
+		require.NoError(t, err)
+		content := contentOf(t, 3, &mvccpb.KeyValue{Key: []byte("a"), CreateRevision: 2, ModRevision: 2},
+			&mvccpb.KeyValue{Key: []byte("b"), CreateRevision: 3, ModRevision: 3})
+		content.accounts = appAccounts(true)
+		var r report
+		importing := c.Client()
+		require.ErrorIs(t, copyContent(t, content, importing, r.options()), client.ErrQuota)
+		_, err = importing.Get(t.Context(), []byte("a"))
+		require.ErrorIs(t, err, client.ErrDenied)
+		require.Len(t, stateOf(t, c).Tokens(), 1)
+		_, err = c.ClientWith(client.Options{Token: r.Token}).Get(t.Context(), []byte("a"))
+		require.NoError(t, err)
+	})
+}
+
+func TestImportedLeasesHaveNoOwner(t *testing.T) {
+	c, _ := openSource(t)
+	content := contentOf(t, 1)
+	content.leases[7] = time.Hour
+	var r report
+	require.NoError(t, copyContent(t, content, c.ClientWith(client.Options{Token: "secret of root"}), r.options()))
+	lease, err := c.Store(0).LeaseStatus(t.Context(), 7)
+	require.NoError(t, err)
+	require.Empty(t, lease.Owner)
+	require.Empty(t, r.warnings)
 }

@@ -12,6 +12,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/ledgerkv/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/leasekeeper"
 	"github.com/ledgerkv/ledgerkv/internal/paging"
@@ -22,6 +23,9 @@ import (
 const (
 	// txnBytes bounds a transaction of several keys. It exceeds etcd's limit for a request.
 	txnBytes = 2 << 20
+	// defaultRequestBytes is the etcd port's default limit, and requestOverhead allows for the rest of a request.
+	defaultRequestBytes = 1536 << 10
+	requestOverhead     = 1 << 10
 	// sessionTTL is how long the store may be unreachable.
 	sessionTTL = 10 * time.Minute
 	// closeTimeout bounds the last copy of the leases, and then their renewal and the end of the session.
@@ -39,18 +43,27 @@ type writer struct {
 	// raised is set if the store has raised its revision, and so also accepts model.NextRevision.
 	raised bool
 	batch  batch
-	// accounts returns the users and roles to copy at the end. It is nil until all keys are copied.
+	// accounts returns the users and roles to copy at the end. Follow sets it once all keys are copied.
 	accounts func() accounts
+	// login is set if the import enables authentication in access. loggedIn is when it was last renewed.
+	login    *backup.Login
+	access   *accessStore
+	loggedIn time.Time
+	// rootToken is Users.Token, and rootAdded is accounts.rootAdded.
+	rootToken string
+	rootAdded bool
+	// largest is the size of the largest key and value so far, and warnedOf that of the last warning about one.
+	largest, warnedOf int
 }
 
-// withWriter runs do, and keeps the leases that it grants alive meanwhile. If do has copied all keys,
-// and succeeds or is interrupted, it then copies the users.
+// withWriter runs do, and keeps the leases that it grants alive meanwhile. If do has set accounts,
+// and succeeds or is interrupted, it then copies those.
 func withWriter(ctx context.Context, store Store, opts Options, do func(context.Context, *writer) error) error {
 	session, err := coord.NewSession(ctx, store, coord.SessionOptions{TTL: sessionTTL})
 	if err != nil {
 		return err
 	}
-	w := &writer{opts: opts, session: session, store: store, leases: leasekeeper.New(store)}
+	w := &writer{opts: opts, session: session, store: store, leases: leasekeeper.New(ownerless{store})}
 	err = runUntilFirstReturns(ctx, w.leases.Run, func(ctx context.Context) error { return do(ctx, w) })
 	interrupted := err != nil && ctx.Err() != nil
 	if interrupted {
@@ -74,6 +87,10 @@ func withWriter(ctx context.Context, store Store, opts Options, do func(context.
 	if finished {
 		err = cmp.Or(w.copyUsers(ctx, users), err)
 	}
+	if w.login != nil {
+		w.login.End(ctx, w.access.change)
+	}
+	w.warnOfSize()
 	return err
 }
 
@@ -90,17 +107,20 @@ func runUntilFirstReturns(ctx context.Context, tasks ...func(context.Context) er
 	return <-results
 }
 
-// copy makes the store hold the keys and leases of the content.
+// copy makes the store hold the leases, accounts and keys of the content, in that order.
 func (w *writer) copy(ctx context.Context, c *content) error {
 	if err := w.clear(ctx); err != nil {
 		return err
 	}
-	w.warnOfAccess(ctx, c)
 	if err := w.raise(ctx, c.revision); err != nil {
 		return err
 	}
 	if err := w.leases.GrantAll(ctx, c.leases); err != nil {
 		return err
+	}
+	w.warnOfOwner(ctx)
+	if err := w.copyUsers(ctx, c.accounts); err != nil {
+		return fmt.Errorf("no key was copied, because %w", err)
 	}
 	written := 0
 	err := c.revisions(func(ops []model.Op) error {
@@ -117,10 +137,19 @@ func (w *writer) copy(ctx context.Context, c *content) error {
 		err = w.flush(ctx)
 	}
 	if err == nil {
-		w.accounts = func() accounts { return c.accounts }
 		w.progress(1)
 	}
 	return err
+}
+
+// warnOfSize warns if etcd's clients need a higher limit to write a value again than they were last told.
+func (w *writer) warnOfSize() {
+	if needed := w.largest + requestOverhead; needed > defaultRequestBytes && w.largest > w.warnedOf {
+		w.warnedOf = w.largest
+		w.warn(fmt.Errorf("the largest key and value have %d bytes, which etcd's clients can write again only if all "+
+			"nodes have --etcd-max-request-bytes %d or more; the default limit is %d",
+			w.largest, min(needed, model.MaxValueBytes), defaultRequestBytes))
+	}
 }
 
 func (w *writer) progress(done float64) {

@@ -87,3 +87,15 @@ func TestImportWritesInBatchesAndKeepsTheOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestAnImportWarnsOfAValueThatExceedsTheEtcdPortsLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			opts.Groups[0].SegmentSize = 8 << 20
+		}})
+		large := &mvccpb.KeyValue{Key: []byte("k"), Value: make([]byte, 1_600_000), CreateRevision: 2, ModRevision: 2}
+		var r report
+		require.NoError(t, copyContent(t, contentOf(t, 2, large), c.Store(0), r.options()))
+		require.Contains(t, r.warnings, "--etcd-max-request-bytes 1601025")
+	})
+}
