@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -29,9 +30,8 @@ When COMMAND exits, ledgerkv releases the lock. Without COMMAND, ledgerkv holds 
 interrupt the process or the lock is lost.
 
 The lock is attached to a lease that ledgerkv renews. A lock that ledgerkv fails to release is freed
-when the lease expires. If ledgerkv finds that the lease has ended, it treats the lock as lost and
-kills COMMAND at once. It does the same if no renewal succeeds within the lease's time to live
-(--ttl).
+when the lease expires. If the lease ends or the lock's key is deleted, ledgerkv kills COMMAND at
+once. It does the same if it can't confirm the lock within the lease's time to live (--ttl).
 
 If ledgerkv is interrupted, COMMAND gets SIGTERM and up to five seconds to exit; on Windows, COMMAND
 is killed at once. If ledgerkv crashes, or is ended by SIGKILL or a second interrupt, COMMAND can
@@ -86,7 +86,8 @@ func endSession(s *coord.Session) {
 
 // holdLock waits for the lock and holds it for the command, or until ctx is done.
 func holdLock(ctx context.Context, call *cli.Call, session *coord.Session) error {
-	token, err := coord.NewMutex(session, call.Args[0]).Lock(ctx)
+	mutex := coord.NewMutex(session, call.Args[0])
+	token, err := mutex.Lock(ctx)
 	if err != nil {
 		return fmt.Errorf("waiting for the lock %s: %w", call.Args[0], err)
 	}
@@ -95,20 +96,23 @@ func holdLock(ctx context.Context, call *cli.Call, session *coord.Session) error
 	}
 	held, lose := context.WithCancel(ctx)
 	defer lose()
-	go func() {
-		select {
-		case <-session.Done():
-			lose()
-		case <-held.Done():
-			_ = session.Err() // ends a session that has expired while the machine was suspended
-		}
-	}()
+	// The lock is still watched after an interrupt, while the command shuts down.
+	watching, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer stop(nil)
+	watcher.Go(func() {
+		stop(mutex.AwaitLoss(watching))
+		lose()
+	})
+	// Err ends a session that has expired while the machine was suspended.
+	defer context.AfterFunc(held, func() { _ = session.Err() })()
 	if len(call.Args) == 1 {
 		<-held.Done()
 	} else {
-		err = runLocked(held, call, token, session.Done())
+		err = runLocked(held, call, token, watching.Done())
 	}
-	if lost := session.Err(); lost != nil && !ended(ctx) {
+	if lost := cmp.Or(session.Err(), context.Cause(watching)); lost != nil && !ended(ctx) {
 		return fmt.Errorf("the lock %s was lost: %w", call.Args[0], lost)
 	}
 	return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -99,6 +100,25 @@ func (m *Mutex) Unlock(ctx context.Context) error {
 		m.taken, m.held = false, place{}
 	}
 	return err
+}
+
+// AwaitLoss blocks while the lock is held, and returns why it no longer is: the session has ended, the lock's key
+// was deleted (as Unlock does) or overwritten, or the store has not confirmed the key for the session's TTL. The
+// next holder does not wait for that, so still use the fencing token. AwaitLoss returns the cause of ctx if that
+// ends first, and ErrNotLocked if the mutex is not locked.
+func (m *Mutex) AwaitLoss(ctx context.Context) error {
+	m.mu.Lock()
+	held := m.held
+	m.mu.Unlock()
+	if held.key == nil {
+		return ErrNotLocked
+	}
+	ctx, lose := context.WithCancelCause(ctx)
+	defer lose(nil)
+	s := m.queue.session
+	defer context.AfterFunc(s.alive, func() { lose(s.Err()) })()
+	m.queue.monitor(ctx, held, clock.System().Now()+s.ttl, lose)
+	return context.Cause(ctx)
 }
 
 // Held returns a comparison that makes a transaction conditional on holding the lock. Acquiring the

@@ -80,7 +80,7 @@ func (t *term) serve(ctx context.Context) error {
 		lose(errUnconfirmed)
 	}
 	if ctx.Err() == nil {
-		monitor.Go(func() { t.monitor(ctx, until, lose) })
+		monitor.Go(func() { t.queue.monitor(ctx, t.place, until, lose) })
 		t.lead(txscope.WithFence(ctx, t.place.unchanged), t.place.created)
 	}
 	return context.Cause(ctx)
@@ -130,7 +130,7 @@ func parseMarker(marker model.Item) (time.Duration, error) {
 }
 
 var (
-	errKeyChanged  = errors.New("the leader's key was deleted or overwritten")
+	errKeyChanged  = errors.New("its key was deleted or overwritten")
 	errUnconfirmed = errors.New("the store did not confirm it within the TTL")
 )
 
@@ -144,9 +144,10 @@ func (t *term) writeMarker(ctx context.Context) error {
 	return err
 }
 
-// monitor confirms the leadership every third of the TTL, and calls lose when it has ended or has not
+// monitor confirms a place every third of the TTL, and calls lose when it is gone or has not
 // been confirmed in time. until is when the last confirmation expires.
-func (t *term) monitor(ctx context.Context, until time.Duration, lose func(reason error)) {
+func (q queue) monitor(ctx context.Context, p place, until time.Duration, lose func(reason error)) {
+	ttl := q.session.ttl
 	now := clock.System().Now
 	expiry := time.AfterFunc(until-now(), func() { lose(errUnconfirmed) })
 	defer expiry.Stop()
@@ -156,22 +157,22 @@ func (t *term) monitor(ctx context.Context, until time.Duration, lose func(reaso
 			lose(errUnconfirmed)
 			return
 		}
-		round, cancel := context.WithTimeout(ctx, t.ttl/3)
-		item, revision, err := t.queue.read(round, t.place.key)
+		round, cancel := context.WithTimeout(ctx, ttl/3)
+		item, revision, err := q.read(round, p.key)
 		switch {
 		case err != nil:
-		case item.ModRevision != t.place.created:
+		case item.ModRevision != p.created:
 			lose(errKeyChanged)
 		default:
-			until = began + t.ttl
+			until = began + ttl
 			expiry.Reset(until - now())
-			_, err = t.queue.awaitDelete(round, t.place.key, revision)
+			_, err = q.awaitDelete(round, p.key, revision)
 		}
 		if fault.IsPermanent(err) {
 			lose(err)
 		}
 		if err != nil {
-			sleep(round, t.ttl/20)
+			sleep(round, ttl/20)
 		}
 		cancel()
 	}
