@@ -23,7 +23,7 @@ type ObserveOptions struct {
 	// AuditLog is the path of the audit log. This file records changes, such as puts and
 	// administrative operations, in JSON Lines format. A relative path is relative to the node's
 	// data directory. While 4 MiB of lines are waiting to be written, further audited changes fail
-	// with ErrBusy. Default: no audit log.
+	// with ErrBusy; deletes, trims and compactions do from 8 MiB on. Default: no audit log.
 	AuditLog string
 	// Tracer, if set, traces requests, except for streaming ones such as watches.
 	Tracer Tracer

@@ -157,6 +157,9 @@ func (s *Store) hasReservations(ctx context.Context, raise bool) bool {
 
 // proposeTxn commits the entry of a transaction.
 func (s *Store) proposeTxn(ctx context.Context, c *call, txn *Txn) (statemachine.Result, error) {
+	if err := c.record().CheckTxn(txn); err != nil {
+		return statemachine.Result{}, err
+	}
 	b := bodies.Get().(*body)
 	b.bytes = kvmachine.AppendTxn(b.bytes[:0], *txn)
 	// The entry may fit without the reservation.

@@ -18,6 +18,8 @@ import (
 const (
 	// maxBacklog is the size in bytes of the unwritten lines at which audited requests are refused.
 	maxBacklog = 4 << 20
+	// maxDeleteBacklog replaces maxBacklog for requests that free disk space, which the file may be waiting for.
+	maxDeleteBacklog = 2 * maxBacklog
 	// maxDenials is the number of denied requests that are recorded in one window.
 	maxDenials = 100
 	// syncInterval is how often the file is flushed, and a failed write is repeated.
@@ -134,17 +136,24 @@ func (a *AuditLog) notify() {
 }
 
 // admit reserves a line for a request, which must call record.
-func (a *AuditLog) admit() error {
+func (a *AuditLog) admit(limit int) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
 	case a.closing:
 		return node.ErrClosed
-	case a.backlog >= maxBacklog:
+	case a.backlog >= limit:
 		return errAuditBehind
 	}
 	a.running++
 	return nil
+}
+
+// isBehind reports whether only requests that free disk space are admitted.
+func (a *AuditLog) isBehind() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.backlog >= maxBacklog
 }
 
 // auditLine is a line of the file, without its sequence number.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -123,9 +124,38 @@ func (c *Call) Admit() error {
 	if c.effects == nil || c.admitted {
 		return nil
 	}
-	err := c.observer.opts.Audit.admit()
+	limit := maxBacklog
+	switch c.Verb {
+	case rpc.VerbDelete, rpc.VerbRevoke, rpc.VerbCompact, rpc.VerbTrim, rpc.VerbDropGroup:
+		limit = maxDeleteBacklog
+	case rpc.VerbTxn: // The store calls CheckTxn too.
+		limit = maxDeleteBacklog
+	}
+	err := c.observer.opts.Audit.admit(limit)
 	c.admitted = err == nil
 	return err
+}
+
+// CheckTxn refuses a transaction that adds data, while the audit log has room only for deletes.
+func (c *Call) CheckTxn(txn *model.Txn) error {
+	if c.effects != nil && c.observer.opts.Audit.isBehind() && (addsData(txn.Success) || addsData(txn.Failure)) {
+		return errAuditBehind
+	}
+	return nil
+}
+
+func addsData(ops []model.Op) bool {
+	for i := range ops {
+		switch op := &ops[i]; op.Kind {
+		case model.OpPut, model.OpAdd, model.OpAppend:
+			return true
+		case model.OpTxn:
+			if addsData(op.Txn.Success) || addsData(op.Txn.Failure) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // End reports whether the call is slow, traced or audited. If so, the caller must call Report.

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -214,4 +215,28 @@ func TestATraceHasAShortAndValidGroup(t *testing.T) {
 
 func TestEscapedKeysAreInert(t *testing.T) {
 	require.Equal(t, `é"\\x\xff\n\u202e\u009b`, Escape([]byte("é\"\\x\xff\n\u202e\u009b")))
+}
+
+func TestAFullDiskStillAdmitsTheDeletesThatFreeIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		file := &faultyFile{}
+		a, o := auditTo(t, file)
+		admitted := putUntilRefused(t, o)
+		for _, verb := range []rpc.Verb{rpc.VerbDelete, rpc.VerbCompact, rpc.VerbTrim, rpc.VerbTxn} {
+			c := Call{Verb: verb}
+			c.Begin(t.Context(), o, 0)
+			c.Audit()
+			require.NoError(t, c.Admit())
+			require.NoError(t, c.CheckTxn(new(model.Do(model.Delete([]byte("k"))))))
+			put := model.Nested(model.If().Else(model.Put([]byte("k"), nil)))
+			require.ErrorIs(t, c.CheckTxn(new(model.Do(put))), node.ErrBusy)
+			c.Effects().Note(1, nil)
+			c.Effects().What = "freed"
+			c.Report(&Report{})
+			admitted++
+		}
+		file.change(func() { file.room = 1 << 30 })
+		require.NoError(t, a.Close())
+		require.Equal(t, admitted, file.events(t)["request"])
+	})
 }
