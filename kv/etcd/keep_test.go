@@ -59,10 +59,9 @@ func TestIgnoreValueAndLeaseWorkInEachFormat(t *testing.T) {
 			_, err = c.Put(ctx, missing)
 			require.ErrorIs(t, err, rpctypes.ErrGRPCKeyNotFound)
 			notTaken := &pb.TxnRequest{Failure: []*pb.RequestOp{putOp(missing)}}
-			if format >= kvmachine.FormatKeep {
-				notTaken = &pb.TxnRequest{Success: []*pb.RequestOp{nestedOp(notTaken)}}
-			}
 			_, err = c.Txn(ctx, notTaken)
+			require.NoError(t, err)
+			_, err = c.Txn(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{nestedOp(notTaken)}})
 			require.NoError(t, err)
 		}
 		_, err = c.Put(ctx, &pb.PutRequest{Key: []byte("b/none"), IgnoreValue: true})

@@ -23,6 +23,20 @@ import (
 // kvmachine.FormatNested. It is not raised to FormatKeep, since that would rule out more downgrades.
 // REQUIRES: checkTxn(r) == nil.
 func (s *Server) transact(ctx context.Context, request *service.Request, r *pb.TxnRequest) (*pb.TxnResponse, error) {
+	response, err := s.execute(ctx, request, r, false)
+	if dependsOnNestedBranches(r, err) {
+		response, err = s.execute(ctx, request, r, true)
+	}
+	if late, ok := errors.AsType[lateError](err); ok {
+		err = late.error
+	}
+	return response, err
+}
+
+// execute is transact. With decide, it leaves out the nested branches that will not run.
+func (s *Server) execute(
+	ctx context.Context, request *service.Request, r *pb.TxnRequest, decide bool,
+) (*pb.TxnResponse, error) {
 	reads := request.Level != nil // the service has already waited for the read level
 	hold := budget.From(ctx)
 	defer hold.Accumulate(false)
@@ -30,6 +44,11 @@ func (s *Server) transact(ctx context.Context, request *service.Request, r *pb.T
 		hold.Accumulate(true) // the answer has the results of all reads
 		t := translation{server: s, ctx: ctx, level: *levelOf(reads)}
 		t.machineKeeps = s.group.Format() >= kvmachine.FormatKeep
+		if decide {
+			if err := t.decideNested(r); err != nil {
+				return nil, err
+			}
+		}
 		outer, err := t.txn(r)
 		if err != nil {
 			return nil, err
@@ -61,7 +80,7 @@ func (s *Server) transact(ctx context.Context, request *service.Request, r *pb.T
 			result = *result.Results[0].Txn
 		}
 		if err := outer.refusal(&result); err != nil {
-			return nil, err
+			return nil, lateError{err}
 		}
 		if err := s.completeRanges(ctx, &outer.txn, &result); err != nil {
 			return nil, err
@@ -103,6 +122,8 @@ type translation struct {
 	// deleted holds the spans that earlier operations have deleted, since the store allows only one
 	// write to a key in a transaction.
 	deleted []span
+	// decided is set by decideNested: whether the comparisons of each nested transaction hold, as long as seen does.
+	decided map[*pb.TxnRequest]bool
 	// depth is the nesting depth of the current transaction.
 	depth int
 }
@@ -183,6 +204,14 @@ func (t *translation) txn(r *pb.TxnRequest) (*translated, error) {
 		out.txn.Compares = append(out.txn.Compares, comparison(c))
 	}
 	var err error
+	if held, ok := t.decided[r]; ok {
+		if held {
+			out.txn.Success, out.thenReplies, err = t.operations(r.Success)
+		} else {
+			out.txn.Failure, out.elseReplies, err = t.operations(r.Failure)
+		}
+		return out, err
+	}
 	if out.txn.Success, out.thenReplies, err = t.branch(r.Success); err != nil && !t.deferError(err, &out.thenError) {
 		return nil, err
 	}
@@ -204,9 +233,14 @@ func (t *translation) deferError(err error, to *error) bool {
 	return true
 }
 
-func (t *translation) branch(ops []*pb.RequestOp) (out []model.Op, replies []reply, err error) {
+// branch translates operations that may not run, so that later ones can't rely on their deletes.
+func (t *translation) branch(ops []*pb.RequestOp) ([]model.Op, []reply, error) {
 	defer func(outer []span) { t.deleted = outer }(t.deleted)
 	t.deleted = slices.Clip(t.deleted)
+	return t.operations(ops)
+}
+
+func (t *translation) operations(ops []*pb.RequestOp) (out []model.Op, replies []reply, err error) {
 	for _, op := range ops {
 		var made []model.Op
 		var r reply
