@@ -51,6 +51,16 @@ func newHistory() history {
 	return history{nodes: map[string]*nodeHistory{}, groups: map[uint64]*groupHistory{}}
 }
 
+// expire marks the results from before a pause as outdated. Each node's state is unknown until its next poll.
+func (h *history) expire() {
+	h.askedAt = time.Time{}
+	h.tables = nil
+	for _, n := range h.nodes {
+		n.asked = false
+		n.err = nil
+	}
+}
+
 // setMembers updates the list of the cluster's nodes.
 func (h *history) setMembers(members []Member, now time.Time) {
 	present := map[string]bool{}

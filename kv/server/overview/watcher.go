@@ -94,6 +94,7 @@ func (w *Watcher) Look(ctx context.Context) *Cluster {
 	w.lookedAt = time.Now()
 	if !w.watching && !w.closed {
 		w.watching, w.first = true, make(chan struct{})
+		w.expire()
 		w.loop.Go(w.watch)
 	}
 	first := w.first

@@ -70,3 +70,23 @@ func TestNobodyWaits(t *testing.T) {
 		require.Zero(t, time.Since(began), "after the end neither")
 	})
 }
+
+func TestTheFirstLookAfterAPauseShowsNoOldState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var hangs atomic.Bool
+		w := New(Options{Cluster: "test", Node: "n1", Members: func() []Member { return []Member{{ID: "n1"}} },
+			Status: func(ctx context.Context) model.NodeStatus {
+				if hangs.Load() {
+					<-ctx.Done()
+				}
+				return model.NodeStatus{ID: "n1"}
+			}})
+		defer w.Close()
+		require.Equal(t, StateReady, w.Look(t.Context()).Nodes[0].State)
+		time.Sleep(time.Hour)
+		hangs.Store(true)
+		c := w.Look(t.Context())
+		require.Equal(t, StateUnknown, c.Nodes[0].State)
+		require.WithinDuration(t, time.Now(), c.Time, time.Second)
+	})
+}
