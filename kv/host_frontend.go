@@ -27,6 +27,9 @@ type Frontend struct {
 	// called when you pass this Frontend to [Host.Reload], provided that a running frontend shares
 	// an endpoint name with this Frontend. The function must not block.
 	Reload func(*Host)
+	// Settings, if set, is a struct with the frontend's settings that need a restart. [Host.Reload] names the
+	// exported fields that have changed. Its type must not be recursive.
+	Settings any
 	// Groups, if set, returns the names of the groups that the frontend can't work without. [Host.DropGroup]
 	// refuses to drop them.
 	Groups func(HostOptions) []string

@@ -3,6 +3,7 @@ package kv
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 	"time"
@@ -43,7 +44,24 @@ func (h *Host) Reload(opts HostOptions) (restart []string, err error) {
 		return nil, err
 	}
 	h.reloaded.Store(&next)
-	return fields.Changed(next, opts), h.applyOptions(&next)
+	restart = append(fields.Changed(next, opts), changedSettings(next.Frontends, opts.Frontends)...)
+	return restart, h.applyOptions(&next)
+}
+
+// changedSettings names the fields of Frontend.Settings that differ from those of the running frontends.
+func changedSettings(running, wanted []Frontend) (names []string) {
+	for i, f := range wanted {
+		for _, r := range running {
+			sameType := f.Settings != nil && reflect.TypeOf(f.Settings) == reflect.TypeOf(r.Settings)
+			if !sameType || !slices.ContainsFunc(f.Endpoints, r.hasEndpoint) {
+				continue
+			}
+			for _, name := range fields.Changed(r.Settings, f.Settings) {
+				names = append(names, fmt.Sprintf("Frontends[%d].%s", i, name))
+			}
+		}
+	}
+	return names
 }
 
 // takeReloadable copies the settings that a running host can change. o must own its lists.

@@ -47,7 +47,12 @@ type PortOptions struct {
 // Until the host has opened the store, the port closes each connection at once, so that clients try
 // another member. To get the port's advertised address, pass "etcd" to [kv.Host.Addr].
 func Frontend(port PortOptions) kv.Frontend {
+	settings := port // The host compares the endpoint itself.
+	settings.Address = ""
+	settings.Advertise = ""
+	settings.Listener = nil
 	return kv.Frontend{
+		Settings: settings,
 		Endpoints: []kv.Endpoint{
 			{Name: "etcd", Address: port.Address, Listener: port.Listener, Advertise: port.Advertise},
 		},

@@ -64,6 +64,7 @@ func Frontend(ports PortOptions) kv.Frontend {
 	return kv.Frontend{
 		Endpoints: ports.endpoints(),
 		Validate:  ports.validate,
+		Settings:  ports.fixed(),
 		Groups:    func(host kv.HostOptions) []string { return []string{ports.usersStore(host)} },
 		Start: func(h *kv.Host) (kv.FrontendServer, error) {
 			ports := ports
@@ -87,6 +88,17 @@ func Of(h *kv.Host) *Server {
 		}
 	}
 	return nil
+}
+
+// fixed returns the settings that need a restart, other than the endpoints, which the host compares itself.
+func (p PortOptions) fixed() PortOptions {
+	p.Client = ""
+	p.Admin = ""
+	p.ClientListener = nil
+	p.AdminListener = nil
+	p.MemoryBudget = 0
+	p.Members = slices.Clone(p.Members)
+	return p
 }
 
 func (p PortOptions) endpoints() []kv.Endpoint {
