@@ -3,7 +3,10 @@ groups:
   - name: ledgerkv
     rules:
       - alert: LedgerKVNodeDown
-        expr: up == 0 and on (job, instance) max_over_time(ledgerkv_node_info[1d])
+        # The alert's own series keeps it firing once the node's last sample is too old.
+        expr: >-
+          up == 0 and on (job, instance)
+          (max_over_time(ledgerkv_node_info[1d]) or max_over_time(ALERTS{alertname="LedgerKVNodeDown"}[1d]))
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -73,7 +76,10 @@ groups:
           runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
 
       - alert: LedgerKVNodeRolledBack
-        expr: ledgerkv_node_rollbacks_total > 0
+        # A rollback that is found at the start does not show as a change of the counter.
+        expr: >-
+          ledgerkv_node_rollbacks_total > 0 unless (changes(ledgerkv_node_rollbacks_total[1h]) == 0
+          and on (job, instance) time() - ledgerkv_node_start_time_seconds > 3600)
         labels: {severity: warning}
         annotations:
           summary: "The directory of {{ $labels.instance }} was reset to an older copy."

@@ -6,7 +6,7 @@ tests:
   - name: LedgerKVNodeDown
     interval: 1m
     input_series:
-      - {series: 'up{instance="bad"}', values: '1 0x19'}
+      - {series: 'up{instance="bad"}', values: '1 0x1500'}
       - {series: 'up{instance="good"}', values: '1x20'}
       - {series: 'ledgerkv_node_info{instance="bad", node="n1", cluster="c", version="v1"}', values: '1'}
       - {series: 'ledgerkv_node_info{instance="good", node="n1", cluster="c", version="v1"}', values: '1x20'}
@@ -14,6 +14,9 @@ tests:
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="LedgerKVNodeDown", alertstate="firing"})
         eval_time: 15m
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVNodeDown", alertstate="firing"})
+        eval_time: 25h
         exp_samples: [{labels: '{instance="bad"}', value: 1}]
 
   - name: LedgerKVReplicaStopped
@@ -103,11 +106,18 @@ tests:
   - name: LedgerKVNodeRolledBack
     interval: 1m
     input_series:
-      - {series: 'ledgerkv_node_rollbacks_total{instance="bad"}', values: '1x20'}
+      - {series: 'ledgerkv_node_rollbacks_total{instance="bad"}', values: '1x80 2x20'}
+      - {series: 'ledgerkv_node_start_time_seconds{instance="bad"}', values: '0x100'}
       - {series: 'ledgerkv_node_rollbacks_total{instance="good"}', values: '0x20'}
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="LedgerKVNodeRolledBack", alertstate="firing"})
         eval_time: 15m
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+      - expr: ALERTS{alertname="LedgerKVNodeRolledBack"}
+        eval_time: 70m
+        exp_samples: []
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVNodeRolledBack", alertstate="firing"})
+        eval_time: 90m
         exp_samples: [{labels: '{instance="bad"}', value: 1}]
 
   - name: LedgerKVDiskFull
