@@ -100,7 +100,7 @@ func newDriver(r *replica, core *raft.Core, ages *ageTracker) *driver {
 	d.writer = logWriter{r: r, ledger: l, progress: p, opts: &r.opts, appendedAt: now}
 	d.proposer = proposer{r: r, driver: d, core: core, ledger: l, progress: p, queue: &r.proposals, writer: &d.writer}
 	d.rounds = readRounds{core: core, boot: n.boot, leaseTime: r.opts.Lease, queue: &r.reads, waiting: &r.readWaiting,
-		applied: &p.applied, replay: &r.replay, lease: &r.lease, failure: &r.failure}
+		applied: &p.applied, replay: &r.replay, lease: &r.lease, failure: &r.failure, clock: n.opts.Clock}
 	d.retention = retention{r: r, driver: d, core: core, ledger: l, progress: p, snapshots: &r.snapshots,
 		opts: &r.opts, clock: n.opts.Clock, ages: ages, moves: moves{d: d}, sweeps: sweeps{d: d}}
 	d.members = memberChanges{r: r, node: n, driver: d, core: core, ledger: l}
@@ -153,7 +153,7 @@ func (d *driver) turn() (more bool) {
 	d.loss.endTurn()
 	d.nextTimerAt = d.nextTimer(now)
 	// If the round that the queued reads waited for is over, they can start the next one.
-	return more || d.rounds.reads == 0 && !d.r.reads.empty()
+	return more || d.rounds.minBatch() == 0 && !d.r.reads.empty()
 }
 
 // takeProgress tells the core what has become durable and applied since the last turn.

@@ -18,7 +18,8 @@ import (
 //
 // Read costs one heartbeat round, in which a quorum confirms that the leader still leads.
 // Concurrent reads share a round. On a replica that is not the leader, Read also costs a round trip
-// to the leader. A leader that is the group's only voter needs no confirmation from other nodes.
+// to the leader, which replaces the round if the two are a quorum. A leader that is the group's only
+// voter needs no confirmation from other nodes.
 //
 // Read returns a *NotLeaderError if no leader is known, if a change of leader interrupts the call,
 // or if this node cannot store or apply the committed entries. Other errors are ErrBusy,
@@ -164,6 +165,7 @@ type readLease struct {
 // readRounds has the core confirm batches of reads, and publishes the lease. Owner.
 type readRounds struct {
 	core      *raft.Core
+	clock     Clock
 	boot      uint64
 	leaseTime time.Duration
 	queue     *readQueue
@@ -178,6 +180,7 @@ type readRounds struct {
 	batches []*readBatch
 	reads   int
 	next    uint64
+	pace    readPace
 }
 
 // noLease is published when there is no lease.
@@ -216,11 +219,9 @@ func (rr *readRounds) publishLease() {
 // given up still counts.
 const maxReads = 1 << 16
 
-// start starts one read round for all reads that have arrived. While more reads wait for the
-// rounds in progress than are queued, the queued ones stay, so that more of them share the next
-// round.
+// start starts one read round for all reads that have arrived, unless they should wait for more.
 func (rr *readRounds) start(now raft.Monotonic) {
-	batch := rr.queue.take(rr.reads)
+	batch := rr.queue.take(rr.minBatch())
 	if batch == nil {
 		return
 	}
@@ -238,6 +239,8 @@ func (rr *readRounds) start(now raft.Monotonic) {
 	rr.reads += batch.reads
 }
 
+func (rr *readRounds) minBatch() int { return rr.pace.minBatch(len(rr.batches), rr.reads) }
+
 // end serves the reads that are confirmed, or has them wait for the applier, and ends those
 // that failed.
 func (rr *readRounds) end(out *raft.Output) {
@@ -246,6 +249,7 @@ func (rr *readRounds) end(out *raft.Output) {
 		if batch == nil {
 			continue
 		}
+		rr.pace.observe(batch.began, rr.clock.Monotonic())
 		rr.replay.limit(read.Index)
 		if last := rr.lease.lastRound.Load(); last == nil || last.began < batch.began {
 			rr.lease.lastRound.Store(&confirmedRound{batch.began, read.Index})

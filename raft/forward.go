@@ -30,8 +30,8 @@ func (f *forwardedReads) count() int {
 
 // ForwardRead requests an index at which this replica may serve a linearizable read. It works on
 // leaders, followers and learners. On a leader it is the same as ReadIndex. Any other member asks
-// the leader to confirm its leadership with a round of heartbeats. Several reads can share one
-// round. The id must be unique; see ReadID.
+// the leader, which first confirms its leadership with a round of heartbeats unless the two are a
+// quorum. Several reads can share one round. The id must be unique; see ReadID.
 //
 // The index appears in Output.Reads. Serve the read once the entry at that index is applied. The
 // read fails if the leader changes, refuses the request, or does not respond within an
@@ -105,14 +105,31 @@ func (c *Core) failForwardedReads() {
 	c.forwardedReads.waiting = nil
 }
 
-// handleReadIndex starts a read round for a member. A replica that isn't the leader refuses at
-// once, and so does a leader when a non-member asks.
+// handleReadIndex answers a member's request, or starts a read round for it. A replica that isn't the
+// leader refuses at once, and so does a leader when a non-member asks.
 func (c *Core) handleReadIndex(m *Message) {
 	if c.role != Leader || c.peer(m.From) == nil || c.pendingReads.count() >= maxReads {
 		c.send(Message{Type: MsgReadIndexResp, To: m.From, Read: m.Read, Reject: true})
 		return
 	}
+	if c.commit >= c.termStart && c.isQuorumWith(m.From) {
+		// The member sent the request in this term, after its reads began. So the request confirms the
+		// leadership for those reads, as a response to a heartbeat would.
+		c.send(Message{Type: MsgReadIndexResp, To: m.From, Read: m.Read, Commit: c.commit})
+		return
+	}
 	c.pendingReads.waiting = append(c.pendingReads.waiting, pendingRead{id: m.Read, from: m.From})
+}
+
+// isQuorumWith reports whether this replica and one other member are a quorum.
+func (c *Core) isQuorumWith(id NodeID) bool {
+	counts := func(p *peer) uint64 {
+		if p.ID == id {
+			return 1
+		}
+		return 0
+	}
+	return c.quorumValue(1, counts) == 1
 }
 
 // handleReadIndexResp handles the leader's response. A response to an earlier request, or to one

@@ -1,6 +1,7 @@
 package raft_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -46,4 +47,61 @@ func TestReorderedAnswersServeTheirOwnRounds(t *testing.T) {
 	require.Equal(t, []raft.Read{{ID: late, Index: 9}}, carryOut(core).Reads)
 	require.NoError(t, core.Step(earlyAnswer, nil))
 	require.Equal(t, []raft.Read{{ID: early, Index: 5}}, carryOut(core).Reads)
+}
+
+// electLeader makes n1 the leader of term 1. It has not committed an entry yet.
+func electLeader(t *testing.T, config raft.Configuration) *raft.Core {
+	t.Helper()
+	core := newCore(t, config)
+	core.Tick(2 * second)
+	core.Tick(4 * second)
+	carryOut(core)
+	for _, response := range []raft.MessageType{raft.MsgPreVoteResp, raft.MsgVoteResp} {
+		stepFromAll(t, core, config, raft.Message{Type: response})
+		carryOut(core)
+	}
+	require.Equal(t, raft.Leader, core.Status().Role)
+	return core
+}
+
+func stepFromAll(t *testing.T, core *raft.Core, config raft.Configuration, m raft.Message) {
+	t.Helper()
+	m.To = "n1"
+	m.Term = 1
+	for _, member := range config.Members[1:] {
+		m.From = member.ID
+		require.NoError(t, core.Step(m, nil))
+	}
+}
+
+// answersWithoutRound reports whether the leader n1 gives a member a read index at once.
+func answersWithoutRound(t *testing.T, core *raft.Core, from raft.NodeID) bool {
+	t.Helper()
+	request := raft.Message{Type: raft.MsgReadIndex, From: from, To: "n1", Term: 1, Read: raft.ReadID{Counter: 1}}
+	require.NoError(t, core.Step(request, nil))
+	return slices.ContainsFunc(carryOut(core).Send, func(m raft.Message) bool {
+		return m.Type == raft.MsgReadIndexResp && !m.Reject
+	})
+}
+
+func TestOnlyAQuorumOfTwoSkipsTheRound(t *testing.T) {
+	firstEntry := raft.Message{Type: raft.MsgAppendResp, Last: raft.EntryID{Index: 1, Term: 1}}
+	config := members(voter("n1"), voter("n2"), voter("n3"), raft.Member{ID: "n4"})
+	core := electLeader(t, config)
+	require.False(t, answersWithoutRound(t, core, "n2"), "nothing is committed in the term")
+	stepFromAll(t, core, config, firstEntry)
+	require.True(t, answersWithoutRound(t, core, "n2"))
+	require.False(t, answersWithoutRound(t, core, "n4"), "a learner")
+
+	swap := []raft.MemberChange{{Kind: raft.PromoteMember, ID: "n4"}, {Kind: raft.DemoteMember, ID: "n3"}}
+	_, err := core.ChangeMembers(swap, nil)
+	require.NoError(t, err)
+	require.True(t, answersWithoutRound(t, core, "n2"), "a voter in both halves")
+	require.False(t, answersWithoutRound(t, core, "n3"), "only an outgoing voter")
+	require.False(t, answersWithoutRound(t, core, "n4"), "only an incoming voter")
+
+	config = members(voter("n1"), voter("n2"), voter("n3"), voter("n4"))
+	core = electLeader(t, config)
+	stepFromAll(t, core, config, firstEntry)
+	require.False(t, answersWithoutRound(t, core, "n2"), "two of four")
 }

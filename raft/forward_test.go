@@ -54,7 +54,7 @@ func TestForwardedReadsAreBounded(t *testing.T) {
 	}
 	require.ErrorIs(t, follower.ForwardRead(raft.ReadID{Counter: most}), raft.ErrBusy)
 
-	leader := newLeader(t)
+	leader := electLeader(t, three()) // It has committed nothing, so the reads wait.
 	ask := raft.Message{Type: raft.MsgReadIndex, From: "n2", To: "n1", Term: 1}
 	for i := range uint64(most) {
 		ask.Read.Counter = i + 1

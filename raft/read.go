@@ -7,7 +7,7 @@ const (
 	maxReads = 1 << 16
 	// maxReadRounds bounds the rounds in progress that reads wait for. Later reads wait and share the
 	// next round.
-	maxReadRounds = 4
+	maxReadRounds = 64
 )
 
 // pendingReads are the reads that a leader has not answered yet.

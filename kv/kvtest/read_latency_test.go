@@ -1,0 +1,43 @@
+package kvtest_test
+
+import (
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+)
+
+func TestRoundTripsOfConcurrentGets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip = 2 * time.Millisecond
+		c := kvtest.NewWith(t, 3, kvtest.Options{Latency: roundTrip / 2, Seed: 1})
+		key := []byte("key")
+		for _, place := range []struct {
+			name  string
+			db    kv.DB
+			trips time.Duration
+		}{{"leader", c.Store(0), 1}, {"follower", c.Store(1), 1}, {"client", c.Client(), 2}} {
+			_, err := place.db.Put(t.Context(), key, nil)
+			require.NoError(t, err)
+			_, err = place.db.Get(t.Context(), key)
+			require.NoError(t, err)
+			var callers sync.WaitGroup
+			for range 100 {
+				callers.Go(func() {
+					began := time.Now()
+					_, err := place.db.Get(t.Context(), key)
+					assert.NoError(t, err)
+					assert.Equal(t, place.trips*roundTrip, time.Since(began), place.name)
+				})
+				time.Sleep(roundTrip / 20)
+			}
+			callers.Wait()
+		}
+	})
+}
