@@ -116,6 +116,7 @@ func idleFamilies() []string {
 	// These need a consumer. The tests of kv/stream move them.
 	idle = append(idle, "stream_consumers", "stream_consumer_max_lag_messages", "stream_consumers_failing",
 		"stream_consumers_truncated")
+	idle = append(idle, "archive_damaged", "archive_refused", "archive_group_behind") // These need a faulty archive.
 	// These need an archive. The tests of internal/harness/conformance move them.
 	idle = append(idle, "archive_enabled", "archive_active", "archive_last_backup_time_seconds",
 		"archive_written_bytes_total", "archive_failures_total", "archive_gaps_total")

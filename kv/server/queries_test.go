@@ -30,9 +30,14 @@ type scraped map[string][]map[string]string
 
 // scrapeLeader returns the series of a leader to which nothing has happened.
 func scrapeLeader(t *testing.T) scraped {
-	all := scraped{"up": {{}}}
+	all := scraped{ // Prometheus adds these itself.
+		"up":     {{}},
+		"ALERTS": {{"alertname": "LedgerKVNodeDown", "alertstate": "firing"}},
+	}
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := newCluster(t, 3).leader("kv")
+		_, err := n.host.Store("kv").Put(t.Context(), b("@consumers/s@c/offset"), b(`{"offset":0}`))
+		require.NoError(t, err)
 		_, _, text := fetch(t, n, "/metrics")
 		for _, line := range regexp.MustCompile(`(?m)^(\w+)(.*)$`).FindAllStringSubmatch(text, -1) {
 			labels := map[string]string{}
