@@ -102,7 +102,7 @@ func TestAMoveCatchesUpWithIndexEntries(t *testing.T) {
 			require.NoError(t, err)
 			time.Sleep(3 * time.Millisecond)
 		}
-		require.NotZero(t, timesMoved(t, store, "s"))
+		require.Greater(t, timesMoved(t, store, "s"), uint64(10), "a few moves can end by chance")
 	})
 }
 

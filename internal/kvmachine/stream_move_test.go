@@ -140,6 +140,10 @@ func TestAMoveOrTrimSparesTheSuccessorOfItsStream(t *testing.T) {
 	require.IsType(t, &model.InvalidError{}, l.do(entryOf(trim)))
 	l.do(move)
 	l.do(l.stage(1 << 10))
+	l.do(l.stage(1 << 10))
+	view, err := Stream(l.Machine, "s")
+	require.NoError(t, err)
+	require.EqualValues(t, 1, view.Moves)
 	require.Equal(t, []string{"c", "d"}, l.bodies("s"))
 }
 
