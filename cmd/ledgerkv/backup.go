@@ -9,12 +9,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/client/backupfile"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
-	"github.com/ledgerkv/ledgerkv/kv/access"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 func backupVerb() cli.Verb {
@@ -47,101 +45,31 @@ to each page, not to the whole backup.`,
 				if err != nil {
 					return err
 				}
-				c, limited, cancel, err := conn.open(ctx)
+				c, _, cancel, err := conn.open(ctx)
 				if err != nil {
 					return err
 				}
 				defer cancel()
 				defer c.Close()
-				if read.local {
-					if err := checkApplied(ctx, c, conn.group); err != nil {
-						return conn.explain(err)
+				opts := backupfile.WriteOptions{Level: level, AllowMissingLeases: *allowMissing}
+				err = backupTo(call.Args, call.Out, func(w io.Writer) (backup.Found, error) {
+					written, err := backupfile.Write(ctx, c, w, opts)
+					for _, warning := range written.Warnings {
+						fmt.Fprintln(call.Err, warning)
 					}
+					return backup.Found{Revision: uint64(written.Revision), Count: written.Keys}, err
+				})
+				if unapplied, ok := errors.AsType[*backup.UnappliedError](err); ok {
+					return fmt.Errorf("%w; if the majority is lost for good, stop the node and run: ledgerkv recover %s",
+						err, shellQuoted(unapplied.Dir))
 				}
-				state, err := accessForBackup(limited, c, read.local, call.Err)
-				if err != nil {
-					return conn.explain(err)
-				}
-				list, err := c.Streams(limited, model.StreamListOptions{Limit: 1, Level: level})
-				// An older node has no streams. A user who may not list them may not read all keys either.
-				if err != nil && !errors.Is(err, client.ErrUnsupported) && !errors.Is(err, client.ErrDenied) {
-					return conn.explain(err)
-				}
-				extras := backup.Extras{
-					Access: state, Leases: leasesForBackup(c, level, *allowMissing, call.Err),
-					StreamsOmitted: len(list.Streams) > 0, WithoutMajority: read.local,
-				}
-				if extras.StreamsOmitted {
-					fmt.Fprintln(call.Err, streamsNote)
-				}
-				return conn.explain(backupTo(call.Args, call.Out, func(w io.Writer) (backup.Found, error) {
-					return backup.Write(ctx, c, level, extras, w)
-				}))
+				return conn.explain(err)
 			}
 		},
 	}
 }
 
-const streamsNote = `the store has streams, which this file does not include; "backup create" backs them up`
-
-// leasesForBackup returns backup.Extras.Leases. If the leases can't be listed for a reason that
-// does not concern the keys, allowMissing turns the error into a note.
-func leasesForBackup(
-	c *client.Client, level client.ReadLevel, allowMissing bool, notes io.Writer,
-) func(context.Context, model.Revision) ([]model.LeaseStatus, bool, error) {
-	return func(ctx context.Context, revision model.Revision) ([]model.LeaseStatus, bool, error) {
-		at := client.Linearizable
-		if level.OfReplica() {
-			at = client.AtLeastRevision(revision)
-		}
-		list, err := c.LeasesAt(ctx, at)
-		needsLeader := level.OfReplica() && errors.Is(err, client.ErrUnavailable) // an older release
-		if needsLeader || errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrTooLarge) {
-			if !allowMissing {
-				return nil, false, fmt.Errorf("%w; with --allow-missing-leases, restored keys will not expire", err)
-			}
-			fmt.Fprintf(notes, "the backup has no leases, so restored keys will not expire: %v\n", err)
-			return nil, false, nil
-		}
-		return list, true, err
-	}
-}
-
-// accessForBackup returns the users, roles, tokens and quotas. If they can't be read, it returns
-// nil and prints the reason to notes.
-func accessForBackup(ctx context.Context, c *client.Client, local bool, notes io.Writer) (*access.State, error) {
-	if local {
-		fmt.Fprintln(notes, "the backup has no users, roles, tokens and quotas, as these need a leader")
-		return nil, nil
-	}
-	state, _, err := c.Access(ctx)
-	switch {
-	case errors.Is(err, client.ErrDenied):
-		fmt.Fprintln(notes, "the backup has no users, roles, tokens and quotas, as these need admin rights")
-		return nil, nil
-	case errors.Is(err, client.ErrUnsupported): // nodes of an older version have none
-		return nil, nil
-	}
-	return state, err
-}
-
-// checkApplied refuses a leaderless backup if nodes have applied fewer entries than their disks
-// hold. A node that was restarted without a majority has applied almost nothing, and only a leader
-// can determine whether the remaining entries are committed.
-func checkApplied(ctx context.Context, c *client.Client, group string) error {
-	nodes, err := c.Status(ctx)
-	for _, n := range nodes {
-		for _, g := range n.Groups {
-			if g.Name == group && g.Leader == "" && g.Applied < g.Synced {
-				return fmt.Errorf("%s has applied the log up to entry %d, its disk holds %d, and it knows no "+
-					"leader that could confirm that the rest is committed. Wait for one; "+
-					"if the majority is lost for good, stop the node and run: ledgerkv recover %s",
-					n.ID, g.Applied, g.Synced, shellQuoted(n.Dir))
-			}
-		}
-	}
-	return err
-}
+const streamsNote = backup.StreamsNote
 
 // backupTo calls write for the file that args names, or for out if there is none or it is "-". A
 // regular file is renamed into place once it is complete and durable, and then a summary is printed

@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/replay"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -98,7 +99,7 @@ func backupFromDisk(ctx context.Context, call *cli.Call, p ledgerLocation, in *l
 	fmt.Fprintf(call.Err, "%s: everything up to entry %d of term %d; the last entries may never have been committed\n",
 		p.named(in), s.Last.Index, s.Last.Term)
 	err = backupTo(call.Args[1:], call.Out, func(w io.Writer) (backup.Found, error) {
-		all, streams, err := backup.WriteMachine(ctx, s.Machine.(*kvmachine.Machine), w)
+		all, streams, err := replay.WriteBackup(ctx, s.Machine.(*kvmachine.Machine), w)
 		if streams {
 			fmt.Fprintln(call.Err, streamsNote)
 		}

@@ -9,9 +9,9 @@ import (
 	"os"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/client/backupfile"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/backup"
-	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
 const restoreHelp = `Loads keys, values and leases from FILE or standard input into a store. It accepts the output of
@@ -80,7 +80,6 @@ func restoreVerb() cli.Verb {
 					return err
 				}
 				defer cancel()
-				to := &restoreTarget{c}
 				defer c.Close()
 				name := "standard input"
 				if len(call.Args) > 0 && call.Args[0] != "-" {
@@ -91,19 +90,15 @@ func restoreVerb() cli.Verb {
 					defer f.Close()
 					call.In, name = f, call.Args[0]
 				}
-				opts := backup.Options{
+				opts := backupfile.RestoreOptions{
 					Name: name, Timeout: conn.timeout, Overwrite: *overwrite, SkipChecksum: *skipChecksum,
-					MinRevision: client.Revision(*minRevision), AllowLowerRevision: *allowLower, Refused: refusedByCluster,
-				}
-				if !*keysOnly {
-					opts.Access = to
-					opts.Remote = true
+					MinRevision: client.Revision(*minRevision), AllowLowerRevision: *allowLower, KeysOnly: *keysOnly,
 				}
 				if isTerminal(call.Err) {
 					progress := unescaped(call.Err)
 					opts.Progress = func(keys uint64) { fmt.Fprintf(progress, "%d keys\r", keys) }
 				}
-				done, err := backup.Restore(ctx, to, restoreInput(ctx, call), opts)
+				done, err := backupfile.Restore(ctx, c, restoreInput(ctx, call), opts)
 				if err != nil {
 					return conn.explain(explainRestore(err, *keysOnly))
 				}
@@ -128,17 +123,11 @@ func explainRestore(err error, keysOnly bool) error {
 	return err
 }
 
-// refusedByCluster is backup.Options.Refused for a client.
-func refusedByCluster(err error) bool {
-	invalid, ok := errors.AsType[*client.InvalidError](err)
-	return errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrUnsupported) || ok && invalid.Field == "format"
-}
-
-func reportRestored(call *cli.Call, done *backup.Restored) error {
+func reportRestored(call *cli.Call, done *backupfile.Restored) error {
 	if done.StreamsOmitted {
 		fmt.Fprintln(call.Err, streamsNotRestored)
 	}
-	for _, warning := range done.Warnings() {
+	for _, warning := range done.Warnings {
 		fmt.Fprintln(call.Err, "warning:", warning)
 	}
 	with := ""
@@ -150,15 +139,6 @@ func reportRestored(call *cli.Call, done *backup.Restored) error {
 	}
 	_, err := fmt.Fprintf(call.Out, "restored %d keys%s\n", done.Keys, with)
 	return err
-}
-
-// restoreTarget is the store that package backup restores into.
-type restoreTarget struct{ *client.Client }
-
-// Access returns the store's access state.
-func (t *restoreTarget) Access(ctx context.Context) (*access.State, error) {
-	state, _, err := t.Client.Access(ctx)
-	return state, err
 }
 
 // restoreInput returns standard input. A file is returned as it is, so that it can be read twice.

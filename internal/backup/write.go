@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/paging"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -131,15 +130,17 @@ func Write(
 	return all, err
 }
 
-// WriteMachine is Write for the state of one replica, which no majority has confirmed. It reports
-// whether the store has streams, which the backup omits.
-func WriteMachine(ctx context.Context, m *kvmachine.Machine, out io.Writer) (_ Found, streams bool, _ error) {
-	extras := Extras{
-		Access: m.Access(), StreamsOmitted: kvmachine.StreamTotals(m).Streams > 0, WithoutMajority: true,
-		Leases: func(context.Context, model.Revision) ([]model.LeaseStatus, bool, error) {
-			return m.Leases(), true, nil
-		},
-	}
-	all, err := Write(ctx, m, model.Local, extras, out)
-	return all, extras.StreamsOmitted, err
+// StreamsNote is the warning for a backup of a store with streams.
+const StreamsNote = `the store has streams, which this file does not include; "backup create" backs them up`
+
+// UnappliedError refuses a backup from a node that has applied only part of its log, and has no leader.
+type UnappliedError struct {
+	Node, Dir       string
+	Applied, Synced uint64
+}
+
+// Error implements error.
+func (e *UnappliedError) Error() string {
+	return fmt.Sprintf("%s has applied the log up to entry %d, its disk holds %d, and it knows no "+
+		"leader that could confirm that the rest is committed. Wait for one", e.Node, e.Applied, e.Synced)
 }

@@ -90,7 +90,7 @@ func (m *maintenance) backUpSurvivor(ctx context.Context, out io.Writer) error {
 	if err := store.Run(ctx, func(*ledger.Record) bool { return false }); err != nil {
 		return err
 	}
-	all, streams, err := backup.WriteMachine(ctx, store.Machine, out)
+	all, streams, err := replay.WriteBackup(ctx, store.Machine, out)
 	if err == nil {
 		m.opts.Logger.Warn("an etcd snapshot was taken without a majority; it may lack acknowledged writes, "+
 			`and have some that were never committed; see docs/recovery.md, "The majority is lost"`,
