@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -98,6 +99,8 @@ type RestoreOptions struct {
 // A backup has no streams, so Restore does not change the store's consumers (package kv/stream). It
 // restores only those that are missing although the store still has their streams.
 //
+// A backup with users is refused if the host takes its users from another store, and that has none.
+//
 // Restore validates the whole backup before it writes anything. If r is not seekable, it is
 // buffered in a temporary file. The keys are written in many transactions, so an error can leave
 // some of them restored.
@@ -111,6 +114,7 @@ func Restore(ctx context.Context, store *Store, r io.Reader, opts RestoreOptions
 	}
 	if !opts.KeysOnly {
 		settings.Access = store
+		settings.Unprotected = store.checkProtectable()
 	}
 	done, err := backup.Restore(ctx, store, r, settings)
 	if errors.Is(err, backup.ErrLowerRevision) {
@@ -124,6 +128,25 @@ func Restore(ctx context.Context, store *Store, r io.Reader, opts RestoreOptions
 	}
 	for _, warning := range done.Warnings() {
 		store.warn(warning)
+	}
+	return nil
+}
+
+// checkProtectable fails if the client port would serve the store to anyone, even if the store had users.
+func (s *Store) checkProtectable() error {
+	if s.host == nil {
+		return nil
+	}
+	for _, f := range s.host.opts.Frontends {
+		if f.Groups == nil || !f.hasEndpoint(Endpoint{Name: "client"}) {
+			continue
+		}
+		users := f.Groups(s.host.opts)
+		protects := func(name string) bool { return name == s.group.Name() || s.host.hasUsers(s.host.hosted(name)) }
+		if !slices.ContainsFunc(users, protects) {
+			return &InvalidError{Field: "group", Problem: fmt.Sprintf("the backup's users would not protect %q, "+
+				"because only those of %q count; add a user there first, or set KeysOnly", s.group.Name(), users)}
+		}
 	}
 	return nil
 }

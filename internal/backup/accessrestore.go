@@ -39,6 +39,10 @@ func (r *restore) checkAccess(ctx context.Context, changes []access.Change) ([]a
 	}
 	changes = append(changes, removals...)
 	r.enablesAuth = r.access.AuthEnabled() && !state.AuthEnabled()
+	if r.enablesAuth && r.opts.Unprotected != nil {
+		return nil, r.opts.Unprotected
+	}
+	r.result.Unreplaced = unreplacedTokens(state, r.access, changes)
 	r.result.Credentials = addedCredentials(state, r.access)
 	records := map[string][]byte{}
 	for _, c := range r.access.Records() {
@@ -66,6 +70,30 @@ func addedCredentials(before, after *access.State) (names []string) {
 	for _, t := range after.Tokens() {
 		if _, found := before.Token(t.Hash); !found && !t.Expired(time.Now()) {
 			names = append(names, "token "+t.ID())
+		}
+	}
+	return names
+}
+
+// unreplacedTokens names the tokens that may be old passwords of users for whom changes may have another one. They
+// look like any token that never expires, such as the caller's, so they can't be removed.
+func unreplacedTokens(before, after *access.State, changes []access.Change) (names []string) {
+	restored := map[access.TokenHash]bool{}
+	affected := map[string]bool{}
+	for _, c := range changes {
+		if c.Kind != access.KindToken {
+			continue
+		}
+		t, found := after.Token(access.TokenHash([]byte(c.Name)))
+		restored[t.Hash] = true
+		if _, had := before.Token(t.Hash); found && !had && t.Expires.IsZero() {
+			affected[t.User] = true
+		}
+	}
+	for _, t := range before.Tokens() {
+		if affected[t.User] && !restored[t.Hash] && t.Expires.IsZero() &&
+			!slices.ContainsFunc(before.User(t.User).Tokens, access.Token.IsPassword) {
+			names = append(names, t.ID())
 		}
 	}
 	return names

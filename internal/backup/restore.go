@@ -48,6 +48,8 @@ type Options struct {
 	Access AccessStore
 	// Remote is set if the store and Access are a client. It needs a Login if the restore enables authentication.
 	Remote bool
+	// Unprotected, if not nil, is the error for a backup that enables authentication, which would have no effect here.
+	Unprotected error
 	// Progress, if not nil, is called repeatedly with the number of keys restored so far.
 	Progress func(keys uint64)
 }
@@ -76,6 +78,8 @@ type Restored struct {
 	ClockBehind bool
 	// Credentials names the users and tokens that the store lacked, and that may have been revoked on purpose.
 	Credentials []string
+	// Unreplaced names the store's tokens that may be passwords of an older release, which the backup has replaced.
+	Unreplaced []string
 	// UnknownTTLs is the number of keys that had a lease whose TTL is not in the file.
 	UnknownTTLs uint64
 	// MixedTables have restored rows from before a migration, and other rows from after it.
@@ -85,6 +89,7 @@ type Restored struct {
 // Warnings returns what the operator has to know about a restore that succeeded, other than
 // StreamsOmitted.
 func (r *Restored) Warnings() (all []string) {
+	const maxListed = 20
 	const permanent = "were restored without their leases and never expire, except that locks and elections were omitted"
 	if r.WithoutMajority {
 		all = append(all, "the backup was taken from one node without a majority, so it may lack acknowledged writes")
@@ -99,9 +104,12 @@ func (r *Restored) Warnings() (all []string) {
 			"clients have seen, or restart those clients")
 	}
 	if n := len(r.Credentials); n > 0 {
-		const maxListed = 20
 		all = append(all, fmt.Sprintf("%d users and tokens of the backup are valid again, including %q; "+
 			"remove those that were revoked or replaced since", n, r.Credentials[:min(n, maxListed)]))
+	}
+	if n := len(r.Unreplaced); n > 0 {
+		all = append(all, fmt.Sprintf("%d tokens of restored users are not in the backup and stay valid, including %q; "+
+			"revoke any that an older release has stored for a password", n, r.Unreplaced[:min(n, maxListed)]))
 	}
 	if r.LeasesRefused != nil {
 		all = append(all, fmt.Sprintf("keys %s: %v", permanent, fault.Reason(r.LeasesRefused)))

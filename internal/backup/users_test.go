@@ -106,3 +106,35 @@ func TestARestoreNamesTheCredentialsThatItBringsBack(t *testing.T) {
 		require.Contains(t, strings.Join(done.Warnings(), "\n"), `["token password:root"]`)
 	})
 }
+
+func TestARestoreNamesATokenThatMayBeAReplacedPassword(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		file := fileOf(t, withPassword(t, "restored"))
+		to := withPassword(t, "old")
+		unmarked := access.Token{Hash: access.HashToken("old"), User: "root"}
+		_, err := to.ChangeAccess(t.Context(), 0, access.SetToken(unmarked))
+		require.NoError(t, err)
+		done, err := backup.Restore(t.Context(), to, strings.NewReader(file), backup.Options{Access: to})
+		require.NoError(t, err)
+		require.Contains(t, strings.Join(done.Warnings(), "\n"), `stay valid, including ["`+unmarked.ID())
+	})
+}
+
+func TestProtectedKeysAreNotRestoredWhereTheirUsersDoNotCount(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		file := fileOf(t, withPassword(t, "old"))
+		c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			other := kv.StoreGroup(3, "other")
+			other.SegmentSize = opts.Groups[0].SegmentSize
+			opts.Groups = append(opts.Groups, other)
+		}})
+		restore := func(store string) error {
+			return kv.Restore(t.Context(), c.Host(0).Store(store), strings.NewReader(file), kv.RestoreOptions{})
+		}
+		require.ErrorContains(t, restore("other"), "would not protect")
+		require.NoError(t, restore("kv"))
+		require.NoError(t, restore("other"))
+	})
+}
