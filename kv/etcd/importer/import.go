@@ -32,9 +32,8 @@ type Options struct {
 	Overwrite bool
 	// SkipUsers leaves out etcd's users and roles. The import then never enables authentication.
 	//
-	// A cluster with several stores keeps its users in only one of them. Set SkipUsers if you
-	// import into one of the other stores through a *kv.Store. Otherwise the users are copied
-	// without an error, but have no effect on access control.
+	// A cluster with several stores keeps its users in only one of them. Without SkipUsers, an import of
+	// protected keys into another store fails before the first key, unless the cluster has users.
 	SkipUsers bool
 	// Users is called before the first key is written, with a summary of the copied users and roles. If the
 	// import has enabled authentication, the summary has the new token of the user root. That token

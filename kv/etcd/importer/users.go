@@ -102,13 +102,15 @@ func (w *writer) copyUsers(ctx context.Context, a accounts) error {
 	if errors.Is(err, errUncertain) {
 		outcome = "etcd's users and roles may not have been copied"
 	}
-	invalid, _ := errors.AsType[*model.InvalidError](err)
-	outdated := a.enabled && invalid != nil && invalid.Field == "format" // Such a store has no users of its own.
-	if !w.opts.skipsUsers() && (outdated || !isRefusal(err)) {
+	switch {
+	case !w.opts.skipsUsers() && !isRefusal(err):
 		return fmt.Errorf("%s: %w", outcome, fault.Reason(err))
-	}
-	if a.enabled {
+	case !a.enabled:
+	case w.opts.skipsUsers():
 		outcome += ", so unless the cluster has users of its own, every client can read and change the copy"
+	case !isProtected(ctx, w.store):
+		return fmt.Errorf("%s, and the copy would be open to every client: %w; add a user to the cluster first, "+
+			"or accept that with --skip-users (Options.SkipUsers)", outcome, fault.Reason(err))
 	}
 	w.warn(fmt.Errorf("%s: %w", outcome, fault.Reason(err)))
 	return nil
@@ -128,6 +130,9 @@ func (w *writer) renewLogin(ctx context.Context) error {
 func (w *writer) addAccounts(ctx context.Context, a accounts, result *Users) error {
 	store, err := accessOf(w.store)
 	if err != nil {
+		return err
+	}
+	if err := checkHoldsUsers(ctx, w.store, store); err != nil {
 		return err
 	}
 	a.rootAdded = w.rootAdded

@@ -157,16 +157,15 @@ func TestWhatBecomesOfUsers(t *testing.T) {
 	for name, c := range map[string]struct {
 		accounts       accounts
 		before         []access.Change
-		skip, wrapped  bool
+		skip           bool
 		enabled, token bool
 		users          int
 		warning        string
 	}{
-		"disabled":  {accounts: appAccounts(false), users: 2, warning: "authentication is disabled, as it is in etcd"},
-		"many":      {accounts: many, enabled: true, token: true, users: 1003, warning: "and 982 more"},
-		"too many":  {accounts: tooMany, enabled: true, token: true, users: 1, warning: "only root can log in"},
-		"skipped":   {accounts: appAccounts(true), skip: true, warning: "every client can read and change the copy"},
-		"a wrapper": {accounts: appAccounts(true), wrapped: true, warning: "every client can read and change the copy"},
+		"disabled": {accounts: appAccounts(false), users: 2, warning: "authentication is disabled, as it is in etcd"},
+		"many":     {accounts: many, enabled: true, token: true, users: 1003, warning: "and 982 more"},
+		"too many": {accounts: tooMany, enabled: true, token: true, users: 1, warning: "only root can log in"},
+		"skipped":  {accounts: appAccounts(true), skip: true, warning: "every client can read and change the copy"},
 		"into a store with users": {accounts: appAccounts(false), before: own, enabled: true, users: 2,
 			warning: `the store has other roles with these names: "admin"`},
 		"into a store that is disabled": {accounts: appAccounts(true), enabled: true, token: true, users: 2,
@@ -179,10 +178,7 @@ func TestWhatBecomesOfUsers(t *testing.T) {
 				_, err := cluster.Store(0).ChangeAccess(t.Context(), 0, c.before...)
 				require.NoError(t, err)
 			}
-			var store Store = cluster.ClientWith(client.Options{Token: "own"})
-			if c.wrapped {
-				store = struct{ Store }{store}
-			}
+			store := cluster.ClientWith(client.Options{Token: "own"})
 			content, opts := contentOf(t, 1), r.options()
 			content.accounts, opts.SkipUsers = c.accounts, c.skip
 			require.NoError(t, copyContent(t, content, store, opts), name)
@@ -313,4 +309,31 @@ func TestImportedLeasesHaveNoOwner(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, lease.Owner)
 	require.Empty(t, r.warnings)
+}
+
+func TestAnImportThatCannotProtectItsCopyWritesNoKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			other := kv.StoreGroup(3, "other")
+			other.SegmentSize = opts.Groups[0].SegmentSize
+			opts.Groups = append(opts.Groups, other)
+		}})
+		var r report
+		run := func(to Store) error {
+			content := contentOf(t, 2, &mvccpb.KeyValue{Key: []byte("a"), CreateRevision: 2, ModRevision: 2})
+			content.accounts = appAccounts(true)
+			opts := r.options()
+			opts.Overwrite = true
+			return copyContent(t, content, to, opts)
+		}
+		embedded := c.Host(0).Store("other")
+		for _, to := range []Store{embedded, c.ClientWith(client.Options{Group: "other"}), struct{ Store }{embedded}} {
+			require.ErrorContains(t, run(to), "would be open to every client")
+			_, err := embedded.Get(t.Context(), []byte("a"))
+			require.ErrorIs(t, err, kv.ErrNotFound)
+		}
+		require.NoError(t, run(c.Store(0)))
+		require.NoError(t, run(c.ClientWith(client.Options{Group: "other", Token: r.Token})))
+		require.NoError(t, run(embedded))
+	})
 }
