@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"sync"
 	"time"
 
@@ -112,13 +113,26 @@ func (c *Client) Connect(ctx context.Context, address string) (*remoting.Conn, e
 	return conn, err
 }
 
+// stringOrBareKey matches a JSON string, or a number in place of a key.
+var stringOrBareKey = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|-?\d+:`)
+
+// quoteKeys repairs the JSON of official name servers, which write the IDs of brokers without quotes.
+func quoteKeys(body []byte) []byte {
+	return stringOrBareKey.ReplaceAllFunc(body, func(match []byte) []byte {
+		if match[0] == '"' {
+			return match
+		}
+		return fmt.Appendf(nil, `"%s":`, match[:len(match)-1])
+	})
+}
+
 // Cluster asks the name server for all brokers.
 func (c *Client) Cluster(ctx context.Context) (all namesrv.Cluster, err error) {
 	answer, err := c.Ask(ctx, c.Server, &remoting.Command{Code: remoting.GetBrokerClusterInfo})
 	if err != nil || len(answer.Body) == 0 {
 		return all, err
 	}
-	return all, json.Unmarshal(answer.Body, &all)
+	return all, json.Unmarshal(quoteKeys(answer.Body), &all)
 }
 
 // Route asks the name server for a topic's route.
@@ -127,7 +141,7 @@ func (c *Client) Route(ctx context.Context, topic string) (route namesrv.Route, 
 	if err != nil {
 		return route, err
 	}
-	return route, json.Unmarshal(answer.Body, &route)
+	return route, json.Unmarshal(quoteKeys(answer.Body), &route)
 }
 
 // RuntimeInfo asks a broker for its runtime statistics.
