@@ -141,6 +141,9 @@ func openWithPage(starting context.Context, c config.Config, page string, log *s
 	b.loops.Go(func() { b.registerWhenJoined(ctx) })
 	b.loops.Go(func() { b.registrar.Run(ctx) })
 	b.loops.Go(func() { b.stats.Run(ctx) })
+	if b.security.rules != nil {
+		b.loops.Go(func() { b.watchReplyPeers(ctx) })
+	}
 	b.loops.Go(func() { b.followRole(ctx) })
 	b.loops.Go(func() { b.stopWithStore(ctx) })
 	if c.Role == config.Slave {

@@ -100,6 +100,9 @@ func (b *Broker) disconnected(conn *remoting.Conn) {
 
 func (b *Broker) handle(ctx context.Context, from *remoting.Conn, command *remoting.Command) *remoting.Command {
 	r := request{command, from, share.WithClient(ctx, from)}
+	if command.Code == checkReplyAccounts {
+		return done()
+	}
 	if do := brokerHandlers[command.Code]; do != nil {
 		return do(b, r)
 	}

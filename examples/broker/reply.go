@@ -66,7 +66,7 @@ func (m *master) noteRequest(r request, msg *message.Message) error {
 	if m.security.rules != nil {
 		own := replyAddress(client, acl.AccessKey(r.Command))
 		m.requesters.Add(own, r.from)
-		if !bound { // otherwise the request is forwarded
+		if !bound && !m.security.plainReplies.Load() { // A bound request is a forwarded one.
 			msg.Properties = msg.Properties.With(message.ReplyTo, own)
 		}
 	}

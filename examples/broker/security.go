@@ -28,6 +28,8 @@ type security struct {
 	rules *reload.Value[acl.Rules]
 	// owners maps each *remoting.Conn that has sent a heartbeat to its access key.
 	owners sync.Map
+	// plainReplies is set while another broker needs reply addresses without an account.
+	plainReplies atomic.Bool
 	// warned is the second in which a denied request was last logged.
 	warned atomic.Int64
 }
