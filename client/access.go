@@ -45,7 +45,7 @@ func (c *Client) Access(ctx context.Context) (*access.State, []access.Use, error
 // tokens of the whole cluster are kept in one store, normally "kv".
 //
 // If the client logs in with a token and has no certificate, a change that leaves no administrator with a valid
-// token or password fails with an *InvalidError.
+// token or password fails with an *InvalidError. Removing all users disables authentication.
 func (c *Client) ChangeAccess(ctx context.Context, seen uint64, changes ...access.Change) (version uint64, err error) {
 	if err := c.checkAdminRemains(ctx, seen, changes); err != nil {
 		return 0, err
