@@ -96,20 +96,18 @@ func TestCommandReferenceIsCurrent(t *testing.T) {
 		}
 	}
 	p, shared := program(), sharedFlagSets()
-	var index, headings strings.Builder
+	var index strings.Builder
 	fmt.Fprintf(&index, "\n| page | commands |\n|---|---|\n")
 	written := 0
 	for _, page := range commandPages {
 		words := strings.Fields(page.words)
 		fmt.Fprintf(&index, "| [%s](commands/%s) | `%s` |\n", page.title, page.file, strings.Join(words, "`, `"))
 		var b strings.Builder
+		described := map[string]string{}
 		for _, v := range p.Verbs {
 			if slices.Contains(words, strings.Fields(v.Name)[0]) {
-				writeCommand(&b, v, shared)
+				writeCommand(&b, v, shared, described)
 				written++
-				// The heading keeps links to cli-reference.md#COMMAND working.
-				fmt.Fprintf(&headings, "\n### %s\n\n[%s](commands/%s#%s)\n",
-					v.Name, escapeMarkdown(v.Short), page.file, anchor(v.Name))
 			}
 		}
 		checkGenerated(t, "commands/"+page.file, b.String())
@@ -123,26 +121,16 @@ func TestCommandReferenceIsCurrent(t *testing.T) {
 		escapeMarkdown(p.Epilogue))
 	for _, set := range shared {
 		fmt.Fprintf(&index, "\n### %s\n", set.title)
-		writeFlagTable(&index, set.rows)
+		writeFlags(&index, set.rows)
 	}
-	checkGenerated(t, "cli-reference.md", index.String()+"\n## All commands\n"+headings.String())
+	checkGenerated(t, "cli-reference.md", index.String())
 }
 
-// writeCommand writes the section of one command, with links in place of the shared flags.
-func writeCommand(b *strings.Builder, v cli.Verb, shared []sharedFlags) {
-	fmt.Fprintf(b, "\n## %s\n\n`%s`\n", v.Name, strings.TrimSpace("ledgerkv "+v.Name+" [FLAGS] "+v.Args))
-	for paragraph := range strings.SplitSeq(v.Long, "\n\n") {
-		if strings.HasPrefix(paragraph, "  ") {
-			fmt.Fprintf(b, "\n```\n%s\n```\n", paragraph)
-		} else {
-			fmt.Fprintf(b, "\n%s\n", escapeMarkdown(paragraph))
-		}
-	}
-	b.WriteString("\n```sh\n")
-	for _, e := range v.Examples {
-		fmt.Fprintf(b, "%s\n%s\n", strings.TrimSpace("# "+e[1]), strings.ReplaceAll(e[0], "@", "ledgerkv"))
-	}
-	b.WriteString("```\n")
+// writeCommand writes the synopsis of one command. Shared flags become links, and so do those in
+// described, which maps the page's earlier rows to their commands.
+func writeCommand(b *strings.Builder, v cli.Verb, shared []sharedFlags, described map[string]string) {
+	summary := escapeMarkdown(strings.ToUpper(v.Short[:1]) + v.Short[1:])
+	fmt.Fprintf(b, "\n## %s\n\n`%s`\n\n%s.\n", v.Name, strings.TrimSpace("ledgerkv "+v.Name+" "+v.Args), summary)
 	rows := flagRows(func(flags *flag.FlagSet) { v.Define(flags) })
 	var links []string
 	for _, set := range shared {
@@ -155,9 +143,19 @@ func writeCommand(b *strings.Builder, v cli.Verb, shared []sharedFlags) {
 		rows = flagRows(func(flags *flag.FlagSet) {
 			defineSome(flags, func(all *flag.FlagSet) { v.Define(all) }, false, settingsOnlyFlags()...)
 		})
-		rows = append(rows, "| other settings | see the [configuration reference](../configuration.md) |")
+		rows = append(rows, "- The [configuration reference](../configuration.md) has the other settings.")
 	}
-	writeFlagTable(b, rows)
+	var own []string
+	for _, row := range rows {
+		if command, ok := described[row]; ok {
+			name := strings.Trim(strings.Fields(row)[1], "`:")
+			links = append(links, fmt.Sprintf("[`%s`](#%s)", name, anchor(command)))
+			continue
+		}
+		described[row] = v.Name
+		own = append(own, row)
+	}
+	writeFlags(b, own)
 	if len(links) > 0 {
 		fmt.Fprintf(b, "\nShared flags: %s.\n", strings.Join(links, ",\n"))
 	}
@@ -174,7 +172,7 @@ func settingsOnlyFlags() []string {
 	return slices.DeleteFunc(slices.Clone(config.Names), func(name string) bool { return slices.Contains(own, name) })
 }
 
-// flagRows returns a table row for each flag that define declares.
+// flagRows returns a list item for each flag that define declares.
 func flagRows(define func(*flag.FlagSet)) (rows []string) {
 	flags := flag.NewFlagSet("", flag.ContinueOnError)
 	define(flags)
@@ -188,14 +186,14 @@ func flagRows(define func(*flag.FlagSet)) (rows []string) {
 			name = "-" + name
 		}
 		usage = escapeMarkdown(strings.ReplaceAll(usage, "\n", " "))
-		rows = append(rows, fmt.Sprintf("| `%s` | %s |", strings.TrimSpace(name+" "+argument), usage))
+		rows = append(rows, fmt.Sprintf("- `%s`: %s", strings.TrimSpace(name+" "+argument), usage))
 	})
 	return rows
 }
 
-func writeFlagTable(b *strings.Builder, rows []string) {
+func writeFlags(b *strings.Builder, rows []string) {
 	if len(rows) > 0 {
-		fmt.Fprintf(b, "\n| flag | meaning |\n|---|---|\n%s\n", strings.Join(rows, "\n"))
+		fmt.Fprintf(b, "\n%s\n", strings.Join(rows, "\n"))
 	}
 }
 
