@@ -36,7 +36,7 @@ func (p watchHistory) Since(since model.Revision, wanted func(key []byte) bool) 
 	defer p.open.RUnlock()
 	batch.Revision = model.Revision(view.Revision())
 	visited, bytes, last := 0, 0, statemachine.Revision(0)
-	err = view.Events(statemachine.Revision(since), func(e statemachine.Event) bool {
+	err = skimEvents(view, statemachine.Revision(since), wanted, func(e statemachine.Event) bool {
 		if e.Item.Mod != last && (visited >= visitedEvents || bytes >= stepBytes) {
 			batch.Revision = model.Revision(last)
 			return false
@@ -49,6 +49,21 @@ func (p watchHistory) Since(since model.Revision, wanted func(key []byte) bool) 
 		return true
 	})
 	return batch, p.compacted(since, errors.Join(err, view.Close()))
+}
+
+// skimmer is a view that can leave out the values and metadata of unwanted keys.
+type skimmer interface {
+	SkimEvents(from statemachine.Revision, wanted func([]byte) bool, fn func(statemachine.Event) bool) error
+}
+
+// skimEvents is view.Events for a caller that needs only Key and Mod of the items that are not wanted.
+func skimEvents(
+	view statemachine.View, from statemachine.Revision, wanted func([]byte) bool, fn func(statemachine.Event) bool,
+) error {
+	if s, ok := view.(skimmer); ok {
+		return s.SkimEvents(from, wanted, fn)
+	}
+	return view.Events(from, fn)
 }
 
 // Previous reads the previous items of the events' keys; see watch.History.

@@ -104,6 +104,13 @@ func (v *view) Range(opts statemachine.RangeOptions, fn func(statemachine.Item) 
 
 // Events visits the changes from a revision on.
 func (v *view) Events(from statemachine.Revision, fn func(statemachine.Event) bool) error {
+	return v.SkimEvents(from, func([]byte) bool { return true }, fn)
+}
+
+// SkimEvents is like Events, but the item of a key that is not wanted has only Key and Mod, which saves a read.
+func (v *view) SkimEvents(
+	from statemachine.Revision, wanted func(key []byte) bool, fn func(statemachine.Event) bool,
+) error {
 	if err := v.enter(); err != nil {
 		return err
 	}
@@ -123,7 +130,7 @@ func (v *view) Events(from statemachine.Revision, fn func(statemachine.Event) bo
 	}
 	more := true
 	for ok := iter.First(); ok && more && err == nil; ok = iter.Next() {
-		if more, err = v.blockEvents(iter, from, fn); err == nil && more {
+		if more, err = v.blockEvents(iter, from, wanted, fn); err == nil && more {
 			if err := v.usable(); err != nil {
 				_ = iter.Close()
 				return err
@@ -139,7 +146,7 @@ func (v *view) Events(from statemachine.Revision, fn func(statemachine.Event) bo
 // blockEvents visits the changes of the block at an iterator's position. more reports whether to
 // continue with the next block.
 func (v *view) blockEvents(
-	iter *pebble.Iterator, from statemachine.Revision, fn func(statemachine.Event) bool,
+	iter *pebble.Iterator, from statemachine.Revision, wanted func([]byte) bool, fn func(statemachine.Event) bool,
 ) (more bool, err error) {
 	record, err := iter.ValueAndErr()
 	if err != nil {
@@ -161,7 +168,7 @@ func (v *view) blockEvents(
 			continue
 		}
 		ev := statemachine.Event{Item: statemachine.Item{Key: c.key, Mod: c.rev}, Sub: c.sub, Deleted: c.deleted}
-		if !c.deleted {
+		if !c.deleted && wanted(c.key) {
 			ev, err = v.points.read(c.key, c.rev)
 			if err == nil && (ev.Deleted || ev.Item.Mod != c.rev) {
 				err = fmt.Errorf("key %q changed at revision %d, but has no version there: %w", c.key, c.rev, errRecord)
