@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -12,7 +11,7 @@ import (
 // another node, or try again later.
 var ErrBehind = node.ErrBehind
 
-// keepUpInterval is how often WhileKeepingUp checks the replica.
+// keepUpInterval is how often the replica is checked while calls wait.
 const keepUpInterval = time.Second
 
 // WhileKeepingUp calls the function "do" with a context derived from ctx. The derived context is
@@ -25,5 +24,5 @@ const keepUpInterval = time.Second
 // is ErrBehind, ErrStateLost, ErrClosed or a *FailedError. If the function's error matches
 // ErrUncertain, the returned error also matches ErrUncertain.
 func (s *Store) WhileKeepingUp(ctx context.Context, do func(context.Context) error) error {
-	return fault.Guard(ctx, keepUpInterval, s.group.KeepingUp, do)
+	return s.behind.Guard(ctx, do)
 }

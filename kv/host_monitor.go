@@ -73,6 +73,7 @@ func init() {
 	monitor.SummarizeConsumers = summarizeConsumers
 	monitor.Uncounted = func(store any) any {
 		s := store.(*Store)
-		return &Store{replica: s.replica, group: s.group, maintainer: s.maintainer, implicit: s.implicit, host: s.host}
+		return &Store{replica: s.replica, group: s.group, maintainer: s.maintainer, implicit: s.implicit, host: s.host,
+			behind: s.behind}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/once"
@@ -121,6 +122,7 @@ func attach(group *node.Group, opts AttachOptions, log *slog.Logger) (*Store, er
 	}
 	replica := groupReplica{kvmachine.Group{Group: group}, opts.LeaderOnly}
 	s := &Store{replica: replica, group: group, maintainer: maintainer}
+	s.behind = fault.NewAlarm(keepUpInterval, group.KeepingUp)
 	s.implicit = once.NewImplicit(s)
 	return s, nil
 }

@@ -49,6 +49,8 @@ type Store struct {
 	replica    replica
 	group      *node.Group
 	maintainer *maintainer
+	// behind tells waiting calls that the replica is behind or has stopped.
+	behind *fault.Alarm
 	// implicit is the session in which Update commits.
 	implicit *once.Implicit
 	// counters is nil unless calls count as embedded ones. Ports count their requests themselves.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -81,7 +82,7 @@ func (r *fakeReplica) MaxBody() int { return r.limit }
 
 func fakeStore() (*Store, *fakeReplica) {
 	r := &fakeReplica{current: kvmachine.NewMachine(btree.New()), limit: 1 << 14}
-	return &Store{replica: r}, r
+	return &Store{replica: r, behind: fault.NewAlarm(keepUpInterval, func() error { return r.failure })}, r
 }
 
 var (
@@ -301,7 +302,7 @@ func TestAReadOfAFailedMachineStopsTheReplica(t *testing.T) {
 func TestADeleteHasItsOwnRevision(t *testing.T) {
 	t.Parallel()
 	r := &fakeReplica{current: kvmachine.NewMachine(btree.New()), limit: 1 << 24}
-	s := &Store{replica: r}
+	s := &Store{replica: r, behind: fault.NewAlarm(keepUpInterval, func() error { return r.failure })}
 	var txn Txn
 	for i := range model.MaxDeleteKeys {
 		txn.Success = append(txn.Success, Put(fmt.Appendf(nil, "k%06d", i), nil))

@@ -83,14 +83,13 @@ func (s *Store) ReadStreamInto(
 func (s *Store) awaitStream(ctx context.Context, seen StreamInfo, timeout time.Duration) error {
 	deadline := time.Now().Add(timeout)
 	for left := timeout; left > 0; left = time.Until(deadline) {
-		// A replica that has stopped wakes no reader. All readers check for that at the same moment,
-		// so that an idle process wakes up once for them.
-		check := progressInterval - time.Duration(time.Now().UnixNano())%progressInterval
-		wait, cancel := context.WithTimeout(ctx, min(left, check))
+		wait, cancel := context.WithTimeout(ctx, left)
+		stop := s.behind.Listen(func(error) { cancel() }) // A replica that has stopped wakes no reader.
 		_, err := kvmachine.Read(s.replica, func(m *kvmachine.Machine) (struct{}, error) {
 			return struct{}{}, kvmachine.AwaitStream(wait, m, seen)
 		})
 		woken := wait.Err() == nil
+		stop()
 		cancel()
 		if woken {
 			return err

@@ -12,8 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
-// progressInterval is how often a watch checks that its replica is still running, and reports its
-// progress if WatchOptions.Progress is set.
+// progressInterval is how often a watch reports its progress if WatchOptions.Progress is set.
 const progressInterval = time.Second
 
 // Watch returns an iterator over the changes to the selected keys. It works on any replica:
@@ -69,15 +68,14 @@ func (s *Store) watch(ctx context.Context, opts WatchOptions, yield func(WatchBa
 		opts.Revision, opts.Initial = current.Revision+1, false
 	}
 	woken := make(chan struct{}, 1)
-	w := kvmachine.WatchReplica(s.replica, opts, func() {
-		select {
-		case woken <- struct{}{}:
-		default:
-		}
-	})
+	w := kvmachine.WatchReplica(s.replica, opts, func() { wakeUp(woken) })
 	defer w.Close()
-	tick := time.NewTicker(progressInterval)
-	defer tick.Stop()
+	behind := make(chan struct{}, 1)
+	defer s.behind.Listen(func(error) { wakeUp(behind) })()
+	var progress <-chan time.Time
+	if opts.Progress {
+		progress = time.Tick(progressInterval)
+	}
 	for ctx.Err() == nil {
 		batch, ok, err := w.Next()
 		if err != nil {
@@ -92,15 +90,23 @@ func (s *Store) watch(ctx context.Context, opts WatchOptions, yield func(WatchBa
 		select {
 		case <-woken:
 		case <-ctx.Done():
-		case <-tick.C:
+		case <-progress:
+			w.Report()
+		case <-behind:
 			// End the watch if the replica has stopped, but not if it has yet to replay its log.
 			if err := s.waitForReadLevel(ctx, AtLeastIndex(1)); err != nil && !errors.Is(err, ErrNotReady) {
 				return err
 			}
-			w.Report()
 		}
 	}
 	return ctx.Err()
+}
+
+func wakeUp(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }
 
 // cloneBatch returns a copy of batch that shares no memory with the store.

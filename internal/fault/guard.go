@@ -28,6 +28,11 @@ func Guard(ctx context.Context, interval time.Duration, check func() error, do f
 			}
 		}
 	}).Stop()
+	return runGuarded(ctx, guarded, do)
+}
+
+// runGuarded calls do with guarded, a child of ctx, and returns the error of Guard.
+func runGuarded(ctx, guarded context.Context, do func(context.Context) error) error {
 	err := do(guarded)
 	switch reason := context.Cause(guarded); {
 	case err == nil || reason == nil || ctx.Err() != nil:

@@ -23,6 +23,9 @@ import (
 // stopGrace is how long a canceled handler may delay the next instance.
 const stopGrace = 500 * time.Millisecond
 
+// watchPause is the pause after a watch has failed.
+const watchPause = 250 * time.Millisecond
+
 var errPlaceLost = fmt.Errorf("%w: the instance's key was deleted or overwritten", coord.ErrLeadershipLost)
 
 // candidate is one call of Consume, in the election of its consumer. It has the same queue as
@@ -144,13 +147,6 @@ func (t *turn) watch(ctx context.Context) error {
 			return errPlaceLost
 		}
 		t.noteChange(now.Results[0].Item.ModRevision)
-		// An embedded watch has timers with a period of one second. If those of all consumers fire
-		// together, an idle process wakes up once for them. The pause also paces retries.
-		select {
-		case <-time.After(time.Second - time.Duration(time.Now().Nanosecond())):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
 		opts := model.WatchOptions{Prefix: prefix, Revision: now.Revision + 1, FailIfBehind: true}
 		// An error ends the watch, and the next read decides.
 		for batch := range t.db.Watch(ctx, opts) {
@@ -161,6 +157,11 @@ func (t *turn) watch(ctx context.Context) error {
 					t.noteChange(e.Item.ModRevision)
 				}
 			}
+		}
+		select {
+		case <-time.After(watchPause):
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 	}
 }
