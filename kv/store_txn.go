@@ -171,6 +171,9 @@ func (s *Store) proposeTxn(ctx context.Context, c *call, txn *Txn) (statemachine
 		return statemachine.Result{}, err
 	}
 	format := kvmachine.TxnFormat(txn)
+	if format >= kvmachine.FormatStreams && kvmachine.Delays(txn) {
+		format = max(format, kvmachine.FormatMoves)
+	}
 	if format > 1 {
 		if err := s.raiseFormat(ctx, format); err != nil {
 			return statemachine.Result{}, err

@@ -17,7 +17,7 @@ const (
 	tableSize = 24 + retentionSize
 )
 
-// save writes what has changed since the last commit. Appends alone change only the journal.
+// save writes what has changed since the last commit. Appends without a delay change only the journal.
 func (t *streamTable) save(batch statemachine.Batch) error {
 	for _, v := range t.changed {
 		if !v.unsaved {
@@ -69,12 +69,13 @@ func (v *stream) appendRecord(dst []byte) []byte {
 	return dst
 }
 
-// appendExtension encodes the state of trims and moves, if there is any. It begins with 0 in place of a generation.
+// appendExtension encodes the state of trims, moves and delays, if there is any. It begins with 0 in
+// place of a generation.
 func (v *stream) appendExtension(dst []byte) []byte {
-	if v.moves == 0 && v.trimmed.offset == 0 && !v.moving() {
+	if v.moves == 0 && v.trimmed.offset == 0 && v.delayed.to == 0 && !v.moving() {
 		return dst
 	}
-	for _, n := range [...]uint64{0, v.moves, v.trimmed.offset, v.trimmed.before} {
+	for _, n := range [...]uint64{0, v.moves, v.trimmed.offset, v.trimmed.before, v.delayed.from, v.delayed.to} {
 		dst = binary.LittleEndian.AppendUint64(dst, n)
 	}
 	return streamindex.AppendTree(dst, v.copies)
@@ -87,6 +88,7 @@ func parseStream(name string, record []byte) *stream {
 	if v.generation == 0 {
 		v.moves = r.number()
 		v.trimmed = trimPoint{r.number(), r.number()}
+		v.delayed = delayedRange{r.number(), r.number()}
 		if r.err == nil {
 			v.copies, r.rest, r.err = streamindex.DecodeTree(r.rest)
 		}

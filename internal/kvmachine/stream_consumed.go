@@ -25,9 +25,16 @@ var consumerPosition = regexp.MustCompile(`^\{"generation":(\d+),"offset":(\d+)[
 // firstItem returns the first item in [from, to). Its key is nil if there is none.
 type firstItem func(from, to []byte) (model.Item, error)
 
+// consumerKinds selects consumers.
+type consumerKinds bool
+
+const allConsumers, onlyWorkers consumerKinds = false, true
+
 // consumedOffset returns the lowest offset of a stream's consumers, and how many it has read. The offset
 // is 0 without consumers, and if one has keys but no valid record. It may be starting, or being restored.
-func consumedOffset(first firstItem, info model.StreamInfo) (offset uint64, consumers int, _ error) {
+func consumedOffset(
+	first firstItem, info model.StreamInfo, kinds consumerKinds,
+) (offset uint64, consumers int, _ error) {
 	prefix := consumerkeys.OfStream(info.Name)
 	from := []byte(prefix)
 	end := model.PrefixEnd(from)
@@ -45,13 +52,16 @@ func consumedOffset(first firstItem, info model.StreamInfo) (offset uint64, cons
 		if err != nil {
 			return 0, consumers, err
 		}
-		if next := recordedOffset(record.Value, info); consumers == 0 || next < offset {
+		from = model.PrefixEnd([]byte(prefix + name + "/"))
+		if kinds == onlyWorkers && consumerPosition.Match(record.Value) && !consumerkeys.OfWorkers(record.Value) {
+			continue
+		}
+		if next := recordedOffset(record.Value, info); offset == 0 || next < offset {
 			offset = next
 		}
 		if offset <= info.First {
 			break
 		}
-		from = model.PrefixEnd([]byte(prefix + name + "/"))
 	}
 	return 0, consumers, nil
 }
@@ -98,10 +108,16 @@ func (s *applier) removeConsumed(trims []model.Op) error {
 	for i := range trims {
 		op := &trims[i]
 		v := s.streams.byName[op.Stream]
-		if v == nil || !v.retention.RemoveConsumed {
+		if v == nil {
 			continue
 		}
-		offset, _, err := consumedOffset(first, v.info())
+		if err := s.releaseDelayed(v, first); err != nil {
+			return err
+		}
+		if !v.retention.RemoveConsumed {
+			continue
+		}
+		offset, _, err := consumedOffset(first, v.info(), allConsumers)
 		if err != nil {
 			return err
 		}

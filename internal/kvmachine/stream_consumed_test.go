@@ -78,3 +78,32 @@ func TestASweepReachesEveryStreamAfterALostEntry(t *testing.T) {
 	l.sweep(&w)
 	require.EqualValues(t, 100, StreamTotals(l.Machine).Messages)
 }
+
+func TestLimitsWaitUntilAllWorkersHavePassedADelayedMessage(t *testing.T) {
+	t.Parallel()
+	delayed := model.AppendMessage("s", model.Message{Headers: []model.Header{{Name: "ledgerkv-at"}}})
+	workersAt := func(name string, offset int) model.Op {
+		return model.Put([]byte("@consumers/s@"+name+"/offset"),
+			fmt.Appendf(nil, `{"generation":0,"offset":%d,"work":{}}`, offset))
+	}
+	l := newLogged(t)
+	var w streamSweeper
+	requireFirst := func(first uint64, ops ...model.Op) {
+		t.Helper()
+		l.ops(ops...)
+		l.index(1)
+		l.sweep(&w)
+		require.Equal(t, first, l.info("s").First)
+		v := l.streams.byName["s"]
+		require.Equal(t, v.delayed, parseStream("s", v.record).delayed)
+	}
+	plain := appendTo("s", "")
+	l.format = FormatRaise
+	requireFirst(1, model.SetRetention("s", model.Retention{KeepBytes: 1}), delayed, plain)
+	l.format = FormatMoves
+	requireFirst(2, delayed, delayed, delayed, plain, plain)
+	requireFirst(2, consumerAt("s@a", 0, 7))
+	requireFirst(2, workersAt("b", 7), workersAt("c", 2))
+	requireFirst(3, consumerAt("s@a", 0, 0), workersAt("c", 3))
+	requireFirst(6, l.trim("s", 5))
+}

@@ -83,7 +83,8 @@ type StreamView struct {
 	// Moves counts how often the messages were moved in the log.
 	Moves uint64
 
-	copies streamindex.Tree
+	copies  streamindex.Tree
+	delayed delayedRange
 	// entry is the first one that the indexed messages need, or 0.
 	entry model.Index
 }
@@ -101,9 +102,11 @@ func (t *streamTable) publish(revision statemachine.Revision, applied statemachi
 	c.mu.Lock()
 	for _, v := range t.changed {
 		before := v.committed.info
+		wasConsumable := v.consumable()
 		v.changed, v.committed.info, v.committed.index = false, v.info(), v.index
 		v.committed.index.Pending = slices.Clip(v.index.Pending)
 		v.committed.copies = v.copies
+		v.committed.delayed = v.delayed
 		c.moves += v.moves - v.committed.moves
 		v.committed.moves = v.moves
 		v.committed.entry = statemachine.Index(v.entry)
@@ -113,9 +116,9 @@ func (t *streamTable) publish(revision statemachine.Revision, applied statemachi
 		} else if before.Generation == 0 {
 			c.byName.ReplaceOrInsert(namedStream{v.name, v})
 		}
-		if is := consumable(&v.committed.info); is && !consumable(&before) {
+		if is := v.consumable(); is && !wasConsumable {
 			c.consumable.ReplaceOrInsert(namedStream{v.name, v})
-		} else if !is && consumable(&before) {
+		} else if !is && wasConsumable {
 			c.consumable.Delete(namedStream{name: v.name})
 		}
 		if now := &v.committed.info; now.Generation != before.Generation || now.Next != before.Next {
@@ -179,6 +182,7 @@ func (c *committedStreams) find(name string) StreamView {
 		view.Info, view.Index = found.stream.committed.info, found.stream.committed.index
 		view.Moves = found.stream.committed.moves
 		view.copies = found.stream.committed.copies
+		view.delayed = found.stream.committed.delayed
 		view.entry = found.stream.committed.entry
 	}
 	return view

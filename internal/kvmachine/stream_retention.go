@@ -62,7 +62,7 @@ func (v *stream) end(segment int) uint64 {
 // expires returns the reading at which a segment is old enough to be removed, 0 for never. Readings
 // and the limit are rounded down, so it adds a millisecond for each.
 func (v *stream) expires(segment int) uint64 {
-	if v.retention.KeepFor == 0 {
+	if v.retention.KeepFor == 0 || v.awaitsWorkers(segment) {
 		return 0
 	}
 	return v.segments[segment].newest + uint64(v.retention.KeepFor/time.Millisecond) + 2
@@ -73,6 +73,9 @@ func (v *stream) removable(segment int, clock uint64) bool {
 	if at := v.expires(segment); at != 0 && at <= clock || v.end(segment) <= v.trimmed.before {
 		return true
 	}
+	if v.awaitsWorkers(segment) {
+		return false
+	}
 	return v.retention.KeepBytes > 0 && v.appended-v.end(segment) >= v.retention.KeepBytes
 }
 
@@ -80,6 +83,7 @@ func (v *stream) removable(segment int, clock uint64) bool {
 func (s *applier) retain(v *stream) {
 	t := s.streams
 	first, before := v.start()
+	v.delayed.dropBefore(first)
 	n := 0
 	for n < len(v.segments) && v.removable(n, t.clock) {
 		n++

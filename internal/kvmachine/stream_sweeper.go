@@ -56,9 +56,8 @@ func (w *streamSweeper) step(m *Machine, log streamindex.Log, maxBody int) (entr
 			w.clean.Store(uint64(w.began))
 			break
 		}
-		offset, consumers, err := consumedOffset(m.firstItem, view.Info)
-		reads += consumers
-		if err == nil && offset <= view.Info.First {
+		offset, due, err := sweepTarget(m, &view, &reads)
+		if err == nil && !due {
 			continue
 		}
 		w.began = 0
@@ -78,9 +77,27 @@ func (w *streamSweeper) step(m *Machine, log streamindex.Log, maxBody int) (entr
 	return entry, failure
 }
 
-// consumable reports whether a stream has messages that its consumers can release.
-func consumable(info *model.StreamInfo) bool {
-	return info.Retention.RemoveConsumed && info.First < info.Next
+// sweepTarget reports whether a stream needs a trim, and to which offset. Even a trim that removes nothing
+// releases delayed messages. The consumers that it reads are added to reads.
+func sweepTarget(m *Machine, view *StreamView, reads *int) (offset uint64, due bool, err error) {
+	var consumers int
+	if view.Info.Retention.RemoveConsumed {
+		offset, consumers, err = consumedOffset(m.firstItem, view.Info, allConsumers)
+		*reads += consumers
+	}
+	due = offset > view.Info.First
+	if err != nil || due || !view.delayed.holdsBack(view.Info.Retention) {
+		return offset, due, err
+	}
+	passed, consumers, err := consumedOffset(m.firstItem, view.Info, onlyWorkers)
+	*reads += consumers
+	return 0, passed > view.delayed.from, err
+}
+
+// consumable reports whether the committed stream has messages that its consumers can release.
+func (v *stream) consumable() bool {
+	info := &v.committed.info
+	return info.First < info.Next && (info.Retention.RemoveConsumed || v.committed.delayed.holdsBack(info.Retention))
 }
 
 // nextConsumable returns the first consumable stream after a name, or zero.

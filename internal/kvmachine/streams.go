@@ -50,6 +50,7 @@ type stream struct {
 	segments []segment
 	// trimmed is set while a trim has removed pending messages, which have no segments yet.
 	trimmed trimPoint
+	delayed delayedRange
 	// copies indexes the messages that a move in progress has copied, and moves counts the finished ones.
 	copies streamindex.Tree
 	moves  uint64
@@ -65,11 +66,12 @@ type stream struct {
 	// committed is the state as of the last commit; zero if the stream did not exist then. Guarded by
 	// committedStreams.mu.
 	committed struct {
-		info   model.StreamInfo
-		index  streamindex.Stream
-		copies streamindex.Tree
-		moves  uint64
-		entry  statemachine.Index
+		info    model.StreamInfo
+		index   streamindex.Stream
+		copies  streamindex.Tree
+		moves   uint64
+		entry   statemachine.Index
+		delayed delayedRange
 	}
 }
 
@@ -232,6 +234,10 @@ func (s *applier) createStream(name string) *stream {
 
 func (s *applier) appendMessage(v *stream, op *model.Op) error {
 	t, e := s.streams, s.entry
+	if s.format >= FormatMoves && isDelayed(op) {
+		v.delayed.add(v.index.Next())
+		t.touch(v, true)
+	}
 	message, at := encodedMessage(e.Body, op)
 	row := streamindex.Row{Extent: streamindex.ExtentOf(e.Position+raft.Position(at), message),
 		Entry: e.Index, Revision: uint64(s.revision), Time: e.Time}

@@ -1,15 +1,12 @@
 package workers
 
 import (
+	"context"
+	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-)
-
-// These headers delay a message: by a Go duration from its Time, or until a time in RFC 3339.
-const (
-	AfterHeader = "ledgerkv-after"
-	AtHeader    = "ledgerkv-at"
 )
 
 // dueTime returns the first Unix microsecond in which a message may run, or 0 if it has no delay.
@@ -19,11 +16,11 @@ func dueTime(m *model.Message) (int64, error) {
 		var at time.Time
 		var err error
 		switch h.Name {
-		case AfterHeader:
+		case consumerkeys.AfterHeader:
 			var delay time.Duration
 			delay, err = time.ParseDuration(h.Value)
 			at = m.Time.Add(delay)
-		case AtHeader:
+		case consumerkeys.AtHeader:
 			at, err = time.Parse(time.RFC3339Nano, h.Value)
 		}
 		if err != nil {
@@ -46,6 +43,8 @@ type storeClock struct {
 	// tight is set once a message was read as soon as it was appended. Until then, an old stamp says
 	// nothing about the clocks.
 	tight bool
+	// refusedAt is when the store last refused to be asked.
+	refusedAt time.Time
 }
 
 func (c *storeClock) observe(stamp, readAt time.Time, fresh bool) {
@@ -63,4 +62,37 @@ func (c *storeClock) now() int64 {
 		return local.UnixMicro()
 	}
 	return min(local.UnixMicro(), c.stamp.Add(local.Sub(c.readAt)).UnixMicro())
+}
+
+// askClock makes the clock tight, by having a message stamped in a temporary stream. If a quota or the
+// length of the name rules that out, the local clock has to do: delayed messages may be what fills the quota.
+func (t *term) askClock(ctx context.Context) error {
+	if t.clock.tight || time.Since(t.clock.refusedAt) < longestSleep {
+		return nil
+	}
+	name := string(t.Keys.key(clockName))
+	r, err := t.DB.Txn(ctx, model.If(t.elected).Then(model.Append(name, nil)))
+	stampedBy := time.Now()
+	switch {
+	case errors.Is(err, model.ErrQuota), errors.Is(err, model.ErrTooLarge):
+		t.clock.refusedAt = stampedBy
+		t.Log.Warn("the store's clock can't be read, so delays end by the local clock", "err", err)
+		return nil
+	case err != nil:
+		return err
+	case !r.Succeeded:
+		return errStale
+	}
+	page, err := t.DB.ReadStream(ctx, name, model.StreamReadOptions{Offset: r.Results[0].Offset, SkipRemoved: true})
+	if err == nil {
+		_, err = t.DB.Txn(ctx, model.If(t.elected).Then(model.DeleteStream(name)))
+	}
+	if err != nil && !errors.Is(err, model.ErrNoStream) {
+		return err
+	}
+	if len(page.Messages) == 0 {
+		return errStale
+	}
+	t.clock.observe(page.Messages[0].Time, stampedBy, true)
+	return nil
 }

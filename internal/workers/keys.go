@@ -27,6 +27,8 @@ const (
 	deadDir    = workDir + "dead/"
 	dueDir     = workDir + "due/"
 	laneDir    = workDir + "lane/"
+	// clockName is that of a stream; see askClock.
+	clockName = "clock"
 
 	// The scheduler watches liveDir.
 	liveDir    = workDir + "live/"

@@ -102,6 +102,12 @@ func (s *scheduler) loadDue(ctx context.Context) error {
 		if err := decode(item.Key, item.Value, &j.ticket); err != nil {
 			return err
 		}
+		if j.Status == delayed && j.Due <= now {
+			if err := s.askClock(ctx); err != nil {
+				return err
+			}
+			now = s.clock.now()
+		}
 		if j.Due > now || size >= windowBytes {
 			s.nextDue = j.Due
 			break

@@ -97,3 +97,27 @@ func TestWorkersKeepAndReportWhatTheyHaveSetAside(t *testing.T) {
 		f.requireMessageGauges("c", `lag"} 0`, `retrying"} 0`, `delayed"} 0`, `dead"} 2`)
 	})
 }
+
+func TestADelayedMessageWaitsForWorkersUnderAnyRetention(t *testing.T) {
+	for _, r := range []kv.Retention{{}, {KeepFor: time.Second}, {KeepBytes: 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			cluster := kvtest.NewWith(t, 1, kvtest.Options{Engine: kv.Pebble})
+			f := fixture{t, t.Context(), cluster.Client()}
+			began := time.Now()
+			f.enqueue(1, 2, stream.After(30*time.Second))
+			f.enqueue(0, 1)
+			require.NoError(t, f.db.Stream("in").SetRetention(f.ctx, r))
+			cluster.Stop(0)
+			cluster.Restart(0)
+			f.requireFirstSoon(0)
+			f.work(stream.WorkOptions{}, commitJob)
+			time.Sleep(time.Until(began.Add(29 * time.Second)))
+			require.Equal(t, numbers(0, 1), f.bodies("out"))
+			info, err := f.db.Stream("in").Info(f.ctx)
+			require.NoError(t, err)
+			require.Equal(t, r != kv.Retention{}, info.First > 0)
+			f.awaitDrained()
+			require.Equal(t, numbers(0, 2), f.bodies("out"))
+		})
+	}
+}

@@ -5,8 +5,8 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/rowcodec"
-	"github.com/ledgerkv/ledgerkv/internal/workers"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -114,16 +114,18 @@ func Header(name, value string) AppendOption {
 // readers, including Consume, see the message at once.
 //
 // A delayed message does not hold up later messages of its key, and never overtakes earlier ones that
-// have no delay. Workers copy it out of the stream when they reach it, so the delay may be longer than
-// the stream's retention.
+// have no delay. Workers copy it out of the stream when they reach it. KeepFor and KeepBytes remove
+// neither it nor later messages until the stream has workers, and all of them have done so.
 //
-// The time is checked by the instance that ConsumerInfo.Active names. Once that has seen a message
-// arrive, it also waits for the clock of the store's leader. Until then it relies on its own clock.
+// The delay ends by the clocks of both the store's leader and the instance that ConsumerInfo.Active
+// names. If no message has arrived lately, that instance reads the leader's clock through a temporary
+// stream under its consumer's prefix. If a quota refuses that, or the name would be too long, it logs a
+// warning and uses its own clock.
 func After(delay time.Duration) AppendOption {
 	if delay <= 0 {
 		return AppendOption{}
 	}
-	return Header(workers.AfterHeader, delay.String())
+	return Header(consumerkeys.AfterHeader, delay.String())
 }
 
 // At is like After, but delays the message until t, which must be in the years 0 to 9999. Of several
@@ -133,5 +135,5 @@ func At(t time.Time) AppendOption {
 	if err != nil {
 		return AppendOption{err: invalid("At", "expected a year from 0 to 9999, found %d", t.Year())}
 	}
-	return Header(workers.AtHeader, string(text))
+	return Header(consumerkeys.AtHeader, string(text))
 }

@@ -255,6 +255,25 @@ func TestWorkWithAFastClockIsNotEarly(t *testing.T) {
 	})
 }
 
+func TestWorkThatStartsWithAFastClockIsNotEarly(t *testing.T) {
+	both(t, func(f fixture) {
+		f.db = slowClockDB{f.db}
+		f.enqueue(0, 1, stream.After(5*time.Second))
+		time.Sleep(2 * time.Second)
+		stop := f.work(stream.WorkOptions{}, commitJob)
+		time.Sleep(time.Second)
+		stop()
+		f.work(stream.WorkOptions{}, commitJob)
+		time.Sleep(1900 * time.Millisecond)
+		require.Empty(f, f.bodies("out"))
+		time.Sleep(200 * time.Millisecond)
+		require.Len(f, f.bodies("out"), 1)
+		list, err := f.db.Streams(f.ctx, model.StreamListOptions{Prefix: "@"})
+		require.NoError(f, err)
+		require.Empty(f, list.Streams)
+	})
+}
+
 func TestWorkParksAMessageNearTheLimits(t *testing.T) {
 	both(t, func(f fixture) {
 		raw := stream.New[[]byte]("in")

@@ -9,7 +9,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/components/delay"
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"github.com/ledgerkv/ledgerkv/internal/workers"
+	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
@@ -26,7 +26,7 @@ const (
 
 // reserved reports whether a header is not metadata.
 func reserved(name string) bool {
-	return name == uuidHeader || name == workers.AtHeader || name == workers.AfterHeader
+	return name == uuidHeader || name == consumerkeys.AtHeader || name == consumerkeys.AfterHeader
 }
 
 // appendOptions returns the key, the headers and the delay of a message.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"strings"
 	"sync"
 	"time"
 
@@ -101,8 +100,7 @@ func (s *subscriber) validate(topic string) error {
 // RemoveConsumed would make it miss messages.
 func (s *subscriber) awaitGroup(ctx context.Context, topic string) error {
 	// stream.Consumers would need the right to read the other consumers.
-	escaped := strings.NewReplacer("%", "%25", "@", "%40").Replace(topic)
-	record := []byte(consumerkeys.Prefix + escaped + "@" + s.group + "/offset")
+	record := []byte(consumerkeys.OfStream(topic) + s.group + "/offset")
 	for tries := 0; ; tries++ {
 		if _, err := s.db.Get(ctx, record); !errors.Is(err, model.ErrNotFound) {
 			return err
