@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
@@ -33,13 +34,32 @@ type DrainResult struct {
 // that were created with one replica, and needs the members right on all groups.
 //
 // In each group in which the node votes, the other ready voters must be a majority. Otherwise Drain fails with
-// an *InvalidError, which wraps ErrNoMajority if opts.Force would override it. It fails with ErrNotFound for an
-// unknown node. If ctx ends during the hand-over, the node stays drained.
+// an *InvalidError, which wraps ErrNoMajority if opts.Force would override it. So of several concurrent calls in a
+// cluster, all may fail. Drain fails with ErrNotFound for an unknown node.
+//
+// If ctx ends during the hand-over, the node stays drained.
 func (c *Client) Drain(ctx context.Context, node string, opts DrainOptions) (DrainResult, error) {
 	self, nodes, err := c.statusOfNode(ctx, node)
 	if err != nil {
 		return DrainResult{}, err
 	}
+	if _, err := checkDrain(self, nodes, opts); err != nil {
+		return DrainResult{}, err
+	}
+	if err := c.callNode(ctx, self, rpc.VerbDrain, &rpc.DrainArgs{Drained: true}, &rpc.Empty{}); err != nil {
+		return DrainResult{}, err
+	}
+	// Another node may have passed the first check at the same time.
+	result, err := checkDrain(self, c.stillInService(ctx, nodes), opts)
+	if err != nil {
+		return DrainResult{}, errors.Join(ctx.Err(), c.revertDrain(ctx, self, err))
+	}
+	result.Moved, err = c.awaitHandOver(ctx, self)
+	return result, err
+}
+
+// checkDrain fails unless the other nodes can do without self.
+func checkDrain(self *NodeStatus, nodes []NodeStatus, opts DrainOptions) (DrainResult, error) {
 	noLeader, noQuorum := drainRisks(self, nodes)
 	switch {
 	case noLeader != nil:
@@ -47,11 +67,41 @@ func (c *Client) Drain(ctx context.Context, node string, opts DrainOptions) (Dra
 	case noQuorum != nil && !opts.Force:
 		return DrainResult{}, &InvalidError{Field: "drain", Problem: noQuorum.Error(), Err: ErrNoMajority}
 	}
-	if err := c.callNode(ctx, self, rpc.VerbDrain, &rpc.DrainArgs{Drained: true}, &rpc.Empty{}); err != nil {
-		return DrainResult{}, err
+	return DrainResult{Warning: noQuorum}, nil
+}
+
+// stillInService returns those of the nodes that still respond and are not drained. It keeps their earlier status,
+// because a hand-over makes replicas unready for a moment.
+func (c *Client) stillInService(ctx context.Context, nodes []NodeStatus) []NodeStatus {
+	ctx, cancel := c.statusContext(ctx)
+	defer cancel()
+	var endpoints []*endpoint
+	for _, e := range c.known() {
+		if slices.ContainsFunc(nodes, func(n NodeStatus) bool { return n.Reachable && n.Endpoint == e.address }) {
+			endpoints = append(endpoints, e)
+		}
 	}
-	moved, err := c.awaitHandOver(ctx, self)
-	return DrainResult{Moved: moved, Warning: noQuorum}, err
+	serving := map[string]bool{}
+	for _, n := range c.statusesOf(ctx, endpoints) {
+		serving[n.ID] = n.Reachable && !isDrained(n.Unready)
+	}
+	return slices.DeleteFunc(slices.Clone(nodes), func(n NodeStatus) bool { return !serving[n.ID] })
+}
+
+// isDrained reports whether a node is drained. Its status says so only among the reasons why it is unready.
+func isDrained(unready string) bool { return strings.Contains(unready, "the node is drained") }
+
+// revertDrain returns a node to its earlier state, even if ctx is done. It returns the error for Drain.
+func (c *Client) revertDrain(ctx context.Context, before *NodeStatus, refusal error) error {
+	if isDrained(before.Unready) {
+		return refusal
+	}
+	ctx, cancel := c.statusContext(context.WithoutCancel(ctx))
+	defer cancel()
+	if err := c.callNode(ctx, before, rpc.VerbDrain, &rpc.DrainArgs{}, &rpc.Empty{}); err != nil {
+		return fmt.Errorf("%w; %s may still be drained, so undrain it: %w", fault.Reason(refusal), before.ID, fault.Reason(err))
+	}
+	return refusal
 }
 
 // Undrain reverses [Client.Drain]. It starts no leadership transfer.
@@ -69,15 +119,9 @@ func (c *Client) callNode(ctx context.Context, n *NodeStatus, verb rpc.Verb, arg
 	return c.callEndpoint(ctx, n.Endpoint, r)
 }
 
-// statusOfNode returns the status of one node and of all. A node that hangs gets a third of the time.
+// statusOfNode returns the status of one node and of all.
 func (c *Client) statusOfNode(ctx context.Context, id string) (*NodeStatus, []NodeStatus, error) {
-	left := c.opts.RetryTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		left = time.Until(deadline)
-	}
-	ctx, cancel := context.WithTimeout(ctx, left/3)
-	defer cancel()
-	nodes, err := c.Status(ctx)
+	nodes, err := c.briefStatus(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -128,6 +172,9 @@ func (c *Client) awaitHandOver(ctx context.Context, n *NodeStatus) (moved []stri
 		status = rpc.NodeStatus{}
 		if err := c.callNode(ctx, n, rpc.VerbStatus, &rpc.Empty{}, &status); err != nil {
 			return moved, fmt.Errorf("%s is drained, but may still lead: %w", n.ID, err)
+		}
+		if !isDrained(status.Unready) {
+			return moved, fmt.Errorf("%s was undrained or restarted meanwhile; drain it again", n.ID)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -182,6 +183,22 @@ func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
 		return nodes, denied
 	}
 	return nodes, errors.Join(failures...)
+}
+
+// statusContext limits the wait for a node that hangs to a third of the call's time.
+func (c *Client) statusContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	left := c.opts.RetryTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		left = time.Until(deadline)
+	}
+	return context.WithTimeout(ctx, left/3)
+}
+
+// briefStatus is Status for a call that has further steps.
+func (c *Client) briefStatus(ctx context.Context) ([]NodeStatus, error) {
+	ctx, cancel := c.statusContext(ctx)
+	defer cancel()
+	return c.Status(ctx)
 }
 
 // statusesOf asks nodes in parallel and learns the endpoints that they name.
