@@ -38,7 +38,8 @@ type Options struct {
 	// Users is called before the first key is written, with a summary of the copied users and roles. If the
 	// import has enabled authentication, the summary has the new token of the user root. That token
 	// is not reported anywhere else. If Users is nil, the import skips users and roles with a
-	// warning, to avoid locking you out.
+	// warning, to avoid locking you out. If that would leave protected keys open, and neither Warn nor SkipUsers
+	// is set, the import fails before it changes any key.
 	//
 	// Follow makes that call only to report the token. It calls Users at its end with the summary and the same token.
 	Users func(Users)

@@ -39,6 +39,16 @@ func checkHoldsUsers(ctx context.Context, store Store, own *accessStore) error {
 	return nil
 }
 
+// checkNotOpenUnnoticed refuses to make an open copy of protected keys for a caller that has not asked for one, and
+// would not receive the warning.
+func (w *writer) checkNotOpenUnnoticed(ctx context.Context, a accounts) error {
+	if !a.enabled || w.opts.SkipUsers || w.opts.Users != nil || w.opts.Warn != nil || isProtected(ctx, w.store) {
+		return nil
+	}
+	return &kv.InvalidError{Field: "Options.Users", Problem: "etcd requires authentication, but the copy would be open " +
+		"to every client; set Users to receive root's token, or SkipUsers to accept that"}
+}
+
 // isProtected reports whether the store's cluster is known to require authentication.
 func isProtected(ctx context.Context, store Store) bool {
 	if svc := serviceOf(store); svc != nil {

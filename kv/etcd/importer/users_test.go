@@ -140,6 +140,24 @@ func TestAnImportDoesNotLockOutACallerThatCannotReceiveTheToken(t *testing.T) {
 	})
 }
 
+func TestAnImportDoesNotOpenProtectedKeysUnnoticed(t *testing.T) {
+	path := writeSnapshot(t, appAccounts(true))
+	synctest.Test(t, func(t *testing.T) {
+		store := kvtest.New(t, 1).Store(0)
+		_, err := store.Put(t.Context(), []byte("old"), nil)
+		require.NoError(t, err)
+		_, err = FromSnapshot(t.Context(), path, store, Options{Overwrite: true})
+		require.ErrorContains(t, err, "would be open to every client")
+		_, err = store.Get(t.Context(), []byte("old"))
+		require.NoError(t, err)
+		// The second import protects the store for the third.
+		for _, opts := range []Options{{Overwrite: true, SkipUsers: true}, new(report).options(), {}} {
+			_, err = FromSnapshot(t.Context(), path, store, opts)
+			require.NoError(t, err)
+		}
+	})
+}
+
 func TestWhatBecomesOfUsers(t *testing.T) {
 	many := appAccounts(true)
 	for i := range access.MaxChanges + 1 {

@@ -109,6 +109,9 @@ func runUntilFirstReturns(ctx context.Context, tasks ...func(context.Context) er
 
 // copy makes the store hold the leases, accounts and keys of the content, in that order.
 func (w *writer) copy(ctx context.Context, c *content) error {
+	if err := w.checkNotOpenUnnoticed(ctx, c.accounts); err != nil {
+		return err
+	}
 	if err := w.clear(ctx); err != nil {
 		return err
 	}
