@@ -211,10 +211,31 @@ func (i *Identity) closeRevoked(r *revocations) {
 	}
 }
 
+// ParseIssued returns the first certificate of a PEM file, whose SerialNumber you can pass to [Authority.Revoke]. It
+// fails if revoking that number would have no effect: for a certificate of another authority, or the authority's own.
+func (a *Authority) ParseIssued(file []byte) (*x509.Certificate, error) {
+	for block, rest := pem.Decode(textfile.Normalize(file)); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type != "CERTIFICATE" {
+			continue
+		}
+		cert, err := x509.ParseCertificate(block.Bytes)
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("secure: %w", err)
+		case cert.Equal(a.cert):
+			return nil, errors.New("secure: this is the authority itself, which can only be replaced")
+		case cert.CheckSignatureFrom(a.cert) != nil:
+			return nil, errors.New("secure: the certificate was not issued by this authority")
+		}
+		return cert, nil
+	}
+	return nil, errors.New("secure: expected a certificate in PEM, found none")
+}
+
 // Revoke returns a certificate revocation list in PEM, for Options.CRL. The new list revokes the
 // certificates with the given serial numbers, and keeps all entries of the previous list. The
 // argument "previous" must be empty, or hold exactly one list signed by this authority. The new
-// list expires when the authority's certificate does.
+// list expires when the authority's certificate does. To get a certificate's number, use [Authority.ParseIssued].
 func (a *Authority) Revoke(previous []byte, serials ...*big.Int) ([]byte, error) {
 	now := time.Now()
 	next := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: now.Add(-time.Hour), NextUpdate: a.cert.NotAfter}

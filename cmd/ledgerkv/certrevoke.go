@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"flag"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/textfile"
+	"github.com/ledgerkv/ledgerkv/secure"
 )
 
 func certRevokeVerb() cli.Verb {
@@ -57,7 +57,7 @@ func (c *certificates) revoke(serialList string, call *cli.Call) error {
 		return err
 	}
 	for _, file := range call.Args {
-		cert, err := c.readIssued(file)
+		cert, err := readIssued(authority, file)
 		if err != nil {
 			return err
 		}
@@ -87,38 +87,14 @@ func (c *certificates) revoke(serialList string, call *cli.Call) error {
 }
 
 // readIssued reads a certificate, which the authority must have issued.
-func (c *certificates) readIssued(file string) (*x509.Certificate, error) {
-	authorityFile := c.path(authorityName, ".crt")
-	issuer, err := readCertificate(authorityFile)
-	if err != nil {
-		return nil, err
-	}
-	cert, err := readCertificate(file)
-	switch {
-	case err != nil:
-		return nil, err
-	case cert.Equal(issuer):
-		return nil, fmt.Errorf("%s is the authority itself, which can only be replaced; see docs/security/tls.md", file)
-	case cert.CheckSignatureFrom(issuer) != nil:
-		return nil, fmt.Errorf("%s was not issued by the authority in %s", file, authorityFile)
-	}
-	return cert, nil
-}
-
-// readCertificate returns the first certificate of a PEM file.
-func readCertificate(file string) (*x509.Certificate, error) {
+func readIssued(authority *secure.Authority, file string) (*x509.Certificate, error) {
 	text, err := textfile.Read(file)
 	if err != nil {
 		return nil, err
 	}
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == "CERTIFICATE" {
-			cert, err := x509.ParseCertificate(block.Bytes)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", file, err)
-			}
-			return cert, nil
-		}
+	cert, err := authority.ParseIssued(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	return nil, fmt.Errorf("%s: expected a certificate in PEM, found none", file)
+	return cert, nil
 }

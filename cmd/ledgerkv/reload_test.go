@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"os"
@@ -134,9 +135,9 @@ func TestCheckVerifiesCertificates(t *testing.T) {
 	} {
 		require.Contains(t, run(append([]string{"cert", "revoke", "--dir", ours}, args...)...).err, reason)
 	}
-	cert, err := readCertificate(ours + "/n1.crt")
+	pair, err := tls.LoadX509KeyPair(ours+"/n1.crt", ours+"/n1.key")
 	require.NoError(t, err)
-	runCert(t, ours, "revoke", "--serial", cert.SerialNumber.Text(16))
+	runCert(t, ours, "revoke", "--serial", pair.Leaf.SerialNumber.Text(16))
 	runCert(t, ours, "revoke", ours+"/n2.crt")
 	require.Contains(t, check(peers, "--tls-crl", ours+"/ca.crl").err, "is revoked", "the list keeps its entries")
 }
