@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
@@ -130,6 +131,45 @@ func (c *Client) ChangeMembers(ctx context.Context, group string, changes []Memb
 // leader's release is too old to support this check.
 func (c *Client) CheckMemberChanges(ctx context.Context, group string, changes []MemberChange) error {
 	return c.do(ctx, newRequest(group, rpc.VerbCheckChange, changeArgs(changes), &rpc.Empty{}))
+}
+
+// PlanReplacement returns the changes that replace the member old with the node id, whose peer port is at address.
+// Pass them to [Client.ChangeCluster], or to [Client.ChangeMembers] for one group. The new node inherits the role and
+// priority of the old one. A voter is removed only once the new node has caught up.
+//
+// There are no changes if the replacement is in progress or complete. PlanReplacement fails if another node is
+// replacing old, and with ErrNotFound if neither node is a member.
+func (m Members) PlanReplacement(old, id, address string) ([]MemberChange, error) {
+	if id == old {
+		return nil, &InvalidError{Field: "member", Problem: fmt.Sprintf("expected a new ID for the new node, found %q", id)}
+	}
+	before, isMember := m.Member(old)
+	x, added := m.Member(id)
+	for _, other := range m.Members {
+		if other.Replaces == old && other.ID != id {
+			return nil, fmt.Errorf("%s is to replace %s already; ledgerkv member remove %s cancels that",
+				other.ID, old, other.ID)
+		}
+	}
+	switch {
+	case !isMember && !added:
+		return nil, &InvalidError{Field: "member", Err: ErrNotFound, Problem: fmt.Sprintf("%q is not a member", old)}
+	case added && x.Peer != address:
+		return nil, fmt.Errorf("%s is a member already, at %s", id, x.Peer)
+	case !isMember, added && x.Replaces == old, before.Leaves:
+		return nil, nil
+	case added && x.Voter:
+		return []MemberChange{{Kind: RemoveMember, ID: old}}, nil
+	case before.Voter:
+		return []MemberChange{{
+			Kind: AddLearner, ID: id, Address: address, Priority: before.Priority,
+			Promote: true, Replaces: old,
+		}}, nil
+	}
+	// If the old learner was to replace another node, the new learner inherits that.
+	return []MemberChange{{Kind: RemoveMember, ID: old},
+		{Kind: AddLearner, ID: id, Address: address, Priority: before.Priority,
+			Promote: before.Promote, Replaces: before.Replaces}}, nil
 }
 
 func changeArgs(changes []MemberChange) *rpc.ChangeArgs {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -133,36 +134,14 @@ func replaceNode(old, id, address string) goal {
 		replaces: true,
 		done:     id + " has replaced " + old,
 		changes: func(group string, m client.Members) ([]client.MemberChange, error) {
-			before, isMember := m.Member(old)
-			x, added := m.Member(id)
 			if err := seen.check(group, m); err != nil {
 				return nil, err
 			}
-			for _, other := range m.Members {
-				if other.Replaces == old && other.ID != id {
-					return nil, fmt.Errorf("%s is to replace %s already; ledgerkv member remove %s cancels that",
-						other.ID, old, other.ID)
-				}
-			}
-			switch {
-			case !isMember && !added:
+			changes, err := m.PlanReplacement(old, id, address)
+			if errors.Is(err, client.ErrNotFound) {
 				return nil, notMemberError(group, old, m)
-			case added && x.Peer != address:
-				return nil, fmt.Errorf("%s is a member already, at %s", id, x.Peer)
-			case !isMember, added && x.Replaces == old, before.Leaves:
-				return nil, nil
-			case added && x.Voter:
-				return []client.MemberChange{{Kind: client.RemoveMember, ID: old}}, nil
-			case before.Voter:
-				return []client.MemberChange{{
-					Kind: client.AddLearner, ID: id, Address: address, Priority: before.Priority,
-					Promote: true, Replaces: old,
-				}}, nil
 			}
-			// If the old learner was to replace another node, the new learner inherits that.
-			return []client.MemberChange{{Kind: client.RemoveMember, ID: old},
-				{Kind: client.AddLearner, ID: id, Address: address, Priority: before.Priority,
-					Promote: before.Promote, Replaces: before.Replaces}}, nil
+			return changes, err
 		},
 		remaining: func(m client.Members) string {
 			if x, _ := m.Member(id); x.Promote {
