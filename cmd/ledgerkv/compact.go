@@ -10,7 +10,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
 func compactVerb() cli.Verb {
@@ -120,7 +119,7 @@ func compact(
 		result.Previous = max(result.Previous, groupOn(&nodes.nodes[i], c.Group()).Compacted)
 	}
 	if to == 0 {
-		if result.Revision, err = revisionAt(ctx, nodes, age); err != nil {
+		if result.Revision, err = c.RevisionAgo(ctx, age); err != nil {
 			return compactJSON{}, err
 		}
 	}
@@ -132,27 +131,4 @@ func compact(
 			"so free some space by other means first (docs/disk-space.md)", err)
 	}
 	return result, err
-}
-
-// statusWait returns how long to wait for a node that hangs: a third of ctx's remaining time.
-func statusWait(ctx context.Context) time.Duration {
-	deadline, _ := ctx.Deadline()
-	return time.Until(deadline) / 3
-}
-
-// revisionAt returns the newest revision that some replica had reached age ago.
-func revisionAt(ctx context.Context, nodes *replicas, age time.Duration) (client.Revision, error) {
-	answers, err := askReplicas[rpc.RevisionAtResult](ctx, nodes, rpc.VerbRevisionAt, &rpc.RevisionAtArgs{Age: age})
-	if err != nil {
-		return 0, err
-	}
-	var best rpc.RevisionAtResult
-	for _, a := range answers {
-		best.Revision, best.Known = max(best.Revision, a.Revision), max(best.Known, a.Known)
-	}
-	if best.Known < age {
-		return 0, fmt.Errorf("can't tell which revision is %v old: no node has run for more than %v; "+
-			"give a REVISION or a shorter age", age, best.Known.Truncate(time.Second))
-	}
-	return client.Revision(best.Revision), nil
 }

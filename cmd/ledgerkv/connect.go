@@ -35,6 +35,17 @@ const userTokenVariable = "LEDGERKV_TOKEN"
 // defaultEndpoints are those of the cluster that dev starts.
 const defaultEndpoints = "127.0.0.1:7411,127.0.0.1:7421,127.0.0.1:7431"
 
+// defaultTimeout is the default of --timeout.
+const defaultTimeout = 10 * time.Second
+
+// statusWait returns how long to wait for a node that hangs: a third of ctx's remaining time.
+func statusWait(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return time.Until(deadline) / 3
+	}
+	return defaultTimeout / 3
+}
+
 // connection holds the flags with which a verb connects to a cluster.
 type connection struct {
 	endpoints, cluster, group string
@@ -68,7 +79,7 @@ func (c *connection) define(flags *flag.FlagSet, group string) {
 	flags.StringVar(&c.tokenFile, "token-file", "",
 		"`file` containing a user's token (or set $"+userTokenVariable+" to the token)")
 	flags.StringVar(&c.token, "token", "", "a user's `token`; visible in the process list, so prefer --token-file")
-	flags.DurationVar(&c.timeout, "timeout", 10*time.Second, "how long to wait for the cluster, including retries; "+
+	flags.DurationVar(&c.timeout, "timeout", defaultTimeout, "how long to wait for the cluster, including retries; "+
 		`long-running commands, such as "watch", "lock" and "bench", can wait longer`)
 }
 

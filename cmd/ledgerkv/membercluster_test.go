@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -57,7 +59,11 @@ func TestARemovalWaitsForAMoveThatOutlastsItsRequest(t *testing.T) {
 func TestARemovalWithFewerRightsNeverShrinksAPlacedGroup(t *testing.T) {
 	t.Parallel()
 	s := sessionWith(t, &slowMove{denied: rpc.VerbCluster})
-	require.Contains(t, s.good("member", "remove", "n2"), "n2 is no member")
+	var out strings.Builder
+	args := []string{"member", "remove", "n2", "--endpoints", s.endpoints}
+	status := program().Run(t.Context(), args, cli.Streams{Out: &out, Err: &out}) // As in main, there is no deadline.
+	require.Zero(t, status, out.String())
+	require.Contains(t, out.String(), "n2 is no member")
 	s = sessionWith(t, &slowMove{denied: rpc.VerbChangeCluster})
 	require.Contains(t, s.run("member", "remove", "n2").err, "lacks the right")
 }
