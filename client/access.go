@@ -42,7 +42,7 @@ func (c *Client) Access(ctx context.Context) (*access.State, []access.Use, error
 // the access state (see [Client.Access]). To make the change conditional, pass the Version that you
 // last read as the argument "seen". For an unconditional change, pass 0. If "seen" is neither 0 nor
 // the current version, ChangeAccess does nothing and returns ErrAccessChanged. The users, roles and
-// tokens of the whole cluster are kept in one store, normally "kv".
+// tokens of the whole cluster are kept in one store, normally "kv". Most programs should use [Client.UpdateAccess].
 //
 // If the client logs in with a token and has no certificate, a change that leaves no administrator with a valid
 // token or password fails with an *InvalidError. Removing all users disables authentication.

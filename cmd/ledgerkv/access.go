@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"slices"
 	"text/tabwriter"
 	"time"
 
@@ -101,41 +100,6 @@ func firstStore(ctx context.Context, c *client.Client) (string, error) {
 	return first.Name, nil
 }
 
-// changeAccess applies the changes that want returns for the current access state. It calls want
-// again if another client has changed the state meanwhile.
-func changeAccess(
-	ctx context.Context, c *client.Client, want func(*access.State) ([]access.Change, error),
-) (err error) {
-	var unanswered []access.Change
-	defer func() {
-		if err != nil && unanswered != nil {
-			err = failedAfterUncertain(err)
-		}
-	}()
-	for {
-		state, _, err := c.Access(ctx)
-		if err != nil {
-			return err
-		}
-		if unanswered != nil && changesNothing(state, unanswered) {
-			return nil
-		}
-		changes, err := want(state)
-		if err != nil || len(changes) == 0 {
-			return err
-		}
-		_, err = c.ChangeAccess(ctx, state.Version, changes...)
-		switch {
-		case err == nil || ctx.Err() != nil:
-			return err
-		case errors.Is(err, client.ErrUncertain):
-			unanswered = changes
-		case !errors.Is(err, client.ErrAccessChanged):
-			return err
-		}
-	}
-}
-
 // change applies the changes that want returns, and prints done.
 func (a *accessCommand) change(
 	ctx context.Context, call *cli.Call, done string, want func(*access.State) ([]access.Change, error),
@@ -143,7 +107,7 @@ func (a *accessCommand) change(
 	return a.with(ctx, func(ctx context.Context, c *client.Client) error {
 		var nodes []client.NodeStatus
 		enables := false
-		err := changeAccess(ctx, c, func(state *access.State) ([]access.Change, error) {
+		err := c.UpdateAccess(ctx, func(state *access.State) ([]access.Change, error) {
 			changes, err := want(state)
 			if err != nil {
 				return nil, err
@@ -166,14 +130,6 @@ func (a *accessCommand) change(
 		}
 		_, err = fmt.Fprintln(call.Out, done)
 		return err
-	})
-}
-
-// changesNothing reports whether applying changes would leave the state as it is.
-func changesNothing(state *access.State, changes []access.Change) bool {
-	next, _, err := state.Apply(changes)
-	return err == nil && slices.EqualFunc(next.Records(), state.Records(), func(a, b access.Change) bool {
-		return a.Kind == b.Kind && a.Name == b.Name && string(a.Record) == string(b.Record)
 	})
 }
 

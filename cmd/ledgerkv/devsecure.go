@@ -68,7 +68,7 @@ func (l *layout) files() (secure.Options, error) {
 func (c *cluster) addFirstUser(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWait)
 	defer cancel()
-	err := changeAccess(ctx, c.client, func(state *access.State) ([]access.Change, error) {
+	err := c.client.UpdateAccess(ctx, func(state *access.State) ([]access.Change, error) {
 		if state.Version > 0 {
 			return nil, nil
 		}

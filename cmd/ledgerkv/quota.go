@@ -116,7 +116,7 @@ func (q *quotaCommand) change(
 	ctx context.Context, call *cli.Call, want func(*access.State) ([]access.Change, error),
 ) error {
 	return q.conn.with(ctx, func(ctx context.Context, c *client.Client) error {
-		if err := changeAccess(ctx, c, want); err != nil {
+		if err := c.UpdateAccess(ctx, want); err != nil {
 			return err
 		}
 		if err := q.print(ctx, call, c); err != nil {

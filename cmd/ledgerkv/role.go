@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -154,12 +153,6 @@ func ruleArguments(args []string) ([]access.Rule, error) {
 
 // setRole replaces a role's rules, or adds or drops some.
 func (a *accessCommand) setRole(ctx context.Context, call *cli.Call, role access.Role, add, drop bool) error {
-	if !drop { // A role from another cluster's backup can have rules for groups that this one lacks.
-		err := a.with(ctx, func(ctx context.Context, c *client.Client) error { return checkGroups(ctx, c, role.Rules) })
-		if err != nil {
-			return err
-		}
-	}
 	return a.change(ctx, call, "done", func(state *access.State) ([]access.Change, error) {
 		next, found := state.Role(role.Name)
 		same := func(rule access.Rule) func(access.Rule) bool {
@@ -184,21 +177,6 @@ func (a *accessCommand) setRole(ctx context.Context, call *cli.Call, role access
 		}
 		return []access.Change{access.SetRole(next)}, nil
 	})
-}
-
-// checkGroups refuses rules for groups that the cluster does not have, which may be misspelt.
-func checkGroups(ctx context.Context, c *client.Client, rules []access.Rule) error {
-	known, err := groupNames(ctx, c)
-	if err != nil {
-		return err
-	}
-	for _, r := range rules {
-		if r.Group != "" && !slices.Contains(known, r.Group) {
-			return fmt.Errorf("the rule %q: expected one of the groups %s, or * for all, found %q",
-				r, strings.Join(known, ", "), r.Group)
-		}
-	}
-	return nil
 }
 
 func roleRemoveVerb() cli.Verb {

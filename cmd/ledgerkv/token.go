@@ -121,7 +121,7 @@ one.`,
 					if expires != 0 {
 						token.Expires = token.Created.Add(time.Duration(expires))
 					}
-					err := changeAccess(ctx, c, func(state *access.State) ([]access.Change, error) {
+					err := c.UpdateAccess(ctx, func(state *access.State) ([]access.Change, error) {
 						_, err := userOf(state, token.User)
 						return []access.Change{access.SetToken(token.Token)}, err
 					})

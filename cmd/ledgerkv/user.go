@@ -144,12 +144,12 @@ func addUsers(ctx context.Context, c *client.Client, cmd *accessCommand, users [
 		}
 		return changes, nil
 	}
-	err := changeAccess(ctx, c, add)
+	err := c.UpdateAccess(ctx, add)
 	var refused *client.InvalidError
 	if admin != "" && token.text == "" && errors.As(err, &refused) && !errors.Is(err, client.ErrUncertain) {
 		// The cluster does not ask for the certificate.
 		token.make(admin)
-		err = changeAccess(ctx, c, add)
+		err = c.UpdateAccess(ctx, add)
 	}
 	if errors.Is(err, client.ErrUncertain) && token.text != "" {
 		// If the users were added, this token may be the only way into the cluster.

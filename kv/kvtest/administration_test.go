@@ -1,8 +1,10 @@
 package kvtest_test
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -74,5 +76,69 @@ func TestAClientDoesNotRevokeTheLastAdministratorsToken(t *testing.T) {
 		require.ErrorContains(t, err, "no administrator would have a token")
 		_, err = c.ChangeAccess(t.Context(), 0, revoke, token("new"))
 		require.NoError(t, err)
+	})
+}
+
+func TestConcurrentRemoteDrainsLeaveAMajority(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 3)
+		remote := c.Client()
+		drain := func(id string) error {
+			_, err := remote.Drain(t.Context(), id, client.DrainOptions{})
+			return err
+		}
+		c.SetLeader(0)
+		for range 20 {
+			other := make(chan error)
+			go func() { other <- drain("n3") }()
+			errs := []error{drain("n2"), <-other}
+			require.ErrorIs(t, errors.Join(errs...), client.ErrNoMajority)
+			for i, err := range errs {
+				require.Equal(t, err == nil, c.Host(i+1).Node().DeclinesLeadership())
+				c.Host(i + 1).Undrain()
+			}
+		}
+		require.NoError(t, drain("n1"), "its own hand-over is no reason to refuse")
+		require.NoError(t, drain("n1"))
+	})
+}
+
+func TestAClientFindsARevisionByAge(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 1).Client()
+		old, err := c.Put(t.Context(), []byte("k"), nil)
+		require.NoError(t, err)
+		time.Sleep(10 * time.Second)
+		_, err = c.Put(t.Context(), []byte("k"), nil)
+		require.NoError(t, err)
+		found, err := c.RevisionAgo(t.Context(), 5*time.Second)
+		require.NoError(t, err)
+		require.Equal(t, old, found)
+		_, err = c.RevisionAgo(t.Context(), time.Hour)
+		require.ErrorContains(t, err, "no node has run for more than")
+		_, err = c.RevisionAgo(t.Context(), -time.Hour)
+		require.ErrorContains(t, err, "expected 1s or more")
+	})
+}
+
+func TestUpdateAccessRefusesOnlyNewRulesForUnknownGroups(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 1).Client()
+		restored := access.Role{Name: "r", Rules: []access.Rule{{Rights: access.Read, Group: "gone"}}}
+		_, err := c.ChangeAccess(t.Context(), 0, access.SetRole(restored))
+		require.NoError(t, err)
+		allow := func(group string) error {
+			return c.UpdateAccess(t.Context(), func(state *access.State) ([]access.Change, error) {
+				role, _ := state.Role("r")
+				role.Rules = append(role.Rules, access.Rule{Rights: access.Write, Group: group})
+				return []access.Change{access.SetRole(role)}, nil
+			})
+		}
+		require.ErrorContains(t, allow("kw"), `found "kw"`)
+		require.NoError(t, allow("kv"))
+		require.NoError(t, allow(""))
 	})
 }
