@@ -111,6 +111,16 @@ func Example_logWithoutAHost() {
 		log.Fatal(err)
 	}
 
+	sequence := group.NewSequence(node.AppendOptions{Forward: true})
+	for _, body := range []string{"paid", "shipped"} {
+		if at, err = sequence.Append(ctx, []byte(body)); err != nil {
+			log.Fatal(err)
+		}
+	}
+	if err := at.Wait(ctx); err != nil { // if the last one succeeds, the log has them all
+		log.Fatal(err)
+	}
+
 	last, err := group.Barrier(ctx)
 	fmt.Println(last == at.Index, err)
 	err = group.Trim(ctx, last)

@@ -24,12 +24,14 @@ type AppendOptions struct {
 	// statemachine.ResultCodec.
 	Forward bool
 	// Async makes Append return as soon as the entries are queued; Receipt.Wait returns the
-	// outcome. Entries get their indexes in the order of the calls. A queued entry can still be
-	// refused. Entries that were queued after it may be committed anyway, even without a leader
-	// change. With Forward, the entries are sent only to the currently known leader, and are not
-	// retried on a new leader. If the leader changes, a forwarded entry that is still in transit
-	// can be appended after the entries of later calls. Do not modify the bodies that you passed to
-	// Append until the outcome is known or Wait has returned.
+	// outcome. The entries of one goroutine are in the log in the order of its calls, also with
+	// Forward and across a change of leader. To that end, only the currently known leader may append
+	// them: they fail with *NotLeaderError if it is replaced first. (A leader of an older release
+	// can append a forwarded entry late, but only one that has ended with ErrUncertain.)
+	//
+	// A queued entry can still be refused while later ones are committed; a [Sequence] prevents
+	// that. Do not modify the bodies that you passed to Append until the outcome is known or Wait
+	// has returned.
 	Async bool
 }
 
@@ -91,7 +93,7 @@ func (g *Group) Append(ctx context.Context, o AppendOptions, bodies ...[]byte) (
 	}
 	var leaderAt raft.Monotonic
 	for role := (RoleState{}); ; leaderAt = g.r.node.opts.Clock.Monotonic() {
-		receipt, err := g.tryAppend(ctx, o, bodies)
+		receipt, err := g.tryAppend(ctx, o, nil, bodies)
 		receipt.Timing.leaderAt = leaderAt
 		if o.Async || !o.Forward || !g.mayRetry(err, protocolFor(len(bodies) > 1)) {
 			return receipt, err
@@ -102,13 +104,13 @@ func (g *Group) Append(ctx context.Context, o AppendOptions, bodies ...[]byte) (
 	}
 }
 
-// tryAppend is Append for the leader that is known now.
-func (g *Group) tryAppend(ctx context.Context, o AppendOptions, bodies [][]byte) (r Receipt, err error) {
+// tryAppend is Append for the leader that is known now. s may be nil.
+func (g *Group) tryAppend(ctx context.Context, o AppendOptions, s *Sequence, bodies [][]byte) (r Receipt, err error) {
 	var p *Pending
 	if len(bodies) == 1 {
-		p, err = g.start(o, bodies[0], ledger.BodyChecksum(bodies[0]), nil)
+		p, err = g.start(o, s, bodies[0], ledger.BodyChecksum(bodies[0]), nil)
 	} else if r.batch, err = g.newBatch(bodies); err == nil {
-		p, err = g.start(o, nil, 0, r.batch)
+		p, err = g.start(o, s, nil, 0, r.batch)
 	}
 	if o.Async || err != nil {
 		r.Pending = p
@@ -133,11 +135,12 @@ func protocolFor(isBatch bool) uint32 {
 	return 0
 }
 
-// start queues one entry or a batch, for the owner or for the leader's link.
-func (g *Group) start(o AppendOptions, body []byte, crc uint64, b *batch) (*Pending, error) {
+// start queues one entry or a batch, for the owner or for the leader's link. s may be nil.
+func (g *Group) start(o AppendOptions, s *Sequence, body []byte, crc uint64, b *batch) (*Pending, error) {
 	if err := cmp.Or(g.checkAck(o.Ack), g.checkSize(len(body))); err != nil {
 		return nil, err
 	}
+	term := g.Role().Term // before the leader is chosen, which may then be newer but not older
 	r, leader, err := g.r, raft.None, g.mayPropose()
 	if err != nil && o.Forward {
 		leader, err = g.leaderFor(err, protocolFor(b != nil))
@@ -145,7 +148,22 @@ func (g *Group) start(o AppendOptions, body []byte, crc uint64, b *batch) (*Pend
 	if err != nil {
 		return nil, err
 	}
+	if r.calls.mayOvertake(leader) {
+		return nil, errAwaitsFormerLeader
+	}
+	checked := o.Async && (leader == raft.None || r.node.checksOrder(leader))
+	order := appendOrder{term: term}
+	if s != nil {
+		if order, err = s.next(term, checked); err != nil {
+			return nil, err
+		}
+	}
 	p := r.node.newPending(raft.KindData, body, crc)
+	if o.Async {
+		p.order = order
+		p.unordered = !checked
+		p.sequence = s
+	}
 	p.ack, p.batch = o.Ack, b
 	if leader != raft.None {
 		return g.forward(p, leader)

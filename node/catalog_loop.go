@@ -111,7 +111,7 @@ func (c *catalogLoop) state() *catalog.State {
 func (c *catalogLoop) submit(commands ...catalog.Command) (*Pending, error) {
 	g := &Group{c.replica()}
 	body, _ := catalog.Entry(commands, g.MaxBody())
-	return g.start(AppendOptions{Forward: true}, body, ledger.BodyChecksum(body), nil)
+	return g.start(AppendOptions{Forward: true}, nil, body, ledger.BodyChecksum(body), nil)
 }
 
 // tick wakes the loop if a turn is due. Ticker.

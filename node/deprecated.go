@@ -83,7 +83,7 @@ func (g *Group) propose(ctx context.Context, o ProposeOptions, bodies ...[]byte)
 	if o.Anywhere {
 		return g.Append(ctx, AppendOptions{Ack: o.Ack, Forward: true}, bodies...)
 	}
-	return g.tryAppend(ctx, AppendOptions{Ack: o.Ack}, bodies)
+	return g.tryAppend(ctx, AppendOptions{Ack: o.Ack}, nil, bodies)
 }
 
 // ProposeBatch appends several entries, and returns a Proposed for each entry.
@@ -108,21 +108,21 @@ func entriesOf(r Receipt, n int, err error) (all []Proposed, _ error) {
 //
 // Deprecated: use Append with Async.
 func (g *Group) Submit(body []byte, crc uint64) (*Pending, error) {
-	return g.start(AppendOptions{}, body, crc, nil)
+	return g.start(AppendOptions{Async: true}, nil, body, crc, nil)
 }
 
 // SubmitAnywhere is like [Group.ProposeAnywhere], but does not wait for the outcome.
 //
 // Deprecated: use Append with Forward and Async.
 func (g *Group) SubmitAnywhere(body []byte, crc uint64) (*Pending, error) {
-	return g.start(AppendOptions{Forward: true}, body, crc, nil)
+	return g.start(AppendOptions{Forward: true, Async: true}, nil, body, crc, nil)
 }
 
 // SubmitWith is like [Group.ProposeWith], but does not wait for the outcome.
 //
 // Deprecated: use Append with Async.
 func (g *Group) SubmitWith(body []byte, crc uint64, o ProposeOptions) (*Pending, error) {
-	return g.start(AppendOptions{Ack: o.Ack, Forward: o.Anywhere}, body, crc, nil)
+	return g.start(AppendOptions{Ack: o.Ack, Forward: o.Anywhere, Async: true}, nil, body, crc, nil)
 }
 
 // SubmitBatch is like [Group.ProposeBatch], but does not wait for the outcome.
@@ -133,7 +133,7 @@ func (g *Group) SubmitBatch(bodies [][]byte, o ProposeOptions) (*PendingBatch, e
 	if err != nil {
 		return nil, err
 	}
-	p, err := g.start(AppendOptions{Ack: o.Ack, Forward: o.Anywhere}, nil, 0, b)
+	p, err := g.start(AppendOptions{Ack: o.Ack, Forward: o.Anywhere, Async: true}, nil, nil, 0, b)
 	if err != nil {
 		return nil, err
 	}

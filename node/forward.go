@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -37,8 +38,10 @@ const (
 	recoveryProtocol = copyProtocol + 1
 	// catalogProtocol is the first one with the cluster's ID and catalog.
 	catalogProtocol = recoveryProtocol + 1
+	// orderProtocol is the first one in which a call can carry an appendOrder.
+	orderProtocol = catalogProtocol + 1
 	// highestProtocol is the newest version of the peer protocol that this program speaks.
-	highestProtocol = catalogProtocol
+	highestProtocol = orderProtocol
 )
 
 // errCallLost is the reason why a call's outcome is unknown.
@@ -101,6 +104,9 @@ func (s *calls) canForwardTo(leader raft.NodeID, protocol uint32) bool {
 		s.r.node.announcedProtocol(leader) >= protocol
 }
 
+// checksOrder reports whether a peer's release understands an appendOrder. Any goroutine.
+func (n *Node) checksOrder(peer raft.NodeID) bool { return n.announcedProtocol(peer) >= orderProtocol }
+
 // canSendResults reports whether the result of a write can travel between nodes. Any goroutine.
 func (s *calls) canSendResults() bool {
 	_, ok := (&Group{s.r}).Machine().(statemachine.ResultCodec)
@@ -117,15 +123,19 @@ type calls struct {
 	lastNumber uint64
 	bytes      int
 	open       map[uint64]*call
+	// unordered counts the open calls with Pending.unordered, by node. anyUnordered needs no lock.
+	unordered    map[raft.NodeID]int
+	anyUnordered atomic.Bool
 }
 
 // call is a write that was forwarded to the leader, or a request for a copy of the log.
 type call struct {
-	replica *replica
-	to      raft.NodeID
-	number  uint64
-	pending *Pending
-	cost    int
+	replica   *replica
+	to        raft.NodeID
+	number    uint64
+	pending   *Pending
+	cost      int
+	unordered bool
 	// sent is set if the call may have arrived. Guarded by calls.mu.
 	sent bool
 }
@@ -151,9 +161,11 @@ func (s *calls) send(r *replica, leader raft.NodeID, p *Pending) error {
 	}
 	if s.open == nil {
 		s.open = map[uint64]*call{}
+		s.unordered = map[raft.NodeID]int{}
 	}
 	s.lastNumber++
-	c := &call{replica: r, to: leader, number: s.lastNumber, pending: p, cost: cost}
+	c := &call{replica: r, to: leader, number: s.lastNumber, pending: p, cost: cost, unordered: p.unordered}
+	s.countUnordered(c, 1)
 	p.call = c
 	s.open[c.number] = c
 	s.bytes += cost
@@ -173,6 +185,9 @@ func (s *calls) send(r *replica, leader raft.NodeID, p *Pending) error {
 	}
 	head := callHead{kind: kind, ack: p.ack, group: r.opts.ID, fingerprint: r.fingerprint,
 		boot: r.node.boot, number: c.number}
+	if !c.unordered {
+		head.order = p.order
+	}
 	peer.bulk.pushCall(callFrame{
 		call:  c,
 		frame: transport.Frame{Kind: transport.KindCall, Head: head.append(nil), Body: [][]byte{body}},
@@ -206,6 +221,7 @@ func (s *calls) remove(c *call) bool {
 	}
 	delete(s.open, c.number)
 	s.bytes -= c.cost
+	s.countUnordered(c, -1)
 	return true
 }
 

@@ -30,9 +30,11 @@ const (
 
 	callRepair       = 17 // body: a request of a ledger.Repair
 	callRepairAnswer = 18 // body: its answer, or nothing
+	callOutOfOrder   = 19
 
-	callHeadSize = 32 // kind, ack, fingerprint 2, length 4, group 8, boot 8, number 8
-	callDoneSize = 32 // index 8, term 8, position 8, value 8
+	callHeadSize  = 32 // kind, ack, fingerprint 2, length 4, group 8, boot 8, number 8
+	callDoneSize  = 32 // index 8, term 8, position 8, value 8
+	callOrderSize = 32 // term 8, sequence 8, number 8, after 8
 )
 
 // callHead is the head of a call's frame, or of an answer's.
@@ -48,7 +50,11 @@ type callHead struct {
 	boot, number uint64
 	// done is the outcome in an answer of callDone, without the machine's data, which is the body.
 	done Proposed
+	// order is optional in a call that appends.
+	order appendOrder
 }
+
+func isAppendCall(kind uint8) bool { return kind == callPropose || kind == callBatch }
 
 func (h *callHead) append(dst []byte) []byte {
 	dst = append(dst, h.kind, uint8(h.ack))
@@ -62,6 +68,11 @@ func (h *callHead) append(dst []byte) []byte {
 			dst = binary.LittleEndian.AppendUint64(dst, v)
 		}
 	}
+	if isAppendCall(h.kind) && h.order.term != 0 {
+		for _, v := range [...]uint64{uint64(h.order.term), h.order.sequence, h.order.number, h.order.after} {
+			dst = binary.LittleEndian.AppendUint64(dst, v)
+		}
+	}
 	return dst
 }
 
@@ -70,14 +81,21 @@ func decodeCallHead(b []byte) (h callHead, err error) {
 	if len(b) > 0 && b[0] == callDone {
 		size += callDoneSize
 	}
+	ordered := len(b) > callHeadSize && isAppendCall(b[0])
+	if ordered {
+		size += callOrderSize
+	}
 	if len(b) != size {
 		return h, fmt.Errorf("a call: expected a head of %d bytes, found %d", size, len(b))
 	}
 	h = callHead{kind: b[0], ack: Ack(b[1]), fingerprint: binary.LittleEndian.Uint16(b[2:]),
 		group: raft.GroupID(binary.LittleEndian.Uint64(b[8:])),
 		boot:  binary.LittleEndian.Uint64(b[16:]), number: binary.LittleEndian.Uint64(b[24:])}
+	field := func(i int) uint64 { return binary.LittleEndian.Uint64(b[callHeadSize+8*i:]) }
+	if ordered {
+		h.order = appendOrder{term: raft.Term(field(0)), sequence: field(1), number: field(2), after: field(3)}
+	}
 	if h.kind == callDone {
-		field := func(i int) uint64 { return binary.LittleEndian.Uint64(b[callHeadSize+8*i:]) }
 		h.done = Proposed{Index: raft.Index(field(0)), Term: raft.Term(field(1)), Position: raft.Position(field(2)),
 			Length: binary.LittleEndian.Uint32(b[4:]), Ack: h.ack, Result: statemachine.Result{Value: field(3)}}
 	}
@@ -97,6 +115,8 @@ func encodeOutcome(err error) (kind uint8, text string) {
 		return callNotLeader, string(elsewhere.Leader)
 	case errors.Is(err, ErrBusy):
 		return callBusy, ""
+	case errors.Is(err, ErrSequenceBroken):
+		return callOutOfOrder, ""
 	case errors.As(err, &refused):
 		return callRefused, string(refused.append(nil))
 	case errors.Is(err, raft.ErrConfigurationPending):
@@ -121,6 +141,8 @@ func (h *callHead) decodeOutcome(body []byte) (Proposed, error) {
 		return Proposed{}, &raft.NotLeaderError{Leader: raft.NodeID(body)}
 	case callBusy:
 		return Proposed{}, ErrBusy
+	case callOutOfOrder:
+		return Proposed{}, errPreviousMissing
 	case callNoSpace:
 		return Proposed{}, &shortageError{string(body)}
 	case callPending:

@@ -94,6 +94,7 @@ func (c *remoteCaller) serve(h *callHead, body []byte) (malformed error) {
 func (c *remoteCaller) queue(h *callHead, p *Pending) {
 	r := c.replica
 	p.remoteCaller, p.batch = c, c.batch
+	p.order = h.order
 	if (&Group{r}).checkAck(h.ack) == nil { // otherwise a quorum is enough, and the answer says so
 		p.ack = h.ack
 	}

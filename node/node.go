@@ -61,6 +61,8 @@ type Node struct {
 
 	// pendings holds Pendings for reuse. It is a pointer, as the runtime refers to a pool for a while.
 	pendings *sync.Pool
+	// sequences counts the calls of Group.NewSequence.
+	sequences atomic.Uint64
 	// declines is set by DeclineLeadership.
 	declines atomic.Bool
 	// disk detects a flush that hangs.

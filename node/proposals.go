@@ -35,6 +35,11 @@ type Pending struct {
 	crc  uint64
 	// batch has the bodies and checksums of a proposal with several entries; nil for one.
 	batch *batch
+	// order is set for an asynchronous append. unordered says that its leader can't check it.
+	order     appendOrder
+	unordered bool
+	// sequence is the local Sequence that the proposal belongs to, or nil.
+	sequence *Sequence
 	// queue is the queue that a proposal was pushed to; nil if it was forwarded. queued, which
 	// queue.mu guards, is set while it is still in that queue.
 	queue  *pendingQueue
@@ -84,6 +89,9 @@ func (p *Pending) complete(out Proposed, err error) {
 		p.remoteCaller.answer(out, err)
 		p.recycle()
 		return
+	}
+	if p.sequence != nil {
+		p.sequence.noteOutcome(p.order.number, out.Ack, err)
 	}
 	p.out, p.err = out, err
 	p.done <- struct{}{}
@@ -143,6 +151,9 @@ func (p *Pending) waitOnce(ctx context.Context) (Proposed, error) {
 // now or later, which is always the case for a read. If it returns false, the proposal may still be
 // committed.
 func (p *Pending) GiveUp() bool {
+	if p.sequence != nil && !p.finished {
+		p.sequence.fail(errGivenUp)
+	}
 	if p.call != nil {
 		return p.call.giveUp(p)
 	}

@@ -30,6 +30,7 @@ type proposer struct {
 	// holdUntil is the syncer's turn until which proposals may wait for the last batch to commit.
 	holdUntil uint64
 	timer     batchTimer
+	sequences sequenceTips
 	entries   []raft.Entry // scratch
 }
 
@@ -70,11 +71,13 @@ func (pr *proposer) take() (more bool) {
 	defer pr.queue.appending.Unlock()
 	batch := pr.queue.take(room, largest)
 	if len(batch) > 0 {
-		pr.propose(batch)
+		if inOrder := pr.refuseOutOfOrder(batch); len(inOrder) > 0 {
+			pr.propose(inOrder)
+		}
 		return !pr.queue.empty()
 	}
 	pr.r.space.full.Store(true) // the ticker has the provisioner try again
-	pr.refuse(pr.queue.take(math.MaxUint64, math.MaxUint32), pr.r.noSpaceError())
+	pr.refuse(pr.refuseOutOfOrder(pr.queue.take(math.MaxUint64, math.MaxUint32)), pr.r.noSpaceError())
 	return false
 }
 
@@ -145,6 +148,9 @@ func (pr *proposer) propose(batch []*Pending) {
 
 // register makes a proposal wait for the acknowledgement level that it asks for.
 func (pr *proposer) register(w waiter) {
+	if p := w.pending; p.order.sequence != 0 {
+		pr.sequences.set(p.sequenceID(), p.order.number)
+	}
 	if w.pending.ack == AckLeader {
 		pr.leaderAcks = append(pr.leaderAcks, w)
 	} else {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
@@ -39,7 +38,7 @@ func (c *client) batch(l *host) {
 		bodies, b.ops = append(bodies, op.body), append(b.ops, op)
 	}
 	var err error
-	if b.receipt, err = l.groups[logAt].Append(context.Background(), o, bodies...); err != nil {
+	if b.receipt, err = l.appendInOrder(o, bodies); err != nil {
 		b.fail(err)
 		return
 	}

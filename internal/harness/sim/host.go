@@ -150,6 +150,7 @@ type host struct {
 	waiting     []*client
 	ownRequests []*ownRequest
 	batches     []*batchRequest
+	appender    appender
 	// topics is its index of the log, nil until it has applied something.
 	topics *topicIndex
 }

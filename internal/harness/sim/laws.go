@@ -39,6 +39,8 @@ type laws struct {
 	indexOf [groupCount]map[uint64]raft.Index
 	// told holds the entries that only a leader has acknowledged.
 	told acknowledgements
+	// appendRuns are the runs of appends whose order is checked.
+	appendRuns []*appendRun
 	// segments caches the names of segment files.
 	segments map[segmentFile]string
 }

@@ -116,6 +116,9 @@ func (w *World) play() error {
 		return err
 	}
 	w.laws.lostAcknowledged()
+	if err := w.laws.checkAppendOrder(); err != nil {
+		return err
+	}
 	// A leader may have trimmed its log.
 	if err := w.run("convergence before the comparison", convergeWithin, func() bool {
 		return w.converged(w.healthy())
