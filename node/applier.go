@@ -1,12 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -46,30 +48,67 @@ type applyState struct {
 	size  sizeWatch
 }
 
-// applier is the loop that applies committed and synced entries to state machines and completes
-// their proposals. It never touches a core.
+// applier applies committed and synced entries to state machines and completes their proposals. It
+// never touches a core. Each group with a state machine has a loop of its own, as a machine may
+// block. Logs and the catalog share one, and so do all groups under Options.Manual.
 type applier struct {
 	node *Node
+	// loop is the shared one.
 	loop *Loop
-	work worklist
+	work applyWork
 }
+
+// applyWork leads to the worklist of each replica's applier loop.
+type applyWork struct{ shared *worklist }
+
+func (w applyWork) of(r *replica) *worklist { return cmp.Or(r.ownApplier.work, w.shared) }
+
+func (w applyWork) add(r *replica) { w.of(r).add(r) }
 
 func newApplier(n *Node) *applier {
-	a := &applier{node: n}
-	a.loop = n.newLoop("applier", deviceStep, a.turn)
-	a.work = worklist{stage: applierStage, loop: a.loop}
-	return a
+	shared := n.newApplyLoop()
+	return &applier{node: n, loop: shared.loop, work: applyWork{shared}}
 }
 
-func (a *applier) turn() (more bool) {
-	for _, r := range a.work.take() {
-		if r.apply.turn() {
-			a.work.add(r)
-			more = true
+// newApplyLoop makes an applier loop, and returns its worklist.
+func (n *Node) newApplyLoop() *worklist {
+	work := &worklist{stage: applierStage}
+	work.loop = n.newLoop("applier", deviceStep, func() (more bool) {
+		for _, r := range work.take() {
+			if r.apply.turn() {
+				work.add(r)
+				more = true
+			}
+			work.loop.step()
 		}
-		a.loop.step()
+		return more
+	})
+	return work
+}
+
+// ownApplier is the applier loop of a single replica. It is zero if the replica uses the shared one.
+type ownApplier struct {
+	work *worklist
+	quit chan struct{}
+}
+
+func (n *Node) newOwnApplier(opts *GroupOptions) ownApplier {
+	if opts.Factory == nil || opts.ID == catalog.GroupID || n.opts.Manual {
+		return ownApplier{}
 	}
-	return more
+	return ownApplier{work: n.newApplyLoop(), quit: make(chan struct{})}
+}
+
+func (a ownApplier) start(n *Node) {
+	if a.work != nil {
+		n.run(a.work.loop, a.quit)
+	}
+}
+
+func (a ownApplier) stop() {
+	if a.work != nil {
+		close(a.quit)
+	}
 }
 
 // retry wakes the applier for the groups whose log could not be read. Ticker.
@@ -85,7 +124,7 @@ func (a *applier) retry() {
 const applyBytes = 1 << 20
 
 // gate is implemented by a machine that other goroutines sometimes hold, such as those of package
-// kv/fsm. The applier serves all groups, so it must not block on one machine.
+// kv/fsm. The applier does not wait for them, so that it can still switch or close the machine.
 type gate interface {
 	// TryEnter tries to lock the machine until Leave is called, and reports whether it succeeded.
 	// If TryEnter returns false, the machine later calls wake to make the node try again. An error

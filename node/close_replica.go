@@ -81,7 +81,7 @@ func (n *Node) closeReplica(r *replica, reason error, done func(error)) {
 	}{
 		{r.owner.loop, func() { r.owner.forget(r) }},
 		{n.syncer.loop, func() { clear(r.writes.take()) }},
-		{n.applier.loop, r.apply.closeReader},
+		{n.applier.work.of(r).loop, r.apply.closeReader},
 		{n.provisioner.loop, func() {}},
 		{n.scrubber.loop, func() { n.scrubber.forget(r) }},
 	}
@@ -177,6 +177,7 @@ func (m *snapshots) forget(r *replica) {
 // its files meanwhile. Snapshots loop, or Close.
 func (r *replica) release() {
 	n := r.node
+	r.ownApplier.stop()
 	r.apply.closeReader()
 	err := errors.Join(r.machines.closeAll(), r.ledger.Close(),
 		n.files.Release(n.groupDir(r.opts.ID)), r.machines.dropAll())

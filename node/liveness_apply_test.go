@@ -130,20 +130,6 @@ func TestStuckMachineHandsOverLeadership(t *testing.T) {
 	}
 }
 
-// One applier serves all groups of a node, so a log without a machine is stuck as well.
-func TestStuckMachineHandsOverTheOtherGroups(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, factories := startBlocking(t, 3)
-		id := c.leader("log").Role().Leader
-		factories[id].hang(t, "Apply")
-		_ = proposeWithin(c.leader("kv"), time.Second, "hangs") // uncertain if that node leads "kv", too
-		time.Sleep(time.Second)
-		require.ErrorIs(t, proposeWithin(c.leader("log"), 5*time.Second, "waits"), node.ErrUncertain)
-		require.NotEqual(t, id, c.leader("log").Role().Leader)
-		require.NoError(t, proposeWithin(c.leader("log"), time.Second, "goes on"))
-	})
-}
-
 func TestStuckMachineLosesTheNextElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, factories := startBlocking(t, 3)
@@ -174,4 +160,20 @@ func TestStuckMachineOnAllReplicasKeepsTheLeader(t *testing.T) {
 			require.Equal(t, before, leader.Role())
 		})
 	}
+}
+
+func TestAStuckMachineStallsNoOtherGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, factories := startBlocking(t, 1)
+		n := c.nodes["n1"]
+		_, err := n.OpenGroup(node.GroupOptions{ID: 9, Name: "other", SegmentSize: 1 << 16, Factory: &blockingMachines{}})
+		require.NoError(t, err)
+		release := factories["n1"].hang(t, "Apply")
+		require.ErrorIs(t, proposeWithin(n.Group("kv"), 10*time.Second, "hangs"), node.ErrUncertain)
+		for _, name := range []string{"log", "other"} {
+			require.NoError(t, proposeWithin(n.Group(name), time.Second, "goes on"), name)
+		}
+		release()
+		require.NoError(t, proposeWithin(n.Group("kv"), time.Second, "resumed"))
+	})
 }

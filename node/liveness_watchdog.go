@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/watchdog"
@@ -43,10 +44,15 @@ type LoopState struct {
 }
 
 // LoopStates returns the state of the node's event loops and hooks, except Hooks.Opening. It does
-// not wait for a stalled loop or hook. With Options.Manual, the result is empty.
+// not wait for a stalled loop or hook. With Options.Manual, the result is empty. The groups'
+// appliers count as one loop, which is stalled if any of them is.
 func (n *Node) LoopStates() []LoopState {
 	var all []LoopState
 	for _, t := range n.watchdog.Tasks() {
+		if i := slices.IndexFunc(all, func(l LoopState) bool { return l.Name == t.Name }); i >= 0 {
+			all[i].Stalled = max(all[i].Stalled, t.Stalled())
+			continue
+		}
 		all = append(all, LoopState{Name: t.Name, Stalled: t.Stalled()})
 	}
 	return all

@@ -147,7 +147,7 @@ func TestAMachineThatWaits(t *testing.T) {
 			_, err := g.Propose(ctx, []byte("x"))
 			proposed <- err
 		}()
-		require.Eventually(t, func() bool { return n.applier.loop.task.Working() }, time.Minute, time.Millisecond)
+		require.Eventually(t, func() bool { return g.r.ownApplier.work.loop.task.Working() }, time.Minute, time.Millisecond)
 		require.Eventually(t, func() bool { return n.engines.waiting.Load() == reason }, time.Minute, time.Millisecond)
 		runWatchdogChecks(n, deviceStep)
 		require.False(t, stalled(n, "applier"))

@@ -53,6 +53,7 @@ func (n *Node) OpenGroup(opts GroupOptions) (*Group, error) {
 // startReplica hands an opened replica to the node's loops. groupsMu is held.
 func (n *Node) startReplica(r *replica) {
 	n.addReplica(r)
+	r.ownApplier.start(n)
 	r.stopIfSuperseded()
 	r.runOnOwner((*driver).reportDisk) // DeclineLeadership has not reached the replica until now.
 	n.provisioner.work.add(r)
@@ -82,6 +83,7 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 	r := &replica{node: n, opts: opts, log: n.opts.Logger.With("group", opts.Name), roles: newRoles()}
 	r.liveOpts.Store(&r.opts)
 	r.owner = n.owners[uint64(opts.ID)%uint64(len(n.owners))]
+	r.ownApplier = n.newOwnApplier(&opts)
 	r.lease.until.Store(int64(noLease))
 	r.proposals.limit, r.inbox.limit = opts.QueueBytes, 2*maxInflightBytes
 	lo := n.ledgerOptions(opts, r.log)

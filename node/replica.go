@@ -19,6 +19,7 @@ type replica struct {
 	opts        GroupOptions
 	log         *slog.Logger
 	owner       *owner
+	ownApplier  ownApplier
 	ledger      *ledger.Ledger
 	fingerprint uint16
 

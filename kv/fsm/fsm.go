@@ -26,8 +26,9 @@ type Machine interface {
 	// Replica.Propose returns a copy of the result.
 	//
 	// Apply must depend only on the state and the entry, and not on a clock, random numbers, map
-	// iteration order or I/O. Apply must not block, because one goroutine applies the entries of all
-	// groups of a node. To refuse an entry, return an error that wraps ErrRejected.
+	// iteration order or I/O. Apply must not block, because the group's reads and writes wait for
+	// it. Different groups apply concurrently. To refuse an entry, return an error that wraps
+	// ErrRejected.
 	Apply(entry Entry) (result []byte, err error)
 	// Snapshot writes the whole state to w, and must not modify the state. The encoding need not be
 	// deterministic, so you can encode a map with gob, for example. w is buffered and streams to
