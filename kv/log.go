@@ -3,7 +3,6 @@ package kv
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 
@@ -193,9 +192,6 @@ func (l *Log) follow(ctx context.Context, opts FollowOptions, yield func(Record,
 		records, _, err := cursor.Next(ctx, wait)
 		for i := range records {
 			records[i].Body = bytes.Clone(records[i].Body)
-		}
-		if released := cursor.Release(); released != nil { // the loop's body may take long
-			err = errors.Join(err, released)
 		}
 		if err != nil {
 			return err

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +18,8 @@ import (
 // BatchBytes is the usual size of a cursor's batches.
 const BatchBytes = 256 << 10
 
-// Cursor reads the committed entries of a replica in order. It belongs to one goroutine.
+// Cursor reads the committed entries of a replica in order. It belongs to one goroutine. Between
+// reads it holds no buffer, and no file that would keep its space after a trim.
 type Cursor struct {
 	reader reader
 	log    committed
@@ -48,7 +50,7 @@ type committed interface {
 type Wait func(ctx context.Context, end model.Index) (grown bool, err error)
 
 // NewCursor returns a cursor at the entry from, which reads about batchBytes at a time. term is as in
-// model.FollowOptions. The caller must call Release in the end.
+// model.FollowOptions.
 func NewCursor(g *node.Group, from model.Index, term uint64, batchBytes int) *Cursor {
 	return &Cursor{
 		reader: g.Ledger().Reader(from), log: g, limit: batchBytes,
@@ -97,10 +99,6 @@ func (c *Cursor) verify(end node.Index) error {
 	return nil
 }
 
-// Release closes the segment file that the cursor has open, which would otherwise keep its space
-// after a trim, and frees its read buffer. Call it before a long pause. Next opens the file again.
-func (c *Cursor) Release() error { return c.reader.Close() }
-
 // Next returns the next entries of any kind, and the last committed index that it saw. At the end
 // of the log it calls wait, and returns no entries if that returns false. The bodies must not be
 // modified, and are valid until the next call. They are charged to the memory budget in ctx, if any.
@@ -113,9 +111,6 @@ func (c *Cursor) Next(ctx context.Context, wait Wait) (records []model.Record, e
 		records, err = budget.Load(ctx, func(hold *budget.Hold) ([]model.Record, error) { return c.batch(hold, end) })
 		if !errors.Is(err, io.EOF) {
 			return records, end, translate(err)
-		}
-		if err := c.Release(); err != nil {
-			return nil, end, err
 		}
 		if grown, err := wait(ctx, end); err != nil || !grown {
 			return nil, end, err
@@ -130,6 +125,7 @@ func (c *Cursor) batch(hold *budget.Hold, end node.Index) ([]model.Record, error
 		return nil, err
 	}
 	read, err := c.reader.Batch(end, c.limit, nil)
+	err = cmp.Or(c.reader.Close(), err)
 	if err != nil {
 		return nil, err
 	}
@@ -140,10 +136,21 @@ func (c *Cursor) batch(hold *budget.Hold, end node.Index) ([]model.Record, error
 	}
 	if !hold.Charge(len(records), bytes) {
 		c.reader.Seek(records[0].Index)
-		return nil, c.Release()
+		return nil, nil
 	}
-	if bytes > BatchBytes { // The read buffer may have grown, and is charged only as long as the records.
-		return records, c.Release()
+	if hold != nil && bytes < BatchBytes {
+		copyBodies(records, bytes)
 	}
 	return records, nil
+}
+
+// copyBodies moves the bodies to a buffer of their total size, so that they don't keep a larger one
+// alive than they were charged for.
+func copyBodies(records []model.Record, bytes int) {
+	buf := make([]byte, 0, bytes)
+	for i := range records {
+		from := len(buf)
+		buf = append(buf, records[i].Body...)
+		records[i].Body = buf[from:]
+	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -62,12 +63,15 @@ func TestACursorHoldsNoFileWhileItWaits(t *testing.T) {
 	require.Equal(t, []node.Index{1, 2, 3, 4}, read, "five batches, one of them empty")
 }
 
-func TestACursorKeepsNoBufferAfterALargeEntry(t *testing.T) {
-	for size, held := range map[int]bool{BatchBytes: true, BatchBytes + 1: false} {
-		l := &scriptedLog{next: 1, end: 2, body: make([]byte, size)}
-		records, _, err := (&Cursor{reader: l, log: l}).Next(t.Context(), nil)
+func TestACursorKeepsNoMemoryOutsideTheBudget(t *testing.T) {
+	buffer := make([]byte, BatchBytes+1)
+	for _, size := range []int{1, BatchBytes / 2, BatchBytes + 1} {
+		hold := budget.New(64 << 20).Conn(func() {}).Hold(1)
+		l := &scriptedLog{next: 1, end: 2, body: buffer[:size]}
+		records, _, err := (&Cursor{reader: l, log: l}).Next(context.WithValue(t.Context(), budget.Key{}, &hold), nil)
 		require.NoError(t, err)
 		require.Len(t, records[0].Body, size)
-		require.Equal(t, held, l.held, "after %d bytes", size)
+		require.Equal(t, size, cap(records[0].Body), "the record refers to the read buffer")
+		require.False(t, l.held, "after %d bytes", size)
 	}
 }

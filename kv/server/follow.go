@@ -44,7 +44,6 @@ func (h handler) follow(
 			}
 			return grown, err
 		}}
-	defer f.cursor.Release()
 	f.permission = h.svc.Stream(r)
 	return fault.Guard(ctx, service.StreamInterval, f.permission.Check, f.run)
 }
@@ -62,7 +61,6 @@ type follower struct {
 type logCursor interface {
 	Next(ctx context.Context, wait commitlog.Wait) ([]kv.Record, kv.Index, error)
 	Term() uint64
-	Release() error
 }
 
 // partSender is a *rpc.Call.
@@ -77,9 +75,6 @@ type partSender interface {
 func (f *follower) run(ctx context.Context) error {
 	for {
 		if !f.client.Wanted() {
-			if err := f.cursor.Release(); err != nil {
-				return err
-			}
 			if err := f.client.Await(ctx); err != nil {
 				return err
 			}

@@ -12,12 +12,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
-// scriptedLog is a cursor, and the client that follows it. Next holds a segment file until Release.
+// scriptedLog is a cursor, and the client that follows it.
 type scriptedLog struct {
 	t      *testing.T
 	reads  int
 	last   kv.Index
-	held   bool
 	credit int
 	waits  int // for credit
 	sent   []kv.Index
@@ -25,17 +24,12 @@ type scriptedLog struct {
 
 // Next returns one entry, except that the log is quiet at the third call.
 func (l *scriptedLog) Next(context.Context, commitlog.Wait) ([]kv.Record, kv.Index, error) {
+	require.Positive(l.t, l.credit, "entries would be held while the client is waited for")
 	if l.reads++; l.reads == 3 {
 		return nil, l.last, nil
 	}
-	l.held = true
 	l.last++
 	return []kv.Record{{Index: l.last}}, l.last, nil
-}
-
-func (l *scriptedLog) Release() error {
-	l.held = false
-	return nil
 }
 
 func (l *scriptedLog) Term() uint64 { return 1 }
@@ -46,7 +40,6 @@ var errEnough = errors.New("enough")
 
 // Await grants two parts, three times.
 func (l *scriptedLog) Await(context.Context) error {
-	require.False(l.t, l.held, "a file is held while the client is waited for")
 	if l.waits++; l.waits > 3 {
 		return errEnough
 	}
@@ -63,10 +56,9 @@ func (l *scriptedLog) Send(_ context.Context, part rpc.Message) error {
 	return nil
 }
 
-func TestASlowFollowerHoldsNoFile(t *testing.T) {
+func TestASlowFollowerHoldsNoEntries(t *testing.T) {
 	l := &scriptedLog{t: t}
 	f := follower{cursor: l, client: l}
 	require.ErrorIs(t, f.run(t.Context()), errEnough)
 	require.Equal(t, []kv.Index{1, 2, 3, 4, 5}, l.sent, "six parts, one of them empty")
-	require.False(t, l.held)
 }
