@@ -41,6 +41,8 @@ type Follower struct {
 	stream *rpc.Stream
 	from   *endpoint
 	part   []rpc.Record
+	// started is set once an entry has arrived.
+	started bool
 	// waited is the time spent waiting for the next part of the stream.
 	waited time.Duration
 	// call is the retry state of the stream. damage collects the damage reported for the next entry.
@@ -105,7 +107,18 @@ func (f *Follower) fetch(ctx context.Context) error {
 	}
 	f.drop()
 	f.ended, err = c.prepareRetry(ctx, &f.call, &f.damage, f.from, err)
+	f.skipTrimmed()
 	return err
+}
+
+// skipTrimmed resumes a follower that is to begin at the oldest entry, if the nodes have said where
+// that is.
+func (f *Follower) skipTrimmed() {
+	removed, ok := errors.AsType[*CompactedError](f.ended)
+	if !ok || f.opts.From != 0 || f.started || removed.FirstIndex <= f.next {
+		return
+	}
+	*f = Follower{log: f.log, opts: f.opts, next: removed.FirstIndex, call: retry.Call{Request: f.call.Request}}
 }
 
 // prepareRetry prepares the next attempt of a streaming request that failed with err at an endpoint. ended
@@ -164,6 +177,7 @@ func (f *Follower) receive(ctx context.Context) error {
 	f.call.NoteAlive(len(f.part) > 0)
 	if len(f.part) > 0 {
 		f.damage = damageReport{}
+		f.started = true
 	}
 	return nil
 }

@@ -204,6 +204,9 @@ func (s *logSuite) trims() {
 	bodies, err := s.read(ctx, kv.FollowOptions{From: kept}, 2)
 	require.NoError(s, err)
 	require.Equal(s, []string{"kept", "next"}, bodies)
+	bodies, err = s.read(ctx, kv.FollowOptions{}, 2)
+	require.NoError(s, err)
+	require.Equal(s, []string{"kept", "next"}, bodies, "the zero options begin at the oldest entry")
 
 	end := s.add("last") + 1
 	require.NoError(s, s.log.Trim(ctx, end), "all of it")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // smallSegments makes segments of 64 KiB in the log.
@@ -121,5 +122,25 @@ func TestALogWaitsForAMajority(t *testing.T) {
 
 		time.AfterFunc(time.Second, c.Heal)
 		require.NoError(t, c.Log(1).Trim(t.Context(), at.Index+1))
+	})
+}
+
+func TestAFollowerFromTheOldestEntrySkipsNoLaterTrim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 1)
+		for _, log := range []model.Log{c.Log(0), c.Client().Log("log")} {
+			var last kv.Appended
+			var err error
+			for range 40 { // more than a follower reads ahead
+				last, err = log.Append(t.Context(), make([]byte, 130<<10))
+				require.NoError(t, err)
+			}
+			var record kv.Record
+			for record, err = range log.Records(t.Context(), kv.FollowOptions{}) {
+				require.Less(t, record.Index, last.Index)
+				require.NoError(t, c.Log(0).Trim(t.Context(), last.Index))
+			}
+			require.ErrorIs(t, err, kv.ErrCompacted)
+		}
 	})
 }

@@ -29,6 +29,8 @@ type Cursor struct {
 	// client has seen it. Its term is 0 if that is unknown, or has been verified.
 	termAt   func(node.Index) (node.Term, error)
 	expected raft.EntryID
+	// oldest is set until the first read, if that is to begin wherever the log does.
+	oldest bool
 }
 
 // reader is a *ledger.Reader.
@@ -49,12 +51,13 @@ type committed interface {
 // Wait waits for the log to grow beyond end. It may return false after a while instead.
 type Wait func(ctx context.Context, end model.Index) (grown bool, err error)
 
-// NewCursor returns a cursor at the entry from, which reads about batchBytes at a time. term is as in
+// NewCursor returns a cursor that reads about batchBytes at a time. from and term are as in
 // model.FollowOptions.
 func NewCursor(g *node.Group, from model.Index, term uint64, batchBytes int) *Cursor {
+	first := max(from, 1)
 	return &Cursor{
-		reader: g.Ledger().Reader(from), log: g, limit: batchBytes,
-		termAt: g.Ledger().TermAt, expected: raft.EntryID{Index: from - 1, Term: node.Term(term)},
+		reader: g.Ledger().Reader(first), log: g, limit: batchBytes, oldest: from == 0,
+		termAt: g.Ledger().TermAt, expected: raft.EntryID{Index: first - 1, Term: node.Term(term)},
 	}
 }
 
@@ -109,7 +112,12 @@ func (c *Cursor) Next(ctx context.Context, wait Wait) (records []model.Record, e
 			return nil, end, err
 		}
 		records, err = budget.Load(ctx, func(hold *budget.Hold) ([]model.Record, error) { return c.batch(hold, end) })
+		if removed, ok := errors.AsType[*ledger.CompactedError](err); ok && c.oldest {
+			c.reader.Seek(removed.FirstIndex)
+			continue
+		}
 		if !errors.Is(err, io.EOF) {
+			c.oldest = false
 			return records, end, translate(err)
 		}
 		if grown, err := wait(ctx, end); err != nil || !grown {

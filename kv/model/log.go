@@ -102,9 +102,10 @@ type AppendOptions struct {
 }
 
 // FollowOptions select the entries to read. The zero value selects all entries of KindData,
-// starting at index 1.
+// starting at the oldest one left.
 type FollowOptions struct {
-	// From is the first index; 0 means 1. If that entry was trimmed, reading fails with *CompactedError.
+	// From is the first index. If that entry was trimmed, reading fails with *CompactedError. 0 means
+	// the oldest entry that has not been trimmed.
 	From Index
 	// AllKinds selects entries of every Kind, not only KindData.
 	AllKinds bool

@@ -49,7 +49,7 @@ func (a *actor) appendEmbedded(appends *writes) {
 // followEmbedded follows the log of a node for a while.
 func (a *actor) followEmbedded(trimmed *trims) {
 	host, last := a.cluster.Host(a.random.IntN(a.cluster.Size())), a.history.lastIndex()
-	opts := kv.FollowOptions{From: pick(a.random, last+1, last-min(last, 10), last-min(last, 40))}
+	opts := kv.FollowOptions{From: max(1, pick(a.random, last+1, last-min(last, 10), last-min(last, 40)))}
 	ctx, cancel := context.WithTimeout(a.ctx, between(a.random, time.Millisecond, 3*time.Second))
 	defer cancel()
 	var records []kv.Record

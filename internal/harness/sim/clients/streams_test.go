@@ -175,7 +175,7 @@ func (w *watched) checkEnd(err error) {
 func (a *actor) follow() {
 	last := a.history.lastIndex()
 	opts := client.FollowOptions{
-		From:     pick(a.random, 1, last+1, last+5, last-min(last, 30)),
+		From:     pick(a.random, 1, last+1, last+5, max(1, last-min(last, 30))),
 		AllKinds: a.random.IntN(2) == 0,
 	}
 	follower := a.client.Log("log").Follow(opts)
