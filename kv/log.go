@@ -123,9 +123,9 @@ func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptio
 }
 
 // Get returns the committed entry at index, even if it is one of Raft's internal entries. Get needs
-// a leader only if this replica does not know yet that the entry is committed. Get fails with
-// ErrNoEntry if index is beyond the end of the log. If the entry was trimmed, Get fails with a
-// *CompactedError, which matches ErrCompacted.
+// a leader only if this replica does not know yet that the entry is committed, or has not caught up
+// since it started. Get fails with ErrNoEntry if index is beyond the end of the log. If the entry
+// was trimmed, Get fails with a *CompactedError, which matches ErrCompacted.
 func (l *Log) Get(ctx context.Context, index Index) (_ Record, err error) {
 	if l.err != nil {
 		return Record{}, l.err

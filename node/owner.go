@@ -201,6 +201,7 @@ func (d *driver) takeMessage(in *inbound) {
 		d.r.fail(err)
 		return
 	}
+	d.noteLeaderCommit(&in.message)
 	d.loss.noteVoterAddresses(&in.message)
 	d.loss.terms.checkFollower(&in.message)
 	if in.message.Type != raft.MsgAppend || len(in.records) == 0 {
@@ -390,6 +391,9 @@ func (d *driver) publish(out *raft.Output) {
 	}
 	if d.progress.commit.raise(uint64(out.Commit)) {
 		d.retention.takeTrims(out.Commit)
+		if d.leading && out.Commit >= out.TermStart {
+			d.progress.trimsKnownAt.CompareAndSwap(0, uint64(out.TermStart))
+		}
 	}
 	if wasRemoved != out.Removed || configurationCommitted || out.ConfigurationChanged {
 		d.r.node.catalog.loop.notify()

@@ -61,10 +61,17 @@ func NewCursor(g *node.Group, from model.Index, term uint64, batchBytes int) *Cu
 	}
 }
 
-// CheckStart is for a reader that sends no term, as the first releases did. In a restored cluster
+// CheckStart waits until a replica that has just started knows what was trimmed.
+//
+// It also checks a reader that sends no term, as the first releases did. In a restored cluster
 // it fails with model.ErrRestored if the entry before from is not committed, because the reader saw
 // it in the lost log. It may wait for a leader. n is nil if the node is not known yet.
 func CheckStart(ctx context.Context, n *node.Node, g *node.Group, from model.Index, term uint64) error {
+	if mayBeTrimmed(g, from) {
+		if _, err := g.Barrier(ctx); err != nil {
+			return err
+		}
+	}
 	if term != 0 || from <= g.Applied()+1 || n == nil || n.Timeline() == 0 {
 		return nil
 	}
