@@ -12,18 +12,10 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
-	"strconv"
 	"strings"
 	"syscall"
-	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/config"
-	"github.com/ledgerkv/ledgerkv/examples/broker/internal/caller"
-	"github.com/ledgerkv/ledgerkv/examples/broker/internal/tlsconn"
-	"github.com/ledgerkv/ledgerkv/examples/broker/message"
-	"github.com/ledgerkv/ledgerkv/examples/broker/namesrv"
 )
 
 const usage = `usage:
@@ -137,120 +129,14 @@ func nameServers(flag string, file []string, environment string) ([]string, erro
 
 const nameServerVariable = "NAMESRV_ADDR"
 
-func runNameServer(ctx context.Context, listen, tlsFile string) error {
-	settings, err := loadTLSFile(tlsFile)
-	if err != nil {
-		return err
+// loadTLSFile reads the file of the flag -tls, or returns the defaults if the path is empty.
+func loadTLSFile(path string) (config.TLS, error) {
+	if path == "" {
+		return config.TLS{}, nil
 	}
-	settings.Client = config.TLSFiles{} // a name server opens no connections
-	endpoint, err := tlsconn.Load(settings)
-	if err != nil {
-		return err
+	settings, warnings, err := config.LoadTLS(path)
+	for _, w := range warnings {
+		slog.Warn(w)
 	}
-	s, err := namesrv.OpenWith(listen, endpoint.Accept, slog.Default())
-	if err != nil {
-		return err
-	}
-	slog.Info("the name server is open", "address", s.Addr())
-	endpoint.Watch(ctx, slog.Default())
-	<-ctx.Done()
-	s.Close()
-	return nil
-}
-
-func runBroker(ctx context.Context, file, page, servers string, promoteFirst bool) error {
-	c, err := loadConfig(file)
-	if err != nil {
-		return err
-	}
-	if c.NameServers, err = nameServers(servers, c.NameServers, os.Getenv(nameServerVariable)); err != nil {
-		return err
-	}
-	for _, w := range c.Warnings {
-		slog.Warn(file + ", " + w)
-	}
-	if len(c.NameServers) == 0 {
-		slog.Warn("this broker has no name server, so clients can't find it and a slave can't find its master: " +
-			"set -n, namesrvAddr in the file, or " + nameServerVariable)
-	}
-	if promoteFirst {
-		if err := promote(ctx, c, slog.Default()); err != nil {
-			return err
-		}
-	}
-	b, err := openWithPage(ctx, c, page, slog.Default())
-	if err != nil {
-		return err
-	}
-	slog.Info("the broker is open", "name", c.Name, "address", b.address, "dir", c.Dir, "namesrv", c.NameServers)
-	<-ctx.Done()
-	return b.Close()
-}
-
-// commandClient returns a client of the first name server that accepts a connection. If none does,
-// the client keeps trying the last one.
-func commandClient(ctx context.Context, flag, tlsFile string) (c *caller.Client, err error) {
-	id, err := commandIdentity(tlsFile)
-	if err != nil {
-		return nil, err
-	}
-	servers, err := nameServers(flag, nil, os.Getenv(nameServerVariable))
-	if err != nil {
-		return nil, err
-	}
-	if len(servers) == 0 {
-		return id.New(devNameServer), nil
-	}
-	for _, server := range servers {
-		c = id.New(server)
-		attempt, cancel := context.WithTimeout(ctx, 3*time.Second)
-		_, err := c.Connect(attempt, server)
-		cancel()
-		if err == nil {
-			break
-		}
-	}
-	return c, nil
-}
-
-func runSend(ctx context.Context, servers, tlsFile, topic, text string) error {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	c, err := commandClient(ctx, servers, tlsFile)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	s, err := c.Send(ctx, topic, []byte(text), "")
-	if err == nil {
-		fmt.Printf("queue %d, offset %d, id %s\n", s.Queue, s.Offset, printable(s.ID))
-	}
-	return err
-}
-
-func runReceive(ctx context.Context, servers, tlsFile, topic, group string) error {
-	c, err := commandClient(ctx, servers, tlsFile)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	return c.Consume(ctx, group, topic, func(m message.Message) {
-		fmt.Printf("queue %d, offset %d: %s\n", m.Queue, m.Offset, printable(string(m.Body)))
-	})
-}
-
-// printable replaces control characters and invalid UTF-8 by Go's escape sequences, so that a
-// message can neither control the terminal nor forge a line of output.
-func printable(text string) string {
-	var out strings.Builder
-	for text != "" {
-		r, size := utf8.DecodeRuneInString(text)
-		if unicode.IsGraphic(r) && (r != utf8.RuneError || size > 1) {
-			out.WriteString(text[:size])
-		} else {
-			out.WriteString(strings.Trim(strconv.Quote(text[:size]), `"`))
-		}
-		text = text[size:]
-	}
-	return out.String()
+	return settings, err
 }

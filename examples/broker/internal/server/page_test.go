@@ -1,0 +1,79 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/examples/broker/message"
+	"github.com/ledgerkv/ledgerkv/kv/server/overview"
+)
+
+// TestPage: the page of a broker has its topics, and how far consumers are.
+func TestPage(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	ports := freePorts(t, 2)
+	c := startCluster(t, fmt.Sprintf("brokerClusterName=c\nbrokerName=a\nhaListenPort=%d\ndefaultTopicQueueNums=1", ports))
+	c.stop(0, 1)
+	page := fmt.Sprintf("127.0.0.1:%d", ports+1)
+	b, err := Open(t.Context(), c.configs[0], page, logger())
+	require.NoError(t, err)
+	c.brokers[0] = b
+	b.waitMaster(t)
+
+	await := func(table int, row string) {
+		t.Helper()
+		var found overview.Cluster
+		require.Eventually(t, func() bool {
+			answer, err := http.Get("http://" + page + "/cluster")
+			require.NoError(t, err)
+			defer answer.Body.Close()
+			found = overview.Cluster{}
+			require.NoError(t, json.NewDecoder(answer.Body).Decode(&found))
+			return len(found.Tables) == 4 && len(found.Tables[table].Rows) == 1 && fmt.Sprint(found.Tables[table].Rows[0]) == row
+		}, patience, 20*time.Millisecond, "expected %s", row)
+		require.Equal(t, "c/a", found.Cluster)
+		require.Equal(t, "master", found.Groups[1].Leader)
+	}
+	await(0, "["+b.address+" master 0 master (this broker)]")
+	small := c.client()
+	send := func() {
+		for range 3 {
+			_, err := small.Send(ctx, "orders", []byte("hello"), "")
+			require.NoError(t, err)
+		}
+	}
+	send()
+	await(1, "[orders 1 3]")
+	consuming, stop := context.WithCancel(ctx)
+	var consumer sync.WaitGroup
+	consumer.Go(func() { _ = c.client().Consume(consuming, "billing", "orders", func(message.Message) {}) })
+	await(2, "[billing orders 0 0]")
+	stop()
+	consumer.Wait()
+	send()
+	await(2, "[billing orders 0 3]")
+	await(3, "[orders 0 6 0 6]")
+
+	answer, err := http.Get("http://" + page + "/metrics")
+	require.NoError(t, err)
+	defer answer.Body.Close()
+	text, err := io.ReadAll(answer.Body)
+	require.NoError(t, err)
+	require.Contains(t, string(text), "\nledgerkv_")
+	require.Subset(t, strings.Split(string(text), "\n"), []string{
+		"broker_master 1", "broker_stored_messages_total 6", "broker_lag_messages 3", "broker_lag_complete 1",
+		`broker_topic_stored_messages_total{topic="orders"} 6`,
+		`broker_group_lag_messages{group="billing",topic="orders"} 3`,
+	})
+}

@@ -1,0 +1,158 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/examples/broker/config"
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/datadir"
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/sleep"
+	"github.com/ledgerkv/ledgerkv/examples/broker/namesrv"
+	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// addSlave is a request that RocketMQ does not have: a slave asks its master to replicate to it.
+const addSlave remoting.Code = 30001
+
+// maxSlaveBytes bounds the name and the address in that request, which are logged.
+const maxSlaveBytes = 512
+
+// hasJoined reports whether the broker is a member of its group. One that began with an empty
+// directory has copied the log by then, at least up to the entry that added it.
+func (b *Broker) hasJoined() bool {
+	if b.config.Role == config.Slave {
+		_, inLog := b.messages.Members().Configuration.Member(b.self)
+		_, inStore := b.store.Members().Configuration.Member(b.self)
+		return inLog && inStore
+	}
+	n := b.store.Host().Node()
+	return n.Admitted() && n.Joining() == nil
+}
+
+// registrationOnceJoined keeps a broker out of the routes while consumers would find nothing on it.
+func (b *Broker) registrationOnceJoined() (namesrv.Registration, bool) {
+	if b.master.Load() == nil && !b.hasJoined() {
+		return namesrv.Registration{}, false
+	}
+	return b.registration()
+}
+
+// registerWhenJoined registers the broker as soon as it has joined.
+func (b *Broker) registerWhenJoined(ctx context.Context) {
+	for ctx.Err() == nil && !b.hasJoined() {
+		sleep.For(ctx, 50*time.Millisecond)
+	}
+	b.registrar.Update()
+}
+
+// joinMaster finds the master through the name servers, and asks it to replicate to this slave.
+// Afterwards it repeats the request periodically, to report a master that has restarted with
+// another directory.
+func (b *Broker) joinMaster(ctx context.Context) {
+	for reported := ""; ctx.Err() == nil; {
+		err := b.askMaster(ctx)
+		if err == nil {
+			reported = ""
+		} else if err.Error() != reported && ctx.Err() == nil {
+			b.log.Warn("this slave waits for its master", "name", b.config.Name, "err", err)
+			reported = err.Error()
+		}
+		if sleep.For(ctx, time.Second); b.hasJoined() {
+			sleep.For(ctx, 10*time.Second)
+		}
+	}
+}
+
+func (b *Broker) askMaster(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	failures := []error{errors.New("no name server knows a master of this name")}
+	for _, server := range b.config.NameServers {
+		c := b.newClient(server)
+		defer c.Close()
+		cluster, err := c.Cluster(ctx)
+		master := cluster.Brokers[b.config.Name].Addresses["0"]
+		if master == "" {
+			failures = append(failures, err)
+			continue
+		}
+		request := (&remoting.Command{Code: addSlave}).Set("node", b.self).Set("address", b.replication)
+		_, err = c.Ask(ctx, master, request.Set("masterDirectory", b.masterDirectory()))
+		return err
+	}
+	return errors.Join(failures...)
+}
+
+// masterDirectory returns the UUID of the master's directory as this broker's log knows it, or "".
+func (b *Broker) masterDirectory() string {
+	members := b.messages.Members().Configuration
+	if _, ok := members.Member(b.self); !ok {
+		return "" // it may still be copying the entries from before a promotion
+	}
+	for _, m := range members.Members {
+		if m.Voter && m.Directory != [16]byte{} {
+			return node.UUID(m.Directory).String()
+		}
+	}
+	return ""
+}
+
+// addSlave adds a node to both groups as a learner, which receives all entries and has no vote. It
+// replaces a slave that had the same address and has lost its directory.
+func (m *master) addSlave(r request) *remoting.Command {
+	id, address := kv.NodeID(r.Get("node")), r.Get("address")
+	if _, ok := datadir.ParseSlaveID(id); !ok || len(id)+len(address) > maxSlaveBytes {
+		return remoting.Answer(remoting.Illegal, "expected the name and the address of a slave")
+	}
+	if id.Name() == m.self.Name() {
+		return illegal(fmt.Errorf("this master was promoted from %s; give the slave another brokerId", id.Name()))
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, 10*time.Second)
+	defer cancel()
+	if copied := r.Get("masterDirectory"); copied != "" {
+		identity, err := node.ReadIdentity(nil, m.config.Dir)
+		if err != nil {
+			return refusal(err)
+		}
+		if copied != identity.Directory.String() {
+			return m.refuseSlaveOfEarlierMaster(address)
+		}
+	}
+	var changes []kv.MemberChange
+	known := 0
+	inStore, inLog := m.store.Members().Configuration, m.messages.Members().Configuration
+	for _, member := range slices.Concat(inStore.Members, inLog.Members) {
+		remove := kv.MemberChange{Kind: kv.RemoveMember, ID: member.ID}
+		if member.ID == id {
+			known++
+		} else if member.Address == address && !member.Voter && !slices.Contains(changes, remove) {
+			changes = append(changes, remove)
+		}
+	}
+	if known == 2 {
+		return done()
+	}
+	changes = append(changes, kv.MemberChange{Kind: kv.AddLearner, ID: id, Address: address})
+	if _, err := m.store.ChangeMembers(ctx, changes, nil); err != nil {
+		return refusal(fmt.Errorf("the slave can't be added: %w", err))
+	}
+	m.log.Info("a slave copies this master", "slave", id, "address", address)
+	return done()
+}
+
+// refuseSlaveOfEarlierMaster tells the operators of both brokers what to do about a slave whose data
+// is from another directory than this master's.
+func (m *master) refuseSlaveOfEarlierMaster(address string) *remoting.Command {
+	advice := "The master has come back empty: stop it. " + datadir.EmptyMasterAdvice
+	if m.promotions > 0 {
+		advice = "Another slave was promoted: stop this slave, empty its directory, and start it again"
+	}
+	err := fmt.Errorf("the slave at %s has the data of an earlier master of %s. %s", address, m.config.Name, advice)
+	m.log.Error("a slave can't copy this master", "err", err)
+	return refusal(err)
+}
