@@ -276,3 +276,18 @@ func TestSpaceIsReturnedAfterACrashAndAFullDisk(t *testing.T) {
 		c.requireReturned(0)
 	})
 }
+
+func TestADelayedTrimHappensAfterARestart(t *testing.T) {
+	onFilledNode(t, nil, func(t *testing.T, c *shrinkCluster) {
+		export, err := c.Host(0).Group("kv").Export(c.ctx)
+		require.NoError(t, err)
+		defer export.Close()
+		c.deleteKeys(shrinkKeys)
+		c.wait()
+		require.Greater(t, c.logBytes(0), int64(shrunkFiles))
+		c.Crash(0)
+		c.Restart(0)
+		c.wait()
+		c.requireReturned(0)
+	})
+}

@@ -80,6 +80,7 @@ func (ms *machineSet) load(dir string) error {
 	for _, meta := range fitting {
 		if meta.Base.ID.Index <= applied {
 			ms.snapshots.note(meta.Base)
+			ms.r.loadShrunk()
 			break
 		}
 	}

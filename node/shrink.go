@@ -1,11 +1,14 @@
 package node
 
 import (
+	"path"
 	"runtime/debug"
 	"runtime/metrics"
+	"strconv"
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -138,6 +141,24 @@ func (s *snapshotState) shrunk() bool {
 	return index != 0 && raft.Index(index) == s.newest().index
 }
 
+// shrunkFile holds shrunkAt, since nothing else shows that a trim is due once the large snapshots are gone.
+const shrunkFile = "SHRUNK"
+
+func (r *replica) saveShrunk(index raft.Index) {
+	dir := r.node.groupDir(r.opts.ID)
+	text := strconv.AppendUint(nil, uint64(index), 10)
+	if err := fs.WriteFileAtomic(r.node.opts.FS, dir, path.Join(dir, shrunkFile), text); err != nil {
+		r.log.Warn("a restart may keep the log of the deleted state", "err", err)
+	}
+}
+
+// loadShrunk ignores errors: an index has no effect unless it is that of the newest snapshot.
+func (r *replica) loadShrunk() {
+	text, _ := fs.ReadFile(r.node.opts.FS, path.Join(r.node.groupDir(r.opts.ID), shrunkFile))
+	index, _ := strconv.ParseUint(string(text), 10, 64)
+	r.snapshots.shrunkAt.Store(index)
+}
+
 // returnSpace frees what a durable snapshot has made unnecessary, if the state had shrunk before it.
 func (m *snapshots) returnSpace(r *replica, index raft.Index) {
 	shrinking := r.snapshots.shrinking.Load()
@@ -146,6 +167,7 @@ func (m *snapshots) returnSpace(r *replica, index raft.Index) {
 	}
 	r.snapshots.shrunkAt.Store(uint64(index))
 	r.snapshots.shrinking.Store(nil)
+	r.saveShrunk(index)
 	r.log.Info("the state has shrunk; returning its space", "bytes", shrinking.size, "freed", shrinking.freed)
 	m.removeLargeSnapshots(r)
 	m.node.provisioner.work.add(r)
