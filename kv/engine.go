@@ -181,6 +181,11 @@ func (f *Factory) Discard() error {
 	return pebble.SetAside(f.opts.Dir, f.pebbleOptions())
 }
 
+// HasDiscarded reports whether RemoveDiscarded has anything to delete; see statemachine.Discarder.
+func (f *Factory) HasDiscarded() bool {
+	return f.kind == Pebble && pebble.HasAside(f.opts.Dir, f.pebbleOptions())
+}
+
 // RemoveDiscarded deletes the directories that Discard has renamed; see statemachine.Discarder.
 func (f *Factory) RemoveDiscarded() error {
 	if f.kind == BTree {

@@ -15,8 +15,10 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
 )
 
 func TestAHostOpensAGroupOnceItIsRepaired(t *testing.T) {
@@ -191,4 +193,30 @@ func rebuildEngine(t *testing.T, files string, running bool, scrub int64) {
 	require.NoError(t, err)
 	left, _ := filepath.Glob(filepath.Join(opts.Node.Dir, "engines.*"))
 	require.Empty(t, left)
+}
+
+func TestADamagedEngineIsRemovedAfterAnInterruptedRepair(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var engine pebble.Options
+		c := kvtest.NewWith(t, 2, kvtest.Options{Engine: kv.Pebble, Configure: func(i int, opts *kv.HostOptions) {
+			if i == 0 {
+				opts.Node.FS.(interface{ ConfigurePebble(*pebble.Options) }).ConfigurePebble(&engine)
+			}
+		}})
+		_, err := c.Store(0).Put(t.Context(), b("k"), b("v"))
+		require.NoError(t, err)
+		c.Crash(1)
+		c.Stop(0)
+		require.NoError(t, pebble.SetAside("data/engines", engine))
+		c.Restart(0)
+		time.Sleep(5 * time.Second)
+		require.True(t, pebble.HasAside("data/engines", engine), "the store is not rebuilt yet")
+
+		c.Restart(1)
+		_, err = c.Store(0).Get(t.Context(), b("k"))
+		require.NoError(t, err)
+		time.Sleep(5 * time.Second)
+		require.False(t, pebble.HasAside("data/engines", engine))
+	})
 }

@@ -194,6 +194,9 @@ func (n *Node) openOrRepair(opts GroupOptions) (*replica, error) {
 	if corrupt, ok := errors.AsType[*ledger.CorruptionError](err); ok && x.beginClosed(opts, corrupt) {
 		return nil, &RepairingError{Err: err}
 	}
+	if err == nil {
+		x.resumeEngine(opts)
+	}
 	return r, err
 }
 

@@ -102,6 +102,22 @@ func (x *repairer) discardForOpening(opts GroupOptions, cause error) error {
 	return nil
 }
 
+// resumeEngine continues a repair that a restart has interrupted, so that the old files are removed.
+func (x *repairer) resumeEngine(opts GroupOptions) {
+	factory, ok := opts.Factory.(interface {
+		statemachine.Discarder
+		HasDiscarded() bool
+	})
+	if !ok || !factory.HasDiscarded() {
+		return
+	}
+	x.node.snapshots.runOnLoop(func() {
+		if !slices.ContainsFunc(x.engines, func(e *engineRepair) bool { return sharesEngine(&e.opts, &opts) }) {
+			x.engines = append(x.engines, &engineRepair{opts: opts, discarded: true})
+		}
+	})
+}
+
 func (n *Node) discardEngine(opts *GroupOptions, cause error) error {
 	n.opts.Logger.Error("the engine is damaged; its files are set aside, and its states are rebuilt", "err", cause)
 	if err := opts.Factory.(statemachine.Discarder).Discard(); err != nil {

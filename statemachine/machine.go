@@ -207,7 +207,8 @@ type Discarder interface {
 	// factory's machines before it calls Discard. If Discard fails, the node may retry it.
 	Discard() error
 	// RemoveDiscarded deletes what Discard has set aside. The node calls RemoveDiscarded once every
-	// rebuilt machine has caught up with its group's log.
+	// rebuilt machine has caught up with its group's log. After a restart it does so only if the
+	// factory has a method "HasDiscarded() bool" that returns true.
 	RemoveDiscarded() error
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	iofs "io/fs"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -49,11 +50,21 @@ func syncParent(disk vfs.FS, dir string) error {
 // are named like dir, with the suffix ".damaged-N".
 func RemoveAside(dir string, opts Options) error {
 	fs := opts.withDefaults().FS
-	names, err := fs.List(fs.PathDir(dir))
+	names, err := listAside(fs, dir)
 	for _, name := range names {
-		if strings.HasPrefix(name, fs.PathBase(dir)+asideSuffix) {
-			err = errors.Join(err, fs.RemoveAll(fs.PathJoin(fs.PathDir(dir), name)))
-		}
+		err = errors.Join(err, fs.RemoveAll(fs.PathJoin(fs.PathDir(dir), name)))
 	}
 	return err
+}
+
+// HasAside reports whether [RemoveAside] would find anything to delete.
+func HasAside(dir string, opts Options) bool {
+	names, _ := listAside(opts.withDefaults().FS, dir)
+	return len(names) > 0
+}
+
+func listAside(disk vfs.FS, dir string) ([]string, error) {
+	names, err := disk.List(disk.PathDir(dir))
+	prefix := disk.PathBase(dir) + asideSuffix
+	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) }), err
 }
