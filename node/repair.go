@@ -23,12 +23,13 @@ import (
 //     the group stays closed until then. An open replica keeps running, as it knows its log's extent.
 //   - A snapshot is replaced by a new one.
 //   - An engine is set aside (repair_engine.go), and its machines are rebuilt (repair_state.go).
+//   - The node file and the journal are written again from memory (repair_node.go).
 
 // RepairKind tells Hooks.Repaired which part of a replica was repaired.
 type RepairKind uint8
 
 const (
-	// RepairedLog means that the files of a log are intact again.
+	// RepairedLog means that the files of a log, or those that all logs share, are intact again.
 	RepairedLog RepairKind = iota
 	// RepairedSnapshot means that an intact snapshot has replaced the replica's damaged snapshots.
 	RepairedSnapshot

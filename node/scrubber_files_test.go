@@ -106,7 +106,7 @@ func TestScrubberChecksEveryKindOfFile(t *testing.T) {
 			}
 			t.Run(kind+" "+how, func(t *testing.T) {
 				t.Parallel()
-				h, _ := trimmedStore(t)
+				h, g := trimmedStore(t)
 				var reported []error
 				h.opts.Hooks.Damaged = func(_ GroupID, _ string, err error) { reported = append(reported, err) }
 				h.scrubSoon()
@@ -116,6 +116,9 @@ func TestScrubberChecksEveryKindOfFile(t *testing.T) {
 				h.scrubSoon()
 				if strings.Contains(kind, "snapshot") {
 					require.Zero(t, h.damagedCount(), "even a single node replaces its snapshots")
+				} else if path.Dir(name) == "data" && how != "removed" {
+					require.Zero(t, h.damagedCount(), "a running node rewrites its own files")
+					h.restart(g)
 				} else {
 					require.Positive(t, h.damagedCount())
 				}

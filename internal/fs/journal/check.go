@@ -72,3 +72,29 @@ func (j *FS) checkUpTo(want extent) (at int64, err error) {
 	}
 	return at, err
 }
+
+// Repair removes the damage that Check has found. The files have all the journal's writes, so it
+// flushes them and starts the journal over. It blocks on the device, and may be called from any goroutine.
+func (j *FS) Repair() error {
+	t := &j.turn
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err := j.checkpoint(nil, false); err != nil {
+		return err
+	}
+	length, err := t.file.Size()
+	if err == nil && length < t.size {
+		err = t.file.Zero(length, t.size-length)
+	}
+	if err == nil {
+		err = t.restart(j.opts.ID)
+	}
+	if errors.Is(err, fs.ErrNoSpace) {
+		return err
+	}
+	if err != nil {
+		return t.fail(err)
+	}
+	_, err = j.checkUpTo(extent{t.salt, t.at, t.size}) // The name may belong to another file by now.
+	return err
+}

@@ -368,7 +368,7 @@ func (w *World) turn(r readyLoop) {
 	w.trace.event(uint64(w.Now()), uint64(l.number)<<8|uint64(r.at))
 	before := w.active
 	w.active, x.running = l, true
-	if kind == catalogLoop {
+	if kind == catalogLoop || x.Name() == "scrubber" {
 		w.active = nil // Like a handshake, it holds a lock while it writes, so no other event can run meanwhile.
 	}
 	if kind.usesDisk() {
