@@ -30,7 +30,7 @@ func (c *Client) PutWith(ctx context.Context, key, value []byte, opts PutOptions
 
 // Grant creates a lease and returns its ID. The lease expires once ttl has passed without a renewal
 // ([Client.KeepAlive]). The keys attached to the lease are then deleted. ttl must be at least one
-// second. A lease expires at most a few milliseconds early. It normally expires less than a second
+// second. A lease never expires early from entry format 8 on. It normally expires less than a second
 // late. Expiry is delayed further while the store cannot commit writes.
 func (c *Client) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 	id := once.NewLeaseID()

@@ -49,7 +49,7 @@ func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions)
 
 // Grant creates a lease and returns its ID. The lease expires if it is not renewed
 // ([Store.KeepAlive]) within ttl, and the keys attached to it are then deleted. ttl must be at
-// least one second. A lease expires at most a few milliseconds early. It normally expires less than
+// least one second. A lease never expires early from entry format 8 on. It normally expires less than
 // a second late. If the store can't commit writes for a while, expiry is postponed by about that
 // long.
 //

@@ -42,6 +42,8 @@ const (
 	FormatRevisions = 7
 	// FormatMoves adds moving and trimming streams and removing consumed messages. Quotas charge streamCost.
 	FormatMoves = 8
+	// FormatExactLeases adds clockError to deadlines, counts only new keys against a lease, and adds revivals.
+	FormatExactLeases = 8
 )
 
 // appendEnvelope starts an entry whose command, appended by the caller, has commandSize bytes.

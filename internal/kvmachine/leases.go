@@ -107,6 +107,10 @@ func (t *leaseTable) add(l *lease) {
 // renewed lease allows for. After a larger step, the leases renewed during it need a new deadline.
 const clockSlack = uint64(ClockInterval*11/10) / uint64(time.Millisecond)
 
+// clockError is how many milliseconds a lease could lose: a renewal can overtake a reading for 2 ms (see
+// node.Maintainer), and both the reading and the TTL are rounded down.
+const clockError = 4
+
 // renewedDeadline returns the deadline of a lease that is renewed now. The true time is somewhere between the
 // last reading of the clock and the next one. The TTL must count from the next one, so that the
 // lease does not end up to an interval early. clockSlack allows for that.
@@ -158,13 +162,17 @@ func (t *leaseTable) bind(key []byte, id model.LeaseID) bool {
 // advance advances the clock, and returns expired leases, sorted by deadline and ID. It returns
 // only as many as have maxEndedKeys keys in total, but at least one. The others end at the next
 // reading.
-func (t *leaseTable) advance(reading uint64) (ended []*lease) {
+func (t *leaseTable) advance(reading uint64, format uint32) (ended []*lease) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if reading > t.clock+clockSlack { // rare: the entry is late
+	latest := reading
+	if format >= FormatExactLeases {
+		latest += clockError
+	}
+	if latest > t.clock+clockSlack { // rare: the entry is late
 		for _, l := range t.byID {
 			if l.deadline == t.renewedDeadline(l) { // renewed since the last reading
-				l.deadline = reading + l.ttl
+				l.deadline = latest + l.ttl
 				t.change(l)
 			}
 		}

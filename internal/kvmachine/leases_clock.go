@@ -31,9 +31,8 @@ const (
 // pauses double, and a process that restarts often still records at least half of its time. Any write
 // ends the pause. A new leader adds the part of a pause that it has observed; see clockEstimate.
 //
-// Two readings never differ by more than the time between them, so no lease ends early, except
-// by the few milliseconds for which a reading can be queued or rounded. The node may
-// drop any entry.
+// Two readings never differ by more than the time between them, so no lease ends early; see also
+// clockError. The node may drop any entry.
 type LeaseClock struct {
 	// term is the one in which the clock runs, 0 while it is stopped.
 	term node.Term

@@ -67,10 +67,10 @@ func TestAPauseDoesNotCountAgainstLaterGrantsAndRenewals(t *testing.T) {
 	require.Equal(t, month, c.left(1))
 	require.Equal(t, 1, c.pass(0), "a write ends the pause at once")
 	require.Zero(t, c.pass(time.Minute))
-	require.Equal(t, month-time.Minute, c.left(1))
+	require.Equal(t, month-time.Minute+milliseconds(clockError), c.left(1))
 
 	c.ok(AppendGrant(nil, 2, time.Second))
-	c.pass(time.Second - ClockInterval)
+	c.pass(time.Second)
 	require.Len(t, c.Leases(), 2)
 	c.pass(ClockInterval)
 	require.Len(t, c.Leases(), 1)

@@ -64,7 +64,7 @@ func (s *applier) leaseCommand(c *command) (data any, err error) {
 		}
 		return nil, s.end(l)
 	case commandClock:
-		ended := t.advance(c.number)
+		ended := t.advance(c.number, s.format)
 		if err := setAttribute(s.batch, []byte{clockAttribute}, binary.LittleEndian.AppendUint64(nil, t.clock)); err != nil {
 			return nil, err
 		}
@@ -107,6 +107,7 @@ func (s *applier) bind(key []byte, id model.LeaseID) error {
 
 // refuseLeases returns the reason to refuse puts because of their leases, or nil.
 func (s *applier) refuseLeases(ops ...model.Op) error {
+	var added map[model.LeaseID]int
 	for i := range ops {
 		if ops[i].Kind != model.OpPut || ops[i].Lease == 0 {
 			continue
@@ -115,14 +116,32 @@ func (s *applier) refuseLeases(ops ...model.Op) error {
 		if l == nil {
 			return model.NoLease(ops[i].Lease)
 		}
-		if len(l.keys)+len(ops) > model.MaxLeaseKeys { // some keys may be attached already
+		more := len(ops)
+		if len(l.keys)+more > model.MaxLeaseKeys && s.format >= FormatExactLeases {
+			if added == nil {
+				added = s.leases.addedKeys(ops)
+			}
+			more = added[l.id]
+		}
+		if len(l.keys)+more > model.MaxLeaseKeys {
 			return &model.InvalidError{
 				Field: "lease",
 				Err:   model.ErrTooLarge,
 				Problem: fmt.Sprintf("expected at most %d keys of a lease, found %d of lease %d, and %d operations",
-					model.MaxLeaseKeys, len(l.keys), l.id, len(ops)),
+					model.MaxLeaseKeys, len(l.keys), l.id, more),
 			}
 		}
 	}
 	return nil
+}
+
+// addedKeys counts, for each lease, the puts of keys that it lacks.
+func (t *leaseTable) addedKeys(ops []model.Op) map[model.LeaseID]int {
+	added := map[model.LeaseID]int{}
+	for i := range ops {
+		if op := &ops[i]; op.Kind == model.OpPut && t.leased[string(op.Key)] != t.byID[op.Lease] {
+			added[op.Lease]++
+		}
+	}
+	return added
 }

@@ -75,11 +75,11 @@ func TestALeaseEndsByTheClock(t *testing.T) {
 	m.put("a", 7)
 	m.put("b", 7)
 	m.put("c", 0)
-	m.ok(AppendClock(nil, 5300)) // the grant was before this, so the lease ends at 6300
-	m.ok(AppendClock(nil, 6299))
+	m.ok(AppendClock(nil, 5300)) // the grant was before this, so the lease ends at 6304
+	m.ok(AppendClock(nil, 6303))
 	require.True(t, m.has("a"))
 	before := m.Revision()
-	m.ok(AppendClock(nil, 6300))
+	m.ok(AppendClock(nil, 6304))
 	require.False(t, m.has("a") || m.has("b"))
 	require.True(t, m.has("c"))
 	require.Equal(t, before+1, m.Revision(), "all keys go at one revision")
@@ -99,11 +99,11 @@ func TestARenewedLeaseHasItsWholeTTL(t *testing.T) {
 		require.Nil(t, m.do(AppendRenew(nil, 7)).Data)
 	}
 	m.ok(AppendClock(nil, 5000))
-	m.ok(AppendClock(nil, 5999))
+	m.ok(AppendClock(nil, 5999+clockError))
 	status, err := m.LeaseStatus(7)
 	require.NoError(t, err)
 	require.Equal(t, model.LeaseStatus{ID: 7, TTL: time.Second, Left: time.Millisecond, Keys: [][]byte{[]byte("a")}}, status)
-	m.ok(AppendClock(nil, 6000))
+	m.ok(AppendClock(nil, 6000+clockError))
 	require.False(t, m.has("a"))
 }
 

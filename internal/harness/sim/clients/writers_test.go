@@ -18,7 +18,7 @@ import (
 // maxTTL is the longest TTL of a session.
 const maxTTL = 8 * time.Second
 
-// leaseTolerance is how much too early a lease may end (docs/coordination.md).
+// leaseTolerance is how much too early a lease may end below entry format 8.
 const leaseTolerance = 3 * time.Millisecond
 
 // writes are the writes of a run to one group. Each has a value that no other has.
