@@ -52,6 +52,7 @@ func (c *Client) grant(ctx context.Context, id LeaseID, ttl time.Duration, repea
 		return err
 	}
 	args := &rpc.GrantArgs{Lease: uint64(id), TTL: ttl, HasOwner: session.HasOwner(ctx), Owner: session.OwnerOf(ctx).User}
+	args.Revival = session.IsRevival(ctx)
 	r := newRequest(c.opts.Group, rpc.VerbGrant, args, &rpc.Empty{})
 	r.Repeatable = repeatable
 	return c.do(ctx, r)

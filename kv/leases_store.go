@@ -97,6 +97,10 @@ func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) (err
 	if err := s.raiseFormat(ctx, format); err != nil {
 		return err
 	}
+	if session.IsRevival(ctx) && s.group.Format() >= kvmachine.FormatExactLeases {
+		_, err := s.propose(ctx, &c, kvmachine.AppendRevival(nil, id, ttl, owner))
+		return err
+	}
 	if owner.User != "" && (owner.MaxLeases > 0 || s.group.Format() >= kvmachine.FormatOwners) {
 		_, err := s.propose(ctx, &c, kvmachine.AppendOwnedGrant(nil, id, ttl, owner))
 		if owner.MaxLeases > 0 || !errors.Is(err, ErrUnsupported) { // else the raise was not committed

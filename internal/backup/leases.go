@@ -183,14 +183,11 @@ type reviver struct {
 	refused func(error) bool
 }
 
-// lastSequence is above the sequence of any write of a session.
-const lastSequence = 1 << 62
-
 // GrantID creates a lease for its original owner. The lease may have been a session, whose results are
 // not in the backup. So GrantID acknowledges all of its writes, and the store refuses their retries. A
 // lease that the store still has, with keys, keeps its results.
 func (v reviver) GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error {
-	owned := session.WithOwner(ctx, session.Owner{User: v.owners[id]})
+	owned := session.WithOwner(session.WithRevival(ctx), session.Owner{User: v.owners[id]})
 	err := retryUntilCertain(ctx, func() error { return v.Store.GrantID(owned, id, ttl) })
 	switch {
 	case errors.Is(err, model.ErrLeaseExists):
@@ -213,9 +210,10 @@ func (v reviver) endWritesIfEmpty(ctx context.Context, id model.LeaseID) error {
 	return err
 }
 
-// endWrites acknowledges all writes of a session.
+// endWrites acknowledges all writes of a session, for a store whose entry format has no revivals.
 func (v reviver) endWrites(ctx context.Context, id model.LeaseID) error {
-	last := session.With(ctx, session.Write{ID: uint64(id), Sequence: lastSequence, Acknowledged: lastSequence})
+	last := session.With(ctx,
+		session.Write{ID: uint64(id), Sequence: session.LastSequence, Acknowledged: session.LastSequence})
 	err := retryUntilCertain(ctx, func() error {
 		_, err := v.KeepAliveAll(last, id)
 		return err

@@ -98,3 +98,38 @@ func TestARepeatedRestoreEndsTheSessionThatAnInterruptedOneRevived(t *testing.T)
 		}
 	})
 }
+
+// grantObserver calls granted right after each grant.
+type grantObserver struct {
+	backup.Store
+	granted func()
+}
+
+func (s grantObserver) GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error {
+	defer s.granted()
+	return s.Store.GrantID(ctx, id, ttl)
+}
+
+func TestARetryRightAfterItsSessionIsRevivedIsRefused(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		c := kvtest.New(t, 1)
+		write := func() error {
+			first := session.With(ctx, session.Write{ID: 10, Sequence: 1, Acknowledged: 1})
+			_, err := c.Store(0).PutWith(first, []byte("a"), nil, kv.PutOptions{Lease: 10})
+			return err
+		}
+		require.NoError(t, c.Store(0).GrantID(ctx, 10, time.Hour))
+		require.NoError(t, write())
+		file := fileOf(t, c.Store(0))
+		for _, db := range []backup.Store{c.Store(0), c.Client()} {
+			require.NoError(t, db.Revoke(ctx, 10))
+			var retried error
+			db = grantObserver{db, func() { retried = write() }}
+			_, err := backup.Restore(ctx, db, strings.NewReader(file), backup.Options{})
+			require.NoError(t, err)
+			require.ErrorContains(t, retried, "expected a sequence")
+		}
+	})
+}

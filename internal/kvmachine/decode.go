@@ -25,6 +25,8 @@ type command struct {
 	leases []model.LeaseID
 	// owner is that of a grant; zero if it has none.
 	owner session.Owner
+	// revival is set for a grant from AppendRevival.
+	revival bool
 	// access are the changes of the access state. number is then the version that the state must
 	// have, or 0 for any.
 	access []access.Change
@@ -69,8 +71,8 @@ func (c *command) decode(body []byte, format uint32) (err error) {
 			return unsupported("command", "expected a kind that entry format %d knows, found %d", max(format, 1), c.kind)
 		}
 		r.leaseCommand(c)
-	case commandOwnedGrant:
-		if format < FormatOwners {
+	case commandOwnedGrant, commandRevival:
+		if format < FormatOwners || c.kind == commandRevival && format < FormatExactLeases {
 			return unsupported("command", "expected a kind that entry format %d knows, found %d", max(format, 1), c.kind)
 		}
 		r.leaseCommand(c)

@@ -9,10 +9,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// leaseCommand reads a command about leases. An owned grant becomes a commandGrant with an owner.
+// leaseCommand reads a command about leases. An owned grant or a revival becomes a commandGrant.
 func (r *cursor) leaseCommand(c *command) {
 	c.lease, c.number, c.owner = 0, 0, session.Owner{}
-	owned := c.kind == commandOwnedGrant
+	c.revival = c.kind == commandRevival
+	owned := c.kind == commandOwnedGrant || c.revival
 	if owned {
 		c.kind = commandGrant
 	}
@@ -31,7 +32,7 @@ func (r *cursor) leaseCommand(c *command) {
 	if owned {
 		r.zero("command", h[2:4])
 		c.owner = session.Owner{User: string(r.take("owner", int(h[1]))), MaxLeases: binary.LittleEndian.Uint32(h[4:])}
-		if h[1] == 0 || h[1] > access.MaxNameBytes {
+		if h[1] == 0 && !c.revival || h[1] > access.MaxNameBytes {
 			r.fail("owner", "expected 1 to %d bytes, found %d", access.MaxNameBytes, h[1])
 		}
 	} else {

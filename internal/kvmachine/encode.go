@@ -28,6 +28,7 @@ const (
 	commandCopy        = 25
 	commandMove        = 26
 	commandConsumed    = 27
+	commandRevival     = 28
 
 	putHeaderSize         = 16     // kind, flags, key length 2, value length 4, lease 8
 	keyHeaderSize         = 8      // kind, 0, key length 2, 0 (4); delete and get

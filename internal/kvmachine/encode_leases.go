@@ -35,6 +35,14 @@ func AppendOwnedGrant(dst []byte, id model.LeaseID, ttl time.Duration, owner ses
 	return append(dst, owner.User...)
 }
 
+// AppendRevival is AppendOwnedGrant for session.WithRevival. owner may be zero. It needs FormatExactLeases.
+func AppendRevival(dst []byte, id model.LeaseID, ttl time.Duration, owner session.Owner) []byte {
+	kind := len(dst) + envelopeHeaderSize
+	dst = AppendOwnedGrant(dst, id, ttl, owner)
+	dst[kind] = commandRevival
+	return dst
+}
+
 // AppendRenew appends the log entry that renews leases for their full TTL to dst.
 // REQUIRES: 1 to model.MaxRenewals ids, none of them 0.
 func AppendRenew(dst []byte, ids ...model.LeaseID) []byte {

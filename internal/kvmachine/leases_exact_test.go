@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -38,4 +39,15 @@ func TestAFullLeaseOverwritesItsOwnKeys(t *testing.T) {
 	m.put("a", 1)
 	m.refused(AppendSingle(nil, leased("b", 1)), model.ErrTooLarge)
 	require.ErrorIs(t, m.refusalIn(FormatExactLeases-1, AppendSingle(nil, leased("a", 1))), model.ErrTooLarge)
+}
+
+func TestARevivedLeaseRefusesSessionWritesAfterAReload(t *testing.T) {
+	t.Parallel()
+	m := newFed(t)
+	revival := AppendRevival(nil, 1, time.Hour, session.Owner{})
+	require.ErrorIs(t, m.refusalIn(FormatExactLeases-1, revival), model.ErrUnsupported)
+	m.ok(revival)
+	m = fed{NewMachine(m.engine), t}
+	m.refused(inOne(AppendPut(nil, []byte("k"), nil), 1, 1, 1), model.ErrMalformed)
+	m.put("k", 1)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -47,6 +48,10 @@ func (s *applier) leaseCommand(c *command) (data any, err error) {
 				c.owner.User, most, has)}, nil
 		}
 		t.grant(c.lease, c.number, c.owner.User)
+		if c.revival {
+			const last = session.LastSequence
+			return nil, t.byID[c.lease].session.keep(s.batch, c.lease, last, last, s.revision, nil, nil)
+		}
 	case commandRenew:
 		var missing MissingLeases
 		for _, id := range c.leases {

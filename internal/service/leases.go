@@ -111,6 +111,9 @@ func (r *Request) Grant(ctx context.Context, g Group, a *rpc.GrantArgs) error {
 	if a.HasOwner && (r.user == nil || r.user.Has(access.Admin, r.Group)) {
 		ctx = session.WithOwner(ctx, session.Owner{User: a.Owner})
 	}
+	if a.Revival {
+		ctx = session.WithRevival(ctx)
+	}
 	r.Granted = model.LeaseID(a.Lease)
 	return g.Store.GrantID(ctx, r.Granted, a.TTL)
 }

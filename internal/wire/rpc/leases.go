@@ -14,6 +14,8 @@ type GrantArgs struct {
 	// It is ignored unless the caller is an administrator.
 	HasOwner bool
 	Owner    string
+	// Revival is as for session.WithRevival.
+	Revival bool
 }
 
 // LeaseID is a lease in a list.
@@ -64,6 +66,7 @@ func (g *GrantArgs) fields(c *codec) {
 	c.duration(&g.TTL)
 	c.bool(&g.HasOwner)
 	c.string(&g.Owner)
+	c.bool(&g.Revival)
 }
 
 func (l *LeaseID) fields(c *codec)      { number(c, &l.ID) }
