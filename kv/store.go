@@ -305,7 +305,7 @@ func (s *Store) GetInto(ctx context.Context, buf, key []byte, opts GetOptions) (
 	if err := errors.Join(model.ValidateKey(key), opts.Validate()); err != nil {
 		return GetResult{}, err
 	}
-	if err := s.waitForReadLevelTimed(ctx, &c, opts.Level); err != nil {
+	if err := s.waitForReadLevelTimed(ctx, &c, opts.Level); kvmachine.StopsRead(err, opts.Level, opts.Revision) {
 		return GetResult{}, err
 	}
 	_, err = read(ctx, s.replica, func(m *kvmachine.Machine, hold *budget.Hold) (struct{}, error) {
@@ -328,7 +328,7 @@ func (s *Store) Range(ctx context.Context, opts RangeOptions) (_ RangeResult, er
 	if err := opts.Validate(); err != nil {
 		return RangeResult{}, err
 	}
-	if err := s.waitForReadLevelTimed(ctx, &c, opts.Level); err != nil {
+	if err := s.waitForReadLevelTimed(ctx, &c, opts.Level); kvmachine.StopsRead(err, opts.Level, opts.Revision) {
 		return RangeResult{}, err
 	}
 	page, err := readRange(ctx, s.replica, opts)

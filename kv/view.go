@@ -23,7 +23,7 @@ func (s *Store) View(ctx context.Context, opts GetOptions) (*View, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
-	if err := s.waitForReadLevel(ctx, opts.Level); err != nil {
+	if err := s.waitForReadLevel(ctx, opts.Level); kvmachine.StopsRead(err, opts.Level, opts.Revision) {
 		return nil, err
 	}
 	nothing := RangeOptions{Revision: opts.Revision, From: []byte{1}, To: []byte{0}}

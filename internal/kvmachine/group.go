@@ -37,9 +37,23 @@ func WaitForReadLevel(ctx context.Context, group *node.Group, level model.ReadLe
 			return err
 		}
 		if !d.Again {
-			return group.WaitReplayed(ctx)
+			return cmp.Or(group.WaitReplayed(ctx), checkRevisionKept(group, level))
 		}
 	}
+}
+
+// checkRevisionKept fails if a restore has skipped the revision that a level has waited for.
+func checkRevisionKept(group *node.Group, level model.ReadLevel) error {
+	if level.Kind == model.LevelAtLeastRevision && Runs(group) && Gaps(Of(group)).Has(model.Revision(level.Bound)) {
+		return revisions.Lost("level", fmt.Sprintf("revision %d", level.Bound))
+	}
+	return nil
+}
+
+// StopsRead reports whether a result of WaitForReadLevel ends a read of a revision. A read of the very
+// revision that was lost goes on to fail with model.ErrCompacted, after which transactions start again.
+func StopsRead(err error, level model.ReadLevel, revision model.Revision) bool {
+	return err != nil && (level != model.AtLeastRevision(revision) || !errors.Is(err, model.ErrRestored))
 }
 
 // lostIndexInterval is how often a read that waits for an index checks whether that was lost.

@@ -34,6 +34,9 @@ func (s *Service) route(ctx context.Context, r *Request, g Group, call func(cont
 	case r.Level != nil:
 		r.call.Enter(observe.Round)
 		next, err = observe.Read, s.WaitForReadLevel(ctx, r, g, *r.Level)
+		if !kvmachine.StopsRead(err, *r.Level, r.ReadRevision) {
+			err = nil
+		}
 	case r.Op.has(atLeader):
 		r.call.Enter(observe.Leader)
 		err = s.AwaitLeader(ctx, g, false)

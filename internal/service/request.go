@@ -58,6 +58,8 @@ type Request struct {
 
 	// Level, if not nil, is what the replica has to reach before the call, which then reads locally.
 	Level *model.ReadLevel
+	// ReadRevision is the revision that a get or range asks for.
+	ReadRevision model.Revision
 	// AnyReplica lets a follower serve a read of any level.
 	AnyReplica bool
 	// Forward lets a follower serve reads and forward writes to the leader.

@@ -159,6 +159,9 @@ func (q queue) position(ctx context.Context, p place, since model.Revision) (loc
 		level = model.AtLeastRevision(since)
 	}
 	at, err := q.prefix.Find(ctx, q.session.Store, level, p.key, p.created)
+	if since > 0 && errors.Is(err, model.ErrRestored) {
+		return q.position(ctx, p, 0)
+	}
 	if err == nil && at.Queued && at.Ahead == nil { // A restore could bring back earlier waiters.
 		q.session.relyOn(at.Revision)
 		q.session.noteFirst(p.created)

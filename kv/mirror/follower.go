@@ -64,7 +64,7 @@ func (f *follower[K, V]) run() {
 		switch {
 		case errors.Is(err, model.ErrCompacted):
 			f.tree, err = nil, fmt.Errorf("reloading after a compaction: %w", err)
-		case errors.Is(err, errDiverged):
+		case errors.Is(err, errDiverged), errors.Is(err, model.ErrRestored):
 			f.tree = nil
 		case f.tree != nil:
 			m.requireFullAudit()
@@ -106,6 +106,9 @@ func (f *follower[K, V]) beginLoad() error {
 	f.mirror.lastLoad.Store(f.refuted)
 	opts := f.mirror.opts
 	revision, err := f.mirror.storeRevision(f.mirror.life, opts.loadLevel(f.mirror.Revision()))
+	if errors.Is(err, model.ErrRestored) {
+		revision, err = f.mirror.storeRevision(f.mirror.life, model.Linearizable)
+	}
 	if err != nil {
 		return err
 	}

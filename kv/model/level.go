@@ -60,7 +60,8 @@ func AtLeastIndex(index Index) ReadLevel {
 }
 
 // AtLeastRevision returns a level that waits until the replica has reached revision. Pass the
-// revision of your own write to see that write on any replica.
+// revision of your own write to see that write on any replica. The read fails with [ErrRestored] if a
+// restore may have lost that revision.
 func AtLeastRevision(revision Revision) ReadLevel {
 	return ReadLevel{Kind: LevelAtLeastRevision, Bound: uint64(revision)}
 }

@@ -140,10 +140,12 @@ func describe(r *service.Request, args rpc.Message) error {
 	switch a := args.(type) {
 	case *rpc.GetArgs:
 		r.Key, r.Level, r.AnyReplica = a.Key, &a.Level, a.AnyReplica
+		r.ReadRevision = a.Revision
 		return cmp.Or(model.ValidateKey(a.Key), a.Validate())
 	case *rpc.RangeArgs:
 		r.From, r.To = a.Bounds()
 		r.Level, r.AnyReplica = &a.Level, a.AnyReplica
+		r.ReadRevision = a.Revision
 		return a.Validate()
 	case *rpc.WatchArgs:
 		r.From, r.To = kv.RangeOptions{From: a.From, To: a.To}.Bounds()

@@ -147,7 +147,7 @@ func getsOf(keys [][]byte) model.Txn {
 // latest revision. Keys that have changed since the snapshot's are read again one by one.
 func (s *snapshot) getAll(keys [][]byte) ([]model.Item, error) {
 	latest, err := s.db.Txn(s.ctx, getsOf(keys).At(model.AtLeastRevision(s.revision)))
-	if errors.Is(err, model.ErrTooLarge) {
+	if errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrRestored) {
 		latest.Results = make([]model.OpResult, len(keys))
 	} else if err != nil {
 		return nil, err

@@ -159,10 +159,39 @@ func TestRevisionsRiseOverRepeatedRestoresAndWatchersStartAgain(t *testing.T) {
 			value, err := cache.Get(ctx, "new")
 			require.NoError(t, err)
 			require.Equal(t, fmt.Sprint(round), string(value))
-			got, err := c.remote.GetWith(ctx, []byte("kept"), model.GetOptions{Level: model.AtLeastRevision(lost)})
+			got, err := c.remote.GetWith(ctx, []byte("kept"), model.GetOptions{Level: model.AtLeastRevision(kept)})
 			require.NoError(t, err)
 			require.Equal(t, kept, got.Item.ModRevision)
 		}
+	})
+}
+
+func TestAReadAtLeastALostRevisionFails(t *testing.T) {
+	withRestorable(t, func(ctx context.Context, c *restorable) {
+		c.put("k", "kept")
+		c.backUp()
+		lost := c.put("k", "lost")
+		local := mirror.New(ctx, c.remote, mirror.Options{Local: true})
+		defer local.Close()
+		_, err := local.Sync(ctx)
+		require.NoError(t, err)
+		c.restore(func() {})
+		level := model.AtLeastRevision(lost)
+		for _, db := range []model.DB{c.remote, c.Store(0)} {
+			for revision, want := range map[model.Revision]error{0: model.ErrRestored, lost: model.ErrCompacted} {
+				_, err = db.GetWith(ctx, []byte("k"), model.GetOptions{Level: level, Revision: revision})
+				require.ErrorIs(t, err, want)
+				_, err = db.Range(ctx, model.RangeOptions{Level: level, Revision: revision})
+				require.ErrorIs(t, err, want)
+			}
+			_, err = db.Txn(ctx, model.Do(model.Get([]byte("k"))).At(level))
+			require.ErrorIs(t, err, model.ErrRestored)
+		}
+		_, err = local.Sync(ctx)
+		require.NoError(t, err)
+		value, err := local.Get(ctx, "k")
+		require.NoError(t, err)
+		require.Equal(t, "kept", string(value))
 	})
 }
 
