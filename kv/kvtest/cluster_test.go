@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -226,5 +227,22 @@ func TestMistakesFailTheTestWithTheirCause(t *testing.T) {
 			c.Stop(0)
 			c.Leader()
 		})
+	})
+}
+
+func TestAFullDiskKeepsPebbleFromFlushing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 1, kvtest.Options{Engine: kv.Pebble})
+		for i, interrupt := range []func(int){func(int) {}, c.Stop, c.Crash} {
+			put(t, c.Store(0), fmt.Sprint(i))
+			synctest.Wait()
+			c.FillDisk(0)
+			require.ErrorIs(t, c.Host(0).Group("kv").Machine().Flush(), syscall.ENOSPC)
+			time.Sleep(3 * time.Second)
+			interrupt(0)
+			c.FreeDisk(0)
+			c.Restart(0)
+			requireValue(t, c.Store(0), fmt.Sprint(i))
+		}
 	})
 }

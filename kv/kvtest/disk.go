@@ -1,7 +1,11 @@
 package kvtest
 
 import (
+	"sync/atomic"
+	"syscall"
+
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
@@ -15,6 +19,8 @@ type memoryDisk struct {
 	engines *vfs.MemFS
 	// allowWrites is set while the disk is full.
 	allowWrites func()
+	// full tells Pebble's goroutines the same.
+	full atomic.Bool
 }
 
 func newDisk(seed uint64) *memoryDisk {
@@ -22,7 +28,14 @@ func newDisk(seed uint64) *memoryDisk {
 }
 
 // ConfigurePebble makes a kv.Host keep Pebble's files on this disk.
-func (d *memoryDisk) ConfigurePebble(opts *pebble.Options) { opts.FS = d.engines }
+func (d *memoryDisk) ConfigurePebble(opts *pebble.Options) {
+	opts.FS = errorfs.Wrap(d.engines, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if d.full.Load() && (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileWriteAt) {
+			return syscall.ENOSPC
+		}
+		return nil
+	}))
+}
 
 // cutPower fails all further operations of the node.
 func (d *memoryDisk) cutPower() {
@@ -45,6 +58,7 @@ func (d *memoryDisk) reboot() *memoryDisk {
 // Otherwise the node would notice nothing until that space is used up.
 func (d *memoryDisk) fill() {
 	d.SetCapacity(1)
+	d.full.Store(true)
 	if d.allowWrites == nil {
 		d.allowWrites = d.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpWrite}, Path: "*.seg", Err: fs.ErrNoSpace})
 	}
@@ -54,6 +68,7 @@ func (d *memoryDisk) fill() {
 func (d *memoryDisk) free() (wasFull bool) {
 	if wasFull = d.allowWrites != nil; wasFull {
 		d.SetCapacity(0)
+		d.full.Store(false)
 		d.allowWrites()
 		d.allowWrites = nil
 	}

@@ -35,6 +35,7 @@ type member struct {
 	// The test's goroutine owns the rest.
 	disk    *memoryDisk
 	running bool
+	wiped   bool
 	starts  uint64
 }
 
@@ -105,7 +106,21 @@ func (c *Cluster) hostOptions(m *member) (kv.HostOptions, error) {
 	if c.opts.Configure != nil {
 		c.opts.Configure(m.index, &opts)
 	}
+	if m.index >= len(c.peers) && len(opts.Node.Seeds) == 0 {
+		c.prepareRejoin(m, &opts.Node)
+	}
 	return opts, nil
+}
+
+// prepareRejoin gives a node from Add the seeds that it needs after a Wipe. Until then it has none,
+// because it would try to add itself.
+func (c *Cluster) prepareRejoin(m *member, opts *node.Options) {
+	opts.Rejoin = m.wiped
+	for i := range c.Size() {
+		if m.wiped && i != m.index {
+			opts.Seeds = append(opts.Seeds, address(i, peerPort))
+		}
+	}
 }
 
 func defaultGroups() []kv.GroupOptions {
@@ -151,12 +166,13 @@ func (c *Cluster) Crash(i int) {
 func (c *Cluster) Wipe(i int) {
 	c.Crash(i)
 	m := c.member(i)
+	m.wiped = true
 	m.disk = newDisk(c.opts.Seed + uint64(i) + m.starts<<8)
 }
 
-// FillDisk makes every write to the logs and snapshots of node i fail for lack of space, until
+// FillDisk makes every write to the files of node i fail for lack of space, until
 // [Cluster.FreeDisk] is called. The disk is still full after [Cluster.Restart], although writes
-// succeed while the node is starting. The files of the Pebble engine are not affected.
+// succeed while the node is starting.
 func (c *Cluster) FillDisk(i int) { c.member(i).disk.fill() }
 
 // FreeDisk makes space available again on the disk of node i, after [Cluster.FillDisk].

@@ -64,3 +64,17 @@ func TestClientsKnowARejoinedNodeByItsName(t *testing.T) {
 		}
 	})
 }
+
+func TestAnAddedNodeRejoinsAfterAWipe(t *testing.T) {
+	for _, rejoin := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := kvtest.NewWith(t, 2, kvtest.Options{Configure: func(_ int, o *kv.HostOptions) { o.Node.Rejoin = rejoin }})
+			added := c.Add()
+			put(t, c.Store(0), "before")
+			c.Wipe(added)
+			c.Restart(added)
+			c.SetLeader(added)
+			requireValue(t, c.Store(added), "before")
+		})
+	}
+}
