@@ -13,6 +13,8 @@ const (
 	// largeDeleteSegments segments. A node trims no log early for less.
 	largeDeleteKeys     = 8
 	largeDeleteSegments = 2
+	// So is one of that many segments and 1/largeDeleteShare of the bytes, which include the history.
+	largeDeleteShare = 3
 )
 
 // deleteWatch notices large deletes. Once one is compacted, the node returns the space of the snapshots
@@ -20,6 +22,8 @@ const (
 type deleteWatch struct {
 	// peak is the largest number of keys since the last large delete.
 	peak uint64
+	// counted is the part of Stats.Deleted that belongs to earlier large deletes.
+	counted uint64
 	// revision is at or after the last large delete, or 0.
 	revision Revision
 }
@@ -30,8 +34,13 @@ func (w *deleteWatch) observe(now kvmachine.Stats, segmentBytes uint64) bool {
 	if now.KeysKnown && now.Keys <= w.peak/2 && w.peak-now.Keys >= largeDeleteKeys {
 		w.peak = now.Keys
 		if now.Bytes >= largeDeleteSegments*segmentBytes {
-			w.revision = now.Revision
+			w.revision = max(w.revision, now.Revision)
 		}
+	}
+	w.counted = min(w.counted, now.Deleted)
+	if now.Deleted-w.counted >= max(largeDeleteSegments*segmentBytes, now.Bytes/largeDeleteShare) {
+		w.counted = now.Deleted
+		w.revision = max(w.revision, now.Revision)
 	}
 	return w.revision > now.Compacted
 }

@@ -211,6 +211,7 @@ func (m *Machine) commit(s *applier, applied statemachine.Index) error {
 	m.streams.publish(s.revision, applied)
 	m.written.Add(s.written)
 	m.tally.netKeys.Add(s.netKeys)
+	m.tally.deleted.Store(m.tally.deleting)
 	s.written, s.netKeys = 0, 0
 	if s.raised { // Send idle watchers to the history too, where they find it compacted.
 		m.watchers.Publish(nil, s.revision)

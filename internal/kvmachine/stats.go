@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // Stats describes a machine for monitoring. Its fields may be of slightly different moments.
@@ -16,6 +17,8 @@ type Stats struct {
 	KeysKnown bool
 	// Bytes is the first result of the last call of Machine.Size, or 0 if there is none.
 	Bytes uint64
+	// Deleted is how many bytes more were deleted than created, since a revision that is not compacted.
+	Deleted uint64
 	// Written is as for the function Written.
 	Written             uint64
 	Revision, Compacted model.Revision
@@ -33,7 +36,23 @@ type tally struct {
 	counting atomic.Bool
 	bytes    atomic.Uint64
 	watches  atomic.Int64
+	// deleted is Stats.Deleted, and deleting its value at the next commit. deletedSince is the revision
+	// before its first delete. Only the applier uses those two.
+	deleted      atomic.Uint64
+	deleting     uint64
+	deletedSince statemachine.Revision
 }
+
+// noteDelete counts an item that is deleted after a revision.
+func (t *tally) noteDelete(item *statemachine.Item, revision statemachine.Revision) {
+	if t.deleting == 0 {
+		t.deletedSince = revision
+	}
+	t.deleting += uint64(VersionBytes + len(item.Key) + len(item.Value))
+}
+
+// noteCreate counts a new key against the deleted ones.
+func (t *tally) noteCreate(bytes uint64) { t.deleting -= min(t.deleting, bytes) }
 
 // reset starts the tally of a state that was just loaded.
 func (t *tally) reset(empty bool) {
@@ -49,6 +68,7 @@ func (t *tally) reset(empty bool) {
 func StatsOf(m *Machine) Stats {
 	s := Stats{Bytes: m.tally.bytes.Load(), Written: Written(m), Watches: uint64(m.tally.watches.Load())}
 	s.Compacted = m.Compacted() // first, so that it is not above the revision
+	s.Deleted = m.tally.deleted.Load()
 	s.Revision = m.Revision()
 	if loaded := m.tally.loadedKeys.Load(); loaded != nil {
 		s.Keys, s.KeysKnown = uint64(*loaded+m.tally.netKeys.Load()), true

@@ -155,6 +155,7 @@ func (s *applier) put(op *model.Op) error {
 	if item.Version == 1 {
 		s.netKeys++
 		s.machine.live += uint64(VersionBytes + len(op.Key) + len(op.Value))
+		s.machine.tally.noteCreate(uint64(VersionBytes + len(op.Key) + len(op.Value)))
 	}
 	s.changes.Put(op.Key, op.Value, item)
 	return s.bind(op.Key, op.Lease)
@@ -167,9 +168,11 @@ func (s *applier) delete(op *model.Op, most uint64) (deleted uint64, next []byte
 		from, to := op.Range.Bounds()
 		return s.deleteRange(from, to, most)
 	}
-	if _, found, err := s.batch.Get(op.Key); !found || err != nil {
+	item, found, err := s.batch.Get(op.Key)
+	if !found || err != nil {
 		return 0, nil, err
 	}
+	s.machine.tally.noteDelete(&item, s.revision)
 	return 1, nil, s.remove(op.Key)
 }
 
@@ -210,7 +213,7 @@ func (s *applier) deleteRange(from, to []byte, most uint64) (deleted uint64, nex
 	return deleted, from, nil
 }
 
-// keys returns the first keys in [from, to), at most deleteChunk.
+// keys returns the first keys in [from, to), at most deleteChunk, and counts them as deleted.
 func (s *applier) keys(from, to []byte) ([][]byte, error) {
 	if isEmpty(from, to) {
 		return nil, nil
@@ -218,6 +221,7 @@ func (s *applier) keys(from, to []byte) ([][]byte, error) {
 	var keys [][]byte
 	err := s.batch.Range(from, to, func(item statemachine.Item) bool {
 		keys = append(keys, bytes.Clone(item.Key))
+		s.machine.tally.noteDelete(&item, s.revision)
 		return len(keys) < deleteChunk
 	})
 	return keys, err
@@ -235,6 +239,9 @@ func (s *applier) compact(revision statemachine.Revision) (data any, err error) 
 		return nil, nil
 	}
 	s.compacted = revision
+	if tally := &s.machine.tally; revision > tally.deletedSince {
+		tally.deleting = 0
+	}
 	if _, ok := s.batch.(statemachine.AttributeBatch); !ok || s.format < FormatLeases {
 		return nil, s.batch.Compact(revision)
 	}
