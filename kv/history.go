@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -81,6 +82,11 @@ type maintainer struct {
 
 	mu      sync.Mutex
 	deletes deleteWatch
+	// inherited has the ages of the revisions from before the restart; see historyFile.
+	inherited inspect.Ages
+	// expectsOverride is set if KeepHistory was ever called. The configured limits then ignore inherited,
+	// or they would compact at startup what the next call is meant to keep.
+	expectsOverride bool
 	// compactAt is when compact is next due, by the node's clock; 0 means at once. It is needed
 	// because Maintain is called more often than that while there are leases.
 	compactAt time.Duration
@@ -138,6 +144,7 @@ func (k *maintainer) open(keep time.Duration, bytes uint64) {
 func (k *maintainer) begin(h *retention) {
 	k.mu.Lock()
 	k.overrides = append(k.overrides, h)
+	k.expectsOverride = true
 	if k.isDefault { // the default must not compact between two calls
 		k.own.Keep, k.configured, k.isDefault = -1, newRetention(-1, 0), false
 	}
@@ -240,6 +247,11 @@ func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 		if revision := h.observe(m, at, held); revision > forget {
 			forget, strictest = revision, h
 		}
+		expired := min(Revision(k.inherited.At(h.keep).Revision), at.revision)
+		if expired > forget && (h != k.configured || !k.expectsOverride) {
+			forget = expired
+			strictest = nil
+		}
 		pause, bounded = min(pause, max(h.keep/samplesPerPeriod, 1)), true
 	}
 	forget = min(forget, k.scans.oldest(at, m.Compacted()))
@@ -257,8 +269,11 @@ func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 }
 
 // logShortHistory logs a compaction to the oldest sample of h, if the byte limit has caused it.
-// REQUIRES: mu.
+// h is nil if an inherited age has. REQUIRES: mu.
 func (k *maintainer) logShortHistory(h *retention, now time.Duration, held uint64) {
+	if h == nil {
+		return
+	}
 	kept := now - h.samples[0].time
 	if k.log == nil || kept >= h.keep || now < k.quietUntil {
 		return

@@ -1,6 +1,7 @@
 package kv_test
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -79,5 +80,64 @@ func TestALargeDeleteDoesNotExtendAnExplicitHistory(t *testing.T) {
 		time.Sleep(kv.DefaultKeepHistory + time.Minute)
 		_, err := c.Store(0).Range(c.ctx, kv.RangeOptions{Revision: shrinkKeys, CountOnly: true})
 		require.ErrorIs(t, err, kv.ErrCompacted)
+	})
+}
+
+func TestHistoryExpiresAcrossRestarts(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newShrinkCluster(t, 1, kv.BTree, func(g *kv.GroupOptions) { g.KeepHistory = 30 * time.Second })
+		for range 3 {
+			_, err := c.Store(0).Put(c.ctx, b("k"), nil)
+			require.NoError(t, err)
+		}
+		for _, want := range []error{nil, nil, kv.ErrCompacted} {
+			time.Sleep(14900 * time.Millisecond)
+			_, err := c.Store(0).GetWith(c.ctx, b("k"), kv.GetOptions{Revision: 1})
+			require.ErrorIs(t, err, want)
+			c.Crash(0)
+			time.Sleep(time.Hour)
+			c.Restart(0)
+		}
+	})
+}
+
+func TestDeletingAFewLargeKeysKeepsTheHistoryAcrossARestart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newShrinkCluster(t, 1, kv.Pebble, func(g *kv.GroupOptions) { g.KeepHistory = 0 })
+		const keys, large = 40, 12
+		for i := range keys {
+			var value []byte
+			if i < large {
+				value = make([]byte, 30_000)
+			}
+			_, err := c.Store(0).Put(c.ctx, fmt.Appendf(nil, "k%03d", i), value)
+			require.NoError(t, err)
+		}
+		c.deleteKeys(large)
+		time.Sleep(2 * time.Second)
+		c.Restart(0)
+		time.Sleep(kv.DefaultKeepHistory + time.Minute)
+		_, err := c.Store(0).GetWith(c.ctx, b("k000"), kv.GetOptions{Revision: keys})
+		require.NoError(t, err)
+	})
+}
+
+func TestARestartLeavesTimeToCallKeepHistoryAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newShrinkCluster(t, 1, kv.BTree, func(g *kv.GroupOptions) { g.KeepHistory = 10 * time.Second })
+		store := c.Store(0)
+		go func() { _ = store.KeepHistory(c.ctx, time.Hour, 0) }()
+		for range 3 {
+			_, err := store.Put(c.ctx, b("k"), nil)
+			require.NoError(t, err)
+		}
+		time.Sleep(30 * time.Second)
+		c.Restart(0)
+		time.Sleep(5 * time.Second)
+		_, err := c.Store(0).GetWith(c.ctx, b("k"), kv.GetOptions{Revision: 1})
+		require.NoError(t, err)
 	})
 }

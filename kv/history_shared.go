@@ -44,8 +44,12 @@ func (k *maintainer) sharedLimits(m *kvmachine.Machine) kvmachine.MemberSettings
 }
 
 // recordSettings keeps the recorded settings up to date until ctx is done or the group is dropped. It
-// never raises the entry format, since that would rule out a downgrade.
+// never raises the entry format, since that would rule out a downgrade. It also updates the history file.
 func (s *Store) recordSettings(ctx context.Context) error {
+	history := openHistoryFile(s)
+	history.update()
+	s.host.monitor.Ages.Store(s.group, &history.ages)
+	defer s.host.monitor.Ages.Delete(s.group)
 	etcd := s.host.Addr("etcd")
 	if len(etcd) > kvmachine.MaxAddressBytes {
 		etcd = "" // No real host name is this long.
@@ -67,6 +71,7 @@ func (s *Store) recordSettings(ctx context.Context) error {
 		if isDropped(s.group) {
 			return nil
 		}
+		history.update()
 		if entry := s.maintainer.outdatedRecord(etcd); entry != nil {
 			attempt, cancel := context.WithTimeout(ctx, recordTimeout)
 			_, _ = s.group.Append(attempt, node.AppendOptions{Forward: true}, entry) // A failure is retried.

@@ -21,9 +21,8 @@ values are not affected. You can no longer start a read or a watch at a discarde
 A running watch that still needs such a revision can fail. Compaction can't be undone, and requires
 admin rights.
 
-To discard history by age, pass --older-than DURATION instead of REVISION. For this to work, at
-least one reachable replica must have been running for at least DURATION, because a replica that
-restarts no longer knows how old its revisions are.`,
+To discard history by age, pass --older-than DURATION instead of REVISION. Ages count only the time
+for which a replica has run.`,
 		Examples: [][2]string{
 			{"@ compact 1500", "keep revision 1500 and later ones"},
 			{"@ compact --older-than 1h --dry-run", "preview a compaction by age"},

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"encoding/binary"
 	"slices"
 	"sync"
 	"time"
@@ -70,4 +71,30 @@ func (a *Ages) At(age time.Duration) (result rpc.RevisionAtResult) {
 		result.Known = now.Sub(a.samples[0].at)
 	}
 	return result
+}
+
+// Append appends the age in nanoseconds (8) and the revision (8) of each sample to dst.
+func (a *Ages) Append(dst []byte) []byte {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := time.Now()
+	for _, s := range a.samples {
+		dst = binary.LittleEndian.AppendUint64(dst, uint64(now.Sub(s.at)))
+		dst = binary.LittleEndian.AppendUint64(dst, s.revision)
+	}
+	return dst
+}
+
+// Load replaces the samples with the output of Append. The time in between does not count: only a wall
+// clock could tell it, and history would be lost if that were wrong.
+func (a *Ages) Load(b []byte) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := time.Now()
+	a.samples = nil
+	a.added = thinEvery - 1 // Short runs thin out the samples, too.
+	for ; len(b) >= 16; b = b[16:] {
+		age := time.Duration(binary.LittleEndian.Uint64(b))
+		a.samples = append(a.samples, ageSample{now.Add(-age), binary.LittleEndian.Uint64(b[8:])})
+	}
 }

@@ -38,6 +38,8 @@ type Monitor struct {
 	// Activity and Holders are filled by the service, and by the calls of an embedded store.
 	Activity inspect.Activity
 	Holders  inspect.Holders
+	// Ages maps the *node.Group of each store that a host runs to its *inspect.Ages.
+	Ages sync.Map
 
 	opts     Options
 	start    time.Time

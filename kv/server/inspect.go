@@ -61,6 +61,9 @@ func (s *Server) inspect(
 	case *rpc.HoldersArgs:
 		return s.svc.DescribeHolders(ctx, r, g, a)
 	case *rpc.RevisionAtArgs:
+		if ages, hosted := s.monitor.Ages.Load(g.Replica); hosted {
+			return new(ages.(*inspect.Ages).At(a.Age)), nil
+		}
 		state, err := s.stateOf(g)
 		if err != nil {
 			return nil, err
