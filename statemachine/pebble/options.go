@@ -101,12 +101,7 @@ func pebbleOptions(o Options, fs vfs.FS, logger pebble.Logger, listener *pebble.
 		DisableAutomaticCompactions: o.NoCompactions,
 	}
 	p.MaxOpenFiles = tableFiles()
-	// The default scheduler wakes an idle process ten times a second to see whether more compactions
-	// may run at once. With a fixed limit that never happens, and each compaction starts the next.
-	// Despite its name, this constructor differs from the default only in that polling.
 	p.CompactionConcurrencyRange = func() (lower, upper int) { return 1, 1 }
-	p.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
-	p.Experimental.EnableColumnarBlocks = func() bool { return true }
 	for i := range p.Levels {
 		p.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}

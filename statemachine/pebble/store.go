@@ -32,7 +32,7 @@ type Store struct {
 	stop     sync.Once
 
 	noCompactions bool // see Options
-	compactions   pebble.CompactionScheduler
+	compactions   scheduler
 
 	forcing sync.Mutex
 	forced  forced // the last one; guarded by forcing
@@ -94,6 +94,7 @@ func openStore(dir string, opts Options) (*Store, error) {
 	files := &disk{FS: opts.FS, health: s.health, opened: opened.Load}
 	listener := s.health.listener(func() { notify(s.wake) })
 	options := pebbleOptions(opts, files, s.health, listener)
+	s.compactions.install(&options.Experimental.CompactionScheduler)
 	db, err := openPebble(dir, options, s.health)
 	if err != nil {
 		switch {
@@ -114,7 +115,8 @@ func openStore(dir string, opts Options) (*Store, error) {
 	if keepReserves(opts.FS, dir) {
 		s.loops.Go(func() { s.restoreReserves(files, dir) })
 	}
-	s.db, s.files, s.compactions = db, newStoreFiles(dir, files, options), options.Experimental.CompactionScheduler
+	s.db = db
+	s.files = newStoreFiles(dir, files, options)
 	s.loops.Add(1)
 	go s.follow()
 	s.loops.Go(s.drainLoop)

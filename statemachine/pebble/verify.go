@@ -71,6 +71,7 @@ func openReadOnly(dir string) (*Store, error) {
 	s := &Store{health: newHealth(dir, opts)}
 	options := pebbleOptions(opts, opts.FS, s.health, s.health.listener(func() {}))
 	options.ReadOnly = true
+	s.compactions.install(&options.Experimental.CompactionScheduler)
 	if s.db, err = pebble.Open(dir, options); errors.Is(err, pebble.ErrDBDoesNotExist) {
 		if slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".sst") }) {
 			return nil, errors.New("there are tables, and the marker that names the manifest is missing")
