@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 )
 
-// disk wraps the file system for a store. It adds six behaviors:
+// disk wraps the file system for a store. It buffers the I/O of tables, and adds six behaviors:
 //
 //   - Once the store has failed, nothing is written or removed. A background job that tries is
 //     blocked until the store closes (forever, if the store failed before it was open), because
@@ -132,7 +133,11 @@ func (d *disk) Create(name string, category vfs.DiskWriteCategory) (vfs.File, er
 	if err == nil && vital && !d.marker(name) {
 		file = &manifestFile{File: file, disk: d, written: manifestExtent{name: d.PathBase(name)}}
 	}
-	return d.wrap(file, vital, err)
+	file, err = d.wrap(file, vital, err)
+	if err == nil && strings.HasSuffix(name, ".sst") {
+		file = newTableWriter(file)
+	}
+	return file, err
 }
 
 func (d *disk) create(name string, vital bool, category vfs.DiskWriteCategory) (file vfs.File, err error) {
@@ -152,11 +157,14 @@ func (d *disk) create(name string, vital bool, category vfs.DiskWriteCategory) (
 // brief failure, and a background job would retry endlessly without a pause.
 func (d *disk) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	file, err := d.FS.Open(name, opts...)
-	if !isTemporary(err) {
-		return file, err
+	if isTemporary(err) {
+		d.health.wait()
+		file, err = d.FS.Open(name, opts...)
 	}
-	d.health.wait()
-	return d.FS.Open(name, opts...)
+	if err == nil && slices.Contains(opts, vfs.SequentialReadsOption) {
+		file = &tableReader{File: file}
+	}
+	return file, err
 }
 
 // GetDiskUsage returns the disk usage, or vfs.ErrUnsupported if the file system can't report it.

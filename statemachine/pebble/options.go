@@ -102,6 +102,11 @@ func pebbleOptions(o Options, fs vfs.FS, logger pebble.Logger, listener *pebble.
 	}
 	p.MaxOpenFiles = tableFiles()
 	p.CompactionConcurrencyRange = func() (lower, upper int) { return 1, 1 }
+	// The first levels have tables of 2 and 4 MiB by default. Larger ones need fewer syncs, and a run of
+	// lookups opens fewer of them. Each further level doubles the size.
+	for i := range 3 {
+		p.TargetFileSizes[i] = 8 << 20
+	}
 	for i := range p.Levels {
 		p.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}

@@ -184,6 +184,9 @@ func TestCloseWhileACompactionIsQueued(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newIdleStore(t)
+		require.NoError(t, s.store.Close())
+		s.sweeperOnly = true // Pebble's own compactions could leave nothing to queue.
+		s.open()
 		s.deleteKeys(idleKeys / 50)
 		require.NoError(t, s.Flush())
 		synctest.Wait()
