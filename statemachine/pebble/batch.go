@@ -34,6 +34,8 @@ type memory struct {
 	points  pointReader
 	block   blockBuilder
 	scratch []byte
+	// cold is set when a batch has searched Pebble, until Prefetch finds all its keys in memory.
+	cold bool
 }
 
 var _ statemachine.SkippingBatch = (*batch)(nil)
@@ -102,7 +104,9 @@ func (b *batch) read(get func() (statemachine.Event, error)) (ev statemachine.Ev
 			return err
 		}
 		defer store.leave()
-		if ev, err = get(); err != nil {
+		ev, err = get()
+		b.cold = b.cold || b.points.iter != nil
+		if err != nil {
 			b.closeReader()
 		}
 		return store.health.check(err)
@@ -138,18 +142,22 @@ func (b *batch) replaced(k cacheKey) (statemachine.Event, error) {
 		}
 		return ev, nil
 	}
+	if ev, ok := b.remembered(k); ok {
+		return ev, nil
+	}
+	return b.read(func() (statemachine.Event, error) { return b.points.readMissed(k.key) })
+}
+
+// remembered returns the revisions of a key's latest committed version, if they are in memory.
+func (b *batch) remembered(k cacheKey) (statemachine.Event, bool) {
 	cache, covered := b.engine.store.cache, b.scope.covers(b.base.revision)
 	switch c := cache.head(k); {
 	case c.found:
-		return c.Event, nil
-	case covered && c.evictions == 0:
-		return statemachine.Event{Deleted: true}, nil
+		return c.Event, true
 	case c.evictions > 0:
-		if ev, ok := cache.heads.find(k.scope, k.key, &b.scratch); ok {
-			return ev, nil
-		}
+		return cache.heads.find(k.scope, k.key, &b.scratch)
 	}
-	return b.read(func() (statemachine.Event, error) { return b.points.readMissed(k.key) })
+	return statemachine.Event{Deleted: true}, covered
 }
 
 // Put sets a key at the current revision.
