@@ -3,6 +3,7 @@ package load
 import (
 	"math"
 	"math/rand/v2"
+	"slices"
 )
 
 // KeyBytes is the length of every key: KeyPrefix and ten hexadecimal digits.
@@ -15,8 +16,24 @@ const KeyPrefix = "bench/"
 // AppendKey appends the key for a number, which must be below 1<<40, to dst. Consecutive numbers
 // sort far apart, because they are multiplied by an odd factor, which causes no collisions.
 func AppendKey(dst []byte, number uint64) []byte {
+	return appendScattered(dst, scatter(number))
+}
+
+// SortedKeys sorts the keys of the numbers in [0, n), in 8 bytes each. It returns a function that
+// returns the key at a position in [0, n).
+func SortedKeys(n uint64) func(position uint64) []byte {
+	all := make([]uint64, n)
+	for i := range n {
+		all[i] = scatter(i)
+	}
+	slices.Sort(all)
+	return func(position uint64) []byte { return appendScattered(make([]byte, 0, KeyBytes), all[position]) }
+}
+
+func scatter(number uint64) uint64 { return number * 0x9e3779b97f5 & (1<<40 - 1) }
+
+func appendScattered(dst []byte, scattered uint64) []byte {
 	const digits = "0123456789abcdef"
-	scattered := number * 0x9e3779b97f5 & (1<<40 - 1)
 	dst = append(dst, KeyPrefix...)
 	for shift := 36; shift >= 0; shift -= 4 {
 		dst = append(dst, digits[scattered>>shift&15])

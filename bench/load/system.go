@@ -54,6 +54,8 @@ type Info struct {
 	Weaker []Kind `json:"weaker,omitempty"`
 	// Operable is true if its clusters are Operators.
 	Operable bool `json:"operable,omitempty"`
+	// Delays is true if it supports Setup.Delay.
+	Delays bool `json:"delays,omitempty"`
 }
 
 // Kin returns Family, or Name if Family is empty.
@@ -100,6 +102,8 @@ type Setup struct {
 	Archive bool `json:"archive,omitempty"`
 	// History is how long old versions are kept; 0 selects the system's default.
 	History time.Duration `json:"history_ns,omitempty"`
+	// Delay is added to every round trip between two nodes. Clients are not delayed.
+	Delay time.Duration `json:"delay_ns,omitempty"`
 }
 
 // RemoteClients is how many clients the callers of a remote shape share.

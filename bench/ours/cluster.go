@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/bench/internal/delay"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/benchclient"
@@ -25,6 +26,7 @@ type cluster struct {
 	clients  int
 	seats    []*memberSlot
 	reserved []*testproc.Reservation
+	relays   []*delay.Relay
 	// identity is the clients' TLS identity, or nil without TLS.
 	identity *secure.Identity
 	calls    interface {
@@ -254,6 +256,16 @@ func (c *cluster) Flushes() uint64 {
 	return sum
 }
 
+// Entries returns the commit index of group 0, as far as the members in this process know it.
+func (c *cluster) Entries() (index uint64) {
+	for _, s := range c.seats {
+		if m := s.local.Load(); m != nil {
+			index = max(index, uint64(m.groups[0].Committed()))
+		}
+	}
+	return index
+}
+
 // PIDs returns the members' process IDs; see load.Processes.
 func (c *cluster) PIDs() []int {
 	var out []int
@@ -281,6 +293,9 @@ func (c *cluster) Close() error {
 		stops.Go(func() { errs[i+1] = s.stop(ctx) })
 	}
 	stops.Wait()
+	for _, r := range c.relays {
+		r.Close()
+	}
 	for _, r := range c.reserved {
 		r.Release()
 	}

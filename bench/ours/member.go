@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -36,6 +37,8 @@ type spec struct {
 	Archive string `json:"archive,omitempty"`
 	// History is how long a store keeps old versions; 0 selects the default.
 	History time.Duration `json:"history_ns,omitempty"`
+	// Hidden is where the member listens if a delay.Relay has its peer address.
+	Hidden string `json:"hidden,omitempty"`
 	// Serve enables the client port.
 	Serve bool `json:"serve"`
 	// TLS names the certificate files. It is nil without TLS.
@@ -101,6 +104,12 @@ func openMember(s spec) (m *member, err error) {
 	}
 	if s.TLS != nil {
 		if opts.Node.TLS, err = secure.Load(*s.TLS); err != nil {
+			return nil, err
+		}
+	}
+	if s.Hidden != "" { // With Options.Listen, the node would advertise that address.
+		opts.Node.Transport, err = transport.NewTCP(transport.TCPOptions{Address: s.Hidden, TLS: opts.Node.TLS})
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/ledgerkv/ledgerkv/bench/internal/delay"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/benchclient"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -48,7 +49,7 @@ func (s *System) Info() load.Info {
 		},
 		Kinds: slices.Concat(benchclient.Kinds, rowKinds, streamKinds, coordinating,
 			[]load.Kind{load.Backup, load.Count, load.DeletePrefix, load.Work, load.Wait}),
-		Groups: true, Operable: true,
+		Groups: true, Operable: true, Delays: true,
 	}
 }
 
@@ -84,10 +85,18 @@ func (s *System) Start(ctx context.Context, setup load.Setup) (load.Cluster, err
 		}})
 	}
 	archive := filepath.Join(setup.Dir, "archive")
-	for _, seat := range c.seats {
+	for i, seat := range c.seats {
 		seat.spec.History = setup.History
 		if setup.Archive {
 			seat.spec.Archive = archive
+		}
+		if setup.Delay > 0 && nodes > 1 {
+			relay, err := delay.Listen(at[i].Peer, setup.Delay)
+			if err != nil {
+				return nil, errors.Join(err, c.Close())
+			}
+			c.relays = append(c.relays, relay)
+			seat.spec.Hidden = relay.Target
 		}
 	}
 	if secured {

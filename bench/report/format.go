@@ -142,7 +142,7 @@ func (f Figure) text(v float64) string {
 		return seconds(v)
 	case CPUShare:
 		return threeDigits(v*100) + " %"
-	case WritePerOp, DeviceWritePerOp, Peak, WatchMemory, MirrorMemory, Resident, SnapshotSize,
+	case WritePerOp, DeviceWritePerOp, Peak, WatchMemory, MirrorMemory, Resident, SnapshotSize, NodeDisk,
 		BackupSize, IncrementalSize, BackupMemory, RestoreMemory, DiskFull, DiskLeft, MemoryFull, MemoryLeft:
 		return bytesOf(v)
 	case Duration, WatchLag, Slowest, RestoreTime, PageTime, ScanTime, CountTime, "max_ms":
@@ -184,6 +184,8 @@ var figureTitles = map[Figure]string{
 	Peak:             "peak memory",
 	AllocPerOp:       "allocations per operation",
 	Duration:         "time",
+	NodeDisk:         "disk/node",
+	EntriesPerOp:     "entries/op",
 	Fewest:           "fewest/caller",
 	Slowest:          "slowest",
 	WatchLag:         "watchers behind",

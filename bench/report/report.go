@@ -117,6 +117,8 @@ const (
 	DiskLeft         Figure = "disk-left"       // the same afterwards
 	MemoryFull       Figure = "memory-full"     // resident bytes before all keys are deleted
 	MemoryLeft       Figure = "memory-left"     // the same afterwards, without a forced collection
+	NodeDisk         Figure = "node-disk"       // bytes of a node's files after the window
+	EntriesPerOp     Figure = "entries-op"      // log entries per operation, warm-up included
 	Fewest           Figure = "fewest"          // operations of the least served caller, warm-up included
 	Slowest          Figure = "slowest-ms"      // milliseconds that the slowest operation took
 )

@@ -15,7 +15,7 @@ import (
 var (
 	loadColumns = []Figure{
 		Rate, ByteRate, P50, P99, CPUPerOp, WritePerOp, DeviceWritePerOp, FlushPerOp, FlushRate, DeviceRate,
-		AllocPerOp, Peak, Resident, WatchLag, WatchMemory, Fewest, Slowest,
+		AllocPerOp, Peak, Resident, WatchLag, WatchMemory, Fewest, Slowest, EntriesPerOp, NodeDisk,
 	}
 	episodeColumns = []Figure{Duration, "max_ms", MirrorMemory, Resident, SnapshotSize,
 		BackupMemory, BackupSize, IncrementalSize, RestoreTime, RestoreMemory,

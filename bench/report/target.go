@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
@@ -14,6 +15,8 @@ type Target struct {
 	Figure  Figure  `json:"figure"`
 	// BestOf, if not empty, replaces Against.System with the one of these that has the best median.
 	BestOf []string `json:"best_of,omitempty"`
+	// AgainstShape, if not empty, is the shape of Against.
+	AgainstShape load.Shape `json:"against_shape,omitempty"`
 	// Constant, if not 0, replaces the figure of Against.
 	Constant float64 `json:"constant,omitempty"`
 	// One of AtLeast and AtMost is the bound, and the other is 0.
@@ -68,7 +71,7 @@ func (r *Report) compare(t Target, of *Result) (ratio Spread, other string) {
 		s := of.Spread(t.Figure)
 		return Spread{Median: s.Median / c, Min: s.Min / c, Max: s.Max / c, Runs: s.Runs}, t.Figure.text(c)
 	}
-	against := r.against(t, of.Shape)
+	against := r.against(t, cmp.Or(t.AgainstShape, of.Shape))
 	if against == nil {
 		return Spread{}, ""
 	}

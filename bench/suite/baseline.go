@@ -14,8 +14,6 @@ const baselinePrefix = "baseline-"
 // baselineOf names a system as another build of the benchmark runs it.
 func baselineOf(system string) string { return baselinePrefix + system }
 
-func isBaseline(system string) bool { return strings.HasPrefix(system, baselinePrefix) }
-
 // baseline stands for a system in the program that Settings.Baseline names. That program measures
 // its cells, so it is never started here.
 type baseline struct {

@@ -43,6 +43,9 @@ type cell struct {
 	Seed    uint64 `json:"seed"`
 	// Rounds is Settings.Runs.
 	Rounds int `json:"rounds,omitempty"`
+	// Delay and History replace those of the workload's setup, unless they are 0.
+	Delay   time.Duration `json:"delay_ns,omitempty"`
+	History time.Duration `json:"history_ns,omitempty"`
 	// BulkFill fills even a small store with transactions, which is faster.
 	BulkFill bool `json:"bulk_fill,omitempty"`
 	// Dir is an existing directory for the cell's exclusive use.
@@ -66,6 +69,9 @@ type message struct {
 	Measure     *load.Measure `json:"measure,omitempty"`
 	Unsupported bool          `json:"unsupported,omitempty"`
 	Problem     string        `json:"problem,omitempty"`
+	// Delay and History repeat those of the cell with each Measure. An older program ignores them.
+	Delay   time.Duration `json:"delay_ns,omitempty"`
+	History time.Duration `json:"history_ns,omitempty"`
 }
 
 // serveCell reports whether this process was started to measure a cell. If so, it first measures
@@ -148,7 +154,7 @@ func (c *cell) points(ctx context.Context, points []report.Point) error {
 
 func (c *cell) found(p report.Point, m load.Measure) error {
 	m.Round = c.Round
-	return c.tell(message{Point: p, Measure: &m})
+	return c.tell(message{Point: p, Measure: &m, Delay: c.Delay, History: c.History})
 }
 
 // start starts a cluster in a directory of its own.
@@ -160,6 +166,8 @@ func (c *cell) start(ctx context.Context, groups int) (load.Cluster, error) {
 	}
 	setup := c.work.setup
 	setup.Shape, setup.Dir, setup.Groups = c.Shape, dir, max(groups, 1)
+	setup.Delay = cmp.Or(c.Delay, setup.Delay)
+	setup.History = cmp.Or(c.History, setup.History)
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	cluster, err := c.system.Start(ctx, setup)

@@ -20,16 +20,14 @@ const (
 	dragonboat = "dragonboat"
 )
 
-// diskWindows is how many times longer the headline measures writes on Pebble, so that the window
-// includes flushes and compactions.
-const diskWindows = 3
-
 var (
 	busy      = report.Point{Workers: 256}
 	fixedRate = rates(20_000)[0]
 	sixteen   = report.Point{Workers: 256, Groups: 16}
 	oneGroup  = report.Point{Groups: 1}
 )
+
+var engines = []struct{ name, system string }{{"Pebble", onDisk}, {"B-tree", inMemory}}
 
 var headline = report.Headline{
 	Rows: []report.HeadlineRow{
@@ -39,6 +37,10 @@ var headline = report.Headline{
 		{Title: "linearizable get, 256 callers", Workload: "get", Point: busy, Figure: report.Rate, Charted: true},
 		{Title: "90 % gets, 10 % puts, 256 callers", Workload: "mix-90-10", Point: busy, Figure: report.Rate,
 			Charted: true},
+		{Title: "transfer among 10,000 accounts, one caller, 2 ms round trip", Workload: "transfer-2ms",
+			Point: oneCaller, Figure: report.Rate},
+		{Title: "transfer among 10 accounts, 64 callers, 2 ms round trip", Workload: "transfer-hot-2ms",
+			Point: contending, Figure: report.Rate},
 		{Title: "p99 at 20,000 puts a second", Workload: "put-rate", Point: fixedRate, Figure: report.P99},
 		{Title: "put over 16 groups, 256 callers", Workload: "groups", Point: sixteen, Figure: report.Rate},
 		{Title: "idle CPU, of one processor", Workload: "idle", Point: oneGroup, Figure: report.CPUShare},
@@ -59,17 +61,15 @@ var headline = report.Headline{
 // long and inform no target.
 func inHeadline(workload, system string) bool {
 	switch {
-	case isBaseline(system):
-		return workload == "put"
 	case workload == "idle":
-		return system == onDisk || system == etcd
+		return system == onDisk || system == baselineOf(onDisk) || system == etcd
 	case workload == "put-rate":
 		return system != etcd && system != raftBolt // An overloaded system would drain its queue for 10 s.
 	}
 	return true
 }
 
-// headlineCells reduces cells to the points of the headline, and sets their windows.
+// headlineCells reduces cells to the points of the headline.
 func headlineCells(cells []*cell) []*cell {
 	return slices.DeleteFunc(cells, func(c *cell) bool {
 		c.Points = slices.DeleteFunc(slices.Clone(c.Points), func(p report.Point) bool {
@@ -78,9 +78,6 @@ func headlineCells(cells []*cell) []*cell {
 			})
 		})
 		c.BulkFill = true
-		if (c.System == onDisk || c.System == baselineOf(onDisk)) && c.Workload != "get" && c.Workload != "idle" {
-			c.Window *= diskWindows
-		}
 		return len(c.Points) == 0 || !inHeadline(c.Workload, c.System)
 	})
 }
@@ -94,6 +91,28 @@ func writeHeadline(out io.Writer, r *report.Report, name string) error {
 		_, err = fmt.Fprintf(out, "\n%s\nheadline: %s.md, %[2]s.svg\n", tables, name)
 	}
 	return err
+}
+
+// withHeadlineTargets adds that no row of the headline is worse than the baseline's, unless a target
+// already compares the two. A tie means that the difference is within the spread.
+func withHeadlineTargets(targets []report.Target) []report.Target {
+	for _, e := range engines {
+		for _, row := range headline.Rows {
+			t := report.Target{Title: e.name + " " + row.Workload + " against the baseline", Figure: row.Figure,
+				Of:      report.Subject{System: e.system, Workload: row.Workload, Point: row.Point},
+				Against: report.Subject{System: baselineOf(e.system), Workload: row.Workload, Point: row.Point}}
+			if row.Figure == report.Rate {
+				t.AtLeast = 1
+			} else {
+				t.AtMost = 1
+			}
+			compared := slices.ContainsFunc(targets, func(o report.Target) bool { return o.Against == t.Against })
+			if !compared && inHeadline(row.Workload, e.system) {
+				targets = append(targets, t)
+			}
+		}
+	}
+	return targets
 }
 
 // engineTargets are the ratios that the engines should reach, and the aims beyond them. One group's
@@ -125,7 +144,7 @@ func engineTargets(scale float64) (targets []report.Target) {
 	at("put", busy, report.Rate)
 	add("Pebble put against the best library", onDisk, 1, libraries...)
 	add("aim: Pebble put against etcd", onDisk, 5, etcd)
-	add("B-tree put against the baseline", inMemory, 1, baselineOf(inMemory))
+	add("aim: Pebble put against dragonboat", onDisk, 1, dragonboat)
 	add("aim: B-tree put against the best library", inMemory, 1.8, libraries...)
 	at("txn-10", busy, report.Rate)
 	add("Pebble txn-10 against etcd", onDisk, 4, etcd)
@@ -140,7 +159,7 @@ func engineTargets(scale float64) (targets []report.Target) {
 	at("restart", size(1_000_000), report.Duration)
 	add("B-tree restart time against the baseline", inMemory, 0.5, baselineOf(inMemory))
 	add("aim: B-tree restart time against dragonboat", inMemory, 1, dragonboat)
-	for _, e := range []struct{ name, system string }{{"Pebble", onDisk}, {"B-tree", inMemory}} {
+	for _, e := range engines {
 		at("put-rate", fixedRate, report.P99)
 		add("aim: "+e.name+" p99 against the best library", e.system, 1, libraries...)
 		at("groups", sixteen, report.Rate)

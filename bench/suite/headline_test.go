@@ -23,6 +23,10 @@ type described struct {
 func (d described) Info() load.Info { return d.info }
 
 func peer(name string, weaker ...load.Kind) load.System {
+	if name == etcd {
+		return described{info: load.Info{Name: name, Shapes: embedded, Delays: true,
+			Kinds: []load.Kind{load.Put, load.Get, load.Txn, load.Transfer}}}
+	}
 	return described{info: load.Info{Name: name, Shapes: embedded, Groups: name == dragonboat, Weaker: weaker,
 		Kinds: []load.Kind{load.Put, load.Get, load.Txn}}}
 }
@@ -36,8 +40,10 @@ func TestHeadlineMeasuresItsTargetsInEveryRoundWithinItsTime(t *testing.T) {
 	require.NoError(t, s.finish(nil, all))
 	var sum time.Duration
 	for round := range s.Runs {
+		s.Baseline = ""
+		sum += estimate(s.plan(s.measured(all), round))
+		s.Baseline = "old"
 		cells := s.plan(s.measured(all), round)
-		sum += estimate(cells)
 		planned := map[report.Subject]bool{}
 		for _, c := range cells {
 			require.Len(t, c.Points, 1)
@@ -46,7 +52,8 @@ func TestHeadlineMeasuresItsTargetsInEveryRoundWithinItsTime(t *testing.T) {
 		}
 		for _, target := range s.targets(all) {
 			if slices.ContainsFunc(s.chosen(), func(w workload) bool { return w.Name == target.Of.Workload }) {
-				require.True(t, planned[target.Of] && planned[target.Against], "round %d: %s", round, target.Title)
+				compared := planned[target.Against] || target.Constant != 0
+				require.True(t, planned[target.Of] && compared, "round %d: %s", round, target.Title)
 			}
 		}
 	}

@@ -27,6 +27,9 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 				if slices.ContainsFunc(w.kinds, func(k load.Kind) bool { return slices.Contains(info.Weaker, k) }) {
 					continue
 				}
+				if s.Delay+w.setup.Delay > 0 && !info.Delays {
+					continue
+				}
 				points := points // The next system may have groups.
 				if !info.Groups {
 					if points = slices.DeleteFunc(slices.Clone(points), func(p report.Point) bool { return p.Groups > 1 }); len(points) == 0 {
@@ -34,9 +37,14 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 					}
 				}
 				out = append(out, &cell{System: info.Name, Workload: w.Name, Shape: shape, Points: points,
-					Round: round, Rounds: s.Runs, Window: s.Window, WarmUp: s.WarmUp,
+					Round: round, Rounds: s.Runs, Window: s.Window, WarmUp: s.WarmUp, Delay: s.Delay, History: s.History,
 					Scale: s.Scale, Profiles: s.Profiles, Repeats: s.Repeats, Seed: s.Seed + uint64(round)<<32})
 			}
+		}
+	}
+	if s.Headline || s.Speed {
+		for _, c := range out {
+			c.includeSweeping()
 		}
 	}
 	if s.Headline {
@@ -49,7 +57,7 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 }
 
 // onlyTargets reports whether the run measures only what a set of targets compares.
-func (s *Settings) onlyTargets() bool { return s.Streams || s.Backups || s.Queues }
+func (s *Settings) onlyTargets() bool { return s.Streams || s.Backups || s.Queues || s.Speed }
 
 // targets are those of the first system.
 func (s *Settings) targets(systems []load.System) []report.Target {
@@ -64,6 +72,9 @@ func (s *Settings) targetsOf(system string) (targets []report.Target) {
 	if s.Queues {
 		return queueTargets(system, s.Scale)
 	}
+	if s.Speed {
+		return speedTargets()
+	}
 	if !s.Backups {
 		targets = streamTargets(system, s.Scale)
 	}
@@ -71,7 +82,7 @@ func (s *Settings) targetsOf(system string) (targets []report.Target) {
 		targets = append(targets, backupTargets(system, s.Scale)...)
 	}
 	if !s.Streams && !s.Backups {
-		targets = append(targets, engineTargets(s.Scale)...)
+		targets = withHeadlineTargets(slices.Concat(targets, engineTargets(s.Scale), speedTargets()))
 	}
 	return targets
 }
@@ -186,7 +197,10 @@ func estimate(cells []*cell) time.Duration {
 				sum += 2*c.Window + time.Duration(p.Size/fillRate)*time.Second
 			case w.Axis == report.BySize:
 				sum += start + time.Duration(float64(p.Size)/fillRate*float64(1+max(c.Repeats, 1)))*time.Second
-			case w.measure != nil:
+			case w.allRounds:
+				sum += time.Duration(float64(w.keys)*c.Scale/bulkFillRate) * time.Second
+				sum += time.Duration(c.Rounds) * (c.WarmUp + c.Window)
+			case w.measure != nil && w.mix == nil:
 				sum += settleTime + c.Window
 			default:
 				sum += c.WarmUp + c.Window

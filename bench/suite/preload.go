@@ -56,6 +56,8 @@ type filler struct {
 	lease         load.Lease // of all keys
 	seed          uint64
 	next          atomic.Uint64
+	// sorted, if set, makes transactions write the keys in about their order; see load.SortedKeys.
+	sorted func(position uint64) []byte
 }
 
 // fill blocks until everything is written. It fails if an operation keeps failing.
@@ -122,7 +124,21 @@ func (f *filler) prepare(op *load.Op, number, n uint64) {
 	default:
 		op.Kind, op.Keys = load.Txn, op.Keys[:0]
 		for i := range n {
-			op.Keys = append(op.Keys, load.AppendKey(nil, number+i))
+			op.Keys = append(op.Keys, f.key(number+i))
 		}
 	}
+}
+
+// key returns the key that transactions write as the given number.
+func (f *filler) key(number uint64) []byte {
+	if f.sorted == nil {
+		return load.AppendKey(nil, number)
+	}
+	// The keys of a transaction have the same value, which would compress if they were neighbors.
+	const span = fillers * fillBatch
+	within := number % span
+	if start := number - within; start+span <= f.keys {
+		number = start + within%fillBatch*fillers + within/fillBatch
+	}
+	return f.sorted(number)
 }

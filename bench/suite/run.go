@@ -114,7 +114,7 @@ func (x *session) rounds(ctx context.Context) {
 			return
 		}
 		x.terminal.Say("round %d of %d; about %v left\n", round+1, x.Runs, x.left.Round(time.Second))
-		if !x.Running && !x.Headline && !x.Queues {
+		if !x.Running && !x.Headline && !x.Queues && !x.Speed {
 			x.terminal.Begin(report.Progress{
 				Title: "the machine's limits", Round: round + 1, Rounds: x.Runs, Done: x.done, All: x.all,
 				Left: x.left,
@@ -207,6 +207,8 @@ func lastLines(s string) string {
 // take records a message from a cell's process.
 func (x *session) take(c *cell, m message) {
 	switch {
+	case m.Measure != nil && (m.Delay != c.Delay || m.History != c.History):
+		x.problem(c, "the baseline program can't set the delay or the history; build it with bench/build-baseline")
 	case m.Measure != nil:
 		x.report.Add(c.System, c.Workload, c.Shape, m.Point, *m.Measure)
 		x.terminal.Found(x.report.Find(c.System, c.Workload, c.Shape, m.Point))

@@ -130,6 +130,11 @@ func (c *cell) space(values map[string]float64, disk, memory report.Figure) erro
 	if resident, ok := load.ResidentNow(); ok {
 		values[string(memory)] = float64(resident)
 	}
+	return c.addFileSizes(values, disk)
+}
+
+// addFileSizes adds the size of the cell's files to a figure.
+func (c *cell) addFileSizes(values map[string]float64, disk report.Figure) error {
 	return filepath.WalkDir(c.Dir, func(_ string, entry fs.DirEntry, err error) error {
 		var info fs.FileInfo
 		if err == nil {

@@ -41,6 +41,12 @@ type Settings struct {
 	Backups bool
 	// Queues does the same for the targets of workers.
 	Queues bool
+	// Speed does the same for the targets with delay, contention, large values and a large store.
+	Speed bool
+	// Delay is added to every round trip between two nodes. Systems that don't support it are skipped.
+	Delay time.Duration
+	// History is how long LedgerKV keeps old versions. 0 leaves it to the workload.
+	History time.Duration
 	// Headline chooses the short comparison with other stores, and also writes Out.md and Out.svg.
 	Headline bool
 	// Baseline is the path of the benchmark program of another commit, whose engines are measured too.
@@ -141,6 +147,9 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 	flags.BoolVar(&s.Streams, "streams", false, "measure only what the targets of streams compare")
 	flags.BoolVar(&s.Backups, "backups", false, "measure only what the targets of backups compare")
 	flags.BoolVar(&s.Queues, "queues", false, "measure only what the targets of work queues compare")
+	flags.BoolVar(&s.Speed, "speed", false, "measure only what the targets of delay, contention and size compare")
+	flags.DurationVar(&s.Delay, "delay", 0, "add this to every round trip between two nodes, at most 100ms")
+	flags.DurationVar(&s.History, "history", 0, "how long LedgerKV keeps old versions (default depends on the run)")
 	flags.BoolVar(&s.Headline, "headline", false, "run the headline comparison, and also write .md and .svg reports")
 	flags.StringVar(&s.Baseline, "baseline", "", "also measure the engines in another commit's benchmark `program`")
 	flags.BoolVar(&s.Audit, "audit", false, "also count each system's flushes with strace, in extra runs at the end")
@@ -165,7 +174,7 @@ func (s *Settings) finish(flags map[string]bool, systems []load.System) error {
 		setUnless(flags["window"], &s.Window, 15*time.Second) // three backups of continuous archiving
 		setUnless(flags["systems"], &s.Systems, []string{"ledgerkv-pebble"})
 	}
-	if s.Headline || s.Queues {
+	if s.Headline || s.Queues || s.Speed {
 		setUnless(flags["window"], &s.Window, 3*time.Second)
 		setUnless(flags["warm-up"], &s.WarmUp, 500*time.Millisecond)
 	}
@@ -181,6 +190,10 @@ func (s *Settings) finish(flags map[string]bool, systems []load.System) error {
 		"-queues excludes -quick, -streams, -backups and -headline")
 	fault(s.Headline && (s.Quick || s.Streams || s.Backups || len(s.Shapes)+len(s.Workers)+len(s.Rates) > 0),
 		"-headline excludes -quick, -streams, -backups, -shapes, -workers and -rates")
+	fault(s.Speed && (s.Quick || s.Streams || s.Backups || s.Queues || s.Headline),
+		"-speed excludes -quick, -streams, -backups, -queues and -headline")
+	fault(s.Delay < 0 || s.Delay > 100*time.Millisecond, "-delay is %v, expected 0 to 100ms", s.Delay)
+	fault(s.History < 0, "-history is %v, expected at least 0", s.History)
 	if s.Baseline != "" {
 		var err error
 		s.Baseline, err = exec.LookPath(s.Baseline)

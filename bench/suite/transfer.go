@@ -23,10 +23,25 @@ func transfers() []workload {
 			mix: mix{{load.Transfer, 100}}, measure: measureTransfers,
 		}
 	}
-	return []workload{
-		among("transfer", "Transfer between two of 10,000 accounts", 10_000),
-		among("transfer-hot", "Transfer between two of 10 accounts", 10),
+	delayed := func(w workload, p report.Point) workload {
+		w.Name += "-2ms"
+		w.Title += ", 2 ms between nodes"
+		w.setup.Delay = zoneDelay
+		w.shapes = embedded
+		w.points = []report.Point{p}
+		return w
 	}
+	many := among("transfer", "Transfer between two of 10,000 accounts", 10_000)
+	few := among("transfer-hot", "Transfer between two of 10 accounts", 10)
+	return []workload{many, few, delayed(many, oneCaller), delayed(few, contending)}
+}
+
+// logEntries returns how many entries a cluster has committed, or 0 if it does not count them.
+func logEntries(cluster load.Cluster) uint64 {
+	if counter, ok := cluster.(interface{ Entries() uint64 }); ok {
+		return counter.Entries()
+	}
+	return 0
 }
 
 // countingSource counts the operations of one caller that have succeeded.
@@ -54,6 +69,7 @@ func measureTransfers(ctx context.Context, c *cell, p report.Point) (m load.Meas
 	if err := c.preload(ctx, cluster, t, p); err != nil {
 		return load.Measure{}, fmt.Errorf("filling: %w", err)
 	}
+	before := logEntries(cluster)
 	done := make([]int, p.Workers)
 	m, err = c.profiled(ctx, p, cluster, load.Phase{
 		Workers: p.Workers, WarmUp: c.WarmUp, Window: c.Window, Device: c.Dir,
@@ -62,6 +78,13 @@ func measureTransfers(ctx context.Context, c *cell, p report.Point) (m load.Meas
 	m.Values = map[string]float64{
 		string(report.Fewest):  float64(slices.Min(done)),
 		string(report.Slowest): m.Latency[load.Transfer].Max.Seconds() * 1e3,
+	}
+	committed := 0
+	for _, n := range done {
+		committed += n
+	}
+	if after := logEntries(cluster); after > before && committed > 0 {
+		m.Values[string(report.EntriesPerOp)] = float64(after-before) / float64(committed)
 	}
 	return m, err
 }

@@ -129,6 +129,7 @@ func workloads() []workload {
 	all = append(all, coordination()...)
 	all = append(all, mirrorLoad())
 	all = append(all, stores()...)
+	all = append(all, beyondCache()...)
 	all = append(all, deletions()...)
 	all = append(all, backups()...)
 	all = append(all, episodes()...)

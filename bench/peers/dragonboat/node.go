@@ -44,6 +44,7 @@ func open(_ context.Context, spec trio.Spec) (*node, error) {
 		NodeHostDir:    spec.Dir,
 		RTTMillisecond: 100,
 		RaftAddress:    spec.Address(0),
+		ListenAddress:  spec.Listen,
 	}
 	if Store(spec.Option) == Tan {
 		n.gate = &trio.Gate{}

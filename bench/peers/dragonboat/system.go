@@ -56,6 +56,7 @@ func (s System) Info() load.Info {
 		Weaker:   []load.Kind{load.GetLocal},
 		Groups:   true,
 		Operable: true,
+		Delays:   true,
 	}
 	if s.Store == Tan {
 		info.Counts = "calls of fsync, in the file layer that dragonboat takes"

@@ -30,7 +30,7 @@ func open(_ context.Context, spec trio.Spec) (*member, error) {
 	conf.Name = memberName(spec.Node)
 	conf.Dir = filepath.Join(spec.Dir, "data")
 	conf.ListenPeerUrls, conf.AdvertisePeerUrls =
-		endpoint(spec.Address(peerAddress)), endpoint(spec.Address(peerAddress))
+		endpoint(spec.Listen), endpoint(spec.Address(peerAddress))
 	conf.ListenClientUrls, conf.AdvertiseClientUrls =
 		endpoint(spec.Address(clientAddress)), endpoint(spec.Address(clientAddress))
 	var all []string

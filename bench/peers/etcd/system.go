@@ -44,6 +44,7 @@ func (System) Info() load.Info {
 			load.Coordinate, load.Transfer,
 		},
 		Operable: true,
+		Delays:   true,
 	}
 }
 

@@ -81,7 +81,7 @@ func (n *node) join(conf *raft.Config) error {
 	if err != nil {
 		return err
 	}
-	n.transport, err = raft.NewTCPTransportWithConfig(address.String(), address,
+	n.transport, err = raft.NewTCPTransportWithConfig(n.spec.Listen, address,
 		&raft.NetworkTransportConfig{MaxPool: 3, Timeout: 10 * time.Second, Logger: conf.Logger})
 	if err != nil {
 		return err

@@ -77,6 +77,7 @@ func (s System) Info() load.Info {
 		Kinds:    kinds,
 		Weaker:   weaker,
 		Operable: true,
+		Delays:   true,
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/bench/internal/delay"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 )
 
@@ -22,6 +23,7 @@ type Cluster[M Member] struct {
 	system string
 	open   Open[M]
 	specs  []Spec
+	relays []*delay.Relay
 	nodes  []node[M]
 	hints  []atomic.Int32 // by group: the last known leader in this process
 	past   atomic.Uint64  // flushes of nodes that were closed
@@ -46,6 +48,15 @@ func Start[M Member](ctx context.Context, system string, open Open[M], specs []S
 	}
 	for i := range c.nodes {
 		c.nodes[i].apart = setup.Shape == load.ThreeProcessesRemote || setup.Shape == load.ThreeProcesses && i > 0
+		specs[i].Listen = specs[i].Address(0)
+		if setup.Delay > 0 {
+			relay, err := delay.Listen(specs[i].Address(0), setup.Delay)
+			if err != nil {
+				return nil, errors.Join(err, c.Close())
+			}
+			c.relays = append(c.relays, relay)
+			specs[i].Listen = relay.Target
+		}
 	}
 	err := c.each(func(i int) error { return c.Start(ctx, i) })
 	if err == nil {
@@ -234,6 +245,10 @@ func (c *Cluster[M]) Close() error {
 	for i := range c.nodes {
 		errs = append(errs, c.Stop(ctx, i))
 	}
+	for _, r := range c.relays {
+		r.Close()
+	}
+	c.relays = nil
 	return errors.Join(errs...)
 }
 

@@ -22,6 +22,9 @@ type Spec struct {
 	// Addresses are those of all nodes, by node and then by purpose, as "127.0.0.1:port".
 	// They stay the same when a cluster is opened again.
 	Addresses [][]string `json:"addresses"`
+	// Listen is where the node listens for other nodes, which reach it at Address(0). Start sets it. The
+	// two differ with Setup.Delay.
+	Listen string `json:"listen,omitempty"`
 	// Setup is the setup of the whole cluster.
 	Setup load.Setup `json:"setup"`
 	// Option selects a variant of the peer.
