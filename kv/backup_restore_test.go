@@ -190,10 +190,6 @@ func TestRestoreWarnsOfWhatTheClusterRefuses(t *testing.T) {
 		opts.MinRevision = 0
 		_, err = backup.Restore(ctx, to, fileOf(t, from), opts)
 		require.ErrorIs(t, err, backup.ErrLowerRevision)
-		putLeased(t, to.Store, b("other"), 8, time.Hour)
-		opts.Overwrite = true
-		_, err = backup.Restore(ctx, to, fileOf(t, from), opts)
-		require.ErrorIs(t, err, backup.ErrLowerRevision, "the original store may be further than its backup")
 
 		opts.AllowLowerRevision = true
 		done, err := backup.Restore(ctx, to, fileOf(t, from), opts)

@@ -210,9 +210,7 @@ func TestUsersInBackups(t *testing.T) {
 	require.Equal(t, "v", other.good("get", "k"))
 	other.refused(cli.ExitFailed, "--keys-only restores without users, roles, tokens and quotas", "restore", whole, "--overwrite")
 	for _, args := range [][]string{{whole, "--keys-only"}, {keys}} {
-		args = append([]string{"restore", "--overwrite"}, args...)
-		other.refused(cli.ExitFailed, "--allow-lower-revision", args...)
-		r = other.run(append(args, "--allow-lower-revision")...)
+		r = other.run(append([]string{"restore", "--overwrite"}, args...)...)
 		require.Equal(t, "restored 1 keys\n", r.out)
 		require.Contains(t, r.err, "warning: the revision was not raised")
 	}

@@ -261,13 +261,23 @@ func (r *restore) raise(ctx context.Context, all *survey) error {
 	}
 	switch {
 	case strict && r.result.RaiseRefused != nil:
-		return fmt.Errorf("%w: raising the revision needs admin rights, and all members running and upgraded: %w",
-			ErrLowerRevision, fault.Reason(r.result.RaiseRefused))
+		return r.checkReached(ctx, model.Revision(all.revision))
 	case strict && raised < next:
 		return fmt.Errorf("%w: the cluster's clock is behind the backup's revision %d; "+
 			"set the clock, or give a minimum revision above all that clients have seen", ErrLowerRevision, all.revision)
 	}
 	return nil
+}
+
+// checkReached accepts a store whose revision can't be raised only if it has reached the backup's, as the
+// original store has.
+func (r *restore) checkReached(ctx context.Context, revision model.Revision) error {
+	there, err := r.store.Range(ctx, model.RangeOptions{Limit: 1, KeysOnly: true})
+	if err != nil && !r.opts.Refused(err) || there.Revision >= revision {
+		return err
+	}
+	return fmt.Errorf("%w: raising the revision needs admin rights, and all members running and upgraded: %w",
+		ErrLowerRevision, fault.Reason(r.result.RaiseRefused))
 }
 
 // step calls do within Options.Timeout.
