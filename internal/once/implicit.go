@@ -14,9 +14,12 @@ import (
 const (
 	// TTL is that of an implicit session's lease.
 	TTL = 30 * time.Second
-	// IdleTime is how often an implicit session is checked. It is revoked when a whole such interval
-	// has passed without a write, because a leader appends clock entries as long as any lease exists.
-	IdleTime = 2 * time.Second
+	// IdleTime is how long an implicit session stays open without a write. Opening one costs a commit,
+	// but a leader appends clock entries as long as any lease exists. It exceeds model.MaxReservationTTL,
+	// because a reservation ends with its session.
+	IdleTime = time.Minute
+	// checkInterval is how often an implicit session is checked for idleness and renewal.
+	checkInterval = 2 * time.Second
 	// CloseTimeout limits how long Implicit.Close waits for the store.
 	CloseTimeout = time.Second
 )
@@ -67,14 +70,11 @@ type Implicit struct {
 // lease is one of the successive sessions of an Implicit.
 type lease struct {
 	writes *Sequencer
-	// users counts the writes in progress, and used is set when one ends. drained, if not nil, is
+	// users counts the writes in progress, and used is when one last ended. drained, if not nil, is
 	// closed when the last one ends. All are guarded by Implicit.mu.
 	users   int
-	used    bool
+	used    time.Time
 	drained chan struct{}
-	// reservedUntil is when the last reservation expires, which would end early with the session.
-	// Guarded by Implicit.mu.
-	reservedUntil time.Time
 }
 
 // NewImplicit returns the implicit session of a store. It does not call the store.
@@ -104,7 +104,7 @@ func (s *Implicit) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, err
 
 // send executes a transaction in a session that was acquired, and releases that.
 func (s *Implicit) send(ctx context.Context, l *lease, txn model.Txn) (model.TxnResult, error) {
-	defer s.release(l, txn.Reservation.TTL)
+	defer s.release(l)
 	w, err := l.writes.Begin(ctx, nil)
 	if err != nil {
 		return model.TxnResult{}, err
@@ -156,14 +156,11 @@ func (s *Implicit) join() (*lease, error) {
 	return s.current, nil
 }
 
-// release ends a write, which may have reserved keys for some time.
-func (s *Implicit) release(l *lease, reserved time.Duration) {
+// release ends a write.
+func (s *Implicit) release(l *lease) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if reserved > 0 && time.Until(l.reservedUntil) < reserved {
-		l.reservedUntil = time.Now().Add(reserved)
-	}
-	l.used = true
+	l.used = time.Now()
 	if l.users--; l.users == 0 && l.drained != nil {
 		close(l.drained)
 	}
@@ -219,7 +216,7 @@ func (s *Implicit) revokeOrphan(ctx context.Context) error {
 
 // keep renews a session while it is used, and then revokes it.
 func (s *Implicit) keep(l *lease) {
-	ticker := time.NewTicker(IdleTime)
+	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	for renewed := time.Now(); ; {
 		select {
@@ -240,7 +237,7 @@ func (s *Implicit) keep(l *lease) {
 	}
 }
 
-// retireIfIdle revokes a session that was not used since the last call. It reports whether the
+// retireIfIdle revokes a session that was not used for IdleTime. It reports whether the
 // session is over.
 func (s *Implicit) retireIfIdle(l *lease) (over bool) {
 	select {
@@ -250,14 +247,14 @@ func (s *Implicit) retireIfIdle(l *lease) (over bool) {
 		return true
 	}
 	s.mu.Lock()
-	replaced, idle := s.current != l, l.users == 0 && !l.used && time.Now().After(l.reservedUntil)
-	if l.used = false; idle && !replaced {
+	replaced, idle := s.current != l, l.users == 0 && time.Since(l.used) >= IdleTime
+	if idle && !replaced {
 		s.current = nil
 	}
 	s.mu.Unlock()
 	if idle && !replaced {
 		s.orphan = l.writes.id
-		ctx, cancel := context.WithTimeout(s.alive, IdleTime)
+		ctx, cancel := context.WithTimeout(s.alive, checkInterval)
 		defer cancel()
 		_ = s.revokeOrphan(ctx) // If it fails, the next grant tries again, or the lease expires.
 	}

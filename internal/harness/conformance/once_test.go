@@ -127,7 +127,7 @@ func TestAnIdleImplicitSessionWritesNothingToTheLog(t *testing.T) {
 		for range 2 {
 			require.NoError(s, kv.Update(s.ctx, s.db, increment))
 			require.Len(s, s.leases(), 1)
-			time.Sleep(2*once.IdleTime + time.Second)
+			time.Sleep(once.IdleTime + 3*time.Second)
 			require.Empty(s, s.leases())
 			applied := s.cluster.Store(0).Group().Applied()
 			time.Sleep(once.TTL)
@@ -237,7 +237,7 @@ func TestATenantNeedsTheLeaseRightAndOneLease(t *testing.T) {
 		require.ErrorContains(t, err, "the lease of its session")
 
 		role(1, access.Lease)
-		for _, idle := range []time.Duration{0, once.IdleTime, 2 * once.IdleTime, 3 * once.IdleTime, 0} {
+		for _, idle := range []time.Duration{0, time.Second, once.IdleTime + 2*time.Second, 0} {
 			time.Sleep(idle)
 			require.NoError(t, kv.Update(t.Context(), db, increment))
 		}
