@@ -13,12 +13,17 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
+// remoteDB lets Client embed a txscope.Remote without exporting a field.
+type remoteDB = txscope.Remote
+
 // Client is a connection to a cluster. It is safe for concurrent use.
 type Client struct {
+	remoteDB
 	opts Options
 	// ctx is canceled when the client is closed.
 	ctx   context.Context

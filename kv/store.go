@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -46,6 +47,7 @@ import (
 // If no majority of the voters is reachable, a write can block until ctx is done, so give ctx a
 // deadline.
 type Store struct {
+	embeddedDB
 	replica    replica
 	group      *node.Group
 	maintainer *maintainer
@@ -59,6 +61,9 @@ type Store struct {
 	host     *Host
 	ownsHost bool
 }
+
+// embeddedDB lets Store embed a txscope.Embedded without exporting a field.
+type embeddedDB = txscope.Embedded
 
 // replica is the part of a group that a Store uses. Tests replace it.
 type replica interface {

@@ -24,6 +24,15 @@ type Steps interface {
 	End(failed bool) (kept, more bool)
 }
 
+// Reader controls the reads of an attempt.
+type Reader interface {
+	// Prefetch is Tx.Prefetch, and also finds out which of the prefixes have no keys.
+	Prefetch(keys, prefixes [][]byte)
+	// Confirm makes the attempt see all writes that completed before the transaction began, or fails
+	// it. Call it before untracked reads on which a commit depends.
+	Confirm() error
+}
+
 // Scope belongs to one attempt of a transaction. A txn.Tx embeds it.
 type Scope struct{ attempt Attempt }
 
@@ -40,7 +49,11 @@ type Attempt struct {
 	Buffer interface{ Wrote(key []byte) bool }
 	// Stepper divides an attempt of Update into steps.
 	Stepper interface{ Steps() Steps }
+	Reader  Reader
 
+	// Related is taken by the next call of Tx.Range, which then prefetches the keys that it returns for
+	// the upcoming items.
+	Related func(model.Item) [][]byte
 	// While Untracked is set, the commit does not check the gets and the ranges that begin, and they
 	// count toward no limit. They still see the attempt's revision and its writes.
 	Untracked bool
@@ -62,7 +75,8 @@ func Of(tx interface{ scopeAttempt() *Attempt }) *Attempt { return tx.scopeAttem
 type maintenanceKey struct{}
 
 // Maintenance returns a context for transactions that change no user data and may be repeated, such as
-// the update of an index. They never count as nested in another transaction.
+// the update of an index. They never count as nested in another transaction, and never read an
+// outdated replica.
 func Maintenance(ctx context.Context) context.Context {
 	return context.WithValue(ctx, maintenanceKey{}, true)
 }

@@ -99,9 +99,14 @@ func (c Consumer) removeDead(ctx context.Context, ids []uint64, then func(*txn.T
 	var missing []uint64
 	for chunk := range slices.Chunk(slices.Compact(slices.Sorted(slices.Values(ids))), deadPage) {
 		err := txn.Update(ctx, c.DB, func(tx *txn.Tx) error {
+			var keys [][]byte
 			for _, id := range chunk {
+				keys = append(keys, c.Keys.numbered(deadDir, id))
+			}
+			tx.Prefetch(keys...)
+			for i, id := range chunk {
 				var t ticket
-				item, err := tx.Get(c.Keys.numbered(deadDir, id))
+				item, err := tx.Get(keys[i])
 				if err != nil { // Any error but ErrNotFound fails tx.
 					tx.OnCommit(func(model.Revision) { missing = append(missing, id) })
 					continue

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/once"
@@ -135,7 +136,7 @@ func (in *instance) handleEach(tx *txn.Tx, batch []Message, handle func(*txn.Tx,
 func (in *instance) transact(ctx context.Context, change func(*txn.Tx, *record) error) error {
 	defer in.running.Store(0)
 	defer in.stalled.Stop()
-	db := &observedDB{DB: in.db}
+	db := observedDB{in.db, new(atomic.Bool)}
 	// Giving up costs the place in the queue of reservations, so retries persist for longer.
 	deadline := time.Now().Add(conflictTime + 4*in.pause)
 	calls := 0
@@ -146,7 +147,7 @@ func (in *instance) transact(ctx context.Context, change func(*txn.Tx, *record) 
 			return txscope.ErrContended
 		}
 		calls++
-		db.failed = false
+		db.failed.Store(false)
 		in.attempts++
 		in.stalled.Reset(in.patience())
 		in.running.Store(in.attempts)
@@ -156,7 +157,7 @@ func (in *instance) transact(ctx context.Context, change func(*txn.Tx, *record) 
 		in.slowest = max(in.slowest, time.Since(began))
 		return nil
 	}
-	if err == errMoved || errors.Is(err, txscope.ErrContended) || calls == 0 || db.failed || ctx.Err() != nil {
+	if err == errMoved || errors.Is(err, txscope.ErrContended) || calls == 0 || db.failed.Load() || ctx.Err() != nil {
 		return err
 	}
 	return &handlerError{err}
@@ -198,43 +199,44 @@ func cloneMessages(batch []Message) []Message {
 }
 
 // observedDB records whether a transaction's call has failed because of the store, and not because
-// of the request. Update returns such errors and the handler's own alike.
+// of the request. Update returns such errors and the handler's own alike. It is used by value, so
+// that txscope.AddressOf finds the store in it.
 type observedDB struct {
 	model.DB
-	failed bool
+	failed *atomic.Bool
 }
 
-func (db *observedDB) observe(err error) error {
+func (db observedDB) observe(err error) error {
 	_, invalid := errors.AsType[*model.InvalidError](err)
 	switch {
 	case err == nil, errors.Is(err, model.ErrNotFound), errors.Is(err, model.ErrLeaseNotFound):
 	case !invalid, errors.Is(err, model.ErrQuota), errors.Is(err, model.ErrUnsupported),
 		errors.Is(err, model.ErrSessionEnded), errors.Is(err, once.ErrUncertain):
-		db.failed = true
+		db.failed.Store(true)
 	}
 	return err
 }
 
 // GetWith calls the DB and observes its error.
-func (db *observedDB) GetWith(ctx context.Context, key []byte, opts model.GetOptions) (model.GetResult, error) {
+func (db observedDB) GetWith(ctx context.Context, key []byte, opts model.GetOptions) (model.GetResult, error) {
 	result, err := db.DB.GetWith(ctx, key, opts)
 	return result, db.observe(err)
 }
 
 // Range calls the DB and observes its error.
-func (db *observedDB) Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error) {
+func (db observedDB) Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error) {
 	result, err := db.DB.Range(ctx, opts)
 	return result, db.observe(err)
 }
 
 // Txn calls the DB and observes its error.
-func (db *observedDB) Txn(ctx context.Context, t model.Txn) (model.TxnResult, error) {
+func (db observedDB) Txn(ctx context.Context, t model.Txn) (model.TxnResult, error) {
 	result, err := db.DB.Txn(ctx, t)
 	return result, db.observe(err)
 }
 
 // Grant calls the DB and observes its error.
-func (db *observedDB) Grant(ctx context.Context, ttl time.Duration) (model.LeaseID, error) {
+func (db observedDB) Grant(ctx context.Context, ttl time.Duration) (model.LeaseID, error) {
 	id, err := db.DB.Grant(ctx, ttl)
 	return id, db.observe(err)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/once"
@@ -175,9 +176,9 @@ func (o WorkOptions) config(db model.DB, id consumerID) *workers.Config {
 			return nil
 		},
 		Update: func(ctx context.Context, fn func(*txn.Tx) error) (bool, error) {
-			observed := &observedDB{DB: db}
+			observed := observedDB{db, new(atomic.Bool)}
 			err := txn.Update(ctx, observed, fn)
-			return observed.failed, err
+			return observed.failed.Load(), err
 		},
 	}
 }

@@ -148,6 +148,7 @@ func (b *builder) batch(tx *txn.Tx, size int) (more bool, err error) {
 	rowKeys := list(b.table.rows)
 	handled := slices.Concat(list(b.keys().references()), list(b.keys().marks()))
 	slices.SortFunc(handled, bytes.Compare)
+	tx.Prefetch(b.table.storeKeys(rowKeys)...)
 	for _, rowKey := range rowKeys[:min(size, len(rowKeys))] {
 		if _, found := slices.BinarySearchFunc(handled, rowKey, bytes.Compare); !found {
 			// The row has no entries and no mark, and a write that adds either conflicts on the row.

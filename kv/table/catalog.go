@@ -101,6 +101,9 @@ func (t *core) register(tx *txn.Tx) (catalog, error) {
 // decodesRows reports whether the table's first rows can be decoded. A program with a wrong
 // declaration must not record it, because that would lock out the programs that wrote the rows.
 func (t *core) decodesRows(from source) bool {
+	if from.confirm() != nil {
+		return false
+	}
 	for item, err := range each(from, startingAt(t.rows, nil, 4)) {
 		if err != nil || t.decode(item).err != nil {
 			return false

@@ -54,7 +54,8 @@ func (t *core) pendingRows(from source, r indexRecord, keys indexKeys) iter.Seq2
 		if r.State != tablecatalog.Building {
 			return
 		}
-		for marks, err := range from.scan(startingAt(keys.marks(), nil, 0)) {
+		rowOf := func(mark model.Item) [][]byte { return replacePrefix([]model.Item{mark}, keys.marks(), t.rows) }
+		for marks, err := range scanAhead(from, startingAt(keys.marks(), nil, 0), rowOf) {
 			var rows []model.Item
 			if err == nil {
 				rows, err = from.getAll(replacePrefix(marks, keys.marks(), t.rows))
@@ -139,6 +140,7 @@ func (b *builder) catchUp(ctx context.Context) (indexed int, err error) {
 		if len(rowKeys) == 0 {
 			return false, err
 		}
+		b.table.prefetchRows(tx, b.table.storeKeys(rowKeys))
 		var problem error
 		done := 0
 		for _, rowKey := range rowKeys {

@@ -89,7 +89,7 @@ func (q selection) count(from source) (int, error) {
 	}
 	v.KeysOnly = true
 	count := 0
-	for items, err := range v.scan(from, 0) {
+	for items, err := range v.scan(from, 0, q.related(from, v)) {
 		if err != nil {
 			return 0, err
 		}
@@ -115,7 +115,8 @@ func (q selection) checkCounted(from source, v *view) error {
 		return nil
 	}
 	r := queryRun{selection: q, source: from, view: v}
-	for entries, err := range from.scan(model.RangeOptions{From: v.From, To: v.To, Limit: checkedPerCount}) {
+	first := model.RangeOptions{From: v.From, To: v.To, Limit: checkedPerCount}
+	for entries, err := range scanAhead(from, first, q.related(from, v)) {
 		if err != nil {
 			return err
 		}
@@ -144,7 +145,7 @@ func (q selection) run(from source, expected int, visit func(match) bool) error 
 		r.update = s
 		r.visited = map[string]bool{}
 	}
-	for items, err := range v.scan(from, expected) {
+	for items, err := range v.scan(from, expected, q.related(from, v)) {
 		if err != nil {
 			return err
 		}

@@ -21,6 +21,8 @@ type source interface {
 	count(opts model.RangeOptions) (int, error)
 	// untracked returns the same state, for reads that must cause no conflict.
 	untracked() source
+	// confirm ensures that the state is recent, which the commit does not do for untracked reads.
+	confirm() error
 	// now returns the time that decides which rows have expired. It is the same for every call.
 	now() time.Time
 
@@ -96,6 +98,7 @@ type snapshot struct {
 
 func (s *snapshot) untracked() source                  { return s }
 func (s *snapshot) store() (context.Context, model.DB) { return s.ctx, s.db }
+func (s *snapshot) confirm() error                     { return nil }
 func (s *snapshot) fail(err error) error               { return err }
 func (s *snapshot) restarts() int                      { return s.restarted }
 

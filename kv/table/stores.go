@@ -2,11 +2,11 @@ package table
 
 import (
 	"maps"
-	"reflect"
 	"sync"
 	"sync/atomic"
 	"weak"
 
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -42,7 +42,7 @@ type storeStates struct {
 }
 
 func (s *storeStates) of(db model.DB) *storeState {
-	address := addressOf(reflect.ValueOf(db))
+	address := txscope.AddressOf(db)
 	if address == nil {
 		return newStoreState(weak.Pointer[byte]{})
 	}
@@ -64,23 +64,6 @@ func (s *storeStates) of(db model.DB) *storeState {
 	}
 	s.last.Store(s.all[key])
 	return s.all[key]
-}
-
-// addressOf identifies a DB that is a pointer, or a struct that wraps one. It returns nil for others.
-func addressOf(db reflect.Value) *byte {
-	switch db.Kind() {
-	case reflect.Pointer:
-		return (*byte)(db.UnsafePointer())
-	case reflect.Interface:
-		return addressOf(db.Elem())
-	case reflect.Struct:
-		for i := range db.NumField() {
-			if db.Field(i).Type().Implements(reflect.TypeFor[model.DB]()) {
-				return addressOf(db.Field(i))
-			}
-		}
-	}
-	return nil
 }
 
 // stateAt returns the state of a source's store.

@@ -62,6 +62,10 @@ func asUpdate(from source) (inTx, bool) {
 	return s, ok && !txscope.Of(s.tx).ReadOnly
 }
 
+func (s inTx) transaction() *txn.Tx { return s.tx }
+
+func (s inTx) confirm() error { return txscope.Of(s.tx).Reader.Confirm() }
+
 func (s inTx) get(key []byte) (model.Item, bool, error) { return optional(s.tx.Get(key)) }
 
 func (s inTx) getAll(keys [][]byte) (items []model.Item, err error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -20,9 +21,14 @@ func (t *core) enforceUnique(tx *txn.Tx, x *index, change *entryChange) error {
 	// so there is no point in conflicting with them.
 	from := inTx{tx}.untracked()
 	r := change.record
+	if r.State != tablecatalog.Ready {
+		if err := from.confirm(); err != nil {
+			return err
+		}
+	}
 	if r.Built() {
 		if drift := t.checkSample(from, x, change.keys); drift != nil {
-			return errors.Join(tx.Err(), t.checkRows(from, x, change.rowKey, added, nil))
+			return errors.Join(from.confirm(), t.checkRows(from, x, change.rowKey, added, nil))
 		}
 	}
 	if err != nil {

@@ -111,13 +111,13 @@ func (t *core) addPending(from source, x *index, r indexRecord, v *view) error {
 }
 
 // stored yields the stored keys in chunks. If expected is not 0, it reads that many at first.
-func (v *view) stored(from source, expected int) iter.Seq2[[]model.Item, error] {
+func (v *view) stored(from source, expected int, related relatedKeys) iter.Seq2[[]model.Item, error] {
 	return func(yield func([]model.Item, error) bool) {
 		opts := v.RangeOptions
 		for opts.Limit = expected; ; opts.Limit = min(2*opts.Limit, model.MaxLimit) {
 			count := 0
 			var last []byte
-			for items, err := range from.scan(opts) {
+			for items, err := range scanAhead(from, opts, related) {
 				if !yield(items, err) || err != nil {
 					return
 				}
@@ -137,7 +137,7 @@ func (v *view) stored(from source, expected int) iter.Seq2[[]model.Item, error] 
 }
 
 // scan is like stored, but includes the entries of pending rows.
-func (v *view) scan(from source, expected int) iter.Seq2[[]model.Item, error] {
+func (v *view) scan(from source, expected int, related relatedKeys) iter.Seq2[[]model.Item, error] {
 	// The body of a loop in a transaction may change the rows that follow.
 	size := chunkItems
 	if _, ok := from.(inTx); ok {
@@ -153,7 +153,7 @@ func (v *view) scan(from source, expected int) iter.Seq2[[]model.Item, error] {
 			return true
 		}
 		pending := v.pending
-		for items, err := range v.stored(from, expected) {
+		for items, err := range v.stored(from, expected, related) {
 			if err != nil {
 				yield(nil, err)
 				return

@@ -72,6 +72,7 @@ func (t *core) encode(storeKey []byte, value any, stored []byte) ([]byte, error)
 func (t *core) planIndexes(
 	tx *txn.Tx, c catalog, storeKey, data []byte, enforce func(*txn.Tx, *index, *entryChange) error,
 ) (changes []entryChange, err error) {
+	t.prefetchWrite(tx, c, storeKey, data)
 	declared := t.declaredIndexes()
 	for name, r := range c.Indexes {
 		if !r.Maintained() || findIndex(declared, name) != nil {
@@ -204,6 +205,7 @@ func (t *core) delete(tx *txn.Tx, storeKey []byte) error {
 	if err != nil {
 		return err
 	}
+	t.prefetchWrite(tx, c, storeKey, nil)
 	rowKey := t.rowKey(storeKey)
 	for name, r := range c.Indexes {
 		// A row that is too long to be indexed has no entries. Deleting it lets the build continue.

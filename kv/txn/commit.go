@@ -16,7 +16,11 @@ func (tx *Tx) commit() (model.Revision, error) {
 		return 0, tooLarge("writes", model.MaxOps)
 	}
 	if len(ops) == 0 { // There is no new revision, so report the one that was read.
-		return tx.revision, tx.checkRequired()
+		err := tx.checkRequired()
+		if err == nil {
+			err = tx.validate()
+		}
+		return tx.revision, err
 	}
 	if err := tx.refuseNested(); err != nil {
 		return 0, err
@@ -27,6 +31,7 @@ func (tx *Tx) commit() (model.Revision, error) {
 	case errors.Is(err, model.ErrLeaseNotFound) && !errors.Is(err, once.ErrUncertain) && tx.lostLease():
 		return 0, errRetry
 	case err != nil:
+		tx.storeFailed = !isRefusal(err) || errors.Is(err, once.ErrUncertain)
 		return 0, err
 	}
 	tx.contention.committed(&result)

@@ -68,24 +68,33 @@ func (tx *Tx) load(key []byte, e *entry) (model.Item, error) {
 		item.Key, item.Value = bytes.Clone(key), bytes.Clone(item.Value)
 		return item, nil
 	}
-	var result model.GetResult
-	if !tx.emptyStore() {
-		var err error
-		result, err = tx.db.GetWith(tx.ctx, key, model.GetOptions{Revision: tx.revision, Level: tx.level()})
-		if errors.Is(err, model.ErrNotFound) {
-			result.Item, err = model.Item{}, nil
-		}
+	item, fetched := tx.prefetched.get(key)
+	if !fetched && !tx.emptyStore() {
+		result, err := readFromStore(tx, func(level model.ReadLevel) (model.GetResult, error) {
+			return tx.getStored(key, level)
+		})
 		if err := tx.observe(result.Revision, err); err != nil {
 			return model.Item{}, err
 		}
+		item = result.Item
 	}
 	if txscope.Of(tx).Untracked {
-		return result.Item, tx.err
+		tx.readUntracked = true
+		return item, tx.err
 	}
 	if !tx.readOnly || len(tx.buffer.entries) < model.MaxOps { // Read needs entries only as a cache.
-		tx.noteRead(tx.buffer.entry(key), result.Item)
+		tx.noteRead(tx.buffer.entry(key), item)
 	}
-	return result.Item, tx.err
+	return item, tx.err
+}
+
+// getStored reads key from the store, at the transaction's revision. A missing key has a zero item.
+func (tx *Tx) getStored(key []byte, level model.ReadLevel) (model.GetResult, error) {
+	result, err := tx.db.GetWith(tx.ctx, key, model.GetOptions{Revision: tx.revision, Level: level})
+	if errors.Is(err, model.ErrNotFound) {
+		return model.GetResult{Revision: result.Revision}, nil
+	}
+	return result, err
 }
 
 func (tx *Tx) noteRead(e *entry, item model.Item) {
@@ -114,11 +123,11 @@ func (tx *Tx) charge(checks, visits int) {
 	}
 }
 
-// Revision returns the store revision at which the transaction reads. If nothing has been read yet,
-// Revision asks the store for the current revision, and later reads use that revision. If the
-// request fails, the transaction fails and Revision returns 0.
+// Revision returns the store revision at which the transaction reads, which includes all writes that
+// completed before the transaction began. The first call may have to ask the store. If that fails, or
+// shows that earlier reads were outdated, the attempt fails; see [Tx.Err].
 func (tx *Tx) Revision() model.Revision {
-	if !tx.pinned && tx.Err() == nil {
+	if tx.confirm() == nil && !tx.pinned {
 		_, _ = tx.read(model.RangeOptions{From: []byte{1}, To: []byte{0}}) // The error is kept in tx.
 	}
 	return tx.revision
@@ -129,8 +138,11 @@ func (tx *Tx) read(opts model.RangeOptions) (model.RangeResult, error) {
 	if tx.emptyStore() {
 		return model.RangeResult{}, nil
 	}
-	opts.Revision, opts.Level = tx.revision, tx.level()
-	result, err := tx.db.Range(tx.ctx, opts)
+	opts.Revision = tx.revision
+	result, err := readFromStore(tx, func(level model.ReadLevel) (model.RangeResult, error) {
+		opts.Level = level
+		return tx.db.Range(tx.ctx, opts)
+	})
 	return result, tx.observe(result.Revision, err)
 }
 
@@ -138,22 +150,33 @@ func (tx *Tx) read(opts model.RangeOptions) (model.RangeResult, error) {
 // be asked for it, since 0 means the latest.
 func (tx *Tx) emptyStore() bool { return tx.pinned && tx.revision == 0 }
 
-// level returns the level of the next read. Only the first needs a quorum: any replica that has the
+// level returns the level of the next read. Only the first can need a quorum: any replica that has the
 // revision can serve the others.
 func (tx *Tx) level() model.ReadLevel {
 	if tx.pinned {
 		return model.AtLeastRevision(tx.revision)
+	}
+	if tx.unconfirmed {
+		return model.Local
 	}
 	return model.Linearizable
 }
 
 // observe records the outcome of a read from the store, and returns err.
 func (tx *Tx) observe(revision model.Revision, err error) error {
-	switch {
-	case err != nil:
+	if err != nil {
 		tx.err, tx.compacted = err, errors.Is(err, model.ErrCompacted)
-	case !tx.pinned:
-		tx.revision, tx.pinned = revision, true
+		tx.storeFailed = !isRefusal(err)
+		return err
 	}
-	return err
+	tx.pin(revision)
+	return nil
+}
+
+// pin sets the transaction's revision, unless it has one.
+func (tx *Tx) pin(revision model.Revision) {
+	if !tx.pinned {
+		tx.revision = revision
+		tx.pinned = true
+	}
 }

@@ -145,11 +145,12 @@ func (tx *Tx) refuseNested() error {
 func sameDB(a, b model.DB) bool { return reflect.ValueOf(a).Comparable() && a == b }
 
 // nestedConflict returns an error if a nested Update has changed what a conflicting attempt has read.
-// Another attempt would repeat the nested write, and conflict again.
-func (tx *Tx) nestedConflict() error {
+// Another attempt would repeat the nested write, and conflict again. It also returns the revision
+// of that write.
+func (tx *Tx) nestedConflict() (model.Revision, error) {
 	writes := tx.nesting.committed()
 	if len(writes) == 0 {
-		return nil
+		return 0, nil
 	}
 	reads := tx.reads()
 	if outdated, err := tx.outdated(tx.ctx, reads); err == nil {
@@ -166,12 +167,12 @@ func (tx *Tx) nestedConflict() error {
 				continue
 			}
 			if changed, err := tx.changedBy(w, r); changed || err != nil && sameDB(tx.db, w.db) {
-				return fmt.Errorf("txn: the transaction conflicts with its own nested Update on %v; "+
+				return w.revision, fmt.Errorf("txn: the transaction conflicts with its own nested Update on %v; "+
 					"the nested Update was committed, and the enclosing one was not; %s", keys, nestingAdvice)
 			}
 		}
 	}
-	return nil
+	return 0, nil
 }
 
 // changedBy reports whether the store's history shows that w has changed the result of r. The write

@@ -15,6 +15,8 @@ const (
 	firstPage = 64
 	maxPage   = 4096
 	pageBytes = 1 << 20
+	// maxAhead is for how many items at a time a scan prefetches related keys.
+	maxAhead = 256
 )
 
 // span is a range that a transaction has read, and the number of keys that the store had in it.
@@ -42,10 +44,14 @@ func (tx *Tx) Range(opts model.RangeOptions) iter.Seq2[model.Item, error] {
 		invalid = &model.InvalidError{Field: "range", Problem: "expected no CountOnly in Tx.Range; use Tx.Count"}
 	}
 	keys := intervalOf(opts)
+	related := txscope.Of(tx).Related
+	txscope.Of(tx).Related = nil
 	return func(yield func(model.Item, error) bool) {
 		err := tx.readable(invalid)
 		if err == nil && !keys.empty() {
-			err = tx.newScan(keys, opts).run(func(item model.Item) bool { return yield(item, nil) })
+			s := tx.newScan(keys, opts)
+			s.related = related
+			err = s.run(func(item model.Item) bool { return yield(item, nil) })
 		}
 		if err != nil {
 			yield(model.Item{}, err)
@@ -82,6 +88,8 @@ func (tx *Tx) track(s *span) {
 	if tx.tracking() {
 		tx.spans = append(tx.spans, s)
 		tx.charge(2, s.count)
+	} else {
+		tx.readUntracked = true
 	}
 }
 
@@ -104,6 +112,9 @@ type scan struct {
 	more     bool
 	unread   interval
 	pageSize int
+	// related may be nil. Its keys have been prefetched for the next ahead items of page.
+	related func(model.Item) [][]byte
+	ahead   int
 
 	// covered is the part of keys that the scan has passed. bound is the memory of its moving end.
 	covered *span
@@ -116,7 +127,7 @@ func (tx *Tx) newScan(keys interval, opts model.RangeOptions) *scan {
 	s := &scan{
 		tx: tx, keys: keys, limit: opts.Limit, reverse: opts.Reverse, keysOnly: opts.KeysOnly,
 		written: tx.buffer.writesIn(keys), cleared: tx.buffer.cleared,
-		more: true, unread: keys, pageSize: min(cmp.Or(opts.Limit, firstPage), maxPage),
+		more: !tx.prefetched.isEmpty(keys), unread: keys, pageSize: min(cmp.Or(opts.Limit, firstPage), maxPage),
 		covered: &span{interval: keys}, tracked: tx.tracking(),
 	}
 	if s.reverse {
@@ -128,6 +139,8 @@ func (tx *Tx) newScan(keys interval, opts model.RangeOptions) *scan {
 
 // run calls yield with each item until that returns false.
 func (s *scan) run(yield func(model.Item) bool) error {
+	s.tx.scans++
+	defer func() { s.tx.scans-- }()
 	for count := 0; s.limit == 0 || count < s.limit; {
 		if err := s.fetch(); err != nil {
 			return err
@@ -136,6 +149,7 @@ func (s *scan) run(yield func(model.Item) bool) error {
 			s.covered.interval = s.keys
 			return nil
 		}
+		s.prefetchRelated()
 		item, exists := s.next()
 		if s.tx.err != nil {
 			return s.tx.err
@@ -171,12 +185,25 @@ func (s *scan) fetch() error {
 	return nil
 }
 
+func (s *scan) prefetchRelated() {
+	if s.related == nil || s.ahead > 0 {
+		return
+	}
+	s.ahead = min(len(s.page), maxAhead)
+	var keys [][]byte
+	for _, item := range s.page[:s.ahead] {
+		keys = append(keys, s.related(item)...)
+	}
+	s.tx.Prefetch(keys...)
+}
+
 // next passes the next key that is stored or written, and returns the item that the transaction sees
 // there, if any.
 func (s *scan) next() (item model.Item, exists bool) {
 	order := s.order()
 	if exists = order <= 0; exists {
 		item, s.page = s.page[0], s.page[1:]
+		s.ahead--
 		s.covered.count++
 		if s.tracked {
 			s.tx.charge(0, 1)

@@ -41,10 +41,15 @@ func (tx *Tx) checkRequired() error {
 	result, err := tx.db.Txn(tx.ctx, model.If(tx.unchanged()...).Then(model.Nested(model.If(tx.required...))))
 	switch {
 	case err != nil:
+		tx.storeFailed = !isRefusal(err)
 		return err
 	case !result.Succeeded:
 		return errConflict
-	case !result.Results[0].Txn.Succeeded:
+	}
+	if tx.mayBeStale() && !tx.readUntracked {
+		tx.moveTo(result.Revision)
+	}
+	if !result.Results[0].Txn.Succeeded {
 		return conditionFailed(tx.required[0])
 	}
 	return nil

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -16,8 +17,8 @@ import (
 // If a key or range that fn has read changes before the commit, the transaction conflicts. Update
 // then calls fn again after a short pause. Update also calls fn again if a read fails because the
 // transaction's revision has been compacted. Only ctx limits the number of attempts. Every call of
-// fn sees one consistent revision, which includes all writes that completed before Update was
-// called.
+// fn sees one consistent revision. That revision may be outdated, but Update checks the reads before
+// it reports any outcome of fn, even an error or a panic, and calls fn again if they have changed.
 //
 // If an Update writes and keeps conflicting, it reserves the keys that it reads. Other Updates that
 // write those keys, in any process, then wait for their turn. Writes made without Update, such as
@@ -35,7 +36,7 @@ import (
 // An Update that fn calls is a separate transaction, whose commit is not undone if this one fails. If
 // such a nested Update makes this one conflict, Update returns an error instead of calling fn again.
 func Update(ctx context.Context, db model.DB, fn func(*Tx) error) error {
-	return run(&Tx{ctx: ctx, db: db}, fn)
+	return run(&Tx{ctx: ctx, db: db, unconfirmed: !txscope.IsMaintenance(ctx)}, fn)
 }
 
 // Read runs fn in a read-only transaction and returns fn's error. All reads see one revision, which
@@ -68,7 +69,7 @@ func run(tx *Tx, fn func(*Tx) error) error {
 		revision, err := tx.attempt(fn)
 		if err == errConflict {
 			conflicted = tx
-			if err := tx.nestedConflict(); err != nil {
+			if _, err := tx.nestedConflict(); err != nil {
 				return err
 			}
 		} else if err != errRetry {
@@ -99,9 +100,17 @@ func (tx *Tx) next() *Tx {
 
 // attempt calls fn and commits. It returns the revision at which the transaction took effect.
 func (tx *Tx) attempt(fn func(*Tx) error) (model.Revision, error) {
-	err := tx.call(fn)
+	revision, err := tx.callAndCommit(fn)
+	if err != nil && err != errConflict && err != errRetry {
+		err = cmp.Or(tx.validate(), err)
+	}
+	return revision, err
+}
+
+func (tx *Tx) callAndCommit(fn func(*Tx) error) (model.Revision, error) {
+	err := tx.callValidated(fn)
 	switch {
-	case tx.compacted, errors.Is(tx.err, txscope.ErrRestart):
+	case tx.mustRestart():
 		return 0, errRetry
 	case tx.err != nil && !errors.Is(err, tx.err): // fn ignored a failure, so its result is meaningless
 		return 0, tx.err
@@ -118,6 +127,7 @@ func (tx *Tx) call(fn func(*Tx) error) error {
 	shared.DB = tx.db
 	shared.ReadOnly = tx.readOnly
 	shared.Buffer = &tx.buffer
+	shared.Reader = (*reader)(tx)
 	if tx.readOnly {
 		return fn(tx)
 	}

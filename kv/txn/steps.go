@@ -2,7 +2,6 @@ package txn
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/txscope"
@@ -76,7 +75,7 @@ func (s *steps) End(failed bool) (kept, more bool) {
 	failed = failed || tx.err != nil
 	dependent := s.dependent || slices.ContainsFunc(required, s.writtenEarlier)
 	switch {
-	case tx.compacted, errors.Is(tx.err, txscope.ErrRestart), failed && s.number == 1:
+	case tx.mustRestart(), failed && s.number == 1:
 		return false, false
 	case s.number > 1 && (failed || dependent || s.bytes > maxStepsBytes || ops > model.MaxOps):
 		s.undo()
@@ -109,6 +108,7 @@ func (s *steps) undo() {
 	tx.visits = s.before.visits
 	tx.revokes = nil
 	tx.err = nil
+	tx.storeFailed = false
 }
 
 // writtenEarlier reports whether an earlier step has written what c compares. The commit would

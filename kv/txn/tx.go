@@ -50,6 +50,15 @@ type Tx struct {
 	// revision is the one that reads see, once pinned is set. It is 0 for an empty store.
 	revision model.Revision
 	pinned   bool
+	// unconfirmed is set while revision may be older than the transaction; see validate.
+	unconfirmed bool
+	// storeFailed is set if a request has failed for a reason that does not depend on the reads.
+	storeFailed bool
+	// readUntracked is set after a read that no comparison covers.
+	readUntracked bool
+	// scans counts the loops over ranges that are in progress.
+	scans      int
+	prefetched prefetched
 
 	buffer buffer
 	// appends are the messages to append, in order.
@@ -250,8 +259,8 @@ func (tx *Tx) Require(conditions ...model.Compare) {
 // OnCommit registers f to be called once the transaction has committed, before Update or Read
 // returns. If the transaction is retried, the callbacks from its earlier attempts are discarded.
 // Callbacks run in the order of registration, and receive the revision of the commit. If the
-// transaction only read, they receive the revision at which it read. If it neither read nor wrote,
-// they receive 0.
+// transaction only read, they receive a revision at which its reads were current. If it neither read
+// nor wrote, they receive 0.
 func (tx *Tx) OnCommit(f func(model.Revision)) {
 	if tx.active() {
 		tx.onCommit = append(tx.onCommit, f)

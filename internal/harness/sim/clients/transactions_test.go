@@ -52,6 +52,8 @@ type observation struct {
 	id       string
 	revision kv.Revision
 	content  map[string][]string
+	// orLater also allows any later revision.
+	orLater bool
 }
 
 func (r *run) startTransactions() {
@@ -106,6 +108,7 @@ func (b *bank) transact(a *actor, db kv.DB) {
 	var committed kv.Revision
 	var returned time.Time
 	floor := a.history.revision()
+	asksRevision := readOnly || a.random.IntN(4) == 0 // Asking validates the reads.
 	err := run(ctx, db, func(tx *kv.Tx) error {
 		if !returned.IsZero() {
 			a.reached.add("transaction retried")
@@ -119,8 +122,11 @@ func (b *bank) transact(a *actor, db kv.DB) {
 		if errors.Is(tx.Err(), kv.ErrCompacted) {
 			a.reached.add("transaction compacted")
 		}
-		if last, returned = (observation{id: id, content: t.content}), time.Now(); len(t.content) > 0 && tx.Err() == nil {
-			if last.revision = tx.Revision(); last.revision < floor {
+		last = observation{id: id, content: t.content}
+		returned = time.Now()
+		if asksRevision && len(t.content) > 0 && tx.Err() == nil {
+			last.revision = tx.Revision()
+			if last.revision < floor && tx.Err() == nil {
 				a.failf("%s: %s began after revision %d, and read revision %d", a.name, id, floor, last.revision)
 			}
 		}
@@ -129,6 +135,10 @@ func (b *bank) transact(a *actor, db kv.DB) {
 	switch {
 	case errors.Is(err, errRule):
 		a.reached.add("transaction refused")
+		if !asksRevision {
+			last.revision = floor
+			last.orLater = true
+		}
 		b.note(last)
 	case err == nil && readOnly:
 		b.note(last)
@@ -163,6 +173,9 @@ func (b *bank) note(o observation) {
 
 // get reads a number, which is 0 if the key is missing. It then waits, so that others can interfere.
 func (t *transaction) get(key string) int {
+	if t.random.IntN(3) == 0 {
+		t.Prefetch([]byte(key), fmt.Append(nil, accounts, t.random.IntN(accountCount)))
+	}
 	item, err := t.Get([]byte(key))
 	if t.content[key] = nil; err == nil {
 		t.content[key] = []string{key + "=" + string(item.Value)}
@@ -274,6 +287,10 @@ func (b *bank) check(r *run) {
 		for _, o := range byRevision[revision] {
 			for prefix, read := range o.content {
 				if want := content(state, prefix); !slices.Equal(want, slices.Sorted(slices.Values(read))) {
+					if o.orLater && revision < r.history.revision() {
+						byRevision[revision+1] = append(byRevision[revision+1], o)
+						break
+					}
 					r.failf("%s read %v, but took effect when the store had %v (revision %d)", o.id, read, want, revision)
 				}
 			}

@@ -1,0 +1,164 @@
+package table
+
+import (
+	"iter"
+
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// Prefetch reads rows together, so that Get and Delete need no round trip for each of them. Neither
+// do Put and Create, except for a new value in a unique index; see PutAll. Like [txn.Tx.Prefetch], it
+// changes no result.
+func (t *Table[K, V]) Prefetch(tx *txn.Tx, keys ...K) {
+	var storeKeys [][]byte
+	for _, key := range keys {
+		if storeKey, err := t.storeKey(key); err == nil { // Get reports an invalid key.
+			storeKeys = append(storeKeys, storeKey)
+		}
+	}
+	t.core.prefetchRows(tx, storeKeys)
+}
+
+// PutAll is like a Put of each row in turn, but reads what the indexes need in a few round trips. It
+// takes all rows from the sequence before it writes the first, so they must not share memory that the
+// sequence reuses.
+func (t *Table[K, V]) PutAll(tx *txn.Tx, rows iter.Seq2[K, V]) {
+	var storeKeys [][]byte
+	var values []any
+	for key, value := range rows {
+		storeKey, err := t.storeKey(key)
+		if err != nil {
+			tx.Fail(err)
+			return
+		}
+		storeKeys = append(storeKeys, storeKey)
+		values = append(values, &value)
+	}
+	tx.Fail(t.core.putAll(tx, storeKeys, values))
+}
+
+func (t *core) putAll(tx *txn.Tx, storeKeys [][]byte, values []any) error {
+	if prefetches(tx) && len(values) > 0 {
+		c, err := t.register(tx)
+		if err != nil {
+			return err
+		}
+		var plan readPlan
+		for i, storeKey := range storeKeys {
+			data, _ := t.encode(storeKey, values[i], nil) // The put reports an error.
+			t.planWrite(&plan, c, storeKey, data)
+		}
+		plan.fetch(tx)
+	}
+	for i, storeKey := range storeKeys {
+		if err := t.put(tx, storeKey, values[i], PutOptions{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// prefetches reports whether the reads of tx may cost round trips.
+func prefetches(tx *txn.Tx) bool { return tx.Err() == nil && !txscope.IsEmbedded(txscope.Of(tx).DB) }
+
+// readPlan has the keys that a transaction is about to read, and the prefixes that it expects to be empty.
+type readPlan struct{ keys, prefixes [][]byte }
+
+func (p *readPlan) fetch(tx *txn.Tx) { txscope.Of(tx).Reader.Prefetch(p.keys, p.prefixes) }
+
+// planWrite adds what a put or delete of a row reads. data is the new value, or nil if there is none yet.
+func (t *core) planWrite(plan *readPlan, c catalog, storeKey, data []byte) {
+	rowKey := t.rowKey(storeKey)
+	if c.TTL {
+		plan.keys = append(plan.keys, join(t.ttls, rowKey))
+	}
+	unique := false
+	for name, r := range c.Indexes {
+		if !r.Maintained() {
+			continue
+		}
+		keys := t.indexKeys(name, r.Generation)
+		plan.keys = append(plan.keys, join(keys.references(), rowKey))
+		if x := findIndex(t.declaredIndexes(), name); x != nil && x.Unique && data != nil {
+			unique = true
+			values, _ := t.valuesOfRow(x, model.Item{Key: storeKey, Value: data}) // The put reports an error.
+			for _, value := range values {
+				plan.prefixes = append(plan.prefixes, keys.entry(value, nil))
+			}
+		}
+	}
+	if unique {
+		plan.keys = append(plan.keys, storeKey)
+	}
+}
+
+// prefetchWrite reads ahead for a put or delete of one row.
+func (t *core) prefetchWrite(tx *txn.Tx, c catalog, storeKey, data []byte) {
+	if prefetches(tx) {
+		var plan readPlan
+		t.planWrite(&plan, c, storeKey, data)
+		plan.fetch(tx)
+	}
+}
+
+// prefetchRows reads ahead for reads and writes of rows. It goes by the last catalog that the table
+// has parsed: reading that here would cause conflicts, and fail for a user who may only read rows.
+func (t *core) prefetchRows(tx *txn.Tx, storeKeys [][]byte) {
+	if !prefetches(tx) || len(storeKeys) == 0 {
+		return
+	}
+	_ = t.checkEncodingAt(inTx{tx}, 0) // It parses the catalog on first use. An error is kept in tx.
+	var c catalog
+	if last := t.parsed.Load(); last != nil && !t.stateAt(inTx{tx}).rowsOnly.Load() {
+		c = last.catalog
+	}
+	var plan readPlan
+	for _, storeKey := range storeKeys {
+		plan.keys = append(plan.keys, storeKey)
+		if c.TTL {
+			plan.keys = append(plan.keys, join(t.deadlines, t.rowKey(storeKey)))
+		}
+		if !txscope.Of(tx).ReadOnly {
+			t.planWrite(&plan, c, storeKey, nil)
+		}
+	}
+	plan.fetch(tx)
+}
+
+func (t *core) storeKeys(rowKeys [][]byte) (keys [][]byte) {
+	for _, rowKey := range rowKeys {
+		keys = append(keys, join(t.rows, rowKey))
+	}
+	return keys
+}
+
+// relatedKeys returns the keys that a loop reads for an item.
+type relatedKeys = func(model.Item) [][]byte
+
+// scanAhead is from.scan. In a transaction, it also prefetches the keys that related returns for the
+// upcoming items.
+func scanAhead(from source, opts model.RangeOptions, related relatedKeys) iter.Seq2[[]model.Item, error] {
+	if s, ok := from.(interface{ transaction() *txn.Tx }); ok && prefetches(s.transaction()) {
+		return func(yield func([]model.Item, error) bool) {
+			txscope.Of(s.transaction()).Related = related
+			from.scan(opts)(yield)
+		}
+	}
+	return from.scan(opts)
+}
+
+// related returns a function for scanAhead, which lists what a query reads for one of its keys.
+func (q selection) related(from source, v *view) relatedKeys {
+	return func(item model.Item) (keys [][]byte) {
+		_, storeKey := q.split(v, item.Key)
+		if q.index != nil && !v.KeysOnly {
+			keys = append(keys, storeKey)
+		}
+		if item.Lease != 0 && !q.table.stateAt(from).rowsOnly.Load() { // An entry has the lease of its row.
+			keys = append(keys, join(q.table.deadlines, q.table.rowKey(storeKey)))
+		}
+		return keys
+	}
+}
