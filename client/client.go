@@ -163,6 +163,9 @@ func (c *Client) attempts(s *span, call *retry.Call, around *damageReport, r req
 		if err == nil {
 			return true, nil
 		}
+		if args, ok := r.args.(*rpc.TxnArgs); ok && r.Writes { // see turns.Take
+			r.args = &rpc.TxnArgs{Txn: args.Txn}
+		}
 		if refusal := c.refused(); refusal != nil {
 			return true, refusal
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/once"
+	"github.com/ledgerkv/ledgerkv/internal/turns"
 	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -121,11 +122,15 @@ func (c *Client) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 		return c.implicit.Txn(ctx, txn)
 	}
 	var result rpc.TxnResult
-	args := &rpc.TxnArgs{Txn: txn}
+	args := &rpc.TxnArgs{Txn: txn, Ticket: uint64(turns.Take(ctx))}
 	r := newRequest(c.opts.Group, rpc.VerbTxn, args, &result)
 	if txn.ReadOnly() {
 		args.AnyReplica = c.opts.ReadFrom == Any
 		r = c.newRead(txn.Level, rpc.VerbTxn, args, &result)
+	}
+	if args.Ticket != 0 { // The queue is on the node that receives the commits.
+		r.AnyReplica = false
+		r.PreferNearest = false
 	}
 	if err := c.do(ctx, r); err != nil {
 		return TxnResult{}, unknownToNode(err)

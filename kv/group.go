@@ -19,6 +19,7 @@ type groupReplica struct {
 var _ replica = groupReplica{}
 
 func (r groupReplica) propose(ctx context.Context, body []byte) (statemachine.Result, node.Timing, error) {
+	kvmachine.AwaitGate(ctx, r.Current(), body)
 	if !r.leaderOnly {
 		proposed, err := r.Append(ctx, node.AppendOptions{Forward: true}, body)
 		return proposed.Result, proposed.Timing, err

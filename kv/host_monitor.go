@@ -74,6 +74,6 @@ func init() {
 	monitor.Uncounted = func(store any) any {
 		s := store.(*Store)
 		return &Store{replica: s.replica, group: s.group, maintainer: s.maintainer, implicit: s.implicit, host: s.host,
-			behind: s.behind}
+			behind: s.behind, turns: s.turns}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/once"
+	"github.com/ledgerkv/ledgerkv/internal/turns"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -121,7 +122,7 @@ func attach(group *node.Group, opts AttachOptions, log *slog.Logger) (*Store, er
 		return nil, err
 	}
 	replica := groupReplica{kvmachine.Group{Group: group}, opts.LeaderOnly}
-	s := &Store{replica: replica, group: group, maintainer: maintainer}
+	s := &Store{replica: replica, group: group, maintainer: maintainer, turns: turns.NewQueue()}
 	s.behind = fault.NewAlarm(keepUpInterval, group.KeepingUp)
 	s.implicit = once.NewImplicit(s)
 	return s, nil

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/turns"
 	"github.com/ledgerkv/ledgerkv/internal/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -55,6 +56,8 @@ type Store struct {
 	behind *fault.Alarm
 	// implicit is the session in which Update commits.
 	implicit *once.Implicit
+	// turns orders the Updates that contend on this node.
+	turns *turns.Queue
 	// counters is nil unless calls count as embedded ones. Ports count their requests themselves.
 	counters *monitor.Counters
 	// host is nil for an attached store. ownsHost is set for the store that Open returned.

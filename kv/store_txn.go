@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/turns"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -42,6 +43,9 @@ func (s *Store) Txn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
 		}
 		return s.implicit.Txn(ctx, txn)
 	}
+	if ticket := turns.Take(ctx); ticket != 0 {
+		return s.txnInTurn(ctx, ticket, txn)
+	}
 	var c call
 	if err = txn.Validate(); err != nil || txn.ReadOnly() {
 		s.beginRead(ctx, &c, rpc.VerbTxn)
@@ -56,6 +60,22 @@ func (s *Store) Txn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
 		s.sample(!txn.ReadOnly(), inspect.AppendTxn(nil, &txn)...)
 	}
 	return s.validTxn(ctx, &c, txn)
+}
+
+// txnInTurn is Txn for a request of an Update that takes turns with others.
+func (s *Store) txnInTurn(ctx context.Context, ticket turns.Ticket, txn Txn) (result TxnResult, err error) {
+	switch readOnly := txn.ReadOnly(); {
+	case readOnly && len(txn.Success) == 0:
+		s.turns.Leave(ticket)
+	case readOnly:
+		s.turns.Wait(ctx, ticket)
+	case txn.Reservation.ID == 0 || len(txn.Failure) > 0: // A wrapper has replaced the commit.
+	case s.turns.Begin(ticket, &txn):
+		defer func() { s.turns.End(ticket, err == nil && !result.Succeeded) }()
+	default:
+		return TxnResult{Applied: max(Index(s.group.Applied()), 1)}, nil // see turns.Deferred
+	}
+	return s.Txn(ctx, txn)
 }
 
 // firstKey returns a key that identifies a transaction in the slow log, or nil.

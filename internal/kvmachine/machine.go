@@ -145,7 +145,8 @@ func (m *Machine) load() error {
 	m.streams.publish(m.engine.Revision(), m.engine.Applied())
 	m.leases.replace(leases)
 	m.settings.Store(&settings)
-	*m.reservations = reservations
+	m.reservations.list = reservations.list
+	m.reservations.updateGate(m.leases.clock)
 	return m.loadAccess(version, records, uses)
 }
 
@@ -195,6 +196,7 @@ func (m *Machine) apply(entries []statemachine.Entry, applied statemachine.Index
 	}
 	if len(entries) > 0 {
 		m.leases.pause.idle.Store(s.command.kind == commandClock && len(m.reservations.list) == 0)
+		m.reservations.updateGate(m.leases.clock)
 	}
 	return m.commit(&s, applied)
 }

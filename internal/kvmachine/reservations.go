@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -16,7 +17,7 @@ const (
 	maxReservations    = 1 << 10
 	maxOwnReservations = 1 << 8
 	// maxHeadFailures is how many failures at the head of the queue move a reservation to the back.
-	// Reservations can't stop plain writes, so its transaction may never succeed.
+	// Plain writes wait only for a while, so its transaction may never succeed.
 	maxHeadFailures = 4
 
 	// reservationAttribute: place (8) → session, ID, deadline and failures (8 each), spans.
@@ -25,7 +26,12 @@ const (
 
 // reservationQueue has the reservations of a machine, oldest first; see model.Reservation. It is a
 // part of the replicated state, which the engine keeps as attributes. Guarded by Machine.changing.
-type reservationQueue struct{ list []reservation }
+type reservationQueue struct {
+	list []reservation
+	// gate is nil while plain writes need not wait. Any goroutine reads it.
+	gate     atomic.Pointer[gate]
+	lastGate gate
+}
 
 type reservation struct {
 	// place orders the queue.

@@ -23,7 +23,8 @@ const (
 // reservations that are ahead of its own. If the transaction has no reservation in the queue, all
 // reservations are ahead of it. The transaction yields if its success branch could write a key that
 // one of those reservations covers. To yield means to execute the failure branch and set
-// [TxnResult.Ahead]. Writes without a reservation ID never yield.
+// [TxnResult.Ahead]. Writes without a reservation ID never yield, but wait for up to 2 s once a
+// transaction has failed at the head of the queue.
 //
 // Only a transaction in a session (coord.Session) can reserve keys. If TTL is set, the transaction
 // reserves Spans when it executes its failure branch. If a later attempt with the same ID also

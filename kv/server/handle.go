@@ -218,7 +218,7 @@ func (h handler) call(
 	case *rpc.SwapArgs:
 		return swap(ctx, r, g.Store, a)
 	case *rpc.TxnArgs:
-		return txn(ctx, r, g.Store, a.Txn)
+		return txn(ctx, r, g.Store, a)
 	case *rpc.WatchArgs:
 		return nil, h.watch(ctx, r, g, call, a)
 	case *rpc.ReadStreamArgs:

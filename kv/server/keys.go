@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/internal/service"
+	"github.com/ledgerkv/ledgerkv/internal/turns"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -60,7 +61,11 @@ func swap(ctx context.Context, r *service.Request, store *kv.Store, args *rpc.Sw
 	return (*rpc.SwapResult)(&result), err
 }
 
-func txn(ctx context.Context, r *service.Request, store *kv.Store, txn kv.Txn) (rpc.Message, error) {
+func txn(ctx context.Context, r *service.Request, store *kv.Store, args *rpc.TxnArgs) (rpc.Message, error) {
+	txn := args.Txn
+	ctx = turns.With(ctx, turns.Ticket(args.Ticket))
+	r.Waited = r.Level != nil && args.Ticket != 0
+	args.Ticket = 0 // The service may repeat the call.
 	if r.Level != nil {
 		txn.Level = kv.Local
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/turns"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -26,13 +27,16 @@ func (tx *Tx) commit() (model.Revision, error) {
 		return 0, err
 	}
 	t := model.Txn{Compares: append(tx.unchanged(), tx.required...), Success: ops, Reservation: tx.reservation()}
-	result, err := tx.db.Txn(once.Request(tx.ctx), once.Mark(t, session.Write{}))
+	result, err := tx.db.Txn(once.Request(tx.commitContext()), once.Mark(t, session.Write{}))
 	switch {
 	case errors.Is(err, model.ErrLeaseNotFound) && !errors.Is(err, once.ErrUncertain) && tx.lostLease():
 		return 0, errRetry
 	case err != nil:
 		tx.storeFailed = !isRefusal(err) || errors.Is(err, once.ErrUncertain)
 		return 0, err
+	case turns.Deferred(&result):
+		tx.contention.queued = true
+		return 0, errDeferred
 	}
 	tx.contention.committed(&result)
 	if result.Succeeded {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/turns"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -34,6 +35,9 @@ var lastReservationID atomic.Uint64
 // a place in the store's queue of reservations if they keep failing; see model.Reservation.
 type contention struct {
 	id uint64
+	// queued is set while ticket may have a place in the queue of a node.
+	ticket turns.Ticket
+	queued bool
 	// began is when the first attempt began, and attemptBegan when the current one did.
 	began, attemptBegan time.Time
 	// shortest and longest are the durations of the attempts so far.
@@ -49,7 +53,7 @@ type contention struct {
 
 func newContention() contention {
 	now := time.Now()
-	return contention{id: lastReservationID.Add(1), began: now, attemptBegan: now}
+	return contention{id: lastReservationID.Add(1), ticket: turns.NewTicket(), began: now, attemptBegan: now}
 }
 
 // reservation returns the reservation for the commit of tx.
@@ -104,6 +108,7 @@ func fitSpans(spans []model.Span) []model.Span {
 
 // committed notes the result of a commit.
 func (c *contention) committed(result *model.TxnResult) {
+	c.queued = c.queued && !result.Succeeded
 	if result.Ahead != c.ahead && c.reserved {
 		c.stalls = 0
 	}

@@ -238,3 +238,26 @@ func TestAnUpdateThatAlwaysLosesToPlainWritesLetsOthersPass(t *testing.T) {
 		loser.Wait()
 	})
 }
+
+func TestAnUpdateFinishesAmongPlainWrites(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 3)
+		put := func(db model.DB) error { return errorOf(db.Put(t.Context(), accountKey(0), []byte("0"))) }
+		add := func(db model.DB) error { return errorOf(db.Txn(t.Context(), model.Do(model.Add(accountKey(0), 1)))) }
+		defer repeatWrites(t, 0, put, c.Store(0), c.Client())()
+		defer repeatWrites(t, 0, add, c.Store(1))()
+		for _, db := range []model.DB{c.Store(0), c.Store(2), c.Client()} {
+			attempts := 0
+			require.NoError(t, txn.Update(t.Context(), db, func(tx *txn.Tx) error {
+				attempts++
+				if attempts > 8 {
+					return errors.New("starved")
+				}
+				tx.Put([]byte("copy"), fmt.Append(nil, balanceOf(tx, 0)))
+				time.Sleep(20 * time.Millisecond)
+				return nil
+			}))
+		}
+	})
+}

@@ -20,10 +20,10 @@ import (
 // fn sees one consistent revision. That revision may be outdated, but Update checks the reads before
 // it reports any outcome of fn, even an error or a panic, and calls fn again if they have changed.
 //
-// If an Update writes and keeps conflicting, it reserves the keys that it reads. Other Updates that
-// write those keys, in any process, then wait for their turn. Writes made without Update, such as
-// db.Put and db.Txn, do not wait. A steady flow of such writes can keep an Update from ever
-// committing. In some cases the store ignores a reservation; see [model.Reservation].
+// Updates that read and write the same keys through one node take turns. If an Update still keeps
+// conflicting, it reserves the keys that it reads. Other Updates that write those keys, in any process,
+// then wait. If that is not enough, writes such as db.Put and db.Txn wait too, each for up to 2 s.
+// In some cases the store ignores a reservation; see [model.Reservation].
 //
 // The writes are applied exactly once. If the response to a commit is lost, Update resends the
 // commit until the outcome is known. The commit is sent in a session, a lease with which the store
@@ -36,8 +36,10 @@ import (
 // An Update that fn calls is a separate transaction, whose commit is not undone if this one fails. If
 // such a nested Update makes this one conflict, Update returns an error instead of calling fn again.
 func Update(ctx context.Context, db model.DB, fn func(*Tx) error) error {
-	return run(&Tx{ctx: ctx, db: db, unconfirmed: !txscope.IsMaintenance(ctx)}, fn)
+	return run(&Tx{ctx: ctx, db: db, unconfirmed: mayReadLocally(ctx)}, fn)
 }
+
+func mayReadLocally(ctx context.Context) bool { return !txscope.IsMaintenance(ctx) }
 
 // Read runs fn in a read-only transaction and returns fn's error. All reads see one revision, which
 // includes all writes that completed before Read was called. Read never conflicts with a writer,
@@ -58,6 +60,7 @@ var (
 func run(tx *Tx, fn func(*Tx) error) error {
 	tx.contention = newContention()
 	defer func() {
+		tx.leaveQueue()
 		tx.releaseReservation()
 		tx.revokeLeases()
 	}()
@@ -67,17 +70,26 @@ func run(tx *Tx, fn func(*Tx) error) error {
 	var conflicted *Tx
 	for {
 		revision, err := tx.attempt(fn)
-		if err == errConflict {
+		if err == errConflict || err == errDeferred {
 			conflicted = tx
 			if _, err := tx.nestedConflict(); err != nil {
 				return err
 			}
 		} else if err != errRetry {
+			tx.leaveQueue() // The callbacks may be slow.
 			tx.finish(revision, err)
 			if conflicted != nil && (endedBy(tx.ctx, err) || err == txscope.ErrContended) {
 				return tx.gaveUp(conflicted, err)
 			}
 			return err
+		}
+		if err == errDeferred {
+			tx = tx.next()
+			tx.awaitTurn(conflicted)
+			if err := tx.ctx.Err(); err != nil {
+				return tx.gaveUp(conflicted, err)
+			}
+			continue
 		}
 		if err := tx.contention.backOff(tx.ctx); err != nil {
 			return tx.gaveUp(conflicted, err)
@@ -101,7 +113,7 @@ func (tx *Tx) next() *Tx {
 // attempt calls fn and commits. It returns the revision at which the transaction took effect.
 func (tx *Tx) attempt(fn func(*Tx) error) (model.Revision, error) {
 	revision, err := tx.callAndCommit(fn)
-	if err != nil && err != errConflict && err != errRetry {
+	if err != nil && err != errConflict && err != errDeferred && err != errRetry {
 		err = cmp.Or(tx.validate(), err)
 	}
 	return revision, err

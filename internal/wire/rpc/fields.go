@@ -168,6 +168,7 @@ func (t *TxnArgs) fields(c *codec) {
 	number(c, &t.Txn.Reservation.ID)
 	c.duration(&t.Txn.Reservation.TTL)
 	listAs(c, &t.Txn.Reservation.Spans, spanMessage)
+	number(c, &t.Ticket)
 }
 
 type span model.Span

@@ -71,6 +71,8 @@ type RangeArgs struct {
 type TxnArgs struct {
 	model.Txn
 	AnyReplica bool
+	// Ticket is a turns.Ticket. It must be 0 in a write that may have been sent before.
+	Ticket uint64
 }
 
 // CompactArgs makes the revisions below Revision unreadable.

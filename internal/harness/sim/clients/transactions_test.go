@@ -74,11 +74,17 @@ func (r *run) startTransactions() {
 	r.atEnd(func() { b.check(r) })
 }
 
-// transactTwice runs two transactions at the same time.
+// transactTwice runs at least two transactions at the same time.
 func (b *bank) transactTwice(a *actor, db kv.DB) {
 	var both sync.WaitGroup
 	other := a.fork()
 	both.Go(func() { b.transact(other, db) })
+	if a.random.IntN(8) == 0 { // A burst on one key has to take turns.
+		for range 3 {
+			hasty := a.fork()
+			both.Go(func() { b.transactWith(hasty, db, countVisit) })
+		}
+	}
 	b.transact(a, db)
 	both.Wait()
 }
@@ -92,6 +98,11 @@ type transaction struct {
 
 // transact runs one random transaction.
 func (b *bank) transact(a *actor, db kv.DB) {
+	b.transactWith(a, db, pick(a.random, moveMoney, moveMoney, toggleAbsence, changeSeats, readNothing))
+}
+
+// transactWith runs body in an Update, or sometimes an audit instead.
+func (b *bank) transactWith(a *actor, db kv.DB, body func(*transaction) error) {
 	ctx, cancel := a.callContext()
 	defer cancel()
 	if _, embedded := db.(*kv.Store); embedded { // A replica may stay cut off, and then never answers.
@@ -99,7 +110,7 @@ func (b *bank) transact(a *actor, db kv.DB) {
 		defer cancel()
 	}
 	id, _ := b.writes.newValue(a, 1)
-	run, body := kv.Update, pick(a.random, moveMoney, moveMoney, toggleAbsence, changeSeats, readNothing)
+	run := kv.Update
 	readOnly := a.random.IntN(6) == 0
 	if readOnly {
 		run, body = kv.Read, audit
@@ -203,6 +214,11 @@ const accountCount = 5
 
 // readNothing leaves only the receipt. No comparison keeps that from being applied twice.
 func readNothing(*transaction) error { return nil }
+
+func countVisit(t *transaction) error {
+	t.Put([]byte("visits"), []byte(strconv.Itoa(t.get("visits")+1)))
+	return nil
+}
 
 func moveMoney(t *transaction) error {
 	order, amount := t.random.Perm(accountCount), 1+t.random.IntN(9)

@@ -1,0 +1,218 @@
+package turns
+
+import (
+	"bytes"
+	"context"
+	"hash/maphash"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+const (
+	// MaxHold is how long a turn waits for its commit, and so how long a slow Update delays others.
+	MaxHold = 100 * time.Millisecond
+	// maxWait limits one wait for a turn. The ticket keeps its place.
+	maxWait = time.Second
+	// maxFailures is how many commits may fail in one turn, because of writers that use no turns here.
+	maxFailures = 16
+	// maxPasses is how often the first claim on a key lets later ones pass while it waits for other keys.
+	maxPasses = 8
+	// maxSearched limits the claims on a key that are considered when it becomes free.
+	maxSearched = 64
+	// Commits beyond maxClaims take no turns, nor do the keys of a commit beyond maxKeys.
+	maxClaims = 4096
+	maxKeys   = 16
+)
+
+// Queue orders the commits of one replica that read and write the same keys. A claim gets all its
+// keys at once, so there is no deadlock. It is safe for concurrent use.
+type Queue struct {
+	seed maphash.Seed
+
+	mu     sync.Mutex
+	claims map[Ticket]*claim
+	// lines has the keys that are held or awaited, by their hash.
+	lines map[uint64]*line
+}
+
+// line is the state of one key.
+type line struct {
+	hash    uint64
+	holder  *claim
+	waiting []*claim
+}
+
+// claim is the place of one Update.
+type claim struct {
+	ticket Ticket
+	lines  []*line
+	// granted is closed when the turn begins. It is nil if the claim has never waited.
+	granted chan struct{}
+	// expiry is set while the claim has its turn, and no commit in progress.
+	expiry           *time.Timer
+	passes, failures int
+}
+
+func (c *claim) hasTurn() bool { return c.lines[0].holder == c }
+
+// NewQueue returns an empty queue.
+func NewQueue() *Queue {
+	return &Queue{seed: maphash.MakeSeed(), claims: map[Ticket]*claim{}, lines: map[uint64]*line{}}
+}
+
+// Begin reports whether to propose a commit, after which the caller must call End. Otherwise the
+// commit is deferred, and the ticket is queued.
+func (q *Queue) Begin(ticket Ticket, t *model.Txn) bool {
+	keys := q.appendKeys(make([]uint64, 0, maxKeys), t)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if c := q.claims[ticket]; c != nil {
+		c.stopExpiry()
+		return c.hasTurn()
+	}
+	// A commit that reserves keys has its place in the replicated queue.
+	if len(keys) == 0 || len(q.claims) >= maxClaims || t.Reservation.TTL > 0 {
+		return true
+	}
+	c := &claim{ticket: ticket, lines: make([]*line, len(keys))}
+	q.claims[ticket] = c
+	contended := false
+	for i, hash := range keys {
+		if q.lines[hash] == nil {
+			q.lines[hash] = &line{hash: hash}
+		} else {
+			contended = true
+		}
+		c.lines[i] = q.lines[hash]
+	}
+	if !contended {
+		for _, l := range c.lines {
+			l.holder = c
+		}
+		return true
+	}
+	c.granted = make(chan struct{})
+	for _, l := range c.lines {
+		l.waiting = append(l.waiting, c)
+	}
+	q.grant(c)
+	return false
+}
+
+// appendKeys appends the hashes of the keys that t both compares and writes. Update sorts both lists.
+func (q *Queue) appendKeys(keys []uint64, t *model.Txn) []uint64 {
+	ops := t.Success
+	for i := 0; i < len(t.Compares) && !t.Compares[i].Interval && len(keys) < maxKeys; i++ {
+		key := t.Compares[i].Key
+		for len(ops) > 0 && bytes.Compare(ops[0].Key, key) < 0 {
+			ops = ops[1:]
+		}
+		if len(ops) == 0 || !bytes.Equal(ops[0].Key, key) {
+			continue
+		}
+		kind := ops[0].Kind
+		hash := maphash.Bytes(q.seed, key)
+		if (kind == model.OpPut || kind == model.OpDelete || kind == model.OpAdd) && !slices.Contains(keys, hash) {
+			keys = append(keys, hash)
+		}
+	}
+	return keys
+}
+
+// End notes the outcome of a commit. An Update that has waited keeps its turn after a conflict, so that
+// only one at a time competes with the writers on other nodes.
+func (q *Queue) End(ticket Ticket, conflicted bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch c := q.claims[ticket]; {
+	case c == nil:
+	case conflicted && c.granted != nil && c.failures < maxFailures:
+		c.failures++
+		q.startExpiry(c)
+	default:
+		q.remove(c)
+	}
+}
+
+// Leave gives up the place or the turn of a ticket.
+func (q *Queue) Leave(ticket Ticket) { q.End(ticket, false) }
+
+// Wait blocks until the ticket's turn, for at most maxWait. If ctx ends, the ticket leaves.
+func (q *Queue) Wait(ctx context.Context, ticket Ticket) {
+	q.mu.Lock()
+	c := q.claims[ticket]
+	waits := c != nil && !c.hasTurn()
+	q.mu.Unlock()
+	if !waits {
+		return
+	}
+	select {
+	case <-c.granted:
+	case <-time.After(maxWait):
+	case <-ctx.Done():
+		q.Leave(ticket)
+	}
+}
+
+// grant begins the turn of a waiting claim, if its keys are available.
+func (q *Queue) grant(c *claim) {
+	for _, l := range c.lines {
+		if first := l.waiting[0]; l.holder != nil || first != c && first.passes >= maxPasses {
+			return
+		}
+	}
+	for _, l := range c.lines {
+		l.waiting[0].passes++
+		l.drop(c)
+		l.holder = c
+	}
+	q.startExpiry(c)
+	close(c.granted)
+}
+
+func (q *Queue) remove(c *claim) {
+	c.stopExpiry()
+	delete(q.claims, c.ticket)
+	for _, l := range c.lines {
+		l.drop(c)
+	}
+	for _, l := range c.lines {
+		for i := 0; l.holder == nil && i < min(len(l.waiting), maxSearched); i++ {
+			q.grant(l.waiting[i])
+		}
+		if l.holder == nil && len(l.waiting) == 0 {
+			delete(q.lines, l.hash)
+		}
+	}
+}
+
+func (l *line) drop(c *claim) {
+	if l.holder == c {
+		l.holder = nil
+	} else if i := slices.Index(l.waiting, c); i >= 0 {
+		l.waiting = slices.Delete(l.waiting, i, i+1)
+	}
+}
+
+func (q *Queue) startExpiry(c *claim) {
+	c.stopExpiry()
+	var timer *time.Timer
+	timer = time.AfterFunc(MaxHold, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		if c.expiry == timer {
+			q.remove(c)
+		}
+	})
+	c.expiry = timer
+}
+
+func (c *claim) stopExpiry() {
+	if c.expiry != nil {
+		c.expiry.Stop()
+		c.expiry = nil
+	}
+}

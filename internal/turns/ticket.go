@@ -1,0 +1,53 @@
+package turns
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// Ticket identifies an Update. 0 means none.
+type Ticket uint64
+
+// NewTicket returns a random ticket.
+func NewTicket() Ticket { return Ticket(rand.Uint64() | 1) }
+
+type carrierKey struct{}
+
+type carrier struct {
+	context.Context
+	ticket atomic.Uint64
+}
+
+// Value returns the carrier for carrierKey.
+func (c *carrier) Value(key any) any {
+	if _, ok := key.(carrierKey); ok {
+		return c
+	}
+	return c.Context.Value(key)
+}
+
+// With returns a context for one call of Txn with a ticket.
+func With(ctx context.Context, ticket Ticket) context.Context {
+	if ticket == 0 {
+		return ctx
+	}
+	c := &carrier{Context: ctx}
+	c.ticket.Store(uint64(ticket))
+	return c
+}
+
+// Take returns the ticket of ctx, only once. A resent commit must have none: an earlier copy may have
+// succeeded, which only the log can tell.
+func Take(ctx context.Context) Ticket {
+	if c, ok := ctx.Value(carrierKey{}).(*carrier); ok {
+		return Ticket(c.ticket.Swap(0))
+	}
+	return 0
+}
+
+// Deferred reports whether the result of a commit says that it was not proposed, and that its ticket
+// is queued. A result from the log has no applied index.
+func Deferred(result *model.TxnResult) bool { return !result.Succeeded && result.Applied != 0 }
