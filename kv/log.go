@@ -123,8 +123,8 @@ func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptio
 }
 
 // Get returns the committed entry at index, even if it is one of Raft's internal entries. Get needs
-// a leader only if this replica does not know yet that the entry is committed, or has not caught up
-// since it started. Get fails with ErrNoEntry if index is beyond the end of the log. If the entry
+// a leader only if this replica does not know yet that the entry is committed, or may have trimmed
+// it before a restart. Get fails with ErrNoEntry if index is beyond the end of the log. If the entry
 // was trimmed, Get fails with a *CompactedError, which matches ErrCompacted.
 func (l *Log) Get(ctx context.Context, index Index) (_ Record, err error) {
 	if l.err != nil {
@@ -135,6 +135,9 @@ func (l *Log) Get(ctx context.Context, index Index) (_ Record, err error) {
 		_, err := l.group.Barrier(ctx)
 		return err
 	})
+	if err == nil {
+		err = l.group.WaitTrims(ctx, index)
+	}
 	if err == nil {
 		err = l.check(ctx)
 	}

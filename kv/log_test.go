@@ -145,38 +145,43 @@ func TestAFollowerFromTheOldestEntrySkipsNoLaterTrim(t *testing.T) {
 	})
 }
 
-func TestARestartedReplicaReturnsNoTrimmedEntry(t *testing.T) {
+func TestARestartedReplicaNeedsALeaderOnlyForWhatItHadTrimmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
-			opts.Groups[1].AppendBytes = 16 << 10 // It catches up in many steps.
-			opts.Groups[1].InflightBytes = 16 << 10
-		}})
-		gone, err := c.Log(2).Append(t.Context(), []byte("gone"))
-		require.NoError(t, err)
-		c.Crash(2)
-		first := fillSegments(t, c.Log(0))
-		require.NoError(t, c.Log(0).Trim(t.Context(), first))
-		c.Cut(2, 0) // It hears the leader's heartbeats, and can't catch up.
+		c := kvtest.New(t, 3)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		first := fillSegments(t, c.Log(2))
+		time.Sleep(100 * time.Millisecond)
+		c.Cut(2, 0) // The leader never learns that it has the trim.
 		c.Cut(2, 1)
-		c.Restart(2)
-		time.Sleep(time.Second)
-		time.AfterFunc(time.Second, c.Heal)
-
-		got := make(chan error, 1)
-		go func() {
-			_, err := c.Log(2).Get(t.Context(), gone.Index)
-			got <- err
-		}()
-		for record, err := range c.Log(2).Records(t.Context(), kv.FollowOptions{}) {
-			require.NoError(t, err)
-			require.Equal(t, first, record.Index)
-			break
-		}
-		require.ErrorIs(t, <-got, kv.ErrCompacted)
-
+		require.NoError(t, c.Log(0).Trim(ctx, first))
+		fillSegments(t, c.Log(0))
+		time.Sleep(100 * time.Millisecond)
+		requireFirst(t, c.Log(2), first)
+		c.Crash(2)
 		c.Restart(2)
 		time.Sleep(time.Second)
 		c.Isolate(2)
-		requireFirst(t, c.Log(2), first) // Once it has caught up, it needs no leader.
+		require.Equal(t, first, c.Host(2).Group("log").Committed())
+
+		requireStart := func(from kv.Index) {
+			for record, err := range c.Log(2).Records(ctx, kv.FollowOptions{From: from}) {
+				require.NoError(t, err)
+				require.Equal(t, first, record.Index)
+				break
+			}
+		}
+		_, err := c.Log(2).Get(ctx, first)
+		require.NoError(t, err)
+		requireStart(first)
+
+		time.AfterFunc(time.Second, c.Heal)
+		got := make(chan error, 1)
+		go func() {
+			_, err := c.Log(2).Get(ctx, first-1)
+			got <- err
+		}()
+		requireStart(0)
+		require.ErrorIs(t, <-got, kv.ErrCompacted)
 	})
 }

@@ -188,7 +188,8 @@ func (g *Group) AwaitRole(ctx context.Context, after uint64) (RoleState, error) 
 func (g *Group) Ledger() *ledger.Ledger { return g.r.ledger }
 
 // Record returns the committed entry at the given index of this replica's log. Its errors include
-// *ledger.CompactedError, ErrNotCommitted and *ledger.CorruptionError.
+// *ledger.CompactedError, ErrNotCommitted and *ledger.CorruptionError. It returns ErrNotReady while
+// [Group.WaitTrims] would block.
 func (g *Group) Record(index Index) (ledger.Record, error) {
 	if err := g.r.closedError(); err != nil {
 		return ledger.Record{}, err

@@ -25,7 +25,7 @@ import (
 //  5. The leader tells the replica where the leader's log begins, and the replica removes the
 //     entries before that (trimToLeaderBase).
 //
-// An engine that waits for space holds up the applier, and with it every group of the node. The
+// An engine that waits for space holds up its appliers, and counts for every group of the node. The
 // cores are told that the disk stalls: their logs can still take and acknowledge what another
 // leader sends.
 

@@ -190,6 +190,7 @@ func (r *replica) adoptLog(at *raft.Restart) {
 	for _, t := range r.ledger.Trims() {
 		r.driver.retention.noteTrim(t.At, t.KeepFrom)
 	}
+	r.driver.retention.exact.inherit(at.Last.Index)
 	r.runOnOwner(func(d *driver) { d.retention.takeTrims(raft.Index(d.progress.commit.load())) })
 }
 

@@ -102,7 +102,8 @@ func newDriver(r *replica, core *raft.Core, ages *ageTracker) *driver {
 	d.rounds = readRounds{core: core, boot: n.boot, leaseTime: r.opts.Lease, queue: &r.reads, waiting: &r.readWaiting,
 		applied: &p.applied, replay: &r.replay, lease: &r.lease, failure: &r.failure, clock: n.opts.Clock}
 	d.retention = retention{r: r, driver: d, core: core, ledger: l, progress: p, snapshots: &r.snapshots,
-		opts: &r.opts, clock: n.opts.Clock, ages: ages, moves: moves{d: d}, sweeps: sweeps{d: d}}
+		opts: &r.opts, clock: n.opts.Clock, ages: ages, moves: moves{d: d}, sweeps: sweeps{d: d},
+		exact: exactTrims{progress: p}}
 	d.members = memberChanges{r: r, node: n, driver: d, core: core, ledger: l}
 	d.format = formatState{r: r, driver: d, core: core, ledger: l, proposer: &d.proposer,
 		starting: r.needsStartFormat(), logged: l.Format()}
@@ -147,6 +148,7 @@ func (d *driver) turn() (more bool) {
 	d.rounds.publishLease()
 	d.proposer.answerVoters(now)
 	d.proposer.timer.update(d.leading, d.progress)
+	d.retention.exact.hide(d.r.noSpace()) // before the applier completes the trim
 	if d.writer.submit(now) {
 		d.retention.ages.update()
 	}
@@ -201,7 +203,6 @@ func (d *driver) takeMessage(in *inbound) {
 		d.r.fail(err)
 		return
 	}
-	d.noteLeaderCommit(&in.message)
 	d.loss.noteVoterAddresses(&in.message)
 	d.loss.terms.checkFollower(&in.message)
 	if in.message.Type != raft.MsgAppend || len(in.records) == 0 {
@@ -391,9 +392,6 @@ func (d *driver) publish(out *raft.Output) {
 	}
 	if d.progress.commit.raise(uint64(out.Commit)) {
 		d.retention.takeTrims(out.Commit)
-		if d.leading && out.Commit >= out.TermStart {
-			d.progress.trimsKnownAt.CompareAndSwap(0, uint64(out.TermStart))
-		}
 	}
 	if wasRemoved != out.Removed || configurationCommitted || out.ConfigurationChanged {
 		d.r.node.catalog.loop.notify()

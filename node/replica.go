@@ -86,9 +86,9 @@ type progress struct {
 	removed watermark
 	// trimmedTo is the highest first index of a committed Group.Trim in the log. Written by the owner.
 	trimmedTo watermark
-	// trimsKnownAt is at or above all that the group had committed when this replica was opened, or 0
-	// until a leader has shown such an index. Written by the owner.
-	trimsKnownAt atomic.Uint64
+	// maybeTrimmedTo is the same for the trims of earlier runs that are not known to be committed, or 0.
+	// Written by the owner, after trimmedTo.
+	maybeTrimmedTo atomic.Uint64
 	// throttled: the owner waits for the applier or the syncer, and wants to be woken by their progress.
 	throttled atomic.Bool
 }

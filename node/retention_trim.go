@@ -24,8 +24,6 @@ import (
 type trimEntry struct {
 	at       raft.Index
 	keepFrom raft.Index
-	// exact is set for the second of the two entries of Group.Trim.
-	exact bool
 }
 
 // retention decides how much of the head of a replica's log may be removed, and schedules that. Owner.
@@ -41,6 +39,7 @@ type retention struct {
 
 	// trims are in the log, and not committed yet.
 	trims []trimEntry
+	exact exactTrims
 	// newest is the last trim in the log, committed or not.
 	newest trimEntry
 	// checkedAt is when the rules were last applied.
@@ -78,6 +77,7 @@ func (rt *retention) due() raft.Monotonic {
 func (rt *retention) truncate(from raft.Index) {
 	rt.ages.truncate(rt.ledger.Tip())
 	rt.trims = slices.DeleteFunc(rt.trims, func(t trimEntry) bool { return t.at >= from })
+	rt.exact.truncate(from)
 	if rt.newest.at >= from {
 		rt.newest = trimEntry{}
 	}
@@ -87,8 +87,11 @@ func (rt *retention) truncate(from raft.Index) {
 // never removes entries that aren't committed.
 func (rt *retention) noteTrim(at, keep raft.Index) {
 	exact := rt.newest.at+1 == at && rt.newest.keepFrom == keep
-	rt.newest = trimEntry{at: at, keepFrom: min(keep, at), exact: exact}
+	rt.newest = trimEntry{at: at, keepFrom: min(keep, at)}
 	rt.trims = append(rt.trims, rt.newest)
+	if exact {
+		rt.exact.pending = append(rt.exact.pending, rt.newest)
+	}
 }
 
 // takeTrims carries out the trims that are committed now, including those from before this process
@@ -97,9 +100,6 @@ func (rt *retention) takeTrims(commit raft.Index) {
 	n := 0
 	for n < len(rt.trims) && rt.trims[n].at <= commit {
 		rt.target = max(rt.target, rt.trims[n].keepFrom)
-		if rt.trims[n].exact {
-			rt.progress.trimmedTo.raise(uint64(rt.trims[n].keepFrom))
-		}
 		n++
 	}
 	if n > 0 {

@@ -318,6 +318,7 @@ func (m *snapshots) closeReplaced(r *replica, old statemachine.Machine, place st
 // installed tells the core that its log now begins at the snapshot's base.
 func (d *driver) installed(base raft.Base) {
 	d.writer.unsynced, d.retention.trims, d.retention.newest = nil, nil, trimEntry{}
+	d.retention.exact.truncate(1)
 	d.r.status.refusedBecause.Store(nil) // the snapshot covers what was refused
 	d.progress.synced.Store(uint64(base.ID.Index))
 	// The old log may have been longer, with uncommitted entries.

@@ -128,37 +128,14 @@ func (rt *retention) freesSegment(first Index) bool {
 // either by [Group.Trim] or automatically. First does not block.
 func (g *Group) First() Index { return max(g.r.ledger.BaseID().Index+1, g.trimmedTo()) }
 
-// TrimsKnown reports whether this replica has applied every [Group.Trim] that was committed before
-// the replica was opened. Until then, call [Group.Barrier] before you rely on [Group.First] or
-// [Group.Record] to hide trimmed entries. TrimsKnown does not block.
-func (g *Group) TrimsKnown() bool {
-	at := Index(g.r.progress.trimsKnownAt.Load())
-	return g.r.opts.Factory != nil || at != 0 && g.Applied() >= at
-}
-
-// noteLeaderCommit sets trimsKnownAt from a heartbeat. A leader's commit index covers those of
-// earlier leaders only once it names an entry of the leader's own term. Owner.
-func (d *driver) noteLeaderCommit(m *raft.Message) {
-	if m.Type != raft.MsgHeartbeat || d.progress.trimsKnownAt.Load() != 0 || m.Term < d.r.roles.load().Term {
-		return
-	}
-	commit := m.Hint
-	if commit.Index == 0 {
-		term, err := d.ledger.TermAt(m.Commit)
-		if err != nil {
-			return
-		}
-		commit = raft.EntryID{Index: m.Commit, Term: term}
-	}
-	if commit.Term == m.Term {
-		d.progress.trimsKnownAt.Store(uint64(commit.Index))
-	}
-}
-
 func (g *Group) trimmedTo() Index { return Index(g.r.progress.trimmedTo.load()) }
 
-// checkTrimmed returns a *ledger.CompactedError for an entry that Trim has removed.
+// checkTrimmed returns a *ledger.CompactedError for an entry that Trim has removed, and ErrNotReady for
+// one that it may have removed.
 func (g *Group) checkTrimmed(index Index) error {
+	if g.inDoubt(index) {
+		return ErrNotReady
+	}
 	first := g.trimmedTo()
 	if index >= first {
 		return nil

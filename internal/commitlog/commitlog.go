@@ -58,21 +58,15 @@ func appended(at node.Proposed) model.Appended {
 
 // Await waits until Get can answer for index. A committed entry never changes, so any replica that
 // has it can return it. Only a linearizable read, which barrier performs, can tell that there is
-// none yet. It also shows a replica that has just started what was trimmed.
+// none yet.
 func Await(g *node.Group, index model.Index, barrier func() error) error {
 	if index == 0 {
 		return invalid("index", "expected 1 or more, found 0")
 	}
-	if index > g.Committed() || mayBeTrimmed(g, index) {
+	if index > g.Committed() {
 		return barrier()
 	}
 	return nil
-}
-
-// mayBeTrimmed reports whether a read from index, 0 for the oldest entry, could return an entry that
-// was trimmed before the replica started.
-func mayBeTrimmed(g *node.Group, index model.Index) bool {
-	return !g.TrimsKnown() && (index == 0 || index >= g.First())
 }
 
 // Get reads a committed entry from this replica. The body must not be modified.

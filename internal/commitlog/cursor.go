@@ -61,16 +61,14 @@ func NewCursor(g *node.Group, from model.Index, term uint64, batchBytes int) *Cu
 	}
 }
 
-// CheckStart waits until a replica that has just started knows what was trimmed.
+// CheckStart waits while the entry at from may have been trimmed before a restart.
 //
 // It also checks a reader that sends no term, as the first releases did. In a restored cluster
 // it fails with model.ErrRestored if the entry before from is not committed, because the reader saw
 // it in the lost log. It may wait for a leader. n is nil if the node is not known yet.
 func CheckStart(ctx context.Context, n *node.Node, g *node.Group, from model.Index, term uint64) error {
-	if mayBeTrimmed(g, from) {
-		if _, err := g.Barrier(ctx); err != nil {
-			return err
-		}
+	if err := g.WaitTrims(ctx, from); err != nil {
+		return err
 	}
 	if term != 0 || from <= g.Applied()+1 || n == nil || n.Timeline() == 0 {
 		return nil
