@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
@@ -240,4 +241,29 @@ func TestAFailedCachedGetLeavesTheBuffer(t *testing.T) {
 	_, _, _, ok := e.GetCached(buf, buf[3:])
 	require.False(t, ok)
 	require.Equal(t, "...k", string(buf))
+}
+
+// The groups of a node apply concurrently, and evict each other's keys from the shared cache.
+func TestEnginesOfAStoreWriteConcurrently(t *testing.T) {
+	t.Parallel()
+	const keys, stride, revisions = 200, 10, 100
+	store := tinyCacheEngine(t, 16<<10).store
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	for group := range uint64(4) {
+		e, err := store.Engine(2+group, 1)
+		require.NoError(t, err)
+		writers.Go(func() {
+			for n := range revisions {
+				b := e.Begin()
+				rev := b.Advance()
+				for key := n % stride; key < keys; key += stride {
+					item, err := b.Put(fmt.Append(nil, key), []byte("value"), 0)
+					assert.NoError(t, err)
+					assert.Equal(t, uint64(n/stride+1), item.Version)
+				}
+				assert.NoError(t, b.Commit(statemachine.Index(rev)))
+			}
+		})
+	}
 }
