@@ -21,6 +21,16 @@ func IsEmbedded(db model.DB) bool { return wraps[interface{ isEmbedded() }](db) 
 // IsRemote reports whether db is known to be a client.
 func IsRemote(db model.DB) bool { return wraps[interface{ isRemote() }](db) }
 
+// IsUnwrapped reports whether db is a store or a client itself. Those have their mark as the first field.
+func IsUnwrapped(db any) bool {
+	v := reflect.Indirect(reflect.ValueOf(db))
+	if v.Kind() != reflect.Struct || v.NumField() == 0 {
+		return false
+	}
+	mark := v.Field(0).Type()
+	return mark == reflect.TypeFor[Embedded]() || mark == reflect.TypeFor[Remote]()
+}
+
 func wraps[T any](db model.DB) bool {
 	pointer := pointerIn(reflect.ValueOf(db))
 	if !pointer.IsValid() {

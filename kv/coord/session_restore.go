@@ -9,6 +9,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/turns"
+	"github.com/ledgerkv/ledgerkv/internal/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -48,6 +50,10 @@ func (s *Session) relyOn(revision model.Revision) {
 func (s *Session) commit(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
 	if w := session.Of(ctx); w.ID != 0 {
 		txn = once.Mark(txn, w)
+	}
+	// A wrapper may send two copies at once, of which one could be deferred while the other commits.
+	if !txscope.IsUnwrapped(s.Store) {
+		turns.Take(ctx)
 	}
 	r, err := s.Store.Txn(ctx, txn)
 	s.relyOn(r.Revision)

@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/turns"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -131,25 +130,17 @@ func TestAResentCommitIsNeverDeferred(t *testing.T) {
 		c := kvtest.New(t, 3)
 		f := fixture{t, t.Context(), c.Store(0)}
 		link := c.Link()
-		lose := false
-		session, err := coord.NewSession(f.ctx, afterWrite{c.Store(0), func(err error) error {
-			if lose {
-				lose = false
-				return once.ErrUncertain
-			}
-			return err
-		}}, coord.SessionOptions{})
+		remote := c.ClientWith(client.Options{Dial: link.Dial})
+		session, err := coord.NewSession(f.ctx, remote, coord.SessionOptions{})
 		require.NoError(t, err)
 		defer session.Close(f.ctx)
 		var commits atomic.Int64
 		stop := contend(t, c.Store(0), &commits)
-		for db, loseAnswer := range map[model.DB]func(){
-			session: func() { lose = true },
-			c.ClientWith(client.Options{Dial: link.Dial}): func() {
-				link.StallAnswers()
-				time.AfterFunc(10*roundTrip, link.Break)
-			},
-		} {
+		loseAnswer := func() {
+			link.StallAnswers()
+			time.AfterFunc(10*roundTrip, link.Break)
+		}
+		for _, db := range []model.DB{remote, session} {
 			attempts := 0
 			assert.NoError(t, txn.Update(f.ctx, db, func(tx *txn.Tx) error {
 				attempts++
@@ -162,5 +153,27 @@ func TestAResentCommitIsNeverDeferred(t *testing.T) {
 		}
 		stop()
 		assert.Equal(t, fmt.Sprint(commits.Load()+2), f.value(string(accountKey(0))))
+	})
+}
+
+// hedgingDB sends each transaction twice, and returns the first result.
+type hedgingDB struct{ model.DB }
+
+func (db hedgingDB) Txn(ctx context.Context, t model.Txn) (model.TxnResult, error) {
+	defer db.DB.Txn(ctx, t)
+	return db.DB.Txn(ctx, t)
+}
+
+func TestACommitThatAWrapperDuplicatesIsAppliedOnce(t *testing.T) {
+	withStore(t, nil, func(f fixture) {
+		session, err := coord.NewSession(f.ctx, hedgingDB{f.db}, coord.SessionOptions{})
+		require.NoError(f, err)
+		defer session.Close(f.ctx)
+		var callers sync.WaitGroup
+		for range 16 {
+			callers.Go(func() { assert.NoError(f, txn.Update(f.ctx, session, incrementFirst)) })
+		}
+		callers.Wait()
+		assert.Equal(f, "16", f.value(string(accountKey(0))))
 	})
 }
