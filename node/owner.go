@@ -139,6 +139,7 @@ func (d *driver) turn() (more bool) {
 	d.takeProgress()
 	d.runControl()
 	d.takeMessages()
+	d.announceCommit()
 	d.members.proceed()
 	d.rounds.start(now)
 	more = d.proposer.take()

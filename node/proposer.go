@@ -27,6 +27,8 @@ type proposer struct {
 	// votersLagTo is set if a voter lacks entries up to this index; proposals then don't wait for
 	// it. It is 0 if no voter is known to lag.
 	votersLagTo raft.Index
+	// forwardedTo is the index of the last entry that a follower has forwarded.
+	forwardedTo uint64
 	// holdUntil is the syncer's turn until which proposals may wait for the last batch to commit.
 	holdUntil uint64
 	timer     batchTimer
@@ -124,6 +126,9 @@ func (pr *proposer) propose(batch []*Pending) {
 	pr.holdUntil = 0 // callers that don't wait for a quorum are back before the commit
 	for _, p := range batch {
 		pr.entries = p.appendEntries(pr.entries)
+		if p.remoteCaller != nil {
+			pr.forwardedTo = uint64(pr.ledger.Last().Index) + uint64(len(pr.entries))
+		}
 		if p.ack != AckLeader {
 			propose, pr.holdUntil = pr.core.Propose, pr.r.node.syncer.turns.Load()+holdTurns
 		}

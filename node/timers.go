@@ -47,6 +47,18 @@ func (d *driver) runTimers(now raft.Monotonic) {
 	d.maintenance.runDue(now)
 }
 
+// announceCommit tells the followers the commit index in this turn, and not at the next tick, if one of
+// them waits to apply an entry that it has forwarded.
+func (d *driver) announceCommit() {
+	if !d.leading || d.proposer.forwardedTo < max(1, d.progress.commit.load()) || !d.r.proposals.empty() {
+		return
+	}
+	if now := d.r.node.opts.Clock.Monotonic(); now >= d.core.Deadline() {
+		d.core.Tick(now)
+		d.tickedAt = now
+	}
+}
+
 // nextTimer returns when runTimers has something to do again.
 func (d *driver) nextTimer(now raft.Monotonic) raft.Monotonic {
 	at := min(d.core.Deadline(), d.writer.markDue(), d.retention.due())

@@ -41,3 +41,23 @@ func TestRoundTripsOfConcurrentGets(t *testing.T) {
 		}
 	})
 }
+
+func TestRoundTripsOfForwardedWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip = 2 * time.Millisecond
+		c := kvtest.NewWith(t, 3, kvtest.Options{Latency: roundTrip / 2, Seed: 1})
+		put := func() time.Duration {
+			began := time.Now()
+			_, err := c.Store(1).Put(t.Context(), []byte("key"), nil)
+			require.NoError(t, err)
+			return time.Since(began)
+		}
+		put()
+		for i := range 40 {
+			if i == 20 {
+				c.Stop(2)
+			}
+			require.Equal(t, 2*roundTrip, put(), "write %d", i)
+		}
+	})
+}
