@@ -65,23 +65,25 @@ func ExampleOpen_groups() {
 	defer os.RemoveAll(dir)
 	ctx := context.Background()
 
+	messages := kv.LogGroup(3, "commitlog")
+	messages.KeepFor = 72 * time.Hour
 	topics, err := kv.Open(kv.Options{
 		Dir:          dir,
 		NodeOptions:  node.Options{ElectionTimeout: 2 * time.Second}, // for a slow network
 		GroupOptions: node.GroupOptions{ImageEveryEntries: 1_000_000},
-		Stores:       []node.GroupOptions{{ID: 2, Name: "offsets"}},
-		Logs:         []node.GroupOptions{{ID: 3, Name: "commitlog", KeepFor: 72 * time.Hour}},
+		Groups:       []kv.GroupOptions{kv.StoreGroup(2, "offsets"), messages},
 	})
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer topics.Close() // closes everything
-	revision, err := topics.Other("offsets").Put(ctx, []byte("orders/billing"), []byte("17"))
+	revision, err := topics.Host().Store("offsets").Put(ctx, []byte("orders/billing"), []byte("17"))
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("revision", revision, "beside the log", topics.Log("commitlog").Name())
-	// Output: revision 1 beside the log commitlog
+	_, err = topics.CommitLog("commitlog").Append(ctx, []byte("order 18"))
+	fmt.Println(revision, err)
+	// Output: 1 <nil>
 }
 
 func ExampleStore_Txn() {

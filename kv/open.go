@@ -68,7 +68,7 @@ func Open(opts Options) (*Store, error) {
 // Host returns the host that runs the store, or nil for a store from Attach.
 func (s *Store) Host() *Host { return s.host }
 
-// Other returns another store of the same node, by name; see Options.Stores. It returns nil if
+// Other returns another store of the same node, by name; see Options.Groups. It returns nil if
 // there is no such store or that store is damaged. Call Other on the store that Open returned.
 // Closing the result of Other does nothing: that store closes when s closes.
 func (s *Store) Other(name string) *Store {
@@ -81,7 +81,9 @@ func (s *Store) Other(name string) *Store {
 // Log returns this node's replica of the log with the given name (see Options.Logs). It returns nil
 // if there is no such log or the replica is damaged. Call Log on the store that Open returned. Use
 // the result to inspect the replica's Raft role or its on-disk log (package ledger). The replica is
-// closed when s is closed. To append and read, use CommitLog.
+// closed when s is closed.
+//
+// Deprecated: Use [Store.CommitLog] to append and read, or [Host.Group] for the replica.
 func (s *Store) Log(name string) *node.Group {
 	if !s.ownsHost || s.host.Store(name) != nil {
 		return nil

@@ -101,6 +101,9 @@ type Options struct {
 	// Stores and Logs list additional key-value stores and logs on the same node; see Store.Other
 	// and Store.Log. Each needs a name, and an ID of at least 2. The name and ID must be the same
 	// on every node. Engine, KeepHistory, HistoryBytes and LeaderOnly apply to these stores too.
+	//
+	// Deprecated: Use Groups, with StoreGroup or LogGroup. A store in Groups has its own KeepHistory,
+	// HistoryBytes and LeaderOnly.
 	Stores, Logs []node.GroupOptions
 	// Frontends, such as server.Frontend and etcd.Frontend, serve the node's groups to other
 	// processes. Default: none.
@@ -113,6 +116,8 @@ type Options struct {
 	// Serve opens a port that serves all groups to other processes. server.ClientPort(":7411")
 	// returns a function to use as Serve. Open calls Serve with the node's settings before it opens
 	// the node. Default: no port.
+	//
+	// Deprecated: Use Frontends, with server.Frontend.
 	Serve func(node.Options) (Port, error)
 }
 

@@ -14,6 +14,8 @@ import (
 //
 // A Port from package kv/server works differently. Open runs it as a [Frontend] and does not call
 // its Serve method. Such a Port also serves a group that is repaired or created later.
+//
+// Deprecated: Use [Frontend].
 type Port interface {
 	// Address returns the port's address, host:port. It is advertised to peers, unless
 	// Options.NodeOptions.Client is set.
@@ -27,6 +29,8 @@ type Port interface {
 }
 
 // Served is a group that a Port serves. Store and Engine are set only for a store.
+//
+// Deprecated: Use a [Frontend], which finds the groups with [Host.Groups].
 type Served struct {
 	Group  *node.Group
 	Store  *Store

@@ -22,7 +22,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/etcd"
 	"github.com/ledgerkv/ledgerkv/kv/server"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // nodeSpec describes a node of a life-cycle test. It has the groups "kv" and "log".
@@ -94,10 +93,12 @@ func launchEmbedded(m *members, spec nodeSpec) runningNode {
 	n, log := spec.number, &lockedBuffer{}
 	opts := kv.Options{
 		Dir: filepath.Join(m.dir, m.name(n)), Node: kv.NodeID(m.name(n)), Listen: m.port(n, 2), Engine: spec.engine,
-		Logs: []node.GroupOptions{{ID: 2, Name: "log"}}, Logger: slog.New(slog.NewTextHandler(log, nil)),
+		Groups: []kv.GroupOptions{kv.LogGroup(2, "log")}, Logger: slog.New(slog.NewTextHandler(log, nil)),
 		AllowJoin: true, Replace: kv.NodeID(spec.replace), Seeds: strings.Fields(spec.seed),
-		Serve:     server.Ports(server.PortOptions{Client: m.port(n, 1), Admin: m.port(n, 3)}),
-		Frontends: []kv.Frontend{etcd.Frontend(etcd.PortOptions{Address: m.port(n, 4)})},
+		Frontends: []kv.Frontend{
+			server.Frontend(server.PortOptions{Client: m.port(n, 1), Admin: m.port(n, 3)}),
+			etcd.Frontend(etcd.PortOptions{Address: m.port(n, 4)}),
+		},
 	}
 	opts.NodeOptions.ElectionTimeout = m.election
 	for i := 1; spec.initial && i <= 3; i++ {

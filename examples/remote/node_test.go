@@ -20,23 +20,19 @@ func startNode() (endpoints []string, stop func()) {
 		log.Fatal(err)
 	}
 	const segmentSize = 1 << 16 // small files are quicker to create
+	logGroup := kv.LogGroup(2, "log")
+	logGroup.SegmentSize = segmentSize
 	store, err := kv.Open(kv.Options{
 		Dir:          dir,
 		Logger:       slog.New(slog.DiscardHandler),
 		GroupOptions: node.GroupOptions{SegmentSize: segmentSize},
-		Logs:         []node.GroupOptions{{ID: 2, Name: "log", SegmentSize: segmentSize}},
-		Serve: func(opts node.Options) (kv.Port, error) {
-			port, err := server.ClientPort("127.0.0.1:0")(opts)
-			if err == nil {
-				endpoints = []string{port.Address()}
-			}
-			return port, err
-		},
+		Groups:       []kv.GroupOptions{logGroup},
+		Frontends:    []kv.Frontend{server.Frontend(server.PortOptions{Client: "127.0.0.1:0"})},
 	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	return endpoints, func() {
+	return []string{store.Host().Addr("client")}, func() {
 		if err := errors.Join(store.Close(), os.RemoveAll(dir)); err != nil {
 			log.Fatal(err)
 		}

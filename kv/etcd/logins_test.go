@@ -42,7 +42,9 @@ func openLoginNode(t *testing.T, format uint32) *loginNode {
 	var users *server.Server
 	n.store, err = kv.Open(kv.Options{Dir: t.TempDir(), Logger: slog.New(slog.NewTextHandler(log, nil)),
 		NodeOptions: node.Options{Format: format},
-		Serve:       server.Ports(server.PortOptions{Client: "127.0.0.1:0", Serving: func(s *server.Server) { users = s }})})
+		Frontends: []kv.Frontend{server.Frontend(server.PortOptions{
+			Client: "127.0.0.1:0", Serving: func(s *server.Server) { users = s },
+		})}})
 	require.NoError(t, err)
 	t.Cleanup(func() { n.store.Close() })
 	require.NoError(t, n.store.RaiseFormat(t.Context(), format))

@@ -1,5 +1,7 @@
 package server_test
 
+//lint:file-ignore SA1019 This file tests the deprecated kv.Options.Serve.
+
 import (
 	"errors"
 	"net/http"

@@ -7,8 +7,7 @@
 //
 // Most programs need only [Frontend]. It opens a client port and, optionally, an admin port. The
 // admin port answers health probes while the node starts, and the client port serves each group as
-// soon as that group is open. [Of] returns the [Server] that serves the ports. If you use
-// kv.Options.Serve instead of Frontends, set it to the result of [ClientPort] or [Ports]. Use [New]
+// soon as that group is open. [Of] returns the [Server] that serves the ports. Use [New]
 // if you open the node yourself, with [node.Open].
 //
 // If the node knows no leader, a request that needs the leader waits only briefly

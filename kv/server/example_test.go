@@ -13,21 +13,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// Package client and the command line reach this store while it is open.
-func ExampleClientPort() {
-	dir, err := os.MkdirTemp("", "ledgerkv")
-	if err != nil {
-		panic(err)
-	}
-	defer os.RemoveAll(dir)
-	store, err := kv.Open(kv.Options{Dir: dir, Serve: server.ClientPort("127.0.0.1:0"), Logger: silent}) // as a rule ":7411"
-	if err != nil {
-		panic(err)
-	}
-	fmt.Println(store.Close())
-	// Output: <nil>
-}
-
 // A program that embeds a node can serve the client port and the admin pages, too, as the binary
 // does.
 func Example() {

@@ -1,5 +1,7 @@
 package server
 
+//lint:file-ignore SA1019 This file implements the deprecated kv.Options.Serve.
+
 import (
 	"cmp"
 	"context"
@@ -14,17 +16,18 @@ import (
 )
 
 // ClientPort returns a value for kv.Options.Serve that opens a client port at address (host:port).
-// The port serves the node's groups to package client and the ledgerkv command:
-//
-//	kv.Open(kv.Options{Dir: "data", Serve: server.ClientPort(":7411")})
-//
+// The port serves the node's groups to package client and the ledgerkv command.
 // kv.Open fails if the port is in use or the address does not belong to this machine.
+//
+// Deprecated: Use [Frontend] in kv.Options.Frontends.
 func ClientPort(address string) func(node.Options) (kv.Port, error) {
 	return Ports(PortOptions{Client: address})
 }
 
 // Ports returns a value for kv.Options.Serve that opens a client port and, optionally, an admin
 // port. They work like the ports of [Frontend].
+//
+// Deprecated: Use [Frontend] in kv.Options.Frontends.
 func Ports(ports PortOptions) func(node.Options) (kv.Port, error) {
 	return func(opts node.Options) (kv.Port, error) {
 		opts.Logger = cmp.Or(opts.Logger, slog.Default())

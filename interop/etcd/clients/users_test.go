@@ -18,9 +18,9 @@ import (
 // withUsers is open with a server that knows what users may do.
 func withUsers(t *testing.T) (*kv.Store, string) {
 	var users *server.Server
-	store := openStore(t, kv.Options{Serve: server.Ports(server.PortOptions{
+	store := openStore(t, kv.Options{Frontends: []kv.Frontend{server.Frontend(server.PortOptions{
 		Client: "127.0.0.1:0", Serving: func(s *server.Server) { users = s },
-	})})
+	})}})
 	return store, listen(t, etcd.Options{Store: store, Server: users})
 }
 
