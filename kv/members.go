@@ -174,6 +174,8 @@ func (h *Host) WaitJoined(ctx context.Context) error {
 // directories. You need not call Invite before ChangeMembers, which contacts the new nodes itself.
 // Invite fails with *NotLeaderError if the node n is not the group's leader. For other errors, see
 // [node.Node.Invite].
+//
+// Deprecated: It is exported only for package kv/server. Use [Host.ChangeMembers].
 func Invite(ctx context.Context, n *node.Node, group *node.Group, changes []MemberChange) error {
 	if role := group.Role(); role.Leader != n.ID() {
 		return &NotLeaderError{Leader: role.Leader}

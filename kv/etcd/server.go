@@ -124,6 +124,7 @@ func New(opts Options) (*Server, error) {
 	spare, _ := fs.SpareFiles(len(opts.Store.Members().Configuration.Members), 1)
 	share := 0
 	if opts.Server != nil {
+		//lint:ignore SA1019 It is exported for this call.
 		share, _ = opts.Server.EtcdLimits()
 	}
 	opts.MaxConns = cmp.Or(opts.MaxConns, min(cmp.Or(share, max(spare/2, 4)), maxConns))

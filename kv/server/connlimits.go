@@ -58,6 +58,8 @@ func (s *Server) clientPort() rpc.ServerOptions {
 
 // EtcdLimits returns the connection limit of the etcd port. The limit is 0 unless Options.Etcd is
 // set. Call the returned function to count a refused etcd connection in the node's metrics.
+//
+// Deprecated: It is exported only for package kv/etcd, which applies the limit by itself.
 func (s *Server) EtcdLimits() (conns int, refused func()) {
 	return s.limits.etcd, func() { s.monitor.Refused(monitor.Etcd) }
 }

@@ -139,6 +139,7 @@ func (h handler) change(
 	if err := clusterinfo.CheckAddresses(h.membersOf(g.Replica.Members().Configuration), changes); err != nil {
 		return nil, err
 	}
+	//lint:ignore SA1019 It is exported for this call.
 	err := invite(ctx, func(ctx context.Context) error { return kv.Invite(ctx, h.node.Load(), g.Replica, changes) })
 	if err != nil {
 		return nil, err
