@@ -6,14 +6,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Aliases of the types in package kv/model, which documents them. Package kv uses the same types.
+// Aliases of the types in package [model], which documents them. Package kv uses the same types.
 type (
 	Revision     = model.Revision
 	Index        = model.Index
 	Item         = model.Item
 	Compare      = model.Compare
 	Op           = model.Op
-	Txn          = model.Txn
 	TxnResult    = model.TxnResult
 	OpResult     = model.OpResult
 	GetOptions   = model.GetOptions
@@ -30,7 +29,6 @@ type (
 	WatchBatch   = model.WatchBatch
 	Event        = model.Event
 
-	Stream            = model.Stream
 	Message           = model.Message
 	Header            = model.Header
 	Retention         = model.Retention
@@ -44,6 +42,14 @@ type (
 	OffsetError   = model.OffsetError
 	RevisionError = model.RevisionError
 )
+
+// Txn is a transaction that is built with [If] or [Do]; see [model.Txn] for its fields and methods,
+// such as [model.Txn.Then] and [model.Txn.Else].
+type Txn = model.Txn
+
+// Stream is a named sequence of messages; see [model.Stream] for its methods, such as
+// [model.Stream.Append], [model.Stream.Read] and [model.Stream.Follow].
+type Stream = model.Stream
 
 // Latest makes a read use the store's newest revision. Pass it in place of a revision number.
 const Latest = model.Latest

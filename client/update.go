@@ -8,13 +8,14 @@ import (
 )
 
 // DB is the interface for reading and writing a store. It is implemented by *kv.Store,
-// *client.Client and *coord.Session; see [model.DB].
+// *client.Client and *coord.Session.
+// See [model.DB] for its methods.
 type DB = model.DB
 
 var _ DB = (*Client)(nil)
 
 // Tx is the transaction that [Update] and [Read] pass to their callback; see [txn.Tx] for its
-// methods.
+// methods, such as [txn.Tx.Get], [txn.Tx.Range], [txn.Tx.Put], [txn.Tx.Delete] and [txn.Tx.Append].
 type Tx = txn.Tx
 
 // ErrConditionFailed means that a condition passed to [txn.Tx.Require] does not hold. Nothing was

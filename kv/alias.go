@@ -6,14 +6,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Aliases of the types in package kv/model, which documents them.
+// Aliases of the types in package [model], which documents them.
 type (
 	Revision     = model.Revision
 	Index        = model.Index
 	Item         = model.Item
 	Compare      = model.Compare
 	Op           = model.Op
-	Txn          = model.Txn
 	TxnResult    = model.TxnResult
 	OpResult     = model.OpResult
 	GetOptions   = model.GetOptions
@@ -30,6 +29,10 @@ type (
 	LeaseID      = model.LeaseID
 	LeaseStatus  = model.LeaseStatus
 )
+
+// Txn is a transaction that is built with [If] or [Do]; see [model.Txn] for its fields and methods,
+// such as [model.Txn.Then] and [model.Txn.Else].
+type Txn = model.Txn
 
 // Latest makes a read use the store's newest revision. Pass it in place of a revision number.
 const Latest = model.Latest
@@ -111,9 +114,8 @@ func Count(from, to []byte) model.CountOf { return model.Count(from, to) }
 // [model.Add].
 func Add(key []byte, delta int64) Op { return model.Add(key, delta) }
 
-// Aliases of the stream types in package kv/model, which documents them.
+// Aliases of the stream types in package [model], which documents them.
 type (
-	Stream            = model.Stream
 	Message           = model.Message
 	Header            = model.Header
 	Retention         = model.Retention
@@ -125,11 +127,15 @@ type (
 	OffsetError       = model.OffsetError
 )
 
+// Stream is a named sequence of messages; see [model.Stream] for its methods, such as
+// [model.Stream.Append], [model.Stream.Read] and [model.Stream.Follow].
+type Stream = model.Stream
+
 // ErrRestored means that a restore or recovery of the cluster lost data that the caller has already
 // seen; see [model.ErrRestored].
 var ErrRestored = model.ErrRestored
 
-// Errors that stream operations return; see package kv/model.
+// Errors that stream operations return; see package [model].
 var (
 	ErrNoStream      = model.ErrNoStream
 	ErrStreamDeleted = model.ErrStreamDeleted

@@ -5,37 +5,47 @@
 //	rev, err := store.Put(ctx, []byte("topics/orders"), value)
 //	item, err := store.Get(ctx, []byte("topics/orders"))
 //
-// # Running a node
+// # A tour
 //
-// [Open] starts a node with one store. With [Options] you can add peers, more stores, logs, and
-// network ports for clients (packages kv/server and kv/etcd). [Store.Host] returns the node's
-// [Host], which provides the node's metrics, health checks, membership changes and background jobs.
-// To start a node without the default store "kv", use [OpenHost]. For a guide, see
-// docs/embedding.md.
+// Most programs need only these twenty names:
 //
-// [Options.Groups] adds a [Log] (docs/logs.md) or your own state machine (package kv/fsm).
+//   - [Open] starts a node and returns its [Store]. [Options] names its directory, peers and ports.
+//     [Store.Close] stops it.
+//   - [Store.Get] and [Store.Range] read keys. Reads are linearizable by default.
+//   - [Store.Put], [Store.Delete] and [Store.CompareAndSwap] write keys, on any node.
+//   - [Update] and [Read] run a function as a transaction, through the methods of [txn.Tx].
+//   - [Store.Watch] follows changes.
+//   - [Store.Grant] creates a lease, and [Store.PutWith] writes a key that expires with it.
+//   - [Store.Stream] returns a sequence of messages, with the methods of [model.Stream].
+//   - [Store.Host] leads to the node's metrics, health checks, members and backups.
+//   - [ErrNotFound] reports a missing key. After [ErrUncertain], a write may or may not take effect.
 //
-// # Using a store
+// [Store] lists the other errors. For a guide, see docs/embedding.md.
 //
-//   - Read with [Store.Get] and [Store.Range]. Use [Store.View] to make several reads at the same
-//     revision. Reads are linearizable by default; a [ReadLevel] selects a weaker level.
-//   - Write with [Store.Put], [Store.Delete] and [Store.CompareAndSwap], on any node.
-//   - Build a transaction with [If] or [Do], and run it with [Store.Txn].
-//   - Follow changes with [Store.Watch]. By default, old revisions are compacted by age and size;
-//     see [DefaultKeepHistory] and [Store.KeepHistory].
-//   - Make keys expire by attaching them to a lease; see [Store.Grant] and [Store.KeepAlive].
-//     Package kv/coord adds locks, elections and exactly-once writes.
-//   - Copy all keys with [Store.Backup] and [Restore].
+// # Going further
 //
-// If a write returns [ErrUncertain], you can't tell whether the write takes effect. [Store] lists
-// the other errors. The request and result types are aliases of types in package kv/model. Package
-// client uses the same types.
+//   - Accept a [DB] in code that should also work with a remote client.
+//   - [Store.View] makes several reads at one revision. A [ReadLevel] selects weaker consistency.
+//   - [If] and [Do] build a transaction that [Store.Txn] runs in one step.
+//   - [Store.KeepAlive] renews a lease.
+//   - Old revisions are compacted by age and size; see [DefaultKeepHistory] and [Store.KeepHistory].
+//   - [Store.Backup] and [Restore] copy all keys.
+//   - [Options.Groups] adds stores, a [Log] or your own state machine. [OpenHost] starts a node
+//     without the default store "kv".
 //
-// Package kv/kvtest runs a cluster in memory for your tests.
+// Other packages build on this one:
+//
+//   - [github.com/ledgerkv/ledgerkv/kv/table]: typed tables with indexes
+//   - [github.com/ledgerkv/ledgerkv/kv/stream]: consumers and workers
+//   - [github.com/ledgerkv/ledgerkv/kv/coord]: locks, elections and exactly-once writes
+//   - [github.com/ledgerkv/ledgerkv/kv/fsm]: your own state machine
+//   - [github.com/ledgerkv/ledgerkv/kv/server]: ports for clients and operators
+//   - [github.com/ledgerkv/ledgerkv/kv/etcd]: a port for etcd's clients
+//   - [github.com/ledgerkv/ledgerkv/client]: the remote client, with the same requests and results
+//   - [github.com/ledgerkv/ledgerkv/kv/kvtest]: a cluster in memory, for your tests
 //
 // # Names that most programs don't need
 //
-// [NewFactory] and [Attach] run a store on a node that was opened with package node. [Frontend] and
-// [Port] are for serving a protocol of your own. [Machine], [Watcher] and [Demand] are deprecated.
-// So are the functions that encode log entries, such as [AppendPut].
+// [NewFactory] and [Attach] run a store on a node that was opened with package node. [Endpoint] and
+// [FrontendServer] are for serving a protocol of your own.
 package kv

@@ -7,13 +7,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-// DB is the interface that *kv.Store, *client.Client and *coord.Session implement; see [model.DB].
+// DB is the interface that *kv.Store, *client.Client and *coord.Session implement.
+// See [model.DB] for its methods.
 type DB = model.DB
 
 var _ DB = (*Store)(nil)
 
 // Tx is the transaction that [Update] and [Read] pass to their function; see [txn.Tx] for its
-// methods.
+// methods, such as [txn.Tx.Get], [txn.Tx.Range], [txn.Tx.Put], [txn.Tx.Delete] and [txn.Tx.Append].
 type Tx = txn.Tx
 
 // ErrConditionFailed means that a condition of Tx.Require does not hold. Nothing was written.
