@@ -7,6 +7,7 @@ import (
 	"log"
 	"log/slog"
 	"os"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -45,4 +46,33 @@ func ExampleHost_CreateGroup() {
 	// Output:
 	// acme is on [n1]
 	// dropped: true
+}
+
+func ExampleHost_Cluster() {
+	store, done := exampleStore()
+	defer done()
+	ctx := context.Background()
+	if _, err := store.Host().CreateGroup(ctx, kv.NewGroup{Name: "acme", KeepHistory: time.Hour}); err != nil {
+		log.Fatal(err)
+	}
+
+	cluster, err := store.Host().Cluster(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, n := range cluster.Nodes {
+		fmt.Println(n.ID, "is being replaced:", n.ReplacedBy != "")
+	}
+	for _, g := range cluster.Groups {
+		if !g.Declared { // it was created at run time
+			fmt.Println(g.Name, "has", len(g.Voters), "of", g.IntendedVoters, "voters, and keeps", g.KeepHistory)
+		}
+	}
+	fmt.Println("creating a group needs a majority of", cluster.CatalogVoters)
+	fmt.Println("restored:", len(cluster.Lineage) > 1, "conflicts:", cluster.Conflicts)
+	// Output:
+	// n1 is being replaced: false
+	// acme has 1 of 1 voters, and keeps 1h0m0s
+	// creating a group needs a majority of [n1]
+	// restored: false conflicts: []
 }

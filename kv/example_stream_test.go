@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 func ExampleStore_Stream() {
@@ -128,4 +129,22 @@ func ExampleAppend() {
 	// Output:
 	// true
 	// false
+}
+
+// Replace an account's events by their sum, in one transaction.
+func ExampleStore_Txn_trimStream() {
+	store, done := exampleStore()
+	defer done()
+	ctx := context.Background()
+	events := kv.Do(kv.Append("account-7", []byte("+5")), kv.Append("account-7", []byte("-2")))
+	if _, err := store.Txn(ctx, events); err != nil {
+		log.Fatal(err)
+	}
+
+	result, err := store.Txn(ctx, kv.Do(model.TrimStream("account-7", 2), kv.Put([]byte("balance/7"), []byte("3"))))
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(result.Results[0].Deleted, "messages removed")
+	// Output: 2 messages removed
 }

@@ -34,7 +34,11 @@ func Example() {
 	var file bytes.Buffer
 	written := must(backupfile.Write(ctx, c, &file, backupfile.WriteOptions{}))
 	must(c.Delete(ctx, []byte("topics/orders")))
-	restored := must(backupfile.Restore(ctx, c, &file, backupfile.RestoreOptions{}))
+	opts := backupfile.RestoreOptions{MinRevision: 1000} // above every revision that clients have seen
+	restored := must(backupfile.Restore(ctx, c, &file, opts))
 	fmt.Println(written.Keys, restored.Keys, string(must(c.Get(ctx, []byte("topics/orders"))).Value))
-	// Output: 1 1 3 partitions
+	fmt.Println("streams omitted:", restored.StreamsOmitted)
+	// Output:
+	// 1 1 3 partitions
+	// streams omitted: false
 }

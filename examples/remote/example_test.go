@@ -275,3 +275,18 @@ func Example_tls() {
 	}
 	defer c.Close()
 }
+
+// Drain a node before maintenance. This needs a cluster in which another node can lead.
+func Example_drain() {
+	c, err := client.Open(client.Options{Endpoints: []string{"host-a:7411", "host-b:7411", "host-c:7411"}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+
+	drained, err := c.Drain(context.Background(), "n2", client.DrainOptions{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("these groups have a new leader:", drained.Moved)
+}

@@ -62,7 +62,7 @@ func ExampleDeadLetters() {
 
 	for dead, err := range stream.DeadLetters(ctx, db, "emails", "sender") {
 		check(err)
-		fmt.Println(dead.Message.Offset, dead.Error)
+		fmt.Println(dead.Message.Offset, dead.Attempts, dead.Error)
 		check(stream.Resend(ctx, db, "emails", "sender", dead.ID))
 	}
 
@@ -76,6 +76,6 @@ func ExampleDeadLetters() {
 	check(err)
 	fmt.Printf("sent: %s\n", sent.Value)
 	// Output:
-	// 0 mailbox full
+	// 0 1 mailbox full
 	// sent: 1
 }
