@@ -62,7 +62,8 @@ step_race() {
 	say "the short tests under the race detector"
 	need_c_compiler || return 0
 	local packages shuffle=on skip='^TestEveryOrder$'
-	local omitted='raft|kv/model|statemachine/image|internal/harness/(sim|lint|fuzz|chaos)|bench|cmd/ledgerkv/internal'
+	local omitted='raft|kv/model|statemachine/image|internal/harness/(sim|lint|fuzz|chaos)|bench'
+	omitted+='|cmd/ledgerkv/internal/(cli|config|script|tracing|units)'
 	if [ -z "$long" ]; then
 		omitted+='|cmd|examples|kv/etcd|kv/archive/remote|internal/harness|statemachine/smtest'
 		skip+='|PowerCut|FlipEveryByte|NoFailedIO|Rejoin|Successor|Recover|Founding|Trial'

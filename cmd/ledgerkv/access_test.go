@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/access"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 )
 
@@ -53,7 +54,7 @@ func TestUserVerbs(t *testing.T) {
 	s.refused(cli.ExitNotFound, `there is no role "order"; create it first`, "user", "add", "root=admin", "alice=order")
 	r := s.run("user", "add", "root=admin", "alice=orders", "-o", "json")
 	require.Zero(t, r.status, r.err)
-	var added addedJSON
+	var added access.AddedJSON
 	require.NoError(t, json.Unmarshal([]byte(r.out), &added))
 	require.Equal(t, []string{"root", "alice"}, added.Users)
 	require.Equal(t, "root", added.Token.User)
@@ -116,7 +117,7 @@ func TestRoleVerbs(t *testing.T) {
 	s.refused(cli.ExitMisuse, "put both in quotes together: 'read kv:a'", "role", "set", "orders", "read", "kv:a")
 	s.refused(cli.ExitFailed, `expected one of the groups kv, log, or * for all, found "logs"`, "role", "set", "orders", "read logs")
 	s.refused(cli.ExitFailed, "admin is always there", "role", "set", "admin", "read *")
-	var printed struct{ Roles []roleJSON }
+	var printed struct{ Roles []access.RoleJSON }
 	require.NoError(t, json.Unmarshal([]byte(s.good("role", "list", "-o", "json")), &printed))
 	rule := printed.Roles[1].Rules[0]
 	require.Equal(t, []any{"read,write kv:topics/*", []string{"read", "write"}, "kv", "topics/", "topics0"},
@@ -134,7 +135,7 @@ func TestTokenVerbs(t *testing.T) {
 	s := closed(t)
 	s.good("user", "add", "alice=admin")
 	alice, brief := s.as("alice", "--expires", "90d"), s.as("alice", "--expires", "1s")
-	var printed struct{ Tokens []tokenJSON }
+	var printed struct{ Tokens []access.TokenJSON }
 	require.NoError(t, json.Unmarshal([]byte(s.good("token", "list", "alice", "-o", "json")), &printed))
 	require.Len(t, printed.Tokens, 2)
 	eventually(t, "a token expires", func() bool { return strings.Contains(brief.run("get", "k").err, "has expired on") })
@@ -239,11 +240,11 @@ func TestWhoIsNotLetIn(t *testing.T) {
 	require.NoError(t, os.Remove(file("ours/alice.key")))
 	alice.refused(cli.ExitFailed, "no such file", "get", "k")
 
-	authority, err := (&certificates{dir: file("ours")}).authority()
+	authority, err := (&access.Certificates{Dir: file("ours")}).Authority()
 	require.NoError(t, err)
 	old, err := authority.Client("alice", -time.Minute)
 	require.NoError(t, err)
-	require.NoError(t, (&certificates{dir: file("ours")}).save("old", old))
+	require.NoError(t, (&access.Certificates{Dir: file("ours")}).Save("old", old))
 	with("ours", "ours/old").refused(cli.ExitFailed, "the certificate in "+file("ours/old.crt")+" has expired on", "get", "k")
 }
 

@@ -15,8 +15,10 @@ import (
 	"filippo.io/age"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
@@ -64,7 +66,7 @@ func TestArchiveCommands(t *testing.T) {
 	require.Regexp(t, `(?s)^cluster dev, .*, encrypted\n.*\nkv +store +\S+Z +\S+Z +1-2 `,
 		succeed(t, "backup", "list", dir))
 	require.Contains(t, succeed(t, "backup", "verify", dir), "checked only by checksum")
-	verified := decode[verificationJSON](t, succeed(t, "backup", "verify", dir, "--identity", identity, "-o", "json"))
+	verified := decode[backup.VerificationJSON](t, succeed(t, "backup", "verify", dir, "--identity", identity, "-o", "json"))
 	require.True(t, verified.OK && verified.Files >= 4 && verified.Undecrypted == 0, "%+v", verified)
 
 	require.Contains(t, s.run("restore", dir).err, `use "backup restore"`)
@@ -130,7 +132,7 @@ func testDamagedArchive(t *testing.T, dir, identity string) {
 			r := run("backup", "verify", dir, "-o", "json")
 			require.Equal(t, cli.ExitFailed, r.status, name)
 			require.Contains(t, r.err, name)
-			report := decode[verificationJSON](t, r.out)
+			report := decode[backup.VerificationJSON](t, r.out)
 			require.True(t, !report.OK && len(report.Damaged) == 1 && report.Damaged[0].File == name, r.out)
 
 			r = run("backup", "restore", dir, "--dir", target, "--identity", identity)
@@ -190,8 +192,8 @@ func testRestoredCluster(t *testing.T, dir, identity string) {
 }
 
 // restoreFirst restores an archive as the node new1, on the ports of node 1.
-func (m *members) restoreFirst(at string, args ...string) restoreJSON {
-	return decode[restoreJSON](m.t, succeed(m.t, append([]string{
+func (m *members) restoreFirst(at string, args ...string) backup.RestoreJSON {
+	return decode[backup.RestoreJSON](m.t, succeed(m.t, append([]string{
 		"backup", "restore", at, "-o", "json", "--dir", filepath.Join(m.dir, "new1"), "--id", "new1",
 		"--client", m.port(1, 1), "--peer", m.port(1, 2), "--admin", m.port(1, 3),
 	}, args...)...))
@@ -199,11 +201,11 @@ func (m *members) restoreFirst(at string, args ...string) restoreJSON {
 
 // startRestored starts a cluster with the commands that a restore has printed, and waits until all
 // nodes vote.
-func (m *members) startRestored(restored restoreJSON, size int, more ...string) (nodes []*proc) {
+func (m *members) startRestored(restored backup.RestoreJSON, size int, more ...string) (nodes []*proc) {
 	for i := 1; i <= size; i++ {
 		name, command := "new"+m.name(i)[1:], restored.Start
 		if i > 1 {
-			command = strings.NewReplacer(" DIR ", " "+shellQuoted(filepath.Join(m.dir, name))+" ", " NAME ", " "+name+" ",
+			command = strings.NewReplacer(" DIR ", " "+output.ShellQuoted(filepath.Join(m.dir, name))+" ", " NAME ", " "+name+" ",
 				"HOST:PORT", m.port(i, 2)+" --client "+m.port(i, 1)+" --admin "+m.port(i, 3)).Replace(restored.Join)
 		}
 		script := `exec "$0"` + strings.TrimPrefix(command, "ledgerkv") + ` "$@"`
@@ -232,8 +234,8 @@ func TestABackupOfASurvivorNeedsAFlagAndIsMarked(t *testing.T) {
 	go func() { refused <- m.createBackup(refusedDir) }() // both wait for a leader
 	r := m.createBackup(dir, "--allow-unconfirmed")
 	require.Zero(t, r.status, r.err)
-	require.Contains(t, r.err, unconfirmedNote)
-	require.Regexp(t, `(?s)`+unconfirmedNote+`.*\nkv +store .* 1-1 `, succeed(t, "backup", "verify", dir))
+	require.Contains(t, r.err, backup.UnconfirmedNote)
+	require.Regexp(t, `(?s)`+backup.UnconfirmedNote+`.*\nkv +store .* 1-1 `, succeed(t, "backup", "verify", dir))
 	require.Contains(t, succeed(t, "backup", "restore", dir, "--dir", t.TempDir(), "-o", "json"), `"unconfirmed": true`)
 
 	r = <-refused
@@ -323,15 +325,17 @@ func TestProgressIsPrintedOnlyForLongRuns(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var file, screen bytes.Buffer
-		lines := []*progressLine{newProgressLine(&file, "copying"), newProgressLine(&terminal{file: &screen}, "copying")}
+		lines := []*output.ProgressLine{
+			output.NewProgressLine(&file, "copying"), output.NewProgressLine(&output.Terminal{File: &screen}, "copying"),
+		}
 		for done := range int64(3) {
 			for _, p := range lines {
-				p.report(archive.Progress{Group: "kv", Done: done << 20, Total: 4 << 20})
+				p.Report(archive.Progress{Group: "kv", Done: done << 20, Total: 4 << 20})
 			}
 			time.Sleep(3 * time.Second)
 		}
 		for _, p := range lines {
-			p.clear()
+			p.Clear()
 		}
 		require.Equal(t, "copying kv: 2 MiB of 4 MiB (50%)\n", file.String())
 		require.Equal(t, "copying kv: 1 MiB of 4 MiB (25%)\r\x1b[Kcopying kv: 2 MiB of 4 MiB (50%)\r\x1b[K", screen.String())

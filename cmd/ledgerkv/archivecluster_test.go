@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
@@ -40,7 +41,7 @@ func nodeWithReusedName(t *testing.T) (dir, backups string) {
 func TestARestoreFitsTheSettingsToItsCluster(t *testing.T) {
 	t.Parallel()
 	dir, backups := nodeWithReusedName(t)
-	id := clusterFileIn(dir).ID.String()
+	id := backup.ClusterFileIn(dir).ID.String()
 	require.Regexp(t, `(?s)`+id+`.*jobs \(dropped\)`, succeed(t, "backup", "list", backups))
 	live := config.Source{Dir: t.TempDir()}
 	expect := func(id string) {
@@ -55,7 +56,7 @@ func TestARestoreFitsTheSettingsToItsCluster(t *testing.T) {
 	trial := t.TempDir()
 	succeed(t, "backup", "restore", backups, "--dir", trial, "--config", live.Path(), "--rehearsal")
 	require.Contains(t, succeed(t, "backup", "restore", backups, "--dir", live.Dir), "--take-over")
-	for dir, want := range map[string]string{live.Dir: id, trial: clusterFileIn(trial).ID.String()} {
+	for dir, want := range map[string]string{live.Dir: id, trial: backup.ClusterFileIn(trial).ID.String()} {
 		saved, err := config.Load(dir)
 		require.NoError(t, err)
 		require.Equal(t, want, saved.ClusterID)
@@ -73,9 +74,9 @@ func TestOfflineCommandsKnowTheClusterFiles(t *testing.T) {
 	require.Contains(t, text, "was dropped or has moved")
 	require.Len(t, v.Ledgers, 2)
 	require.Equal(t, 2, strings.Count(succeed(t, "ledger", "digest", dir), "\n"))
-	succeed(t, "ledger", "dump", dir, "--group", catalogName)
+	succeed(t, "ledger", "dump", dir, "--group", backup.CatalogName)
 	require.Contains(t, succeed(t, "ledger", "backup", dir, "--group", "jobs"), "current")
-	for _, name := range []string{"CLUSTER", catalogDir} {
+	for _, name := range []string{"CLUSTER", backup.CatalogDir} {
 		name = filepath.Join(dir, name)
 		require.NoError(t, os.Rename(name, name+".aside"))
 		require.Equal(t, cli.ExitFailed, run("ledger", "verify", dir).status, name)
@@ -84,14 +85,14 @@ func TestOfflineCommandsKnowTheClusterFiles(t *testing.T) {
 
 	require.Equal(t, cli.ExitMisuse, run("reinstate").status)
 	require.Contains(t, run("reinstate", "--dir", dir).err, "nothing was changed")
-	f := clusterFileIn(dir)
+	f := backup.ClusterFileIn(dir)
 	f.Stopped = "a trial"
 	require.NoError(t, f.Save(fs.OS, dir))
 	succeed(t, "reinstate", "--dir", dir)
-	require.Empty(t, clusterFileIn(dir).Stopped)
+	require.Empty(t, backup.ClusterFileIn(dir).Stopped)
 
 	require.Contains(t, succeed(t, "recover", "--rehearsal", dir), "--cluster-id")
-	require.True(t, clusterFileIn(dir).Rehearsal)
+	require.True(t, backup.ClusterFileIn(dir).Rehearsal)
 	require.NoError(t, os.Truncate(filepath.Join(dir, "CLUSTER"), 20))
 	text, _ = verifyDir(t, dir)
 	require.Contains(t, text, "CLUSTER is damaged")

@@ -3,14 +3,10 @@ package main
 import (
 	"flag"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
-	"github.com/ledgerkv/ledgerkv/internal/text"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // mayBeEmpty lists, for each verb, the arguments and flags that may be empty. All others are
@@ -59,54 +55,4 @@ func argumentNames(v *cli.Verb) []string {
 		names = append(names, strings.Trim(words[i], "[]."))
 	}
 	return names
-}
-
-// checkAddresses refuses malformed endpoints, and characters that are invalid in an address, such
-// as quotes that a shell has left in a variable.
-func (c *connection) checkAddresses() error {
-	from := "--endpoints"
-	if c.endpoints == "" {
-		from = endpointsVariable
-	}
-	addresses := c.addresses()
-	if len(addresses) == 0 {
-		return cli.Misuse("%s: expected host:port,..., found nothing", from)
-	}
-	for _, a := range addresses {
-		if err := text.CheckAddress(a); err != nil {
-			return cli.Misuse("%s: expected host:port,..., %w", from, err)
-		}
-		if host, port, err := net.SplitHostPort(a); err != nil || host == "" || port == "" {
-			return cli.Misuse("%s: expected host:port,..., found %q", from, a)
-		}
-	}
-	return nil
-}
-
-// inputLimit is the largest argument that a group with default settings stores.
-type inputLimit struct {
-	name string
-	most int
-}
-
-var (
-	valueLimit = inputLimit{"value", model.MaxValueBytes}
-	bodyLimit  = inputLimit{"body", model.MaxValueBytes}
-	entryLimit = inputLimit{"entry", client.MaxRequestBytes}
-)
-
-// tooLarge returns the error for standard input that exceeds maxInputBytes.
-func (s inputLimit) tooLarge() error {
-	return &client.InvalidError{Field: s.name, Err: client.ErrTooLarge,
-		Problem: fmt.Sprintf("expected at most %d bytes, found more than %d on standard input", s.most, maxInputBytes)}
-}
-
-// warnHiddenCharacters warns of invisible characters in arguments that were just stored, as they
-// may be unintended.
-func warnHiddenCharacters(call *cli.Call, names ...string) {
-	for i, name := range names {
-		if err := text.Hidden(call.Args[i]); err != nil {
-			fmt.Fprintf(call.Err, "%s was stored as it was given; is that intended? %v\n", name, err)
-		}
-	}
 }

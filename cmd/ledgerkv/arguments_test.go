@@ -15,6 +15,9 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/input"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -214,7 +217,7 @@ func TestTooLargeFromStandardInput(t *testing.T) {
 		var out, errs bytes.Buffer
 		require.Equal(t, cli.ExitFailed, program().Run(t.Context(), test.args, cli.Streams{In: &in, Out: &out, Err: &errs}))
 		require.Contains(t, errs.String(), test.want)
-		require.Less(t, in.read.Load(), int64(maxInputBytes+1<<20))
+		require.Less(t, in.read.Load(), int64(input.MaxBytes+1<<20))
 	}
 }
 
@@ -227,11 +230,11 @@ func TestTerminal(t *testing.T) {
 	require.Equal(t, value, s.good("get", "k"))
 	var screen bytes.Buffer
 	require.Zero(t, program().Run(t.Context(), []string{"get", "k", "--endpoints", s.endpoints},
-		cli.Streams{In: strings.NewReader(""), Out: &terminal{file: &screen}, Err: io.Discard}))
+		cli.Streams{In: strings.NewReader(""), Out: &output.Terminal{File: &screen}, Err: io.Discard}))
 	require.Equal(t, `\u001b]0;owned\u0007\u001b[2Jgrün\u009b1m\u202e`+"\tx\n"+`\xff`+"\n", screen.String())
 
 	screen.Reset()
-	out := &terminal{file: &screen}
+	out := &output.Terminal{File: &screen}
 	for _, b := range []byte("grün ☃") { // as buffers cut it
 		_, err := out.Write([]byte{b})
 		require.NoError(t, err)
@@ -281,7 +284,7 @@ func TestVariablesAreNamed(t *testing.T) {
 		"http://127.0.0.1:7411":            "LEDGERKV_ENDPOINTS: expected host:port,..., found \"http://127.0.0.1:7411\"",
 		" ":                                "LEDGERKV_ENDPOINTS: expected host:port,..., found nothing",
 	} {
-		t.Setenv(endpointsVariable, value)
+		t.Setenv(connect.EndpointsVariable, value)
 		r := run("get", "k")
 		require.Equal(t, cli.ExitMisuse, r.status)
 		require.Contains(t, r.err, want)

@@ -13,7 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/text/encoding/charmap"
 
+	backupcmd "github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/data"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
@@ -22,7 +24,7 @@ import (
 func TestBackupAndRestore(t *testing.T) {
 	t.Parallel()
 	s := oneNode(t)
-	content := func() (all rangeJSON) { // without the revisions, which begin anew
+	content := func() (all data.RangeJSON) { // without the revisions, which begin anew
 		require.NoError(t, json.Unmarshal([]byte(s.good("range", "-o", "json")), &all))
 		all.Revision = 0
 		for i := range all.Items {
@@ -82,8 +84,8 @@ func TestBackupAndRestore(t *testing.T) {
 	require.Empty(t, s.run("backup").err)
 	require.Zero(t, s.runIn("then append events lost\n", "txn").status)
 	withStreams := s.run("backup")
-	require.Contains(t, withStreams.err, streamsNote)
-	require.Equal(t, streamsNotRestored+"\n", s.runIn(withStreams.out, "restore", "--overwrite").err)
+	require.Contains(t, withStreams.err, backupcmd.StreamsNote)
+	require.Equal(t, backupcmd.StreamsNotRestored+"\n", s.runIn(withStreams.out, "restore", "--overwrite").err)
 }
 
 func TestRestoreVerifiesTheChecksumAndBringsLeasesBack(t *testing.T) {

@@ -15,6 +15,8 @@ import (
 
 	"filippo.io/age"
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 )
 
 type apiObject = map[string]any
@@ -102,7 +104,7 @@ func (r *release) exec(pod int) session {
 	c := r.objects["StatefulSet"].Spec.Template.Spec.Containers[0]
 	s := session{t: r.t}
 	for _, variable := range c.Env {
-		if variable.Name == endpointsVariable {
+		if variable.Name == connect.EndpointsVariable {
 			local := r.mount(pod, c)
 			s.endpoints = local.Replace(local.Replace(variable.Value)) // $(POD), and then the name
 		}

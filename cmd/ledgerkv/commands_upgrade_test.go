@@ -20,6 +20,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 )
 
 const commandScript = "testdata/commands.txt"
@@ -141,7 +143,7 @@ func (s *scriptRun) run(line scriptLine) result {
 	}
 	var out, errs strings.Builder
 	cmd.Env = append(os.Environ(), asProgram+"=1",
-		endpointsVariable+"="+s.variables["CLIENT1"], "LEDGERKV_TOKEN="+s.variables["TOKEN"])
+		connect.EndpointsVariable+"="+s.variables["CLIENT1"], "LEDGERKV_TOKEN="+s.variables["TOKEN"])
 	cmd.Stdin = strings.NewReader(strings.NewReplacer(`\n`, "\n", `\xff`, "\xff").Replace(line.input))
 	cmd.Stdout = &out
 	cmd.Stderr = &errs

@@ -14,7 +14,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cluster"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/serve"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
@@ -46,9 +49,9 @@ func (p *proc) pids(t *testing.T) map[string]int {
 }
 
 // nodes asks for the status.
-func (s session) nodes() []nodeJSON {
+func (s session) nodes() []cluster.NodeJSON {
 	s.t.Helper()
-	var st struct{ Nodes []nodeJSON }
+	var st struct{ Nodes []cluster.NodeJSON }
 	require.NoError(s.t, json.Unmarshal([]byte(s.good("status", "-o", "json")), &st))
 	return st.Nodes
 }
@@ -139,7 +142,7 @@ func checkOffline(t *testing.T, dir string) {
 	t.Helper()
 	r := run("ledger", "verify", dir, "-o", "json")
 	require.Zero(t, r.status, r.err)
-	var verified struct{ Ledgers []ledgerJSON }
+	var verified struct{ Ledgers []backup.LedgerJSON }
 	require.NoError(t, json.Unmarshal([]byte(r.out), &verified))
 	require.Len(t, verified.Ledgers, 6)
 	lowest := map[string]uint64{}
@@ -153,7 +156,7 @@ func checkOffline(t *testing.T, dir string) {
 	for group, last := range lowest {
 		r := run("ledger", "digest", dir, "--group", group, "--at", fmt.Sprint(last), "-o", "json")
 		require.Zero(t, r.status, r.err)
-		var digests struct{ Ledgers []digestJSON }
+		var digests struct{ Ledgers []backup.DigestJSON }
 		require.NoError(t, json.Unmarshal([]byte(r.out), &digests))
 		require.Len(t, digests.Ledgers, 3)
 		for _, d := range digests.Ledgers {
@@ -203,7 +206,7 @@ func TestDevRefuses(t *testing.T) {
 	dev, _ := startDev(t, dir, base, "--nodes", "1", "--engine", "btree")
 	dev.signal(t, syscall.SIGHUP)
 	eventually(t, "SIGHUP reaches the node, and stops nothing", func() bool {
-		log, _ := os.ReadFile(filepath.Join(dir, "n1", logName))
+		log, _ := os.ReadFile(filepath.Join(dir, "n1", serve.LogName))
 		return strings.Contains(string(log), "the configuration was reloaded")
 	})
 
@@ -307,13 +310,13 @@ func TestASecureClusterToTry(t *testing.T) {
 
 func TestASecureClusterGetsItsUserAfterAFailedFirstStart(t *testing.T) {
 	t.Parallel()
-	l := layout{dir: t.TempDir(), nodes: 3, basePort: freeBase(t), engine: "btree", secure: true}
-	_, err := l.create()
+	l := serve.Layout{Dir: t.TempDir(), Nodes: 3, BasePort: freeBase(t), Engine: "btree", Secure: true}
+	_, err := l.Create()
 	require.NoError(t, err)
-	files, err := l.files()
+	files, err := l.Files()
 	require.NoError(t, err)
-	startDev(t, l.dir, l.basePort, "--secure")
-	users := newSession(t, l.basePort, 3).
+	startDev(t, l.Dir, l.BasePort, "--secure")
+	users := newSession(t, l.BasePort, 3).
 		good("user", "list", "--tls-ca", files.CA, "--tls-cert", files.Cert, "--tls-key", files.Key)
 	require.Contains(t, users, "root  admin")
 }

@@ -2,7 +2,8 @@
 // real processes on one machine. "ledgerkv --help" lists the verbs (subcommands), and "ledgerkv
 // VERB --help" explains each.
 //
-// The program is a thin layer: verbs turn their arguments into calls to packages client, kv/server,
-// node and ledger, and print the results. Its own logic is under internal: command-line parsing
-// (cli), node configuration (config) and the transaction language (script).
+// The program is a thin layer: verbs turn their arguments into library calls, and print the results. Each family
+// of verbs is a package under internal: data, cluster, backup, access and serve. They share the packages cli,
+// config, connect, input, output and units. The tests here run whole command lines, and decode their output into
+// the types that the families export.
 package main

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/internal/harness/s3test"
 	"github.com/ledgerkv/ledgerkv/internal/paging"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -89,7 +90,7 @@ func TestDrill(t *testing.T) {
 	takeover := d.createBackup(d.url, "--take-over", "--recipient", d.archiving[3])
 	require.Zero(t, takeover.status, takeover.err)
 	d.awaitArchive(time.Now())
-	verified := decode[verificationJSON](t, succeed(t, "backup", "verify", d.url, "--identity", d.identity, "-o", "json"))
+	verified := decode[backup.VerificationJSON](t, succeed(t, "backup", "verify", d.url, "--identity", d.identity, "-o", "json"))
 	require.Len(t, verified.Catalog.Series, 2)
 	for _, node := range d.nodes {
 		require.NotContains(t, node.errs.String(), s3test.Secret)

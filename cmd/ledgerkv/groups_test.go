@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cluster"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -78,7 +79,7 @@ func (s session) awaitCatalog(voters int) string {
 	s.t.Helper()
 	var ids []string
 	eventually(s.t, "all nodes have an ID and a catalog", func() bool {
-		var status struct{ Nodes []nodeJSON }
+		var status struct{ Nodes []cluster.NodeJSON }
 		require.NoError(s.t, json.Unmarshal([]byte(s.good("status", "-o", "json")), &status))
 		ids = nil
 		for _, n := range status.Nodes {

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 )
 
 // shellStep is a command of a console block, and the output that the page shows for it.
@@ -43,7 +45,7 @@ func TestCommandLineGuide(t *testing.T) {
 	require.NoError(t, err)
 	dir := t.TempDir()
 	require.NoError(t, os.Symlink(self, filepath.Join(dir, "ledgerkv")))
-	env := append(os.Environ(), asProgram+"=1", endpointsVariable+"="+oneNode(t).endpoints,
+	env := append(os.Environ(), asProgram+"=1", connect.EndpointsVariable+"="+oneNode(t).endpoints,
 		"PATH="+dir+string(os.PathListSeparator)+os.Getenv("PATH"))
 
 	number := regexp.MustCompile(`\d+`)

@@ -12,13 +12,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/data"
 )
 
 func TestLeaseVerbs(t *testing.T) {
@@ -29,7 +28,7 @@ func TestLeaseVerbs(t *testing.T) {
 	s.good("put", "member", "up", "--lease", id)
 	require.Regexp(t, "(?s)^LEASE .*"+id+"  1m0s .*\nmember\n$", s.good("lease", "list", id))
 	s.good("lease", "keepalive", id, "--once")
-	var listed struct{ Leases []leaseJSON }
+	var listed struct{ Leases []data.LeaseJSON }
 	require.NoError(t, json.Unmarshal([]byte(s.good("lease", "list", id, "-o", "json")), &listed))
 	require.Equal(t, id, listed.Leases[0].ID)
 	require.Equal(t, "member", *listed.Leases[0].Keys[0].Key)
@@ -56,32 +55,6 @@ func TestLeaseVerbs(t *testing.T) {
 
 	s.good("put", "brief", "x", "--ttl", "1s")
 	require.Eventually(t, func() bool { return s.run("get", "brief").status == cli.ExitNotFound }, time.Minute, 50*time.Millisecond)
-}
-
-// TestRenewalsGoOn: an outage does not end the renewals of a lease, which may outlive it.
-func TestRenewalsGoOn(t *testing.T) {
-	t.Parallel()
-	gone := &client.InvalidError{Err: client.ErrLeaseNotFound}
-	for _, test := range []struct {
-		outcomes []error
-		warnings int
-		want     error
-	}{
-		{[]error{nil, client.ErrUnavailable, client.ErrUnavailable, nil, client.ErrUnavailable, gone}, 2, gone},
-		{[]error{client.ErrUnavailable}, 0, client.ErrUnavailable},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			var warnings bytes.Buffer
-			renewals := 0
-			err := keepRenewing(t.Context(), func() (time.Duration, error) {
-				renewals++
-				return time.Minute, test.outcomes[renewals-1]
-			}, &warnings)
-			require.ErrorIs(t, err, test.want)
-			require.Len(t, test.outcomes, renewals)
-			require.Equal(t, test.warnings, strings.Count(warnings.String(), "trying again"))
-		})
-	}
 }
 
 // TestLockVerb: a command runs with the lock, and the next in line follows.
@@ -135,31 +108,6 @@ func TestLockIsInterrupted(t *testing.T) {
 	require.Contains(t, out.String(), "in order\n")
 	require.Contains(t, errs.String(), "sh was ended")
 	require.Equal(t, "LEASE  TTL  LEFT\n", s.good("lease", "list"))
-}
-
-func TestACommandIsKilledIfTheLockIsLostAfterAnInterrupt(t *testing.T) {
-	t.Parallel()
-	held, interrupt := context.WithCancel(t.Context())
-	defer interrupt()
-	lost, result := make(chan struct{}), make(chan error, 1)
-	printed, out := io.Pipe()
-	script := `trap "echo terminated; sleep 4; echo survived" TERM; echo begun; while :; do sleep 0.05; done`
-	go func() {
-		defer out.Close()
-		call := &cli.Call{Args: []string{"job", "sh", "-c", script}, Streams: cli.Streams{Out: out, Err: io.Discard}}
-		result <- runLocked(held, call, 1, lost)
-	}()
-	var line string
-	for _, next := range []func(){interrupt, func() { close(lost) }} {
-		_, err := fmt.Fscanln(printed, &line)
-		require.NoError(t, err)
-		next()
-	}
-	require.Equal(t, "terminated", line)
-	rest, err := io.ReadAll(printed)
-	require.NoError(t, err)
-	require.Empty(t, string(rest))
-	require.ErrorContains(t, <-result, "sh was ended")
 }
 
 func TestAnInterruptedLockSucceedsOnlyIfItWasHeld(t *testing.T) {

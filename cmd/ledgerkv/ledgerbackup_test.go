@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -73,7 +74,7 @@ func TestLedgerBackup(t *testing.T) {
 				require.Equal(t, content, unconfirmed(t, r.out))
 				require.Contains(t, r.err, "n1 kv: everything up to entry ")
 				require.Contains(t, r.err, "may never have been committed")
-				require.Contains(t, r.err, streamsNote)
+				require.Contains(t, r.err, backup.StreamsNote)
 			})
 		}
 	}
@@ -100,7 +101,7 @@ func TestLedgerBackupOfDamage(t *testing.T) {
 	t.Parallel()
 	dir, _ := storeOnDisk(t, kv.BTree, 0)
 	file := filepath.Join(t.TempDir(), "store.json")
-	damage(t, filepath.Join(dir, "groups", groupDir(1), "ledger-00000001", "0000000000000001.seg"))
+	damage(t, filepath.Join(dir, "groups", backup.GroupDir(1), "ledger-00000001", "0000000000000001.seg"))
 	r := run("ledger", "backup", dir, file)
 	require.Equal(t, cli.ExitFailed, r.status)
 	require.Contains(t, r.err, "0000000000000001.seg")
@@ -112,7 +113,7 @@ func TestLedgerBackupOfDamage(t *testing.T) {
 	require.Contains(t, string(written), `"key":"key-050"`)
 
 	dir, content := storeOnDisk(t, kv.BTree, 30)
-	images, err := filepath.Glob(filepath.Join(dir, "groups", groupDir(1), "images", "*.img"))
+	images, err := filepath.Glob(filepath.Join(dir, "groups", backup.GroupDir(1), "images", "*.img"))
 	require.NoError(t, err)
 	require.Len(t, images, 2)
 	damage(t, images[1])
@@ -134,7 +135,7 @@ func TestLedgerBackupOfMissingFiles(t *testing.T) {
 	t.Parallel()
 	for _, every := range []uint64{0, 30} {
 		dir, _ := storeOnDisk(t, kv.BTree, every)
-		segments, err := filepath.Glob(filepath.Join(dir, "groups", groupDir(1), "ledger-00000001", "*.seg"))
+		segments, err := filepath.Glob(filepath.Join(dir, "groups", backup.GroupDir(1), "ledger-00000001", "*.seg"))
 		require.NoError(t, err)
 		require.NoError(t, os.Remove(segments[len(segments)-1]))
 		r := run("ledger", "backup", dir)
@@ -143,7 +144,7 @@ func TestLedgerBackupOfMissingFiles(t *testing.T) {
 	}
 
 	dir, content := storeOnDisk(t, kv.BTree, 0)
-	group := filepath.Join(dir, "groups", groupDir(1))
+	group := filepath.Join(dir, "groups", backup.GroupDir(1))
 	unreadable := filepath.Join(group, "images", "0000000000001000-0123456789abcdef.img")
 	require.NoError(t, os.WriteFile(unreadable, []byte("fetched, and not installed yet"), 0o600))
 	r := run("ledger", "backup", dir)

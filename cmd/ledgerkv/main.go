@@ -3,24 +3,30 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"flag"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/access"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cluster"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/data"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/serve"
 )
 
 func main() {
-	captureLibraryLogs()
+	serve.CaptureLibraryLogs()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	p := program()
 	p.Exit = os.Exit
-	ctx = routeHangups(ctx, p)
+	ctx = serve.RouteHangups(ctx, p)
 	context.AfterFunc(ctx, stop) // the second signal ends the program at once
 	os.Exit(p.Run(ctx, os.Args[1:], cli.Streams{
-		In: os.Stdin, Out: escapeOnTerminal(os.Stdout), Err: escapeOnTerminal(os.Stderr),
+		In: os.Stdin, Out: output.EscapeOnTerminal(os.Stdout), Err: output.EscapeOnTerminal(os.Stderr),
 	}))
 }
 
@@ -28,7 +34,7 @@ func program() *cli.Program {
 	return &cli.Program{
 		Name: "ledgerkv", Summary: "replicated commit log and consistent key-value store",
 		Check: func(v *cli.Verb, flags *flag.FlagSet, call *cli.Call) error {
-			return cmp.Or(checkEmptyArguments(v, flags, call), checkArchiveAsFile(v, call))
+			return cmp.Or(checkEmptyArguments(v, flags, call), backup.CheckArchiveAsFile(v, call))
 		},
 		About: `LedgerKV is a replicated commit log and a consistent key-value store. This program is both its
 server and its client. To get started, run "ledgerkv dev".`,
@@ -49,28 +55,10 @@ a failed comparison or a conflict.`,
 			"o":          {"text", "json"},
 			"ack":        {"leader", "quorum", "all"},
 		},
-		Verbs: append([]cli.Verb{devVerb(), serverVerb(), putVerb(), getVerb(), delVerb(), rangeVerb(),
-			watchVerb(), txnVerb(), casVerb(),
-			leaseGrantVerb(), leaseKeepaliveVerb(), leaseRevokeVerb(), leaseListVerb(), lockVerb(),
-			locksVerb(), prefixesVerb(), topVerb(), compactVerb(), drainVerb(), undrainVerb(),
-			backupVerb(), backupCreateVerb(), backupListVerb(), backupVerifyVerb(), backupPruneVerb(),
-			backupRestoreVerb(),
-			restoreVerb(), importEtcdVerb(), undoVerb(), deletesVerb(), recoverVerb(), reinstateVerb(),
-			streamAppendVerb(), streamTailVerb(), streamListVerb(), streamInfoVerb(), streamRetentionVerb(),
-			streamTrimVerb(), streamDeleteVerb(), streamConsumersVerb(), streamSeekVerb(), streamForgetVerb(),
-			streamDeadVerb(), streamResendVerb(), streamDiscardVerb(),
-			logAppendVerb(), logGetVerb(), logTailVerb(), benchVerb(), statusVerb(), compareVerb(), transferVerb(),
-			memberListVerb(), memberAddVerb(), memberReplaceVerb(), memberRemoveVerb(),
-			memberPromoteVerb(), memberDemoteVerb(), memberAddressVerb(), priorityVerb(),
-			groupCreateVerb(), groupListVerb(), groupDropVerb(), formatVerb(), formatRaiseVerb(),
-			ledgerDumpVerb(), ledgerVerifyVerb(), ledgerDigestVerb(), ledgerBackupVerb(),
-			certCAVerb(), certNodeVerb(), certClientVerb(), certRevokeVerb(),
-			userListVerb(), userAddVerb(), userRemoveVerb(), userGrantVerb(), userWithdrawVerb(), userRecoverVerb(),
-			authEnableVerb(), roleListVerb(), roleSetVerb(), roleRemoveVerb(),
-			tokenCreateVerb(), tokenListVerb(), tokenRevokeVerb(), quotaListVerb(), quotaSetVerb(), quotaRemoveVerb(),
-			versionVerb(), manualVerb()}, completionVerbs()...),
+		Verbs: slices.Concat(
+			serve.Verbs(version()), data.KeyVerbs(), cluster.DrainVerbs(), backup.Verbs(),
+			data.StreamVerbs(), cluster.Verbs(), backup.LedgerVerbs(), access.Verbs(),
+			[]cli.Verb{versionVerb(), manualVerb()}, completionVerbs(),
+		),
 	}
 }
-
-// ended reports whether ctx was canceled because the user interrupted the program.
-func ended(ctx context.Context) bool { return errors.Is(ctx.Err(), context.Canceled) }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cluster"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
@@ -92,9 +93,9 @@ func newMembersOf(t *testing.T, program string) (*members, map[int]*proc) {
 }
 
 // list is what member list says of a group.
-func (m *members) list(group string) membershipJSON {
+func (m *members) list(group string) cluster.MembershipJSON {
 	m.t.Helper()
-	var all struct{ Groups []membershipJSON }
+	var all struct{ Groups []cluster.MembershipJSON }
 	require.NoError(m.t, json.Unmarshal([]byte(m.good("member", "list", "-o", "json", "--group", group)), &all))
 	require.Len(m.t, all.Groups, 1)
 	return all.Groups[0]
@@ -248,7 +249,7 @@ func TestRemovingTheWrongMemberIsRefused(t *testing.T) {
 	eventually(t, "the forced change is in the log", func() bool {
 		timeout *= 2 // It can't commit yet, so the command ends only with its timeout.
 		m.run("member", "demote", "n2", "--group", "log", "--force", "--timeout", timeout.String())
-		return slices.ContainsFunc(m.nodes(), func(n nodeJSON) bool {
+		return slices.ContainsFunc(m.nodes(), func(n cluster.NodeJSON) bool {
 			return n.ID == "n1" && n.Groups[1].Last > n.Groups[1].Commit
 		})
 	})

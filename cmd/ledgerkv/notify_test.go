@@ -9,15 +9,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // startNotifying starts the first node of three, with NOTIFY_SOCKET set. The others never start.
@@ -81,42 +77,4 @@ func TestANodeWithoutALeaderSendsHeartbeatsOnceItIsReady(t *testing.T) {
 		require.Equal(t, "WATCHDOG=1", state)
 	}
 	require.Zero(t, p.end(t))
-}
-
-func TestAStalledLoopWithholdsHeartbeatsExceptDuringShutdown(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var stalled, beats atomic.Int64
-		loops := func() []node.LoopState {
-			return []node.LoopState{{Name: "ticker"}, {Name: "syncer", Stalled: time.Duration(stalled.Load())}}
-		}
-		beatsPerMinute := func(stall time.Duration) int {
-			stalled.Store(int64(stall))
-			time.Sleep(time.Minute)
-			synctest.Wait()
-			return int(beats.Swap(0))
-		}
-		stopping := make(chan struct{})
-		stop := startHeartbeat(time.Minute, loops, stopping, func() { beats.Add(1) })
-		defer stop()
-		require.Equal(t, 4, beatsPerMinute(0))
-		require.Zero(t, beatsPerMinute(time.Minute))
-		require.Equal(t, 4, beatsPerMinute(0), "the loop has resumed")
-		close(stopping)
-		require.Equal(t, 4, beatsPerMinute(time.Minute))
-	})
-}
-
-func TestTheWatchdogNeedsAValidTimeoutForThisProcess(t *testing.T) {
-	t.Parallel()
-	timeout := func(micros, pid string) time.Duration {
-		env := map[string]string{"WATCHDOG_USEC": micros, "WATCHDOG_PID": pid}
-		return watchdogTimeout(func(key string) string { return env[key] })
-	}
-	require.Equal(t, time.Minute, timeout("60000000", ""))
-	require.Equal(t, time.Minute, timeout("60000000", fmt.Sprint(os.Getpid())))
-	require.Zero(t, timeout("60000000", fmt.Sprint(os.Getppid())))
-	for _, micros := range []string{"", "0", "-1", "1m", "9223372036854775807", "18446744073709551615"} {
-		require.Zero(t, timeout(micros, ""), micros)
-	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
 
@@ -46,7 +47,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	os.Setenv(endpointsVariable, nobody.Addr().String())
+	os.Setenv(connect.EndpointsVariable, nobody.Addr().String())
 	os.Setenv("AWS_ENDPOINT_URL_S3", "http://"+nobody.Addr().String())
 	os.Setenv("OTEL_SDK_DISABLED", "true") // nor must a node find a collector
 	os.Exit(m.Run())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -36,7 +37,7 @@ func TestRecoverReleasedData(t *testing.T) {
 			require.Contains(t, r.out, "dry run: nothing was changed")
 			r = run("recover", "-o", "json", n1, n2)
 			require.Zero(t, r.status, r.err)
-			var report recoveryJSON
+			var report backup.RecoveryJSON
 			require.NoError(t, json.Unmarshal([]byte(r.out), &report))
 			require.True(t, report.Recovered)
 			require.Zero(t, run("ledger", "verify", n1).status)
@@ -69,7 +70,7 @@ func TestRecoverReleasedData(t *testing.T) {
 func TestRecoverAsksBeforeItGivesUpData(t *testing.T) {
 	t.Parallel()
 	dir, _ := storeOnDisk(t, kv.BTree, 0)
-	damage(t, filepath.Join(dir, "groups", groupDir(1), "ledger-00000001", "0000000000000001.seg"))
+	damage(t, filepath.Join(dir, "groups", backup.GroupDir(1), "ledger-00000001", "0000000000000001.seg"))
 	r := run("recover", dir)
 	require.Equal(t, cli.ExitFailed, r.status)
 	require.Contains(t, r.out, "  lost: "+dir+": its log had entries up to ")

@@ -16,8 +16,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/access"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cluster"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated reference pages in docs")
@@ -69,21 +73,21 @@ type sharedFlags struct {
 
 func sharedFlagSets() []sharedFlags {
 	rows := func(define func(*flag.FlagSet), among bool, name string) []string {
-		return flagRows(func(flags *flag.FlagSet) { defineSome(flags, define, among, name) })
+		return flagRows(func(flags *flag.FlagSet) { cli.DefineSome(flags, define, among, name) })
 	}
-	connect := func(group string) func(*flag.FlagSet) {
-		return func(flags *flag.FlagSet) { new(connection).define(flags, group) }
+	inGroup := func(group string) func(*flag.FlagSet) {
+		return func(flags *flag.FlagSet) { new(connect.Flags).Define(flags, group) }
 	}
-	read := func(flags *flag.FlagSet) { new(readFlags).define(flags, new(connection)) }
-	member := new(memberCommand).define
+	read := func(flags *flag.FlagSet) { new(connect.ReadFlags).Define(flags, new(connect.Flags)) }
+	member := new(cluster.MemberCommand).Define
 	return []sharedFlags{
-		{"Connection flags", "connection", rows(connect(""), false, "group")},
+		{"Connection flags", "connection", rows(inGroup(""), false, "group")},
 		{"Read flags", "read", flagRows(read)},
 		{"Membership flags", "membership", append(rows(member, true, "wait"), rows(member, true, "timeout")...)},
-		{"Selecting a store", "`--group`", rows(connect("kv"), true, "group")},
-		{"Selecting groups", "`--group`", rows(connect(""), true, "group")},
-		{"Selecting the store of users", "`--group`", rows(new(accessCommand).define, true, "group")},
-		{"Output format", "`-o`", flagRows(new(format).define)},
+		{"Selecting a store", "`--group`", rows(inGroup("kv"), true, "group")},
+		{"Selecting groups", "`--group`", rows(inGroup(""), true, "group")},
+		{"Selecting the store of users", "`--group`", rows(new(access.Command).Define, true, "group")},
+		{"Output format", "`-o`", flagRows(new(output.Format).Define)},
 	}
 }
 
@@ -141,7 +145,7 @@ func writeCommand(b *strings.Builder, v cli.Verb, shared []sharedFlags, describe
 	}
 	if v.Name == "server" { // configuration.md has a row for each of config.Names
 		rows = flagRows(func(flags *flag.FlagSet) {
-			defineSome(flags, func(all *flag.FlagSet) { v.Define(all) }, false, settingsOnlyFlags()...)
+			cli.DefineSome(flags, func(all *flag.FlagSet) { v.Define(all) }, false, settingsOnlyFlags()...)
 		})
 		rows = append(rows, "- The [configuration reference](../configuration.md) has the other settings.")
 	}

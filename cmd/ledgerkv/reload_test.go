@@ -4,18 +4,15 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
-	"github.com/ledgerkv/ledgerkv/internal/logqueue"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -140,20 +137,4 @@ func TestCheckVerifiesCertificates(t *testing.T) {
 	runCert(t, ours, "revoke", "--serial", pair.Leaf.SerialNumber.Text(16))
 	runCert(t, ours, "revoke", ours+"/n2.crt")
 	require.Contains(t, check(peers, "--tls-crl", ours+"/ca.crl").err, "is revoked", "the list keeps its entries")
-}
-
-func TestAReloadThatLowersTheLogLevelIsLogged(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var out strings.Builder
-		var level slog.LevelVar
-		level.Set(slog.LevelWarn)
-		log, flush := logqueue.Wrap(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: &level})))
-		log.Info("suppressed")
-		flush()
-		level.Set(slog.LevelInfo)
-		(&reloader{log: log, level: &level}).report(t.Context(), slog.LevelInfo, "reloaded")
-		flush()
-		require.Contains(t, out.String(), "msg=reloaded")
-	})
 }

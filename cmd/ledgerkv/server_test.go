@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 )
@@ -225,7 +226,7 @@ func TestDamage(t *testing.T) {
 	require.NoError(t, os.WriteFile(segment, data, 0o644))
 	r := run("ledger", "verify", n1, "-o", "json")
 	require.Equal(t, cli.ExitFailed, r.status)
-	var verified struct{ Ledgers []ledgerJSON }
+	var verified struct{ Ledgers []backup.LedgerJSON }
 	require.NoError(t, json.Unmarshal([]byte(r.out), &verified))
 	require.Len(t, verified.Ledgers[0].Faults, 1)
 	require.Equal(t, segment, verified.Ledgers[0].Faults[0].Path)
@@ -267,7 +268,7 @@ func TestOfflineVerbs(t *testing.T) {
 	require.Regexp(t, `^2 1 data 64 \S+ 72 3 [0-9a-f]{8} [0-9a-f]{8} one$`, lines[3])
 	require.Regexp(t, `^3 1 data 136 \S+ 72 2 [0-9a-f]{8} [0-9a-f]{8} "\\xff\\x00"$`, lines[4])
 	r = run("ledger", "dump", n1, "--group", "log", "--from", "2", "--to", "2", "-o", "json", "--bodies")
-	var e entryJSON
+	var e backup.EntryJSON
 	require.NoError(t, json.Unmarshal([]byte(r.out), &e))
 	require.Equal(t, []any{"n1", "log", uint64(2), uint64(1), "data", uint64(64), 72, 3, "one"},
 		[]any{e.Node, e.Group, e.Index, e.Term, e.Kind, e.Position, e.Length, e.BodyLength, *e.Body})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/data"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
 
@@ -68,7 +69,7 @@ func (s session) checkAppendAndTail() {
 	printed := tail("--from", "2", "-o", "json")
 	require.Contains(t, printed, `"key":"k","headers":[{"name":"a","value":"1,2"},{"name":"a","value_base64":"/w=="}],`+
 		`"body_base64":"G1sySgr/"}`)
-	var message messageJSON
+	var message data.MessageJSON
 	require.NoError(t, json.Unmarshal([]byte(printed), &message))
 	require.Contains(t, tail("--since", message.Time.Format(time.RFC3339Nano), "-o", "json"), printed)
 	require.Empty(t, tail("--since", "9999-01-01T00:00:00Z"))
@@ -100,7 +101,7 @@ func (s session) checkRetention() {
 
 	eventually(t, "retention removes the first message", func() bool {
 		s.good("stream", "append", "short", strings.Repeat("x", 2000))
-		var info streamJSON
+		var info data.StreamJSON
 		require.NoError(t, json.Unmarshal([]byte(s.good("stream", "info", "short", "-o", "json")), &info))
 		return info.First > 0
 	})
@@ -179,7 +180,7 @@ func (s session) checkDeadLetters(c *client.Client) {
 	})
 	require.Regexp(t, `DEAD +ERROR\n.* 0 +0 +3 +-\n`, s.good("stream", "consumers", "jobs"))
 	require.Regexp(t, `\d\t2\t1\t\S+\t"bad\\nline"\tc\n`, s.good("stream", "dead", "jobs", "w"))
-	var first deadLetterJSON
+	var first data.DeadLetterJSON
 	listed := s.good("stream", "dead", "jobs", "w", "-o", "json")
 	require.NoError(t, json.NewDecoder(strings.NewReader(listed)).Decode(&first))
 	require.Equal(t, "discarded 1\n", s.good("stream", "discard", "jobs", "w", fmt.Sprint(first.ID)))

@@ -9,7 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	accesscmd "github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/access"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
@@ -29,7 +31,7 @@ func TestTokens(t *testing.T) {
 	s.good("put", "k", "v", "--token-file", file)
 	require.Equal(t, "v", s.good("get", "k", "--token", "secret"))
 	cmd := command(t, "get", "k", "--endpoints", s.endpoints)
-	cmd.Env = append(cmd.Env, userTokenVariable+"=secret")
+	cmd.Env = append(cmd.Env, connect.UserTokenVariable+"=secret")
 	out, err := cmd.Output()
 	require.NoError(t, err)
 	require.Equal(t, "v", string(out))
@@ -49,7 +51,7 @@ func TestTokens(t *testing.T) {
 
 func TestAListedPasswordShowsNoPartOfItsHash(t *testing.T) {
 	password := access.Password("alice", access.HashToken("secret"), [16]byte{1})
-	require.Equal(t, tokenJSON{ID: "password:alice", User: "alice"}, describeToken(password))
+	require.Equal(t, accesscmd.TokenJSON{ID: "password:alice", User: "alice"}, accesscmd.DescribeToken(password))
 }
 
 func TestThePasswordIDNamesAllPasswordsOfTheUser(t *testing.T) {
@@ -61,7 +63,7 @@ func TestThePasswordIDNamesAllPasswordsOfTheUser(t *testing.T) {
 		access.SetToken(access.Token{Hash: access.HashToken("token"), User: "alice"}),
 	})
 	require.NoError(t, err)
-	found, err := findTokens(state, "password:alice")
+	found, err := accesscmd.FindTokens(state, "password:alice")
 	require.NoError(t, err)
 	require.ElementsMatch(t, []access.Token{current, restored}, found)
 }

@@ -13,8 +13,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/data"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 )
 
 // parseFlag returns the value of a flag after parsing, without running the flag's command.
@@ -43,11 +47,11 @@ func TestEveryFlagHasTheSameUnits(t *testing.T) {
 				value = getter.Get()
 			}
 			switch value.(type) {
-			case time.Duration, *lifetime:
+			case time.Duration, *units.Lifetime:
 				same("36h", "1d12h")
-			case *timeValue, *sinceFlag:
+			case *backup.TimeValue, *data.SinceFlag:
 				same("2026-03-01T09:30:00+09:00", "2026-03-01 09:30 +0900")
-			case *byteSize:
+			case *units.ByteSize:
 				same("1536", "1.5Ki")
 			case int, int64, uint, uint64:
 				same("10", "010")
@@ -98,7 +102,7 @@ func TestTokensAndCertificatesMayBeSavedOnWindows(t *testing.T) {
 	good("server", "--check", "--dir", in("data"), "--tls-ca", in("ca.crt"), "--tls-crl", in("ca.crl"),
 		"--tls-cert", in("n1.crt"), "--tls-key", in("n1.key"))
 	good("cert", "revoke", in("n1.crt"), "--dir", dir)
-	token, err := (&connection{tokenFile: in("token")}).userToken()
+	token, err := (&connect.Flags{TokenFile: in("token")}).UserToken()
 	require.NoError(t, err)
 	require.Equal(t, "secret", token)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/access"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -92,11 +93,11 @@ func TestAClusterIsClosed(t *testing.T) {
 	require.Equal(t, "v", m.good("get", "k"))
 	require.Contains(t, securePage(m.port(1, 3), "/metrics"), "ledgerkv_certificate_expiry_time_seconds 1.")
 
-	authority, err := (&certificates{dir: certs}).authority()
+	authority, err := (&access.Certificates{Dir: certs}).Authority()
 	require.NoError(t, err)
 	ending, err := authority.Node("n1", []string{"127.0.0.1"}, 14*time.Minute) // It has been valid for an hour.
 	require.NoError(t, err)
-	require.NoError(t, (&certificates{dir: certs, replace: true}).save("n1", ending))
+	require.NoError(t, (&access.Certificates{Dir: certs, Replace: true}).Save("n1", ending))
 	eventually(t, "the new certificate is in use, and warned of", func() bool {
 		return strings.Contains(m.good("status"), "n1: the node has a certificate that expires in ")
 	})

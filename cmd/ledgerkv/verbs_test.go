@@ -14,6 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cluster"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/data"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -162,10 +164,10 @@ func TestAppendsSayWhereTheyAreDurable(t *testing.T) {
 	}
 	lines := strings.Split(strings.TrimSpace(s.good("log", "append", "--ack", "all", "-o", "json", "a", "", "bcdefghij")), "\n")
 	require.Len(t, lines, 3)
-	var first, last appendedJSON
+	var first, last data.AppendedJSON
 	require.NoError(t, json.Unmarshal([]byte(lines[0]), &first))
 	require.NoError(t, json.Unmarshal([]byte(lines[2]), &last))
-	require.Equal(t, appendedJSON{
+	require.Equal(t, data.AppendedJSON{
 		Index: first.Index + 2, Term: first.Term, Position: first.Position + 72 + 64, Length: 80,
 		Ack: "all",
 	}, last)
@@ -193,7 +195,7 @@ func TestLogAndStatusVerbs(t *testing.T) {
 	r := s.runIn("two\nlines", "log", "append", "-", "-o", "json")
 	require.JSONEq(t, `{"index": 3, "term": 1, "position": 136, "length": 80, "ack": "quorum"}`, r.out)
 	require.Equal(t, "hello", s.good("log", "get", "2"))
-	var rec recordJSON
+	var rec data.RecordJSON
 	require.NoError(t, json.Unmarshal([]byte(s.good("log", "get", "3", "-o", "json")), &rec))
 	require.Equal(t, []any{uint64(3), "data", uint64(136), "two\nlines"}, []any{rec.Index, rec.Kind, rec.Position, *rec.Body})
 	r = s.run("log", "get", "4")
@@ -287,9 +289,12 @@ func TestFormatVerbs(t *testing.T) {
 	require.Contains(t, r.err, fmt.Sprintf("every member has to support format %d", node.HighestFormat+1))
 	require.Equal(t, cli.ExitMisuse, s.run("format", "raise", "--to", "4294967296").status)
 
-	var printed formatsJSON
+	var printed cluster.FormatsJSON
 	require.NoError(t, json.Unmarshal([]byte(s.good("format", "-o", "json")), &printed))
-	require.Equal(t, []activeFormatJSON{{"kv", newest}, {"log", newest}}, printed.Groups)
+	require.Equal(t, []cluster.ActiveFormatJSON{
+		{Name: "kv", Format: newest},
+		{Name: "log", Format: newest},
+	}, printed.Groups)
 	require.Len(t, printed.Nodes, 3)
 	for _, n := range printed.Nodes {
 		require.True(t, n.Reachable)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 )
 
@@ -60,7 +61,7 @@ func TestReadOnlyDirectory(t *testing.T) {
 			require.Equal(t, cli.ExitFailed, r.status)
 			require.Contains(t, r.out+r.err, "could not be read")
 			require.NotContains(t, r.out+r.err, "amaged")
-			require.NotContains(t, r.out, advice)
+			require.NotContains(t, r.out, backup.Advice)
 		}
 	})
 }

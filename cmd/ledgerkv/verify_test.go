@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -25,11 +26,11 @@ func heldNode(t *testing.T, seed uint64) (dir, one, two string) {
 		require.NoError(t, err)
 	}
 	require.NoError(t, n.Close())
-	return dir, filepath.Join(dir, "groups", groupDir(1)), filepath.Join(dir, "groups", groupDir(2))
+	return dir, filepath.Join(dir, "groups", backup.GroupDir(1)), filepath.Join(dir, "groups", backup.GroupDir(2))
 }
 
 // verifyDir runs verify in both forms, which have to agree on whether something is damaged.
-func verifyDir(t *testing.T, dir string) (text string, v verifiedJSON) {
+func verifyDir(t *testing.T, dir string) (text string, v backup.VerifiedJSON) {
 	t.Helper()
 	r := run("ledger", "verify", dir)
 	j := run("ledger", "verify", dir, "-o", "json")
@@ -47,7 +48,10 @@ func TestVerifyNodeFile(t *testing.T) {
 	require.Contains(t, text, "n1 one: good, 0 records")
 	require.Empty(t, v.Advice)
 	require.Len(t, v.Nodes, 1)
-	require.Equal(t, []heldJSON{{1, "one", false, 1 << 16}, {2, "two", false, 1 << 16}}, v.Nodes[0].Groups)
+	require.Equal(t, []backup.HeldJSON{
+		{ID: 1, Name: "one", Machine: false, SegmentSize: 1 << 16},
+		{ID: 2, Name: "two", Machine: false, SegmentSize: 1 << 16},
+	}, v.Nodes[0].Groups)
 	require.Len(t, v.Nodes[0].Directory, 32)
 
 	aside := filepath.Join(t.TempDir(), "two")
@@ -90,7 +94,7 @@ func TestVerifyNodeFile(t *testing.T) {
 func TestVerifyUnlisted(t *testing.T) {
 	t.Parallel()
 	dir, _, _ := heldNode(t, 1)
-	require.NoError(t, os.MkdirAll(filepath.Join(dir, "groups", groupDir(3)), 0o755))
+	require.NoError(t, os.MkdirAll(filepath.Join(dir, "groups", backup.GroupDir(3)), 0o755))
 	text, v := verifyDir(t, dir)
 	require.Contains(t, text, "harmless: the group's replica was not created here")
 	require.Len(t, v.Ledgers, 3)
@@ -115,7 +119,7 @@ func TestVerifyBehindTheEnd(t *testing.T) {
 	text, v := verifyDir(t, dir)
 	require.Contains(t, text, "after the end of the log, and not part of it: "+segment+" offset 5096, 7 bytes\n")
 	require.Empty(t, v.Advice)
-	require.Equal(t, []leftoverJSON{{segment, 5096, 7}}, v.Ledgers[0].Leftovers)
+	require.Equal(t, []backup.LeftoverJSON{{Path: segment, Offset: 5096, Bytes: 7}}, v.Ledgers[0].Leftovers)
 }
 
 // TestWithoutJournal: dump and digest say that entries may be missing, and print the others.

@@ -10,6 +10,7 @@ import (
 	"runtime/debug"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -68,12 +69,12 @@ uncommitted changes.`,
 			{"@ version -o json", `prints {"commit","format","go","protocol","version"}`},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
-			var out format
-			out.define(flags)
+			var out output.Format
+			out.Define(flags)
 			return func(_ context.Context, call *cli.Call) error {
 				b := thisBuild()
-				if out == asJSON {
-					return writeJSON(call.Out, map[string]any{"version": b.version, "commit": b.commit,
+				if out == output.JSON {
+					return output.WriteJSON(call.Out, map[string]any{"version": b.version, "commit": b.commit,
 						"format": node.HighestFormat, "protocol": node.ProtocolVersion, "go": runtime.Version()})
 				}
 				_, err := fmt.Fprintf(call.Out, "ledgerkv %s, format %d, protocol %d, %s %s/%s, commit %s\n", b.version,

@@ -1,6 +1,10 @@
 package cli
 
-import "fmt"
+import (
+	"context"
+	"errors"
+	"fmt"
+)
 
 // exitError is an error with an exit status of its own.
 type exitError struct {
@@ -28,3 +32,6 @@ func Exit(status int, err error) error { return &exitError{status, err} }
 func Misuse(format string, args ...any) error {
 	return &exitError{ExitMisuse, fmt.Errorf(format, args...)}
 }
+
+// Interrupted reports whether ctx was canceled because the user interrupted the program.
+func Interrupted(ctx context.Context) bool { return errors.Is(ctx.Err(), context.Canceled) }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"flag"
 	"slices"
 	"strings"
 
@@ -60,4 +61,16 @@ func flagHint(flags *pflag.FlagSet, name string) string {
 		return "; did you mean " + dashed(near) + "?"
 	}
 	return "; put -- before an argument that begins with a dash"
+}
+
+// DefineSome declares a subset of define's flags: those in names if among is true, and otherwise
+// all others.
+func DefineSome(flags *flag.FlagSet, define func(*flag.FlagSet), among bool, names ...string) {
+	all := flag.NewFlagSet("", flag.ContinueOnError)
+	define(all)
+	all.VisitAll(func(f *flag.Flag) {
+		if slices.Contains(names, f.Name) == among {
+			flags.Var(f.Value, f.Name, f.Usage)
+		}
+	})
 }

@@ -1,8 +1,0 @@
-//go:build !linux
-
-package main
-
-import "syscall"
-
-// childAttributes returns nil. A child detects its parent's exit when its standard input closes.
-func childAttributes() *syscall.SysProcAttr { return nil }

@@ -1,0 +1,125 @@
+package backup
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"text/tabwriter"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/internal/text"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/undo"
+)
+
+func deletesVerb() cli.Verb {
+	return cli.Verb{
+		Name:  "deletes",
+		Short: "list recent large deletes, and the revisions to pass to undo",
+		Long: `Lists recent deletes of at least --min-keys keys, oldest first. Each line shows the revision and
+time of the delete, the number of keys, the revision to pass to "undo", and the keys' common prefix.
+Keys removed because their lease ended count as deleted. The command can also combine a series of
+smaller deletes into one line, if each follows the previous one within a second. Deletes are grouped
+into series by the first path segment of their keys, such as topics/.
+
+To find the deletes, the command replays the part of the store's Raft log that the cluster retains.
+With authentication, reading the log requires a role with the rule "admin *". With --archive, the
+command replays backups instead, but only those in the last table that "backup list" prints for the
+archive. $TMPDIR needs space for the whole store.
+
+The replay may start from a snapshot of the store. The command then finds deletes from before the
+snapshot only if the snapshot's revision history still holds them. Those deletes have no timestamp,
+can be older than --since, and are not combined into a series.`,
+		Examples: [][2]string{
+			{"@ deletes", "list recent large deletes"},
+			{`@ deletes --since "72h ago" --min-keys 1000 --archive /backups/prod`, "search an archive"},
+		},
+		Exits: map[int]string{cli.ExitNotFound: exitNoBackup},
+		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+			var past pastFlags
+			var since TimeValue
+			var opts undo.DeletesOptions
+			past.define(flags)
+			flags.Var(&since, "since",
+				"search from this `time`, such as 2026-03-01T09:30:00Z or \"10m ago\" (default 24h ago)")
+			flags.Uint64Var(&opts.MinKeys, "min-keys", 10, "list deletes of at least this `number` of keys")
+			flags.IntVar(&opts.Limit, "limit", 100, "list only the newest deletes, up to this `number`")
+			return func(ctx context.Context, call *cli.Call) error {
+				if opts.MinKeys < 1 || opts.Limit < 1 {
+					return cli.Misuse("expected --min-keys and --limit of at least 1, found %d and %d",
+						opts.MinKeys, opts.Limit)
+				}
+				return past.with(ctx, call, func(c *client.Client, from *archive.Archive, progress *output.ProgressLine) error {
+					opts.Since, opts.Archive = since.Time, from
+					opts.ArchiveClusterID = past.owner
+					found, err := undo.Deletes(ctx, c, opts)
+					if progress.Clear(); err != nil {
+						return err
+					}
+					if past.out == output.JSON {
+						return output.WriteJSON(call.Out, newDeletesJSON(&found))
+					}
+					return printDeletes(call, &found)
+				})
+			}
+		},
+	}
+}
+
+func printDeletes(call *cli.Call, found *undo.Found) error {
+	w := tabwriter.NewWriter(call.Out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "REVISION\tTIME\tKEYS\tUNDO TO\tPREFIX")
+	for _, d := range found.Deletes {
+		at, prefix := "unknown", "(none in common)"
+		if !d.Time.IsZero() {
+			at = d.Time.Format("2006-01-02T15:04:05.000Z07:00")
+		}
+		if len(d.Prefix) > 0 {
+			prefix = text.OnLine(d.Prefix)
+		}
+		fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%s\n", d.Revision, at, d.Keys, d.Revision-1, prefix)
+	}
+	err := w.Flush()
+	switch {
+	case found.From == 0:
+		fmt.Fprintln(call.Err, "found no revisions in that time")
+	case len(found.Deletes) == 0:
+		fmt.Fprintf(call.Err, "searched the revisions %d to %d; no delete removed at least --min-keys keys\n",
+			found.From, found.To)
+	case found.More:
+		fmt.Fprintf(call.Err, "searched the revisions %d to %d; --limit hides earlier deletes\n", found.From, found.To)
+	default:
+		fmt.Fprintf(call.Err, "searched the revisions %d to %d\n", found.From, found.To)
+	}
+	return err
+}
+
+// deletesJSON is undo.Found as it is printed.
+type deletesJSON struct {
+	Deletes []deleteJSON    `json:"deletes"`
+	More    bool            `json:"more"`
+	From    client.Revision `json:"from_revision"`
+	To      client.Revision `json:"to_revision"`
+}
+
+type deleteJSON struct {
+	Revision     client.Revision `json:"revision"`
+	LastRevision client.Revision `json:"last_revision"`
+	Time         time.Time       `json:"time,omitzero"`
+	Keys         uint64          `json:"keys"`
+	Prefix       *string         `json:"prefix,omitempty"`
+	PrefixBase64 *string         `json:"prefix_base64,omitempty"`
+}
+
+func newDeletesJSON(found *undo.Found) deletesJSON {
+	out := deletesJSON{Deletes: []deleteJSON{}, More: found.More, From: found.From, To: found.To}
+	for _, d := range found.Deletes {
+		line := deleteJSON{Revision: d.Revision, LastRevision: d.LastRevision, Time: d.Time, Keys: d.Keys}
+		line.Prefix, line.PrefixBase64 = text.OrBase64(d.Prefix)
+		out.Deletes = append(out.Deletes, line)
+	}
+	return out
+}

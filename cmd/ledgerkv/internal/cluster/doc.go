@@ -1,0 +1,3 @@
+// Package cluster implements the commands that show and change a running cluster's members, groups, leaders and
+// formats.
+package cluster

@@ -1,0 +1,201 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// NodeJSON is a node's state as it is printed: its /status page, and whether it is reachable.
+type NodeJSON struct {
+	Reachable bool   `json:"reachable"`
+	Error     string `json:"error,omitempty"`
+	model.NodeStatus
+	// foreign is set if the client has refused the node as one of another cluster.
+	foreign bool
+}
+
+func statusVerb() cli.Verb {
+	return cli.Verb{
+		Name:  "status",
+		Short: "show the state of nodes and groups",
+		Long: `For each reachable node, prints one line for each replica that the node serves. Each line shows the
+replica's role and its commit, applied and synced (flushed) indexes. It also shows the range of
+entries in the replica's log, the byte position of the log's end, and a checksum that covers all
+entries up to that end. To check that the replicas of an idle group agree, compare the columns LAST,
+POSITION and CHECKSUM. A member that is contacted but does not respond is listed as unreachable.
+
+The cluster's ID and any problems follow the table.`,
+		Examples: [][2]string{
+			{"@ status", "print a table"},
+			{"@ status -o json",
+				`prints {"nodes":[{"id","pid","reachable","client","peer","admin","groups":[{"name","role","term","leader",...}]}]}`},
+		},
+		Exits: map[int]string{
+			cli.ExitFailed: "no node responds, nodes disagree about their cluster, or another error occurred",
+		},
+		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+			var conn connect.Flags
+			var out output.Format
+			conn.Define(flags, "")
+			out.Define(flags)
+			return func(ctx context.Context, call *cli.Call) error {
+				return conn.With(ctx, func(ctx context.Context, c *client.Client) error {
+					printed, err := askNodes(ctx, c, conn.Group)
+					if err != nil && len(nodesByCluster(printed)) < 2 { // Both sides of a split are printed.
+						return err
+					}
+					if !conn.Named() { // of the default endpoints, keep only those in the cluster that was found
+						printed = slices.DeleteFunc(printed, func(n NodeJSON) bool { return n.ID == "" })
+					}
+					split := splitOf(printed)
+					if out == output.JSON {
+						return errors.Join(output.WriteJSON(call.Out, map[string][]NodeJSON{"nodes": printed}), split)
+					}
+					return errors.Join(printNodes(call.Out, printed), split)
+				})
+			}
+		},
+	}
+}
+
+// askNodes returns the nodes' status for printing, with one group or all. It fails if no node has
+// the named group. After an error it still returns the nodes that were asked.
+func askNodes(ctx context.Context, c *client.Client, group string) ([]NodeJSON, error) {
+	answers, err := c.Status(ctx)
+	nodes := describeNodes(answers, group)
+	if err != nil {
+		return nodes, err
+	}
+	reachable := func(n NodeJSON) bool { return n.Reachable }
+	has := func(n NodeJSON) bool { return len(n.Groups) > 0 }
+	if group != "" && slices.ContainsFunc(nodes, reachable) && !slices.ContainsFunc(nodes, has) {
+		return nodes, fmt.Errorf("%w: %q", client.ErrNoGroup, group)
+	}
+	return nodes, nil
+}
+
+// describeNodes converts nodes for printing, sorted by id. The id of an unreachable node comes from
+// the other nodes.
+func describeNodes(nodes []client.NodeStatus, group string) []NodeJSON {
+	known := map[string]client.Member{}
+	for _, n := range nodes {
+		for _, g := range n.Groups {
+			for _, m := range g.Members {
+				known[m.Client] = m
+			}
+		}
+	}
+	var out []NodeJSON
+	for _, n := range nodes {
+		j := NodeJSON{Reachable: n.Reachable, NodeStatus: n.Report}
+		if !n.Reachable {
+			m := known[n.Endpoint]
+			j.ID, j.Client, j.Peer, j.Error = m.ID, n.Endpoint, m.Peer, n.Err.Error()
+			j.foreign = errors.Is(n.Err, client.ErrWrongCluster)
+		}
+		j.Groups = slices.DeleteFunc(append([]model.GroupStatus{}, j.Groups...), func(g model.GroupStatus) bool {
+			return group != "" && g.Name != group
+		})
+		out = append(out, j)
+	}
+	slices.SortStableFunc(out, func(a, b NodeJSON) int { return strings.Compare(a.ID, b.ID) })
+	return out
+}
+
+func printNodes(w io.Writer, nodes []NodeJSON) error {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "NODE\tPID\tCLIENT\tGROUP\tROLE\tTERM\tLEADER\tCOMMIT\tAPPLIED\tSYNCED\tFIRST\tLAST\tPOSITION\tCHECKSUM")
+	problems := clusterLines(nodes)
+	for _, n := range nodes {
+		if !n.Reachable {
+			fmt.Fprintf(t, "%s\t-\t%s\t-\tunreachable%s\n", output.OrDash(n.ID), n.Client, strings.Repeat("\t-", 9))
+			problems = append(problems, fmt.Sprintf("%s: %s", output.OrDash(n.ID), n.Error))
+		}
+		if said := strings.Trim(n.Unready+"\n"+n.Warning, "\n"); said != "" {
+			problems = append(problems, n.ID+": "+strings.ReplaceAll(said, "\n", "\n"+n.ID+": "))
+		}
+		for _, g := range n.Groups {
+			fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%s\t%d\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%08x\n",
+				output.OrDash(n.ID), n.PID, n.Client, output.OrDash(g.Name), g.Role, g.Term, output.OrDash(g.Leader),
+				g.Commit, g.Applied, g.Synced, g.First, g.Last, g.Position, g.Checksum)
+			reason := cmp.Or(g.Unready, g.Problem, g.Warning)
+			if reason == "" && g.DiskFull { // an older node does not report which resource has run out
+				reason = "the disk is full; writes resume when space is free"
+			}
+			if reason != "" {
+				problems = append(problems, fmt.Sprintf("%s, group %s: %s", n.ID, g.Name, reason))
+			}
+		}
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	for _, p := range problems {
+		if _, err := fmt.Fprintln(w, p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func transferVerb() cli.Verb {
+	return cli.Verb{
+		Name: "transfer", Args: "--to NODE",
+		Short: "transfer leadership to a node",
+		Long: `Makes NODE the leader of every group, and waits until NODE has taken over. --group limits the
+command to one group. NODE must be a reachable voter that can catch up with the leader within one
+election timeout. A drained node (see "ledgerkv drain") declines to take over. If NODE's disk is
+full, the leader refuses the transfer as long as a majority of the voters is reachable and has disk
+space. Groups that are placed on other nodes are skipped.`,
+		Examples: [][2]string{
+			{"@ transfer --to n2", "make n2 the leader of all groups"},
+			{"@ transfer --to n2 --group log", "make n2 the leader of the group log"},
+		},
+		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+			var conn connect.Flags
+			var out output.Format
+			conn.Define(flags, "")
+			out.Define(flags)
+			to := flags.String("to", "", "ID of the `node` that should lead (required)")
+			return func(ctx context.Context, call *cli.Call) error {
+				if *to == "" {
+					return cli.Misuse("--to is required: the node that is to lead")
+				}
+				return conn.With(ctx, func(ctx context.Context, c *client.Client) error {
+					groups, err := groupsOf(ctx, &conn, c, *to)
+					if err != nil {
+						return err
+					}
+					for i, g := range groups {
+						if err := c.Transfer(ctx, g, *to); err != nil {
+							return connect.FailedInGroup(groups, i, err)
+						}
+						if out == output.JSON {
+							continue
+						}
+						if _, err := fmt.Fprintf(call.Out, "%s leads %s\n", *to, g); err != nil {
+							return err
+						}
+					}
+					if out == output.JSON {
+						return output.WriteJSON(call.Out, map[string]any{"leader": *to, "groups": groups})
+					}
+					return nil
+				})
+			}
+		},
+	}
+}

@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+)
+
+// nodesByCluster maps each cluster ID to the nodes that report it.
+func nodesByCluster(nodes []NodeJSON) map[string][]string {
+	clusters := map[string][]string{}
+	for _, n := range nodes {
+		if n.Cluster != nil && n.Cluster.ID != "" {
+			clusters[n.Cluster.ID] = append(clusters[n.Cluster.ID], output.OrDash(n.ID))
+		}
+	}
+	return clusters
+}
+
+// clusterLines returns a line with the cluster's ID, or one for each cluster if there are several.
+func clusterLines(nodes []NodeJSON) (lines []string) {
+	clusters := nodesByCluster(nodes)
+	for _, id := range slices.Sorted(maps.Keys(clusters)) {
+		line := "cluster ID " + output.OrDash(id)
+		if len(clusters) > 1 {
+			line += " on " + strings.Join(clusters[id], ", ")
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// splitOf returns an error if nodes disagree about their cluster.
+func splitOf(nodes []NodeJSON) error {
+	var reasons []string
+	if lines := clusterLines(nodes); len(lines) > 1 {
+		reasons = lines
+	}
+	for _, n := range nodes {
+		if n.foreign {
+			reasons = append(reasons, fmt.Sprintf("%s: %s", n.Client, output.OrDash(n.Error)))
+		}
+		// An empty node that a cluster calls is about to rejoin it.
+		if c := n.Cluster; c != nil && len(c.Conflicts) > 0 && (c.ID != "" || c.Waiting == "") {
+			reasons = append(reasons, output.OrDash(c.Conflicts[0]))
+		}
+	}
+	if reasons == nil {
+		return nil
+	}
+	return errors.New("the nodes disagree about their cluster: " + strings.Join(reasons, "; "))
+}

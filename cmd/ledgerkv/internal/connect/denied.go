@@ -1,0 +1,60 @@
+package connect
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+
+	"github.com/ledgerkv/ledgerkv/secure"
+)
+
+// explainDenied adds advice to an error for a connection or request that the cluster has refused.
+func (c *Flags) explainDenied(err error) error {
+	var handshake *secure.HandshakeError
+	certified := c.TLS.Cert != ""
+	if !errors.As(err, &handshake) {
+		if token, _ := c.UserToken(); token == "" && !certified {
+			return fmt.Errorf("%w; see --tls-ca, --tls-cert, --tls-key and --token-file", err)
+		}
+		return err
+	}
+	var byNode *net.OpError // package tls reports an alert from the node as this type
+	var authority x509.UnknownAuthorityError
+	var host x509.HostnameError
+	var invalid x509.CertificateInvalidError
+	switch {
+	case errors.As(err, &byNode) && !certified:
+		return fmt.Errorf("%w: pass your certificate with --tls-cert and --tls-key", err)
+	case errors.As(err, &byNode):
+		return fmt.Errorf("%w: it does not accept %s; was it issued by this cluster's certificate authority?", err, c.TLS.Cert)
+	case errors.As(err, &authority) && c.TLS.CA == "":
+		return errors.New("this machine does not trust the issuer of the node's certificate: pass the CA with --tls-ca")
+	case errors.As(err, &authority):
+		return fmt.Errorf("the node's certificate is not from the authority in %s: is it another cluster's? Tried %s",
+			c.TLS.CA, c.Addresses()[0])
+	case errors.As(err, &host):
+		return fmt.Errorf("the node's certificate is for %s, and this command connects to %s: "+
+			"use one of those names, or add this one to the certificate",
+			hostsOf(host.Certificate), host.Host)
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
+		return fmt.Errorf("the node's certificate is valid only from %v to %v: replace it, or correct this machine's clock",
+			invalid.Cert.NotBefore.Local(), invalid.Cert.NotAfter.Local())
+	}
+	return err
+}
+
+// hostsOf returns the names and addresses for which a certificate is valid.
+func hostsOf(c *x509.Certificate) string {
+	all := ""
+	for _, name := range c.DNSNames {
+		all += ", " + name
+	}
+	for _, ip := range c.IPAddresses {
+		all += ", " + ip.String()
+	}
+	if all == "" {
+		return "no host"
+	}
+	return all[2:]
+}

@@ -1,0 +1,2 @@
+// Package data implements the commands for keys, leases, locks, streams and logs.
+package data

@@ -1,0 +1,140 @@
+package data
+
+import (
+	"bufio"
+	"context"
+	"flag"
+	"fmt"
+	"math"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/internal/backup"
+	"github.com/ledgerkv/ledgerkv/internal/text"
+)
+
+// selection holds the flags of the range verb.
+type selection struct {
+	conn                         connect.Flags
+	out                          output.Format
+	read                         connect.ReadFlags
+	values                       valueFormat
+	from, to                     string
+	limit                        uint64
+	revision                     *uint64
+	reverse, keysOnly, countOnly bool
+}
+
+func rangeVerb() cli.Verb {
+	return cli.Verb{
+		Name: "range", Args: "[PREFIX]", Max: 1,
+		Short: "list keys by prefix or range",
+		Long: `Prints the keys that start with PREFIX, in byte order. By default, each line has a key, a tab and
+the key's value. A key or value is quoted as a Go string if it is empty, has an unprintable
+character or starts with a double quote. Instead of PREFIX, you can give a range of keys with --from
+and --to. To print all keys, omit PREFIX and both flags.
+
+All results come from one revision. An empty result is not an error. Values that --msgpack does not
+decode are printed as they would be without the flag.`,
+		Examples: [][2]string{
+			{"@ range topics/", "list all keys that start with topics/"},
+			{"@ range --from a --to c --limit 10 --reverse", "list the last ten keys in [a, c)"},
+			{"@ range topics/ --count-only", "count the keys"},
+			{"@ range jobs/row/ --msgpack", "list the rows of a table as JSON"},
+		},
+		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+			var s selection
+			s.conn.Define(flags, "kv")
+			s.out.Define(flags)
+			s.values.define(flags)
+			s.read.Define(flags, &s.conn)
+			s.revision = revisionFlag(flags)
+			flags.StringVar(&s.from, "from", "", "lower bound of the range; this `key` is included")
+			flags.StringVar(&s.to, "to", "", "upper bound of the range; this `key` is excluded")
+			flags.Uint64Var(&s.limit, "limit", 0, "print at most this `number` of keys; 0, the default, means no limit")
+			flags.BoolVar(&s.reverse, "reverse", false, "print in descending order")
+			flags.BoolVar(&s.keysOnly, "keys-only", false, "omit the values")
+			flags.BoolVar(&s.countOnly, "count-only", false, "print only the number of keys; --limit caps the count")
+			return s.run
+		},
+	}
+}
+
+func (s *selection) run(ctx context.Context, call *cli.Call) error {
+	level, err := s.read.Level(call)
+	if err != nil {
+		return err
+	}
+	opts := client.RangeOptions{
+		From: []byte(s.from), To: []byte(s.to), Reverse: s.reverse, KeysOnly: s.keysOnly,
+		CountOnly: s.countOnly, Revision: client.Revision(*s.revision), Level: level,
+	}
+	if len(call.Args) == 1 {
+		if s.from != "" || s.to != "" {
+			return cli.Misuse("expected a PREFIX, or --from and --to, found both")
+		}
+		opts.Prefix = []byte(call.Args[0])
+	}
+	if err := opts.Validate(); err != nil { // validate here, so that the error uses the arguments' names
+		return err
+	}
+	opts.From, opts.To = opts.Bounds()
+	opts.Prefix = nil
+	return s.conn.With(ctx, func(ctx context.Context, c *client.Client) error {
+		if s.countOnly {
+			return s.count(ctx, call, c, opts)
+		}
+		return s.print(ctx, call, c, opts)
+	})
+}
+
+func (s *selection) count(ctx context.Context, call *cli.Call, c *client.Client, opts client.RangeOptions) error {
+	opts.Limit = int(min(s.limit, math.MaxInt32))
+	r, err := c.Range(ctx, opts)
+	if err != nil {
+		return err
+	}
+	if s.out == output.JSON {
+		return output.WriteJSON(call.Out, RangeJSON{Found: backup.Found{
+			Revision: uint64(r.Revision), Count: uint64(r.Count), More: r.More,
+		}})
+	}
+	_, err = fmt.Fprintln(call.Out, r.Count)
+	return err
+}
+
+// RangeJSON is a range's result as it is printed.
+type RangeJSON struct {
+	backup.Found
+	Items []itemJSON `json:"items,omitempty"`
+}
+
+func (s *selection) print(ctx context.Context, call *cli.Call, c *client.Client, opts client.RangeOptions) error {
+	w := bufio.NewWriter(call.Out)
+	var items []itemJSON
+	all, err := backup.Pages(ctx, c, opts, s.limit, func(item client.Item) error {
+		if s.out == output.JSON {
+			items = append(items, s.values.item(item, !s.keysOnly))
+			return nil
+		}
+		return s.line(w, item)
+	})
+	if err != nil {
+		return err
+	}
+	if s.out == output.JSON {
+		return s.values.writeJSON(call.Out, RangeJSON{all, items})
+	}
+	return w.Flush()
+}
+
+func (s *selection) line(w *bufio.Writer, item client.Item) error {
+	if s.keysOnly {
+		_, err := fmt.Fprintln(w, text.OnLine(item.Key))
+		return err
+	}
+	_, err := fmt.Fprintf(w, "%s\t%s\n", text.OnLine(item.Key), s.values.onLine(item.Value))
+	return err
+}

@@ -1,0 +1,131 @@
+package data
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/internal/text"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
+)
+
+// DeadLetterJSON is a stream.DeadJob as it is printed.
+type DeadLetterJSON struct {
+	ID       uint64      `json:"id"`
+	Attempts int         `json:"attempts"`
+	Time     time.Time   `json:"time"`
+	Error    string      `json:"error"`
+	Message  MessageJSON `json:"message"`
+}
+
+func streamDeadVerb() cli.Verb {
+	return cli.Verb{
+		Name: "stream dead", Args: "NAME CONSUMER", Min: 2, Max: 2,
+		Short: "list the dead letters of workers",
+		Long: `Prints the messages of the stream NAME on which the workers of CONSUMER have given up, one per line:
+ID, offset, attempts, the time and error of the last attempt, and body.`,
+		Examples: [][2]string{{"@ stream dead emails sender", "print the dead letters"}},
+		Exits:    map[int]string{cli.ExitNotFound: "the consumer does not exist"},
+		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+			var values valueFormat
+			values.define(flags)
+			return storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
+				for dead, err := range stream.DeadLetters(ctx, c, call.Args[0], call.Args[1]) {
+					if err == nil {
+						err = printDeadLetter(call.Out, &dead, out, values)
+					}
+					if err != nil {
+						return err
+					}
+				}
+				return nil
+			})(flags)
+		},
+	}
+}
+
+func printDeadLetter(w io.Writer, d *stream.DeadJob, out output.Format, values valueFormat) error {
+	if out == output.JSON {
+		return output.WriteJSONLine(w, DeadLetterJSON{d.ID, d.Attempts, d.Time.UTC(), d.Error, newMessageJSON(&d.Message, values)})
+	}
+	_, err := fmt.Fprintf(w, "%d\t%d\t%d\t%s\t%s\t%s\n", d.ID, d.Message.Offset, d.Attempts,
+		d.Time.UTC().Format(time.RFC3339), text.OnLine([]byte(d.Error)), values.onLine(d.Message.Body))
+	return err
+}
+
+func streamResendVerb() cli.Verb {
+	return deadLetterVerb(stream.Resend, "resent", cli.Verb{
+		Name: "stream resend", Short: "send dead letters to their workers again",
+		Long: `Hands dead letters to the workers of CONSUMER again, starting with attempt 1. Other consumers of the
+stream NAME don't see them again. "stream dead" prints the IDs.`,
+		Examples: [][2]string{{"@ stream resend emails sender --all", "retry all dead letters"}},
+	})
+}
+
+func streamDiscardVerb() cli.Verb {
+	return deadLetterVerb(stream.Discard, "discarded", cli.Verb{
+		Name: "stream discard", Short: "delete dead letters",
+		Long:     `Deletes dead letters of CONSUMER of the stream NAME. "stream dead" prints the IDs.`,
+		Examples: [][2]string{{"@ stream discard emails sender 7 9", "delete two dead letters"}},
+	})
+}
+
+// deadLetterVerb completes a command that changes dead letters, and prints their number after the word done.
+func deadLetterVerb(
+	change func(context.Context, model.DB, string, string, ...uint64) error, done string, v cli.Verb,
+) cli.Verb {
+	v.Args = "NAME CONSUMER [ID...]"
+	v.Min = 2
+	v.Max = -1
+	v.Exits = map[int]string{cli.ExitNotFound: "the consumer does not exist, or an ID doesn't; the others were " + done}
+	v.Define = func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+		all := flags.Bool("all", false, "select all dead letters of the consumer")
+		return storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
+			ids, err := selectDeadLetters(ctx, c, call.Args, *all)
+			if err == nil {
+				err = change(ctx, c, call.Args[0], call.Args[1], ids...)
+			}
+			switch {
+			case err != nil:
+				return err
+			case out == output.JSON:
+				return output.WriteJSON(call.Out, map[string]any{done: len(ids)})
+			}
+			_, err = fmt.Fprintln(call.Out, done, len(ids))
+			return err
+		})(flags)
+	}
+	return v
+}
+
+func selectDeadLetters(ctx context.Context, c *client.Client, args []string, all bool) (ids []uint64, _ error) {
+	if all == (len(args) > 2) {
+		return nil, cli.Misuse("expected either IDs or --all")
+	}
+	for _, arg := range args[2:] {
+		id, err := strconv.ParseUint(arg, 10, 64)
+		if err != nil {
+			return nil, cli.Misuse("expected the ID of a dead letter, found %q", arg)
+		}
+		ids = append(ids, id)
+	}
+	if !all {
+		slices.Sort(ids)
+		return slices.Compact(ids), nil
+	}
+	for dead, err := range stream.DeadLetters(ctx, c, args[0], args[1]) {
+		if err != nil {
+			return nil, err
+		}
+		ids = append(ids, dead.ID)
+	}
+	return ids, nil
+}

@@ -1,0 +1,2 @@
+// Package input reads the values that a command stores, from its arguments or standard input.
+package input

@@ -1,0 +1,47 @@
+package output
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+)
+
+// ProgramName returns this program's name as a user would type it in a shell.
+func ProgramName() string {
+	name := os.Args[0]
+	switch {
+	case strings.Contains(name, string(filepath.Separator)+"go-build"):
+		return "go run ./cmd/ledgerkv"
+	case strings.ContainsRune(name, filepath.Separator):
+		return ShellQuoted(name)
+	}
+	return "ledgerkv"
+}
+
+// ShellQuoted quotes a path or a name for a shell. On Windows it uses double quotes, which both
+// PowerShell and cmd understand.
+func ShellQuoted(s string) string {
+	if filepath.Separator == '\\' {
+		if strings.ContainsAny(s, " '&()^;,=") {
+			return `"` + s + `"`
+		}
+		return s
+	}
+	for _, r := range s {
+		if !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:=@%+,", r) {
+			return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+		}
+	}
+	return s
+}
+
+// ServerCommand returns the command that starts a node whose settings are all in its file.
+func ServerCommand(source config.Source) string {
+	command := "ledgerkv server --dir " + ShellQuoted(source.Dir)
+	if source.File != "" {
+		command += " --config " + ShellQuoted(source.File)
+	}
+	return command
+}
