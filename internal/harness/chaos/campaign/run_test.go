@@ -1,4 +1,4 @@
-package main
+package campaign
 
 import (
 	"bytes"
@@ -26,12 +26,12 @@ func TestCommandLine(t *testing.T) {
 		"-dir " + used:  "expected an empty directory",
 	} {
 		var out, errs bytes.Buffer
-		require.Equal(t, exitUsage, command(t.Context(), strings.Fields(args), &out, &errs), args)
+		require.Equal(t, exitUsage, Command(t.Context(), strings.Fields(args), &out, &errs), args)
 		require.Contains(t, errs.String(), want)
 		require.Empty(t, out.String())
 	}
 	var help bytes.Buffer
-	require.Equal(t, exitGood, command(t.Context(), []string{"-h"}, &help, &help))
+	require.Equal(t, exitGood, Command(t.Context(), []string{"-h"}, &help, &help))
 	require.Contains(t, help.String(), "-seed")
 }
 
