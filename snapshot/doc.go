@@ -14,6 +14,7 @@
 //   - [Writer] creates a snapshot. [Receiver] stores a snapshot from a peer, chunk by chunk, and
 //     resumes after a restart.
 //   - [Reader] reads and verifies a snapshot.
+//   - [Store.CreateCheckpoint] stores a snapshot as links to an engine's files; see Meta.Checkpoint.
 //
 // Between nodes (docs/format/snapshots.md, "Snapshot transfer"):
 //

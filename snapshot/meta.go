@@ -54,6 +54,18 @@ type Meta struct {
 	Bytes uint64
 	// Digest identifies the contents.
 	Digest Digest
+	// Checkpoint is set if the state is stored as an engine's files (statemachine.Checkpointer), from
+	// which a [Reader] produces the chunks. A checkpoint can't be offered to a peer, and its Digest does
+	// not cover the chunks. Except in [Reader.Meta], Chunks is 0 and Bytes is an estimate.
+	Checkpoint bool
+}
+
+// name returns the name of a complete snapshot in its store.
+func (m Meta) name() string {
+	if m.Checkpoint {
+		return fileName(m.Base.ID.Index, m.Digest, checkpointSuffix)
+	}
+	return fileName(m.Base.ID.Index, m.Digest, imageSuffix)
 }
 
 // clone returns a copy that shares no memory with m.
@@ -74,6 +86,9 @@ func (m Meta) HasImage() bool { return m.Digest != Digest{} }
 func (m Meta) String() string {
 	if !m.HasImage() {
 		return fmt.Sprintf("base %v of group %v", m.Base.ID, m.Identity)
+	}
+	if m.Checkpoint {
+		return fmt.Sprintf("checkpoint %v (%v) of group %v", m.Base.ID, m.Digest, m.Identity)
 	}
 	return fmt.Sprintf("snapshot %v (%d chunks, %d bytes, %v) of group %v",
 		m.Base.ID, m.Chunks, m.Bytes, m.Digest, m.Identity)

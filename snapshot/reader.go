@@ -7,6 +7,7 @@ import (
 	"path"
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // Reader reads a snapshot. Store.Retain does not remove the snapshot while the Reader is open.
@@ -23,6 +24,8 @@ type Reader struct {
 	// skipDigest: see SkipDigest.
 	skipDigest bool
 	closed     bool
+	// In a checkpoint, inOrder serves Next, and byNumber serves Chunk.
+	inOrder, byNumber checkpointCursor
 }
 
 // Open opens a snapshot for reading. It fails with ErrNotFound if the snapshot is not in the
@@ -51,6 +54,9 @@ func (s *Store) Open(m Meta) (*Reader, error) {
 }
 
 func (r *Reader) open() (err error) {
+	if r.image.meta.Checkpoint {
+		return r.openCheckpoint()
+	}
 	if r.f, err = r.store.fsys.Open(r.path); err != nil {
 		return fmt.Errorf("snapshot: opening: %w", err)
 	}
@@ -61,13 +67,25 @@ func (r *Reader) open() (err error) {
 	return nil
 }
 
-// Meta describes the snapshot.
-func (r *Reader) Meta() Meta { return r.layout.meta.clone() }
+// Meta describes the snapshot. For a checkpoint, the first call reads all chunks to count them.
+func (r *Reader) Meta() Meta {
+	if r.layout.meta.Checkpoint && r.layout.meta.Chunks == 0 && !r.closed {
+		r.measureCheckpoint()
+	}
+	return r.layout.meta.clone()
+}
+
+// Base returns Meta().Base without reading the disk.
+func (r *Reader) Base() raft.Base { return r.layout.meta.clone().Base }
 
 // Chunk reads and verifies one chunk. The caller owns the data. If reading or verifying the chunk
 // fails, Chunk marks the snapshot as damaged; see [Store.Problems]. ErrNoSpace, ErrClosed and an
-// out-of-range chunk number do not count as damage. Chunk blocks on the disk.
+// out-of-range chunk number do not count as damage. Chunk blocks on the disk. In a checkpoint, it is fast
+// only in ascending order.
 func (r *Reader) Chunk(number uint32) (Chunk, error) {
+	if r.layout.meta.Checkpoint {
+		return r.chunkOfCheckpoint(number)
+	}
 	c, _, err := r.read(number, nil)
 	return c, err
 }
@@ -109,6 +127,9 @@ func (r *Reader) SkipDigest() {
 // SkipDigest was called, Next verifies the digest of the whole snapshot before it returns io.EOF.
 // Next blocks on the disk.
 func (r *Reader) Next() ([]byte, error) {
+	if r.layout.meta.Checkpoint {
+		return r.nextOfCheckpoint()
+	}
 	if !r.closed && r.next == r.layout.meta.Chunks {
 		if got := r.digest.digest(); got != r.layout.meta.Digest && !r.skipDigest {
 			err := corrupt(r.path, 0, "expected digest %v, found %v", r.layout.meta.Digest, got)
@@ -146,6 +167,8 @@ func (r *Reader) Close() error {
 		return nil
 	}
 	r.closed = true
+	r.inOrder.close()
+	r.byNumber.close()
 	r.store.mu.Lock()
 	r.image.pins--
 	r.store.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
@@ -27,12 +28,15 @@ type Store struct {
 	fsys     fs.FS
 	dir      string
 	identity Identity
+	// checkpointer may be nil.
+	checkpointer statemachine.Checkpointer
 
 	// names serialises changes of the directory. It is taken before mu and held over disk operations.
 	names sync.Mutex
 
 	mu sync.Mutex
-	// images holds the snapshots, sorted by index and then by name.
+	// images holds the snapshots, sorted by index. At one index, checkpoints come first, and then the
+	// name decides.
 	images    []*image
 	receiving map[string]bool
 	problems  []error
@@ -71,7 +75,12 @@ func Open(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 			if err := fsys.Remove(path.Join(dir, name)); err != nil {
 				return nil, fmt.Errorf("snapshot: removing a leftover: %w", err)
 			}
-		case strings.HasSuffix(name, imageSuffix):
+		case strings.HasSuffix(name, tmpCheckpointSuffix):
+			// If it was being removed, a power failure must not bring its old name back.
+			if err := errors.Join(fsys.SyncDir(dir), fsys.RemoveAll(path.Join(dir, name))); err != nil {
+				return nil, fmt.Errorf("snapshot: removing a leftover: %w", err)
+			}
+		case isComplete(name):
 			if err := s.scan(name); err != nil {
 				return nil, err
 			}
@@ -94,13 +103,18 @@ func View(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 		return nil, fmt.Errorf("snapshot: listing the directory %s: %w", dir, err)
 	}
 	for _, name := range names {
-		if strings.HasSuffix(name, imageSuffix) {
+		if isComplete(name) {
 			if err := s.scan(name); err != nil {
 				return nil, err
 			}
 		}
 	}
 	return s, nil
+}
+
+// isComplete reports whether a name is that of a complete snapshot.
+func isComplete(name string) bool {
+	return strings.HasSuffix(name, imageSuffix) || strings.HasSuffix(name, checkpointSuffix)
 }
 
 // Identity returns the group that the snapshots belong to.
@@ -127,6 +141,9 @@ func (s *Store) scan(name string) error {
 }
 
 func (s *Store) layoutOf(name string) (*layout, error) {
+	if strings.HasSuffix(name, checkpointSuffix) {
+		return s.checkpointLayout(name)
+	}
 	full := path.Join(s.dir, name)
 	f, err := s.fsys.Open(full)
 	if err != nil {
@@ -142,13 +159,19 @@ func (s *Store) checkedLayout(f fs.File, name string) (*layout, error) {
 	if err != nil {
 		return nil, err
 	}
-	if l.meta.Identity != s.identity {
-		return nil, fmt.Errorf("%w: %s: expected group %v, found %v", ErrIdentity, full, s.identity, l.meta.Identity)
+	return l, s.checkName(l.meta, name)
+}
+
+// checkName checks that a snapshot belongs in this store, under the given name.
+func (s *Store) checkName(m Meta, name string) error {
+	full := path.Join(s.dir, name)
+	if m.Identity != s.identity {
+		return fmt.Errorf("%w: %s: expected group %v, found %v", ErrIdentity, full, s.identity, m.Identity)
 	}
-	if want := fileName(l.meta.Base.ID.Index, l.meta.Digest, imageSuffix); name != want {
-		return nil, corrupt(full, 0, "expected the name %s for its contents", want)
+	if want := m.name(); name != want {
+		return corrupt(full, 0, "expected the name %s for its contents", want)
 	}
-	return l, nil
+	return nil
 }
 
 // insert adds a snapshot, in place of one with the same name.
@@ -157,7 +180,7 @@ func (s *Store) insert(img *image) {
 		if o := s.images[i]; o.index != img.index {
 			return o.index > img.index
 		}
-		return s.images[i].name >= img.name
+		return path.Ext(s.images[i].name)+s.images[i].name >= path.Ext(img.name)+img.name
 	})
 	if at < len(s.images) && s.images[at].name == img.name {
 		s.images[at] = img
@@ -312,7 +335,7 @@ func (s *Store) remove(victims []string) error {
 	}
 	var failed error
 	for _, name := range victims {
-		if err := s.fsys.Remove(path.Join(s.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := s.removeName(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			failed = errors.Join(failed, fmt.Errorf("snapshot: removing an old one: %w", err))
 		}
 	}
@@ -382,7 +405,7 @@ func (s *Store) adopt(aside string, m Meta) error {
 	if s.Has(m) {
 		return s.fsys.Remove(path.Join(s.dir, aside))
 	}
-	name := fileName(m.Base.ID.Index, m.Digest, imageSuffix)
+	name := m.name()
 	if err := s.fsys.Rename(path.Join(s.dir, aside), path.Join(s.dir, name)); err != nil {
 		return err
 	}

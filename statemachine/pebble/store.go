@@ -37,6 +37,9 @@ type Store struct {
 	forcing sync.Mutex
 	forced  forced // the last one; guarded by forcing
 
+	// checkpoint is the one that is being made, if any.
+	checkpoint atomic.Pointer[checkpointFiles]
+
 	// life is read-locked while db is in use, and locked permanently by Close. A failed TryRLock
 	// means that the store is closing.
 	life sync.RWMutex
@@ -93,7 +96,7 @@ func openStore(dir string, opts Options) (*Store, error) {
 	var opened atomic.Bool
 	files := &disk{FS: opts.FS, health: s.health, opened: opened.Load}
 	listener := s.health.listener(func() { notify(s.wake) })
-	options := pebbleOptions(opts, files, s.health, listener)
+	options := pebbleOptions(opts, checkpointRouter{files, &s.checkpoint}, s.health, listener)
 	s.compactions.install(&options.Experimental.CompactionScheduler)
 	db, err := openPebble(dir, options, s.health)
 	if err != nil {
