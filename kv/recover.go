@@ -61,6 +61,7 @@ func Recover(ctx context.Context, opts RecoverOptions) (*node.Recovery, error) {
 	return node.Recover(ctx, node.RecoverOptions{
 		Dir: opts.Dir, Others: opts.Others, DryRun: opts.DryRun, AcceptDamage: opts.AcceptDamage,
 		TrustClock: opts.MinRevision != 0, Applied: appliedInEngines, Rehearsal: opts.Rehearsal,
+		Checkpointer: new(Factory),
 		Begin: func(g node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
 			found := machineEvidence{written: written}
 			for _, dir := range append([]string{opts.Dir}, opts.Others...) {
@@ -141,6 +142,7 @@ func (e *machineEvidence) readSnapshot(files fs.FS, dir string, id ledger.Identi
 	if err != nil {
 		return 0, 0
 	}
+	store.SetCheckpointer(new(Factory))
 	for _, meta := range slices.Backward(store.List()) {
 		chunks, err := store.Open(meta)
 		if err != nil {

@@ -164,7 +164,7 @@ func (s *applyState) advance() (more bool) {
 	}
 	limit, applied := raft.Index(s.progress.applyLimit.load()), raft.Index(s.progress.applied.load())
 	if limit <= applied {
-		if s.snapshots.wanted.Load() {
+		if s.r.wantsSnapshot() {
 			s.maybeSnapshot()
 		}
 		return false

@@ -80,6 +80,10 @@ func (r *replica) copyRecords(after, last EntryID, maxBytes int) ([]byte, error)
 // the next entry has been trimmed. OldestSnapshot returns nil if no snapshot qualifies. The caller
 // must close the reader.
 func (e *Export) OldestSnapshot(from Index) (*snapshot.Reader, error) {
+	return e.oldestSnapshot(from, true)
+}
+
+func (e *Export) oldestSnapshot(from Index, orCheckpoint bool) (*snapshot.Reader, error) {
 	r := e.g.r
 	if err := r.closedError(); err != nil {
 		return nil, err
@@ -88,7 +92,7 @@ func (e *Export) OldestSnapshot(from Index) (*snapshot.Reader, error) {
 		return nil, nil
 	}
 	for _, meta := range r.snapshots.store.List() {
-		if meta.Base.ID.Index < from {
+		if meta.Base.ID.Index < from || meta.Checkpoint && !orCheckpoint {
 			continue
 		}
 		if term, err := r.ledger.TermAt(meta.Base.ID.Index); err != nil || term != meta.Base.ID.Term {
@@ -117,7 +121,7 @@ func (e *Export) NewSnapshot(ctx context.Context) (*snapshot.Reader, error) {
 	defer s.exports.Add(-1)
 	for lastFailure := s.notBefore.Load(); ; {
 		writing := s.inProgress.Load() // first: a snapshot is stored before this is cleared
-		if reader, err := e.OldestSnapshot(applied); reader != nil || err != nil {
+		if reader, err := e.oldestSnapshot(applied, false); reader != nil || err != nil {
 			return reader, err
 		}
 		if s.notBefore.Load() != lastFailure || r.failed() || r.noSpace() || e.g.Serving() != nil {

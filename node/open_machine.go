@@ -28,7 +28,7 @@ func (ms *machineSet) load(dir string) error {
 	if err != nil {
 		return err
 	}
-	ms.snapshots.store = store
+	ms.snapshots.useStore(store, ms.factory)
 	for _, problem := range store.Problems() {
 		ms.log.Error("a snapshot is unusable; it is left in place", "err", problem)
 	}

@@ -266,8 +266,8 @@ type GroupOptions struct {
 	SegmentSize uint64
 	// ImageEveryBytes triggers a snapshot when the log has grown by this many bytes since the last
 	// snapshot. If the last snapshot is larger than ImageEveryBytes, the log must grow by that
-	// snapshot's size instead, which limits write amplification. The setting applies only to stores
-	// and your own state machines. Default 256 MiB.
+	// snapshot's size instead, which limits write amplification. A checkpoint counts with at most
+	// KeepBytes. The setting applies only to stores and your own state machines. Default 256 MiB.
 	ImageEveryBytes uint64
 	// ImageEveryEntries triggers a snapshot when the log has grown by this many entries since the
 	// last snapshot, even if ImageEveryBytes has not been reached. The setting applies only to stores
@@ -275,7 +275,8 @@ type GroupOptions struct {
 	ImageEveryEntries uint64
 	// KeepImages is how many snapshots are kept on disk. Default 2. If KeepImages is left at 0, the
 	// older snapshot may be removed early to free disk space. That happens when a store's data has
-	// shrunk to a quarter of its peak size (docs/disk-space.md).
+	// shrunk to a quarter of its peak size (docs/disk-space.md). A large store on Pebble then also keeps
+	// one checkpoint in place of its snapshots (statemachine.Checkpointer). Set KeepImages to prevent that.
 	KeepImages int
 	// KeepBytes is how much of the log to keep. For stores and your own state machines, KeepBytes is
 	// measured backward from the last entry that the latest snapshot covers. The kept entries let a

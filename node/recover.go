@@ -71,6 +71,9 @@ type RecoverOptions struct {
 	// only if its applied index lies within the recovered log. A state that is not kept is rebuilt
 	// from a snapshot and the log when the node starts.
 	Applied func(ctx context.Context, dir string, places []statemachine.Place) ([]Index, error)
+	// Checkpointer reads the survivors' checkpoints; for stores, it is a kv.Factory. If it is nil and a
+	// checkpoint is needed, Recover fails and changes nothing.
+	Checkpointer statemachine.Checkpointer
 }
 
 // Validate checks the options. It returns the problems that it finds as one error, or nil if it

@@ -300,6 +300,7 @@ func (r *recovery) readReplica(ctx context.Context, x *survivingReplica, g HeldG
 	if x.snapshots, err = snapshot.View(s.files, path.Join(dir, "images"), id); err != nil {
 		return err
 	}
+	x.snapshots.SetCheckpointer(r.opts.Checkpointer)
 	x.readable = map[snapshot.Digest]bool{}
 	for _, fault := range x.snapshots.Problems() {
 		if errors.Is(fault, iofs.ErrPermission) {

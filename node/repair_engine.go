@@ -49,8 +49,7 @@ func (r *replica) repairEngine(err error) bool {
 		return false
 	}
 	for _, other := range r.node.replicasOn(&r.opts) {
-		good, _ := other.snapshots.store.Newest()
-		if good.Base.ID.Index < other.ledger.BaseID().Index && !other.hasPeers() {
+		if other.snapshots.newestFull() < other.ledger.BaseID().Index && !other.hasPeers() {
 			return false
 		}
 	}

@@ -91,6 +91,7 @@ func (s *Salvaged) fill(
 	if err != nil {
 		return 0, err
 	}
+	images.SetCheckpointer(checkpointerOf(factory))
 	s.Faults, end = images.Problems(), images.End()
 	for _, meta := range slices.Backward(images.List()) {
 		if s.Machine, err = factory.Open(statemachine.Place{}); err != nil {

@@ -76,6 +76,9 @@ func (c *replicaChecks) ownFiles() (checks []scrubCheck) {
 // checkSnapshot reads a snapshot, a chunk at a time. It opens the snapshot for each chunk, so that
 // a slow pass doesn't keep it from being removed.
 func (c *replicaChecks) checkSnapshot(meta snapshot.Meta) scrubCheck {
+	if meta.Checkpoint {
+		return c.r.snapshots.store.ScrubCheckpoint(meta)
+	}
 	store, next := c.r.snapshots.store, uint32(0)
 	return func() (int, error) {
 		if next == max(meta.Chunks, 1) || !store.Has(meta) {
@@ -115,7 +118,7 @@ func (c *replicaChecks) checkSnapshotList() (n int, err error) {
 		c.r.node.snapshots.runOnLoop(c.r.machines.removeDamagedSnapshots)
 	}
 	good, _ := store.Newest()
-	if good.Base.ID.Index < max(base, newest) {
+	if good.Base.ID.Index < max(base, newest) || c.r.needsOwnCopy() {
 		c.r.snapshots.wanted.Store(true)
 		c.r.node.applier.work.add(c.r)
 	}

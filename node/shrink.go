@@ -176,15 +176,15 @@ func (m *snapshots) returnSpace(r *replica, index raft.Index) {
 	}
 }
 
-// removeLargeSnapshots removes the snapshots from before the state had shrunk. If KeepImages is set,
-// it decides instead. If KeepBytes is set, those within that much of the log stay, as past states can
-// be replayed from them.
+// removeLargeSnapshots removes the snapshots from before the state had shrunk, or from before a
+// checkpoint. If KeepImages is set, it decides instead. If KeepBytes is set, those within that much of
+// the log stay, as past states can be replayed from them.
 func (m *snapshots) removeLargeSnapshots(r *replica) {
 	if r.closing.requested.Load() {
 		return
 	}
 	s := &r.snapshots
-	if !r.opts.defaultKeepImages || !s.shrunk() {
+	if !r.opts.defaultKeepImages || !s.shrunk() && !s.newest().checkpoint {
 		return
 	}
 	newest, opts := s.newest(), r.liveOpts.Load()

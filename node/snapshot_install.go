@@ -223,7 +223,7 @@ func (ms *machineSet) openFrom(
 	if err := ms.factory.Drop(place); err != nil { // left over from an earlier attempt
 		return nil, fmt.Errorf("dropping the machine's epoch %d: %w", place.Epoch, err)
 	}
-	for _, meta := range ms.snapshots.store.List() {
+	for _, meta := range slices.Backward(ms.snapshots.store.List()) { // a full snapshot before a checkpoint
 		if meta.Base.ID != base.ID {
 			continue
 		}

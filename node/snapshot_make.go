@@ -19,7 +19,8 @@ import (
 //
 //  1. The applier begins one when the log has grown enough (maybeSnapshot). It captures the machine's
 //     state (statemachine.Image) between two batches, so that the snapshot ends at an entry.
-//  2. The snapshots loop writes that state to disk, one chunk per turn (writeNext).
+//  2. The snapshots loop writes that state to disk, one chunk per turn (writeNext), or makes a
+//     checkpoint instead (snapshot_checkpoint.go).
 //  3. It flushes the state machine, too. From then on the replica can start without the log below.
 //  4. The owner removes that part of the log, as far as retention allows (freeLog).
 
@@ -37,8 +38,12 @@ type snapshotState struct {
 	// empty or outdated one that serves no requests. The applier replaces it, as does the snapshots
 	// loop if its state is lost; any goroutine reads it.
 	current atomic.Pointer[currentMachine]
-	// inProgress: a snapshot is being written. wanted: one is needed though none is due.
+	// inProgress: a snapshot is being written. wanted: a full one is needed though none is due.
 	inProgress, wanted atomic.Bool
+	// failed: the last attempt has failed. hadCheckpoint: store has held a checkpoint since it was opened.
+	failed, hadCheckpoint atomic.Bool
+	// peerWaitsUntil is when a peer's last request for a full snapshot expires, a raft.Monotonic, or 0.
+	peerWaitsUntil atomic.Int64
 	// exports counts the calls of Export.NewSnapshot that are waiting.
 	exports atomic.Int32
 	// notBefore is when the next snapshot may begin after one has failed, a raft.Monotonic, or 0.
@@ -335,7 +340,7 @@ func (m *snapshots) arrived(a snapshot.Arrival) {
 func (k *snapshotInProgress) pausing(now raft.Monotonic) bool {
 	// An in-memory state machine has nothing durable.
 	slow := k.machine.Durable() == 0 && k.replica.progress.appliedEnd.load() > k.pace
-	awaited := k.replica.snapshots.wanted.Load() || k.replica.apply.blocked.Load()
+	awaited := k.replica.wantsSnapshot() || k.replica.apply.blocked.Load()
 	return k.resume != 0 && now < k.resume && (k.made != nil || !slow && !awaited)
 }
 
@@ -429,10 +434,16 @@ func (m *snapshots) commit(k *snapshotInProgress) error {
 	if err != nil {
 		return err
 	}
+	m.stored(k, meta)
+	return nil
+}
+
+// stored records that the snapshot is in the replica's store.
+func (m *snapshots) stored(k *snapshotInProgress, meta snapshot.Meta) {
 	k.made = &meta
 	k.release()
+	k.replica.snapshots.failed.Store(false)
 	m.removeOldSnapshots(k.replica, meta.Base)
-	return nil
 }
 
 // removeOldSnapshots removes the snapshots that are no longer needed, now that one ends at b. A
@@ -448,7 +459,11 @@ func (m *snapshots) removeOldSnapshots(r *replica, b raft.Base) {
 func (m *snapshots) snapshotDurable(k *snapshotInProgress) {
 	r, base := k.replica, k.made.Base
 	r.snapshots.note(base)
-	r.snapshots.wanted.Store(false)
+	if k.made.Checkpoint {
+		m.removeLargeSnapshots(r)
+	} else {
+		r.snapshots.wanted.Store(false)
+	}
 	for i := range m.delayedReports { // the cores that wait for a snapshot are told at once
 		if d := &m.delayedReports[i]; d.sendFailed && d.replica == r {
 			d.until = 0
@@ -460,79 +475,15 @@ func (m *snapshots) snapshotDurable(k *snapshotInProgress) {
 	r.runOnOwner(func(d *driver) { d.retention.freeLog() })
 }
 
-// snapshotEnd is the last entry in a snapshot, and where it ends in the log.
-type snapshotEnd struct {
-	index raft.Index
-	end   uint64
-	// bytes is how much the snapshot holds.
-	bytes uint64
-}
-
-// newest returns where the newest snapshot ends, or zero if there is none.
-func (s *snapshotState) newest() snapshotEnd {
-	if last := s.last.Load(); last != nil {
-		return *last
-	}
-	return snapshotEnd{}
-}
-
-// note records that this replica can start again from a snapshot. An older one changes
-// nothing.
-func (s *snapshotState) note(b raft.Base) {
-	next := &snapshotEnd{index: b.ID.Index, end: uint64(b.Position)}
-	for _, meta := range s.store.List() {
-		if meta.Base.ID == b.ID {
-			next.bytes = meta.Bytes
-		}
-	}
-	for {
-		last := s.last.Load()
-		if last != nil && last.index >= next.index || s.last.CompareAndSwap(last, next) {
-			return
-		}
-	}
-}
-
-// maybeSnapshot begins a snapshot when the log has grown enough since the last one
-// (GroupOptions.ImageEveryBytes).
-func (s *applyState) maybeSnapshot() {
-	if s.machine == nil || s.snapshots.lostState.Load() != nil || s.snapshots.inProgress.Load() || s.r.failed() {
-		return
-	}
-	if t := s.snapshots.notBefore.Load(); t != 0 && int64(s.r.node.opts.Clock.Monotonic()) < t {
-		return
-	}
-	applied := s.progress.applied.load()
-	last, opts := s.snapshots.newest(), s.r.liveOpts.Load()
-	due := applied-uint64(last.index) >= opts.ImageEveryEntries ||
-		s.progress.appliedEnd.load()-last.end >= max(opts.ImageEveryBytes, last.bytes)
-	due = due || s.r.reliefNeedsSnapshot()
-	wanted := s.snapshots.wanted.Load() && applied > 0
-	if !wanted && (!due || applied == uint64(last.index)) {
-		return
-	}
-	base, err := s.ledger.BaseAt(raft.Index(applied))
-	if err == nil && len(base.Configuration.Members) == 0 {
-		// A node that has just joined doesn't know the members yet, and a snapshot has to name them.
-		return
-	}
-	s.snapshots.wanted.Store(false)
-	if err == nil {
-		err = s.beginSnapshot(base)
-	}
-	if err != nil {
-		s.snapshots.noteFailure(err)
-	}
-}
-
 // noteFailure logs a failed snapshot and delays the next one, which is still due. Applier,
 // snapshots loop.
 func (s *snapshotState) noteFailure(err error) {
 	s.log.Error("a snapshot could not be made; the log is kept", "err", err)
+	s.failed.Store(true)
 	s.notBefore.Store(int64(s.clock.Monotonic().Add(failurePause)))
 }
 
-func (s *applyState) beginSnapshot(base raft.Base) error {
+func (s *applyState) beginSnapshot(base raft.Base, mayCheckpoint bool) error {
 	machine := s.machine
 	image, err := machine.Image()
 	if err != nil {
@@ -540,13 +491,15 @@ func (s *applyState) beginSnapshot(base raft.Base) error {
 	}
 	s.snapshots.inProgress.Store(true)
 	s.r.node.snapshots.runOnLoop(func() {
-		s.r.node.snapshots.startWriting(machine, image, base, s.r)
+		s.r.node.snapshots.startWriting(machine, image, base, s.r, mayCheckpoint)
 	})
 	return nil
 }
 
 // startWriting begins to write a snapshot of a state machine.
-func (m *snapshots) startWriting(machine statemachine.Machine, image statemachine.Image, base raft.Base, r *replica) {
+func (m *snapshots) startWriting(
+	machine statemachine.Machine, image statemachine.Image, base raft.Base, r *replica, mayCheckpoint bool,
+) {
 	k := &snapshotInProgress{replica: r, machine: machine, image: image, pace: uint64(base.Position)}
 	k.index, k.forExport = base.ID.Index, r.snapshots.exports.Load() > 0
 	if m.closing {
@@ -555,6 +508,10 @@ func (m *snapshots) startWriting(machine statemachine.Machine, image statemachin
 	}
 	if r.relieving() {
 		m.removeOldSnapshots(r, raft.Base{})
+	}
+	if mayCheckpoint && m.checkpoint(k) {
+		m.inProgress = append(m.inProgress, k)
+		return
 	}
 	var err error
 	if k.writer, err = r.snapshots.store.Create(base); err != nil {

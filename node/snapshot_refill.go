@@ -118,9 +118,9 @@ func (m *snapshots) handleStateRequest(from raft.NodeID, group raft.GroupID, min
 	if raft.Index(r.progress.applied.load()) < minIndex {
 		return // no snapshot could end there yet
 	}
-	if newest, ok := r.snapshots.store.Newest(); !ok || newest.Base.ID.Index < max(minIndex, r.ledger.Base().ID.Index) {
-		r.snapshots.wanted.Store(true)
-		m.node.applier.work.add(r)
+	newest, ok := r.snapshots.store.Newest()
+	if !ok || newest.Checkpoint || newest.Base.ID.Index < max(minIndex, r.ledger.Base().ID.Index) {
+		m.wantForPeer(r)
 		return // the peer asks again
 	}
 	m.offer(r, from, role.Term)

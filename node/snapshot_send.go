@@ -47,8 +47,7 @@ func (m *snapshots) offer(r *replica, to raft.NodeID, term raft.Term) {
 			if !errors.Is(err, errNoSnapshot) {
 				r.log.Warn("no snapshot to send", "peer", to, "err", err)
 			}
-			r.snapshots.wanted.Store(true)
-			m.node.applier.work.add(r)
+			m.wantForPeer(r)
 			m.reportLater(r, true, func(d *driver) { d.core.SnapshotSent(to, raft.EntryID{}, false) })
 			return
 		}
@@ -80,7 +79,7 @@ func (m *snapshots) probeAgain(r *replica, peer raft.NodeID) bool {
 	return false
 }
 
-var errNoSnapshot = errors.New("there is no snapshot at or above the base yet; one is being made")
+var errNoSnapshot = errors.New("there is no full snapshot at or above the base yet; one is being made")
 
 func (s *snapshotState) newOffer(to raft.NodeID, term raft.Term) (snapshot.Offer, error) {
 	base := s.ledger.Base()
@@ -90,7 +89,7 @@ func (s *snapshotState) newOffer(to raft.NodeID, term raft.Term) (snapshot.Offer
 		return o, nil
 	}
 	meta, ok := s.store.Newest()
-	if !ok || meta.Base.ID.Index < base.ID.Index {
+	if !ok || meta.Checkpoint || meta.Base.ID.Index < base.ID.Index {
 		return o, errNoSnapshot
 	}
 	source, err := s.store.Open(meta)

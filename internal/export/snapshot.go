@@ -68,7 +68,7 @@ func (s *Source) OldestSnapshot(ctx context.Context, group string) (*archive.Sna
 
 // describeSnapshot takes ownership of a snapshot that may refer to the entries after start.
 func describeSnapshot(g *node.Group, reader *snapshot.Reader, start raft.Index) (_ *archive.Snapshot, err error) {
-	base := reader.Meta().Base
+	base := reader.Base()
 	s := &archive.Snapshot{Base: base, LogBase: base, Chunks: reader}
 	s.Close = func() { _ = reader.Close() } // it was only read
 	if start < base.ID.Index {

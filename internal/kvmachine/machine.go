@@ -255,6 +255,9 @@ func (m *Machine) Durable() statemachine.Index { return m.engine.Durable() }
 // Flush makes the state durable as far as the engine can.
 func (m *Machine) Flush() error { return m.engine.Flush() }
 
+// EngineOf returns the engine that holds a machine's state.
+func EngineOf(m *Machine) statemachine.Engine { return m.engine }
+
 // unknownSize is larger than any state, but small enough that adding to it does not overflow.
 const unknownSize = math.MaxInt64
 

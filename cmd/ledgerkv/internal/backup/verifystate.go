@@ -32,6 +32,7 @@ func (l *LedgerJSON) verifySnapshots(ctx context.Context, p ledgerLocation, in *
 		l.fault(err)
 		return nil
 	}
+	store.SetCheckpointer(new(kv.Factory))
 	faults := store.Damaged()
 	for _, meta := range store.List() {
 		if err := readSnapshot(ctx, store, meta); ctx.Err() != nil {

@@ -1,0 +1,260 @@
+package kv_test
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/undo"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+)
+
+// tightDisk is a real disk that may have no room for a full snapshot.
+type tightDisk struct {
+	fs.FS
+	tight atomic.Bool
+}
+
+func (d *tightDisk) Create(name string) (fs.File, error) {
+	if d.tight.Load() && strings.HasSuffix(filepath.Dir(name), "images") {
+		return nil, fs.ErrNoSpace
+	}
+	return d.FS.Create(name)
+}
+
+// checkpointCluster has three nodes on real files. The first one leads.
+type checkpointCluster struct {
+	t       *testing.T
+	network *transport.Network
+	disk    tightDisk
+	opts    [3]kv.Options
+	stores  [3]*kv.Store
+	keys    int
+}
+
+// withCheckpoints runs a test on a cluster that has trimmed its logs.
+func withCheckpoints(t *testing.T, configure func(*kv.Options), test func(*testing.T, *checkpointCluster)) {
+	kv.CheckpointSmallStores(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := &checkpointCluster{t: t, network: transport.NewNetwork(), disk: tightDisk{FS: fs.OS}}
+		peers := []kv.Peer{
+			{ID: "n1", Address: "memory:n1"}, {ID: "n2", Address: "memory:n2"}, {ID: "n3", Address: "memory:n3"},
+		}
+		for i := range c.opts {
+			o := &c.opts[i]
+			*o = kv.Options{Dir: t.TempDir(), Engine: kv.Pebble, Logger: quiet, Node: peers[i].ID, Peers: peers}
+			o.NodeOptions.FS = &c.disk
+			o.NodeOptions.Clock = bubbleClock{time.Now()}
+			o.GroupOptions.SegmentSize = 64 << 10
+			o.GroupOptions.ImageEveryBytes = 75 << 10
+			o.GroupOptions.KeepBytes = 1
+			if configure != nil {
+				configure(o)
+			}
+			c.start(i)
+		}
+		putRevision(t, c.stores[0], "first")
+		c.lead(0)
+		c.fill(14)
+		require.NotZero(t, c.stores[0].Group().Ledger().BaseID().Index)
+		test(t, c)
+	})
+}
+
+func (c *checkpointCluster) start(i int) {
+	c.opts[i].NodeOptions.Transport = c.network.Transport(c.opts[i].Node)
+	c.stores[i] = openSurvivor(c.t, c.opts[i])
+}
+
+func (c *checkpointCluster) stop(nodes ...int) {
+	for _, i := range nodes {
+		require.NoError(c.t, c.stores[i].Close())
+	}
+}
+
+func (c *checkpointCluster) lead(i int) {
+	time.Sleep(2 * time.Second)
+	leader := c.stores[i].Group().Role().Leader
+	for from, s := range c.stores {
+		if from != i && c.opts[from].Node == leader {
+			require.NoError(c.t, s.Transfer(testContext(c.t), c.opts[i].Node))
+		}
+	}
+}
+
+func checkpointItem(n int) (key, value []byte) {
+	return fmt.Appendf(nil, "k%03d", n), bytes.Repeat([]byte{byte(n)}, 15<<10)
+}
+
+func (c *checkpointCluster) fill(keys int) {
+	for range keys {
+		key, value := checkpointItem(c.keys)
+		_, err := c.stores[0].Put(testContext(c.t), key, value)
+		require.NoError(c.t, err)
+		c.keys++
+		time.Sleep(300 * time.Millisecond)
+	}
+}
+
+// requireData checks a node's keys, after it had time to catch up.
+func (c *checkpointCluster) requireData(i int) {
+	c.t.Helper()
+	time.Sleep(5 * time.Second)
+	for n := range c.keys {
+		key, value := checkpointItem(n)
+		item, err := c.stores[i].Get(testContext(c.t), key)
+		require.NoError(c.t, err)
+		require.Equal(c.t, value, item.Value)
+	}
+}
+
+func (c *checkpointCluster) files(i int, pattern string) []string {
+	names, err := filepath.Glob(filepath.Join(c.opts[i].Dir, pattern))
+	require.NoError(c.t, err)
+	return names
+}
+
+// kinds returns the suffixes of a node's snapshots.
+func (c *checkpointCluster) kinds(i int) (all string) {
+	for _, name := range c.files(i, "groups/*/images/*") {
+		all += filepath.Ext(name)
+	}
+	return all
+}
+
+// damageTables destroys a stopped node's tables, and so its checkpoint too.
+func (c *checkpointCluster) damageTables(i int) {
+	for _, name := range c.files(i, "engines/*.sst") {
+		require.NoError(c.t, os.Truncate(name, 10))
+	}
+}
+
+func TestACheckpointServesEveryLocalReader(t *testing.T) {
+	withCheckpoints(t, nil, func(t *testing.T, c *checkpointCluster) {
+		ctx := testContext(t)
+		_, err := c.stores[0].Stream("events").Append(ctx, []byte("first"))
+		require.NoError(t, err)
+		c.fill(5)
+		before := time.Now()
+		time.Sleep(time.Second)
+		putRevision(t, c.stores[0], "k000")
+		undone, err := undo.Prefix(ctx, c.stores[0], undo.Options{Prefix: []byte("k"), Time: before})
+		require.NoError(t, err)
+		require.EqualValues(t, "log", undone.Origin)
+
+		// One node is copied without its engine, and another changes its engine.
+		c.stop(2, 1)
+		copied := t.TempDir()
+		require.NoError(t, os.RemoveAll(filepath.Join(c.opts[1].Dir, "engines")))
+		require.NoError(t, os.CopyFS(copied, os.DirFS(c.opts[1].Dir)))
+		c.opts[1].Dir = copied
+		c.opts[2].Engine = kv.BTree
+		c.start(1)
+		c.start(2)
+		for i := range c.stores {
+			c.requireData(i)
+			require.Equal(t, ".ckpt", c.kinds(i))
+		}
+
+		c.lead(0)
+		c.stop(2)
+		c.fill(1)
+		applied := c.stores[0].Group().Applied()
+		c.stop(1, 0)
+		dir := filepath.Dir(c.files(0, "groups/*/images")[0])
+		in, err := ledger.Inspect(fs.ReadOnly, dir)
+		require.NoError(t, err)
+		inMemory, err := kv.NewFactory(kv.BTree, kv.EngineOptions{})
+		require.NoError(t, err)
+		salvaged, err := node.Salvage(ctx, fs.ReadOnly, dir, in, inMemory)
+		require.NoError(t, err)
+		require.Empty(t, salvaged.Faults)
+		require.GreaterOrEqual(t, salvaged.Machine.Applied(), applied)
+		require.NoError(t, salvaged.Machine.Close())
+
+		others := []string{c.opts[0].Dir}
+		_, err = node.Recover(ctx, node.RecoverOptions{Dir: c.opts[2].Dir, Others: others, AcceptDamage: true})
+		require.ErrorContains(t, err, "nothing was changed")
+		_, err = kv.Recover(ctx, kv.RecoverOptions{Dir: c.opts[2].Dir, Others: others})
+		require.NoError(t, err)
+		c.start(2)
+		c.requireData(2)
+		offset, err := c.stores[2].Stream("events").Append(ctx, []byte("second"))
+		require.NoError(t, err)
+		require.EqualValues(t, 1, offset)
+	})
+}
+
+func TestAPeerGetsAFullSnapshotInPlaceOfACheckpoint(t *testing.T) {
+	withCheckpoints(t, nil, func(t *testing.T, c *checkpointCluster) {
+		c.stop(2)
+		c.fill(14)
+		c.disk.tight.Store(true)
+		c.start(2)
+		base := c.stores[0].Group().Ledger().BaseID().Index
+		c.fill(14)
+		require.Greater(t, c.stores[0].Group().Ledger().BaseID().Index, base, "trimmed while the peer waits")
+		backups := archive.New(archive.Dir(t.TempDir()), archive.Options{})
+		_, err := c.stores[0].Host().Backup(testContext(t), backups, archive.BackupOptions{})
+		require.NoError(t, err)
+		require.Equal(t, ".ckpt", c.kinds(0))
+		c.disk.tight.Store(false)
+		c.requireData(2)
+
+		c.fill(50)
+		require.Equal(t, ".ckpt", c.kinds(0))
+		c.stop(1)
+		c.damageTables(1)
+		c.start(1)
+		c.requireData(1)
+	})
+}
+
+func TestTheLastReplicaDoesNotRelyOnACheckpoint(t *testing.T) {
+	withCheckpoints(t, nil, func(t *testing.T, c *checkpointCluster) {
+		c.stop(2)
+		for _, id := range []kv.NodeID{"n3", "n2"} {
+			require.Equal(t, ".ckpt", c.kinds(0))
+			_, err := c.stores[0].ChangeMembers(testContext(t), []kv.MemberChange{{Kind: kv.RemoveMember, ID: id}}, nil)
+			require.NoError(t, err)
+		}
+		repairsItself := func(i int) {
+			time.Sleep(2 * time.Second)
+			c.stop(i)
+			c.damageTables(i)
+			c.start(i)
+			c.requireData(i)
+			c.stop(i)
+		}
+		c.stop(1)
+		repairsItself(0)
+		_, err := kv.Recover(testContext(t), kv.RecoverOptions{Dir: c.opts[2].Dir})
+		require.NoError(t, err)
+		c.start(2)
+		repairsItself(2)
+	})
+}
+
+func TestNoCheckpointsBeforeFormat8OrWithKeepImages(t *testing.T) {
+	for _, configure := range []func(*kv.Options){
+		func(o *kv.Options) { o.NodeOptions.Format = 7 },
+		func(o *kv.Options) { o.GroupOptions.KeepImages = 2 },
+	} {
+		withCheckpoints(t, configure, func(t *testing.T, c *checkpointCluster) {
+			require.Equal(t, ".img.img", c.kinds(0))
+		})
+	}
+}
