@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
@@ -263,18 +262,14 @@ func (l *host) damageAlone(at int, r *rand.Rand) string {
 		return "base flipped"
 	case 2:
 		l.corruption.engine = true
+		l.damageCheckpoints(r)
 		return "engine damaged"
 	}
 	l.corruption.snapshots = map[string]string{}
-	dir := groupDir(kvAt) + "/images"
-	names, _ := l.disk.List(dir) // Without it there is nothing to damage.
-	for _, name := range names {
-		name = dir + "/" + name
-		if size, _ := l.disk.Stat(name); strings.HasSuffix(name, ".img") && l.flip(name, 0, size, r) {
-			content, _ := fs.ReadFile(l.disk, name)
-			l.corruption.snapshots[name] = string(content)
-		}
+	for _, name := range l.snapshotPaths(".img") {
+		l.damageSnapshot(name, r)
 	}
+	l.damageCheckpoints(r)
 	if len(l.corruption.snapshots) == 0 {
 		return ""
 	}

@@ -87,6 +87,8 @@ type Plan struct {
 	ReturnFull bool
 	// Damage: nodes whose disks have lost data come back and repair themselves; see DrawWithDamage.
 	Damage bool `json:",omitempty"`
+	// Checkpoints: the store's snapshots may be checkpoints, once the entry format for that is active.
+	Checkpoints bool `json:",omitempty"`
 	// Profile holds the rates of background faults, and Faults the scheduled ones.
 	Profile FaultProfile `json:"Weather"` // the key in saved plans
 	Faults  []Fault
@@ -354,6 +356,7 @@ func Draw(seed uint64) Plan {
 	p.drawOwners(rand.New(rand.NewPCG(seed, 0x03e45)))
 	p.drawStreams(rand.New(rand.NewPCG(seed, 0x57ea3)))
 	p.drawKeeps(rand.New(rand.NewPCG(seed, 0x4ee95)))
+	p.Checkpoints = rand.New(rand.NewPCG(seed, 0xc4ec)).IntN(2) == 0
 	if p.Rough {
 		p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool {
 			return f.Kind.destroysData() || f.Kind.changesMembers()

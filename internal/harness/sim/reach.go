@@ -14,6 +14,8 @@ const (
 	leaderElected situation = iota
 	leaderStalled
 	snapshotMade
+	checkpointMade
+	checkpointRestored
 	snapshotSent
 	snapshotInstalled
 	baseReset
@@ -134,6 +136,8 @@ var situationNames = [situations]string{
 	"leader elected",
 	"leader stalled on its disk",
 	"snapshot made",
+	"checkpoint made",
+	"state restored from a checkpoint",
 	"snapshot sent",
 	"snapshot installed",
 	"log reset to a base",

@@ -340,6 +340,9 @@ func (w *World) compareAll() error {
 	if err := w.compareStates(w.members(kvAt)); err != nil {
 		return err
 	}
+	if err := w.checkCheckpoints(w.members(kvAt)); err != nil {
+		return err
+	}
 	if err := w.compareStreams(w.members(kvAt)); err != nil {
 		return err
 	}
