@@ -38,6 +38,7 @@ type Client struct {
 	streamTimeout time.Duration
 	// implicit is the session in which Update commits.
 	implicit *once.Implicit
+	inspectCaller
 
 	mu sync.Mutex
 	// endpoints are the configured endpoints, followed by the discovered ones. It is never empty.
@@ -79,6 +80,7 @@ func Open(opts Options) (*Client, error) {
 	}
 	c.storeID.Store(new(atomic.Uint64))
 	c.implicit = once.NewImplicit(c)
+	c.inspectCaller = c.inspect
 	return c, nil
 }
 

@@ -7,17 +7,17 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
-func init() {
-	inspect.Call = func(
-		ctx context.Context, client any, endpoint, group string, verb rpc.Verb, args, result rpc.Message,
-	) error {
-		c, r := client.(*Client), newRequest(group, verb, args, result)
-		if r.Repeatable = true; endpoint == "" {
-			return c.do(ctx, r)
-		}
-		if a, ok := args.(*rpc.BusiestArgs); ok {
-			r.waits = a.Duration
-		}
-		return c.callEndpoint(ctx, endpoint, r)
+type inspectCaller = inspect.Caller
+
+// inspect implements inspect.Call.
+func (c *Client) inspect(ctx context.Context, endpoint, group string, verb rpc.Verb, args, result rpc.Message) error {
+	r := newRequest(group, verb, args, result)
+	r.Repeatable = true
+	if endpoint == "" {
+		return c.do(ctx, r)
 	}
+	if a, ok := args.(*rpc.BusiestArgs); ok {
+		r.waits = a.Duration
+	}
+	return c.callEndpoint(ctx, endpoint, r)
 }

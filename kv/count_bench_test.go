@@ -34,7 +34,7 @@ func BenchmarkCountingAGet(b *testing.B) {
 	}
 	const run = 200
 	var times [2][]time.Duration
-	stores := [2]*Store{counted, monitor.Uncounted(counted).(*Store)}
+	stores := [2]*Store{counted, monitor.Uncounted(counted)}
 	for i := range 2 * max(b.N, 1) {
 		which, start := (i+i*run/len(keys))%2, time.Now() // each gets all keys in turn
 		for _, key := range keys[i*run%len(keys):][:run] {

@@ -26,6 +26,7 @@ type Host struct {
 	monitor  *monitor.Monitor
 	observer *observe.Observer
 	audit    *observe.AuditLog // nil without one
+	observerHolder
 
 	// listeners are the bound endpoints, and addrs their advertised addresses, by name. Both are
 	// fixed once NewHost returns, and so is servers.

@@ -69,11 +69,11 @@ func (s *Store) count(verb rpc.Verb, err *error) {
 	}
 }
 
-func init() {
-	monitor.SummarizeConsumers = summarizeConsumers
-	monitor.Uncounted = func(store any) any {
-		s := store.(*Store)
-		return &Store{replica: s.replica, group: s.group, maintainer: s.maintainer, implicit: s.implicit, host: s.host,
-			behind: s.behind, turns: s.turns}
-	}
+type uncountedHolder = monitor.UncountedHolder[*Store]
+
+// countCalls makes a new store count its calls as embedded ones. Ports use a copy that does not.
+func (s *Store) countCalls(counters *monitor.Counters) {
+	uncounted := *s
+	s.uncountedHolder = monitor.HoldUncounted(&uncounted)
+	s.counters = counters
 }

@@ -68,6 +68,8 @@ func (h *Host) ReopenAuditLog() error {
 	return h.audit.Reopen()
 }
 
+type observerHolder = observe.Holder
+
 func (h *Host) newObserver() {
 	o := h.opts.Observe
 	if path := o.AuditLog; path != "" {
@@ -81,6 +83,7 @@ func (h *Host) newObserver() {
 		opts.Trace = o.Tracer.begin
 	}
 	h.observer = observe.New(opts)
+	h.observerHolder = observe.Hold(h.observer)
 }
 
 func (t Tracer) begin(ctx context.Context, op string, start time.Time) func(*observe.Report) {
@@ -197,13 +200,4 @@ func (h *Host) recordChange(
 		reportEmbedded(&c, group, nil, err)
 	}
 	return err
-}
-
-func init() {
-	observe.OfHost = func(host any) *observe.Observer {
-		if h := host.(*Host); h != nil {
-			return h.observer
-		}
-		return nil
-	}
 }

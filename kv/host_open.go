@@ -146,7 +146,8 @@ func (h *Host) openGroup(n *node.Node, opts GroupOptions) (group *node.Group, st
 		if store, err = attach(group, opts.AttachOptions, h.log.With("group", group.Name())); err != nil {
 			return nil, nil, err
 		}
-		store.host, store.counters = h, h.monitor.Counters
+		store.host = h
+		store.countCalls(h.monitor.Counters)
 		h.Go("record the settings", store.recordSettings)
 	}
 	h.Go("log leader changes", func(ctx context.Context) error { return h.logLeaders(ctx, group) })

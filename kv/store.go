@@ -60,6 +60,7 @@ type Store struct {
 	turns *turns.Queue
 	// counters is nil unless calls count as embedded ones. Ports count their requests themselves.
 	counters *monitor.Counters
+	uncountedHolder
 	// host is nil for an attached store. ownsHost is set for the store that Open returned.
 	host     *Host
 	ownsHost bool

@@ -7,7 +7,7 @@ import (
 
 // This file passes whether authentication is enabled from a store to the catalog, and from there to the ports.
 
-func init() { catalog.AuthViewOf = func(n any) catalog.AuthView { return n.(*Node).authView() } }
+type authViewer = catalog.AuthViewer
 
 func (n *Node) authView() (v catalog.AuthView) {
 	if recorded := n.catalog.auth.Load(); recorded != nil {

@@ -35,6 +35,7 @@ const ProtocolVersion = transport.ProtocolVersion
 // Node is one instance of LedgerKV in a cluster. It hosts groups, and runs the event loops that do
 // their work (see Loop).
 type Node struct {
+	authViewer
 	opts Options
 	// boot is a random number that names this run of the process.
 	boot      uint64
@@ -214,6 +215,7 @@ func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (
 		stop: make(chan struct{}), knownNodes: newKnownNodes(id),
 		recognisedBy: map[raft.NodeID]bool{}, flushLog: flushLog,
 		pendings: new(sync.Pool), ticker: newTicker(&opts)}
+	n.authViewer = n.authView
 	n.id.Store(new(id.MemberID()))
 	n.joined.Store(id.Joined || opts.Join && !id.Admitted) // with Rejoin, the file says so only later
 	if err := n.loadCluster(); err != nil {

@@ -36,7 +36,7 @@ func (m *Monitor) Collect(out chan<- prometheus.Metric) {
 	disk := m.measureSpace()
 	scans := make([]*call[ConsumerSummary], len(replicas))
 	for i := range scans {
-		scans[i] = replicas[i].scanConsumers()
+		scans[i] = m.scanConsumers(replicas[i])
 	}
 	at := &scrape{Monitor: m, statuses: statuses(ctx, replicas), cluster: m.cluster(), disk: disk.await(ctx), out: out}
 	for i, scan := range scans {

@@ -58,18 +58,14 @@ func collectConsumerMessages(at *scrape) {
 	}
 }
 
-// SummarizeConsumers reads a bounded part of what a machine has applied. It may wait for the disk.
-// Package kv sets it, because this package knows nothing of keys.
-var SummarizeConsumers func(*kvmachine.Machine) (ConsumerSummary, error)
-
 // scanConsumers starts a scan, or returns the one that is running. Closing the machine ends it. It
 // returns nil unless the replica is a store whose state is readable and current.
-func (r *replica) scanConsumers() *call[ConsumerSummary] {
+func (m *Monitor) scanConsumers(r *replica) *call[ConsumerSummary] {
 	g := r.group.Load().Group
-	if SummarizeConsumers == nil || g == nil || !kvmachine.Runs(g) || g.KeepingUp() != nil {
+	if g == nil || !kvmachine.Runs(g) || g.KeepingUp() != nil {
 		return nil
 	}
-	return r.consumers.start(func() (ConsumerSummary, error) { return SummarizeConsumers(kvmachine.Of(g)) })
+	return r.consumers.start(func() (ConsumerSummary, error) { return m.summarize(kvmachine.Of(g)) })
 }
 
 // ofConsumers returns a family with a series for each store that was scanned. The others have none,

@@ -8,28 +8,24 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
-// This test replaces a global, so it must not be parallel.
 func TestScrapesShareAStalledScanAndWaitOnlyASecond(t *testing.T) {
-	summarize := monitor.SummarizeConsumers
-	defer func() { monitor.SummarizeConsumers = summarize }()
 	synctest.Test(t, func(t *testing.T) {
 		cluster, scans, resume := kvtest.New(t, 1), make(chan struct{}, 3), make(chan struct{})
-		handler := cluster.Host(cluster.Leader()).Handler()
+		host := cluster.Host(cluster.Leader())
+		handler := host.Handler()
 		scrape := func() string {
 			page := httptest.NewRecorder()
 			handler.ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
 			return page.Body.String()
 		}
-		monitor.SummarizeConsumers = func(m *kvmachine.Machine) (monitor.ConsumerSummary, error) {
+		host.Collector().(*monitor.Monitor).BeforeConsumerScan(func() {
 			scans <- struct{}{}
 			<-resume
-			return summarize(m)
-		}
+		})
 		for range 2 {
 			start := time.Now()
 			page := scrape()

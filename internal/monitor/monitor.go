@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
 	"github.com/ledgerkv/ledgerkv/internal/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -55,6 +56,8 @@ type Monitor struct {
 	metricsCheck atomic.Pointer[MetricsCheck]
 	space        sharedCall[space]
 	counting     sync.Once
+	// summarize is summarizeConsumers. Tests replace it.
+	summarize func(*kvmachine.Machine) (ConsumerSummary, error)
 
 	// mu orders the start of a job against Close.
 	mu   sync.Mutex
@@ -75,7 +78,7 @@ func New(opts Options) *Monitor {
 		opts.Counters = new(Counters)
 	}
 	opts.Logger = cmp.Or(opts.Logger, slog.Default())
-	m := &Monitor{Counters: opts.Counters, opts: opts, start: time.Now()}
+	m := &Monitor{Counters: opts.Counters, opts: opts, start: time.Now(), summarize: summarizeConsumers}
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	m.SetClientPort("", func() int { return 0 }, 0)
 	for _, g := range opts.Groups {

@@ -9,15 +9,23 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/node"
 )
+
+func observerOf(h *kv.Host) *observe.Observer {
+	if h == nil {
+		return nil
+	}
+	return observe.Of(h)
+}
 
 // beginCall begins to record a request for the slow log, traces and the audit log.
 func (s *Service) beginCall(ctx context.Context, r *Request, g Group) {
 	observer := s.observer
 	if observer == nil && g.Store != nil { // The port was made before the host, or beside it.
-		observer = observe.OfHost(g.Store.Host())
+		observer = observerOf(g.Store.Host())
 	}
 	r.call = observe.Call{Verb: operations[r.Op].label, Waits: r.Op.has(lengthy)}
 	if r.Op.has(streams) {

@@ -86,7 +86,7 @@ type Service struct {
 // New returns a Service.
 func New(opts Options) *Service {
 	s := &Service{opts: opts, hasher: newHasher(), Budget: budget.New(int(opts.MemoryBudget))}
-	s.observer = observe.OfHost(opts.Host)
+	s.observer = observerOf(opts.Host)
 	opts.Monitor.SetBudget(s.Budget)
 	s.recorded.Store(int32(readUsersFile(opts.Dir)))
 	return s

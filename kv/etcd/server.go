@@ -120,7 +120,7 @@ func New(opts Options) (*Server, error) {
 	opts.inheritFromHost()
 	opts.Node, opts.Cluster = cmp.Or(opts.Node, "n1"), cmp.Or(opts.Cluster, "ledgerkv")
 	opts.Logger = cmp.Or(opts.Logger, slog.Default())
-	opts.Store = monitor.Uncounted(opts.Store).(*kv.Store)
+	opts.Store = monitor.Uncounted(opts.Store)
 	spare, _ := fs.SpareFiles(len(opts.Store.Members().Configuration.Members), 1)
 	share := 0
 	if opts.Server != nil {

@@ -9,7 +9,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -81,7 +80,7 @@ func newGroupTable(all []*served) *groupTable {
 
 func (s *Server) newServed(g Group) *served {
 	if g.Store != nil {
-		g.Store = monitor.Uncounted(g.Store).(*kv.Store)
+		g.Store = monitor.Uncounted(g.Store)
 	}
 	if s.ownsMonitor {
 		s.monitor.SetGroup(monitor.Group{ID: g.ID, Name: g.Name, Group: g.Group, Err: g.Err})

@@ -38,8 +38,13 @@ type AuthView struct {
 	Joined, Restored bool
 }
 
-// AuthViewOf returns the view of a *node.Node. Package node sets it. It does not block.
-var AuthViewOf func(node any) AuthView
+// AuthViewer is embedded in node.Node, under an unexported name, for AuthViewOf.
+type AuthViewer func() AuthView
+
+func (v AuthViewer) view() AuthView { return v() }
+
+// AuthViewOf returns the view of a *node.Node. It does not block.
+func AuthViewOf(node interface{ view() AuthView }) AuthView { return node.view() }
 
 // AuthView returns the catalog's part of the view. A leader reports its Auth before its members.
 func (s *State) AuthView() AuthView {

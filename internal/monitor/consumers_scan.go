@@ -1,4 +1,4 @@
-package kv
+package monitor
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
-	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -20,21 +19,19 @@ const (
 
 // Package stream writes the keys of consumers (docs/format.md), and this package may not import it.
 // Its TestMetricsAgreeWithTheListOfConsumers checks that both read them alike.
-const consumerPrefix = "@consumers/"
-
 var (
-	consumerRecordKey = regexp.MustCompile(`^` + consumerPrefix + `([^@]+)@([\w.-]{1,128})/offset$`)
+	consumerRecordKey = regexp.MustCompile(`^` + consumerkeys.Prefix + `([^@]+)@([\w.-]{1,128})/offset$`)
 	unescapeStream    = strings.NewReplacer("%25", "%", "%40", "@")
 )
 
-// summarizeConsumers implements monitor.SummarizeConsumers.
-func summarizeConsumers(m *kvmachine.Machine) (monitor.ConsumerSummary, error) {
-	var summary monitor.ConsumerSummary
+// summarizeConsumers reads a bounded part of what a machine has applied. It may wait for the disk.
+func summarizeConsumers(m *kvmachine.Machine) (ConsumerSummary, error) {
+	var summary ConsumerSummary
 	var parked consumerkeys.Counts
 	var keys, size int
-	for item, err := range consumerkeys.Scan(context.Background(), m, consumerPrefix) {
+	for item, err := range consumerkeys.Scan(context.Background(), m, consumerkeys.Prefix) {
 		if err != nil {
-			return monitor.ConsumerSummary{}, err
+			return ConsumerSummary{}, err
 		}
 		keys++
 		size += len(item.Key) + len(item.Value) + model.ItemOverheadBytes
@@ -53,11 +50,11 @@ func summarizeConsumers(m *kvmachine.Machine) (monitor.ConsumerSummary, error) {
 		}
 		stream, err := kvmachine.Stream(m, name)
 		if err != nil {
-			return monitor.ConsumerSummary{}, err
+			return ConsumerSummary{}, err
 		}
 		lag, failing := consumerState(item.Value, &parked, stream.Info)
 		summary.Add(string(match[2]),
-			monitor.ConsumerMessages{Lag: lag, Retrying: parked.Retrying, Delayed: parked.Delayed, Dead: parked.Dead})
+			ConsumerMessages{Lag: lag, Retrying: parked.Retrying, Delayed: parked.Delayed, Dead: parked.Dead})
 		if failing {
 			summary.Failing++
 		}
