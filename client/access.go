@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -94,9 +95,7 @@ func (c *Client) AwaitAuth(ctx context.Context, before []NodeStatus) (unconfirme
 		if len(endpoints) == 0 {
 			return nil
 		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, 100*time.Millisecond) != nil {
 			return slices.Sorted(maps.Keys(endpoints))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
@@ -163,11 +164,9 @@ func (c *Client) awaitHandOver(ctx context.Context, n *NodeStatus) (moved []stri
 		if len(pending) == 0 && !first {
 			return moved, nil
 		}
-		select {
-		case <-time.After(drainPoll):
-		case <-ctx.Done():
+		if err := clock.Sleep(ctx, drainPoll); err != nil {
 			return moved, fmt.Errorf("%s is drained, but no other node has taken over %s yet; try again, or undrain it: %w",
-				n.ID, strings.Join(pending, ", "), ctx.Err())
+				n.ID, strings.Join(pending, ", "), err)
 		}
 		status = rpc.NodeStatus{}
 		if err := c.callNode(ctx, n, rpc.VerbStatus, &rpc.Empty{}, &status); err != nil {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -150,9 +151,7 @@ func (c *Client) stillServes(except *endpoint, own *rpc.Welcome) bool {
 		if own.Node == "" || int(others.Load()) >= len(known)-1 || !time.Now().Before(deadline) {
 			return false
 		}
-		select {
-		case <-time.After(electionPoll):
-		case <-c.ctx.Done():
+		if clock.Sleep(c.ctx, electionPoll) != nil {
 			return false
 		}
 	}
@@ -173,9 +172,7 @@ func (c *Client) findsLeader(ctx context.Context, conn *rpc.Conn) bool {
 		if answer, ok := errors.AsType[*rpc.Error](err); ok && answer.Code == rpc.CodeDenied {
 			return true // A node denies a request only after it has asked a leader.
 		}
-		select {
-		case <-time.After(electionPoll):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, electionPoll) != nil {
 			return false
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -213,10 +214,7 @@ func (a *archiver) runInRole(ctx context.Context) {
 			pause = max(pause, min(10*time.Since(began), maxFirstBackupPause))
 		}
 		a.moveHolds()
-		select {
-		case <-time.After(pause - time.Since(began)):
-		case <-ctx.Done():
-		}
+		_ = clock.Sleep(ctx, pause-time.Since(began))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/export"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -191,10 +192,8 @@ func (a *archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.G
 	var task sync.WaitGroup
 	task.Go(func() {
 		for pause := busyAfter; ; {
-			select {
-			case <-running.Done():
+			if clock.Sleep(running, pause) != nil {
 				return
-			case <-time.After(pause):
 			}
 			if ids := groups.Load(); ids != nil {
 				_, name := a.busyName()

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -80,9 +81,7 @@ func (a *archiver) lastBackup(ctx context.Context, asOf time.Time) {
 	}
 	for wait := standby; ctx.Err() == nil; wait = true {
 		if wait {
-			select {
-			case <-time.After(lastBackupPause + rand.N(lastBackupPause)):
-			case <-ctx.Done():
+			if clock.Sleep(ctx, lastBackupPause+rand.N(lastBackupPause)) != nil {
 				return
 			}
 			if a.follow(ctx) == nil && a.hasArchived(committed) {

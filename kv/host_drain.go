@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/observe"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
@@ -63,10 +64,8 @@ func (h *Host) Drain(ctx context.Context) error {
 		if i < 0 {
 			return nil
 		}
-		select {
-		case <-time.After(drainPoll):
-		case <-ctx.Done():
-			return fmt.Errorf("kv: the node is drained, but still leads group %q: %w", groups[i].Name(), ctx.Err())
+		if err := clock.Sleep(ctx, drainPoll); err != nil {
+			return fmt.Errorf("kv: the node is drained, but still leads group %q: %w", groups[i].Name(), err)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -115,7 +116,7 @@ func (f *catalogFollower) open(g node.ClusterGroup) {
 
 func (f *catalogFollower) retryLater(g node.ClusterGroup, err error) {
 	last := f.failed[g.ID]
-	pause := min(max(2*last.pause, reopenPause), maxReopenPause)
+	pause := clock.Backoff{First: reopenPause, Max: maxReopenPause}.After(last.pause)
 	if errors.As(err, new(*node.RepairingError)) || errors.Is(err, ErrGroupDropped) || errors.Is(err, ErrClosed) {
 		pause = reopenPause // The node logs these.
 	} else if err.Error() != last.reason {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -77,9 +78,7 @@ func (h *Host) reopenGroup(n *node.Node, i int) (*node.Group, *Store, error) {
 		if !errors.As(err, new(*node.RepairingError)) {
 			return group, store, err
 		}
-		select {
-		case <-time.After(reopenPause):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, reopenPause) != nil {
 			return nil, nil, ErrClosed
 		}
 	}

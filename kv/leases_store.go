@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/observe"
@@ -236,10 +237,7 @@ func (s *Store) raiseFormatWithin(ctx context.Context, format uint32, timeout ti
 			}
 		case ctx.Err() == nil && (errors.Is(err, raft.ErrConfigurationPending) ||
 			isNotConnected(err) && time.Since(began) < timeout):
-			select {
-			case <-time.After(formatRetry):
-			case <-ctx.Done():
-			}
+			_ = clock.Sleep(ctx, formatRetry)
 		default:
 			return err
 		}

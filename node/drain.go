@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -71,10 +71,8 @@ func (r *replica) drain(ctx context.Context) error {
 // pollUntil checks done at every tick, until it holds or the replica has stopped.
 func (r *replica) pollUntil(ctx context.Context, done func() bool) error {
 	for (&Group{r}).usable() == nil && !done() {
-		select {
-		case <-time.After(r.node.opts.TickInterval):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := clock.Sleep(ctx, r.node.opts.TickInterval); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/snapshot"
@@ -38,22 +37,10 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 		if _, stopped := errors.AsType[*FailedError](err); stopped || err == nil && !trimming {
 			return e, nil
 		}
-		if err = cmp.Or(err, e.pause(ctx)); err != nil {
+		if err = cmp.Or(err, e.g.r.node.pause(ctx)); err != nil {
 			e.Close()
 			return nil, err
 		}
-	}
-}
-
-// pause waits for one tick of the node.
-func (e *Export) pause(ctx context.Context) error {
-	select {
-	case <-time.After(e.g.r.node.opts.TickInterval):
-		return nil
-	case <-e.g.r.node.stop:
-		return ErrClosed
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 
@@ -131,7 +118,7 @@ func (e *Export) NewSnapshot(ctx context.Context) (*snapshot.Reader, error) {
 			s.wanted.Store(true)
 			r.node.applier.work.add(r)
 		}
-		if err := e.pause(ctx); err != nil {
+		if err := e.g.r.node.pause(ctx); err != nil {
 			return nil, err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/node/transport"
@@ -172,10 +173,7 @@ func (n *Node) StartJoin() {
 			if j.unchanged > quickRounds {
 				pause = 2 * n.opts.ElectionTimeout
 			}
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
-			}
+			_ = clock.Sleep(ctx, pause)
 		}
 	})
 }

@@ -5,8 +5,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 )
@@ -74,10 +74,8 @@ func (n *Node) watchRivals() error {
 	}
 	n.stopped.Go(func() {
 		for n.mayHaveRival() {
-			select {
-			case <-ctx.Done():
+			if clock.Sleep(ctx, 2*n.opts.ElectionTimeout) != nil {
 				return
-			case <-time.After(2 * n.opts.ElectionTimeout):
 			}
 			if rival, why := n.findRival(ctx, true); !rival.IsZero() {
 				n.stopIfAlone(rival, why)

@@ -6,5 +6,5 @@
 //
 // Timeouts for other nodes, and all timers, use Go's clock instead. A process that was suspended
 // cannot conclude that the others were silent, and an answer that arrived meanwhile is waiting in a
-// buffer.
+// buffer. [Sleep] and [Backoff] pace retries and polls.
 package clock

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -172,10 +173,8 @@ func confirm(ctx context.Context, g *node.Group) (index node.Index, err error) {
 			}
 			return 0, archive.ErrNoMajority
 		}
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
-			return 0, ctx.Err()
+		if err := clock.Sleep(ctx, retryPause); err != nil {
+			return 0, err
 		}
 	}
 }

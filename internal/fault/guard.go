@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 )
 
 var errUncertain = New(Uncertain, "the outcome of the write is unknown")
@@ -22,10 +24,7 @@ func Guard(ctx context.Context, interval time.Duration, check func() error, do f
 			if reason := check(); reason != nil {
 				cancel(reason)
 			}
-			select {
-			case <-guarded.Done():
-			case <-time.After(interval):
-			}
+			_ = clock.Sleep(guarded, interval)
 		}
 	}).Stop()
 	return runGuarded(ctx, guarded, do)

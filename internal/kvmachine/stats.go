@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -110,11 +111,7 @@ func CountKeys(ctx context.Context, m *Machine) error {
 	for scan.more && err == nil {
 		start := time.Now()
 		if err = m.ifOpen(scan.step); err == nil && scan.more {
-			select {
-			case <-time.After(countPause * time.Since(start)):
-			case <-ctx.Done():
-				err = ctx.Err()
-			}
+			err = clock.Sleep(ctx, countPause*time.Since(start))
 		}
 	}
 	if err = errors.Join(err, view.Close()); err == nil {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -92,7 +93,7 @@ func (k *Keeper) Grant(ctx context.Context, id model.LeaseID, ttl time.Duration)
 			k.held[id] = &lease{ttl: ttl, renewed: began}
 			k.mu.Unlock()
 		}
-		if !errors.Is(err, errUncertain) && !errors.Is(err, model.ErrLeaseNotFound) || pause(ctx) != nil {
+		if !errors.Is(err, errUncertain) && !errors.Is(err, model.ErrLeaseNotFound) || clock.Sleep(ctx, interval) != nil {
 			return err
 		}
 	}
@@ -121,7 +122,7 @@ func (k *Keeper) GrantAll(ctx context.Context, ttls map[model.LeaseID]time.Durat
 
 // Run renews the leases until ctx is done. It returns model.ErrLeaseNotFound if one has expired.
 func (k *Keeper) Run(ctx context.Context) error {
-	for pause(ctx) == nil {
+	for clock.Sleep(ctx, interval) == nil {
 		attempt, cancel := context.WithTimeout(ctx, renewTimeout)
 		err := k.renew(attempt, k.due())
 		cancel()
@@ -167,12 +168,4 @@ func (k *Keeper) renew(ctx context.Context, ids []model.LeaseID) error {
 		k.mu.Unlock()
 	}
 	return nil
-}
-
-func pause(ctx context.Context) error {
-	select {
-	case <-time.After(interval):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
 }

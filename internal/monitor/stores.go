@@ -3,6 +3,7 @@ package monitor
 import (
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 )
 
@@ -29,9 +30,7 @@ func (m *Monitor) Expose() { m.counting.Do(func() { go m.countKeys() }) }
 // has to. It ends with m.ctx. As with a sharedCall, Close does not wait for it.
 func (m *Monitor) countKeys() {
 	for pause := countInterval; ; {
-		select {
-		case <-time.After(pause):
-		case <-m.ctx.Done():
+		if clock.Sleep(m.ctx, pause) != nil {
 			return
 		}
 		pause = countInterval

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -25,14 +26,7 @@ const (
 
 // Pause waits before another attempt, with exponential backoff. It fails with ctx's error.
 func Pause(ctx context.Context, attempt int) error {
-	timer := time.NewTimer(min(firstPause<<min(attempt, 10), MaxPause))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return clock.Sleep(ctx, clock.Backoff{First: firstPause, Max: MaxPause}.At(attempt))
 }
 
 // Resolve sends a write of a session by calling do, and repeats that until the outcome is known. It

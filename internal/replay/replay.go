@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -72,12 +73,7 @@ func open(
 // failOnFullDisk stops the engine, which would otherwise wait for space indefinitely.
 func (s *Store) failOnFullDisk() {
 	defer s.engines.Stop()
-	for {
-		select {
-		case <-s.guarded.Done():
-			return
-		case <-time.After(time.Second):
-		}
+	for clock.Sleep(s.guarded, time.Second) == nil {
 		if err := s.engines.Waits(); err != nil {
 			s.stop(fmt.Errorf("the replay needs space for the whole store; set TMPDIR to a larger disk: %w", err))
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
@@ -92,10 +93,7 @@ func (s *Service) checkEvidence(ctx context.Context, r *Request, g, users Group,
 		if waited >= s.opts.LeaderWait || ctx.Err() != nil || !g.isMember() {
 			return false, unknownBecause("it has yet to learn whether the cluster has users")
 		}
-		select {
-		case <-time.After(retryInterval):
-		case <-ctx.Done():
-		}
+		_ = clock.Sleep(ctx, retryInterval)
 		k.evidence = s.evidenceBeyond(users, k.State)
 	}
 	switch {

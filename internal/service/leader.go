@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
@@ -133,10 +134,8 @@ func (r *Request) retry(ctx context.Context, g Group, start time.Time, err error
 		return false, err
 	}
 	if time.Since(start) < r.RetryFor {
-		select {
-		case <-time.After(retryInterval):
+		if clock.Sleep(ctx, retryInterval) == nil {
 			return true, nil
-		case <-ctx.Done():
 		}
 	}
 	return false, &node.NotLeaderError{}

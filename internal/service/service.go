@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/budget"
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/observe"
@@ -140,10 +141,7 @@ func awaitRepeat(ctx context.Context, n int) error {
 		return busy("the rights or the leases that the request depends on keep changing; try again later")
 	}
 	if n > promptRepeats {
-		select {
-		case <-time.After(retryInterval):
-		case <-ctx.Done():
-		}
+		return clock.Sleep(ctx, retryInterval)
 	}
 	return ctx.Err()
 }

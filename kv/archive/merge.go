@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 )
 
 // Nodes that hold different groups share one manifest. Starting over after each conflict would keep a
@@ -56,10 +58,8 @@ func (r *run) commitShared(ctx context.Context, base *manifest, l *loaded) (riva
 		if rivals, err = r.commit(ctx, &current, r.writer.run); err != nil || len(rivals) == 0 {
 			return nil, err
 		}
-		select {
-		case <-time.After(rand.N(time.Duration(attempt) * mergePause)):
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := clock.Sleep(ctx, rand.N(time.Duration(attempt)*mergePause)); err != nil {
+			return nil, err
 		}
 		current, err = r.loadConcurrent(ctx, l.manifest, rivals)
 	}

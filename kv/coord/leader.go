@@ -168,18 +168,10 @@ func (c *candidate) campaign(ctx context.Context) error {
 	err = whileKeepingUp(ctx, c.store, t.awaitTurn)
 	if _, deleted := errors.AsType[*model.InvalidError](err); deleted && errors.Is(err, model.ErrSessionEnded) {
 		// If the whole prefix was deleted, no marker shows that the leader may still be running.
-		sleep(ctx, stopTime(c.ttl))
+		_ = clock.Sleep(ctx, stopTime(c.ttl))
 	}
 	if err != nil {
 		return err
 	}
 	return t.serve(ctx)
-}
-
-// sleep waits for d, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -172,7 +172,7 @@ func (q queue) monitor(ctx context.Context, p place, until time.Duration, lose f
 			lose(err)
 		}
 		if err != nil {
-			sleep(round, ttl/20)
+			_ = clock.Sleep(round, ttl/20)
 		}
 		cancel()
 	}

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
@@ -158,9 +159,7 @@ func awaitReplay(ctx context.Context, group *node.Group) {
 	ctx, cancel := context.WithTimeout(ctx, replayWait)
 	defer cancel()
 	for errors.Is(group.WaitReplayed(ctx), node.ErrNotReady) {
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, 50*time.Millisecond) != nil {
 			return
 		}
 	}

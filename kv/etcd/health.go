@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 )
 
@@ -18,13 +19,8 @@ func (s *Server) problem(level monitor.Level) string {
 
 // reportHealth keeps gRPC's health service up to date until ctx is done.
 func (s *Server) reportHealth(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(time.Second):
-			s.updateHealth()
-		}
+	for clock.Sleep(ctx, time.Second) == nil {
+		s.updateHealth()
 	}
 }
 

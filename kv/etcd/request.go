@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/internal/service"
@@ -91,9 +92,7 @@ func (s *Server) runInStream(ctx context.Context, r service.Request, call func(c
 		if err == nil || ctx.Err() == nil && !errors.Is(err, rpctypes.ErrGRPCRequestTooManyRequests) {
 			return err
 		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, 50*time.Millisecond) != nil {
 			return rpctypes.ErrGRPCTimeout
 		}
 	}

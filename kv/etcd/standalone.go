@@ -3,6 +3,7 @@ package etcd
 import (
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -59,12 +60,7 @@ func (s *Server) lookup(name string) service.Group {
 // recordUsers keeps the node's record of whether there are users, until the server ends.
 func (s *Server) recordUsers() {
 	failed := false
-	for {
-		select {
-		case <-s.ctx.Done():
-			return
-		case <-time.After(time.Second):
-		}
+	for clock.Sleep(s.ctx, time.Second) == nil {
 		err := s.svc.RecordUsers()
 		if err != nil && !failed {
 			s.opts.Logger.Warn("could not record whether the cluster has users; will retry", "err", err)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -105,7 +106,7 @@ type poller struct {
 // due returns a channel that receives when it is time to call poll.
 func (p *poller) due() <-chan time.Time {
 	if p.timer == nil {
-		p.delay = min(max(2*p.delay, firstPoll), maxPoll)
+		p.delay = clock.Backoff{First: firstPoll, Max: maxPoll}.After(p.delay)
 		p.timer = time.After(p.delay)
 	}
 	return p.timer

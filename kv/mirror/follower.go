@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/btree"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -70,7 +71,8 @@ func (f *follower[K, V]) run() {
 			m.requireFullAudit()
 		}
 		m.health.setInterrupted(err)
-		if f.pause = min(max(2*f.pause, firstRetry), maxRetry); !sleep(m.life, f.pause) {
+		f.pause = clock.Backoff{First: firstRetry, Max: maxRetry}.After(f.pause)
+		if clock.Sleep(m.life, f.pause) != nil {
 			return
 		}
 	}

@@ -261,12 +261,3 @@ func (m *Mirror[K, V]) readNewest(ctx context.Context, read model.RangeOptions) 
 	}
 	return page, nil
 }
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}

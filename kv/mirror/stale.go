@@ -49,7 +49,7 @@ func (m *Mirror[K, V]) Stale() error {
 // checkFreshness syncs the mirror periodically. A silent watch proves nothing, because the replica
 // that serves it may be partitioned from the others.
 func (m *Mirror[K, V]) checkFreshness() {
-	for sleep(m.life, m.opts.StaleAfter/3) {
+	for clock.Sleep(m.life, m.opts.StaleAfter/3) == nil {
 		// With this timeout, the reason is known before the mirror counts as stale.
 		err := m.check(m.opts.StaleAfter / 2)
 		if fault.IsPermanent(err) {

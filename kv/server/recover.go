@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -118,9 +119,7 @@ func publishRecovery(ctx context.Context, from, name string) error {
 		if _, missing := os.Lstat(name); missing != nil && !errors.Is(err, os.ErrExist) {
 			return os.Rename(from, name) // The file system has no hard links.
 		}
-		select {
-		case <-time.After(directoryInterval / 10):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, directoryInterval/10) != nil {
 			return fmt.Errorf("server: another request is still waiting in %s: %w", name, context.Cause(ctx))
 		}
 	}

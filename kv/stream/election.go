@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/once"
@@ -158,10 +159,8 @@ func (t *turn) watch(ctx context.Context) error {
 				}
 			}
 		}
-		select {
-		case <-time.After(watchPause):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := clock.Sleep(ctx, watchPause); err != nil {
+			return err
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -68,11 +69,9 @@ func (in *instance) run(ctx context.Context) error {
 			return err
 		}
 		earlier := min(max(in.record.Failures-1, 0), maxDoublings) // Other instances may have failed too.
-		in.pause = min(max(2*in.pause, firstPause<<earlier), maxPause)
+		in.pause = clock.Backoff{First: firstPause << earlier, Max: maxPause}.After(in.pause)
 		in.log.Warn("the consumer will retry", "offset", in.record.Offset, "in", in.pause, "err", err)
-		select {
-		case <-time.After(in.pause):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, in.pause) != nil {
 			return nil
 		}
 		if _, fromHandler := errors.AsType[*handlerError](err); fromHandler {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/workers"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -65,7 +66,7 @@ func (o WorkOptions) validate() error {
 }
 
 func defaultBackoff(attempt int) time.Duration {
-	pause := min(time.Second<<min(attempt-1, 16), 5*time.Minute)
+	pause := clock.Backoff{First: time.Second, Max: 5 * time.Minute}.At(attempt - 1)
 	return pause + rand.N(pause/4)
 }
 

@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -54,7 +55,7 @@ func (x *Index) followLog() {
 		}
 		x.report(&x.followErr, err, "topic index: indexing is paused and will be retried")
 		if err != nil {
-			x.pause()
+			_ = clock.Sleep(x.ctx, retryPause)
 		}
 	}
 }
@@ -75,16 +76,6 @@ func (x *Index) awaitGrowth() error {
 		return x.ctx.Err()
 	}
 	return err
-}
-
-// pause waits a little, or until the index is closed.
-func (x *Index) pause() {
-	t := time.NewTimer(retryPause)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-x.ctx.Done():
-	}
 }
 
 // report records a problem, or its absence, for Status. It logs when the problem begins or ends.

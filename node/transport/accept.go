@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/wire"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -40,12 +41,7 @@ func (t *TCP) acceptAll() {
 			delay := wait.delay()
 			t.opts.Logger.Warn("accepting a peer's connection failed, trying again",
 				"address", t.Addr(), "in", delay, "err", err)
-			timer := time.NewTimer(delay)
-			select {
-			case <-timer.C:
-			case <-t.ctx.Done():
-			}
-			timer.Stop()
+			_ = clock.Sleep(t.ctx, delay)
 			continue
 		}
 		wait.reset()

@@ -3,6 +3,8 @@ package transport
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 )
 
 // backoff is the wait between attempts. It doubles each time and is jittered between half and all
@@ -15,6 +17,6 @@ type backoff struct {
 func (b *backoff) reset() { b.next = 0 }
 
 func (b *backoff) delay() time.Duration {
-	b.next = min(max(2*b.next, b.least), b.most)
+	b.next = clock.Backoff{First: b.least, Max: b.most}.After(b.next)
 	return b.next - rand.N(b.next/2+1)
 }

@@ -16,6 +16,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 )
 
 // Path is the prefix of the pages.
@@ -89,7 +91,7 @@ func record(w http.ResponseWriter, r *http.Request, d time.Duration, start func(
 		return err
 	}
 	defer stop()
-	wait(r, d)
+	_ = clock.Sleep(r.Context(), d)
 	return nil
 }
 
@@ -113,7 +115,7 @@ func named(w http.ResponseWriter, r *http.Request, name string, d time.Duration)
 	}
 	var before, after bytes.Buffer
 	err = p.WriteTo(&before, 0)
-	wait(r, d)
+	_ = clock.Sleep(r.Context(), d)
 	if err = errors.Join(err, p.WriteTo(&after, 0)); err == nil {
 		err = writeDelta(w, &before, &after, d)
 	}
@@ -127,13 +129,5 @@ func download(w http.ResponseWriter, r *http.Request, d time.Duration) {
 	if s, ok := r.Context().Value(http.ServerContextKey).(*http.Server); ok && s.WriteTimeout > 0 {
 		// Where the deadline can't be moved, the server's own applies.
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(s.WriteTimeout + d))
-	}
-}
-
-// wait returns after d, or when the client is gone.
-func wait(r *http.Request, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-r.Context().Done():
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
 )
 
@@ -240,7 +241,7 @@ type Source interface {
 // pause is a random time between half of the limit and all of it, so that clients that failed
 // together don't retry together.
 func (c *Call) Pause(l Limits, random Source) time.Duration {
-	c.pause = min(max(2*c.pause, l.MinPause), l.MaxPause)
+	c.pause = clock.Backoff{First: l.MinPause, Max: l.MaxPause}.After(c.pause)
 	return c.pause/2 + time.Duration(random.Int64N(int64(c.pause/2+1)))
 }
 

@@ -20,6 +20,8 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 )
 
 // DialOptions configure the connection to an etcd cluster.
@@ -97,7 +99,7 @@ func (e *Etcd) call(ctx context.Context, method string, request, response any, o
 		if !temporary(err) || attempts >= len(e.conns) && time.Now().After(deadline) {
 			return err
 		}
-		if err := pause(ctx); err != nil {
+		if err := clock.Sleep(ctx, retryPause); err != nil {
 			return err
 		}
 	}
@@ -153,13 +155,4 @@ func temporary(err error) bool {
 		return true
 	}
 	return errors.Is(err, rpctypes.ErrGRPCAuthOldRevision) || errors.Is(err, rpctypes.ErrGRPCRequestTooManyRequests)
-}
-
-// pause waits before another attempt. It fails with ctx's error.
-func pause(ctx context.Context) error {
-	select {
-	case <-time.After(retryPause):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
 }

@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -29,7 +30,7 @@ type backlog struct {
 // put adds the events of a revision. It waits while the backlog is full.
 func (b *backlog) put(ctx context.Context, events []*mvccpb.Event) error {
 	for b.bytes.Load() >= maxBacklogBytes {
-		if err := pause(ctx); err != nil {
+		if err := clock.Sleep(ctx, retryPause); err != nil {
 			return err
 		}
 	}

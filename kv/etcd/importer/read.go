@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -117,7 +118,7 @@ func (e *Etcd) watch(ctx context.Context, after int64, out *backlog) error {
 		if !temporary(err) && !errors.Is(err, io.EOF) {
 			return err
 		}
-		if err := pause(ctx); err != nil {
+		if err := clock.Sleep(ctx, retryPause); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/backup"
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/rights"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -220,7 +221,7 @@ func (s *accessStore) step(ctx context.Context, seen uint64, changes []access.Ch
 	if enables || changes[0].Kind != access.KindAuthDisabled {
 		seen = 0
 	}
-	for first := err; errors.Is(err, errUncertain) && pause(ctx) == nil; {
+	for first := err; errors.Is(err, errUncertain) && clock.Sleep(ctx, retryPause) == nil; {
 		version, err = s.change(ctx, seen, changes...)
 		if err != nil && !errors.Is(err, errUncertain) {
 			return 0, first

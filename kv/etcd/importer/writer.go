@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/ledgerkv/ledgerkv/internal/backup"
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/internal/leasekeeper"
 	"github.com/ledgerkv/ledgerkv/internal/paging"
@@ -178,7 +179,7 @@ type raiser interface {
 func (w *writer) raise(ctx context.Context, above int64) error {
 	err := fmt.Errorf("%T has no method RaiseRevision: %w", w.store, model.ErrUnsupported)
 	if store, ok := w.store.(raiser); ok {
-		for again := true; again; again = errors.Is(err, errUncertain) && pause(ctx) == nil {
+		for again := true; again; again = errors.Is(err, errUncertain) && clock.Sleep(ctx, retryPause) == nil {
 			_, err = store.RaiseRevision(ctx, model.Revision(above)+1)
 		}
 	}
