@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/fields"
+	"github.com/ledgerkv/ledgerkv/internal/text"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
@@ -44,7 +44,7 @@ func (h *Host) Reload(opts HostOptions) (restart []string, err error) {
 		return nil, err
 	}
 	h.reloaded.Store(&next)
-	restart = append(fields.Changed(next, opts), changedSettings(next.Frontends, opts.Frontends)...)
+	restart = append(text.ChangedFields(next, opts), changedSettings(next.Frontends, opts.Frontends)...)
 	return restart, h.applyOptions(&next)
 }
 
@@ -56,7 +56,7 @@ func changedSettings(running, wanted []Frontend) (names []string) {
 			if !sameType || !slices.ContainsFunc(f.Endpoints, r.hasEndpoint) {
 				continue
 			}
-			for _, name := range fields.Changed(r.Settings, f.Settings) {
+			for _, name := range text.ChangedFields(r.Settings, f.Settings) {
 				names = append(names, fmt.Sprintf("Frontends[%d].%s", i, name))
 			}
 		}

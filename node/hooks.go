@@ -1,9 +1,6 @@
 package node
 
-import (
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
-	"github.com/ledgerkv/ledgerkv/internal/watchdog"
-)
+import "github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 
 // SnapshotEvent says what happened to a snapshot. It is passed to the Image callback in [Hooks].
 type SnapshotEvent uint8
@@ -45,7 +42,7 @@ func (n *Node) reportDropped(peer NodeID, count int) {
 }
 
 // watchHooks wraps the hooks so that the watchdog reports one that does not return.
-func watchHooks(w *watchdog.Watchdog, h Hooks) Hooks {
+func watchHooks(w *watchdog, h Hooks) Hooks {
 	h.RoleChanged = watchHook3(w, "RoleChanged", h.RoleChanged)
 	h.Failed = watchHook3(w, "Failed", h.Failed)
 	h.Damaged = watchHook3(w, "Damaged", h.Damaged)
@@ -62,7 +59,7 @@ func watchHooks(w *watchdog.Watchdog, h Hooks) Hooks {
 	return h
 }
 
-func watchHook2[A, B any](w *watchdog.Watchdog, name string, f func(A, B)) func(A, B) {
+func watchHook2[A, B any](w *watchdog, name string, f func(A, B)) func(A, B) {
 	if f == nil {
 		return nil
 	}
@@ -70,7 +67,7 @@ func watchHook2[A, B any](w *watchdog.Watchdog, name string, f func(A, B)) func(
 	return func(a A, b B) { t.Run(func() { f(a, b) }) }
 }
 
-func watchHook3[A, B, C any](w *watchdog.Watchdog, name string, f func(A, B, C)) func(A, B, C) {
+func watchHook3[A, B, C any](w *watchdog, name string, f func(A, B, C)) func(A, B, C) {
 	if f == nil {
 		return nil
 	}
@@ -80,8 +77,8 @@ func watchHook3[A, B, C any](w *watchdog.Watchdog, name string, f func(A, B, C))
 
 // hookTask adds a watchdog task for a hook. With concurrent calls, the task stalls only if none of
 // them returns.
-func hookTask(w *watchdog.Watchdog, name string) *watchdog.Task {
-	t := &watchdog.Task{Name: "hook " + name, Timeout: promptStep}
+func hookTask(w *watchdog, name string) *watchedTask {
+	t := &watchedTask{Name: "hook " + name, Timeout: promptStep}
 	w.Watch(t)
 	return t
 }

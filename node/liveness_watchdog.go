@@ -3,8 +3,6 @@ package node
 import (
 	"slices"
 	"time"
-
-	"github.com/ledgerkv/ledgerkv/internal/watchdog"
 )
 
 // How long a step of a loop may take before the loop counts as stalled.
@@ -28,7 +26,7 @@ const (
 
 // waitsForSpace exempts the loops that call a state machine from the watchdog while an engine waits
 // for space on a full disk, as a restart would free none.
-func (n *Node) waitsForSpace(t *watchdog.Task) bool {
+func (n *Node) waitsForSpace(t *watchedTask) bool {
 	return t.Timeout > promptStep && n.engines.waiting.Load()
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/watchdog"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -42,7 +41,7 @@ func stopWatchdog(n *Node) {
 // runWatchdogChecks has the watchdog look as often as it does in a time, without that time going
 // by: a loop that happens to be in a turn may seem to stand.
 func runWatchdogChecks(n *Node, d time.Duration) {
-	for range d / watchdog.Interval {
+	for range d / watchdogInterval {
 		n.watchdog.Check()
 	}
 }

@@ -4,15 +4,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/ledgerkv/ledgerkv/internal/watchdog"
 )
 
 // Loop is one of a node's event loops. By default, each loop has its own goroutine. With
 // Options.Manual, a test harness calls each loop's Turn method instead, in any order.
 type Loop struct {
 	// task is the loop's watchdog task in a running node.
-	task watchdog.Task
+	task watchedTask
 	// wake holds at most one token, which signals that there may be work.
 	wake chan struct{}
 	turn func() (more bool)
@@ -28,7 +26,7 @@ type Loop struct {
 // newLoop makes a loop. The watchdog reports it if a step takes longer than timeout: promptStep,
 // deviceStep or fillStep.
 func (n *Node) newLoop(name string, timeout time.Duration, turn func() bool) *Loop {
-	l := &Loop{task: watchdog.Task{Name: name, Timeout: timeout}, wake: make(chan struct{}, 1)}
+	l := &Loop{task: watchedTask{Name: name, Timeout: timeout}, wake: make(chan struct{}, 1)}
 	l.turn = func() bool {
 		if l.anyQueued.Load() {
 			l.runQueued()

@@ -16,7 +16,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
 	"github.com/ledgerkv/ledgerkv/internal/listen"
 	"github.com/ledgerkv/ledgerkv/internal/logqueue"
-	"github.com/ledgerkv/ledgerkv/internal/watchdog"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -69,7 +68,7 @@ type Node struct {
 	// disk detects a flush that hangs.
 	disk diskWatch
 	// watchdog watches the loops and the hooks; under Options.Manual it has none to watch.
-	watchdog watchdog.Watchdog
+	watchdog watchdog
 	// flushLog waits, for a limited time, until the handler of Options.Logger has every line.
 	flushLog func()
 	// engines detects engines that wait for space.
@@ -223,7 +222,7 @@ func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (
 	}
 	n.loadTimeline(n.identity)
 	n.join.foundsWithSeeds = foundsWithSeeds && !n.actsAsOlderRelease()
-	n.watchdog = watchdog.Watchdog{Log: opts.Logger, Excused: n.waitsForSpace}
+	n.watchdog = watchdog{Log: opts.Logger, Excused: n.waitsForSpace}
 	if !opts.Manual {
 		n.opts.Hooks = watchHooks(&n.watchdog, opts.Hooks)
 	}
@@ -342,7 +341,7 @@ func (n *Node) start() {
 	for _, l := range n.Loops() {
 		n.run(l, nil)
 	}
-	task := &watchdog.Task{Name: "ticker", Timeout: promptStep}
+	task := &watchedTask{Name: "ticker", Timeout: promptStep}
 	n.watchdog.Watch(task)
 	woken := n.ticker.start()
 	n.stopped.Go(func() {

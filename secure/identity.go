@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/textfile"
+	"github.com/ledgerkv/ledgerkv/internal/fs"
 )
 
 // Options name the PEM files of an [Identity], and select which connections the identity's
@@ -169,7 +169,7 @@ func (o *Options) read() (*material, error) {
 	if o.CA == "" {
 		return m, nil
 	}
-	text, err := textfile.Read(o.CA)
+	text, err := fs.ReadText(o.CA)
 	if err != nil {
 		return nil, fmt.Errorf("secure: reading the authorities: %w", err)
 	}
@@ -200,11 +200,11 @@ func (m *material) readChain(o *Options) error {
 }
 
 func readKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	cert, err := textfile.Read(certFile)
+	cert, err := fs.ReadText(certFile)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	key, err := textfile.Read(keyFile)
+	key, err := fs.ReadText(keyFile)
 	if err != nil {
 		return tls.Certificate{}, err
 	}

@@ -14,7 +14,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/textfile"
+	"github.com/ledgerkv/ledgerkv/internal/fs"
 )
 
 // Authority is a minimal certificate authority for a cluster. Use it if you have no CA of your own.
@@ -48,7 +48,7 @@ func NewAuthority(cluster string, validFor time.Duration) (*Authority, Pair, err
 
 // OpenAuthority loads an authority that NewAuthority created.
 func OpenAuthority(p Pair) (*Authority, error) {
-	pair, err := tls.X509KeyPair(textfile.Normalize(p.Cert), textfile.Normalize(p.Key))
+	pair, err := tls.X509KeyPair(fs.NormalizeText(p.Cert), fs.NormalizeText(p.Key))
 	if err != nil {
 		return nil, fmt.Errorf("secure: reading the authority: %w", err)
 	}

@@ -15,7 +15,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/textfile"
+	"github.com/ledgerkv/ledgerkv/internal/fs"
 )
 
 const (
@@ -86,7 +86,7 @@ func readLists(path string) ([]*x509.RevocationList, error) {
 
 // parseLists parses one list in DER, or any number of them in PEM.
 func parseLists(data []byte) (lists []*x509.RevocationList, err error) {
-	text := textfile.Normalize(data)
+	text := fs.NormalizeText(data)
 	begun := bytes.Count(text, []byte("-----BEGIN "))
 	if begun == 0 {
 		list, err := x509.ParseRevocationList(data)
@@ -214,7 +214,7 @@ func (i *Identity) closeRevoked(r *revocations) {
 // ParseIssued returns the first certificate of a PEM file, whose SerialNumber you can pass to [Authority.Revoke]. It
 // fails if revoking that number would have no effect: for a certificate of another authority, or the authority's own.
 func (a *Authority) ParseIssued(file []byte) (*x509.Certificate, error) {
-	for block, rest := pem.Decode(textfile.Normalize(file)); block != nil; block, rest = pem.Decode(rest) {
+	for block, rest := pem.Decode(fs.NormalizeText(file)); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {
 			continue
 		}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
-	"github.com/ledgerkv/ledgerkv/internal/leasekeeper"
 	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -19,7 +18,7 @@ import (
 // Store is a *kv.Store or a *client.Client.
 type Store interface {
 	model.DB
-	leasekeeper.Store
+	LeaseGranter
 	// LeaseStatus returns a lease with its keys.
 	LeaseStatus(ctx context.Context, id model.LeaseID) (model.LeaseStatus, error)
 	// RaiseRevision raises the revision to the clock's floor, and at least to atLeast.
@@ -154,7 +153,7 @@ const (
 type restore struct {
 	store  Store
 	opts   Options
-	keeper *leasekeeper.Keeper
+	keeper *LeaseKeeper
 	// tables writes the keys.
 	tables *tablecatalog.Guard
 	// next are the operations of the next transaction, and bytes the size of their keys and values.
@@ -194,7 +193,7 @@ func (r *restore) from(ctx context.Context, s *source) error {
 	if all.leases == nil {
 		r.result.UnknownTTLs = all.leased
 	}
-	r.keeper = leasekeeper.New(reviver{r.store, all.owners, r.opts.Refused})
+	r.keeper = NewLeaseKeeper(reviver{r.store, all.owners, r.opts.Refused})
 	tooLarge := false
 	putKeys := func(ctx context.Context) error {
 		if err := r.putLargest(ctx, &all.largest); err != nil {

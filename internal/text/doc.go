@@ -8,4 +8,6 @@
 //
 // CheckName rejects names with invisible or easily confused characters. Hidden finds such
 // characters in free-form arguments, where they may be intended.
+//
+// ChangedFields names the settings that an edit of a configuration has changed.
 package text

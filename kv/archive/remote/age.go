@@ -11,7 +11,7 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/ledgerkv/ledgerkv/internal/textfile"
+	"github.com/ledgerkv/ledgerkv/internal/fs"
 )
 
 // maxRecipients limits the keys to which each file is encrypted.
@@ -25,7 +25,7 @@ func Encrypt(recipients ...string) (encrypt func(plain []byte) ([]byte, error), 
 	}
 	var cleaned []string
 	for _, recipient := range recipients { // each may be the content of a file
-		cleaned = append(cleaned, string(textfile.Normalize([]byte(recipient))))
+		cleaned = append(cleaned, string(fs.NormalizeText([]byte(recipient))))
 	}
 	encrypt, err = encryptTo(cleaned)
 	if err != nil {
@@ -82,7 +82,7 @@ func Decrypt(identityFile string) (func([]byte) ([]byte, error), error) {
 	if isPrivateKey(identityFile) {
 		return nil, errors.New("expected the name of an identity file, found a private key")
 	}
-	text, err := textfile.Read(identityFile)
+	text, err := fs.ReadText(identityFile)
 	if err != nil {
 		return nil, fmt.Errorf("the identity file: %w", err)
 	}

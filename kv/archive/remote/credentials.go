@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"gopkg.in/ini.v1"
 
-	"github.com/ledgerkv/ledgerkv/internal/textfile"
+	"github.com/ledgerkv/ledgerkv/internal/fs"
 )
 
 var errNoCredentials = errors.New("found no S3 credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
@@ -102,8 +101,8 @@ func awsFile(variable, name string) string {
 
 // readSection returns the settings in a section of an AWS file. A missing file has none.
 func readSection(file, section string) (map[string]string, error) {
-	text, err := textfile.Read(file)
-	if errors.Is(err, fs.ErrNotExist) {
+	text, err := fs.ReadText(file)
+	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {

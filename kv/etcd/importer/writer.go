@@ -15,7 +15,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
-	"github.com/ledgerkv/ledgerkv/internal/leasekeeper"
 	"github.com/ledgerkv/ledgerkv/internal/paging"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -40,7 +39,7 @@ type writer struct {
 	opts    Options
 	session *coord.Session
 	store   Store
-	leases  *leasekeeper.Keeper
+	leases  *backup.LeaseKeeper
 	// raised is set if the store has raised its revision, and so also accepts model.NextRevision.
 	raised bool
 	batch  batch
@@ -64,7 +63,7 @@ func withWriter(ctx context.Context, store Store, opts Options, do func(context.
 	if err != nil {
 		return err
 	}
-	w := &writer{opts: opts, session: session, store: store, leases: leasekeeper.New(ownerless{store})}
+	w := &writer{opts: opts, session: session, store: store, leases: backup.NewLeaseKeeper(ownerless{store})}
 	err = runUntilFirstReturns(ctx, w.leases.Run, func(ctx context.Context) error { return do(ctx, w) })
 	interrupted := err != nil && ctx.Err() != nil
 	if interrupted {

@@ -6,13 +6,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io/fs"
 	"math/big"
 	"os"
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
-	"github.com/ledgerkv/ledgerkv/internal/textfile"
+	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -69,7 +68,7 @@ func (c *Certificates) revoke(serialList string, call *cli.Call) error {
 	if err == nil && len(previous) == 0 {
 		err = fmt.Errorf("%s is empty: restore it, or remove it to start a new list", path)
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	list, err := authority.Revoke(previous, serials...)
@@ -88,7 +87,7 @@ func (c *Certificates) revoke(serialList string, call *cli.Call) error {
 
 // readIssued reads a certificate, which the authority must have issued.
 func readIssued(authority *secure.Authority, file string) (*x509.Certificate, error) {
-	text, err := textfile.Read(file)
+	text, err := fs.ReadText(file)
 	if err != nil {
 		return nil, err
 	}

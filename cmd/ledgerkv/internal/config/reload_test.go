@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
-	"github.com/ledgerkv/ledgerkv/internal/fields"
+	"github.com/ledgerkv/ledgerkv/internal/text"
 )
 
 // fill sets every value below v, and returns a function for each that changes it.
@@ -42,8 +42,8 @@ func TestEveryKeyIsReloadedOrNeedsARestart(t *testing.T) {
 		var file config.Config
 		fill(reflect.ValueOf(&file).Elem())[i]()
 		next := running.Reloaded(&file)
-		applied := fields.Changed(running, next)
-		require.Len(t, slices.Concat(applied, fields.Changed(next, file)), 1, "value %d", i)
+		applied := text.ChangedFields(running, next)
+		require.Len(t, slices.Concat(applied, text.ChangedFields(next, file)), 1, "value %d", i)
 		reloaded = append(reloaded, applied...)
 	}
 	// docs/reload.md lists these, and kv.Host.Reload has to apply them.

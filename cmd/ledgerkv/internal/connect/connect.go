@@ -14,8 +14,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/text"
-	"github.com/ledgerkv/ledgerkv/internal/textfile"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -164,7 +164,7 @@ func (c *Flags) UserToken() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("the token: %w", err)
 	}
-	text = textfile.Normalize(text)
+	text = fs.NormalizeText(text)
 	if token := strings.TrimSpace(string(text)); token != "" && !strings.ContainsAny(token, " \t\r\n") {
 		return token, nil
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
-	"github.com/ledgerkv/ledgerkv/internal/fields"
+	"github.com/ledgerkv/ledgerkv/internal/text"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -67,10 +67,10 @@ func (r *reloader) reload(ctx context.Context) error {
 		return err
 	}
 	r.level.Set(level)
-	changed := fields.Changed(r.running, next)
+	changed := text.ChangedFields(r.running, next)
 	r.running = next
 	r.report(ctx, slog.LevelInfo, "the configuration was reloaded", "changed", strings.Join(changed, ","))
-	if restart := fields.Changed(next, file); len(restart) > 0 {
+	if restart := text.ChangedFields(next, file); len(restart) > 0 {
 		r.report(ctx, slog.LevelWarn, "some changed settings need a restart", "settings", strings.Join(restart, ","))
 	}
 	return nil

@@ -1,4 +1,4 @@
-package leasekeeper
+package backup
 
 import (
 	"context"
@@ -30,11 +30,11 @@ func TestGrantReplacesAnExpiredLeaseButNotAnotherUsers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		expired := New(&hidingStore{refusals: 1})
+		expired := NewLeaseKeeper(&hidingStore{refusals: 1})
 		require.NoError(t, expired.Grant(ctx, 7, time.Hour))
 		require.True(t, expired.Has(7))
 
-		hidden := New(&hidingStore{refusals: math.MaxInt})
+		hidden := NewLeaseKeeper(&hidingStore{refusals: math.MaxInt})
 		require.ErrorIs(t, hidden.Grant(ctx, 7, time.Hour), model.ErrLeaseExists)
 		require.False(t, hidden.Has(7))
 	})

@@ -1,4 +1,4 @@
-package watchdog
+package node
 
 import (
 	"log/slog"
@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// Interval is how often the watchdog checks.
-const Interval = time.Second
+// watchdogInterval is how often the watchdog checks.
+const watchdogInterval = time.Second
 
-// Task is a loop or hook that the watchdog watches.
-type Task struct {
+// watchedTask is a loop or hook that the watchdog watches.
+type watchedTask struct {
 	Name string
 	// Timeout is how long a step may take.
 	Timeout time.Duration
@@ -31,7 +31,7 @@ type Task struct {
 }
 
 // Run calls f as one watched turn or call.
-func (t *Task) Run(f func()) {
+func (t *watchedTask) Run(f func()) {
 	t.working.Add(1)
 	defer func() {
 		t.steps.Add(1)
@@ -41,46 +41,46 @@ func (t *Task) Run(f func()) {
 }
 
 // Step reports progress within a turn.
-func (t *Task) Step() { t.steps.Add(1) }
+func (t *watchedTask) Step() { t.steps.Add(1) }
 
 // Working reports whether a turn or call is in progress.
-func (t *Task) Working() bool { return t.working.Load() > 0 }
+func (t *watchedTask) Working() bool { return t.working.Load() > 0 }
 
 // Stalled returns for how long the task has made no progress; 0 until its Timeout has passed.
-func (t *Task) Stalled() time.Duration { return time.Duration(t.stalled.Load()) }
+func (t *watchedTask) Stalled() time.Duration { return time.Duration(t.stalled.Load()) }
 
-// Watchdog detects loops that stall. It has a goroutine of its own, which waits for none of them.
+// watchdog detects loops that stall. It has a goroutine of its own, which waits for none of them.
 // It counts checks, not time, so that loops don't count as stalled after the whole process was
 // stopped.
-type Watchdog struct {
+type watchdog struct {
 	Log *slog.Logger
 	// Excused reports whether a task is allowed to make no progress. Both fields are required.
-	Excused func(*Task) bool
+	Excused func(*watchedTask) bool
 
 	mu    sync.Mutex
-	tasks []*Task
+	tasks []*watchedTask
 
 	stop    chan struct{} // nil until Start
 	stopped sync.WaitGroup
 }
 
 // Watch adds a task. unwatch removes it.
-func (w *Watchdog) Watch(t *Task) (unwatch func()) {
+func (w *watchdog) Watch(t *watchedTask) (unwatch func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.tasks = append(w.tasks, t)
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.tasks = slices.DeleteFunc(w.tasks, func(x *Task) bool { return x == t })
+		w.tasks = slices.DeleteFunc(w.tasks, func(x *watchedTask) bool { return x == t })
 	}
 }
 
-// Start begins to check the tasks every Interval.
-func (w *Watchdog) Start() {
+// Start begins to check the tasks every watchdogInterval.
+func (w *watchdog) Start() {
 	w.stop = make(chan struct{})
 	w.stopped.Go(func() {
-		t := time.NewTicker(Interval)
+		t := time.NewTicker(watchdogInterval)
 		defer t.Stop()
 		for {
 			select {
@@ -94,7 +94,7 @@ func (w *Watchdog) Start() {
 }
 
 // Close stops the checks, if they were started, and waits for their goroutine.
-func (w *Watchdog) Close() {
+func (w *watchdog) Close() {
 	if w.stop != nil {
 		close(w.stop)
 		w.stopped.Wait()
@@ -103,7 +103,7 @@ func (w *Watchdog) Close() {
 }
 
 // Check checks every task once.
-func (w *Watchdog) Check() {
+func (w *watchdog) Check() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, t := range w.tasks {
@@ -112,7 +112,7 @@ func (w *Watchdog) Check() {
 		} else {
 			t.waits++
 		}
-		took := time.Duration(t.waits) * Interval
+		took := time.Duration(t.waits) * watchdogInterval
 		if took <= t.Timeout {
 			took = 0
 		}
@@ -128,7 +128,7 @@ func (w *Watchdog) Check() {
 }
 
 // Tasks returns the tasks that are watched, in the order in which they were added.
-func (w *Watchdog) Tasks() []*Task {
+func (w *watchdog) Tasks() []*watchedTask {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.tasks)

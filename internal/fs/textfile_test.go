@@ -1,4 +1,4 @@
-package textfile
+package fs
 
 import (
 	"os"
@@ -14,15 +14,15 @@ func TestEveryWayOfSavingHasTheSameText(t *testing.T) {
 		"\xff\xfea\x00\r\x00\n\x00\xfc\x00", "a\x00\n\x00\xfc\x00",
 		"\xfe\xff\x00a\x00\n\x00\xfc", "\x00a\x00\n\x00\xfc",
 	} {
-		require.Equal(t, "a\nü\n", string(Normalize([]byte(saved))), "%q", saved)
+		require.Equal(t, "a\nü\n", string(NormalizeText([]byte(saved))), "%q", saved)
 	}
-	require.Empty(t, Normalize(nil))
+	require.Empty(t, NormalizeText(nil))
 }
 
 func TestALargeFileIsRefused(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(name, nil, 0o600))
-	require.NoError(t, os.Truncate(name, maxBytes+1))
-	_, err := Read(name)
+	require.NoError(t, os.Truncate(name, maxTextBytes+1))
+	_, err := ReadText(name)
 	require.ErrorContains(t, err, "at most 16 MiB")
 }

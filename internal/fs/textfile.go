@@ -1,4 +1,4 @@
-package textfile
+package fs
 
 import (
 	"bytes"
@@ -10,29 +10,30 @@ import (
 	"unicode/utf16"
 )
 
-// maxBytes limits the size of a file.
-const maxBytes = 16 << 20
+// maxTextBytes limits the size of a text file.
+const maxTextBytes = 16 << 20
 
-// Read returns the normalized text of a file of at most 16 MiB.
-func Read(name string) ([]byte, error) {
+// ReadText returns the normalized text of a file of at most 16 MiB, such as a key, a certificate or
+// a token. Its errors never quote the content, which may be secret.
+func ReadText(name string) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
+	data, err := io.ReadAll(io.LimitReader(f, maxTextBytes+1))
 	if err != nil {
 		return nil, err
 	}
-	if len(data) > maxBytes {
-		return nil, fmt.Errorf("%s: expected a text file of at most %d MiB", name, maxBytes>>20)
+	if len(data) > maxTextBytes {
+		return nil, fmt.Errorf("%s: expected a text file of at most %d MiB", name, maxTextBytes>>20)
 	}
-	return Normalize(data), nil
+	return NormalizeText(data), nil
 }
 
-// Normalize converts UTF-16 to UTF-8 and line endings to LF. It removes blanks and byte-order marks
+// NormalizeText converts UTF-16 to UTF-8 and line endings to LF. It removes blanks and byte-order marks
 // from both ends of every line, because files are indented and concatenated. It does not modify data.
-func Normalize(data []byte) []byte {
+func NormalizeText(data []byte) []byte {
 	data = bytes.ReplaceAll(toUTF8(data), []byte("\r\n"), []byte("\n"))
 	data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
 	text := make([]byte, 0, len(data)+1)

@@ -1,4 +1,4 @@
-package leasekeeper
+package backup
 
 import (
 	"context"
@@ -22,7 +22,7 @@ func (willingStore) KeepAliveAll(context.Context, ...model.LeaseID) ([]model.Lea
 
 // This test avoids synctest, so that the race detector runs it on several threads.
 func TestLeasesAreGrantedRenewedAndForgottenInParallel(t *testing.T) {
-	keeper := New(willingStore{})
+	keeper := NewLeaseKeeper(willingStore{})
 	var callers sync.WaitGroup
 	for id := range model.LeaseID(50) {
 		callers.Go(func() {

@@ -1,4 +1,4 @@
-package fields
+package text
 
 import (
 	"fmt"
@@ -6,11 +6,13 @@ import (
 	"strings"
 )
 
-// Changed returns the paths of the exported fields in which a and b differ, such as "groups[1].name".
+// ChangedFields returns the paths of the exported fields in which a and b differ, such as "groups[1].name".
 // A field is named by its JSON tag, if it has one. Lists of structs are compared element by element if
 // they have the same length. Functions and interfaces differ only if exactly one of them is nil. T
 // must not be a recursive type.
-func Changed[T any](a, b T) []string { return changed(reflect.ValueOf(a), reflect.ValueOf(b), "") }
+func ChangedFields[T any](a, b T) []string {
+	return changed(reflect.ValueOf(a), reflect.ValueOf(b), "")
+}
 
 func changed(a, b reflect.Value, path string) (paths []string) {
 	same := true

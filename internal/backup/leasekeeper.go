@@ -1,4 +1,4 @@
-package leasekeeper
+package backup
 
 import (
 	"context"
@@ -10,63 +10,63 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/clock"
-	"github.com/ledgerkv/ledgerkv/internal/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 const (
 	// renewTimeout limits one attempt to renew leases.
 	renewTimeout = time.Second
-	// interval is the pause between attempts, and between checks for leases that are due.
-	interval = 100 * time.Millisecond
+	// leasePause is the pause between attempts, and between checks for leases that are due.
+	leasePause = 100 * time.Millisecond
 	// concurrentGrants is how many grants GrantAll has in flight.
 	concurrentGrants = 64
 	// maxTakeovers is how often Grant tries to take over a lease that exists and can't be renewed.
 	maxTakeovers = 3
 )
 
-var errUncertain = fault.New(fault.Uncertain, "leasekeeper: the outcome of the write is unknown")
-
-// Store is a *kv.Store or a *client.Client.
-type Store interface {
+// LeaseGranter is a *kv.Store or a *client.Client.
+type LeaseGranter interface {
 	// GrantID creates a lease with the given ID.
 	GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error
 	// KeepAliveAll renews leases, and returns those that do not exist.
 	KeepAliveAll(ctx context.Context, ids ...model.LeaseID) (missing []model.LeaseID, err error)
 }
 
-// Keeper holds leases. It is safe for concurrent use.
-type Keeper struct {
-	store Store
+// LeaseKeeper grants copies of leases, and renews them while their keys are being copied and their
+// owners can't. A restore and an import from etcd use it. It is safe for concurrent use.
+type LeaseKeeper struct {
+	store LeaseGranter
 
 	mu   sync.Mutex
-	held map[model.LeaseID]*lease
+	held map[model.LeaseID]*keptLease
 }
 
-type lease struct {
+type keptLease struct {
 	ttl     time.Duration
 	renewed time.Time
 }
 
-// New returns a Keeper without leases. It renews them only while Run is running.
-func New(store Store) *Keeper { return &Keeper{store: store, held: map[model.LeaseID]*lease{}} }
+// NewLeaseKeeper returns a LeaseKeeper without leases. It renews them only while Run is running.
+func NewLeaseKeeper(store LeaseGranter) *LeaseKeeper {
+	return &LeaseKeeper{store: store, held: map[model.LeaseID]*keptLease{}}
+}
 
 // Has reports whether the keeper holds a lease.
-func (k *Keeper) Has(id model.LeaseID) bool {
+func (k *LeaseKeeper) Has(id model.LeaseID) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.held[id] != nil
 }
 
 // IDs returns the leases that the keeper holds.
-func (k *Keeper) IDs() []model.LeaseID {
+func (k *LeaseKeeper) IDs() []model.LeaseID {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.Collect(maps.Keys(k.held))
 }
 
 // Forget stops renewing a lease.
-func (k *Keeper) Forget(id model.LeaseID) {
+func (k *LeaseKeeper) Forget(id model.LeaseID) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	delete(k.held, id)
@@ -74,7 +74,7 @@ func (k *Keeper) Forget(id model.LeaseID) {
 
 // Grant creates a lease, or takes over the existing one with that ID. It returns
 // model.ErrLeaseExists if that one belongs to another user.
-func (k *Keeper) Grant(ctx context.Context, id model.LeaseID, ttl time.Duration) error {
+func (k *LeaseKeeper) Grant(ctx context.Context, id model.LeaseID, ttl time.Duration) error {
 	for takeovers := 0; ; {
 		began := time.Now()
 		err := k.store.GrantID(ctx, id, ttl)
@@ -90,17 +90,17 @@ func (k *Keeper) Grant(ctx context.Context, id model.LeaseID, ttl time.Duration)
 		}
 		if err == nil {
 			k.mu.Lock()
-			k.held[id] = &lease{ttl: ttl, renewed: began}
+			k.held[id] = &keptLease{ttl: ttl, renewed: began}
 			k.mu.Unlock()
 		}
-		if !errors.Is(err, errUncertain) && !errors.Is(err, model.ErrLeaseNotFound) || clock.Sleep(ctx, interval) != nil {
+		if !errors.Is(err, errUncertain) && !errors.Is(err, model.ErrLeaseNotFound) || clock.Sleep(ctx, leasePause) != nil {
 			return err
 		}
 	}
 }
 
 // GrantAll calls Grant for many leases concurrently, and returns the first error.
-func (k *Keeper) GrantAll(ctx context.Context, ttls map[model.LeaseID]time.Duration) error {
+func (k *LeaseKeeper) GrantAll(ctx context.Context, ttls map[model.LeaseID]time.Duration) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var running sync.WaitGroup
@@ -121,8 +121,8 @@ func (k *Keeper) GrantAll(ctx context.Context, ttls map[model.LeaseID]time.Durat
 }
 
 // Run renews the leases until ctx is done. It returns model.ErrLeaseNotFound if one has expired.
-func (k *Keeper) Run(ctx context.Context) error {
-	for clock.Sleep(ctx, interval) == nil {
+func (k *LeaseKeeper) Run(ctx context.Context) error {
+	for clock.Sleep(ctx, leasePause) == nil {
 		attempt, cancel := context.WithTimeout(ctx, renewTimeout)
 		err := k.renew(attempt, k.due())
 		cancel()
@@ -134,10 +134,10 @@ func (k *Keeper) Run(ctx context.Context) error {
 }
 
 // RenewAll resets every lease to its full TTL. It returns model.ErrLeaseNotFound if one has expired.
-func (k *Keeper) RenewAll(ctx context.Context) error { return k.renew(ctx, k.IDs()) }
+func (k *LeaseKeeper) RenewAll(ctx context.Context) error { return k.renew(ctx, k.IDs()) }
 
 // due returns the leases of which a fifth of the TTL has passed.
-func (k *Keeper) due() (ids []model.LeaseID) {
+func (k *LeaseKeeper) due() (ids []model.LeaseID) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for id, held := range k.held {
@@ -148,7 +148,7 @@ func (k *Keeper) due() (ids []model.LeaseID) {
 	return ids
 }
 
-func (k *Keeper) renew(ctx context.Context, ids []model.LeaseID) error {
+func (k *LeaseKeeper) renew(ctx context.Context, ids []model.LeaseID) error {
 	for ids := range slices.Chunk(ids, model.MaxRenewals) {
 		began := time.Now()
 		missing, err := k.store.KeepAliveAll(ctx, ids...)

@@ -1,2 +1,0 @@
-// Package fields names the differences between two sets of settings.
-package fields
