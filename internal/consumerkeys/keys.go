@@ -29,7 +29,14 @@ const recordName = "offset"
 // consumerPrefix matches the prefix of one consumer's keys, and captures the escaped name of its stream.
 var consumerPrefix = regexp.MustCompile(`^` + Prefix + `([^@]+)@[^/]+/`)
 
-var escapeStream = strings.NewReplacer("%", "%25", "@", "%40")
+// Slashes stay as they are, so that one access rule covers the consumers of all streams with a prefix.
+var (
+	escapeStream   = strings.NewReplacer("%", "%25", "@", "%40")
+	unescapeStream = strings.NewReplacer("%25", "%", "%40", "@")
+)
+
+// StreamName returns the name of a stream, given its escaped form in a key.
+func StreamName(escaped string) string { return unescapeStream.Replace(escaped) }
 
 // OfStream returns the prefix of the keys of all consumers of a stream.
 func OfStream(stream string) string { return Prefix + escapeStream.Replace(stream) + "@" }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"regexp"
-	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
@@ -19,10 +18,7 @@ const (
 
 // Package stream writes the keys of consumers (docs/format.md), and this package may not import it.
 // Its TestMetricsAgreeWithTheListOfConsumers checks that both read them alike.
-var (
-	consumerRecordKey = regexp.MustCompile(`^` + consumerkeys.Prefix + `([^@]+)@([\w.-]{1,128})/offset$`)
-	unescapeStream    = strings.NewReplacer("%25", "%", "%40", "@")
-)
+var consumerRecordKey = regexp.MustCompile(`^` + consumerkeys.Prefix + `([^@]+)@([\w.-]{1,128})/offset$`)
 
 // summarizeConsumers reads a bounded part of what a machine has applied. It may wait for the disk.
 func summarizeConsumers(m *kvmachine.Machine) (ConsumerSummary, error) {
@@ -44,7 +40,7 @@ func summarizeConsumers(m *kvmachine.Machine) (ConsumerSummary, error) {
 		if match == nil {
 			continue
 		}
-		name := unescapeStream.Replace(string(match[1]))
+		name := consumerkeys.StreamName(string(match[1]))
 		if model.ValidateStream(name) != nil {
 			continue
 		}

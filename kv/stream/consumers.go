@@ -72,7 +72,7 @@ func Consumers(ctx context.Context, db model.DB, stream string) iter.Seq2[Consum
 				yield(ConsumerInfo{}, err)
 				return
 			}
-			prefix = streamPrefix(stream)
+			prefix = consumerkeys.OfStream(stream)
 		}
 		var info model.StreamInfo // It is newer than the keys, which are read at one revision.
 		var running instances

@@ -16,19 +16,13 @@ import (
 // The keys of a consumer are keyPrefix, the escaped name of the stream, "@", the consumer's name, "/",
 // and then recordName, markerName or the keys of the election electionName.
 const (
-	keyPrefix    = "@consumers/"
+	keyPrefix    = consumerkeys.Prefix
 	recordName   = "offset"
 	markerName   = "~running"
 	electionName = "instances"
 
 	maxNameBytes  = 128
 	maxErrorBytes = 1 << 10
-)
-
-// Slashes stay as they are, so that one access rule covers the consumers of all streams with a prefix.
-var (
-	escape   = strings.NewReplacer("%", "%25", "@", "%40")
-	unescape = strings.NewReplacer("%25", "%", "%40", "@")
 )
 
 // consumerID identifies a consumer.
@@ -44,10 +38,7 @@ func (id consumerID) validate() error {
 	return err
 }
 
-// streamPrefix returns the prefix of the keys of all consumers of a stream.
-func streamPrefix(stream string) string { return keyPrefix + escape.Replace(stream) + "@" }
-
-func (id consumerID) prefix() string    { return streamPrefix(id.stream) + id.name + "/" }
+func (id consumerID) prefix() string    { return consumerkeys.OfStream(id.stream) + id.name + "/" }
 func (id consumerID) recordKey() []byte { return []byte(id.prefix() + recordName) }
 func (id consumerID) markerKey() []byte { return []byte(id.prefix() + markerName) }
 func (id consumerID) election() string  { return id.prefix() + electionName }
@@ -56,7 +47,7 @@ func (id consumerID) election() string  { return id.prefix() + electionName }
 func parseKey(key []byte) (id consumerID, ok bool) {
 	stream, rest, _ := strings.Cut(string(key[len(keyPrefix):]), "@")
 	name, _, ok := strings.Cut(rest, "/")
-	id = consumerID{unescape.Replace(stream), name}
+	id = consumerID{consumerkeys.StreamName(stream), name}
 	return id, ok && id.validate() == nil
 }
 
