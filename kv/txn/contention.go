@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/clock"
 	"github.com/ledgerkv/ledgerkv/internal/once"
 	"github.com/ledgerkv/ledgerkv/internal/session"
 	"github.com/ledgerkv/ledgerkv/internal/turns"
@@ -123,18 +124,13 @@ func (c *contention) backOff(ctx context.Context) error {
 		c.shortest = took
 	}
 	c.longest = max(c.longest, took)
-	pause := rand.N(min(firstBackoff<<min(c.stalls, 10), maxBackoff))
+	pause := rand.N(clock.Backoff{First: firstBackoff, Max: maxBackoff}.At(c.stalls))
 	if c.reserved && c.ahead > 1 {
 		pause += time.Duration(c.ahead-1) * c.shortest / 2
 	}
 	c.conflicts++
 	c.stalls++
-	timer := time.NewTimer(min(pause, maxBackoff))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	_ = clock.Sleep(ctx, min(pause, maxBackoff))
 	c.attemptBegan = time.Now()
 	return ctx.Err()
 }
