@@ -13,12 +13,14 @@ import (
 
 const (
 	// MaxHold is how long a turn waits for its commit, and so how long a slow Update delays others.
+	// A place in line lasts as long between two requests.
 	MaxHold = 100 * time.Millisecond
 	// maxWait limits one wait for a turn. The ticket keeps its place.
 	maxWait = time.Second
 	// maxFailures is how many commits may fail in one turn, because of writers that use no turns here.
 	maxFailures = 16
 	// maxPasses is how often the first claim on a key lets later ones pass while it waits for other keys.
+	// The limit applies once it is first on all its keys.
 	maxPasses = 8
 	// maxSearched limits the claims on a key that are considered when it becomes free.
 	maxSearched = 64
@@ -51,12 +53,18 @@ type claim struct {
 	lines  []*line
 	// granted is closed when the turn begins. It is nil if the claim has never waited.
 	granted chan struct{}
-	// expiry is set while the claim has its turn, and no commit in progress.
+	// expiry is set while the claim has neither a commit nor a Wait in progress.
 	expiry           *time.Timer
 	passes, failures int
 }
 
 func (c *claim) hasTurn() bool { return c.lines[0].holder == c }
+
+// blocksOthers reports whether a waiting claim keeps its free keys from later claims. One that is far back
+// in a line does not, which would spread that line's delay to other keys, and so to other tenants.
+func (c *claim) blocksOthers() bool {
+	return c.passes >= maxPasses && !slices.ContainsFunc(c.lines, func(l *line) bool { return l.waiting[0] != c })
+}
 
 // NewQueue returns an empty queue.
 func NewQueue() *Queue {
@@ -70,8 +78,12 @@ func (q *Queue) Begin(ticket Ticket, t *model.Txn) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if c := q.claims[ticket]; c != nil {
+		if !c.hasTurn() {
+			q.startExpiry(c)
+			return false
+		}
 		c.stopExpiry()
-		return c.hasTurn()
+		return true
 	}
 	// A commit that reserves keys has its place in the replicated queue.
 	if len(keys) == 0 || len(q.claims) >= maxClaims || t.Reservation.TTL > 0 {
@@ -98,6 +110,7 @@ func (q *Queue) Begin(ticket Ticket, t *model.Txn) bool {
 	for _, l := range c.lines {
 		l.waiting = append(l.waiting, c)
 	}
+	q.startExpiry(c)
 	q.grant(c)
 	return false
 }
@@ -145,6 +158,9 @@ func (q *Queue) Wait(ctx context.Context, ticket Ticket) {
 	q.mu.Lock()
 	c := q.claims[ticket]
 	waits := c != nil && !c.hasTurn()
+	if waits {
+		c.stopExpiry()
+	}
 	q.mu.Unlock()
 	if !waits {
 		return
@@ -152,6 +168,11 @@ func (q *Queue) Wait(ctx context.Context, ticket Ticket) {
 	select {
 	case <-c.granted:
 	case <-time.After(maxWait):
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		if q.claims[ticket] == c && !c.hasTurn() {
+			q.startExpiry(c)
+		}
 	case <-ctx.Done():
 		q.Leave(ticket)
 	}
@@ -160,7 +181,7 @@ func (q *Queue) Wait(ctx context.Context, ticket Ticket) {
 // grant begins the turn of a waiting claim, if its keys are available.
 func (q *Queue) grant(c *claim) {
 	for _, l := range c.lines {
-		if first := l.waiting[0]; l.holder != nil || first != c && first.passes >= maxPasses {
+		if first := l.waiting[0]; l.holder != nil || first != c && first.blocksOthers() {
 			return
 		}
 	}

@@ -1,0 +1,71 @@
+package turns
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+func commitOf(keys ...string) *model.Txn {
+	var t model.Txn
+	for _, key := range keys {
+		t.Compares = append(t.Compares, model.ModRevision([]byte(key)).Equals(1))
+		t.Success = append(t.Success, model.Put([]byte(key), nil))
+	}
+	return &t
+}
+
+// takeTurn commits as an Update does, and returns how long it has waited.
+func takeTurn(t *testing.T, q *Queue, keys ...string) time.Duration {
+	began := time.Now()
+	ticket := NewTicket()
+	for !q.Begin(ticket, commitOf(keys...)) {
+		q.Wait(t.Context(), ticket)
+	}
+	q.End(ticket, false)
+	return time.Since(began)
+}
+
+func TestTheUpdatesOfALostClientExpireTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := NewQueue()
+		require.True(t, q.Begin(1, commitOf("a")))
+		for i := range 300 {
+			ticket := NewTicket()
+			require.False(t, q.Begin(ticket, commitOf("a")))
+			switch i % 3 {
+			case 1:
+				go q.Wait(t.Context(), ticket)
+			case 2:
+				require.False(t, q.Begin(ticket, commitOf("a")))
+			}
+		}
+		q.End(1, false)
+		require.LessOrEqual(t, takeTurn(t, q, "a"), maxWait+3*MaxHold)
+		require.Empty(t, q.claims)
+		require.Empty(t, q.lines)
+	})
+}
+
+func TestALongLineDoesNotDelayOtherKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := NewQueue()
+		require.True(t, q.Begin(1, commitOf("a")))
+		require.False(t, q.Begin(2, commitOf("a")))
+		require.False(t, q.Begin(3, commitOf("a", "b")))
+		time.AfterFunc(maxWait, func() { q.End(1, false) })
+		for range 2 * maxPasses {
+			require.Zero(t, takeTurn(t, q, "b"))
+		}
+
+		// Once it is next on both keys, nothing passes it.
+		q.End(1, false)
+		require.False(t, q.Begin(4, commitOf("b")))
+		q.End(2, false)
+		require.True(t, q.Begin(3, commitOf("a", "b")))
+	})
+}
