@@ -14,6 +14,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/turns"
+	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -27,15 +28,21 @@ func TestContendingUpdatesWasteFewEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := kvtest.NewWith(t, 3, kvtest.Options{Latency: roundTrip / 2})
 		pair := accountPairs(t, 10)
+		sessionOn := func(store coord.Store) model.DB {
+			session, err := coord.NewSession(t.Context(), store, coord.SessionOptions{})
+			require.NoError(t, err)
+			t.Cleanup(func() { _ = session.Close(context.Background()) })
+			return session
+		}
 		for _, test := range []struct {
 			name string
 			dbs  []model.DB
 			// entries is the most per commit, and commits the least per round trip.
 			entries, commits float64
 		}{
-			{"leader", []model.DB{c.Store(0)}, 1.2, 2.5},
+			{"leader", []model.DB{c.Store(0), sessionOn(c.Store(0))}, 1.2, 2.5},
 			{"follower", []model.DB{c.Store(1)}, 1.2, 1.25},
-			{"clients", []model.DB{c.Client(), c.Client(), c.Client(), &opaqueDB{c.Client()}}, 1.2, 1.25},
+			{"clients", []model.DB{c.Client(), c.Client(), sessionOn(c.Client()), &opaqueDB{c.Client()}}, 1.2, 1.25},
 			{"all nodes", []model.DB{c.Store(0), c.Store(1), c.Store(2)}, 2, 1},
 		} {
 			var callers sync.WaitGroup
@@ -131,7 +138,9 @@ func TestAResentCommitIsNeverDeferred(t *testing.T) {
 		f := fixture{t, t.Context(), c.Store(0)}
 		link := c.Link()
 		remote := c.ClientWith(client.Options{Dial: link.Dial})
-		session, err := coord.NewSession(f.ctx, remote, coord.SessionOptions{})
+		// This client gives up early, so that the session resends.
+		impatient := c.ClientWith(client.Options{Dial: link.Dial, RetryTimeout: 8 * roundTrip})
+		session, err := coord.NewSession(f.ctx, impatient, coord.SessionOptions{})
 		require.NoError(t, err)
 		defer session.Close(f.ctx)
 		var commits atomic.Int64
@@ -140,7 +149,7 @@ func TestAResentCommitIsNeverDeferred(t *testing.T) {
 			link.StallAnswers()
 			time.AfterFunc(10*roundTrip, link.Break)
 		}
-		for _, db := range []model.DB{remote, session} {
+		for _, db := range []model.DB{session, remote} {
 			attempts := 0
 			assert.NoError(t, txn.Update(f.ctx, db, func(tx *txn.Tx) error {
 				attempts++
@@ -175,5 +184,37 @@ func TestACommitThatAWrapperDuplicatesIsAppliedOnce(t *testing.T) {
 		}
 		callers.Wait()
 		assert.Equal(f, "16", f.value(string(accountKey(0))))
+	})
+}
+
+// hedgingStore sends each commit twice, and returns the answer to the first copy.
+type hedgingStore struct{ *kv.Store }
+
+func (s *hedgingStore) Txn(ctx context.Context, t model.Txn) (model.TxnResult, error) {
+	result, err := s.Store.Txn(ctx, t)
+	if !t.ReadOnly() {
+		_, _ = s.Store.Txn(ctx, t)
+	}
+	return result, err
+}
+
+func TestATypeThatEmbedsAStoreCountsAsAWrapper(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 3)
+		f := fixture{t, t.Context(), c.Store(0)}
+		session, err := coord.NewSession(f.ctx, &hedgingStore{c.Store(0)}, coord.SessionOptions{})
+		require.NoError(t, err)
+		defer session.Close(f.ctx)
+		// A commit that will fail has the turn.
+		key := accountKey(0)
+		failing := model.If(model.ModRevision(key).Equals(99)).Then(model.Put(key, nil))
+		failing.Reservation.ID = 1
+		var other sync.WaitGroup
+		other.Go(func() { assert.NoError(t, errorOf(f.db.Txn(turns.With(f.ctx, turns.NewTicket()), failing))) })
+		synctest.Wait()
+		assert.NoError(t, txn.Update(f.ctx, session, incrementFirst))
+		other.Wait()
+		assert.Equal(t, "1", f.value(string(key)))
 	})
 }
