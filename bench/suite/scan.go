@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
@@ -133,8 +135,9 @@ func (c *cell) space(values map[string]float64, disk, memory report.Figure) erro
 	return c.addFileSizes(values, disk)
 }
 
-// addFileSizes adds the size of the cell's files to a figure.
+// addFileSizes adds the size of the cell's files to a figure. Hard links to one file count once.
 func (c *cell) addFileSizes(values map[string]float64, disk report.Figure) error {
+	var counted []fs.FileInfo
 	return filepath.WalkDir(c.Dir, func(_ string, entry fs.DirEntry, err error) error {
 		var info fs.FileInfo
 		if err == nil {
@@ -143,7 +146,9 @@ func (c *cell) addFileSizes(values map[string]float64, disk report.Figure) error
 		if errors.Is(err, fs.ErrNotExist) { // The node has just removed it.
 			return nil
 		}
-		if err == nil && info.Mode().IsRegular() {
+		same := func(other fs.FileInfo) bool { return other.Size() == info.Size() && os.SameFile(info, other) }
+		if err == nil && info.Mode().IsRegular() && !slices.ContainsFunc(counted, same) {
+			counted = append(counted, info)
 			values[string(disk)] += float64(info.Size())
 		}
 		return err
