@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
-	"fmt"
 	"path"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
@@ -40,7 +40,7 @@ type historyFile struct {
 func openHistoryFile(s *Store) *historyFile {
 	opts := &s.host.opts.Node
 	f := &historyFile{store: s, fs: cmp.Or(opts.FS, fs.OS), opened: time.Now(), due: time.Now().Add(minHistorySave)}
-	f.dir = path.Join(opts.Dir, "groups", fmt.Sprintf("%016x", uint64(s.group.ID())))
+	f.dir = datadir.Replica(opts.Dir, s.group.ID())
 	b, err := fs.ReadFile(f.fs, path.Join(f.dir, historyFileName))
 	const header = len(historyMagic) + 9
 	end := len(b) - 8

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -77,7 +78,9 @@ func (h *Host) openNode() (n *node.Node, err error) {
 	if err := h.prepareRestore(&opts); err != nil {
 		return nil, err
 	}
-	engines := EngineOptions{Dir: filepath.Join(opts.Dir, "engines"), CacheBytes: h.opts.CacheBytes, Logger: h.log}
+	engines := EngineOptions{
+		Dir: filepath.Join(opts.Dir, datadir.EnginesDir), CacheBytes: h.opts.CacheBytes, Logger: h.log,
+	}
 	engines.disk, _ = opts.FS.(pebbleDisk)
 	if h.factory, err = NewFactory(h.opts.Engine, engines); err != nil {
 		return nil, err
@@ -165,7 +168,7 @@ func (h *Host) checkOmittedGroups(n *node.Node) error {
 			continue
 		}
 		held := g.HeldGroup
-		dir := filepath.Join(opts.Dir, "groups", fmt.Sprintf("%016x", uint64(held.ID)))
+		dir := filepath.Join(opts.Dir, datadir.GroupsDir, datadir.ReplicaName(held.ID))
 		if opts.FS == nil {
 			_, err = os.Stat(dir)
 		} else {

@@ -3,12 +3,11 @@ package kv
 import (
 	"context"
 	"errors"
-	"fmt"
-	"path"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -80,7 +79,7 @@ func Recover(ctx context.Context, opts RecoverOptions) (*node.Recovery, error) {
 
 // appliedInEngines reads the applied indexes in a stopped node's Pebble store.
 func appliedInEngines(ctx context.Context, dir string, places []statemachine.Place) ([]raft.Index, error) {
-	applied, faults, err := pebble.Verify(ctx, filepath.Join(dir, "engines"), places)
+	applied, faults, err := pebble.Verify(ctx, filepath.Join(dir, datadir.EnginesDir), places)
 	return applied, errors.Join(err, errors.Join(faults...))
 }
 
@@ -115,7 +114,7 @@ func (e *machineEvidence) read(ctx context.Context, nodeDir string, id node.Grou
 	if err != nil {
 		files = fs.ReadOnly
 	}
-	dir := path.Join(nodeDir, "groups", fmt.Sprintf("%016x", uint64(id)))
+	dir := datadir.Replica(nodeDir, id)
 	in, err := ledger.Inspect(files, dir)
 	if err != nil {
 		return nil
@@ -137,7 +136,7 @@ func (e *machineEvidence) read(ctx context.Context, nodeDir string, id node.Grou
 
 // readSnapshot returns the revision and the index of a store's newest readable snapshot, or zeros.
 func (e *machineEvidence) readSnapshot(files fs.FS, dir string, id ledger.Identity) (Revision, raft.Index) {
-	store, err := snapshot.View(files, path.Join(dir, "images"),
+	store, err := snapshot.View(files, datadir.Snapshots(dir),
 		snapshot.Identity{Cluster: id.Cluster, Group: id.Group, Incarnation: id.Incarnation})
 	if err != nil {
 		return 0, 0

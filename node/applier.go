@@ -2,12 +2,12 @@ package node
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/apply"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -229,7 +229,7 @@ func (s *applyState) applyBatch(limit raft.Index) (raft.Index, error) {
 	}
 	// Entries below the first waiter are Unheard: no caller here waits for their results.
 	firstWaiter, format := s.waiting.first(), s.ledger.FormatAt(s.records[0].ID.Index-1)
-	s.entries = appendEntries(s.entries[:0], s.records, format, firstWaiter)
+	s.entries, _ = apply.Entries(s.entries[:0], s.records, format, firstWaiter)
 	if cap(s.results) < len(s.entries) {
 		s.results = make([]statemachine.Result, len(s.entries), 2*len(s.entries))
 	}
@@ -247,30 +247,6 @@ func (s *applyState) applyBatch(limit raft.Index) (raft.Index, error) {
 	s.completeBatch(end.ID.Index)
 	clear(s.records)
 	return end.ID.Index, nil
-}
-
-// appendEntries appends the data records as a machine receives them. format is the one that is active
-// before the first record. Entries below firstWaiter, or all if that is 0, are Unheard.
-func appendEntries(
-	entries []statemachine.Entry, records []ledger.Record, format uint32, firstWaiter raft.Index,
-) []statemachine.Entry {
-	for i := range records {
-		switch rec := &records[i]; rec.Kind {
-		case raft.KindData:
-			entries = append(entries, machineEntry(rec, format, firstWaiter == 0 || rec.ID.Index < firstWaiter))
-		case raft.KindFormat:
-			format = binary.LittleEndian.Uint32(rec.Body)
-		}
-	}
-	return entries
-}
-
-// machineEntry returns a data record as a state machine receives it.
-func machineEntry(rec *ledger.Record, format uint32, unheard bool) statemachine.Entry {
-	return statemachine.Entry{
-		Index: rec.ID.Index, Term: uint64(rec.ID.Term), Time: rec.Time, Format: format,
-		Body: rec.Body, Position: rec.Position + raft.RecordHeaderSize, Unheard: unheard,
-	}
 }
 
 // completeBatch completes the proposals among the records just applied. An entry of another term at

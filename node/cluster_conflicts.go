@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/node/transport"
@@ -17,7 +18,7 @@ import (
 // This file handles the nodes of other clusters that this one meets (docs/adr/0015).
 
 // ErrOtherCluster means that a directory or a node belongs to another cluster than expected.
-var ErrOtherCluster = errors.New("node: another cluster")
+var ErrOtherCluster = datadir.ErrOtherCluster
 
 const (
 	// conflictTimeouts is for how many ElectionTimeouts a node of another cluster is remembered.
@@ -215,7 +216,7 @@ func Reinstate(fsys vfs.FS, dir string) (err error) {
 	if _, err := ReadIdentity(fsys, dir); err != nil {
 		return err
 	}
-	lock, err := lockStopped(fsys, dir)
+	lock, err := datadir.LockStopped(fsys, dir)
 	if err != nil {
 		return err
 	}

@@ -3,15 +3,14 @@ package node
 import (
 	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/codec"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -56,8 +55,8 @@ func (n *Node) loadCluster() error {
 		return fmt.Errorf("node: %w", err)
 	}
 	if !f.ID.IsZero() && f.Timeline < n.identity.Timeline { // An older release has recovered the directory.
-		d := offlineDir{fs: n.opts.FS, dir: n.opts.Dir, id: n.identity}
-		if f, err = d.beginCluster(f, n.identity.Timeline, false); err != nil {
+		d := rebuild.Dir{FS: n.opts.FS, Path: n.opts.Dir, ID: n.identity.file()}
+		if f, err = d.BeginCluster(f, n.identity.Timeline, false); err != nil {
 			return fmt.Errorf("node: %w", err)
 		}
 	}
@@ -309,25 +308,4 @@ func (n *Node) checkUnboundPeer(h transport.Hello, theirs identity.Greeting) err
 	}
 	return cmp.Or(n.checkDirectory(h, false), n.checkStranger(h),
 		fmt.Errorf("%w: node %s is not a member of the cluster of %s; %s", ErrOtherCluster, h.Node, n.ID(), joinAdvice))
-}
-
-// beginCluster gives a restored or recovered directory a new identity, without a catalog.
-func (d *offlineDir) beginCluster(parent *identity.File, timeline Term, rehearsal bool) (*identity.File, error) {
-	founder := raft.Configuration{Members: []raft.Member{{ID: d.id.Node, Directory: d.id.Directory}}}
-	f := &identity.File{
-		Directory: d.id.Directory, Timeline: timeline, Lineage: parent.Successor(identity.Of(founder, timeline), rehearsal),
-	}
-	for _, g := range parent.Groups {
-		held := slices.Contains(d.id.Groups, HeldGroup(g.Definition))
-		f.Edit(g.Definition, func(x *identity.Group) {
-			x.Dropped = g.Dropped && !held && g.Placement == nil
-			if held {
-				x.Placement = g.Placement
-			}
-		})
-	}
-	if err := errors.Join(d.fs.RemoveAll(groupDirIn(d.dir, catalog.GroupID)), d.fs.SyncDir(d.dir)); err != nil {
-		return nil, err
-	}
-	return f, f.Save(d.fs, d.dir)
 }

@@ -12,6 +12,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -78,10 +79,7 @@ type Identity struct {
 // MemberID returns the ID under which the node is a member of its groups. That ID equals the Node
 // field, unless Rejoined is set.
 func (id *Identity) MemberID() NodeID {
-	if id.Rejoined {
-		return id.Node.WithDirectory(id.Directory)
-	}
-	return id.Node
+	return id.file().MemberID()
 }
 
 // Pin records a peer's directory UUID, as this node first saw it.
@@ -115,33 +113,50 @@ func (g HeldGroup) fingerprint() uint16 {
 
 // String returns the group's ID, name, kind (log-only or with a state machine) and segment size.
 func (g HeldGroup) String() string {
-	kind := "log-only"
-	if g.Machine {
-		kind = "with a machine"
-	}
-	return fmt.Sprintf("group %d %q, %s, segments of %d bytes", uint64(g.ID), g.Name, kind, g.SegmentSize)
+	return datadir.Group(g).String()
 }
 
 // ReadIdentity reads the file that stores a node's [Identity] in the data directory dir, and
 // modifies nothing. A nil fsys selects the operating system's file system. If the file does not
 // exist, the error wraps fs.ErrNotExist.
 func ReadIdentity(fsys vfs.FS, dir string) (*Identity, error) {
-	fsys = cmp.Or(fsys, fs.OS)
-	name := nodeFile(dir)
-	raw, err := fs.ReadFile(fsys, name)
+	f, err := datadir.ReadIdentity(cmp.Or(fsys, fs.OS), dir)
 	if err != nil {
-		return nil, fmt.Errorf("node: reading %s: %w", name, err)
+		return nil, err
 	}
-	id, err := decodeIdentity(raw)
-	switch {
-	case errors.Is(err, errUnknownFormat):
-		return nil, fmt.Errorf("node: %s: %w; nothing was changed", name, err)
-	case err != nil:
-		return nil, fmt.Errorf("node: %s is damaged: %w; nothing was changed: "+
-			`do not replace it with an older copy; see docs/recovery.md, "A file is damaged"`, name, err)
+	id := &Identity{
+		Cluster: f.Cluster, Node: f.Node, Directory: f.Directory,
+		Rejoined: f.Rejoined, Admitted: f.Admitted, Joined: f.Joined, Journaled: f.Journaled,
+		Timeline: f.Timeline, SupersededBy: f.SupersededBy,
+		restoring: f.Restoring, recoveringFrom: f.RecoveringFrom, needsCatalog: f.NeedsCatalog,
+	}
+	for _, p := range f.Pins {
+		id.Pins = append(id.Pins, Pin{Node: p.Node, Directory: p.Directory})
+	}
+	for _, g := range f.Groups {
+		id.Groups = append(id.Groups, HeldGroup(g))
 	}
 	return id, nil
 }
+
+// file returns a copy of the identity as the node file stores it.
+func (id *Identity) file() *datadir.Identity {
+	f := &datadir.Identity{
+		Cluster: id.Cluster, Node: id.Node, Directory: id.Directory,
+		Rejoined: id.Rejoined, Admitted: id.Admitted, Joined: id.Joined, Journaled: id.Journaled,
+		Timeline: id.Timeline, SupersededBy: id.SupersededBy,
+		Restoring: id.restoring, RecoveringFrom: id.recoveringFrom, NeedsCatalog: id.needsCatalog,
+	}
+	for _, p := range id.Pins {
+		f.Pins = append(f.Pins, datadir.Pin{Node: p.Node, Directory: p.Directory})
+	}
+	for _, g := range id.Groups {
+		f.Groups = append(f.Groups, datadir.Group(g))
+	}
+	return f
+}
+
+func (id *Identity) save(fsys fs.FS, dir string) error { return id.file().Save(fsys, dir) }
 
 // loadIdentity reads the node file, or creates one if the directory holds no groups yet.
 func loadIdentity(
@@ -149,7 +164,7 @@ func loadIdentity(
 ) (*Identity, error) {
 	id, err := ReadIdentity(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		switch _, err := fsys.List(path.Join(dir, "groups")); {
+		switch _, err := fsys.List(path.Join(dir, datadir.GroupsDir)); {
 		case err == nil:
 			return nil, fmt.Errorf("node: %s holds groups but no NODE file: "+
 				"it is damaged, or not a node's directory; nothing was changed", dir)
@@ -276,7 +291,7 @@ func (n *Node) holdsGroup(asked HeldGroup) (bool, error) {
 			return true, nil
 		}
 		if g.ID == asked.ID || g.Name == asked.Name {
-			return false, &GroupMismatchError{Path: nodeFile(n.opts.Dir), Held: g, Asked: asked}
+			return false, &GroupMismatchError{Path: path.Join(n.opts.Dir, datadir.NodeFile), Held: g, Asked: asked}
 		}
 	}
 	return false, nil

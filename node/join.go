@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/clock"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/node/transport"
@@ -74,7 +75,7 @@ func (o *Options) validateJoin(fault func(format string, args ...any)) {
 
 // joinFile returns the path of the file that marks a directory as having finished joining. The file
 // holds the directory's UUID.
-func joinFile(dir string) string { return path.Join(dir, "JOINED") }
+func joinFile(dir string) string { return path.Join(dir, datadir.JoinedFile) }
 
 // joinState tracks this node's own join, and the joins of other nodes.
 type joinState struct {

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
-	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
@@ -18,7 +18,7 @@ func openJournal(opts Options, id *Identity, seed uint64, flushed func()) (*jour
 	files, writes, err := journal.Open(opts.FS, journal.Options{Dir: opts.Dir, ID: id.Directory, Exists: id.Journaled,
 		Seed: seed, Flushed: flushed, Sequential: opts.Manual})
 	if err != nil {
-		return nil, nil, fmt.Errorf("node: %w", asLedgerCorruption(err))
+		return nil, nil, fmt.Errorf("node: %w", datadir.AsLedgerCorruption(err))
 	}
 	if writes > 0 {
 		opts.Logger.Info("replayed the journal into the logs", "writes", writes)
@@ -34,33 +34,11 @@ func openJournal(opts Options, id *Identity, seed uint64, flushed func()) (*jour
 	return files, id, nil
 }
 
-// asLedgerCorruption turns the error of a damaged journal into the one that callers expect of
-// damaged files.
-func asLedgerCorruption(err error) error {
-	var corrupt *journal.CorruptionError
-	if errors.As(err, &corrupt) {
-		return &ledger.CorruptionError{Path: corrupt.Path, Offset: corrupt.Offset, Err: corrupt.Err}
-	}
-	return err
-}
-
 // View returns a file system for reading a stopped node's directory. The node's groups share a
 // write-ahead log, called the journal, which the node replays when it starts. The returned file
 // system shows the files as they would be after that replay. View modifies nothing on disk. A nil
 // fsys selects the operating system's file system. View's errors include those of ReadIdentity, and
 // a *ledger.CorruptionError if the journal is damaged or missing.
 func View(fsys vfs.FS, dir string) (vfs.FS, error) {
-	fsys = cmp.Or(fsys, fs.OS)
-	id, err := ReadIdentity(fsys, dir)
-	if err != nil {
-		return nil, err
-	}
-	if !id.Journaled {
-		return fsys, nil
-	}
-	files, err := journal.View(fsys, dir, id.Directory)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = &ledger.CorruptionError{Path: dir + "/" + journal.Name, Err: journal.ErrMissing}
-	}
-	return files, asLedgerCorruption(err)
+	return datadir.View(cmp.Or(fsys, fs.OS), dir)
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 )
 
@@ -46,7 +47,7 @@ func (n *Node) DirectoryLost() error {
 
 func (w *directoryWatch) begin(opts *Options) {
 	if opts.FS == fs.OS {
-		w.dir, w.lock = identifyFile(opts.Dir), identifyFile(path.Join(opts.Dir, "LOCK"))
+		w.dir, w.lock = identifyFile(opts.Dir), identifyFile(path.Join(opts.Dir, datadir.LockFile))
 	}
 }
 
@@ -108,9 +109,9 @@ func (w *directoryWatch) problem(dir string) string {
 		return was != nil && now != nil && !os.SameFile(was, now)
 	}
 	switch {
-	case isMissing(nodeFile(dir)):
+	case isMissing(path.Join(dir, datadir.NodeFile)):
 		return "was removed or lost its NODE file"
-	case replaced(dir, w.dir) || replaced(path.Join(dir, "LOCK"), w.lock):
+	case replaced(dir, w.dir) || replaced(path.Join(dir, datadir.LockFile), w.lock):
 		return "was replaced"
 	}
 	return ""

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
 	"github.com/ledgerkv/ledgerkv/internal/listen"
@@ -25,7 +26,7 @@ import (
 // HighestFormat is the highest entry format that this release supports. An entry format is a
 // version number that determines which kinds of entries a Raft log can contain. Each group's log
 // records which format is active (docs/format.md, "Format entries").
-const HighestFormat = 8
+const HighestFormat = datadir.HighestFormat
 
 // ProtocolVersion is the lowest version of the node-to-node protocol that this release supports.
 // Nodes can only connect if they have a version in common.
@@ -164,7 +165,7 @@ func Open(opts Options) (*Node, error) {
 	if err := opts.FS.MkdirAll(opts.Dir); err != nil {
 		return nil, fmt.Errorf("node: creating %s: %w", opts.Dir, err)
 	}
-	lock, err := opts.FS.Lock(path.Join(opts.Dir, "LOCK"))
+	lock, err := opts.FS.Lock(path.Join(opts.Dir, datadir.LockFile))
 	if errors.Is(err, fs.ErrLocked) {
 		return nil, fmt.Errorf("node: %s is in use by another process: %w", opts.Dir, err)
 	}

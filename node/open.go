@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"path"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
@@ -61,19 +62,15 @@ func (n *Node) startReplica(r *replica) {
 	r.owner.work.add(r)
 }
 
-// incarnation is part of a group's identity in its files. It never changes: a new timeline continues
-// the old one's checksum chain.
-const incarnation = 1
-
 // groupDir returns the directory of a group's replica.
-func (n *Node) groupDir(id raft.GroupID) string { return groupDirIn(n.opts.Dir, id) }
+func (n *Node) groupDir(id raft.GroupID) string { return datadir.Replica(n.opts.Dir, id) }
 
 func (n *Node) ledgerOptions(opts GroupOptions, log *slog.Logger) ledger.Options {
 	return ledger.Options{
 		FS: n.files, Dir: n.groupDir(opts.ID), SegmentSize: opts.SegmentSize, TailBytes: opts.TailBytes, Logger: log,
 		Format: n.opts.Format,
 		Identity: ledger.Identity{
-			Cluster: n.cluster, Group: opts.ID, Incarnation: incarnation, Node: n.opts.ID, Directory: n.directory,
+			Cluster: n.cluster, Group: opts.ID, Incarnation: datadir.Incarnation, Node: n.opts.ID, Directory: n.directory,
 		},
 	}
 }
@@ -128,7 +125,7 @@ func (r *replica) connectParts(dir string) {
 	r.calls = calls{r: r, limit: r.opts.QueueBytes}
 	r.yield = batchYield{node: n}
 	r.snapshots = snapshotState{ledger: l, log: r.log, clock: n.opts.Clock,
-		identity: snapshot.Identity{Cluster: n.cluster, Group: r.opts.ID, Incarnation: incarnation}}
+		identity: snapshot.Identity{Cluster: n.cluster, Group: r.opts.ID, Incarnation: datadir.Incarnation}}
 	r.replay = replay{ledger: l, progress: &r.progress, log: r.log, fs: n.opts.FS, dir: dir}
 	r.apply = applyState{r: r, ledger: l, progress: &r.progress, snapshots: &r.snapshots, waiting: &r.waiting}
 	r.provision = provisionState{r: r, ledger: l,

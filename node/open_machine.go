@@ -3,9 +3,9 @@ package node
 import (
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
@@ -24,7 +24,7 @@ func (ms *machineSet) load(dir string) error {
 		ms.r.progress.appliedEnd.raise(uint64(base.Position))
 		return nil
 	}
-	store, err := snapshot.Open(ms.r.node.opts.FS, path.Join(dir, "images"), ms.snapshots.identity)
+	store, err := snapshot.Open(ms.r.node.opts.FS, datadir.Snapshots(dir), ms.snapshots.identity)
 	if err != nil {
 		return err
 	}
@@ -121,12 +121,7 @@ func (ms *machineSet) usableSnapshots() (fitting []snapshot.Meta, err error) {
 // place returns the location of an epoch's machine. Each snapshot that is installed begins a new
 // epoch, with a new machine.
 func (ms *machineSet) place(epoch uint64) statemachine.Place {
-	return placeIn(ms.r.node.groupDir(ms.r.opts.ID), ms.r.opts.ID, epoch)
-}
-
-func placeIn(groupDir string, id GroupID, epoch uint64) statemachine.Place {
-	return statemachine.Place{Group: uint64(id), Epoch: epoch,
-		Dir: path.Join(groupDir, fmt.Sprintf("engine-%08x", epoch))}
+	return datadir.Place(ms.r.node.groupDir(ms.r.opts.ID), ms.r.opts.ID, epoch)
 }
 
 // dropOtherEpochs removes the machines at all places but the current one. It reports whether

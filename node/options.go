@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/node/transport"
@@ -389,8 +390,8 @@ func (o Options) Validate() error {
 	if o.Dir == "" {
 		fault("Options.Dir is required")
 	}
-	if len(o.ID) > maxNodeIDBytes {
-		fault("Options.ID has %d bytes, at most %d are possible", len(o.ID), maxNodeIDBytes)
+	if len(o.ID) > datadir.MaxNodeIDBytes {
+		fault("Options.ID has %d bytes, at most %d are possible", len(o.ID), datadir.MaxNodeIDBytes)
 	}
 	if o.Join && o.Listen == "" && o.Transport == nil {
 		fault("Options.Join needs Options.Listen, where the cluster reaches this node; so does Options.Seeds")
@@ -429,8 +430,8 @@ func (o Options) Validate() error {
 	seen := map[NodeID]bool{}
 	for _, p := range o.Peers {
 		switch {
-		case p.ID == "" || len(p.ID) > maxNodeIDBytes:
-			fault("Options.Peers has the id %q, expected 1 to %d bytes", p.ID, maxNodeIDBytes)
+		case p.ID == "" || len(p.ID) > datadir.MaxNodeIDBytes:
+			fault("Options.Peers has the id %q, expected 1 to %d bytes", p.ID, datadir.MaxNodeIDBytes)
 		case seen[p.ID]:
 			fault("Options.Peers names %s twice", p.ID)
 		case p.Address == "" && len(o.Peers) > 1:
@@ -481,8 +482,8 @@ func (o GroupOptions) Validate() error {
 	if o.ID == catalog.GroupID {
 		fault("GroupOptions.ID is %d, which is reserved for the cluster's catalog", uint64(o.ID))
 	}
-	if o.Name == "" || len(o.Name) > maxNameBytes {
-		fault("GroupOptions.Name has %d bytes, expected 1 to %d", len(o.Name), maxNameBytes)
+	if o.Name == "" || len(o.Name) > datadir.MaxNameBytes {
+		fault("GroupOptions.Name has %d bytes, expected 1 to %d", len(o.Name), datadir.MaxNameBytes)
 	}
 	if s := o.SegmentSize; s < 1<<16 || s > 1<<40 || s&(s-1) != 0 {
 		fault("GroupOptions.SegmentSize is %d, expected a power of two from 64 KiB to 1 TiB", s)

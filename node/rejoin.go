@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -21,9 +22,9 @@ func (o *Options) validateRejoin(fault func(format string, args ...any)) {
 	if len(o.Seeds) == 0 && len(o.Peers) == 1 {
 		fault("Options.Rejoin needs other nodes to ask: list them in Options.Peers or Options.Seeds")
 	}
-	if id := o.ID.WithDirectory(UUID{}); len(id) > maxNodeIDBytes {
+	if id := o.ID.WithDirectory(UUID{}); len(id) > datadir.MaxNodeIDBytes {
 		fault("Options.ID has %d bytes; with Options.Rejoin at most %d are possible",
-			len(o.ID), maxNodeIDBytes-len(id)+len(o.ID))
+			len(o.ID), datadir.MaxNodeIDBytes-len(id)+len(o.ID))
 	}
 	if o.ID.Name() != o.ID {
 		fault("Options.ID is %q; with Options.Rejoin, expected the name %q", o.ID, o.ID.Name())
@@ -42,7 +43,7 @@ func (n *Node) isUndecided() bool { return !n.admitted.Load() }
 // it is not a second node with that name.
 func (n *Node) mayRejoin(atOldAddress bool) bool {
 	_, reconnects := n.transport.(transport.Reconnector)
-	fits := len(n.opts.ID.WithDirectory(n.directory)) <= maxNodeIDBytes && n.opts.ID.Name() == n.opts.ID
+	fits := len(n.opts.ID.WithDirectory(n.directory)) <= datadir.MaxNodeIDBytes && n.opts.ID.Name() == n.opts.ID
 	return n.opts.Rejoin || atOldAddress && reconnects && fits
 }
 

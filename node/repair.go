@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -209,7 +210,7 @@ func (x *repairer) beginClosed(opts GroupOptions, cause *ledger.CorruptionError)
 		return false
 	}
 	damage := ledger.RepairOptions{Member: n.ID(), Path: cause.Path, Joined: n.joined.Load()}
-	if strings.HasPrefix(path.Base(cause.Path), "engine-") { // The machine is ahead of the log.
+	if strings.HasPrefix(path.Base(cause.Path), datadir.EnginePrefix) { // The machine is ahead of the log.
 		damage.Applied = cause.Index
 	}
 	if opts.Factory != nil {

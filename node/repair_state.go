@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/apply"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -138,13 +139,11 @@ func (ms *machineSet) replayInto(next *installedMachine, from raft.Base, pause f
 	reader := ms.ledger.Reader(from.ID.Index + 1)
 	defer reader.Close()
 	var records []ledger.Record
-	var entries []statemachine.Entry
 	for err == nil && reader.Index() <= next.base.ID.Index {
 		if records, err = reader.Batch(next.base.ID.Index, applyBytes, records[:0]); err != nil {
 			break
 		}
-		entries = appendEntries(entries[:0], records, ms.ledger.FormatAt(records[0].ID.Index-1), 0)
-		err = next.machine.Apply(entries, reader.Index()-1, make([]statemachine.Result, len(entries)))
+		_, err = apply.Replay(next.machine, ms.ledger.FormatAt(records[0].ID.Index-1), records...)
 		if err == nil && !pause(struct{}{}) {
 			err = errClosing
 		}

@@ -5,15 +5,70 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"path"
 	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
+	"github.com/ledgerkv/ledgerkv/internal/offline/restore"
+	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
+
+// ReplicaData is the content of a replica that [Restore] builds: a log and, optionally, a snapshot
+// of the group's state machine.
+type ReplicaData struct {
+	Group HeldGroup
+	// Placement is set for a group that was created with [Node.CreateGroup].
+	Placement *Placement
+	// Base is where the log begins. Base.Configuration is not used.
+	Base raft.Base
+	// Records yields the records (encoded log entries) after Base. Each chunk holds whole records,
+	// without the fillers that pad the end of a segment. Records is nil if the log has no records.
+	Records statemachine.ChunkSource
+	// Snapshot yields the chunks of a snapshot of the state as of the entry SnapshotAt. SnapshotAt
+	// must be Base.ID or the ID of one of the records. Restore reads all of Records before it reads
+	// Snapshot. Stores and your own state machines need a snapshot, unless the log begins at entry 1.
+	Snapshot   statemachine.ChunkSource
+	SnapshotAt EntryID
+}
+
+func (r *ReplicaData) content() *rebuild.Replica {
+	return &rebuild.Replica{
+		Group: datadir.Group(r.Group), Base: r.Base, Records: r.Records, Snapshot: r.Snapshot, SnapshotAt: r.SnapshotAt,
+	}
+}
+
+// FirstCommand is a command for a group's state machine. [Restore] or [Recover] appends it to the
+// group's log, after the existing entries and ahead of all new writes.
+type FirstCommand struct {
+	// Format is the entry format (see Options.Format) that Body needs. A group that uses a lower
+	// format is upgraded to Format.
+	Format uint32
+	// Body is the command, which becomes the body of a log entry. If Body is nil, no first command
+	// is appended.
+	Body []byte
+}
+
+// BeginFunc is a callback of [Restore] and [Recover]. It returns a command to append to the log of
+// group g, ahead of all new writes. The argument "now" is the time of the restore or recovery. The
+// argument "written" is the timestamp of the group's last entry, or zero if the group has no
+// entries.
+type BeginFunc func(g HeldGroup, now, written time.Time) (FirstCommand, error)
+
+func newTimeline(clock Clock, trust bool, begin BeginFunc) rebuild.Timeline {
+	var first rebuild.BeginFunc
+	if begin != nil {
+		first = func(g datadir.Group, now, written time.Time) (rebuild.FirstCommand, error) {
+			command, err := begin(HeldGroup(g), now, written)
+			return rebuild.FirstCommand(command), err
+		}
+	}
+	return rebuild.NewTimeline(time.Unix(0, clock.Wall()), trust, first)
+}
 
 // RestoreOptions are the settings of Restore. Zero values mean the defaults.
 type RestoreOptions struct {
@@ -52,8 +107,8 @@ func (o RestoreOptions) Validate() error {
 	if o.Dir == "" {
 		fault("RestoreOptions.Dir is required")
 	}
-	if len(o.Cluster) > maxNameBytes {
-		fault("RestoreOptions.Cluster has %d bytes, expected at most %d", len(o.Cluster), maxNameBytes)
+	if len(o.Cluster) > datadir.MaxNameBytes {
+		fault("RestoreOptions.Cluster has %d bytes, expected at most %d", len(o.Cluster), datadir.MaxNameBytes)
 	}
 	if len(o.Replicas) == 0 {
 		fault("RestoreOptions.Replicas is empty, expected at least one group")
@@ -94,85 +149,17 @@ func Restore(ctx context.Context, opts RestoreOptions) (timeline Term, err error
 	}
 	o := Options{Dir: opts.Dir, ID: opts.ID, Cluster: opts.Cluster, FS: opts.FS, Clock: opts.Clock}
 	o.setDefaults()
-	if err := o.FS.MkdirAll(o.Dir); err != nil {
-		return 0, fmt.Errorf("node: creating %s: %w", o.Dir, err)
+	backup := restore.Backup{Parent: opts.parent(), Rehearsal: opts.Rehearsal}
+	for i := range opts.Replicas {
+		backup.Replicas = append(backup.Replicas, opts.Replicas[i].content())
 	}
-	lock, err := lockStopped(o.FS, o.Dir)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { err = errors.Join(err, lock.Close()) }()
-	d := &offlineDir{fs: o.FS, dir: o.Dir,
-		id: &Identity{Cluster: ClusterID(o.Cluster), Node: o.ID, Directory: randomUUID(), restoring: true}}
-	if err := d.checkVacant(); err != nil {
-		return 0, err
-	}
-	if timeline, err = d.restore(ctx, &opts, newTimelineStart(o.Clock, opts.TrustClock, opts.Begin)); err != nil {
-		return 0, errors.Join(err, d.abandonRestore())
-	}
-	return timeline, nil
+	id := &datadir.Identity{Cluster: ClusterID(o.Cluster), Node: o.ID, Directory: randomUUID()}
+	dir := &rebuild.Dir{FS: o.FS, Path: o.Dir, ID: id}
+	return restore.Run(ctx, dir, backup, newTimeline(o.Clock, opts.TrustClock, opts.Begin))
 }
 
 // Rehearsal reports whether the cluster was restored or recovered as a rehearsal; see RestoreOptions.Rehearsal.
 func (n *Node) Rehearsal() bool { return n.clusterFile().Rehearsal }
-
-// lockStopped locks the directory of a node that must not be running.
-func lockStopped(fsys fs.FS, dir string) (io.Closer, error) {
-	lock, err := fsys.Lock(path.Join(dir, "LOCK"))
-	switch {
-	case errors.Is(err, fs.ErrLocked):
-		return nil, fmt.Errorf("node: %s is in use; stop its node first; nothing was changed: %w", dir, err)
-	case err != nil:
-		return nil, fmt.Errorf("node: locking %s: %w", dir, err)
-	}
-	return lock, nil
-}
-
-// checkVacant refuses a directory with any data but that of an interrupted restore.
-func (d *offlineDir) checkVacant() error {
-	if id, err := ReadIdentity(d.fs, d.dir); err == nil && id.restoring {
-		return nil
-	}
-	names, err := d.fs.List(d.dir)
-	if err != nil {
-		return fmt.Errorf("node: listing %s: %w", d.dir, err)
-	}
-	for _, name := range []string{"NODE", "groups", "engines", "JOURNAL"} {
-		if slices.Contains(names, name) {
-			return fmt.Errorf("node: %s already holds a node's data (%s); restore into a new directory; "+
-				"nothing was changed: %w", d.dir, name, fs.ErrExist)
-		}
-	}
-	return nil
-}
-
-func (d *offlineDir) restore(ctx context.Context, opts *RestoreOptions, start timelineStart) (Term, error) {
-	if err := d.markRestoring(); err != nil {
-		return 0, fmt.Errorf("node: preparing %s: %w", d.dir, err)
-	}
-	var groups []HeldGroup
-	var beginnings []timelineCut
-	for i := range opts.Replicas {
-		data := &opts.Replicas[i]
-		tip, err := d.build(ctx, groupDirIn(d.dir, data.Group.ID), data, firstEngineEpoch)
-		if err != nil {
-			return 0, fmt.Errorf("node: restoring group %q: %w", data.Group.Name, err)
-		}
-		first, err := start.follow(data.Group, tip.ID.Term, tip.Time)
-		if err != nil {
-			return 0, err
-		}
-		groups, beginnings = append(groups, data.Group),
-			append(beginnings, timelineCut{after: tip.ID.Index, first: first})
-	}
-	for i, g := range groups {
-		if err := d.begin(g, start, beginnings[i]); err != nil {
-			return 0, fmt.Errorf("node: restoring group %q: %w", g.Name, err)
-		}
-	}
-	slices.SortFunc(groups, func(a, b HeldGroup) int { return cmp.Compare(a.ID, b.ID) })
-	return start.term, d.publish(start.term, groups, opts.parent(), opts.Rehearsal)
-}
 
 // parent returns what the options say about the cluster that was backed up.
 func (o *RestoreOptions) parent() *identity.File {
@@ -186,42 +173,4 @@ func (o *RestoreOptions) parent() *identity.File {
 		}
 	}
 	return f
-}
-
-// firstEngineEpoch is the engine epoch of a new ledger.
-const firstEngineEpoch = 1
-
-// markRestoring leaves the directory with a node file that does not open, and without groups.
-func (d *offlineDir) markRestoring() error {
-	if err := d.id.save(d.fs, d.dir); err != nil {
-		return err
-	}
-	return d.removeGroups()
-}
-
-func (d *offlineDir) removeGroups() error {
-	if err := d.fs.RemoveAll(path.Join(d.dir, "groups")); err != nil {
-		return err
-	}
-	return d.fs.SyncDir(d.dir)
-}
-
-// abandonRestore removes what a failed restore has written. The node file is removed last, as it
-// marks the rest as removable.
-func (d *offlineDir) abandonRestore() error {
-	if id, err := ReadIdentity(d.fs, d.dir); err == nil && !id.restoring { // only the last sync has failed
-		if err := d.id.save(d.fs, d.dir); err != nil {
-			return err
-		}
-	}
-	err := d.removeGroups()
-	cluster := path.Join(d.dir, identity.FileName)
-	for _, name := range []string{cluster + ".tmp", cluster, nodeFile(d.dir) + ".tmp", nodeFile(d.dir)} {
-		if err == nil {
-			if err = d.fs.Remove(name); errors.Is(err, fs.ErrNotExist) {
-				err = nil
-			}
-		}
-	}
-	return err
 }

@@ -9,7 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -19,15 +21,15 @@ import (
 
 // loadedBackup is a backup that is in the logs, and has no members yet.
 type loadedBackup struct {
-	dir    *offlineDir
-	start  timelineStart
+	dir    *rebuild.Dir
+	start  rebuild.Timeline
 	parent *identity.File
 	groups []loadedGroup
 }
 
 type loadedGroup struct {
 	ReplicaData
-	cut timelineCut
+	cut rebuild.Cut
 	// replica is nil for a group that was created at run time. It is opened after the restore.
 	replica *replica
 }
@@ -107,7 +109,7 @@ func (n *Node) loadBackup(ctx context.Context, backup *RestoreOptions) (*loadedB
 	if err := backup.Validate(); err != nil {
 		return nil, err
 	}
-	b := &loadedBackup{parent: backup.parent(), start: newTimelineStart(n.opts.Clock, backup.TrustClock, backup.Begin)}
+	b := &loadedBackup{parent: backup.parent(), start: newTimeline(n.opts.Clock, backup.TrustClock, backup.Begin)}
 	if !b.parent.Successor(identity.ID{}, false).Matches(n.home.expected) {
 		return nil, fmt.Errorf("%w: expected a backup of %s, found one of %q", ErrOtherCluster, n.home.expected, b.parent.ID)
 	}
@@ -124,8 +126,8 @@ func (n *Node) loadBackup(ctx context.Context, backup *RestoreOptions) (*loadedB
 		if err != nil {
 			return nil, fmt.Errorf("group %q: %w", g.Group.Name, err)
 		}
-		g.cut.after = tip.ID.Index
-		if g.cut.first, err = b.start.follow(g.Group, tip.ID.Term, tip.Time); err != nil {
+		g.cut.After = tip.ID.Index
+		if g.cut.First, err = b.start.Follow(datadir.Group(g.Group), tip.ID.Term, tip.Time); err != nil {
 			return nil, err
 		}
 	}
@@ -154,7 +156,7 @@ func (n *Node) matchGroups(backup []ReplicaData) (groups []loadedGroup, err erro
 }
 
 // markLoading keeps other nodes away, and makes the next start discard the logs.
-func (n *Node) markLoading() (*offlineDir, error) {
+func (n *Node) markLoading() (*rebuild.Dir, error) {
 	n.identityMu.Lock()
 	defer n.identityMu.Unlock()
 	if !n.isEmpty() {
@@ -162,7 +164,7 @@ func (n *Node) markLoading() (*offlineDir, error) {
 	}
 	n.join.loading.Store(true)
 	err := n.editIdentity(func(id *Identity) { id.restoring = true })
-	return &offlineDir{fs: n.opts.FS, dir: n.opts.Dir, id: n.identity}, err
+	return &rebuild.Dir{FS: n.opts.FS, Path: n.opts.Dir, ID: n.identity.file()}, err
 }
 
 // discardLoaded empties a directory in which a founder's restore was interrupted.
@@ -170,8 +172,8 @@ func (n *Node) discardLoaded() error {
 	if !n.identity.restoring {
 		return nil
 	}
-	d := offlineDir{fs: n.opts.FS, dir: n.opts.Dir}
-	if err := errors.Join(d.fs.RemoveAll(path.Join(d.dir, identity.FileName)), d.removeGroups()); err != nil {
+	d := rebuild.Dir{FS: n.opts.FS, Path: n.opts.Dir}
+	if err := errors.Join(d.FS.RemoveAll(path.Join(d.Path, identity.FileName)), d.RemoveGroups()); err != nil {
 		return fmt.Errorf("node: discarding an interrupted restore: %w", err)
 	}
 	return n.editIdentity(func(id *Identity) {
@@ -183,7 +185,7 @@ func (n *Node) discardLoaded() error {
 // beginRestored makes the founders the voters of the loaded groups, and starts those.
 func (n *Node) beginRestored(ctx context.Context, b *loadedBackup, founders raft.Configuration) error {
 	for i, g := range b.groups {
-		g.cut.members = restoredVoters(founders, g.Placement, i)
+		g.cut.Members = restoredVoters(founders, g.Placement, i)
 		if err := g.begin(b.dir, b.start); err != nil {
 			return fmt.Errorf("group %q: %w", g.Group.Name, err)
 		}
@@ -219,14 +221,15 @@ func (n *Node) publishLoaded(b *loadedBackup) error {
 	defer n.identityMu.Unlock()
 	next := *n.identity
 	next.restoring = false
-	next.Timeline = b.start.term
+	next.Timeline = b.start.Term
 	for _, g := range b.groups {
 		if g.replica == nil {
 			next = *next.withGroup(g.Group)
 			next.needsCatalog = true
 		}
 	}
-	f, err := (&offlineDir{n.opts.FS, n.opts.Dir, &next}).beginCluster(b.parent, next.Timeline, false)
+	d := rebuild.Dir{FS: n.opts.FS, Path: n.opts.Dir, ID: next.file()}
+	f, err := d.BeginCluster(b.parent, next.Timeline, false)
 	if err == nil {
 		err = n.editIdentity(func(id *Identity) { *id = next })
 	}

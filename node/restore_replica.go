@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -11,25 +13,25 @@ import (
 // alone, so the joiner can act as its owner and syncer.
 
 // load writes the group's log and snapshot, and returns the end of the log.
-func (g *loadedGroup) load(ctx context.Context, d *offlineDir) (ledger.Tip, error) {
+func (g *loadedGroup) load(ctx context.Context, d *rebuild.Dir) (ledger.Tip, error) {
 	r := g.replica
 	if r == nil {
-		return d.build(ctx, groupDirIn(d.dir, g.Group.ID), &g.ReplicaData, firstEngineEpoch)
+		return d.Build(ctx, datadir.Replica(d.Path, g.Group.ID), g.content(), rebuild.FirstEngineEpoch)
 	}
-	b := logBuilder{Ledger: r.ledger, hasProvisioner: true}
+	b := rebuild.Log{Ledger: r.ledger, HasProvisioner: true}
 	r.life.loading.Store(true)
 	err := r.awaitSyncer(ctx)
 	if err == nil {
-		err = b.SetFirstMembers(d.soleConfiguration())
+		err = b.SetFirstMembers(d.SoleConfiguration())
 	}
 	if err == nil {
-		err = b.startAt(g.Base, b.EngineEpoch())
+		err = b.StartAt(g.Base, b.EngineEpoch())
 	}
 	if err == nil {
-		err = b.copyRecords(ctx, &g.ReplicaData)
+		err = b.CopyRecords(ctx, g.content())
 	}
 	if err == nil && g.Snapshot != nil {
-		err = storeSnapshot(ctx, r.snapshots.store, r.ledger, &g.ReplicaData)
+		err = rebuild.StoreSnapshot(ctx, r.snapshots.store, r.ledger, g.content())
 	}
 	return b.Tip(), err
 }
@@ -57,11 +59,11 @@ func (r *replica) awaitSyncer(ctx context.Context) error {
 }
 
 // begin appends the first entries of the timeline.
-func (g *loadedGroup) begin(d *offlineDir, start timelineStart) error {
+func (g *loadedGroup) begin(d *rebuild.Dir, start rebuild.Timeline) error {
 	if g.replica == nil {
-		return d.begin(g.Group, start, g.cut)
+		return d.Begin(datadir.Group(g.Group), start, g.cut)
 	}
-	return d.appendFirst(logBuilder{Ledger: g.replica.ledger, hasProvisioner: true}, start, g.cut)
+	return d.AppendFirst(rebuild.Log{Ledger: g.replica.ledger, HasProvisioner: true}, start, g.cut)
 }
 
 // resume hands the applier and the owner what OpenGroup would have made of the files.

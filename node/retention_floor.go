@@ -3,6 +3,7 @@ package node
 import (
 	"math"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -18,9 +19,6 @@ import (
 //     restored from a snapshot. Local reads then wait until it is new enough (replay.done).
 //   - A leader whose floor holds back too much has the machine's data moved (retention_move.go).
 //   - On a full disk, entries that release others may use a part of the log's reserve (retention_relief.go).
-
-// retainFormat is the first entry format in which a state machine may retain entries.
-const retainFormat = 6
 
 // noteFloor publishes the floor of a machine that has applied an index. The caller has exclusive
 // use of the machine.
@@ -49,7 +47,7 @@ func (g *Group) RetainedFrom() Index {
 // Any goroutine.
 func (r *replica) mayRetain() bool {
 	applied := r.progress.applied.load()
-	return r.ledger.Format() >= retainFormat && r.progress.floor.load() <= applied
+	return r.ledger.Format() >= datadir.RetainFormat && r.progress.floor.load() <= applied
 }
 
 // keepRetained lowers the first entry to keep to the floor, and reports whether the floor has to

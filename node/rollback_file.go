@@ -7,13 +7,13 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 const (
-	runsFileName = "RUNS"
-	runsMagic    = "LKVRUN\x00\x01"
+	runsMagic = "LKVRUN\x00\x01"
 	// maxRuns bounds a node's own runs in the file, and maxPeerMarks the marks of its peers. The oldest
 	// are dropped.
 	maxRuns      = 64
@@ -107,6 +107,8 @@ func (f *runsFile) encode() []byte {
 	return le.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
 func decodeRunsFile(b []byte) (f runsFile, err error) {
 	if len(b) < len(runsMagic)+4 || string(b[:len(runsMagic)]) != runsMagic {
 		return f, fmt.Errorf("expected the magic %q and a checksum", runsMagic)
@@ -115,17 +117,17 @@ func decodeRunsFile(b []byte) (f runsFile, err error) {
 	if crc32.Checksum(body, castagnoli) != sum {
 		return f, errors.New("the checksum does not match")
 	}
-	r := nodeFileReader{b: body[len(runsMagic):]}
+	r := datadir.NewDecoder(body[len(runsMagic):])
 	for _, marks := range []*[]runMark{&f.own, &f.peers} {
-		for n := r.u32(); n > 0 && r.err == nil; n-- {
-			*marks = append(*marks, decodeRunMark(transport.Mark(r.take(len(transport.Mark{})))))
+		for n := r.Uint32(); n > 0 && r.Err() == nil; n-- {
+			*marks = append(*marks, decodeRunMark(transport.Mark(r.Take(len(transport.Mark{})))))
 		}
 	}
-	for n := r.u32(); n > 0 && r.err == nil; n-- {
-		f.pending = append(f.pending, raft.GroupID(r.u64()))
+	for n := r.Uint32(); n > 0 && r.Err() == nil; n-- {
+		f.pending = append(f.pending, raft.GroupID(r.Uint64()))
 	}
-	if r.err != nil {
-		return runsFile{}, r.err
+	if r.Err() != nil {
+		return runsFile{}, r.Err()
 	}
 	return f, nil
 }

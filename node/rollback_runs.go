@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -57,7 +58,7 @@ func (l *runLog) load(n *Node) error {
 	for _, g := range n.identity.Groups {
 		l.held = append(l.held, g.ID)
 	}
-	name := path.Join(n.opts.Dir, runsFileName)
+	name := path.Join(n.opts.Dir, datadir.RunsFile)
 	raw, err := fs.ReadFile(n.opts.FS, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -268,7 +269,7 @@ func (l *runLog) saveIfDue() {
 	raw, mark := l.file.encode(), l.file.latest()
 	l.mu.Unlock()
 
-	err := fs.WriteFileAtomic(n.opts.FS, n.opts.Dir, path.Join(n.opts.Dir, runsFileName), raw)
+	err := fs.WriteFileAtomic(n.opts.FS, n.opts.Dir, path.Join(n.opts.Dir, datadir.RunsFile), raw)
 	if err != nil && !l.failing && !errors.Is(err, fs.ErrNoSpace) { // a full disk is reported elsewhere
 		n.opts.Logger.Warn("the runs file can't be written; until it can, peers may not detect a rollback", "err", err)
 	}

@@ -3,7 +3,9 @@ package node
 import (
 	"errors"
 	"fmt"
+	"path"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/snapshot"
@@ -45,7 +47,7 @@ func (n *Node) checkNodeFile() (int, error) {
 	id, err := ReadIdentity(n.opts.FS, n.opts.Dir)
 	if err == nil && id.Directory != n.directory {
 		err = fmt.Errorf("node: %s belongs to the directory %v, expected %v",
-			nodeFile(n.opts.Dir), id.Directory, n.directory)
+			path.Join(n.opts.Dir, datadir.NodeFile), id.Directory, n.directory)
 	}
 	return 0, err
 }
@@ -55,7 +57,7 @@ func (n *Node) checkJournal() (int, error) {
 	if errors.Is(err, journal.ErrBusy) {
 		return read, errScrubLater
 	}
-	return read, asLedgerCorruption(err)
+	return read, datadir.AsLedgerCorruption(err)
 }
 
 // ownFiles returns the checks of the replica's own files.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
 )
@@ -40,7 +41,7 @@ func (e fetchingError) Unwrap() []error { return []error{ErrStateLost, ErrBehind
 // logStart returns the entry after which the log of a peer has to begin, if the peer is sent a
 // snapshot that ends at the given entry. Any goroutine.
 func (r *replica) logStart(end raft.Index) raft.Index {
-	if r.ledger.FormatAt(end) < retainFormat {
+	if r.ledger.FormatAt(end) < datadir.RetainFormat {
 		return end
 	}
 	floor := raft.Index(max(r.progress.floor.load(), 1))
@@ -74,7 +75,7 @@ func (s *snapshotState) snapshotAfter(index raft.Index) raft.Index {
 	if s.store == nil {
 		return 0
 	}
-	if meta, ok := s.store.Newest(); ok && meta.Base.Format >= retainFormat && meta.Base.ID.Index > index {
+	if meta, ok := s.store.Newest(); ok && meta.Base.Format >= datadir.RetainFormat && meta.Base.ID.Index > index {
 		return meta.Base.ID.Index
 	}
 	return 0
@@ -108,7 +109,7 @@ func (s *applyState) startFetching(next *installedMachine) {
 func (m *snapshots) restoreStored(n *lostMachine) bool {
 	r := n.replica
 	meta, ok := r.snapshots.store.Newest()
-	if !ok || meta.Base.Format < retainFormat || meta.Base.ID.Index < n.state.minIndex {
+	if !ok || meta.Base.Format < datadir.RetainFormat || meta.Base.ID.Index < n.state.minIndex {
 		return false
 	}
 	if uint64(meta.Base.ID.Index) > r.progress.applyLimit.load() {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -66,7 +67,7 @@ func supersededError(dir string, by Term) error {
 func (id *Identity) checkUsable(dir string) error {
 	switch {
 	case id.restoring && !id.Joined: // otherwise see discardLoaded
-		return fmt.Errorf("node: the restore into %s was interrupted; run it again", dir)
+		return datadir.InterruptedRestore(dir)
 	case id.recoveringFrom != 0:
 		return fmt.Errorf("node: the recovery of %s was interrupted; run it again (ledgerkv recover)", dir)
 	case id.SupersededBy != 0:

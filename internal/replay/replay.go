@@ -3,7 +3,6 @@ package replay
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/clock"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/apply"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -164,18 +164,9 @@ func (s *Store) Records(ctx context.Context) iter.Seq2[*ledger.Record, error] {
 }
 
 // Step applies a record.
-func (s *Store) Step(record *ledger.Record) error {
-	switch record.Kind {
-	case raft.KindFormat:
-		s.format = binary.LittleEndian.Uint32(record.Body)
-	case raft.KindData:
-		entry := statemachine.Entry{
-			Index: record.ID.Index, Term: uint64(record.ID.Term), Time: record.Time, Format: s.format,
-			Body: record.Body, Position: record.Position + raft.RecordHeaderSize, Unheard: true,
-		}
-		return s.explain(s.Apply([]statemachine.Entry{entry}, entry.Index, make([]statemachine.Result, 1)))
-	}
-	return nil
+func (s *Store) Step(record *ledger.Record) (err error) {
+	s.format, err = apply.Replay(s.Machine, s.format, *record)
+	return s.explain(err)
 }
 
 // Run applies the records until stop returns true for the next one, or there are no more.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/clock"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/service"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -52,7 +53,7 @@ func Recover(ctx context.Context, dir, user string, token access.TokenHash) erro
 	}); err != nil {
 		return err
 	}
-	lock, err := fs.ReadOnly.Lock(filepath.Join(dir, "LOCK"))
+	lock, err := fs.ReadOnly.Lock(filepath.Join(dir, datadir.LockFile))
 	switch {
 	case err == nil:
 		return errors.Join(ErrNoNode, lock.Close())
@@ -133,7 +134,7 @@ func writeRecovery(ctx context.Context, dir, name string, text []byte) error {
 	}
 	_, err = f.Write(text)
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = fs.SameOwner(f.Name(), filepath.Join(dir, "LOCK")) // the node may not own the directory
+		err = fs.SameOwner(f.Name(), filepath.Join(dir, datadir.LockFile)) // the node may not own the directory
 	}
 	if err == nil {
 		err = publishRecovery(ctx, f.Name(), name)

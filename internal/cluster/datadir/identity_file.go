@@ -1,4 +1,4 @@
-package node
+package datadir
 
 import (
 	"bytes"
@@ -12,10 +12,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
+const identityMagic = "LKVNOD\x00\x02"
+
+// The longest node ID, and the longest name of a group or a cluster.
 const (
-	identityMagic  = "LKVNOD\x00\x02"
-	maxNodeIDBytes = 64
-	maxNameBytes   = 255
+	MaxNodeIDBytes = 64
+	MaxNameBytes   = 255
 )
 
 // The flags of the node file.
@@ -40,10 +42,9 @@ var errUnknownFormat = errors.New(
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func nodeFile(dir string) string { return path.Join(dir, "NODE") }
-
-func (id *Identity) save(fsys fs.FS, dir string) error {
-	return fs.WriteFileAtomic(fsys, dir, nodeFile(dir), id.encode())
+// Save durably replaces the node file.
+func (id *Identity) Save(fsys fs.FS, dir string) error {
+	return fs.WriteFileAtomic(fsys, dir, path.Join(dir, NodeFile), id.encode())
 }
 
 // encode returns the content of the node file (docs/format/directory.md, "Node file").
@@ -63,7 +64,7 @@ func (id *Identity) encode() []byte {
 	if id.Joined {
 		flags |= flagJoined
 	}
-	if id.needsCatalog {
+	if id.NeedsCatalog {
 		flags |= flagCatalog
 	}
 	if id.Journaled {
@@ -97,29 +98,29 @@ func (id *Identity) encode() []byte {
 
 // hasTimeline reports whether the file needs the fields that released versions refuse.
 func (id *Identity) hasTimeline() bool {
-	return id.Timeline != 0 || id.SupersededBy != 0 || id.recoveringFrom != 0 || id.restoring
+	return id.Timeline != 0 || id.SupersededBy != 0 || id.RecoveringFrom != 0 || id.Restoring
 }
 
 func (id *Identity) appendTimeline(b []byte) []byte {
-	for _, term := range [...]Term{id.Timeline, id.SupersededBy, id.recoveringFrom} {
+	for _, term := range [...]raft.Term{id.Timeline, id.SupersededBy, id.RecoveringFrom} {
 		b = binary.LittleEndian.AppendUint64(b, uint64(term))
 	}
-	if id.restoring {
+	if id.Restoring {
 		return append(b, 1)
 	}
 	return append(b, 0)
 }
 
-func (f *nodeFileReader) timeline(id *Identity) {
-	id.Timeline, id.SupersededBy, id.recoveringFrom = Term(f.u64()), Term(f.u64()), Term(f.u64())
-	restoring := f.take(1)[0]
-	if id.restoring = restoring == 1; f.err == nil && (restoring > 1 || !id.hasTimeline()) {
+func (f *Decoder) timeline(id *Identity) {
+	id.Timeline, id.SupersededBy, id.RecoveringFrom = raft.Term(f.Uint64()), raft.Term(f.Uint64()), raft.Term(f.Uint64())
+	restoring := f.Take(1)[0]
+	if id.Restoring = restoring == 1; f.err == nil && (restoring > 1 || !id.hasTimeline()) {
 		f.err = errors.New("the fields of the timeline are invalid")
 	}
 }
 
 func appendNodeID(b []byte, id raft.NodeID) []byte {
-	var field [1 + maxNodeIDBytes]byte
+	var field [1 + MaxNodeIDBytes]byte
 	field[0] = byte(copy(field[1:], id))
 	return append(b, field[:]...)
 }
@@ -140,7 +141,7 @@ func decodeIdentity(b []byte) (*Identity, error) {
 	if got := crc32.Checksum(body, castagnoli); got != sum {
 		return nil, fmt.Errorf("checksum %08x, expected %08x", got, sum)
 	}
-	f := nodeFileReader{b: body[len(identityMagic):]}
+	f := Decoder{b: body[len(identityMagic):]}
 	id := f.identity()
 	if f.err == nil && len(f.b) > 0 {
 		f.err = fmt.Errorf("%d bytes after the last group", len(f.b))
@@ -151,13 +152,20 @@ func decodeIdentity(b []byte) (*Identity, error) {
 	return id, nil
 }
 
-// nodeFileReader decodes the fields of the node file. After an error it returns zeros.
-type nodeFileReader struct {
+// Decoder decodes the fields of NodeFile and RunsFile. After an error it returns zeros.
+type Decoder struct {
 	b   []byte
 	err error
 }
 
-func (f *nodeFileReader) take(n int) []byte {
+// NewDecoder returns a decoder of b.
+func NewDecoder(b []byte) *Decoder { return &Decoder{b: b} }
+
+// Err returns the first error.
+func (f *Decoder) Err() error { return f.err }
+
+// Take returns the next n bytes.
+func (f *Decoder) Take(n int) []byte {
 	if f.err == nil && len(f.b) < n {
 		f.err = fmt.Errorf("%d bytes are left where %d are expected", len(f.b), n)
 	}
@@ -169,14 +177,17 @@ func (f *nodeFileReader) take(n int) []byte {
 	return out
 }
 
-func (f *nodeFileReader) u32() uint32 { return binary.LittleEndian.Uint32(f.take(4)) }
-func (f *nodeFileReader) u64() uint64 { return binary.LittleEndian.Uint64(f.take(8)) }
+// Uint32 returns the next 32-bit integer.
+func (f *Decoder) Uint32() uint32 { return binary.LittleEndian.Uint32(f.Take(4)) }
 
-func (f *nodeFileReader) nodeID() raft.NodeID {
-	b := f.take(1 + maxNodeIDBytes)
+// Uint64 returns the next 64-bit integer.
+func (f *Decoder) Uint64() uint64 { return binary.LittleEndian.Uint64(f.Take(8)) }
+
+func (f *Decoder) nodeID() raft.NodeID {
+	b := f.Take(1 + MaxNodeIDBytes)
 	n := int(b[0])
-	if f.err == nil && (n == 0 || n > maxNodeIDBytes) {
-		f.err = fmt.Errorf("node id of %d bytes, expected 1 to %d", n, maxNodeIDBytes)
+	if f.err == nil && (n == 0 || n > MaxNodeIDBytes) {
+		f.err = fmt.Errorf("node id of %d bytes, expected 1 to %d", n, MaxNodeIDBytes)
 	}
 	if f.err != nil {
 		return ""
@@ -187,36 +198,36 @@ func (f *nodeFileReader) nodeID() raft.NodeID {
 	return raft.NodeID(b[1 : 1+n])
 }
 
-func (f *nodeFileReader) group() (g HeldGroup) {
-	g.ID, g.SegmentSize = raft.GroupID(f.u64()), f.u64()
-	kind, n := f.take(1)[0], int(f.take(1)[0])
-	g.Machine, g.Name = kind == kindMachine, string(f.take(n))
+func (f *Decoder) group() (g Group) {
+	g.ID, g.SegmentSize = raft.GroupID(f.Uint64()), f.Uint64()
+	kind, n := f.Take(1)[0], int(f.Take(1)[0])
+	g.Machine, g.Name = kind == kindMachine, string(f.Take(n))
 	if f.err == nil && kind != kindLog && kind != kindMachine {
 		f.err = fmt.Errorf("group %d is of kind %d, expected %d or %d", g.ID, kind, kindLog, kindMachine)
 	}
 	return g
 }
 
-func (f *nodeFileReader) identity() *Identity {
-	id := &Identity{Cluster: [16]byte(f.take(16)), Node: f.nodeID(), Directory: UUID(f.take(16))}
-	flags := f.u32()
+func (f *Decoder) identity() *Identity {
+	id := &Identity{Cluster: [16]byte(f.Take(16)), Node: f.nodeID(), Directory: UUID(f.Take(16))}
+	flags := f.Uint32()
 	if f.err == nil && flags&^(flagAdmitted|flagJoined|flagRejoined|flagJournaled|flagTimeline|flagCatalog) != 0 {
 		f.err = fmt.Errorf("flags %#x: %w", flags, errUnknownFormat)
 	}
 	id.Admitted, id.Joined, id.Journaled = flags&flagAdmitted != 0, flags&flagJoined != 0, flags&flagJournaled != 0
-	id.needsCatalog = flags&flagCatalog != 0
+	id.NeedsCatalog = flags&flagCatalog != 0
 	id.Rejoined = flags&flagRejoined != 0
 	if flags&flagTimeline != 0 {
 		f.timeline(id)
 	}
-	for n := f.u32(); n > 0 && f.err == nil; n-- {
-		p := Pin{f.nodeID(), UUID(f.take(16))}
+	for n := f.Uint32(); n > 0 && f.err == nil; n-- {
+		p := Pin{f.nodeID(), UUID(f.Take(16))}
 		if k := len(id.Pins); f.err == nil && k > 0 && id.Pins[k-1].Node >= p.Node {
 			f.err = fmt.Errorf("pin of %s comes after that of %s", p.Node, id.Pins[k-1].Node)
 		}
 		id.Pins = append(id.Pins, p)
 	}
-	for n := f.u32(); n > 0 && f.err == nil; n-- {
+	for n := f.Uint32(); n > 0 && f.err == nil; n-- {
 		g := f.group()
 		if k := len(id.Groups); f.err == nil && k > 0 && id.Groups[k-1].ID >= g.ID {
 			f.err = fmt.Errorf("group %d comes after group %d", g.ID, id.Groups[k-1].ID)

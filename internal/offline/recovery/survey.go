@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"cmp"
@@ -13,18 +13,20 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// survivor is a stopped node's directory, as Recover has found it.
+// survivor is a stopped node's directory, as Run has found it.
 type survivor struct {
 	dir  string
-	id   *Identity
+	id   *datadir.Identity
 	lock io.Closer // nil if the directory has no lock file
 	// files shows the directory with its journal replayed, unless journalFault is set.
 	files        fs.FS
@@ -34,9 +36,9 @@ type survivor struct {
 	cluster      *identity.File
 	clusterFault error
 	// replicas has more than one for a group only after an interrupted recovery.
-	replicas map[GroupID][]*survivingReplica
+	replicas map[raft.GroupID][]*survivingReplica
 	// knows are the directories that its pins and configurations name, its own, and its cluster's ID.
-	knows map[UUID]bool
+	knows map[datadir.UUID]bool
 }
 
 // survivingReplica is the readable part of a survivor's replica.
@@ -53,7 +55,7 @@ type survivingReplica struct {
 	snapshots *snapshot.Store
 	readable  map[snapshot.Digest]bool
 	// applied is the index of the stored state; 0 if there is none or it is unknown.
-	applied Index
+	applied raft.Index
 }
 
 // run is a sequence of intact entries: those after base, up to last.
@@ -66,21 +68,17 @@ type run struct {
 	rooted bool
 	before *uint32
 	// terms has the first entry of each term after base.
-	terms []EntryID
+	terms []raft.EntryID
 	// members is the last configuration in the replica's log up to last.
 	members raft.Configuration
 }
 
 func newRun(x *survivingReplica, base raft.Base) *run {
-	return &run{replica: x, base: base, last: tipOfBase(base), members: base.Configuration}
-}
-
-func tipOfBase(b raft.Base) ledger.Tip {
-	return ledger.Tip{ID: b.ID, End: b.Position, Checksum: b.Checksum, Time: b.LogTime}
+	return &run{replica: x, base: base, last: rebuild.TipOf(base), members: base.Configuration}
 }
 
 // has reports whether an entry is the run's base or one of its entries.
-func (r *run) has(id EntryID) bool {
+func (r *run) has(id raft.EntryID) bool {
 	if id.Index < r.base.ID.Index || id.Index > r.last.ID.Index {
 		return false
 	}
@@ -93,11 +91,13 @@ func (r *run) has(id EntryID) bool {
 	return term == id.Term
 }
 
-func (s *survivor) holds(id GroupID) bool { return slices.Contains(s.groupDirs, groupDirName(id)) }
+func (s *survivor) holds(id raft.GroupID) bool {
+	return slices.Contains(s.groupDirs, datadir.ReplicaName(id))
+}
 
 // isProvisional reports whether an interrupted recovery has written the entries of a term.
-func (s *survivor) isProvisional(term Term) bool {
-	return s.id.recoveringFrom != 0 && term >= s.id.recoveringFrom
+func (s *survivor) isProvisional(term raft.Term) bool {
+	return s.id.RecoveringFrom != 0 && term >= s.id.RecoveringFrom
 }
 
 // logs returns the readable logs, in no particular order.
@@ -110,8 +110,8 @@ func (s *survivor) logs() (logs []*ledger.Inspection) {
 	return logs
 }
 
-func (s *survivor) highestTerm() Term {
-	term := max(s.id.Timeline, s.id.SupersededBy, s.id.recoveringFrom)
+func (s *survivor) highestTerm() raft.Term {
+	term := max(s.id.Timeline, s.id.SupersededBy, s.id.RecoveringFrom)
 	for _, log := range s.logs() {
 		term = max(term, log.State.Term, log.Durable.Term)
 	}
@@ -137,7 +137,7 @@ func (r *recovery) unlock() (err error) {
 // survey locks and reads all survivors. It changes nothing.
 func (r *recovery) survey(ctx context.Context) error {
 	for i, dir := range append([]string{r.opts.Dir}, r.opts.Others...) {
-		s := &survivor{dir: dir, replicas: map[GroupID][]*survivingReplica{}}
+		s := &survivor{dir: dir, replicas: map[raft.GroupID][]*survivingReplica{}}
 		r.survivors = append(r.survivors, s)
 		if err := s.open(r.opts.FS, i == 0 && !r.opts.DryRun); err != nil {
 			return err
@@ -167,36 +167,36 @@ func (r *recovery) survey(ctx context.Context) error {
 // directory will be changed. fsys may be nil.
 func (s *survivor) open(fsys fs.FS, willChange bool) (err error) {
 	reading := cmp.Or(fsys, fs.ReadOnly)
-	if _, err := reading.Stat(nodeFile(s.dir)); err != nil {
+	if _, err := reading.Stat(path.Join(s.dir, datadir.NodeFile)); err != nil {
 		return fmt.Errorf("node: %s is not a node's directory: %w", s.dir, err)
 	}
 	if willChange {
-		s.lock, err = lockStopped(cmp.Or(fsys, fs.OS), s.dir)
-	} else if _, missing := reading.Stat(path.Join(s.dir, "LOCK")); missing == nil {
-		s.lock, err = lockStopped(reading, s.dir)
+		s.lock, err = datadir.LockStopped(cmp.Or(fsys, fs.OS), s.dir)
+	} else if _, missing := reading.Stat(path.Join(s.dir, datadir.LockFile)); missing == nil {
+		s.lock, err = datadir.LockStopped(reading, s.dir)
 	}
 	if err != nil {
 		return err
 	}
-	if s.id, err = ReadIdentity(reading, s.dir); err != nil {
+	if s.id, err = datadir.ReadIdentity(reading, s.dir); err != nil {
 		return err
 	}
-	if s.id.restoring {
-		return s.id.checkUsable(s.dir)
+	if s.id.Restoring {
+		return datadir.InterruptedRestore(s.dir)
 	}
-	s.knows = map[UUID]bool{s.id.Directory: true}
+	s.knows = map[datadir.UUID]bool{s.id.Directory: true}
 	for _, pin := range s.id.Pins {
 		s.knows[pin.Directory] = true
 	}
 	if err := s.readCluster(reading); err != nil {
 		return err
 	}
-	if s.files, err = View(reading, s.dir); isDamage(err) {
+	if s.files, err = datadir.View(reading, s.dir); isDamage(err) {
 		s.files, s.journalFault = reading, err
 	} else if err != nil {
 		return err
 	}
-	s.groupDirs, err = listIfThere(s.files, path.Join(s.dir, "groups"))
+	s.groupDirs, err = listIfThere(s.files, path.Join(s.dir, datadir.GroupsDir))
 	return err
 }
 
@@ -232,7 +232,7 @@ func (r *recovery) checkRelated() error {
 	first, known := apart[0], maps.Clone(apart[0].knows)
 	for len(apart) > 0 {
 		i := slices.IndexFunc(apart, func(s *survivor) bool {
-			return slices.ContainsFunc(slices.Collect(maps.Keys(s.knows)), func(u UUID) bool { return known[u] })
+			return slices.ContainsFunc(slices.Collect(maps.Keys(s.knows)), func(u datadir.UUID) bool { return known[u] })
 		})
 		if i < 0 {
 			return fmt.Errorf("node: %s and %s have no member in common, so they belong to different clusters of one "+
@@ -248,22 +248,22 @@ func (r *recovery) readReplicas(ctx context.Context, s *survivor) error {
 	if s.journalFault != nil {
 		r.notef("%v", s.journalFault)
 	}
-	staged, err := listIfThere(s.files, path.Join(s.dir, stagingDir))
+	staged, err := listIfThere(s.files, path.Join(s.dir, datadir.StagingDir))
 	if err != nil {
 		return err
 	}
 	for _, g := range r.groups {
 		var dirs []string
 		if s.hasReplica(g) {
-			dirs = append(dirs, groupDirIn(s.dir, g.ID))
+			dirs = append(dirs, datadir.Replica(s.dir, g.ID))
 		}
 		for _, name := range staged {
-			if strings.HasPrefix(name, groupDirName(g.ID)) && s.id.recoveringFrom != 0 {
-				dirs = append(dirs, path.Join(s.dir, stagingDir, name))
+			if strings.HasPrefix(name, datadir.ReplicaName(g.ID)) && s.id.RecoveringFrom != 0 {
+				dirs = append(dirs, path.Join(s.dir, datadir.StagingDir, name))
 			}
 		}
 		for _, dir := range dirs {
-			x := &survivingReplica{survivor: s, staged: dir != groupDirIn(s.dir, g.ID)}
+			x := &survivingReplica{survivor: s, staged: dir != datadir.Replica(s.dir, g.ID)}
 			if err := r.readReplica(ctx, x, g, dir); err != nil {
 				return fmt.Errorf("node: reading %s: %w; nothing was changed", dir, err)
 			}
@@ -275,7 +275,7 @@ func (r *recovery) readReplicas(ctx context.Context, s *survivor) error {
 	return nil
 }
 
-func (r *recovery) readReplica(ctx context.Context, x *survivingReplica, g HeldGroup, dir string) (err error) {
+func (r *recovery) readReplica(ctx context.Context, x *survivingReplica, g datadir.Group, dir string) (err error) {
 	s := x.survivor
 	var faults []error
 	if x.log, err = ledger.Inspect(s.files, dir); err != nil {
@@ -296,8 +296,8 @@ func (r *recovery) readReplica(ctx context.Context, x *survivingReplica, g HeldG
 	if !g.Machine {
 		return nil
 	}
-	id := snapshot.Identity{Cluster: s.id.Cluster, Group: g.ID, Incarnation: incarnation}
-	if x.snapshots, err = snapshot.View(s.files, path.Join(dir, "images"), id); err != nil {
+	id := snapshot.Identity{Cluster: s.id.Cluster, Group: g.ID, Incarnation: datadir.Incarnation}
+	if x.snapshots, err = snapshot.View(s.files, datadir.Snapshots(dir), id); err != nil {
 		return err
 	}
 	x.snapshots.SetCheckpointer(r.opts.Checkpointer)
@@ -340,8 +340,9 @@ func (x *survivingReplica) readLog(ctx context.Context) (faults []error, err err
 		current.members = members
 		return cmp.Or(err, ctx.Err())
 	})
-	if err == nil && format > HighestFormat {
-		err = fmt.Errorf("the log has entry format %d, and this program knows formats up to %d", format, HighestFormat)
+	if err == nil && format > datadir.HighestFormat {
+		err = fmt.Errorf("the log has entry format %d, and this program knows formats up to %d",
+			format, datadir.HighestFormat)
 	}
 	return faults, err
 }
@@ -362,7 +363,7 @@ func (r *recovery) readStates(ctx context.Context, s *survivor) error {
 	for _, g := range r.groups {
 		if all := s.replicas[g.ID]; g.Machine && len(all) > 0 && all[0].log != nil && !all[0].staged {
 			replicas = append(replicas, all[0])
-			places = append(places, placeIn(groupDirIn(s.dir, g.ID), g.ID, uint64(all[0].log.EngineEpoch)))
+			places = append(places, datadir.Place(datadir.Replica(s.dir, g.ID), g.ID, uint64(all[0].log.EngineEpoch)))
 		}
 	}
 	if r.opts.Applied == nil || len(places) == 0 {

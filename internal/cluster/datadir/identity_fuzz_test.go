@@ -1,4 +1,4 @@
-package node
+package datadir
 
 import (
 	"bytes"
@@ -14,11 +14,11 @@ import (
 // FuzzIdentity reads bytes as a node file, as they are and with a right checksum: what is accepted
 // is what would be written.
 func FuzzIdentity(f *testing.F) {
-	id := &Identity{Cluster: ClusterID("c"), Node: "n1", Directory: UUID{1}}
+	id := &Identity{Cluster: [16]byte{7}, Node: "n1", Directory: UUID{1}}
 	f.Add(id.encode())
-	id = id.withPin("n3", UUID{3}).withPin("n2", UUID{2})
+	id.Pins = []Pin{{"n2", UUID{2}}, {"n3", UUID{3}}}
 	id.Admitted = true
-	id.Groups = []HeldGroup{{ID: 1, Name: "kv", Machine: true, SegmentSize: 16 << 20}, {ID: 2, Name: "log", SegmentSize: 64 << 20}}
+	id.Groups = []Group{{ID: 1, Name: "kv", Machine: true, SegmentSize: 16 << 20}, {ID: 2, Name: "log", SegmentSize: 64 << 20}}
 	f.Add(id.encode())
 	f.Add([]byte(identityMagic))
 	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {

@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"cmp"
@@ -8,9 +8,13 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
+	"github.com/ledgerkv/ledgerkv/internal/offline/salvage"
 	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // This file decides which cluster a recovery continues, and which groups that cluster has.
@@ -29,7 +33,7 @@ func (s *survivor) readCluster(fsys fs.FS) error {
 		f.Timeline = s.id.Timeline
 	}
 	if !s.cluster.ID.IsZero() {
-		s.knows[UUID(s.cluster.ID)] = true
+		s.knows[datadir.UUID(s.cluster.ID)] = true
 	}
 	return nil
 }
@@ -50,7 +54,7 @@ func (r *recovery) chooseParent() error {
 				latest.dir, s.dir)
 		case !r.parent.Matches(s.cluster.ID):
 			return fmt.Errorf("%w: %s and %s belong to different clusters, %s and %s; nothing was changed",
-				ErrOtherCluster, latest.dir, s.dir, r.parent.ID, s.cluster.ID)
+				datadir.ErrOtherCluster, latest.dir, s.dir, r.parent.ID, s.cluster.ID)
 		case s.clusterFault != nil && r.parent.ID.IsZero():
 			r.lostID = fmt.Sprintf("the cluster's ID is lost, so clients will not follow it: %v", s.clusterFault)
 			r.notef("%s", r.lostID)
@@ -65,19 +69,19 @@ func (r *recovery) chooseParent() error {
 // tombstones of groups whose files are deleted.
 func (r *recovery) readCatalog(ctx context.Context) error {
 	r.catalog = new(catalog.State)
-	var last EntryID
+	var last raft.EntryID
 	for _, s := range r.survivors {
 		if s.clusterFault == nil && (s.cluster.Catalog == nil || s.cluster.ID != r.parent.ID) {
 			continue
 		}
-		dir := groupDirIn(s.dir, catalog.GroupID)
+		dir := datadir.Replica(s.dir, catalog.GroupID)
 		in, err := ledger.Inspect(s.files, dir)
 		if err != nil && !isDamage(err) {
 			return fmt.Errorf("node: reading %s: %w; nothing was changed", dir, err)
 		}
-		var found *Salvaged
+		var found *salvage.State
 		if err == nil {
-			found, err = Salvage(ctx, s.files, dir, in, &catalog.Factory{Changed: func() {}})
+			found, err = salvage.Read(ctx, s.files, dir, in, &catalog.Factory{Changed: func() {}})
 		}
 		if err != nil {
 			r.notef("the catalog in %s is not used: %v", dir, err)
@@ -99,7 +103,7 @@ func (r *recovery) readCatalog(ctx context.Context) error {
 
 // knownGroup is what the survivors together know about a group.
 type knownGroup struct {
-	HeldGroup
+	datadir.Group
 	placement *catalog.Placement
 	dropped   bool
 	// held: a node file lists it. started: it is active, or has a replica that is not dormant.
@@ -111,7 +115,7 @@ func (r *recovery) knownGroups() (all []*knownGroup) {
 	known := map[catalog.Definition]*knownGroup{}
 	note := func(d catalog.Definition, p *catalog.Placement) *knownGroup {
 		if known[d] == nil {
-			known[d] = &knownGroup{HeldGroup: HeldGroup(d), dropped: r.catalog.IsDropped(d)}
+			known[d] = &knownGroup{Group: datadir.Group(d), dropped: r.catalog.IsDropped(d)}
 			all = append(all, known[d])
 		}
 		known[d].placement = cmp.Or(known[d].placement, p)
@@ -163,37 +167,37 @@ func (r *recovery) mergeGroups() error {
 			}
 		case !g.held && g.placement == nil:
 			if g.started {
-				r.report.Groups = append(r.report.Groups, r.describeAbsent(g.HeldGroup, "it is left out"))
+				r.report.Groups = append(r.report.Groups, r.describeAbsent(g.Group, "it is left out"))
 			}
 		case i < 0:
 			kept = append(kept, g)
 		case !g.started:
-			r.notef("%v has never started, and is left out in favor of %v", g.HeldGroup, kept[i].HeldGroup)
+			r.notef("%v has never started, and is left out in favor of %v", g.Group, kept[i].Group)
 		case !kept[i].started && kept[i].placement == nil:
-			r.notef("%v has never started, and is left out in favor of %v", kept[i].HeldGroup, g.HeldGroup)
+			r.notef("%v has never started, and is left out in favor of %v", kept[i].Group, g.Group)
 			kept[i] = g
 		default:
 			return fmt.Errorf("node: one survivor holds %v, and another survivor %v; nothing was changed",
-				g.HeldGroup, kept[i].HeldGroup)
+				g.Group, kept[i].Group)
 		}
 	}
 	for _, g := range kept {
-		r.groups = append(r.groups, g.HeldGroup)
+		r.groups = append(r.groups, g.Group)
 		r.record(g, false)
 	}
-	slices.SortFunc(r.groups, func(a, b HeldGroup) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(r.groups, func(a, b datadir.Group) int { return cmp.Compare(a.ID, b.ID) })
 	return nil
 }
 
 func (r *recovery) record(g *knownGroup, dropped bool) {
-	r.parent.Edit(catalog.Definition(g.HeldGroup), func(x *identity.Group) {
+	r.parent.Edit(catalog.Definition(g.Group), func(x *identity.Group) {
 		x.Placement = g.placement
 		x.Dropped = dropped
 	})
 }
 
 // saveParent records what was merged, for a run after a crash, which may find the catalog removed.
-func (r *recovery) saveParent(d *offlineDir) error {
+func (r *recovery) saveParent(d *rebuild.Dir) error {
 	f := r.survivors[0].cluster.Clone()
 	f.Lineage = r.parent.Lineage
 	if r.isAncestor(r.survivors[0]) {
@@ -206,14 +210,14 @@ func (r *recovery) saveParent(d *offlineDir) error {
 			*x = g
 		})
 	}
-	return f.Save(d.fs, d.dir)
+	return f.Save(d.FS, d.Path)
 }
 
 // absentVoters returns the cluster's voters whose catalog was not read, if they are a majority. They may
 // then have changed the catalog without the survivors.
-func (r *recovery) absentVoters() []NodeID {
+func (r *recovery) absentVoters() []raft.NodeID {
 	voters := r.catalog.Voters()
-	absent := slices.DeleteFunc(slices.Clone(voters), func(id NodeID) bool {
+	absent := slices.DeleteFunc(slices.Clone(voters), func(id raft.NodeID) bool {
 		return slices.Contains(r.catalogHolders, id)
 	})
 	if len(absent) <= len(voters)/2 {
@@ -223,7 +227,7 @@ func (r *recovery) absentVoters() []NodeID {
 }
 
 // neverStarted reports whether a group had not started as of the survivors' catalog.
-func (r *recovery) neverStarted(g HeldGroup) bool {
+func (r *recovery) neverStarted(g datadir.Group) bool {
 	s := r.catalog
 	unlisted := slices.ContainsFunc(s.Nodes, func(n catalog.Node) bool { return n.Unlisted })
 	if !r.catalogIntact || unlisted || !slices.ContainsFunc(s.Groups, func(x catalog.Group) bool { return x.Active }) {
@@ -234,8 +238,8 @@ func (r *recovery) neverStarted(g HeldGroup) bool {
 }
 
 // describeAbsent returns the report for a group of which no survivor has a started replica.
-func (r *recovery) describeAbsent(g HeldGroup, outcome string) RecoveredGroup {
-	out := RecoveredGroup{HeldGroup: g}
+func (r *recovery) describeAbsent(g datadir.Group, outcome string) GroupReport {
+	out := GroupReport{Group: g}
 	x := r.catalog.Group(catalog.Definition(g))
 	if r.neverStarted(g) {
 		out.Missing = r.absentVoters()
@@ -252,13 +256,13 @@ func (r *recovery) describeAbsent(g HeldGroup, outcome string) RecoveredGroup {
 }
 
 // hasReplica reports whether a survivor's directory for a group's ID holds a current replica of that group.
-func (s *survivor) hasReplica(g HeldGroup) bool {
-	other := slices.ContainsFunc(s.id.Groups, func(x HeldGroup) bool { return x.ID == g.ID && x != g })
+func (s *survivor) hasReplica(g datadir.Group) bool {
+	other := slices.ContainsFunc(s.id.Groups, func(x datadir.Group) bool { return x.ID == g.ID && x != g })
 	return s.holds(g.ID) && !other && s.cluster.Group(g.ID).Retired == 0
 }
 
 // isDormant reports whether a replica has never taken part in its group.
-func (x *survivingReplica) isDormant(id GroupID) bool {
+func (x *survivingReplica) isDormant(id raft.GroupID) bool {
 	hasEntries := slices.ContainsFunc(x.runs, func(r *run) bool { return r.last.ID.Index > 0 })
 	return x.survivor.cluster.Group(id).Claim != 0 && !hasEntries
 }

@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"cmp"
@@ -10,7 +10,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
 	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
@@ -20,7 +23,7 @@ import (
 
 // choice is the log and state from which a group continues.
 type choice struct {
-	group HeldGroup
+	group datadir.Group
 	// runs are in the order of the log. Each one's base is in the run before it, or directly follows it.
 	runs []*run
 	// snapshot is the state from which the machine starts, if snapshotOf is not nil.
@@ -29,16 +32,16 @@ type choice struct {
 	// inPlace: the recovered node's own replica is used as it is. keepsState: so is its stored state.
 	inPlace, keepsState bool
 
-	first FirstCommand
+	first rebuild.FirstCommand
 	// staged is the directory of the new replica, once it is built.
 	staged string
 }
 
-func (c *choice) top() *run        { return c.runs[len(c.runs)-1] }
-func (c *choice) last() ledger.Tip { return c.top().last }
-func (c *choice) entries() Index   { return c.last().ID.Index - c.runs[0].base.ID.Index }
+func (c *choice) top() *run           { return c.runs[len(c.runs)-1] }
+func (c *choice) last() ledger.Tip    { return c.top().last }
+func (c *choice) entries() raft.Index { return c.last().ID.Index - c.runs[0].base.ID.Index }
 
-func (c *choice) has(id EntryID) bool {
+func (c *choice) has(id raft.EntryID) bool {
 	for i, r := range c.runs {
 		// Beyond the next run's base, this one may have other entries.
 		if (i == len(c.runs)-1 || id.Index < c.runs[i+1].base.ID.Index) && r.has(id) {
@@ -49,7 +52,7 @@ func (c *choice) has(id EntryID) bool {
 }
 
 // choose returns the most advanced choice for a group. If there is none, the group starts empty.
-func (r *recovery) choose(ctx context.Context, g HeldGroup, copies []*survivingReplica) (*choice, error) {
+func (r *recovery) choose(ctx context.Context, g datadir.Group, copies []*survivingReplica) (*choice, error) {
 	var runs []*run
 	for _, x := range copies {
 		runs = append(runs, x.runs...)
@@ -153,7 +156,7 @@ func (r *recovery) verify(ctx context.Context, x *survivingReplica, meta snapsho
 	}
 	reader, err := x.snapshots.Open(meta)
 	if err == nil {
-		err = errors.Join(eachChunk(ctx, reader, func([]byte) error { return nil }), reader.Close())
+		err = errors.Join(rebuild.EachChunk(ctx, reader, func([]byte) error { return nil }), reader.Close())
 	}
 	if err != nil && !isDamage(err) {
 		return false, fmt.Errorf("node: reading %v: %w; nothing was changed", meta, err)
@@ -166,12 +169,12 @@ func (r *recovery) verify(ctx context.Context, x *survivingReplica, meta snapsho
 }
 
 // describe returns a group's part of the report.
-func (r *recovery) describe(c *choice, copies []*survivingReplica) RecoveredGroup {
+func (r *recovery) describe(c *choice, copies []*survivingReplica) GroupReport {
 	if len(copies) == 0 {
 		return r.describeAbsent(c.group, "it starts empty")
 	}
 	last := c.last()
-	g := RecoveredGroup{HeldGroup: c.group, Last: last.ID}
+	g := GroupReport{Group: c.group, Last: last.ID}
 	lostf := func(format string, args ...any) { g.Lost = append(g.Lost, fmt.Sprintf(format, args...)) }
 	if last.Time != 0 {
 		g.Time = time.Unix(0, last.Time)
@@ -188,7 +191,7 @@ func (r *recovery) describe(c *choice, copies []*survivingReplica) RecoveredGrou
 	case first.rooted:
 	case !c.group.Machine:
 		lostf("the entries up to %d are dropped", first.base.ID.Index)
-	case c.snapshot.Base.Format >= retainFormat:
+	case c.snapshot.Base.Format >= datadir.RetainFormat:
 		lostf("the entries up to %d are dropped; the state has their effect, but not the messages of streams among them",
 			first.base.ID.Index)
 	}
@@ -202,14 +205,14 @@ func (r *recovery) describe(c *choice, copies []*survivingReplica) RecoveredGrou
 			lostf("%s: %s", x.survivor.dir, lost)
 		}
 		if x.log != nil && !x.log.State.VotesLost && !last.ID.Less(x.log.State.VoteFloor) {
-			g.Missing = slices.DeleteFunc(g.Missing, func(id NodeID) bool { return id == x.survivor.id.MemberID() })
+			g.Missing = slices.DeleteFunc(g.Missing, func(id raft.NodeID) bool { return id == x.survivor.id.MemberID() })
 		}
 	}
 	return g
 }
 
 // lostAfter describes the evidence that a replica once held entries after last, or returns "".
-func (x *survivingReplica) lostAfter(last EntryID) string {
+func (x *survivingReplica) lostAfter(last raft.EntryID) string {
 	if x.log == nil {
 		return "its log can't be read, and may have had later entries"
 	}
@@ -232,8 +235,8 @@ func (x *survivingReplica) lostAfter(last EntryID) string {
 }
 
 // open returns the chosen data, and a function that releases it.
-func (c *choice) open(ctx context.Context) (*ReplicaData, func(), error) {
-	data := &ReplicaData{Group: c.group, Base: c.runs[0].base}
+func (c *choice) open(ctx context.Context) (*rebuild.Replica, func(), error) {
+	data := &rebuild.Replica{Group: c.group, Base: c.runs[0].base}
 	next, stop := iter.Pull2(c.records(ctx))
 	data.Records = pulledChunks(next)
 	if c.snapshotOf == nil {
