@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -76,7 +77,7 @@ func TestOfflineCommandsKnowTheClusterFiles(t *testing.T) {
 	require.Equal(t, 2, strings.Count(succeed(t, "ledger", "digest", dir), "\n"))
 	succeed(t, "ledger", "dump", dir, "--group", backup.CatalogName)
 	require.Contains(t, succeed(t, "ledger", "backup", dir, "--group", "jobs"), "current")
-	for _, name := range []string{"CLUSTER", backup.CatalogDir} {
+	for _, name := range []string{"CLUSTER", datadir.CatalogDir} {
 		name = filepath.Join(dir, name)
 		require.NoError(t, os.Rename(name, name+".aside"))
 		require.Equal(t, cli.ExitFailed, run("ledger", "verify", dir).status, name)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -101,7 +102,7 @@ func TestLedgerBackupOfDamage(t *testing.T) {
 	t.Parallel()
 	dir, _ := storeOnDisk(t, kv.BTree, 0)
 	file := filepath.Join(t.TempDir(), "store.json")
-	damage(t, filepath.Join(dir, "groups", backup.GroupDir(1), "ledger-00000001", "0000000000000001.seg"))
+	damage(t, filepath.Join(dir, "groups", datadir.ReplicaName(1), "ledger-00000001", "0000000000000001.seg"))
 	r := run("ledger", "backup", dir, file)
 	require.Equal(t, cli.ExitFailed, r.status)
 	require.Contains(t, r.err, "0000000000000001.seg")
@@ -113,7 +114,7 @@ func TestLedgerBackupOfDamage(t *testing.T) {
 	require.Contains(t, string(written), `"key":"key-050"`)
 
 	dir, content := storeOnDisk(t, kv.BTree, 30)
-	images, err := filepath.Glob(filepath.Join(dir, "groups", backup.GroupDir(1), "images", "*.img"))
+	images, err := filepath.Glob(filepath.Join(dir, "groups", datadir.ReplicaName(1), "images", "*.img"))
 	require.NoError(t, err)
 	require.Len(t, images, 2)
 	damage(t, images[1])
@@ -135,7 +136,7 @@ func TestLedgerBackupOfMissingFiles(t *testing.T) {
 	t.Parallel()
 	for _, every := range []uint64{0, 30} {
 		dir, _ := storeOnDisk(t, kv.BTree, every)
-		segments, err := filepath.Glob(filepath.Join(dir, "groups", backup.GroupDir(1), "ledger-00000001", "*.seg"))
+		segments, err := filepath.Glob(filepath.Join(dir, "groups", datadir.ReplicaName(1), "ledger-00000001", "*.seg"))
 		require.NoError(t, err)
 		require.NoError(t, os.Remove(segments[len(segments)-1]))
 		r := run("ledger", "backup", dir)
@@ -144,7 +145,7 @@ func TestLedgerBackupOfMissingFiles(t *testing.T) {
 	}
 
 	dir, content := storeOnDisk(t, kv.BTree, 0)
-	group := filepath.Join(dir, "groups", backup.GroupDir(1))
+	group := filepath.Join(dir, "groups", datadir.ReplicaName(1))
 	unreadable := filepath.Join(group, "images", "0000000000001000-0123456789abcdef.img")
 	require.NoError(t, os.WriteFile(unreadable, []byte("fetched, and not installed yet"), 0o600))
 	r := run("ledger", "backup", dir)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -70,7 +71,7 @@ func TestRecoverReleasedData(t *testing.T) {
 func TestRecoverAsksBeforeItGivesUpData(t *testing.T) {
 	t.Parallel()
 	dir, _ := storeOnDisk(t, kv.BTree, 0)
-	damage(t, filepath.Join(dir, "groups", backup.GroupDir(1), "ledger-00000001", "0000000000000001.seg"))
+	damage(t, filepath.Join(dir, "groups", datadir.ReplicaName(1), "ledger-00000001", "0000000000000001.seg"))
 	r := run("recover", dir)
 	require.Equal(t, cli.ExitFailed, r.status)
 	require.Contains(t, r.out, "  lost: "+dir+": its log had entries up to ")

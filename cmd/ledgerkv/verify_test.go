@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -26,7 +27,8 @@ func heldNode(t *testing.T, seed uint64) (dir, one, two string) {
 		require.NoError(t, err)
 	}
 	require.NoError(t, n.Close())
-	return dir, filepath.Join(dir, "groups", backup.GroupDir(1)), filepath.Join(dir, "groups", backup.GroupDir(2))
+	return dir, filepath.Join(dir, "groups", datadir.ReplicaName(1)),
+		filepath.Join(dir, "groups", datadir.ReplicaName(2))
 }
 
 // verifyDir runs verify in both forms, which have to agree on whether something is damaged.
@@ -94,7 +96,7 @@ func TestVerifyNodeFile(t *testing.T) {
 func TestVerifyUnlisted(t *testing.T) {
 	t.Parallel()
 	dir, _, _ := heldNode(t, 1)
-	require.NoError(t, os.MkdirAll(filepath.Join(dir, "groups", backup.GroupDir(3)), 0o755))
+	require.NoError(t, os.MkdirAll(filepath.Join(dir, "groups", datadir.ReplicaName(3)), 0o755))
 	text, v := verifyDir(t, dir)
 	require.Contains(t, text, "harmless: the group's replica was not created here")
 	require.Len(t, v.Ledgers, 3)

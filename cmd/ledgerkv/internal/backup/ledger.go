@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -54,13 +55,12 @@ type ledgerLocation struct {
 	retired bool
 }
 
-// CatalogDir holds a node's replica of the cluster's catalog, and CatalogName is its name for --group.
-const (
-	CatalogDir  = "catalog"
-	CatalogName = "(catalog)"
-)
+// CatalogName is the name of the cluster's catalog for --group.
+const CatalogName = "(catalog)"
 
-func (p ledgerLocation) isCatalog() bool { return p.node != "" && filepath.Base(p.dir) == CatalogDir }
+func (p ledgerLocation) isCatalog() bool {
+	return p.node != "" && filepath.Base(p.dir) == datadir.CatalogDir
+}
 
 // ClusterFileIn returns a node's cluster file, or an empty one if it can't be read.
 func ClusterFileIn(dir string) *identity.File {
@@ -107,8 +107,8 @@ func nodesIn(dir string) ([]string, error) {
 
 // isNode reports whether a directory looks like a node's, damaged or not.
 func isNode(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, "NODE"))
-	return err == nil || isDir(filepath.Join(dir, "groups"))
+	_, err := os.Stat(filepath.Join(dir, datadir.NodeFile))
+	return err == nil || isDir(filepath.Join(dir, datadir.GroupsDir))
 }
 
 // find returns the ledgers in dir, which is the directory of a group, of a node, or of a dev cluster.
@@ -153,7 +153,7 @@ func groupLocation(dir string) ledgerLocation {
 	if absolute, err := filepath.Abs(dir); err == nil {
 		if owner := filepath.Dir(filepath.Dir(absolute)); isNode(owner) {
 			p.dir, p.name, p.node = absolute, filepath.Base(absolute), owner
-		} else if owner := filepath.Dir(absolute); isNode(owner) && filepath.Base(absolute) == CatalogDir {
+		} else if owner := filepath.Dir(absolute); isNode(owner) && filepath.Base(absolute) == datadir.CatalogDir {
 			p = catalogOf(owner)
 		}
 	}
@@ -161,21 +161,18 @@ func groupLocation(dir string) ledgerLocation {
 }
 
 func catalogOf(dir string) ledgerLocation {
-	return ledgerLocation{dir: filepath.Join(dir, CatalogDir), node: dir, name: CatalogName, machine: true}
+	return ledgerLocation{dir: filepath.Join(dir, datadir.CatalogDir), node: dir, name: CatalogName, machine: true}
 }
 
 func isGroupID(dir, text string) bool {
 	id, err := strconv.ParseUint(text, 10, 64)
-	return err == nil && filepath.Base(dir) == GroupDir(node.GroupID(id))
+	return err == nil && filepath.Base(dir) == datadir.ReplicaName(node.GroupID(id))
 }
-
-// GroupDir returns the name of a group's directory.
-func GroupDir(id node.GroupID) string { return fmt.Sprintf("%016x", uint64(id)) }
 
 // ledgersIn returns the ledgers in a node's directory, including any that the node file lists but
 // that are missing.
 func ledgersIn(dir string) ([]ledgerLocation, error) {
-	entries, err := os.ReadDir(filepath.Join(dir, "groups"))
+	entries, err := os.ReadDir(filepath.Join(dir, datadir.GroupsDir))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
@@ -187,8 +184,8 @@ func ledgersIn(dir string) ([]ledgerLocation, error) {
 	if id, err := node.ReadIdentity(fs.ReadOnly, dir); err == nil {
 		listed = nil
 		for _, g := range id.Groups {
-			listed = append(listed, GroupDir(g.ID))
-			names[uint64(g.ID)], machines[GroupDir(g.ID)] = g.Name, g.Machine
+			listed = append(listed, datadir.ReplicaName(g.ID))
+			names[uint64(g.ID)], machines[datadir.ReplicaName(g.ID)] = g.Name, g.Machine
 		}
 	}
 	ids = append(slices.Clone(ids), listed...)
@@ -197,7 +194,8 @@ func ledgersIn(dir string) ([]ledgerLocation, error) {
 	cluster := ClusterFileIn(dir)
 	for _, id := range slices.Compact(ids) {
 		p := ledgerLocation{
-			dir: filepath.Join(dir, "groups", id), node: dir, name: id, unlisted: !slices.Contains(listed, id),
+			dir: filepath.Join(dir, datadir.GroupsDir, id), node: dir, name: id,
+			unlisted: !slices.Contains(listed, id),
 		}
 		p.machine = machines[id]
 		if id, err := strconv.ParseUint(id, 16, 64); err == nil {
@@ -245,7 +243,7 @@ func (o *offline) checkUse(places []ledgerLocation) error {
 	}
 	checked := map[string]bool{}
 	for _, p := range places {
-		lock := filepath.Join(p.node, "LOCK")
+		lock := filepath.Join(p.node, datadir.LockFile)
 		if _, err := os.Stat(lock); p.node == "" || checked[p.node] || err != nil {
 			continue
 		}

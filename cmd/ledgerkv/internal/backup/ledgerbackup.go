@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/backup"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/replay"
@@ -67,7 +68,7 @@ func (p ledgerLocation) isLog() bool {
 	}
 	id, err := node.ReadIdentity(fs.ReadOnly, p.node)
 	return err == nil && slices.ContainsFunc(id.Groups, func(g node.HeldGroup) bool {
-		return !g.Machine && GroupDir(g.ID) == filepath.Base(p.dir)
+		return !g.Machine && datadir.ReplicaName(g.ID) == filepath.Base(p.dir)
 	})
 }
 

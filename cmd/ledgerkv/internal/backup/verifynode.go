@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
@@ -157,7 +158,7 @@ func (j *nodeFileJSON) addPeersOf(in *ledger.Inspection, self raft.NodeID) {
 
 // check compares a group on disk with its entry in the node file.
 func (j *nodeFileJSON) check(files fs.FS, id *node.Identity, g node.HeldGroup) {
-	dir := filepath.Join(j.Dir, "groups", GroupDir(g.ID))
+	dir := filepath.Join(j.Dir, datadir.GroupsDir, datadir.ReplicaName(g.ID))
 	in, err := ledger.Inspect(files, dir)
 	if err != nil {
 		return // the error is reported for the ledger

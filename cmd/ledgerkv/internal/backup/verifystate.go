@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/fs"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -23,7 +24,7 @@ import (
 // them. If live is set, a running node may remove snapshots meanwhile. It fails only when ctx is
 // done.
 func (l *LedgerJSON) verifySnapshots(ctx context.Context, p ledgerLocation, in *ledger.Inspection, live bool) error {
-	dir := filepath.Join(p.dir, "images")
+	dir := filepath.Join(p.dir, datadir.SnapshotsDir)
 	id := snapshot.Identity{
 		Cluster: in.Identity.Cluster, Group: in.Identity.Group, Incarnation: in.Identity.Incarnation,
 	}
@@ -79,7 +80,7 @@ type engineJSON struct {
 // within its log. It returns nil if the node has no such store, and fails only when ctx is done.
 func verifyEngine(ctx context.Context, source config.Source, ledgers []LedgerJSON, live bool) (*engineJSON, error) {
 	dir := source.Dir
-	e := &engineJSON{Dir: filepath.Join(dir, "engines")}
+	e := &engineJSON{Dir: filepath.Join(dir, datadir.EnginesDir)}
 	if c, err := source.Load(); err == nil && c.Engine == kv.BTree || !isDir(e.Dir) {
 		return nil, nil
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/text"
 )
 
@@ -63,7 +64,7 @@ func (s Source) Load() (Config, error) {
 	in := text.NewReader(f)
 	// An existing node whose names were once read from a file in another encoding has U+FFFD in
 	// them permanently, and must still start. CheckNames refuses such names for a new node.
-	_, err = os.Stat(filepath.Join(s.Dir, "NODE"))
+	_, err = os.Stat(filepath.Join(s.Dir, datadir.NodeFile))
 	in.Lax = err == nil
 	if err := decodeStrict(in, &c); err != nil {
 		return c, fmt.Errorf("%s: %w", path, err)
