@@ -2,7 +2,6 @@ package pebble
 
 import (
 	"bytes"
-	"io"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -84,15 +83,12 @@ func (c *cursor) NextAttribute() (statemachine.Attribute, error) {
 	}
 	defer c.leave()
 	a, err := c.nextAttribute()
-	if err == io.EOF {
-		return a, err
-	}
-	return a, c.engine.store.health.check(err)
+	return a, c.check(err)
 }
 
 func (c *cursor) nextAttribute() (a statemachine.Attribute, err error) {
 	if c.attributes == nil {
-		return a, io.EOF
+		return a, errCursorEnd
 	}
 	if !c.inAttributes {
 		if err := c.closeIter(); err != nil {
@@ -117,7 +113,7 @@ func (c *cursor) nextAttribute() (a statemachine.Attribute, err error) {
 		if err := c.iter.Error(); err != nil {
 			return a, err
 		}
-		return a, io.EOF
+		return a, errCursorEnd
 	}
 	c.from = append(append(c.from[:0], c.iter.Key()...), 0)
 	a, err = c.engine.ns.attributeAt(c.iter)

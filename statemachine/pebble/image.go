@@ -3,6 +3,7 @@ package pebble
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 
@@ -67,10 +68,19 @@ func (c *cursor) Next() (statemachine.Event, error) {
 	}
 	defer c.leave()
 	ev, err := c.next()
-	if err == io.EOF {
-		return ev, err
+	return ev, c.check(err)
+}
+
+// errCursorEnd is the end of a cursor's versions or attributes. It is distinct from io.EOF, which
+// Pebble returns for a truncated table.
+var errCursorEnd = errors.New("statemachine/pebble: the cursor has ended")
+
+// check converts errCursorEnd to io.EOF, and Pebble's errors to ours.
+func (c *cursor) check(err error) error {
+	if err == errCursorEnd {
+		return io.EOF
 	}
-	return ev, c.engine.store.health.check(err)
+	return c.engine.store.health.check(err)
 }
 
 func (c *cursor) next() (statemachine.Event, error) {
@@ -92,7 +102,7 @@ func (c *cursor) next() (statemachine.Event, error) {
 		if err := c.iter.Error(); err != nil {
 			return statemachine.Event{}, err
 		}
-		return statemachine.Event{}, io.EOF
+		return statemachine.Event{}, errCursorEnd
 	}
 	return c.firstVersion()
 }
