@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	iofs "io/fs"
 	"path"
 
 	"github.com/ledgerkv/ledgerkv/internal/fs"
@@ -120,6 +121,9 @@ func (r *Reader) checkpointError(err error) error {
 		return fmt.Errorf("snapshot: reading %s: %w: %v", r.path, ErrNoSpace, err)
 	}
 	fault := corrupt(r.path, 0, "%v", err)
+	if errors.Is(err, iofs.ErrPermission) { // The files may be intact, so a recovery must not give them up.
+		fault = fmt.Errorf("snapshot: reading %s: %w: %v", r.path, iofs.ErrPermission, err)
+	}
 	if _, err := r.store.fsys.Stat(path.Join(r.path, baseFileName)); errors.Is(err, fs.ErrNotExist) {
 		fault = fmt.Errorf("snapshot: reading: %w", err) // A running node has removed it from under a View.
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -335,6 +336,24 @@ func TestADamagedCheckpointNeverYieldsAnotherState(t *testing.T) {
 		}
 	}
 	require.Empty(t, scrubCheckpoint(t, mem, meta))
+}
+
+// node.Recover stops at such an error, whereas it may give up the state in a damaged checkpoint.
+func TestACheckpointReportsAMissingPermission(t *testing.T) {
+	mem := vfs.NewMem()
+	e := engine(t, openAt(t, mem, 0), 1, 1)
+	putLarge(t, e)
+	meta, err := openImages(t, mem, e).CreateCheckpoint(nil, baseAt)
+	require.NoError(t, err)
+	for _, denied := range []string{".sst", "MANIFEST", "pebble-"} {
+		files := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind != errorfs.OpStat && strings.Contains(op.Path, denied) {
+				return os.ErrPermission
+			}
+			return nil
+		}))
+		require.ErrorIs(t, openImages(t, files, nil).Verify(meta), os.ErrPermission, denied)
+	}
 }
 
 func scrubCheckpoint(t *testing.T, files vfs.FS, meta snapshot.Meta) (damage []error) {
