@@ -211,6 +211,7 @@ func TestAPeerGetsAFullSnapshotInPlaceOfACheckpoint(t *testing.T) {
 		_, err := c.stores[0].Host().Backup(testContext(t), backups, archive.BackupOptions{})
 		require.NoError(t, err)
 		require.Equal(t, ".ckpt", c.kinds(0))
+		backedUp := c.keys
 		c.disk.tight.Store(false)
 		c.requireData(2)
 
@@ -220,17 +221,31 @@ func TestAPeerGetsAFullSnapshotInPlaceOfACheckpoint(t *testing.T) {
 		c.damageTables(1)
 		c.start(1)
 		c.requireData(1)
+
+		c.stop(2, 1, 0)
+		c.opts[0].Dir = t.TempDir()
+		c.opts[0].Peers = nil
+		_, err = kv.RestoreArchive(testContext(t), backups, kv.RestoreArchiveOptions{Dir: c.opts[0].Dir, Node: "n1"})
+		require.NoError(t, err)
+		c.keys = backedUp
+		c.start(0)
+		c.requireData(0)
 	})
 }
 
 func TestTheLastReplicaDoesNotRelyOnACheckpoint(t *testing.T) {
 	withCheckpoints(t, nil, func(t *testing.T, c *checkpointCluster) {
 		c.stop(2)
+		c.disk.tight.Store(true)
 		for _, id := range []kv.NodeID{"n3", "n2"} {
 			require.Equal(t, ".ckpt", c.kinds(0))
 			_, err := c.stores[0].ChangeMembers(testContext(t), []kv.MemberChange{{Kind: kv.RemoveMember, ID: id}}, nil)
 			require.NoError(t, err)
 		}
+		time.Sleep(3 * time.Second)
+		c.disk.tight.Store(false) // No write follows.
+		time.Sleep(3 * time.Second)
+		require.Equal(t, ".ckpt.img", c.kinds(0))
 		repairsItself := func(i int) {
 			time.Sleep(2 * time.Second)
 			c.stop(i)

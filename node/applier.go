@@ -111,10 +111,12 @@ func (a ownApplier) stop() {
 	}
 }
 
-// retry wakes the applier for the groups whose log could not be read. Ticker.
+// retry wakes the applier for the groups whose log could not be read, or whose only voter could not
+// replace its checkpoint. Ticker.
 func (a *applier) retry() {
 	for _, r := range a.node.replicas() {
-		if r.apply.unreadable.Load() || r.apply.abandon.Load() != nil {
+		lacksCopy := r.snapshots.failed.Load() && r.needsOwnCopy()
+		if r.apply.unreadable.Load() || r.apply.abandon.Load() != nil || lacksCopy {
 			a.work.add(r)
 		}
 	}
