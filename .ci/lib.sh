@@ -8,7 +8,7 @@ last_release=${releases[${#releases[@]} - 1]}
 # The packages whose short tests run on other platforms. The other tests need Unix signals, or test
 # nothing that depends on the system.
 portable=(./raft ./ledger/... ./snapshot/... ./statemachine/... ./node/... ./kv/... ./client/... ./secure/...
-	./internal/clock ./internal/fs/... ./internal/listen)
+	./internal/base/clock ./internal/base/fs/... ./internal/base/listen)
 
 # Stamping binaries with the commit needs a repository that git trusts, which a CI checkout may not be.
 # The steps vet and modules run all of go vet, so go test need not run a part of it again.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 )
 
 // RevisionAgo returns a revision that the store had already reached the given time ago. Pass it to [Client.Compact]

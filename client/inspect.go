@@ -3,8 +3,8 @@ package client
 import (
 	"context"
 
-	"github.com/ledgerkv/ledgerkv/internal/inspect"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 )
 
 type inspectCaller = inspect.Caller

@@ -3,7 +3,7 @@ package client
 import (
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 )
 
 // MaxRequestBytes limits the total size of a request. A second limit applies to each log entry: it

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/revisions"
-	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/retry"
+	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 )
 
 // span limits the time of a call to the caller's context and Options.RetryTimeout. It makes a

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"iter"
 
-	"github.com/ledgerkv/ledgerkv/internal/paging"
-	"github.com/ledgerkv/ledgerkv/internal/revisions"
-	"github.com/ledgerkv/ledgerkv/internal/wire/retry"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/internal/api/retry"
+	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

@@ -3,7 +3,7 @@ package kv
 import (
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/ledgerkv/ledgerkv/internal/export"
+	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 

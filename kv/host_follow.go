@@ -6,8 +6,8 @@ import (
 	"maps"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/clock"
-	"github.com/ledgerkv/ledgerkv/internal/clusterinfo"
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 

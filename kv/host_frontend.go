@@ -8,7 +8,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/listen"
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 )
 
 // Frontend serves a Host's groups to other processes. Packages kv/server and kv/etcd each provide a

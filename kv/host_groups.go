@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 

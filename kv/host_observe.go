@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/errcode"
-	"github.com/ledgerkv/ledgerkv/internal/monitor"
-	"github.com/ledgerkv/ledgerkv/internal/observe"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
+	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 )
 
 // ObserveOptions select what a host records about requests. They apply both to requests that arrive

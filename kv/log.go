@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/ledgerkv/ledgerkv/internal/commitlog"
-	"github.com/ledgerkv/ledgerkv/internal/errcode"
-	"github.com/ledgerkv/ledgerkv/internal/monitor"
-	"github.com/ledgerkv/ledgerkv/internal/observe"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
+	"github.com/ledgerkv/ledgerkv/internal/store/commitlog"
+	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )

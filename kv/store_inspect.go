@@ -3,10 +3,10 @@ package kv
 import (
 	"context"
 
-	"github.com/ledgerkv/ledgerkv/internal/inspect"
-	"github.com/ledgerkv/ledgerkv/internal/monitor"
-	"github.com/ledgerkv/ledgerkv/internal/session"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 )
 
 // embedded reports whether calls of s come from the embedding program, and not from a port.

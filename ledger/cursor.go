@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 // idleReadFiles is the number of unused segment files that are kept open for later reads.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 // The headroom is 1/headroomShare of the disk, and at most maxHeadroom bytes.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 // writeSidecar writes the sidecar of one sealed, durable segment that has none, and thins the

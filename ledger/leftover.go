@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 // leftovers looks for data in the segment files after the log's end. REQUIRES: the walk has found

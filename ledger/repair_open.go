@@ -7,7 +7,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 // fileCheck reads a file, or the part of it that holds no records, and returns roughly how many

@@ -1,7 +1,7 @@
 package ledger
 
 import (
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 

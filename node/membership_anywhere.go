@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 

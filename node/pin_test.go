@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 )
 
 // TestUnsyncedNodeFileIsSettled: the sync of the node file's name fails, the process ends, and its

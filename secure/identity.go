@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 // Options name the PEM files of an [Identity], and select which connections the identity's

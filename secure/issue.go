@@ -14,7 +14,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 // Authority is a minimal certificate authority for a cluster. Use it if you have no CA of your own.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 // revokedFile has one revocation per line, as revocationOf writes it.

@@ -8,7 +8,7 @@ import (
 	iofs "io/fs"
 	"path"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 )
 
 // The log is trimmed as soon as a snapshot is committed, so its name must be durable by then,

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 var (

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 // Receiver stores a snapshot from a peer, chunk by chunk, in a file that survives restarts. Finish

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 // syncEvery is the number of bytes written between two flushes of a growing file. The ledger's

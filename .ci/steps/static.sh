@@ -82,7 +82,7 @@ step_cross() {
 	go build -o "$tmp/" ./internal/harness/crosscheck
 	"$tmp/crosscheck" -tests "${portable[*]}" "$product" \
 		darwin/arm64+tests windows/amd64+tests darwin/amd64 windows/arm64 linux/arm64
-	"$tmp/crosscheck" ./internal/fs linux/386 freebsd/amd64
+	"$tmp/crosscheck" ./internal/base/fs linux/386 freebsd/amd64
 }
 
 step_workflows() {

@@ -51,7 +51,7 @@ step_library() {
 	export GOWORK=off
 	go build ./...
 	go_test -short -skip '^TestEveryOrder$' \
-		./client/... ./kv/... ./statemachine/... ./internal/kvmachine ./internal/text/... ./internal/backup/...
+		./client/... ./kv/... ./statemachine/... ./internal/store/kvmachine ./internal/base/text/... ./internal/api/backup/...
 }
 
 # Both forms omit code with one goroutine (the core, the simulator, parsers), the benchmark, and the
@@ -62,7 +62,7 @@ step_race() {
 	say "the short tests under the race detector"
 	need_c_compiler || return 0
 	local packages shuffle=on skip='^TestEveryOrder$'
-	local omitted='raft|kv/model|statemachine/image|internal/harness/(sim|lint|fuzz|chaos)|bench'
+	local omitted='raft|internal/base/disk|kv/model|statemachine/image|internal/harness/(sim|lint|fuzz|chaos)|bench'
 	omitted+='|cmd/ledgerkv/internal/(cli|config|script|tracing|units)'
 	if [ -z "$long" ]; then
 		omitted+='|cmd|examples|kv/etcd|kv/archive/remote|internal/harness|statemachine/smtest'

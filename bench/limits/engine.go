@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
-	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )

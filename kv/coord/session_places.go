@@ -1,8 +1,8 @@
 package coord
 
 import (
-	"github.com/ledgerkv/ledgerkv/internal/clock"
-	"github.com/ledgerkv/ledgerkv/internal/session"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 )
 
 // A session reports its places in queues with each renewal, so that a node can show an operator how

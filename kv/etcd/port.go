@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/budget"
-	"github.com/ledgerkv/ledgerkv/internal/listen"
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 

@@ -7,7 +7,7 @@ import (
 	"iter"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 )
 
 // Log is a replicated log. The embedded *kv.Log and the remote *client.Log implement it. Later

@@ -15,8 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -111,7 +111,7 @@ func idleFamilies() []string {
 	idle = append(idle, "log_repairs_total", "snapshot_repairs_total", "engine_repairs_total")
 	idle = append(idle, "stream_unindexed_messages") // The message may have been indexed already.
 	idle = append(idle, "node_rollbacks_total")
-	// The tests of internal/monitor move these.
+	// The tests of internal/serve/monitor move these.
 	idle = append(idle, "store_compacted_revision", "store_leases", "store_watches")
 	idle = append(idle, "store_bytes")                                // The applier updates it after it has answered.
 	idle = append(idle, "cluster_conflicts", "group_intended_voters") // These need several nodes.

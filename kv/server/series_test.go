@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -58,10 +58,10 @@ func TestEveryLabelHasASeriesFromTheStart(t *testing.T) {
 			require.NotContains(t, value, "(", "%s has a value without a name", label)
 			require.Contains(t, text, label+`="`+value+`"`)
 		}
-		for v := range constants(t, "../../internal/wire/rpc/verbs.go", "Verb") {
+		for v := range constants(t, "../../internal/api/rpc/verbs.go", "Verb") {
 			verb := rpc.Verb(v + 1)
 			has("verb", verb.String())
-			for code := range constants(t, "../../internal/wire/rpc/codes.go", "Code") {
+			for code := range constants(t, "../../internal/api/rpc/codes.go", "Code") {
 				has("code", rpc.Code(code).String())
 				require.Contains(t, text,
 					`ledgerkv_requests_total{verb="`+verb.String()+`",code="`+rpc.Code(code).String()+`"} 0`+"\n")

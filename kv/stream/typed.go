@@ -5,8 +5,8 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
-	"github.com/ledgerkv/ledgerkv/internal/rowcodec"
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/api/rowcodec"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 	"github.com/ledgerkv/ledgerkv/kv/txn"

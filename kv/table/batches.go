@@ -6,8 +6,8 @@ import (
 	"errors"
 	"reflect"
 
-	"github.com/ledgerkv/ledgerkv/internal/rowcodec"
-	"github.com/ledgerkv/ledgerkv/internal/txscope"
+	"github.com/ledgerkv/ledgerkv/internal/api/rowcodec"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/internal/rowcodec"
+	"github.com/ledgerkv/ledgerkv/internal/api/rowcodec"
 )
 
 // Codec converts a table's values to bytes and back. It must be safe for concurrent use. A table

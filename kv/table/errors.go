@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 )
 
 // Test for these errors with errors.Is. A write that fails with one of them has changed nothing.

@@ -11,10 +11,10 @@ import (
 	"os"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
-	"github.com/ledgerkv/ledgerkv/internal/lockqueue"
-	"github.com/ledgerkv/ledgerkv/internal/paging"
-	"github.com/ledgerkv/ledgerkv/internal/tablecatalog"
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/internal/api/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

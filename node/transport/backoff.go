@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 )
 
 // backoff is the wait between attempts. It doubles each time and is jittered between half and all

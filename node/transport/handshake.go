@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/ledgerkv/ledgerkv/internal/wire"
+	"github.com/ledgerkv/ledgerkv/internal/base/wire"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/secure"
 )

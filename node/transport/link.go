@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/wire"
+	"github.com/ledgerkv/ledgerkv/internal/base/wire"
 )
 
 // link keeps a connection to one peer for one class. It dials again whenever that breaks, until the

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/internal/wire"
+	"github.com/ledgerkv/ledgerkv/internal/base/wire"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 

@@ -3,7 +3,7 @@ package transport
 import (
 	"errors"
 
-	"github.com/ledgerkv/ledgerkv/internal/wire"
+	"github.com/ledgerkv/ledgerkv/internal/base/wire"
 )
 
 // Reconnector is a Transport that can repeat its handshakes, so that its node can change its ID

@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/listen"
-	"github.com/ledgerkv/ledgerkv/internal/logqueue"
-	"github.com/ledgerkv/ledgerkv/internal/wire"
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
+	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/wire"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/secure"
 )

@@ -6,8 +6,8 @@ import (
 	"io"
 	"path"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
-	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs/journal"
 	"github.com/ledgerkv/ledgerkv/ledger"
 )
 

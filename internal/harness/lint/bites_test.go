@@ -25,7 +25,7 @@ func imports(pkg string, paths ...string) string {
 var bites = []bite{
 	{"Exposed", "internal types in the API", map[string]string{
 		"kv/a.go": `package kv
-import "m.org/m/internal/fs"
+import "m.org/m/internal/base/fs"
 func Open(fs.FS) {}
 type T struct {
 	Field func(name string) []fs.File
@@ -43,12 +43,12 @@ func (*t) Method(fs.FS) {}
 // Deprecated: Use Open.
 func Old(fs.FS) {}
 `,
-		"internal/x/a.go": "package x\nimport \"m.org/m/internal/fs\"\nfunc Open(fs.FS) {}\n",
+		"internal/x/a.go": "package x\nimport \"m.org/m/internal/base/fs\"\nfunc Open(fs.FS) {}\n",
 	}, []string{"kv/a.go:3: the public API has the internal type fs.FS", "a.go:5:", "a.go:10:", "a.go:11:", "a.go:12:", "a.go:13:"}},
 	{"ForbiddenImports", "arrows that are drawn", map[string]string{
 		"raft/a.go":                     imports("raft", "raft/quorum", "std:/fmt"),
-		"ledger/a.go":                   imports("ledger", "raft", "internal/fs"),
-		"ledger/b_test.go":              imports("ledger_test", "internal/harness/sim/disk", "internal/fs/fstest", "github.com/stretchr/testify/require"),
+		"ledger/a.go":                   imports("ledger", "raft", "internal/base/fs"),
+		"ledger/b_test.go":              imports("ledger_test", "internal/base/disk", "internal/base/fs/fstest", "github.com/stretchr/testify/require"),
 		"kv/store/a.go":                 imports("store", "kv", "node", "github.com/vmihailenco/msgpack/v5"),
 		"kv/store/b_test.go":            imports("store", "ledger", "statemachine/smtest", "github.com/cockroachdb/pebble/v2/vfs"),
 		"node/transport/memtest/kit.go": imports("memtest", "internal/harness/sim", "github.com/stretchr/testify/require", "raft/rafttest"),
@@ -68,12 +68,12 @@ func Old(fs.FS) {}
 	{"ForbiddenImports", "imports against the layers", map[string]string{
 		"client/a.go":   imports("client", "node", "statemachine/pebble"),
 		"cmd/x/a.go":    imports("main", "internal/harness/tier", "kv/kvtest", "github.com/stretchr/testify/require"),
-		"examples/a.go": imports("main", "bench/load", "internal/fs"),
+		"examples/a.go": imports("main", "bench/load", "internal/base/fs"),
 		"kv/a.go":       imports("kv", "bench", "github.com/cockroachdb/pebble/v2"),
 		"kv/model/a.go": imports("model", "x.org/x"),
 		"ledger/a.go":   imports("ledger", "x.org/x", "node"),
 		"node/a.go":     imports("node", "statemachine/btree", "kv/model"),
-		"raft/a.go":     imports("raft", "internal/fs"),
+		"raft/a.go":     imports("raft", "internal/base/fs"),
 	}, []string{
 		"client/a.go:2: imports node, but a client links no node",
 		"client/a.go:3: imports statemachine/pebble, but a client",
@@ -81,7 +81,7 @@ func Old(fs.FS) {}
 		"cmd/x/a.go:3: imports kv/kvtest, but only tests",
 		"cmd/x/a.go:4: imports github.com/stretchr/testify/require, but only tests",
 		"examples/a.go:2: imports bench/load, but examples use only the public packages",
-		"examples/a.go:3: imports internal/fs, but examples",
+		"examples/a.go:3: imports internal/base/fs, but examples",
 		"kv/a.go:2: imports bench, but the library does not depend on programs",
 		"kv/a.go:3: imports github.com/cockroachdb/pebble/v2, but only its engine",
 		"kv/model/a.go:2: imports x.org/x, but the core is free of third-party code",
@@ -89,7 +89,18 @@ func Old(fs.FS) {}
 		"ledger/a.go:3: imports node, but storage",
 		"node/a.go:2: imports statemachine/btree, but the core does not depend",
 		"node/a.go:3: imports kv/model, but the core does not depend",
-		"raft/a.go:2: imports internal/fs, but raft depends on no other package",
+		"raft/a.go:2: imports internal/base/fs, but raft depends on no other package",
+	}},
+	{"ForbiddenImports", "the folders of internal", map[string]string{
+		"internal/api/x/a.go":     imports("x", "node"),
+		"internal/base/x/a.go":    imports("x", "raft"),
+		"internal/cluster/x/a.go": imports("x", "node"),
+		"internal/store/x/a.go":   imports("x", "kv"),
+	}, []string{
+		"internal/api/x/a.go:2: imports node, but a client",
+		"internal/base/x/a.go:2: imports raft, but internal/base",
+		"internal/cluster/x/a.go:2: imports node, but internal/cluster",
+		"internal/store/x/a.go:2: imports kv, but internal/store",
 	}},
 	{"ForbiddenImports", "the root, cgo and side effects", map[string]string{
 		"kv/a_test.go": imports("kv", "std:/expvar", "std:/net/http/pprof", "x.org/promauto"),

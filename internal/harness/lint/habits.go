@@ -37,7 +37,7 @@ func (t *Tree) Conventions() []Finding {
 			}
 			if !f.Test && p.Dir == "kv/coord" {
 				found = append(found, t.uses(f, "time", []string{"Now", "Since", "Until"},
-					"leases end while the machine is suspended, too: read internal/clock")...)
+					"leases end while the machine is suspended, too: read internal/base/clock")...)
 			}
 		}
 	}

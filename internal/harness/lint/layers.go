@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// The layers of docs/architecture.md. A path includes the packages below it. Most packages under
-// internal/ are in no layer: Linked holds them to the rules of the packages that import them.
+// The layers of docs/architecture.md. A path includes the packages below it.
 var (
-	storage  = []string{"ledger", "snapshot", "statemachine", "vfs", "secure"}
-	engines  = []string{"statemachine/btree", "statemachine/pebble"}
-	remote   = []string{"client", "kv/model", "kv/coord", "kv/mirror", "kv/stream", "kv/table", "kv/txn"}
+	storage = []string{"ledger", "snapshot", "statemachine", "vfs", "secure"}
+	engines = []string{"statemachine/btree", "statemachine/pebble"}
+	remote  = []string{"internal/api", "client", "kv/model", "kv/coord", "kv/mirror", "kv/stream",
+		"kv/table", "kv/txn"}
 	programs = []string{"cmd", "examples", "bench", "internal/benchclient"}
 	testOnly = []string{"internal/harness", "github.com/stretchr/testify", "github.com/anishathalye/porcupine"}
 )
@@ -28,6 +28,12 @@ func linkRule(from, to string) string {
 		return "the core is free of third-party code"
 	case within(from, "raft") && !within(to, "raft"):
 		return "raft depends on no other package"
+	case within(from, "internal/base") && !within(to, "internal/base", "vfs") && !isThirdParty(to):
+		return "internal/base depends on no other layer"
+	case within(from, "internal/cluster") && within(to, "node", "internal/offline", "internal/api", "kv"):
+		return "internal/cluster is below the node"
+	case within(from, "internal/store", "internal/offline") && (to == "kv" || within(to, "internal/serve")):
+		return "internal/store and internal/offline are below kv and the request path"
 	case isCore(from) && !isCore(to) && !within(to, "internal"):
 		return "the core does not depend on the engines or the store"
 	case within(from, storage...) && within(to, "node", "kv", "client"):

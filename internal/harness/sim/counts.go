@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
-	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )

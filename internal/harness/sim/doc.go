@@ -5,10 +5,10 @@
 // Each cluster has two groups, a key-value store and a log. The nodes run production code, with
 // all its loops. The simulator replaces what surrounds them:
 //
-//   - the disk (internal/harness/sim/disk) can lose power, fail, fill up, and lose or damage data;
+//   - the disk (internal/base/disk) can lose power, fail, fill up, and lose or damage data;
 //   - the network (node/transport, with manual delivery) can delay, lose, repeat and hold frames;
 //   - the clocks run at different speeds and can jump;
-//   - the clients retry by the same code as package client (internal/wire/retry).
+//   - the clients retry by the same code as package client (internal/api/retry).
 //
 // The command is internal/harness/sim/cmd/sim. docs/simulator.md says how to use it, and
 // docs/testing.md how to add a fault or a check.

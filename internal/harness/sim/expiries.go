@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
-	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )

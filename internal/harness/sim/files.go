@@ -5,7 +5,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 )
 
 // drawFiles makes nodes run out of file descriptors, in an eighth of the plans.

@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
-	"github.com/ledgerkv/ledgerkv/internal/fs/journal"
-	"github.com/ledgerkv/ledgerkv/internal/harness/sim/disk"
+	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs/journal"
 )
 
 const journalFile = "data/" + journal.Name

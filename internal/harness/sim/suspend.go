@@ -4,13 +4,13 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // hostClock is the clock of a node's machine: it goes a little faster or slower than true time, its
 // time of day may jump, and the machine may be suspended. The node reads it as it does the
-// operating system's (package internal/clock).
+// operating system's (package internal/base/clock).
 type hostClock struct {
 	*clock.Clock
 	world *virtualClock

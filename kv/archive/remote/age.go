@@ -11,7 +11,7 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/ledgerkv/ledgerkv/internal/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 // maxRecipients limits the keys to which each file is encrypted.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/internal/text"
+	"github.com/ledgerkv/ledgerkv/internal/base/text"
 )
 
 // noteHidden reports invisible characters in a command line that failed, and in the program's

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
-	"github.com/ledgerkv/ledgerkv/internal/listen"
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/secure"

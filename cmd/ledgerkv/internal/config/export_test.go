@@ -3,7 +3,7 @@ package config
 import (
 	"bytes"
 
-	"github.com/ledgerkv/ledgerkv/internal/text"
+	"github.com/ledgerkv/ledgerkv/internal/base/text"
 )
 
 // DecodeStrict reads a configuration from memory.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/internal/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 )
 
 // The error of a request describes the outcome of that request only. A command that sends several

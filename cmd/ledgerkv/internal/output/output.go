@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/ledgerkv/ledgerkv/internal/text"
+	"github.com/ledgerkv/ledgerkv/internal/base/text"
 )
 
 // Format is the value of the flag -o.

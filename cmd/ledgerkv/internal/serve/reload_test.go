@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
 )
 
 func TestAReloadThatLowersTheLogLevelIsLogged(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
-	"github.com/ledgerkv/ledgerkv/internal/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

@@ -121,19 +121,19 @@ var drivers = []driver{
 		},
 	},
 	{
-		name: "machine", dir: "internal/kvmachine", module: ".", first: from(1),
+		name: "machine", dir: "internal/store/kvmachine", module: ".", first: from(1),
 		args: func(n int) []string {
 			return []string{"-test.run", "^(TestMachineDoesWhatTheModelSays|TestBatchingDoesNotMatter|TestADeleteOfARangeIsBounded)$", "-seed", fmt.Sprint(from(1)(n))}
 		},
 	},
 	{
-		name: "leases", dir: "internal/kvmachine", module: ".", first: from(1), last: 1,
+		name: "leases", dir: "internal/store/kvmachine", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
 			return []string{"-test.run", "^(TestALeaseEndsByTheClock|TestARenewedLeaseHasItsWholeTTL|TestAKeyHasTheLeaseOfItsLastPut|TestAWriteOfASessionHappensOnce|TestACompactedRevisionIsTheFirstToWatch|TestTheLeaseClockKeepsTime|TestFormatOneHasNoLeases)$"}
 		},
 	},
 	{
-		name: "rights", dir: "internal/service", module: ".", first: from(1), last: 1,
+		name: "rights", dir: "internal/serve/service", module: ".", first: from(1), last: 1,
 		args: func(int) []string { return []string{"-test.run", "."} },
 	},
 	{
@@ -209,7 +209,7 @@ var drivers = []driver{
 	},
 	everyOrder("btree", "statemachine/btree"),
 	everyOrder("pebble", "statemachine/pebble"),
-	everyOrder("rpc", "internal/wire/rpc"),
+	everyOrder("rpc", "internal/api/rpc"),
 	everyOrder("node", "node"),
 	everyOrder("kv", "kv"),
 	everyOrder("server", "kv/server"),

@@ -10,7 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/ledgerkv/ledgerkv/internal/msgpackscan"
+	"github.com/ledgerkv/ledgerkv/internal/base/msgpackscan"
 )
 
 const (

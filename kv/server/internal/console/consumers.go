@@ -3,8 +3,8 @@ package console
 import (
 	"context"
 
-	"github.com/ledgerkv/ledgerkv/internal/consumerkeys"
-	"github.com/ledgerkv/ledgerkv/internal/service"
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )

@@ -4,8 +4,8 @@ import (
 	"html/template"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/errcode"
-	"github.com/ledgerkv/ledgerkv/internal/wire/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 )
 
 // feedRows is the number of rows on a page of changes, messages or log entries.

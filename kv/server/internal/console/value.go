@@ -6,7 +6,7 @@ import (
 	"errors"
 	"html/template"
 
-	"github.com/ledgerkv/ledgerkv/internal/msgpackscan"
+	"github.com/ledgerkv/ledgerkv/internal/base/msgpackscan"
 )
 
 // The limits of a value's page. Text and hex are paged; JSON and msgpack are shown whole or not at all.

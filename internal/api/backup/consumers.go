@@ -1,0 +1,44 @@
+package backup
+
+import (
+	"context"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// checkEmpty returns ErrNotEmpty if a store has keys other than those of consumers.
+func checkEmpty(ctx context.Context, store Store) error {
+	for _, span := range consumerkeys.Others() {
+		there, err := store.Range(ctx, model.RangeOptions{From: span.From, To: span.To, Limit: 1, KeysOnly: true})
+		if err != nil {
+			return err
+		}
+		if len(there.Items) > 0 {
+			return ErrNotEmpty
+		}
+	}
+	return nil
+}
+
+// findLostConsumers sets r.lost.
+func (r *restore) findLostConsumers(ctx context.Context, all *survey) error {
+	if all.isExport() && all.consumerKeys == all.items {
+		return nil
+	}
+	r.lost = consumerkeys.Lost{}
+	for _, record := range all.consumers {
+		err := r.step(ctx, func(ctx context.Context) error {
+			return r.lost.Consider(ctx, r.store, model.Item{Key: record.key, Value: record.value})
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// omitsConsumerKey reports whether an item belongs to a consumer that is not restored.
+func (r *restore) omitsConsumerKey(item *readItem) bool {
+	return r.lost != nil && consumerkeys.Has(item.key) && !r.lost.Needs(item.key, item.lease)
+}

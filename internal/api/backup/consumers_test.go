@@ -1,0 +1,91 @@
+package backup_test
+
+import (
+	"bytes"
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
+	"github.com/ledgerkv/ledgerkv/kv/undo"
+)
+
+func fileOf(t *testing.T, s *kv.Store) string {
+	t.Helper()
+	var file bytes.Buffer
+	require.NoError(t, s.Backup(t.Context(), &file))
+	return file.String()
+}
+
+const consumed = "shop/orders@100%"
+
+// publishAndConsume appends a message, and returns all that the consumer then handles.
+func publishAndConsume(t *testing.T, s *kv.Store, body string) (handled []string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	defer cancel()
+	_, err := s.Stream(consumed).Append(ctx, []byte(body))
+	require.NoError(t, err)
+	_ = stream.Consume(ctx, s, consumed, "billing", func(tx *kv.Tx, msg stream.Message) error { // It ends with ctx.
+		handled = append(handled, string(msg.Body))
+		tx.Put(msg.Body, nil)
+		return nil
+	})
+	return handled
+}
+
+func TestConsumersStayWithTheirStreams(t *testing.T) {
+	t.Parallel()
+	for steps, want := range map[string]string{
+		"replace restore":               "new",
+		"replace append restore":        "appended new",
+		"consume overwrite":             "new",
+		"consume undo":                  "new",
+		"consume undo-consumers":        "consumed new",
+		"delete-others":                 "new",
+		"consume delete-others restore": "new",
+		"delete-everything restore":     "new",
+		"delete-everything undo":        "new",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx := t.Context()
+			s := kvtest.New(t, 1).Store(0)
+			publishAndConsume(t, s, "old")
+			extra := []byte("@consumers/shop/orders%40100%25@billing/z")
+			past, err := s.Put(ctx, extra, nil)
+			require.NoError(t, err)
+			file := fileOf(t, s)
+			for step := range strings.FieldsSeq(steps) {
+				switch step {
+				case "replace":
+					s = kvtest.New(t, 1).Store(0)
+				case "append":
+					_, err = s.Stream(consumed).Append(ctx, []byte("appended"))
+				case "consume":
+					publishAndConsume(t, s, "consumed")
+				case "restore", "overwrite":
+					err = kv.Restore(ctx, s, strings.NewReader(file), kv.RestoreOptions{Overwrite: step == "overwrite"})
+				case "undo":
+					_, err = undo.Prefix(ctx, s, undo.Options{All: true, Revision: past})
+				case "undo-consumers":
+					_, err = undo.Prefix(ctx, s, undo.Options{Prefix: []byte(consumerkeys.Prefix), Revision: past})
+				case "delete-others":
+					_, err = consumerkeys.DeleteOthers(ctx, s)
+				case "delete-everything":
+					_, err = s.DeletePrefix(ctx, nil)
+				}
+				require.NoError(t, err, steps)
+			}
+			require.Equal(t, strings.Fields(want), publishAndConsume(t, s, "new"), steps)
+			_, err = s.Get(ctx, extra)
+			require.Equal(t, strings.HasPrefix(steps, "replace"), err != nil, steps)
+		})
+	}
+}

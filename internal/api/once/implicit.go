@@ -1,0 +1,299 @@
+package once
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+const (
+	// TTL is that of an implicit session's lease.
+	TTL = 30 * time.Second
+	// IdleTime is how long an implicit session stays open without a write. Opening one costs a commit,
+	// but a leader appends clock entries as long as any lease exists. It exceeds model.MaxReservationTTL,
+	// because a reservation ends with its session.
+	IdleTime = time.Minute
+	// checkInterval is how often an implicit session is checked for idleness and renewal.
+	checkInterval = 2 * time.Second
+	// CloseTimeout limits how long Implicit.Close waits for the store.
+	CloseTimeout = time.Second
+)
+
+type requestKey struct{}
+
+// Request returns a context that asks for exactly-once execution of the transactions that are sent
+// with it. The request passes through a wrapper that rebuilds the transaction; see also Mark.
+func Request(ctx context.Context) context.Context { return context.WithValue(ctx, requestKey{}, true) }
+
+// Requested reports whether ctx comes from Request, and its write is not yet part of a session.
+func Requested(ctx context.Context) bool {
+	return ctx.Value(requestKey{}) != nil && session.Of(ctx).ID == 0
+}
+
+// Store is the owner of an Implicit.
+type Store interface {
+	// GrantID creates a lease. It must not repeat an attempt whose outcome is unknown.
+	GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error
+	// KeepAlive renews a lease.
+	KeepAlive(ctx context.Context, id model.LeaseID) error
+	// Revoke ends a lease.
+	Revoke(ctx context.Context, id model.LeaseID) error
+	// Txn executes a transaction, in the session that ctx names.
+	Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error)
+}
+
+// Implicit is a session that opens on demand, closes when it is idle and is replaced when it has
+// expired. It holds one lease at a time, and has no goroutine while it holds none. It is safe for
+// concurrent use.
+type Implicit struct {
+	store Store
+	// alive ends with Close, which waits for the goroutines in keepers.
+	alive   context.Context
+	stop    context.CancelFunc
+	keepers sync.WaitGroup
+
+	// turn is a lock whose waiters can give up. It is held while a lease is granted or revoked.
+	turn chan struct{}
+	// orphan is a lease that is not used and may still exist, or 0. It is guarded by turn.
+	orphan model.LeaseID
+
+	mu      sync.Mutex
+	current *lease
+	closed  bool
+}
+
+// lease is one of the successive sessions of an Implicit.
+type lease struct {
+	writes *Sequencer
+	// users counts the writes in progress, and used is when one last ended. drained, if not nil, is
+	// closed when the last one ends. All are guarded by Implicit.mu.
+	users   int
+	used    time.Time
+	drained chan struct{}
+}
+
+// NewImplicit returns the implicit session of a store. It does not call the store.
+func NewImplicit(store Store) *Implicit {
+	s := &Implicit{store: store, turn: make(chan struct{}, 1)}
+	s.alive, s.stop = context.WithCancel(context.Background())
+	return s
+}
+
+// Txn executes a transaction exactly once; see Resolve.
+func (s *Implicit) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
+	for {
+		l, err := s.acquire(ctx)
+		if err != nil {
+			return model.TxnResult{}, err
+		}
+		result, err := s.send(ctx, l, txn)
+		if !errors.Is(err, model.ErrSessionEnded) {
+			return result, err
+		}
+		s.forget(l)
+		if errors.Is(err, ErrUncertain) { // A new session would not know the earlier attempt.
+			return result, err
+		}
+	}
+}
+
+// send executes a transaction in a session that was acquired, and releases that.
+func (s *Implicit) send(ctx context.Context, l *lease, txn model.Txn) (model.TxnResult, error) {
+	defer s.release(l)
+	w, err := l.writes.Begin(ctx, nil)
+	if err != nil {
+		return model.TxnResult{}, err
+	}
+	defer l.writes.End(w)
+	return Resolve(ctx, w, func(ctx context.Context) (model.TxnResult, error) { return s.store.Txn(ctx, txn) })
+}
+
+// acquire returns the current session for one write, and opens one if there is none.
+func (s *Implicit) acquire(ctx context.Context) (*lease, error) {
+	if l, err := s.join(); l != nil || err != nil {
+		return l, err
+	}
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if l, err := s.join(); l != nil || err != nil {
+		return l, err
+	}
+	id, err := s.grant(ctx)
+	if err != nil {
+		return nil, GrantFailed("the lease of its session", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		s.orphan = id
+		return nil, ErrClosed
+	}
+	l := &lease{writes: NewSequencer(id), users: 1}
+	s.current = l
+	s.keepers.Go(func() { s.keep(l) })
+	return l, nil
+}
+
+// join is acquire without opening a session. It returns nil if there is none.
+func (s *Implicit) join() (*lease, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return nil, ErrClosed
+	}
+	if s.current != nil {
+		s.current.users++
+	}
+	return s.current, nil
+}
+
+// release ends a write.
+func (s *Implicit) release(l *lease) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l.used = time.Now()
+	if l.users--; l.users == 0 && l.drained != nil {
+		close(l.drained)
+	}
+}
+
+// forget notes that a session's lease does not exist any more.
+func (s *Implicit) forget(l *lease) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current == l {
+		s.current = nil
+	}
+}
+
+// grant creates a lease, after revoking the orphan so that leases don't add up against a quota.
+//
+// It never uses a lease whose grant went unanswered. That request could arrive after the lease has
+// been revoked, and create it again without its results. A late copy of a write would then be
+// executed a second time. REQUIRES: the caller holds turn.
+func (s *Implicit) grant(ctx context.Context) (model.LeaseID, error) {
+	for attempt := 0; ; attempt++ {
+		err := s.revokeOrphan(ctx)
+		if err == nil {
+			id := NewLeaseID()
+			if err = s.store.GrantID(ctx, id, TTL); err == nil {
+				return id, nil
+			}
+			if errors.Is(err, ErrUncertain) {
+				s.orphan = id
+			}
+		}
+		if !errors.Is(err, ErrUncertain) || Pause(ctx, attempt) != nil {
+			return 0, err
+		}
+	}
+}
+
+// NewLeaseID returns a random id. It has more than 32 bits and fewer than 64, as other programs may
+// take an id for a number of seconds or for a signed number.
+func NewLeaseID() model.LeaseID { return model.LeaseID(rand.Uint64N(1<<63-1<<32) + 1<<32) }
+
+// revokeOrphan revokes the orphan, if there is one. REQUIRES: the caller holds turn.
+func (s *Implicit) revokeOrphan(ctx context.Context) error {
+	if s.orphan == 0 {
+		return nil
+	}
+	if err := s.store.Revoke(ctx, s.orphan); err != nil && !errors.Is(err, model.ErrLeaseNotFound) {
+		return err
+	}
+	s.orphan = 0
+	return nil
+}
+
+// keep renews a session while it is used, and then revokes it.
+func (s *Implicit) keep(l *lease) {
+	ticker := time.NewTicker(checkInterval)
+	defer ticker.Stop()
+	for renewed := time.Now(); ; {
+		select {
+		case <-ticker.C:
+		case <-s.alive.Done():
+			return
+		}
+		if s.retireIfIdle(l) {
+			return
+		}
+		if began := time.Now(); began.Sub(renewed) >= TTL/3 {
+			ctx, cancel := context.WithTimeout(s.alive, TTL/6)
+			if s.store.KeepAlive(ctx, l.writes.id) == nil { // If the lease is gone, the next write finds out.
+				renewed = began
+			}
+			cancel()
+		}
+	}
+}
+
+// retireIfIdle revokes a session that was not used for IdleTime. It reports whether the
+// session is over.
+func (s *Implicit) retireIfIdle(l *lease) (over bool) {
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+	case <-s.alive.Done():
+		return true
+	}
+	s.mu.Lock()
+	replaced, idle := s.current != l, l.users == 0 && time.Since(l.used) >= IdleTime
+	if idle && !replaced {
+		s.current = nil
+	}
+	s.mu.Unlock()
+	if idle && !replaced {
+		s.orphan = l.writes.id
+		ctx, cancel := context.WithTimeout(s.alive, checkInterval)
+		defer cancel()
+		_ = s.revokeOrphan(ctx) // If it fails, the next grant tries again, or the lease expires.
+	}
+	return idle || replaced
+}
+
+// Close refuses further writes with ErrClosed, waits for those in progress and revokes the lease.
+// When ctx ends or CloseTimeout has passed, it leaves the lease to expire.
+func (s *Implicit) Close(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, CloseTimeout)
+	defer cancel()
+	drained := make(chan struct{})
+	s.mu.Lock()
+	l := s.current
+	s.current, s.closed = nil, true
+	if l != nil && l.users > 0 {
+		l.drained = drained
+	} else {
+		close(drained)
+	}
+	s.mu.Unlock()
+	defer s.keepers.Wait()
+	defer s.stop()
+
+	select {
+	case <-drained:
+	case <-ctx.Done():
+		return
+	}
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+	case <-ctx.Done():
+		return
+	}
+	if l != nil {
+		s.orphan = l.writes.id
+	}
+	if ctx.Err() == nil {
+		_ = s.revokeOrphan(ctx) // If it fails, the lease expires.
+	}
+}

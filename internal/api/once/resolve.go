@@ -1,0 +1,99 @@
+package once
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// These match the errors of the same name in packages kv and client.
+var (
+	ErrUncertain = fault.New(fault.Uncertain, "the outcome of the write is unknown")
+	ErrClosed    = fault.New(fault.Closed, "the store or client is closed; nothing was done")
+)
+
+// The bounds of the pause between two attempts.
+const (
+	firstPause = 10 * time.Millisecond
+	MaxPause   = time.Second
+)
+
+// Pause waits before another attempt, with exponential backoff. It fails with ctx's error.
+func Pause(ctx context.Context, attempt int) error {
+	return clock.Sleep(ctx, clock.Backoff{First: firstPause, Max: MaxPause}.At(attempt))
+}
+
+// Resolve sends a write of a session by calling do, and repeats that until the outcome is known. It
+// fails with ErrUncertain if ctx or the session ends first, or if the store is closed, has failed or
+// refuses the retry.
+func Resolve[T any](ctx context.Context, w session.Write, do func(context.Context) (T, error)) (result T, err error) {
+	marked := session.With(ctx, w)
+	var uncertain error // of an earlier attempt, which may have been executed
+	for attempt := 0; ; attempt++ {
+		result, err = do(marked)
+		switch {
+		case err == nil:
+			return result, nil
+		case errors.Is(err, ErrUncertain):
+			uncertain = err
+		case uncertain == nil:
+			return result, err
+		case RefusesEveryAttempt(err):
+			return result, err
+		case isInvalid(err), errors.Is(err, model.ErrSessionEnded), fault.IsPermanent(err):
+			return result, fmt.Errorf("%w: %w", uncertain, fault.Reason(err))
+		}
+		if Pause(ctx, attempt) != nil {
+			return result, fmt.Errorf("%w: %w", uncertain, fault.Reason(err))
+		}
+	}
+}
+
+// RefusesEveryAttempt reports whether err shows that no attempt of a session's write takes effect.
+// The store checks leases, quotas and counters after it has looked for an earlier attempt, and
+// remembers the refusal. Its size limits are the same on all nodes. Other refusals, such as that of an
+// entry format, come before the write is proposed, and say nothing about other attempts.
+func RefusesEveryAttempt(err error) bool {
+	return errors.Is(err, model.ErrLeaseNotFound) || errors.Is(err, model.ErrQuota) ||
+		errors.Is(err, model.ErrTooLarge) && !exceedsNodeLimit(err) || errors.Is(err, model.ErrBadCounter)
+}
+
+// exceedsNodeLimit reports whether an ErrTooLarge is about a request or an answer as a whole. Those
+// limits depend on a node's memory budget, and the size of an answer on the current values.
+func exceedsNodeLimit(err error) bool {
+	invalid, ok := errors.AsType[*model.InvalidError](err)
+	return ok && (invalid.Field == "request" || invalid.Field == "answer")
+}
+
+func isInvalid(err error) bool {
+	_, invalid := errors.AsType[*model.InvalidError](err)
+	return invalid
+}
+
+// GrantFailed returns the error of a transaction that was not sent because a lease could not be
+// granted. It never matches ErrUncertain: at worst an empty lease exists, which expires.
+func GrantFailed(what string, err error) error { return &grantError{what, err} }
+
+type grantError struct {
+	what  string
+	cause error
+}
+
+// Error reports that the transaction did not happen, and why.
+func (e *grantError) Error() string {
+	return fmt.Sprintf("the transaction was not sent, because granting %s failed: %v", e.what, e.cause)
+}
+
+// Is matches everything in the cause except ErrUncertain.
+func (e *grantError) Is(target error) bool {
+	return !errors.Is(ErrUncertain, target) && errors.Is(e.cause, target)
+}
+
+// As searches the cause.
+func (e *grantError) As(target any) bool { return errors.As(e.cause, target) }

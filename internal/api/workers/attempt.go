@@ -1,0 +1,204 @@
+package workers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+const (
+	// grace is how long a handler may run after its context has ended, before it is abandoned.
+	grace = 5 * time.Second
+	// maxAbandoned limits the abandoned handlers of an instance. Further ones keep their claims.
+	maxAbandoned = 1024
+)
+
+var (
+	errInDoubt = errors.New("stream: the outcome of a handler's commit is unknown")
+	errOver    = errors.New("stream: the job's attempt is over; nothing was written")
+	errTwice   = errors.New("stream: Commit was already called for this job; nothing was written")
+	errExited  = errors.New("the handler has ended its goroutine")
+)
+
+// Attempt is one call of the handler.
+type Attempt struct {
+	Message *model.Message
+	// Number is 1 for the first attempt.
+	Number int
+
+	executor *executor
+	// seen is the revision of the claim, and ctx is the handler's context.
+	seen model.Revision
+	ctx  context.Context
+	// These are the results of run.
+	outcome outcome
+	took    time.Duration
+	inDoubt bool
+
+	mu     sync.Mutex
+	commit commitState
+	// cancelCommit ends the call of Commit, if there is one.
+	cancelCommit context.CancelFunc
+	over         bool
+	storeFailed  bool
+}
+
+type commitState uint8
+
+const (
+	uncommitted commitState = iota
+	preparing               // Commit is running, and has sent nothing that may take effect.
+	submitted               // The transaction may take effect.
+	committed
+)
+
+// run calls the handler, sets the results, and returns a.
+func (a *Attempt) run(membership context.Context) *Attempt {
+	e := a.executor
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(membership, e.Timeout)
+	defer cancel()
+	a.ctx = ctx
+	done := make(chan error, 1)
+	go a.call(done)
+	var err error
+	select {
+	case err = <-done:
+	case <-ctx.Done():
+		err = a.awaitCanceled(membership, done)
+	}
+	a.took = time.Since(began)
+	if err != nil && ctx.Err() == context.DeadlineExceeded {
+		err = fmt.Errorf("timed out after %v: %w", e.Timeout, err)
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.over = true
+	a.inDoubt = a.commit == submitted
+	if a.cancelCommit != nil {
+		a.cancelCommit()
+	}
+	if err == nil && a.storeFailed {
+		err = errors.New("the handler has ignored that the store failed its commit")
+	}
+	a.outcome.Result = succeeded
+	a.outcome.Error = ""
+	if err != nil && a.commit != committed {
+		e.Log.Warn("a job has failed", "offset", a.Message.Offset, "attempt", a.Number, "err", err)
+		a.outcome.Result = failed
+		a.outcome.Error = errorText(err)
+		if a.storeFailed {
+			a.outcome.Result = excused
+		}
+	}
+	return a
+}
+
+// call calls the handler, and turns a panic into an error.
+func (a *Attempt) call(done chan<- error) {
+	err := errExited
+	defer func() {
+		if value := recover(); value != nil {
+			err = fmt.Errorf("panic: %v", value)
+			a.executor.Log.Error("a job's handler has panicked", "err", err, "stack", string(debug.Stack()))
+		}
+		done <- err
+	}()
+	err = a.executor.Handle(a.ctx, a)
+}
+
+// awaitCanceled waits for a handler whose context has ended, or abandons it.
+func (a *Attempt) awaitCanceled(membership context.Context, done <-chan error) error {
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(grace):
+	}
+	abandoned := a.executor.abandoned
+	select {
+	case err := <-done:
+		return err
+	case abandoned <- struct{}{}:
+		go func() {
+			<-done
+			<-abandoned
+		}()
+	case <-membership.Done():
+	case <-a.executor.stop:
+	}
+	return errors.New("the handler ignores its context, and is still running")
+}
+
+// Commit runs fn in a transaction that also acknowledges the message.
+func (a *Attempt) Commit(ctx context.Context, fn func(*txn.Tx) error) error {
+	// Once the transaction is submitted, it outlives ctx, so that its outcome becomes known.
+	detached, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	if err := a.beginCommit(cancel); err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		if a.commit == preparing {
+			cancel()
+		}
+	})()
+	e := a.executor
+	storeFailed, err := e.Update(detached, func(tx *txn.Tx) error {
+		if err := a.enter(ctx, preparing); err != nil {
+			return err
+		}
+		if err := fn(tx); err != nil {
+			return err
+		}
+		tx.Require(e.member, model.StreamSeen(e.Stream, a.seen))
+		tx.Put(e.Keys.numbered(ackDir, a.outcome.Claim), nil)
+		return a.enter(ctx, submitted)
+	})
+	e.freeReserve(detached, err)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.storeFailed = err != nil && storeFailed && detached.Err() == nil
+	if err == nil {
+		a.commit = committed
+	} else if a.commit == preparing || !errors.Is(err, once.ErrUncertain) {
+		a.commit = uncommitted
+	}
+	return err
+}
+
+func (a *Attempt) beginCommit(cancel context.CancelFunc) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.commit != uncommitted {
+		return errTwice
+	}
+	a.commit = preparing
+	a.cancelCommit = cancel
+	return nil
+}
+
+// enter moves a running Commit to a state, unless it has to end.
+func (a *Attempt) enter(ctx context.Context, next commitState) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.commit = preparing
+	err := cmp.Or(ctx.Err(), a.ctx.Err())
+	if a.over {
+		err = errOver
+	}
+	if err == nil {
+		a.commit = next
+	}
+	return err
+}

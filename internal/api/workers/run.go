@@ -1,0 +1,120 @@
+package workers
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// Config describes an instance. Its settings are those of stream.WorkOptions, with the defaults applied.
+type Config struct {
+	Consumer
+	Election, Instance       string
+	Log                      *slog.Logger
+	Concurrency, MaxAttempts int
+	Timeout                  time.Duration
+	Backoff                  func(attempt int) time.Duration
+	StartAtEnd, SkipGaps     bool
+
+	Handle func(context.Context, *Attempt) error
+	// Session returns a live session, which other instances may share.
+	Session func(context.Context, model.DB) (*coord.Session, error)
+	// Gap describes the gap at a position, or returns nil.
+	Gap func(generation, offset uint64, info model.StreamInfo) error
+	// Update is txn.Update, and also reports whether an error is the store's fault.
+	Update func(context.Context, func(*txn.Tx) error) (storeFailed bool, err error)
+}
+
+// instance is one call of Run.
+type instance struct {
+	*Config
+	// stop is closed to ask for a clean stop.
+	stop <-chan struct{}
+	// abandoned has an element for each handler that ignores its context.
+	abandoned chan struct{}
+}
+
+// Run works until ctx ends or an error is permanent.
+func Run(ctx context.Context, config *Config) error {
+	in := &instance{Config: config, stop: ctx.Done(), abandoned: make(chan struct{}, maxAbandoned)}
+	for failures := 0; ; failures++ {
+		began := time.Now()
+		session, err := in.Session(ctx, in.DB)
+		if err == nil {
+			err = in.serve(context.WithoutCancel(ctx), session)
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if outer, ok := in.DB.(*coord.Session); ok && outer.Err() != nil {
+			return outer.Err()
+		}
+		if fault.IsPermanent(err) {
+			return err
+		}
+		in.freeReserve(ctx, err)
+		in.Log.Warn("the instance joins the workers again", "err", err)
+		if time.Since(began) > time.Minute {
+			failures = 0
+		}
+		if err := once.Pause(ctx, failures); err != nil {
+			return err
+		}
+	}
+}
+
+// serve runs an executor, and the scheduler once it is elected, until either ends.
+func (in *instance) serve(ctx context.Context, session *coord.Session) (err error) {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	tasks.Go(func() {
+		select {
+		case <-session.Done():
+			end(errExpelled)
+		case <-ctx.Done():
+		}
+	})
+	e := &executor{instance: in, session: session, id: uint64(once.NewLeaseID())}
+	err = e.join(ctx)
+	if err == nil {
+		defer giveUp(ctx, session, e.leave)
+		tasks.Go(func() { in.campaign(ctx, session, end) })
+		err = e.run(ctx)
+	} else if errors.Is(err, once.ErrUncertain) {
+		defer giveUp(ctx, session, session.Close)
+	}
+	if session.Err() != nil { // Another instance may have closed it, which is not permanent.
+		return errExpelled
+	}
+	return err
+}
+
+// campaign runs the scheduler once the instance is elected, and passes its error to end.
+func (in *instance) campaign(ctx context.Context, session *coord.Session, end context.CancelCauseFunc) {
+	place, err := coord.NewElection(session, in.Election).Campaign(ctx, []byte(in.Instance))
+	if err == nil {
+		defer giveUp(ctx, session, place.Resign)
+		err = schedule(ctx, in.Config, place.Held())
+	}
+	end(err)
+}
+
+// giveUp removes a key of a session, even if ctx has ended. If that fails it ends the session, because
+// the key would hold up messages for as long as the lease is renewed.
+func giveUp(ctx context.Context, session *coord.Session, remove func(context.Context) error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+	defer cancel()
+	if remove(ctx) != nil {
+		_ = session.Close(ctx) // If it fails, the lease expires.
+	}
+}

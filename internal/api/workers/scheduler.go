@@ -1,0 +1,249 @@
+package workers
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+const (
+	// windowJobs and windowBytes limit the window, and separately the parked messages that are loaded.
+	windowJobs  = 4096
+	windowBytes = 64 << 20
+	pageJobs    = 1024
+	// longestSleep limits how late a step of the clock makes a delayed message.
+	longestSleep = time.Minute
+)
+
+// job is an unfinished message in the scheduler's memory.
+type job struct {
+	ticket
+	inWindow bool
+	// message is nil if the job is parked, or was gone from the stream when the window was loaded.
+	message *model.Message
+	// claim is the number of the job's claim, and owner is its executor, if it has one.
+	claim uint64
+	owner *member
+	alone bool
+}
+
+// term is what an elected instance keeps when it loads its state again.
+type term struct {
+	*Config
+	elected model.Compare
+	clock   storeClock
+	// maxBytes shrinks if the store has a low limit on the size of an entry.
+	maxBytes int
+	// overQuota is set until quotaUntil. Afterwards maxParts, the limit of round.bodies, grows again.
+	overQuota  error
+	quotaUntil time.Time
+	maxParts   int
+}
+
+// scheduler decides what runs where. One goroutine owns it. It changes its memory ahead of each
+// commit, so it is discarded after any error.
+type scheduler struct {
+	*term
+	state  state
+	record record
+	// revision is that of the record, and seen is the newest one that was read.
+	revision, seen model.Revision
+	round          round
+	// reserved is set while the keys of reserveDir exist.
+	reserved bool
+
+	// window is ordered by offset. It includes jobs that have left it in this round.
+	window     []*job
+	windowSize int
+	// early are the jobs of the window that have a delay, and gone are those without a message.
+	early, gone []*job
+	// gap describes the stream if messages are missing, and ended is set if the reader has met the gap.
+	gap   model.StreamInfo
+	ended bool
+
+	// loaded has the parked jobs that are due, by ID. Those in arriving have yet to enter their lanes.
+	loaded     map[uint64]*job
+	loadedSize int
+	arriving   []*job
+	// No other ticket in dueDir is below the key dueFrom, or due before nextDue.
+	dueFrom []byte
+	nextDue int64
+
+	lanes map[string]*lane
+	// vacant are the stored lanes whose first message has finished in this round.
+	vacant []*lane
+
+	ready   readyJobs
+	members []*member
+	// acks has the claims that were acknowledged by a handler's transaction.
+	acks map[uint64]bool
+}
+
+// schedule runs schedulers until the instance is no longer elected, or an error is permanent.
+func schedule(ctx context.Context, config *Config, elected model.Compare) error {
+	t := &term{Config: config, elected: elected, maxBytes: roundBytes, maxParts: roundOps}
+	for failures := 0; ; failures++ {
+		began := time.Now()
+		s := &scheduler{term: t, round: newRound(), dueFrom: t.Keys.key(dueDir),
+			loaded: map[uint64]*job{}, lanes: map[string]*lane{}, acks: map[uint64]bool{}}
+		err := s.run(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err == errStale:
+			if r, err := t.DB.Txn(ctx, model.If(elected)); err == nil && !r.Succeeded {
+				return errExpelled
+			}
+		case errors.Is(err, model.ErrTooLarge) && t.maxBytes > 1:
+			t.maxBytes /= 4
+		case errors.Is(err, model.ErrQuota):
+			t.pauseParking(ctx, err)
+		case fault.IsPermanent(err):
+			return err
+		default:
+			t.recordError(ctx, err)
+		}
+		if time.Since(began) > time.Second {
+			failures = 0
+		}
+		_ = once.Pause(ctx, failures) // The next run notices the end of ctx.
+	}
+}
+
+// recordError logs an error, and shows it in the record if the store can be written.
+func (t *term) recordError(ctx context.Context, cause error) {
+	t.Log.Warn("the workers' scheduler will retry", "err", cause)
+	var r record
+	item, err := t.DB.Get(ctx, t.Keys.key(recordName))
+	if err == nil && json.Unmarshal(item.Value, &r) == nil && r.Work != nil && r.setError(cause) {
+		unchanged := model.ModRevision(item.Key).Equals(item.ModRevision)
+		_, _ = t.DB.Txn(ctx, model.If(t.elected, unchanged).Then(t.Keys.putRecord(r)))
+	}
+}
+
+// run loads the state, and makes rounds until there is an error.
+func (s *scheduler) run(ctx context.Context) error {
+	var feeds sync.WaitGroup
+	defer feeds.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	changes := make(chan model.WatchBatch, 64)
+	live := model.WatchOptions{Prefix: s.Keys.key(liveDir), Initial: true}
+	feeds.Go(func() { cancel(s.watch(ctx, live, changes)) })
+	start, err := s.load(ctx, changes)
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	pages := make(chan page, 1)
+	feeds.Go(func() { cancel(s.follow(ctx, start, pages)) })
+	for err == nil {
+		before := s.revision
+		err = s.turn(ctx)
+		if err == nil {
+			err = s.receive(ctx, pages, changes, s.revision == before)
+		}
+	}
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+// receive takes in what has arrived. If idle is set, it first waits for something to do.
+func (s *scheduler) receive(ctx context.Context, pages <-chan page, changes <-chan model.WatchBatch, idle bool) error {
+	if s.windowFull() || len(s.gone) > 0 {
+		pages = nil
+	}
+	var err error
+	if idle {
+		select {
+		case p := <-pages:
+			err = s.addPage(ctx, p)
+			pages = nil
+		case batch := <-changes:
+			err = s.observe(batch)
+		case <-s.alarm():
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	for n := len(changes); n > 0 && err == nil; n-- {
+		err = s.observe(<-changes)
+	}
+	if len(pages) > 0 && err == nil {
+		err = s.addPage(ctx, <-pages)
+	}
+	return err
+}
+
+// alarm fires when time alone gives the scheduler something to do.
+func (s *scheduler) alarm() <-chan time.Time {
+	timed := s.nextDue != never && !s.loadedFull()
+	if !timed && s.overQuota == nil {
+		return nil
+	}
+	wait := longestSleep
+	if s.overQuota != nil {
+		wait = time.Until(s.quotaUntil)
+	}
+	if left := s.nextDue - s.clock.now(); timed && left < wait.Microseconds() {
+		wait = time.Duration(left) * time.Microsecond
+	}
+	return time.After(wait)
+}
+
+// turn makes one round.
+func (s *scheduler) turn(ctx context.Context) error {
+	if !time.Now().Before(s.quotaUntil) {
+		s.overQuota = nil
+	}
+	if err := s.loadDue(ctx); err != nil {
+		return err
+	}
+	s.settle()
+	if err := s.advanceLanes(ctx); err != nil {
+		return err
+	}
+	s.admit()
+	passed, gap := s.passGap()
+	s.assign()
+	s.parkEarly()
+	s.parkBlocked()
+	s.keepReserve()
+	if s.record.setError(cmp.Or(gap, s.overQuota)) {
+		s.round.changed = true
+		if gap != nil {
+			s.Log.Error("the workers have stopped reading the stream", "err", gap)
+		}
+	}
+	if err := s.commit(ctx); err != nil || !passed {
+		return err
+	}
+	return errStale
+}
+
+func (s *scheduler) windowFull() bool {
+	return len(s.window) >= windowJobs || s.windowSize >= windowBytes
+}
+
+func (s *scheduler) loadedFull() bool {
+	return len(s.loaded) >= windowJobs || s.loadedSize >= windowBytes
+}
+
+// watch passes on the batches of a watch until it fails. The executor notices a replica that is behind.
+func (c Consumer) watch(ctx context.Context, opts model.WatchOptions, to chan<- model.WatchBatch) error {
+	for batch, err := range c.DB.Watch(ctx, opts) {
+		if err != nil {
+			return err
+		}
+		select {
+		case to <- batch:
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}

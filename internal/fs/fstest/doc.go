@@ -1,4 +1,0 @@
-// Package fstest is the conformance suite for implementations of fs.FS. Both the operating system's
-// file system and the crash simulator (internal/harness/sim/disk) run it, so that tests over one
-// also hold for the other.
-package fstest

@@ -1,0 +1,194 @@
+package replay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/apply"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
+)
+
+// Store is a store that is being replayed. It is not safe for concurrent use.
+type Store struct {
+	*kvmachine.Machine
+	// Base is the last entry of the snapshot from which the replay began.
+	Base raft.Base
+
+	records iter.Seq2[ledger.Record, error]
+	format  uint32
+	dir     string
+	// engines is an interface so that importers don't compile Pebble's generic types.
+	engines interface {
+		Stop()
+		Waits() error
+		Close() error
+	}
+	// guarded ends when the replay has to stop, and guard is the goroutine that stops the engine then.
+	guarded context.Context
+	stop    context.CancelCauseFunc
+	guard   sync.WaitGroup
+}
+
+// open loads a snapshot, unless chunks is nil. records may begin before base.
+func open(
+	ctx context.Context, base raft.Base, chunks statemachine.ChunkSource, records iter.Seq2[ledger.Record, error],
+) (_ *Store, err error) {
+	s := &Store{Base: base, records: records, format: base.Format}
+	if s.dir, err = os.MkdirTemp("", "ledgerkv-replay-"); err != nil {
+		return nil, fmt.Errorf("creating a temporary directory for the replay: %w", err)
+	}
+	engines, err := pebble.Open(s.dir, pebble.Options{})
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(s.dir))
+	}
+	s.engines = engines
+	s.guarded, s.stop = context.WithCancelCause(ctx)
+	s.guard.Go(s.failOnFullDisk)
+	engine, err := engines.Engine(1, 1)
+	if err == nil {
+		s.Machine = kvmachine.NewMachine(engine)
+	}
+	if err == nil && chunks != nil {
+		err = s.explain(s.Restore(chunks))
+	}
+	if err != nil {
+		s.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+// failOnFullDisk stops the engine, which would otherwise wait for space indefinitely.
+func (s *Store) failOnFullDisk() {
+	defer s.engines.Stop()
+	for clock.Sleep(s.guarded, time.Second) == nil {
+		if err := s.engines.Waits(); err != nil {
+			s.stop(fmt.Errorf("the replay needs space for the whole store; set TMPDIR to a larger disk: %w", err))
+		}
+	}
+}
+
+// explain replaces the error of a stopped engine with the reason why it was stopped.
+func (s *Store) explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	return cmp.Or(context.Cause(s.guarded), err)
+}
+
+// FromArchive loads the snapshot of an archived store, or an older one if that is damaged. Close the result.
+func FromArchive(ctx context.Context, r *archive.Reader) (*Store, error) {
+	for {
+		s, err := fromSnapshot(ctx, r)
+		if err == nil {
+			return s, nil
+		}
+		if err := r.FallBack(ctx, err); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func fromSnapshot(ctx context.Context, r *archive.Reader) (*Store, error) {
+	if !r.HasSnapshot {
+		return open(ctx, r.Base, nil, r.Records(ctx))
+	}
+	chunks := r.Chunks(ctx)
+	defer chunks.Close()
+	return open(ctx, r.Base, chunks, r.Records(ctx))
+}
+
+// FromSource loads and closes a snapshot of a running store. Its records are those up to the group's
+// Commit. Close the result.
+func FromSource(
+	ctx context.Context, source archive.Source, group archive.GroupState, snapshot *archive.Snapshot,
+) (*Store, error) {
+	if snapshot.Close != nil {
+		defer snapshot.Close()
+	}
+	const batchBytes = 1 << 20
+	base := snapshot.Base
+	return open(ctx, base, snapshot.Chunks, func(yield func(ledger.Record, error) bool) {
+		tip := ledger.Tip{ID: base.ID, End: base.Position, Checksum: base.Checksum, Time: base.LogTime}
+		for tip.ID.Index < group.Commit {
+			var records []ledger.Record
+			raw, err := source.Records(ctx, group.Name, tip.ID, batchBytes)
+			if err == nil {
+				records, tip, err = ledger.VerifyCopy(tip, raw, group.SegmentSize)
+			}
+			if err == nil && len(records) == 0 {
+				err = fmt.Errorf("expected the log up to entry %d, found its end at %d", group.Commit, tip.ID.Index)
+			}
+			if err != nil {
+				yield(ledger.Record{}, err)
+				return
+			}
+			for _, record := range records {
+				if !yield(record, nil) {
+					return
+				}
+			}
+		}
+	})
+}
+
+// Records yields the records after Base, and stops after an error. The caller passes them to Step in
+// order, as far as it wants to replay them.
+func (s *Store) Records(ctx context.Context) iter.Seq2[*ledger.Record, error] {
+	return func(yield func(*ledger.Record, error) bool) {
+		for record, err := range s.records {
+			if err == nil {
+				err = ctx.Err()
+			}
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if record.ID.Index > s.Base.ID.Index && !yield(&record, nil) {
+				return
+			}
+		}
+	}
+}
+
+// Step applies a record.
+func (s *Store) Step(record *ledger.Record) (err error) {
+	s.format, err = apply.Replay(s.Machine, s.format, *record)
+	return s.explain(err)
+}
+
+// Run applies the records until stop returns true for the next one, or there are no more.
+func (s *Store) Run(ctx context.Context, stop func(next *ledger.Record) bool) error {
+	for record, err := range s.Records(ctx) {
+		if err != nil || stop(record) {
+			return err
+		}
+		if err := s.Step(record); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Close deletes the state. Errors are ignored, because nothing in it is needed any more.
+func (s *Store) Close() {
+	s.stop(nil)
+	s.guard.Wait()
+	if s.Machine != nil {
+		_ = s.Machine.Close()
+	}
+	_ = s.engines.Close()
+	_ = os.RemoveAll(s.dir)
+}

@@ -1,0 +1,244 @@
+package observe
+
+import (
+	"context"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// Phase is a part of a request. Those that a request has follow each other in this order.
+type Phase uint8
+
+// The phases; see docs/logging.md. Package node divides Write further.
+const (
+	Memory Phase = iota
+	Earlier
+	Rights
+	Leader
+	Round
+	Read
+	Serve
+	Write
+	phases
+)
+
+var phaseNames = [phases]string{"memory", "earlier", "rights", "leader", "round", "read", "serve", "serve"}
+
+// Call is the record of one request. It belongs to the request's goroutine. The zero value records
+// nothing.
+type Call struct {
+	// Verb is the request's operation.
+	Verb rpc.Verb
+	// Waits is set for a request that is expected to take long. It is never logged as slow.
+	Waits bool
+
+	// exact: times are not taken from the coarse clock.
+	exact bool
+	// admitted: the audit log waits for the call to end.
+	admitted bool
+	observer *Observer
+	// start and begins are readings of the observer's clock. A phase that has not begun has 0.
+	start  time.Duration
+	begins [phases]time.Duration
+	timing node.Timing
+	// endTrace is set if the call is traced, and effects if it is audited.
+	endTrace func(*Report)
+	effects  *Effects
+}
+
+// Key is the context key whose value is the *Call of a port's write.
+type Key struct{}
+
+// From returns the call of the port's write that ctx belongs to, or nil.
+func From(ctx context.Context) *Call {
+	c, _ := ctx.Value(Key{}).(*Call)
+	return c
+}
+
+// Begin starts to record a call. queued is how long the request has already waited for memory.
+func (c *Call) Begin(ctx context.Context, o *Observer, queued time.Duration) {
+	if o == nil {
+		return
+	}
+	c.observer, c.exact = o, o.exact
+	if trace := o.opts.Trace; trace != nil {
+		start := time.Now().Add(-queued)
+		if c.endTrace = trace(ctx, monitor.VerbName(c.Verb), start); c.endTrace != nil {
+			c.exact, c.start = true, start.Sub(o.clock.origin)
+		}
+	}
+	if c.endTrace == nil {
+		c.start = c.now() - queued
+	}
+	if queued > 0 {
+		c.begins[Memory] = c.start
+	}
+}
+
+func (c *Call) now() time.Duration {
+	if c.exact {
+		return time.Since(c.observer.clock.origin)
+	}
+	return c.observer.clock.now()
+}
+
+// Enter notes that a phase begins. If it has begun before, the request is making another attempt or
+// step, and all that it has done so far becomes the phase Earlier.
+func (c *Call) Enter(p Phase) {
+	if c.observer == nil {
+		return
+	}
+	if c.begins[p] != 0 {
+		for q := Earlier; c.begins[Earlier] == 0; q++ {
+			c.begins[Earlier] = c.begins[q]
+		}
+		clear(c.begins[Earlier+1:])
+	}
+	c.begins[p] = c.now()
+}
+
+// BeginWrite enters the phase Write. The caller stores the timing of its append in the result.
+func (c *Call) BeginWrite() *node.Timing {
+	c.Enter(Write)
+	c.timing = node.Timing{}
+	return &c.timing
+}
+
+// Audit makes the call one that the audit log records, if there is such a log.
+func (c *Call) Audit() {
+	if c.effects == nil && c.observer != nil && c.observer.opts.Audit != nil {
+		c.effects = new(Effects)
+	}
+}
+
+// Effects returns where to note what the call has changed, or nil if it is not audited.
+func (c *Call) Effects() *Effects { return c.effects }
+
+// Admit must succeed before an audited call changes anything. It fails with an error that wraps
+// node.ErrBusy while the audit log is too far behind, and with node.ErrClosed once that is closed.
+func (c *Call) Admit() error {
+	if c.effects == nil || c.admitted {
+		return nil
+	}
+	limit := maxBacklog
+	switch c.Verb {
+	case rpc.VerbDelete, rpc.VerbRevoke, rpc.VerbCompact, rpc.VerbTrim, rpc.VerbDropGroup:
+		limit = maxDeleteBacklog
+	case rpc.VerbTxn: // The store calls CheckTxn too.
+		limit = maxDeleteBacklog
+	}
+	err := c.observer.opts.Audit.admit(limit)
+	c.admitted = err == nil
+	return err
+}
+
+// CheckTxn refuses a transaction that adds data, while the audit log has room only for deletes.
+func (c *Call) CheckTxn(txn *model.Txn) error {
+	if c.effects != nil && c.observer.opts.Audit.isBehind() && (addsData(txn.Success) || addsData(txn.Failure)) {
+		return errAuditBehind
+	}
+	return nil
+}
+
+func addsData(ops []model.Op) bool {
+	for i := range ops {
+		switch op := &ops[i]; op.Kind {
+		case model.OpPut, model.OpAdd, model.OpAppend:
+			return true
+		case model.OpTxn:
+			if addsData(op.Txn.Success) || addsData(op.Txn.Failure) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// End reports whether the call is slow, traced or audited. If so, the caller must call Report.
+func (c *Call) End() bool {
+	return c.observer != nil && (c.endTrace != nil || c.effects != nil || c.slow())
+}
+
+func (c *Call) slow() bool {
+	threshold := c.observer.opts.Slow
+	return threshold > 0 && c.now()-c.start >= threshold && !c.Waits
+}
+
+// Report describes a request that has ended.
+type Report struct {
+	// The caller of Call.Report sets these. Key is the first key of the request, from ShortKey.
+	Port, Group, User, Address, Key string
+	Code                            rpc.Code
+
+	Op, Outcome string
+	Start, End  time.Time
+	// Phases cover the time from Start to End.
+	Phases []Span
+}
+
+// Span is the time of one phase.
+type Span struct {
+	Name       string
+	Start, End time.Time
+}
+
+// Report completes r, and passes it to the audit log, the slow log and the tracer.
+func (c *Call) Report(r *Report) {
+	o := c.observer
+	r.Op, r.Outcome, r.Start, r.End = monitor.VerbName(c.Verb), r.Code.String(), o.clock.origin.Add(c.start), time.Now()
+	// A refused request may name any group, and invalid UTF-8 fails the export of a whole batch of spans.
+	r.Group = printable(truncate(r.Group))
+	if c.effects != nil {
+		o.opts.Audit.record(r, c.effects, c.admitted)
+	}
+	slow := c.slow()
+	if slow || c.endTrace != nil {
+		c.addPhases(r)
+	}
+	if slow {
+		o.logSlow(r)
+	}
+	if c.endTrace != nil {
+		c.endTrace(r)
+	}
+}
+
+// addPhases sets r.Phases. The times come from several clocks, so it forces them into order.
+func (c *Call) addPhases(r *Report) {
+	begin := func(name string, at time.Time) {
+		n := len(r.Phases)
+		if n == 0 {
+			r.Phases = append(r.Phases, Span{name, r.Start, r.End})
+			return
+		}
+		if last := &r.Phases[n-1]; last.Name != name {
+			last.End = last.Start.Add(max(0, min(at.Sub(last.Start), r.End.Sub(last.Start))))
+			r.Phases = append(r.Phases, Span{name, last.End, r.End})
+		}
+	}
+	for p, since := range c.begins {
+		if since == 0 {
+			continue
+		}
+		at := c.observer.clock.origin.Add(since)
+		if Phase(p) != Write || c.timing == (node.Timing{}) {
+			begin(phaseNames[p], at)
+			continue
+		}
+		for name, ago := range c.timing.Phases() {
+			begin(name, at)
+			at = r.End.Add(-ago)
+		}
+	}
+	// A port waits for a leader before the store may do so again.
+	for i := 0; i+2 < len(r.Phases); i++ {
+		if first, again := &r.Phases[i], r.Phases[i+2]; first.Name == again.Name {
+			first.End = again.End
+			r.Phases = append(r.Phases[:i+1], r.Phases[i+3:]...)
+		}
+	}
+}
